@@ -83,5 +83,6 @@ pub use net::tls::Mode as TlsMode;
 pub use protocol::Payload;
 #[cfg(feature = "sdk")]
 pub use tasktracker::{
-    BizLogger, JobContext, JobError, JobResult, JobRunner, RawRunner, TaskTracker, shutdown_signal,
+    BizLogger, JobContext, JobError, JobResult, JobRunner, RawRunner, SignalTimeout, TaskTracker,
+    shutdown_signal,
 };

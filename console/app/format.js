@@ -215,6 +215,17 @@ export function rawField(text, fields) {
   }
 }
 
+/** Splits the raw JSON text of a list of objects into the raw text of each. @param {string} list */
+export function rawItems(list) {
+  const items = []
+  let [depth, start] = [0, 0]
+  for (const { 0: token, index } of list.matchAll(TOKENS)) {
+    if (token === '{' && depth++ === 0) start = index
+    if (token === '}' && --depth === 0) items.push(list.slice(start, index + 1))
+  }
+  return items
+}
+
 /**
  * Pretty-prints JSON without changing numbers, key order or strings. A top-level string is returned without its quotes.
  * @param {string} json

@@ -1,7 +1,8 @@
 // Calculations on the steps of a workflow, as the API reports them: their state, their depth and the critical path.
 
-/** Returns the state to display. A running step that waits for an operator has a state of its own. @param {Api<'StepStatus'>} status */
-export const stepState = (status) => (status.awaiting_approval ? 'AWAITING_APPROVAL' : status.state)
+/** Returns the state to display. A running step that waits for others has a state of its own. @param {Api<'StepStatus'>} status */
+export const stepState = ({ awaiting_approval, step, state }) =>
+  awaiting_approval ? 'AWAITING_APPROVAL' : step.signal && state === 'RUNNING' ? 'AWAITING_SIGNAL' : state
 
 /** Whether a step has a variable number of children. @param {Api<'Step'>} step a step's definition */
 export const isFanOut = (step) =>

@@ -7,7 +7,7 @@ import { runUrl } from '../app/route.js'
 import { serverText, t } from '../app/i18n.js'
 import { BackfillButton } from './backfill.js'
 import { Card } from './common.js'
-import { localTimes } from './schedule.js'
+import { canBackfill, localTimes } from './schedule.js'
 
 const REFRESH_MS = 3000
 
@@ -29,6 +29,8 @@ export function useExplanation(id, { state, isActive, step }) {
 
 /** The causes that only repeat what the steps of a workflow show. */
 const STEP_OUTCOMES = /^(step_(failed|blocked|failure_ignored|approved|rejected)|children_failed)$/
+/** The causes that only repeat what the details of an open run show. */
+const RUN_DETAILS = new Set(['parked', 'awaiting_signal', 'outcome_unknown', 'checkpoints', 'unread_signals'])
 /** The causes that a TaskTracker or its absence explains. */
 const WORKER_CAUSES = /tasktracker|^(drained|kind_not_accepted|labels_not_offered|slots_busy|sticky_owner_busy)$/
 
@@ -41,8 +43,7 @@ function Remedy({ cause: { code, step }, job }) {
   const query = queryString({ group: step ? undefined : job?.spec.node_group })
   if (WORKER_CAUSES.test(code)) return html`<a href=${`/tasktrackers${query}`}>${t('problem.open.workers')}</a>`
   if (code === 'group_paused') return html`<a href=${`/groups${query}`}>${t('menu.groups')}</a>`
-  const canBackfill = job && (job.spec.cron || job.spec.repeat) && !job.spec.on_demand
-  return code.startsWith('skipped_') && canBackfill && html`<${BackfillButton} job=${job} />`
+  return code.startsWith('skipped_') && job && canBackfill(job.spec) && html`<${BackfillButton} job=${job} />`
 }
 
 /**
@@ -83,7 +84,8 @@ export function Explanation({ job, run }) {
   /** @param {Api<'Cause'>} cause */
   const isStated = (cause) =>
     isStepOutcome(cause) ||
-    ['not_due', 'on_demand'].includes(cause.code) ||
+    ['not_due', 'on_demand', 'fixed_delay'].includes(cause.code) ||
+    (RUN_DETAILS.has(cause.code) && Boolean(run) && !cause.step) ||
     (['failed', 'dead'].includes(cause.code) && Boolean(run || problems.some(({ code }) => code === 'failed'))) ||
     problems.some(
       ({ code, step = '' }) => code === cause.code && (job.parent || step.split('/')[0] === (cause.step ?? '')),

@@ -63,10 +63,14 @@ const wouldOverlap = (job) =>
   Boolean(job.spec.cron || job.spec.repeat) &&
   (job.state === 'EXECUTING' || job.run?.state === 'EXECUTING')
 
+/** Whether a trigger would repeat work that may have happened. A periodic job's runs each do their own. @param {Api<'StoredJob'>} job */
+const wouldRepeatUnknown = ({ spec, run }) => !spec.cron && !spec.repeat && run?.outcome_unknown
+
 /** Returns what the user should know before a job is triggered, as messages. @param {Api<'StoredJob'>} job */
 export const triggerWarnings = (job) => [
   ...(wouldOverlap(job) ? [t('overlap.text')] : []),
   ...(failedWorkflowRun(job) ? [t('restart.text')] : []),
+  ...(wouldRepeatUnknown(job) ? [t('unknown.text')] : []),
 ]
 
 /**
@@ -78,11 +82,40 @@ async function confirmTrigger(id, name, known) {
   const job = known ?? (await perform(name, load, () => null))
   if (!job) return false
   const warnings = triggerWarnings(job)
-  const reason = wouldOverlap(job) ? 'overlap' : 'restart'
+  const reason = wouldOverlap(job) ? 'overlap' : wouldRepeatUnknown(job) ? 'unknown' : 'restart'
   return (
     !warnings.length ||
     confirm({ title: t(`${reason}.title`, { name }), text: warnings.join(' '), action: t(`${reason}.action`) })
   )
+}
+
+/** @param {Api<'Job'> | Api<'Step'>} work @returns {boolean} */
+const hasAtMostOnceWork = ({ at_most_once, steps = [] }) => at_most_once || steps.some(hasAtMostOnceWork)
+
+/**
+ * Returns a warning if a retry may repeat at-most-once work, or an empty string. Returns false after it has reported a failed read.
+ * @param {string} runId
+ */
+export function retryWarning(runId) {
+  const load = async () => {
+    const { run } = await read(runPath(runId))
+    if (run.outcome_unknown) return t('unknown.text')
+    if (!run.has_steps) return ''
+    // A workflow keeps only the error text of a child, whose code may have set the mark.
+    if (run.error?.includes('the outcome is unknown')) return t('unknown.text')
+    const { job } = await read(jobPath(runId.split('/')[0]), { payload_bytes_max: 0 })
+    return hasAtMostOnceWork(job.spec) ? t('unknown.steps') : ''
+  }
+  // The retry itself reports a run that has expired.
+  const unlessExpired = () => load().catch((error) => (error.status === 404 ? '' : Promise.reject(error)))
+  return perform(runId, unlessExpired, () => null)
+}
+
+/** Asks whether to retry a run, if there is a reason not to. @param {string} runId @param {string} name */
+async function confirmRetry(runId, name) {
+  const text = await retryWarning(runId)
+  if (text === false) return false
+  return !text || confirm({ title: t('unknown.title', { name }), text, action: t('unknown.action'), destructive: true })
 }
 
 /**
@@ -90,7 +123,8 @@ async function confirmTrigger(id, name, known) {
  * @param {{name: ActionName, id: string, label?: string, primary?: boolean, inRow?: boolean, job?: Api<'StoredJob'>,
  *   onDone?: (response: {outcome: string}) => void}} props
  * With `inRow`, the button's accessible name includes the label, because every row has the same buttons. A trigger is
- * confirmed first if it would overlap a run or repeat the successful steps of a failed workflow.
+ * confirmed first if it would overlap a run or repeat the successful steps of a failed workflow, and a retry if it may repeat
+ * at-most-once work.
  */
 export function ActionButton({ name, id, label = id, primary, inRow, job, onDone }) {
   // Without a leader a request can take many seconds. Another click in that time must not send a second one.
@@ -112,7 +146,8 @@ export function ActionButton({ name, id, label = id, primary, inRow, job, onDone
       reason = confirmed.reason
     }
     inFlight.current = true
-    if (name === 'trigger' && !(await confirmTrigger(id, label, job))) {
+    const proceeds = name === 'trigger' ? confirmTrigger(id, label, job) : name !== 'retry' || confirmRetry(id, label)
+    if (!(await proceeds)) {
       inFlight.current = false
       return
     }

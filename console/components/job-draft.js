@@ -12,9 +12,9 @@ import { parseParamLines } from './job-payload.js'
 /**
  * @typedef {{task_id: string, node_group: string, kind: string, payload: string, params: string, content_type: string,
  *   when: 'now' | 'at' | 'delay' | 'cron' | 'repeat' | 'on_demand', at: string, delay: string,
- *   expression: string, time_zone: string, dst: string, interval: string, count: string, first: string,
+ *   expression: string, time_zone: string, dst: string, interval: string, count: string, first: string, fixed_delay: boolean,
  *   priority: string, retries: string, backoff: 'fixed' | 'exponential', pause: string, run_timeout: string, start_deadline: string,
- *   relies: boolean, misfire: 'once' | 'skip' | 'catch_up', catch_up: string, on_conflict: string, feedback: string,
+ *   relies: boolean, misfire: 'once' | 'skip' | 'catch_up', catch_up: string, on_conflict: string, feedback: string, at_most_once: boolean,
  *   description: string, owner: string, tags: string,
  *   sharding: string, shards: string, parallel: string, tolerate: string, labels: string, sticky_key: string,
  *   on_failure: boolean, on_recovery: boolean, failures_in_a_row: string, running_longer_than: string, no_success_for: string,
@@ -45,8 +45,10 @@ export const emptyDraft = () => ({
   interval: '10m',
   count: '',
   first: '',
+  fixed_delay: false,
   priority: '',
   retries: '',
+  at_most_once: false,
   backoff: 'fixed',
   pause: '30s',
   run_timeout: '',
@@ -153,9 +155,11 @@ export function draftOf(stored) {
       interval: spec.repeat.interval,
       count: spec.repeat.count > 0 ? String(spec.repeat.count) : '',
       first: spec.repeat.first_time ? toLocalInput(spec.repeat.first_time) : '',
+      fixed_delay: Boolean(spec.repeat.fixed_delay),
     }),
     priority: spec.priority === undefined ? '' : String(spec.priority),
     retries: retry.retries_max ? String(retry.retries_max) : '',
+    at_most_once: Boolean(spec.at_most_once),
     backoff: retry.exponential ? 'exponential' : 'fixed',
     pause: retry.exponential?.initial ?? retry.fixed ?? '30s',
     run_timeout: spec.run_timeout ?? '',
@@ -254,6 +258,7 @@ function formFields(draft) {
       interval: draft.interval.trim(),
       ...(draft.count && { count: Number(draft.count) }),
       ...(draft.first && { first_time: toTimestamp(draft.first) }),
+      ...(draft.fixed_delay && { fixed_delay: true }),
     }
   if (job.cron && draft.calendar.trim())
     Object.assign(
@@ -273,6 +278,7 @@ function formFields(draft) {
       retries_max: Number(draft.retries),
       ...(draft.backoff === 'exponential' ? { exponential: { initial: draft.pause } } : { fixed: draft.pause }),
     }
+  if (draft.at_most_once) job.at_most_once = true
   if (draft.run_timeout) job.run_timeout = draft.run_timeout.trim()
   if (draft.start_deadline) job.start_deadline = draft.start_deadline.trim()
   if (periodic && !draft.relies) job.rely_on_previous_cycle = false

@@ -24,11 +24,14 @@ export function textOf(base64) {
   }
 }
 
-/** Extracts the payload from the JSON text of a response, exactly as it was submitted. @param {string} text @param {string[]} fields */
-export function payloadOf(text, fields) {
-  const base64 = rawField(text, [...fields, 'payload_base64'])
+/**
+ * Extracts the payload, or another field of bytes, from the JSON text of a response, exactly as it was submitted.
+ * @param {string} text @param {string[]} fields
+ */
+export function payloadOf(text, fields, name = 'payload') {
+  const base64 = rawField(text, [...fields, `${name}_base64`])
   if (base64) return textOf(JSON.parse(base64))
-  const payload = rawField(text, [...fields, 'payload'])
+  const payload = rawField(text, [...fields, name])
   return payload?.startsWith('"') ? JSON.parse(payload) : payload
 }
 

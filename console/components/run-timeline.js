@@ -8,9 +8,12 @@ import { queryParam, runUrl, setQuery } from '../app/route.js'
 import { dateTime, duration, prettyJson, rawField, timeOfDay } from '../app/format.js'
 import { displayMessage, enumLabel, t } from '../app/i18n.js'
 import { ActionButton } from './job-actions.js'
+import { Checkpoints, SignalButton } from './checkpoints.js'
 import { Code, Icon, Properties, StateBadge, Table, Time } from './common.js'
 import { displayedPayload } from './job-payload.js'
 import { RunLog } from './log-run.js'
+import { parkedText } from './schedule.js'
+import { RetryButton } from './step-actions.js'
 
 /** @param {Api<'Attempt'>} attempt */
 const outcome = (attempt) =>
@@ -67,6 +70,12 @@ export const isUnresolved = (run) => run?.state === 'DEAD' && !run.retried_by &&
 
 /** @param {{id: string}} props */
 const RunLink = ({ id }) => html`<a href=${runUrl(id)}>${id}</a>`
+
+/** Marks a run that is parked or has an unknown outcome. @param {{run?: Api<'Run'>}} props */
+export const RunTag = ({ run }) =>
+  run?.outcome_unknown || run?.parked
+    ? html` <span class="tag">${t(run.parked ? 'parked' : 'unknown.outcome')}</span>`
+    : null
 
 /** Shows which run retried this one, or that it was dismissed. @param {{run?: Api<'Run'>}} props */
 export const Resolution = ({ run }) =>
@@ -198,21 +207,26 @@ function RunDetails({ run, group, isChild, onDemand, shownError }) {
   ]
   const final = hasEnded(run)
   return html`<div class="run-details" ref=${details}>
+    ${run.outcome_unknown && html`<p class="banner warn"><b>${t('unknown.outcome')}</b> ${t('unknown.text')}</p>`}
     <div class="actions">
-      ${(run.state === 'EXECUTING' || (onDemand && !final)) && html`<${ActionButton} name="terminate" id=${run.run_id} />`}
+      ${(run.state === 'EXECUTING' || run.parked || (onDemand && !final)) && html`<${ActionButton} name="terminate" id=${run.run_id} />`}
       ${run.has_steps && html`<button type="button" onClick=${showSteps}>${t('steps.show')}</button>`}
       ${final && !isChild && !run.has_steps && html`<${ActionButton} name="retry" id=${run.run_id} />`}
+      ${final && !isChild && !run.has_steps && run.has_checkpoints && html`<${RetryButton} name="restart" runId=${run.run_id} />`}
+      ${!final && html`<${SignalButton} runId=${run.run_id} awaited=${run.parked?.signal} />`}
       ${!isChild && isUnresolved(run) && html`<${ActionButton} name="dismiss" id=${run.run_id} />`}
     </div>
     <${Properties} items=${[
       [t('scheduled.time'), dateTime(run.planned_time)],
       [t('run.wait'), bars[0] && duration(bars[0].from - start)],
-      [t('due'), run.state === 'WAITING' && run.due_time && dateTime(run.due_time)],
+      [t('parked'), run.parked && parkedText(run.parked)],
+      [t('due'), run.state === 'WAITING' && !run.parked && run.due_time && dateTime(run.due_time)],
       [t('finished.at'), run.end_time && dateTime(run.end_time)],
       [t('retried.by'), run.retried_by && html`<${RunLink} id=${run.retried_by} />`],
       [t('dismissed'), run.dismissed && t('yes')],
       [t('retries'), run.retries || ''],
       [t('reclaims'), run.reclaims || ''],
+      [t('parks'), run.parks || ''],
       [t('revision'), run.revision],
       [t('manual'), run.manual && t('yes')],
       [t('stop.requested'), run.stop_requested && t('yes')],
@@ -235,6 +249,7 @@ function RunDetails({ run, group, isChild, onDemand, shownError }) {
         rows=${run.attempts}
         keyOf=${(/** @type {Api<'Attempt'>} */ row) => row.execution} />`
     }
+    ${run.has_checkpoints && html`<${Checkpoints} runId=${run.run_id} isActive=${!final} />`}
     ${run.error && run.error !== shownError && html`<h3>${t('error')}</h3><${Code} text=${plainText(displayMessage(run.error))} />`}
     ${
       run.overrides &&

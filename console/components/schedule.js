@@ -20,11 +20,15 @@ export function Schedule({ spec = {} }) {
         ${spec.cron.calendar && ` · ${spec.cron.calendar}`}
       </span>`
   if (spec.repeat)
-    return html`${t('every', { duration: duration(parseDuration(spec.repeat.interval)) })}
+    return html`${t(spec.repeat.fixed_delay ? 'fixed.delay.of' : 'every', { duration: duration(parseDuration(spec.repeat.interval)) })}
       ${spec.repeat.count > 0 && ` × ${spec.repeat.count}`}`
   if (spec.trigger_time) return html`<${Time} at=${spec.trigger_time} />`
   return t(spec.trigger_delay ? 'schedule.delayed' : 'schedule.immediate')
 }
+
+/** Whether a job has scheduled times that a backfill can fill. @param {Api<'Job'>} spec */
+export const canBackfill = ({ cron, repeat, on_demand }) =>
+  Boolean(cron || (repeat && !repeat.fixed_delay && !on_demand))
 
 /**
  * Fetches the next occurrences and a description of a cron expression. The server computes them with the scheduler's own code.
@@ -98,11 +102,16 @@ export const gateValues = ({ name, key = '', run_ids = [] }) => ({ gate: name, k
 /** Removes the escapes from a key that a server's message quotes. @param {string} text @param {{key?: string}} [gate] */
 export const withPlainKey = (text, { key = '' } = {}) => text.replace(JSON.stringify(key), () => `"${key}"`)
 
+/** Describes what a parked run is waiting for. @param {Api<'Parked'>} parked */
+export const parkedText = ({ name, signal, until_time }) =>
+  t(signal ? 'parked.signal' : name ? 'parked.wait' : 'parked.snooze', { name, signal, time: dateTime(until_time) })
+
 /**
  * Returns why a job is waiting, in the user's language and time zone.
  * @param {Omit<Api<'StoredJob'>, 'waiting'> & {waiting?: Partial<Api<'Waiting'>>}} job
  */
-export function waitReason({ why_waiting = '', waiting = {}, spec }) {
+export function waitReason({ why_waiting = '', waiting = {}, spec, run }) {
+  if (run?.parked && run.state === 'WAITING' && waiting.reason !== 'SUSPENDED') return parkedText(run.parked)
   if (spec.on_demand && waiting.reason === 'NOT_DUE' && !waiting.until_time) return t('on.demand.hint')
   const [since, until] = [waiting.since_time, waiting.until_time].map((at) => at && dateTime(at))
   const pause = [since, waiting.by, waiting.comment].filter(Boolean).join('，')

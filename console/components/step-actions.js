@@ -1,5 +1,5 @@
-// The actions on a workflow's steps: retry, rerun and skip, which start a new run, approve and reject, which act on a child, and
-// stopping with cleanup.
+// The actions on a workflow's steps: retry, restart, rerun and skip, which start a new run, approve and reject, which act on a child,
+// and stopping with cleanup.
 import { useRef } from 'preact/hooks'
 import { jobPath, read, write, runPath } from '../app/api.js'
 import { html } from '../app/html.js'
@@ -7,25 +7,30 @@ import { usePolling } from '../app/live.js'
 import { setQuery } from '../app/route.js'
 import { t } from '../app/i18n.js'
 import { OlderRevision } from './explanation.js'
-import { describeOutcome, sendAction } from './job-actions.js'
+import { describeOutcome, retryWarning, sendAction } from './job-actions.js'
 import { confirm, perform, reasonField } from './notifications.js'
 import { Button } from './permissions.js'
 import { Approvers } from './step-progress.js'
 
 /**
  * A button that asks for confirmation and a reason. It ignores clicks while its request is in flight.
- * @param {{name: 'retry' | 'rerun' | 'skip' | 'approve' | 'reject' | 'stop', subject: string, body?: Content, class?:
- *   string, send: (reason: string, action: string) => Promise<unknown>}} props
+ * @param {{name: 'retry' | 'restart' | 'rerun' | 'skip' | 'approve' | 'reject' | 'stop', subject: string, body?: Content, class?:
+ *   string, send: (reason: string, action: string) => Promise<unknown>, check?: () => Promise<string | false>}} props
+ * `check` returns a warning for the dialog, or false to stop.
  */
-function ConfirmedButton({ name, subject, body, class: style, send }) {
+function ConfirmedButton({ name, subject, body, class: style, send, check }) {
   const inFlight = useRef(false)
   const action = t(`step.action.${name}`)
   const click = async () => {
     if (inFlight.current) return
+    inFlight.current = true
+    const warning = await check?.()
+    inFlight.current = false
+    if (warning === false) return
     const confirmed = await confirm({
       title: t(`step.title.${name}`, { name: subject }),
       text: t(`step.confirm.${name}`),
-      body,
+      body: html`${warning && html`<p class="banner warn">${warning}</p>`}${body}`,
       fields: [reasonField()],
       action,
       destructive: name === 'reject' || name === 'stop',
@@ -39,13 +44,13 @@ function ConfirmedButton({ name, subject, body, class: style, send }) {
 }
 
 /**
- * Continues a finished workflow in a new run, and shows that run.
- * @param {{name: 'retry' | 'rerun' | 'skip', runId: string, step?: string, primary?: boolean}} props
+ * Continues a finished workflow in a new run, and shows that run. `restart` keeps no finished steps or checkpoints.
+ * @param {{name: 'retry' | 'restart' | 'rerun' | 'skip', runId: string, step?: string, primary?: boolean}} props
  */
 export function RetryButton({ name, runId, step, primary }) {
   /** @param {string} reason @param {string} label */
   const send = async (reason, label) => {
-    const body = { reason, ...(step && { [`${name}_steps`]: [step] }) }
+    const body = { reason, ...(name === 'restart' && { from_start: true }), ...(step && { [`${name}_steps`]: [step] }) }
     const response = await perform(
       label,
       () => write(`${jobPath(runId)}/retry`, body),
@@ -61,6 +66,7 @@ export function RetryButton({ name, runId, step, primary }) {
   return html`<${ConfirmedButton}
     name=${name}
     subject=${step ?? runId}
+    check=${() => retryWarning(runId)}
     class=${primary ? 'primary' : ''}
     send=${send} />`
 }

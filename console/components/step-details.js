@@ -8,6 +8,7 @@ import { navigate, queryParam, setQuery, urlWith } from '../app/route.js'
 import { isFanOut, isNested, stepState } from '../app/steps.js'
 import { dateTime, duration, number, parseDuration, prettyJson, rawField } from '../app/format.js'
 import { displayMessage, enumLabel, t } from '../app/i18n.js'
+import { Checkpoints, SignalButton } from './checkpoints.js'
 import { Code, Icon, Labels, LoadError, Properties, StateBadge } from './common.js'
 import { Causes, isStepOutcome, useExplanation } from './explanation.js'
 import { INLINE_PAYLOAD_BYTES_MAX, JobInput, textOf } from './job-payload.js'
@@ -95,6 +96,7 @@ export function StepDetails({ runId, via, status, canRetry }) {
     </header>
     <div class="actions">
       ${status.awaiting_approval && child && html`<${ApprovalButtons} child=${child} label=${step.name} />`}
+      ${child && html`<${StepSignalButton} step=${step} child=${child} />`}
       ${canRetry && html`<${RetryButton} name="rerun" runId=${runId} step=${step.name} />`}
       ${canRetry && SKIPPABLE_STATES.has(status.state) && html`<${RetryButton} name="skip" runId=${runId} step=${step.name} />`}
       ${child && html`<${ChildLink} workflow=${via ?? runId} step=${step} child=${child} />`}
@@ -111,6 +113,9 @@ export function StepDetails({ runId, via, status, canRetry }) {
     <h3>${t('settings')}</h3>
     <${Properties} items=${[
       [t('kind'), step.kind],
+      [t('signal'), step.signal],
+      [t('timeout'), step.run_timeout && duration(parseDuration(step.run_timeout))],
+      [t('at.most.once'), step.at_most_once && t('yes')],
       [t('group'), step.node_group],
       [t('step.condition'), status.predecessors?.length > 0 && enumLabel('step.when', step.when ?? 'SUCCESS')],
       [t('step.only.if'), step.only_if && describeCondition(step.only_if)],
@@ -135,6 +140,10 @@ export function StepDetails({ runId, via, status, canRetry }) {
     ]} />
   </section>`
 }
+
+/** Sends a step's signal to one child, so that no other step can receive it. @param {{step: Api<'Step'>, child: Api<'Child'>}} props */
+const StepSignalButton = ({ step, child }) =>
+  step.signal && !hasEnded(child) && html`<${SignalButton} runId=${`${child.job_id}/0`} awaited=${step.signal} />`
 
 /** @param {{workflow: string, step: Api<'Step'>, child: Api<'Child'>}} props */
 const ChildLink = ({ workflow, step, child }) =>
@@ -166,6 +175,8 @@ function ChildDetails({ child, label, isOnly }) {
   const hasExpired = error?.status === 404
   const result = hasExpired ? keptResult(child) : data?.result
   return html`${hasExpired ? html`<p class="none">${t('step.child.expired')}</p>` : html`<${LoadError} error=${error} />`}
+    ${data?.job.run?.outcome_unknown && html`<p class="banner warn"><b>${t('unknown.outcome')}</b> ${t('unknown.text')}</p>`}
+    ${data && (!ended || data.job.run?.has_checkpoints) && html`<${Checkpoints} runId=${runId} isActive=${!ended} />`}
     ${data && !hasExpired && html`<${RunLog} runId=${runId} final=${ended} title=${t('log.of', { name: label })} />`}
     ${result && html`<h3>${t('result')}</h3><${Code} text=${result} />`}
     ${data && html`<details open=${isOnly}><summary>${t('step.input')}</summary><${JobInput} job=${data.job} text=${data.text} /></details>`}`
@@ -239,6 +250,7 @@ function ChildItem({ workflow, step, child, isOpen }) {
     <${Decision} decision=${child.decision} />
     <div class="actions">
       ${step.approval && child.state === 'SUSPENDED' && html`<${ApprovalButtons} child=${child} label=${label} />`}
+      <${StepSignalButton} step=${step} child=${child} />
       ${isOpen && html`<${ChildLink} workflow=${workflow} step=${step} child=${child} />`}
     </div>
     ${isOpen && html`<${ChildDetails} child=${child} label=${label} />`}

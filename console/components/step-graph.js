@@ -107,7 +107,7 @@ function Drawing({ steps, critical }) {
   const frame = useRef(/** @type {HTMLElement | null} */ (null))
   // A large graph opens at the step that matters most.
   useEffect(() => {
-    const node = ['[aria-current]', '.failed', '.awaiting_approval', '.running']
+    const node = ['[aria-current]', '.failed', '.awaiting_approval', '.awaiting_signal', '.running']
       .map((kind) => frame.current?.querySelector(`.step-node${kind}`))
       .find(Boolean)
     if (node instanceof HTMLElement && frame.current)

@@ -61,8 +61,8 @@ export function StepGrid({ columns, shown }) {
       const durations = outcomes.flatMap((outcome) =>
         outcome?.state === 'SUCCEEDED' ? (outcome.durationMs ?? []) : [],
       )
-      // The duration of an approval is that of a person's response.
-      const slowdown = !status?.step.approval && slowdownOf(durations)
+      // The duration of an approval or a signal step is that of someone else's response.
+      const slowdown = !status?.step.approval && !status?.step.signal && slowdownOf(durations)
       const isSelected = selectedStep() === name
       return html`<tr key=${name} class=${isSelected ? 'selected' : ''}>
         <th scope="row" class="name"><div>

@@ -165,6 +165,8 @@ export default {
   'error.GATE_CONFLICT': '该操作与闸门的当前状态冲突',
   'error.CALENDAR_NOT_FOUND': '日历不存在',
   'error.CALENDAR_CONFLICT': '该操作与日历的当前状态冲突',
+  'error.CHECKPOINT_REJECTED': '检查点超出限制，或此实例不能等待',
+  'error.SIGNAL_REJECTED': '没有唯一的活动实例可接收信号，或其未读信号已达上限',
   'error.EXECUTION_UNKNOWN': '该执行已结束、已被回收，或属于其他 TaskTracker',
   'error.INTERNAL': 'Raftsman 内部错误',
 
@@ -181,6 +183,12 @@ export default {
   'cause.older_revision': '实例使用的是任务的旧版本',
   'cause.runs_expired': '已结束的实例已过保留期',
   'cause.awaiting_approval': '等待审批',
+  'cause.parked': '挂起中',
+  'cause.awaiting_signal': '等待信号',
+  'cause.outcome_unknown': '结果未知',
+  'cause.checkpoints': '检查点',
+  'cause.unread_signals': '未读信号',
+  'cause.fixed_delay': '固定延迟',
   'cause.group_paused': '节点组已暂停',
   'cause.drained': 'TaskTracker 已停止派发',
   'cause.no_tasktracker': '没有在线的 TaskTracker',
@@ -312,6 +320,9 @@ const CRON_ERRORS = [
 
 /** The errors about the other fields of a job, in the same form. @type {[string, string][]} */
 const FIELD_ERRORS = [
+  ['cannot be combined with retries; remove it, or set retry.retries_max to 0', '不能与重试同时使用；请取消此选项，或将重试次数设为 0'],
+  ['cannot be combined with at_most_once, which this step sets or inherits; remove one of the two', '此步骤至多执行一次，不能重试；请去掉其中一项'],
+  ['cannot be combined with a fixed delay, which has no fixed times to spread; remove one of the two', '不能与固定延迟同时使用；请去掉其中一项'],
   ['names no param; write param:NAME', '未指定参数；请填写 param:NAME'],
   ['names a secret param, but keys are visible to all readers; name another param', '键对所有读取者可见，不能使用保密参数；请指定其他参数'],
   ["param {name} is the job's gate key, but has no value; give it in the trigger", '参数 {name} 是任务的闸门键，不能为空；请在触发时填写'],

@@ -173,6 +173,8 @@ export default function Job() {
           <p class="schedule"><${Schedule} spec=${spec} /></p>
           ${
             job.next_time &&
+            // The time of a parked one-shot job is the end of its wait, and not a further run.
+            (periodic || !job.run?.parked) &&
             job.state !== 'SUSPENDED' &&
             html`<p>
               ${t('next.run')}: <b><${Time} at=${job.next_time} /></b> <span class="muted">${dateTime(job.next_time)}</span>
@@ -233,6 +235,7 @@ export default function Job() {
             [t('notify'), notifyConditions(spec.notify)],
             [t('priority'), spec.priority ?? 100],
             [t('retry.policy'), retryPolicy(spec.retry)],
+            [t('at.most.once'), spec.at_most_once && t('yes')],
             [t('timeout'), spec.run_timeout && duration(parseDuration(spec.run_timeout))],
             [t('feedback.group'), spec.need_feedback && spec.submit_node_group],
             [t('revision'), job.revision],

@@ -205,6 +205,13 @@ function Form({ view }) {
       ${(fieldError(name) || hint) && html`<small>${fieldError(name) || hint}</small>`}
     </div>`
 
+  /** @param {string} name @param {string} label @param {ReturnType<typeof bind>} input @param {string} hint */
+  const checkField = (name, label, input, hint) =>
+    html`<div class="field ${fieldError(name) ? 'wrong' : ''}">
+      <label class="check"><input type="checkbox" name=${input.name} checked=${input.value} onChange=${input.onInput} /> ${label}</label>
+      <small>${fieldError(name) || hint}</small>
+    </div>`
+
   /**
    * A time that the user has not edited keeps its stored instant, so it needs no note.
    * @param {string} name @param {string} label @param {'at' | 'first' | 'start' | 'end'} key
@@ -535,7 +542,8 @@ function Form({ view }) {
                 html`<input type="number" min="1" ...${bind('count')} placeholder=${t('unlimited')} />`,
               )}
               ${timeField('repeat.first_time', t('first.run'), 'first')}
-            </div>`
+            </div>
+              ${checkField('repeat.fixed_delay', t('fixed.delay'), bind('fixed_delay'), t('fixed.delay.hint'))}`
           }
           ${
             periodic &&
@@ -776,6 +784,7 @@ function Form({ view }) {
                 )}
               </div>`
             }
+            ${checkField('at_most_once', t('at.most.once'), bind('at_most_once'), t('at.most.once.hint'))}
             ${
               periodic &&
               html`<div class="fields">

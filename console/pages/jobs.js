@@ -32,7 +32,7 @@ import { download } from '../components/job-export.js'
 import { findNextMatch } from '../components/continue-search.js'
 import { errorDetails, notify } from '../components/notifications.js'
 import { Ownership } from '../components/run-summary.js'
-import { isUnresolved, Resolution } from '../components/run-timeline.js'
+import { isUnresolved, Resolution, RunTag } from '../components/run-timeline.js'
 import { Schedule, waitReason } from '../components/schedule.js'
 import { TimePresets, TimeRange } from '../components/time-filter.js'
 
@@ -201,6 +201,7 @@ export default function Jobs() {
       label: t('state'),
       cell: (/** @type {Api<'StoredJob'>} */ row) =>
         html`<${StateBadge} state=${!RUN_QUEUES.has(queue) && isFailing(row) ? 'FAILING' : row.state} note=${waitReason(row)} />
+          <${RunTag} run=${row.run} />
           ${ended && html` <${Resolution} run=${row.run} />`}`,
     },
     {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use raftsman::client::Submit;
+use raftsman::client::{Step, Submit};
 use raftsman::domain::OnConflict;
 use raftsman::{JobClient, Retry};
 use serde_json::Value;
@@ -59,6 +59,11 @@ pub(crate) fn submit(client: &JobClient, job: &Value) -> Submit {
     if let Some(expression) = job["cron"].as_str() {
         submit = submit.cron(expression, "UTC");
     }
+    if let Some(interval) = duration(job, "every") {
+        submit = submit.repeat(interval, job["count"].as_u64());
+    }
+    submit =
+        job["steps"].as_array().into_iter().flatten().map(step).fold(with_flags(submit, job), Submit::step);
     if let Some(retries) = job["max_retries"].as_u64() {
         let retries = u32::try_from(retries).expect("max_retries fits in a u32");
         submit = submit.retry(match duration(job, "retry_delay") {
@@ -77,4 +82,18 @@ pub(crate) fn submit(client: &JobClient, job: &Value) -> Submit {
         "REJECT" => submit.on_conflict(OnConflict::Reject),
         _ => submit,
     }
+}
+
+/// Sets the boolean options that jobs and declared schedules share.
+pub(crate) fn with_flags(submit: Submit, job: &Value) -> Submit {
+    let submit = if job["at_most_once"] == true { submit.at_most_once() } else { submit };
+    if job["fixed_delay"] == true { submit.fixed_delay() } else { submit }
+}
+
+fn step(line: &Value) -> Step {
+    let step = match line["signal"].as_str() {
+        Some(signal) => Step::wait_for_signal(text(line, "name"), signal),
+        None => Step::new(text(line, "name"), text(line, "kind")),
+    };
+    if line["at_most_once"] == true { step.at_most_once() } else { step }
 }

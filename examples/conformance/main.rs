@@ -1,6 +1,7 @@
 //! The Rust SDK's driver for the conformance suite. It reads commands from standard input, and writes responses
 //! and events to standard output. `sdk/conformance/README.md` defines the protocol.
 
+mod checkpoints;
 mod job_examples;
 mod line;
 mod typed_jobs;
@@ -73,7 +74,7 @@ impl Driver {
                 tokio::spawn(listen.run_until(shutdown_signal()));
             }
             "heard" | "handler_fails" => self.handlers.send(text(&line, "run_id"), line.clone()),
-            "log" | "progress" | "emit" | "inputs" | "end" | "throw" => {
+            "log" | "progress" | "emit" | "inputs" | "script" | "end" | "throw" => {
                 self.functions.send(text(&line, "execution"), line.clone())
             }
             _ => {
@@ -141,6 +142,10 @@ async fn call(client: &JobClient, line: &Value) -> Result<Value, ClientError> {
             let response = client.terminate(text(line, "run_id"), text(line, "reason")).await?;
             json!({ "outcome": response.outcome().as_str_name().trim_start_matches("TERMINATE_OUTCOME_") })
         }
+        "signal" => checkpoints::signal(client, line).await?,
+        "checkpoints" => checkpoints::list(client, line).await?,
+        "retry" => checkpoints::retry(client, line).await?,
+        "run" => checkpoints::run(client, line).await?,
         unknown => panic!("the suite sent the unknown command {unknown:?}"),
     })
 }

@@ -12,6 +12,7 @@ use raftsman::tasktracker::{JobError, JobResult, RawRun, RawRunner};
 use serde_json::{Value, json};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
+use crate::checkpoints::run_script;
 use crate::line::{base64, bytes, duration, emit, respond, text, texts};
 
 /// Routes commands to running job functions by execution id, or to feedback handlers by run id.
@@ -81,13 +82,14 @@ async fn follow_commands(context: &JobContext, mut lines: UnboundedReceiver<Valu
             "progress" => context.progress(line["percent"].as_u64().unwrap_or_default(), 100),
             "emit" => respond(&line, emit_items(context, &line).await.unwrap_or_else(failure)),
             "inputs" => respond(&line, read_inputs(context).await.unwrap_or_else(failure)),
+            "script" => run_script(context, &line["calls"]).await?,
             "throw" => return Err(anyhow!("{}", text(&line, "error"))),
             _ => return outcome(&line),
         }
     }
 }
 
-async fn emit_items(context: &JobContext, line: &Value) -> JobResult<Value> {
+pub(crate) async fn emit_items(context: &JobContext, line: &Value) -> JobResult<Value> {
     let items: Vec<String> = texts(line, "items").map(String::from).collect();
     for item in items {
         context.emit(item).await?;

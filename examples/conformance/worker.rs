@@ -8,7 +8,7 @@ use raftsman::{JobClient, TaskTracker};
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::line::{duration, emit, text, texts};
+use crate::line::{duration, emit, text, texts, with_flags};
 use crate::typed_jobs;
 use crate::user_code::{Function, Functions};
 
@@ -91,6 +91,7 @@ async fn report_ready(tracker: TaskTrackerHandle) {
 
 fn schedule(client: &JobClient, line: &Value) -> Submit {
     let mut job = typed_jobs::submit(client, text(line, "kind"), &line["value"]).task_id(text(line, "name"));
+    job = with_flags(job, line);
     if let Some(end) = line["end_time"].as_str() {
         job = job.end_time(end.parse().expect("the suite writes RFC 3339"));
     }

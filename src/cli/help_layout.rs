@@ -9,7 +9,7 @@ type Sections = [(&'static str, &'static str)];
 
 const COMMANDS: &Sections = &[
     ("Run Raftsman", "dev* jobtracker* tasktracker*"),
-    ("Work with jobs", "job* apply* diff* cron calendar gate* group* feedback fail-store import"),
+    ("Work with jobs", "job* apply* diff* checkpoint cron calendar gate* group* feedback fail-store import"),
     ("Observe", "doctor* alarm* monitor node audit log debug"),
     ("Administer", "cluster* snapshot config auth tls"),
     ("Get help", "help version completions"),
@@ -17,8 +17,8 @@ const COMMANDS: &Sections = &[
 
 const JOB_COMMANDS: &Sections = &[
     ("Start", "submit* trigger* backfill wait"),
-    ("Inspect", "get* list* schedules* logs* runs steps history export"),
-    ("Resolve", "problems* explain* retry* approvals approve* dismiss"),
+    ("Inspect", "get* list* schedules* logs* runs steps checkpoints history export"),
+    ("Resolve", "problems* explain* retry* approvals approve* signal dismiss"),
     ("Change or stop", "update* cancel* suspend resume terminate rollback delete bulk"),
 ];
 
@@ -28,10 +28,13 @@ const JOB_OPTIONS: &Sections = &[
     ("Input", "payload* payload-file content-type param* clear-params secret-param clear-secret-params"),
     (
         "Schedule",
-        "cron* every* in* at on-demand tz dst count first calendar shift start end spread allow-overlap misfire \
-         misfire-after no-calendar no-start no-end no-spread",
+        "cron* every* in* at on-demand tz dst count first fixed-delay calendar shift start end spread allow-overlap \
+         misfire misfire-after no-fixed-delay no-calendar no-start no-end no-spread",
     ),
-    ("Retries and time limits", "retries* timeout* backoff jitter start-deadline"),
+    (
+        "Retries and time limits",
+        "retries* timeout* backoff jitter start-deadline at-most-once no-at-most-once",
+    ),
     (
         "Shards, steps and routing",
         "shards broadcast parallel tolerate no-sharding steps-file may-spawn clear-may-spawn label clear-labels sticky-key",

@@ -9,6 +9,7 @@ mod audit;
 #[cfg(feature = "server")]
 mod auth;
 mod calendar;
+mod checkpoint;
 mod cluster;
 pub(crate) mod common;
 #[cfg(feature = "server")]
@@ -129,6 +130,7 @@ enum Command {
     Job(job::JobCommand),
     Apply(job_files::Apply),
     Diff(job_files::Diff),
+    Checkpoint(checkpoint::CheckpointCommand),
     Cron(self::cron::CronCommand),
     #[command(visible_alias = "calendars")]
     Calendar(calendar::CalendarArgs),
@@ -208,6 +210,9 @@ pub fn main() -> ExitCode {
     if let Some(code) = common::init_process::run_if_pid_1() {
         return code;
     }
+    if let Some(code) = checkpoint::run_if_called_by_script() {
+        return code;
+    }
     let cli = match common::arguments::parse() {
         Ok(cli) => cli,
         Err(failure) => return report(&failure),
@@ -261,6 +266,7 @@ async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Apply(apply) => interruptible(apply.run(&global)).await,
         // Its exit code is its result.
         Command::Diff(diff) => return interruptible(diff.run(&global)).await,
+        Command::Checkpoint(checkpoint) => return checkpoint.run().await,
         Command::Cron(cron) => interruptible(cron.run(&global)).await,
         Command::Calendar(calendar) => interruptible(calendar.run(&global)).await,
         Command::Gate(gate) => interruptible(gate.run(&global)).await,

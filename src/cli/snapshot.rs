@@ -102,7 +102,7 @@ enum MissedRuns {
     /// Run none of them: started runs become DEAD and the rest SKIPPED. Use `raftsman job trigger` to run one
     Skip,
     /// Treat it as an outage: started runs run again, and each job runs once for the rest, or follows its
-    /// misfire policy
+    /// misfire policy. At-most-once jobs are treated as with `hold`
     #[value(alias = "run_once")]
     RunOnce,
     /// Suspend one-shot jobs and their workflows for review; see `raftsman job list --held`. Periodic jobs are
@@ -291,9 +291,10 @@ impl Restore {
                  directories, using `raftsman cluster add`.",
                 options.name
             ));
-            if missed == MissedPolicy::Hold {
+            // Every policy can hold at-most-once work.
+            if missed == MissedPolicy::Hold || found.head.feature_level >= pb::Job::CHECKPOINTS_LEVEL {
                 print_stderr(
-                    "Review the held jobs with `raftsman job list --held`. Release them with `raftsman job \
+                    "Review any held jobs with `raftsman job list --held`. Release them with `raftsman job \
                      bulk resume --held`, or drop them with `raftsman job bulk cancel --held`.",
                 );
             }
@@ -337,7 +338,10 @@ fn describe_missed(counts: &OverdueCounts, missed: MissedPolicy) -> String {
     let handling = match missed {
         MissedPolicy::Skip => "none of which will run; see --missed",
         MissedPolicy::Hold => "of which one-shot jobs will be held for review, and the rest will not run",
-        MissedPolicy::RunLate => "which will run late",
+        MissedPolicy::RunLate => {
+            "which will run late unless they are at most once; such one-shot jobs will be held for review, and \
+             such occurrences will not run"
+        }
     };
     format!("{}, {handling}", counted.join(", "))
 }

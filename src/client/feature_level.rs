@@ -22,6 +22,8 @@ pub(super) const WORKFLOWS: u32 = 9;
 pub(super) const GATES: u32 = 10;
 /// The feature level of on-demand jobs, of stopping a workflow with its cleanup steps, and of the options of a step.
 pub(super) const COMPOSITION: u32 = STEP_OPTIONS_LEVEL;
+/// The feature level of checkpoints, signals, at-most-once jobs and fixed delays.
+pub(super) const CHECKPOINTS: u32 = pb::Job::CHECKPOINTS_LEVEL;
 
 /// What a client has learned about its cluster's feature level.
 #[derive(Debug, Default)]
@@ -34,6 +36,9 @@ pub(super) struct KnownLevel {
 
 /// Returns the level that the job needs, if it is [`WORKFLOWS`] or a later one. A client session reports those levels.
 pub(super) fn level_of_job(job: &pb::Job) -> Option<u32> {
+    if job.uses_checkpoint_fields() {
+        return Some(CHECKPOINTS);
+    }
     if job.uses_health_fields() {
         return Some(pb::Job::HEALTH_LEVEL);
     }
@@ -51,7 +56,8 @@ pub(super) fn level_of_jobs(jobs: &[pb::Job]) -> Option<u32> {
 /// Returns the error for a request that needs a level that [`level_of_job`] returned.
 pub(super) fn unsupported(needed: u32) -> RpcError {
     match needed {
-        pb::Job::HEALTH_LEVEL.. => level_too_low(pb::Job::HEALTH_FIELDS),
+        CHECKPOINTS.. => level_too_low(pb::Job::CHECKPOINT_FIELDS),
+        pb::Job::HEALTH_LEVEL => level_too_low(pb::Job::HEALTH_FIELDS),
         COMPOSITION.. => level_too_low(&format!("on-demand jobs and {STEP_OPTIONS}")),
         GATES.. => level_too_low(GATE_FIELDS),
         _ => level_too_low("workflows, shards, labels and sticky keys"),
@@ -88,6 +94,9 @@ impl JobClient {
     /// An older JobTracker rejects the paths that it does not know, but it would drop a calendar under the path `cron`
     /// and a gate or a condition under the path `steps`.
     pub(super) async fn require_update_support(&self, values: &pb::Job) -> Result<(), ClientError> {
+        if values.uses_checkpoint_fields() {
+            return self.require_feature_level(CHECKPOINTS, pb::Job::CHECKPOINT_FIELDS).await;
+        }
         if values.uses_health_fields() {
             return self.require_feature_level(pb::Job::HEALTH_LEVEL, pb::Job::HEALTH_FIELDS).await;
         }

@@ -18,6 +18,7 @@ mod actions;
 mod batches;
 mod builder;
 mod calendars;
+mod checkpoints;
 mod counters;
 mod definition;
 mod error;
@@ -65,6 +66,7 @@ use submitter::Submitter;
 
 pub use actions::JobAction;
 pub use builder::JobClientBuilder;
+pub use checkpoints::Signal;
 pub use counters::ClientCounters;
 pub use definition::{Enqueue, Job, TypedHandle};
 pub use error::ClientError;

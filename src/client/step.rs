@@ -89,6 +89,12 @@ impl Step {
         Step::new(name, "").approval()
     }
 
+    /// Creates a step that executes nothing and waits for a signal, whose payload becomes its result.
+    /// [`Step::run_timeout`] limits the wait. It requires feature level 16.
+    pub fn wait_for_signal(name: impl Into<String>, signal: impl Into<String>) -> Step {
+        Step(pb::Step { name: name.into(), signal: Some(signal.into()), ..Default::default() })
+    }
+
     /// Creates a step whose children are workflows with these steps.
     pub fn nested(name: impl Into<String>, steps: impl IntoIterator<Item = Step>) -> Step {
         let steps = steps.into_iter().map(pb::Step::from).collect();
@@ -144,6 +150,12 @@ impl Step {
     /// Sets the retry policy of each child. Default: no retries.
     pub fn retry(mut self, retry: RetryPolicy) -> Step {
         self.0.retry = Some(retry.into());
+        self
+    }
+
+    /// Gives each child at most one execution, as [`Submit::at_most_once`](super::Submit::at_most_once) does for a job.
+    pub fn at_most_once(mut self) -> Step {
+        self.0.at_most_once = Some(true);
         self
     }
 

@@ -198,6 +198,18 @@ impl Submit {
         self.schedule(Schedule::Repeat(RepeatSchedule { interval: interval.into(), count, first: None }))
     }
 
+    /// With [`Submit::repeat`], counts each interval from the end of the previous run. It requires feature level 16.
+    pub fn fixed_delay(mut self) -> Submit {
+        let unfinished = || pb::job::Schedule::Repeat(pb::RepeatSchedule::default());
+        if let pb::job::Schedule::Repeat(repeat) = self.job.schedule.get_or_insert_with(unfinished) {
+            repeat.fixed_delay = Some(true);
+        } else {
+            let problem = "applies only to repeat jobs; remove it from this job";
+            self.invalid = Some(FieldError::new("repeat.fixed_delay", problem));
+        }
+        self
+    }
+
     /// Sets the schedule, replacing any earlier one. Default: the job runs once, immediately.
     pub fn schedule(self, schedule: Schedule) -> Submit {
         self.wire_schedule(schedule.into())
@@ -275,6 +287,13 @@ impl Submit {
     /// Sets the retry policy for failed executions. See [`Retry`] for common policies.
     pub fn retry(mut self, retry: RetryPolicy) -> Submit {
         self.job.retry = Some(retry.into());
+        self
+    }
+
+    /// Gives each run at most one execution. If that is lost or interrupted, the run becomes DEAD with an unknown
+    /// outcome. The job can neither have retries nor wait. It requires feature level 16.
+    pub fn at_most_once(mut self) -> Submit {
+        self.job.at_most_once = Some(true);
         self
     }
 
@@ -424,11 +443,12 @@ impl Submit {
         self
     }
 
-    /// Keeps an earlier calendar and shift, so that the order of the calls does not matter.
+    /// Keeps an earlier calendar, shift and fixed delay, so that the order of the calls does not matter.
     fn wire_schedule(mut self, schedule: pb::job::Schedule) -> Submit {
         match self.job.schedule.replace(schedule) {
             Some(pb::job::Schedule::Cron(old)) if !old.calendar.is_empty() || old.shift.is_some() => self
                 .with_cron("cron.calendar", |cron| (cron.calendar, cron.shift) = (old.calendar, old.shift)),
+            Some(pb::job::Schedule::Repeat(old)) if old.fixed_delay() => self.fixed_delay(),
             Some(_) | None => self,
         }
     }

@@ -606,3 +606,22 @@ async fn gate_fields_are_sent_only_after_the_feature_level_has_risen() {
     };
     assert_eq!((cron.expression.as_str(), cron.calendar.as_str(), cron.shift), ("@daily", "cn", Some(-1)));
 }
+
+#[tokio::test]
+async fn checkpoint_fields_are_sent_only_after_the_feature_level_has_risen() {
+    let (_node, jobs, client) = one_leader(&[]).await;
+    jobs.0.lock().feature_level = 15;
+    let raw = || client.submit_raw("k", "");
+    let delayed = || raw().fixed_delay().repeat(Duration::from_secs(1), None);
+    let steps = [Step::wait_for_signal("a", "go"), Step::new("a", "k").at_most_once()];
+    for submit in steps.map(|step| raw().step(step)).into_iter().chain([raw().at_most_once(), delayed()]) {
+        assert_eq!(submit.await.unwrap_err().reason(), Some(Reason::NodeBehind));
+    }
+    assert_eq!(client.retry_from_start("1.0/0").await.unwrap_err().reason(), Some(Reason::NodeBehind));
+    assert_eq!(client.signal("1.0/0", "go", 7).await.unwrap_err().reason(), Some(Reason::NodeBehind));
+
+    jobs.0.lock().feature_level = 16;
+    assert!(matches!(raw().fixed_delay().cron("@daily", "UTC").await, Err(ClientError::Wrong(_))));
+    delayed().await.unwrap();
+    assert!(jobs.0.lock().jobs[0].has_fixed_delay());
+}

@@ -172,16 +172,19 @@ impl JobUpdate {
     #[must_use]
     pub fn every(self, interval: Duration) -> JobUpdate {
         let interval = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX);
-        self.field("repeat.interval", |job| {
-            let interval = Some(duration(Millis::new(interval)));
-            let given = if let Some(pb::job::Schedule::Repeat(repeat)) = job.schedule.take() {
-                Some(repeat)
-            } else {
-                None
-            };
-            let repeat = pb::RepeatSchedule { interval, ..given.unwrap_or_default() };
-            job.schedule = Some(pb::job::Schedule::Repeat(repeat));
-        })
+        self.repeat_field("repeat.interval", |repeat| repeat.interval = Some(duration(Millis::new(interval))))
+    }
+
+    /// Sets whether the interval of a repeat job counts from the end of the previous run.
+    #[must_use]
+    pub fn fixed_delay(self, enabled: bool) -> JobUpdate {
+        self.repeat_field("repeat.fixed_delay", |repeat| repeat.fixed_delay = Some(enabled))
+    }
+
+    /// Sets whether each run gets at most one execution.
+    #[must_use]
+    pub fn at_most_once(self, enabled: bool) -> JobUpdate {
+        self.field("at_most_once", |job| job.at_most_once = Some(enabled))
     }
 
     #[must_use]
@@ -252,6 +255,17 @@ impl JobUpdate {
         })
     }
 
+    fn repeat_field(self, path: &str, set: impl FnOnce(&mut pb::RepeatSchedule)) -> JobUpdate {
+        self.field(path, |job| {
+            let mut repeat = match job.schedule.take() {
+                Some(pb::job::Schedule::Repeat(repeat)) => repeat,
+                Some(_) | None => pb::RepeatSchedule::default(),
+            };
+            set(&mut repeat);
+            job.schedule = Some(pb::job::Schedule::Repeat(repeat));
+        })
+    }
+
     pub(super) fn values(&self) -> &pb::Job {
         &self.job
     }
@@ -290,7 +304,7 @@ mod tests {
     fn schedule_setters_keep_previously_set_fields() {
         let count = |job: &mut pb::Job| {
             let first_time = Some(timestamp(Timestamp::from_millis(5_000)));
-            let repeat = pb::RepeatSchedule { count: Some(3), first_time, interval: None };
+            let repeat = pb::RepeatSchedule { count: Some(3), first_time, ..Default::default() };
             job.schedule = Some(Schedule::Repeat(repeat));
         };
         let update = JobUpdate::new().field("repeat.count", count).every(Duration::from_secs(60));

@@ -35,7 +35,7 @@ impl RetrySteps {
     }
 }
 
-fn workflows(via: CallChannel) -> WorkflowServiceClient<CallChannel> {
+pub(super) fn workflows(via: CallChannel) -> WorkflowServiceClient<CallChannel> {
     WorkflowServiceClient::new(via).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 

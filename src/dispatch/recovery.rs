@@ -32,8 +32,8 @@ pub fn is_stopped(machine: &StateMachine, run: RunId) -> Result<bool, BaseError>
     Ok(machine.tables().active_run(run)?.is_none_or(|live| live.stop.is_some()))
 }
 
-/// Rebuilds the pushes for a session's executions from the tables. Each comes with whether the execution was
-/// asked to stop.
+/// Rebuilds the pushes for a session's executions from the tables. Each comes with whether it must not be sent again,
+/// because the execution was asked to stop, has begun a wait, or is at most once and may already have started.
 pub fn executions_of(
     machine: &StateMachine,
     session: SessionId,
@@ -45,6 +45,7 @@ pub fn executions_of(
         let Some((run, _)) = tables.indexes().execution(execution) else { continue };
         let Some(live) = tables.active_run(run)? else { continue };
         let Some(spec) = tables.spec_of(run, &live)? else { continue };
+        let is_at_most_once = tables.is_at_most_once(execution)?;
         let push = Push {
             execution,
             run,
@@ -55,8 +56,10 @@ pub fn executions_of(
             attempt: live.executions,
             retries: live.retries,
             reclaims: live.reclaims,
+            has_checkpoints: live.extension.has_checkpoints,
+            checkpoint_scope: live.checkpoint_scope(run),
         };
-        found.push((push, live.stop.is_some()));
+        found.push((push, live.stop.is_some() || live.extension.wait.is_some() || is_at_most_once));
     }
     Ok(found)
 }

@@ -459,4 +459,12 @@ job_fields! {
     /// Each run must have finished this long after its scheduled time. The API shows it in the notification policy.
     [tag 31, level 15, patch 16, inherit None, metadata true]
     finish_within: Option<Millis> = None,
+
+    /// Whether a run gets at most one execution, even if that is lost.
+    [tag 32, level 16, patch 17, inherit All, metadata false]
+    at_most_once: bool = false,
+
+    /// Whether the interval of a repeat job counts from the end of the previous run. The API shows it in the schedule.
+    [tag 33, level 16, patch 18, inherit None, metadata false]
+    fixed_delay: bool = false,
 }

@@ -255,6 +255,10 @@ impl JobSpec {
         if let Err(violations) = self.retry.check() {
             errors.extend(violations.into_iter().map(|violation| violation.under("retry")));
         }
+        if self.retry.retries_max > 0 && self.extension.at_most_once {
+            let problem = "cannot be combined with retries; remove it, or set retry.retries_max to 0";
+            errors.push(FieldError::new("at_most_once", problem));
+        }
         if !self.extension.tags.is_sorted_by(|one, next| one < next) {
             errors.push(FieldError::new("tags", "are repeated or out of order; list each tag once, sorted"));
         }

@@ -9,6 +9,7 @@ mod actor;
 mod alarm;
 mod biz_log;
 mod build_commit;
+pub mod checkpoint;
 pub mod extension;
 mod field_error;
 mod flow_control;

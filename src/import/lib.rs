@@ -3,6 +3,7 @@
 //! It is pure: its inputs are the file contents and the current time. The `crontab`, `lts`, `xxl_job` and
 //! `dkron` modules interpret the rows, and `cli` submits the jobs. `holidays` reads the files of business calendars.
 
+mod at_most_once;
 mod cells;
 pub mod crontab;
 mod details;

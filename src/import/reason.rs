@@ -99,6 +99,9 @@ reasons! {
     /// The old scheduler interpreted the schedule differently from how it is written; the effective schedule
     /// is imported.
     CronAsItRan = "CRON_AS_IT_RAN",
+
+    /// The job or one of its steps has retries and keeps them, so --at-most-once does not apply to it.
+    NotAtMostOnce = "NOT_AT_MOST_ONCE",
 }
 
 /// The reasons that never occur in an import from LTS.

@@ -40,6 +40,7 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
         gate::read_fields(&mut job, &mut extension, &mut violations);
     }
     let has_level_8_fields = uses_level_8_fields(&job);
+    let has_fixed_delay = job.has_fixed_delay();
     let pb::Job {
         task_id,
         node_group,
@@ -65,6 +66,7 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
         notify,
         schedule,
         on_demand,
+        at_most_once,
         // `take_extension` and `gate::read_fields` have read the remaining fields.
         steps: _,
         on_failure: _,
@@ -140,6 +142,12 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
         if !has_schedule {
             spec.schedule = Schedule::NEVER_DUE;
         }
+    }
+    if at_most_once == Some(true) {
+        spec.extension.at_most_once = true;
+    }
+    if has_fixed_delay {
+        spec.extension.fixed_delay = true;
     }
     violations.0.extend(spec.check().err().unwrap_or_default().into_iter().map(with_protocol_path));
     if violations.0.is_empty() { Ok(spec) } else { Err(violations.0) }
@@ -347,6 +355,8 @@ impl From<JobSpec> for pb::Job {
             notify,
             finish_within,
             on_demand,
+            at_most_once,
+            fixed_delay,
             // `extension_to_pb` and `gate::write_fields` convert these fields.
             workflow: _,
             sharding: _,
@@ -390,8 +400,12 @@ impl From<JobSpec> for pb::Job {
             tags: tags.iter().map(ToString::to_string).collect(),
             notify: (notify != pb::NotifyPolicy::default()).then_some(notify),
             on_demand: on_demand.then_some(true),
+            at_most_once: at_most_once.then_some(true),
             ..workflow_fields
         };
+        if let Some(pb::job::Schedule::Repeat(repeat)) = &mut job.schedule {
+            repeat.fixed_delay = fixed_delay.then_some(true);
+        }
         if let Some(extension) = spec.extension.allocated() {
             gate::write_fields(extension, &mut job);
         }
@@ -437,6 +451,7 @@ impl From<Schedule> for pb::job::Schedule {
                 interval: Some(duration(repeat.interval)),
                 count: repeat.count.map(|count| i64::try_from(count).unwrap_or(i64::MAX)),
                 first_time: repeat.first.map(timestamp),
+                fixed_delay: None,
             }),
         }
     }
@@ -527,6 +542,13 @@ mod tests {
             JobSpec { schedule: Schedule::Repeat(repeat), ..base.clone() },
             JobSpec { schedule: Schedule::Repeat(endless), ..base.clone() },
             base.clone().into_on_demand(),
+            JobSpec {
+                schedule: Schedule::Repeat(repeat),
+                extension: JobExtension { at_most_once: true, fixed_delay: true, ..Default::default() }
+                    .into(),
+                retry: RetryPolicy::default(),
+                ..base.clone()
+            },
             JobSpec { retry: RetryPolicy { retries_max: 5, backoff: exponential }, ..base },
         ] {
             assert_eq!(parse_job(spec.clone().into(), NOW), Ok(spec));
@@ -548,7 +570,8 @@ mod tests {
             max: seconds_duration(100_000_000),
             jitter_percent: -3,
         };
-        let repeat = pb::RepeatSchedule { interval: seconds_duration(0), count: Some(-7), first_time: None };
+        let repeat =
+            pb::RepeatSchedule { interval: seconds_duration(0), count: Some(-7), ..Default::default() };
         let job = pb::Job {
             task_id: "a\nb".into(),
             node_group: String::new(),

@@ -2,7 +2,7 @@
 //! these fields and the filters on them, so clients need these checks too.
 
 use super::pb;
-use super::workflow::uses_approvers;
+use super::workflow::{uses_approvers, uses_signals_or_at_most_once};
 
 impl pb::Job {
     /// The feature level of the fields that [`pb::Job::uses_health_fields`] looks for.
@@ -11,6 +11,24 @@ impl pb::Job {
     /// Names those fields in error messages.
     #[doc(hidden)]
     pub const HEALTH_FIELDS: &'static str = "notify.finish_within and steps with approvers";
+    /// The feature level of the fields that [`pb::Job::uses_checkpoint_fields`] looks for.
+    #[doc(hidden)]
+    pub const CHECKPOINTS_LEVEL: u32 = 16;
+    /// Names those fields in error messages.
+    #[doc(hidden)]
+    pub const CHECKPOINT_FIELDS: &'static str = "at_most_once, fixed_delay and steps with a signal";
+
+    /// Returns whether the job or a step sets `at_most_once`, `fixed_delay` or `signal`.
+    #[doc(hidden)]
+    pub fn uses_checkpoint_fields(&self) -> bool {
+        self.at_most_once() || self.has_fixed_delay() || uses_signals_or_at_most_once(&self.steps)
+    }
+
+    /// Returns whether the job repeats with a fixed delay.
+    #[doc(hidden)]
+    pub fn has_fixed_delay(&self) -> bool {
+        matches!(&self.schedule, Some(pb::job::Schedule::Repeat(repeat)) if repeat.fixed_delay())
+    }
 
     /// Returns whether the job sets `notify.finish_within` or has a step with approvers.
     #[doc(hidden)]

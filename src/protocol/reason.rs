@@ -237,6 +237,14 @@ reasons! {
          maximum number of calendars."
         fix "Follow the advice in the error message. `raftsman calendar list` shows the calendars and \
          how many jobs use them."
+    CheckpointRejected "CHECKPOINT_REJECTED" FailedPrecondition 409 Never exit 6:
+        "The operation does not fit the run's checkpoints. For example, it exceeds one of their limits, \
+         reuses a name for another kind of checkpoint, or waits in an at-most-once run."
+        fix "Follow the advice in the error message. `raftsman job checkpoints` shows the run's checkpoints."
+    SignalRejected "SIGNAL_REJECTED" FailedPrecondition 409 Never exit 6:
+        "No run can take the signal. The run has ended or has too many unread signals, or the job has no \
+         active run or several."
+        fix "Name an active run. `raftsman job checkpoints` shows its unread signals."
 }
 
 impl Reason {

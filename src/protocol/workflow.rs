@@ -53,6 +53,13 @@ pub fn uses_approvers(steps: &[pb::Step]) -> bool {
     steps.iter().any(|step| !step.approvers.is_empty() || uses_approvers(&step.steps))
 }
 
+/// Returns whether any step, including nested ones, sets `signal` or `at_most_once`.
+pub fn uses_signals_or_at_most_once(steps: &[pb::Step]) -> bool {
+    steps
+        .iter()
+        .any(|step| step.signal.is_some() || step.at_most_once() || uses_signals_or_at_most_once(&step.steps))
+}
+
 /// Converts a list of steps without checking their dependencies. Returns `None` if the list is empty.
 ///
 /// # Errors
@@ -223,6 +230,8 @@ fn step(wire: pb::Step, violations: &mut Violations) -> Step {
         optional: wire.optional.unwrap_or(false),
         secrets: wire.secrets.map(|secrets| BTreeSet::from_iter(secrets.names).into_iter().collect()),
         approvers: wire.approvers,
+        signal: wire.signal,
+        at_most_once: wire.at_most_once.unwrap_or(false),
     }
 }
 
@@ -373,6 +382,8 @@ impl From<&Step> for pb::Step {
             optional: step.optional.then_some(true),
             secrets: step.secrets.clone().map(|names| pb::StepSecrets { names }),
             approvers: step.approvers.clone(),
+            signal: step.signal.clone(),
+            at_most_once: step.at_most_once.then_some(true),
         }
     }
 }

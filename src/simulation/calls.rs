@@ -100,7 +100,7 @@ impl World {
             return;
         }
         self.history.count_event(RareEvent::UnknownOutcomes);
-        if has_key && (self.healing || self.rng.percent(90)) {
+        if has_key && (self.healing || self.calling_jobs.contains_key(&call) || self.rng.percent(90)) {
             let pause = self.rng.between(5, 1_500);
             self.after(pause, SimEvent::Call { call });
         } else {
@@ -114,6 +114,10 @@ impl World {
     pub(super) fn handle_reply(&mut self, number: u64, reply: Reply) -> Result<(), CheckFailure> {
         let reply = reply.original().clone();
         self.calls.open.remove(&number);
+        if matches!(self.calls.all[&number].command, Command::Checkpoint(_)) {
+            self.handle_checkpoint_reply(number, &reply);
+            return Ok(());
+        }
         if let (Some(client), Reply::ClientOpened(session)) = (self.calls.opening.remove(&number), &reply) {
             (self.calls.sessions[client], self.calls.sequences[client]) = (Some(*session), 0);
         }

@@ -109,6 +109,18 @@ rare! {
     CalendarEdits: 0 per mille, "changes of a calendar";
     CalendarOccurrences: 0 per mille, "occurrences of calendar jobs";
     CalendarExclusions: 0 per mille, "occurrences that a calendar left out";
+    // Likewise for the seeds of checkpoints.
+    ResumedAfterLoss: 0 per mille, "executions with checkpoints of runs that had been reclaimed";
+    InheritedCheckpoints: 0 per mille, "manual retries that kept checkpoints or signals";
+    FencedCheckpoints: 0 per mille, "checkpoint calls of executions that had ended";
+    DelayedSaves: 0 per mille, "saves that arrived after a newer one";
+    Parks: 0 per mille, "executions that ended in a wait";
+    EarlySignals: 0 per mille, "signals that were received from the inbox";
+    AwaitedSignals: 0 per mille, "signals that ended a wait";
+    DuplicateSignals: 0 per mille, "signals that were sent again";
+    SignalTimeouts: 0 per mille, "waits for a signal that timed out";
+    LostWithOption: 0 per mille, "lost executions of jobs with the at-most-once option";
+    LostAfterMark: 0 per mille, "executions that were lost after the at-most-once mark";
 }
 
 const COUNT: usize = EVENTS.len();

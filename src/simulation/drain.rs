@@ -28,6 +28,9 @@ impl World {
             self.run_until(self.now + 500)?;
         }
         self.check_replicas_agree()?;
+        if self.has_checkpoints {
+            self.checkpoint_checker.end(&self.cluster.replicas[0].machine, &mut self.history)?;
+        }
         let check = if self.has_workflows { workflows::check } else { guarantees::check };
         check(&mut self.history, &self.cluster.replicas[0].machine)
     }
@@ -49,7 +52,7 @@ impl World {
         Ok(())
     }
 
-    fn machine(&self) -> &StateMachine {
+    pub(super) fn machine(&self) -> &StateMachine {
         let node = self.leader_term.as_ref().map_or(0, |leader_term| leader_term.node);
         &self.cluster.replicas[node].machine
     }
@@ -117,6 +120,7 @@ impl World {
             if self.has_gates {
                 self.reopen_gates();
             }
+            self.send_awaited_signals();
             for job in self.suspended_jobs() {
                 let (request, job, reason) = (RequestKey::None, JobRef::Id(job), String::new());
                 self.schedule_call(

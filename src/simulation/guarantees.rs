@@ -186,7 +186,8 @@ pub(super) fn check_run(
     let counted: Vec<ExecutionEnd> =
         ends.iter().copied().filter(|end| *end != ExecutionEnd::Returned).collect();
     let reclaims = counted.iter().filter(|end| matches!(end, ExecutionEnd::Reclaimed(_))).count();
-    let accepted = counted.iter().filter(|end| matches!(end, ExecutionEnd::Completed(_))).count();
+    let accepted =
+        counted.iter().filter(|end| matches!(end, ExecutionEnd::Completed(_))).count() - history.parks(run);
     if row.executions as usize != counted.len() || row.reclaims as usize != reclaims {
         return Err(format!(
             "its row counts {} executions and {} reclaims, the log gave {ends:?}",
@@ -252,7 +253,9 @@ fn check_final_state(
             rare.push((RareEvent::DeadByReclaims, 1));
             false
         }
+        (FinalState::Dead, Some(ExecutionEnd::Interrupted)) => !row.extension.outcome_unknown,
         (FinalState::Dead, _) => true,
+        (FinalState::Cancelled, _) if history.withdrawn.contains(&run) => false,
         (FinalState::Cancelled, _) if history.children.contains_key(&run) => {
             !history.may_be_cancelled_by_root(run)
         }

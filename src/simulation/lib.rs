@@ -7,7 +7,8 @@
 //! history, so a seed is a complete bug report. `RAFTSMAN_SEED=n` replays one seed and `RAFTSMAN_SEEDS=n`
 //! runs the first n. `RAFTSMAN_TRACE=42.0` prints the commands that mention that job or execution. `history`
 //! checks the log during the run, `guarantees` checks the final state, and `coverage` counts the rare events that a
-//! run must cover. The seeds from 2^32 on simulate workflows, and those from 2^33 on gates, debouncing and calendars.
+//! run must cover. The seeds from 2^32 on simulate workflows, those from 2^33 on gates, debouncing and calendars, and
+//! those from 2^34 on checkpoints, signals and at-most-once jobs.
 //!
 //! Run it with `cargo test -p raftsman-simulation`, and add `-- --include-ignored` for the slow tests.
 //!
@@ -18,6 +19,8 @@
 
 #[cfg(test)]
 mod calls;
+#[cfg(test)]
+mod checkpoints;
 #[cfg(test)]
 mod cluster;
 #[cfg(test)]

@@ -88,6 +88,9 @@ impl World {
         if self.has_workflows {
             return self.submit_workflow();
         }
+        if self.has_checkpoints {
+            return self.submit_resumable();
+        }
         if self.has_gates {
             return self.submit_gated(size);
         }
@@ -192,6 +195,9 @@ impl World {
     }
 
     fn retry_manually(&mut self) {
+        if self.has_checkpoints {
+            return self.retry_resumable();
+        }
         if !self.calls.known.is_empty() {
             let (job, _, _) = self.rng.pick(&self.calls.known).clone();
             let target = match self.rng.percent(30) {

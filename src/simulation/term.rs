@@ -193,6 +193,10 @@ impl World {
         let Some(entry) = self.cluster.entry(index) else { return Ok(()) };
         let (applied, machine) = (self.cluster.applied(index), &self.cluster.replicas[node].machine);
         self.history.entry(entry, applied)?;
+        if self.has_checkpoints {
+            let checked = self.checkpoint_checker.entry((entry, applied), machine, &mut self.history);
+            checked.map_err(|failure| format!("at {index}: {failure}"))?;
+        }
         if self.has_gates {
             let checked = self.start_checker.entry((entry, applied), machine, &mut self.history);
             checked.map_err(|failure| format!("at {index}: {failure}"))?;

@@ -11,7 +11,7 @@ use raftsman_state_machine::schema::level::NEWEST;
 
 use super::coverage::{EventCounts, RareEvent};
 use super::world::World;
-use super::{gates, workflows};
+use super::{checkpoints, gates, workflows};
 
 const STEPS: usize = 500;
 /// The default number of seeds. An unoptimised build is about ten times slower. `make long` runs more seeds.
@@ -123,15 +123,6 @@ fn simulation_upholds_the_guarantees() {
 #[test]
 #[ignore = "slow"]
 fn simulation_upholds_the_guarantees_of_workflows() {
-    // `RAFTSMAN_SEED` replays a seed of this test through the one above.
-    if env_number("RAFTSMAN_SEED").is_some() {
-        return;
-    }
-    let seeds = env_number("RAFTSMAN_SEEDS").unwrap_or(SEEDS_DEFAULT).max(SEEDS_TO_COUNT) / 8;
-    let mut covered = EventCounts::default();
-    for seed in (workflows::FIRST_SEED..).take(seeds as usize) {
-        covered.merge(&simulate_and_diagnose(seed).unwrap_or_else(|failure| panic!("{failure}")).counts);
-    }
     let required = [
         RareEvent::ChildExecutions,
         RareEvent::NestedChildren,
@@ -146,23 +137,12 @@ fn simulation_upholds_the_guarantees_of_workflows() {
         RareEvent::LeaderChanges,
         RareEvent::ReclaimsRestarted,
     ];
-    for event in required {
-        assert!(covered.of(event) >= seeds / 2, "{event:?} was too rare:\n{}", covered.report());
-    }
+    simulate_feature(workflows::FIRST_SEED, &required);
 }
 
 #[test]
 #[ignore = "slow"]
 fn simulation_upholds_the_guarantees_of_gates_and_calendars() {
-    // `RAFTSMAN_SEED` replays a seed of this test through the first one.
-    if env_number("RAFTSMAN_SEED").is_some() {
-        return;
-    }
-    let seeds = env_number("RAFTSMAN_SEEDS").unwrap_or(SEEDS_DEFAULT).max(SEEDS_TO_COUNT) / 8;
-    let mut covered = EventCounts::default();
-    for seed in (gates::FIRST_SEED..).take(seeds as usize) {
-        covered.merge(&simulate_and_diagnose(seed).unwrap_or_else(|failure| panic!("{failure}")).counts);
-    }
     let required = [
         RareEvent::GatedStarts,
         RareEvent::KeysFilled,
@@ -181,8 +161,44 @@ fn simulation_upholds_the_guarantees_of_gates_and_calendars() {
         RareEvent::CalendarExclusions,
         RareEvent::LeaderChanges,
     ];
+    simulate_feature(gates::FIRST_SEED, &required);
+}
+
+#[test]
+#[ignore = "slow"]
+fn simulation_upholds_the_guarantees_of_checkpoints() {
+    let required = [
+        RareEvent::ResumedAfterLoss,
+        RareEvent::InheritedCheckpoints,
+        RareEvent::FencedCheckpoints,
+        RareEvent::DelayedSaves,
+        RareEvent::Parks,
+        RareEvent::EarlySignals,
+        RareEvent::AwaitedSignals,
+        RareEvent::DuplicateSignals,
+        RareEvent::SignalTimeouts,
+        RareEvent::LostWithOption,
+        RareEvent::LostAfterMark,
+        RareEvent::LeaderChanges,
+        RareEvent::Crashes,
+    ];
+    simulate_feature(checkpoints::FIRST_SEED, &required);
+}
+
+/// Runs the first seeds of a feature's range, which must reach the required events.
+fn simulate_feature(first_seed: u64, required: &[RareEvent]) {
+    // `RAFTSMAN_SEED` replays these seeds through `simulation_upholds_the_guarantees`.
+    if env_number("RAFTSMAN_SEED").is_some() {
+        return;
+    }
+    let seeds = env_number("RAFTSMAN_SEEDS").unwrap_or(SEEDS_DEFAULT).max(SEEDS_TO_COUNT) / 8;
+    let mut covered = EventCounts::default();
+    for seed in (first_seed..).take(seeds as usize) {
+        covered.merge(&simulate_and_diagnose(seed).unwrap_or_else(|failure| panic!("{failure}")).counts);
+    }
+    println!("{seeds} seeds covered\n{}", covered.report());
     for event in required {
-        assert!(covered.of(event) >= seeds / 2, "{event:?} was too rare:\n{}", covered.report());
+        assert!(covered.of(*event) >= seeds / 2, "{event:?} was too rare");
     }
 }
 

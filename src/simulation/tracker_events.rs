@@ -26,7 +26,8 @@ impl World {
     pub(super) fn deliver_to_tracker(&mut self, event: SimEvent) -> Result<(), CheckFailure> {
         let (SimEvent::ToTracker { tracker, .. }
         | SimEvent::Lost { tracker, .. }
-        | SimEvent::Ended { tracker, .. }) = &event
+        | SimEvent::Ended { tracker, .. }
+        | SimEvent::JobContinues { tracker, .. }) = &event
         else {
             return Ok(());
         };
@@ -63,6 +64,7 @@ impl World {
                     })?;
                 }
             }
+            SimEvent::JobContinues { job, .. } => self.continue_job_code(job)?,
             _ => {}
         }
         Ok(())
@@ -177,7 +179,11 @@ impl World {
         if self.rng.percent(3) && !self.healing {
             self.ignores_stop.insert(execution);
         }
-        self.after(long, SimEvent::Ended { tracker, start, execution, interrupted: false });
+        if self.has_checkpoints {
+            self.begin_job_code(tracker, push)?;
+        } else {
+            self.after(long, SimEvent::Ended { tracker, start, execution, interrupted: false });
+        }
         if let Some(timeout) = push.spec.run_timeout {
             self.after(timeout.get(), SimEvent::TimedOut { tracker, start, execution });
         }

@@ -12,6 +12,7 @@ use raftsman_state_machine::Reply;
 use raftsman_state_machine::schema::command::JobPlan;
 
 use super::calls::Calls;
+use super::checkpoints::{self, CheckpointChecker, RunningJob};
 use super::cluster::{Cluster, NODES};
 use super::coverage::RareEvent;
 use super::gates::{self, StartChecker};
@@ -62,6 +63,11 @@ pub(super) enum SimEvent {
         start: u64,
         execution: ExecutionId,
         interrupted: bool,
+    },
+    /// User code continues after a checkpoint call.
+    JobContinues {
+        tracker: usize,
+        job: RunningJob,
     },
     TimedOut {
         tracker: usize,
@@ -150,6 +156,11 @@ pub(super) struct World {
     /// Whether the clients submit gated, debounced and calendar jobs.
     pub(super) has_gates: bool,
     pub(super) start_checker: StartChecker,
+    /// Whether jobs write checkpoints, receive signals and run at most once.
+    pub(super) has_checkpoints: bool,
+    pub(super) checkpoint_checker: CheckpointChecker,
+    /// The jobs that wait for the reply to a checkpoint call, by the number of the call.
+    pub(super) calling_jobs: BTreeMap<u64, RunningJob>,
 }
 
 impl World {
@@ -182,8 +193,11 @@ impl World {
             check_every,
             healing: false,
             has_workflows: (super::workflows::FIRST_SEED..gates::FIRST_SEED).contains(&seed),
-            has_gates: seed >= gates::FIRST_SEED,
+            has_gates: (gates::FIRST_SEED..checkpoints::FIRST_SEED).contains(&seed),
             start_checker: StartChecker::default(),
+            has_checkpoints: seed >= checkpoints::FIRST_SEED,
+            checkpoint_checker: CheckpointChecker::default(),
+            calling_jobs: BTreeMap::new(),
         };
         world.populate();
         world.after(1, SimEvent::Elect);
@@ -276,7 +290,10 @@ impl World {
                     self.with_tracker(tracker, |tracker, now, actions| tracker.wake(now, actions))?;
                 }
             }
-            SimEvent::ToTracker { .. } | SimEvent::Lost { .. } | SimEvent::Ended { .. } => {
+            SimEvent::ToTracker { .. }
+            | SimEvent::Lost { .. }
+            | SimEvent::Ended { .. }
+            | SimEvent::JobContinues { .. } => {
                 self.deliver_to_tracker(event)?;
             }
             SimEvent::TimedOut { tracker, start, execution } => {

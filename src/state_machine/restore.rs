@@ -5,6 +5,7 @@
 //! All of this happens before the cluster's first entry and outside its log. Nodes that join later receive
 //! the resulting tables.
 
+mod at_most_once;
 mod audit;
 mod hold;
 mod workflows;
@@ -19,6 +20,7 @@ use super::lifecycle::workflow::budget::Budget;
 use super::lifecycle::workflow::{advance, control};
 use super::schema::command::{Command, LogEntry, OfflineReason, TrackerOffline};
 use super::schema::key::Key;
+use super::schema::level::CHECKPOINTS;
 use super::schema::limits::DUE_PER_ENTRY_MAX;
 use super::schema::row::{
     ActiveRun, FinalState, HistoryRow, LoggedOperation, Recurrence, Requester, Row, SkipReason,
@@ -70,7 +72,7 @@ pub enum MissedPolicy {
     /// None of them runs. Runs that had not started are skipped, and runs that had started become dead.
     Skip,
     /// They are treated as after an outage. Runs that had started run again, and misfire policies decide
-    /// about the rest.
+    /// about the rest. At-most-once work is treated as with `Hold`.
     RunLate,
     /// One-shot jobs, including workflows, are suspended for review. Periodic jobs are treated as with `Skip`.
     Hold,
@@ -162,6 +164,10 @@ enum Phase {
     /// The workflows that remain to be stopped. This comes first, so that no step reacts to what the restore ends.
     Workflows(Vec<RunId>),
     Sessions(Vec<SessionId>),
+    /// The active runs from this one on remain to be checked for at-most-once work.
+    ProtectedRuns(RunId),
+    /// The same for the schedules.
+    ProtectedSchedules(JobId),
     Ready,
     /// The stopped workflows remain to be ended.
     Parents,
@@ -206,8 +212,21 @@ impl Restore {
                 disconnect(machine, at, sessions)?;
                 Phase::Sessions(left)
             }
+            Phase::Sessions(_) if machine.feature_level() >= CHECKPOINTS => {
+                Phase::ProtectedRuns(RunId::default())
+            }
             Phase::Sessions(_) if self.missed == MissedPolicy::RunLate => Phase::Done,
             Phase::Sessions(_) => Phase::Ready,
+            Phase::ProtectedRuns(from) => match machine
+                .apply_unlogged(at, |change| at_most_once::next_runs(change, from, self.missed))?
+            {
+                Some(next) => Phase::ProtectedRuns(next),
+                None if self.missed == MissedPolicy::RunLate => Phase::ProtectedSchedules(JobId::default()),
+                None => Phase::Ready,
+            },
+            Phase::ProtectedSchedules(from) => machine
+                .apply_unlogged(at, |change| at_most_once::next_schedules(change, from))?
+                .map_or(Phase::Done, Phase::ProtectedSchedules),
             Phase::Ready => {
                 let indexes = machine.tables.indexes();
                 let groups = indexes.ready_groups();

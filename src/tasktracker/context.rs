@@ -14,6 +14,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use super::checkpoint::CheckpointSlot;
 use super::workflow::{OutputSlot, WorkflowLink};
 use super::{BizLogger, Journal};
 
@@ -53,6 +54,9 @@ pub(super) struct StopSignal {
     cleanup_tasks: Mutex<Vec<JoinHandle<()>>>,
     /// The execution's items and steps. They share this allocation, so that other jobs need no additional one.
     pub(super) output: OutputSlot,
+    pub(super) checkpoints: CheckpointSlot,
+    /// The last reported progress and total, which each checkpoint stores.
+    pub(super) progress: Mutex<(u64, u64)>,
 }
 
 impl StopSignal {
@@ -240,6 +244,7 @@ impl JobContext {
     /// Reports progress. A `total` of 0 means unknown. If several updates are pending, only the latest is
     /// sent.
     pub fn progress(&self, done: u64, total: u64) {
+        *self.stop.progress.lock() = (done, total);
         self.journal.progress(self.execution_id(), done, total);
     }
 

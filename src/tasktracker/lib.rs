@@ -19,10 +19,11 @@
 //! fencing token.
 //!
 //! Internally, `session` makes the decisions without I/O, `run` is the main loop, `pool` runs user code,
-//! `stream` carries the gRPC messages, `journal` buffers log lines and progress, and `workflow` sends
-//! items and steps and reads inputs.
+//! `stream` carries the gRPC messages, `journal` buffers log lines and progress, `workflow` sends
+//! items and steps and reads inputs, and `checkpoint` stores results and parks runs.
 
 mod blocked_runners;
+mod checkpoint;
 mod context;
 mod endpoint;
 #[cfg(feature = "cli")]
@@ -81,6 +82,7 @@ use runner::TypedRunner;
 use session::TaskTrackerInfo;
 use workflow::WorkflowLink;
 
+pub use checkpoint::{Receive, SignalTimeout};
 pub use context::{JobContext, StopCause};
 #[doc(hidden)]
 pub use endpoint::GAUGES;
@@ -92,6 +94,9 @@ pub use journal::BizLogger;
 pub use middleware::NextRun;
 pub use resource_gate::Thresholds;
 pub use runner::{JobError, JobResult, JobRunner, RawRun, RawRunner};
+#[cfg(feature = "cli")]
+#[doc(hidden)]
+pub use shell::checkpoints as script_checkpoints;
 #[cfg(all(feature = "cli", target_os = "linux"))]
 #[doc(hidden)]
 pub use shell::run_supervisor_if_requested;

@@ -108,7 +108,7 @@ impl RunnerPool {
         let (ends, clock) = (self.ends.clone(), Arc::clone(&self.clock));
         let task = tokio::spawn(async move {
             let (result, killed) = until_killed(running, &order).await;
-            let outcome = conclude(result, logged.as_deref());
+            let outcome = conclude(result, &order, logged.as_deref());
             let interrupted = killed || order.is_observed();
             order.wait_for_cleanup().await;
             // The send fails only if the TaskTracker has stopped.
@@ -207,8 +207,9 @@ async fn until_killed(
 }
 
 /// Logs a failure and converts the result. Formatting or dropping the user's error can panic too.
-fn conclude(result: JobResult<Bytes>, logged: Option<&pb::JobPush>) -> Outcome {
+fn conclude(result: JobResult<Bytes>, stop: &StopSignal, logged: Option<&pb::JobPush>) -> Outcome {
     let convert = move || {
+        let result = stop.checkpoints.overrule(result);
         if let (Some(push), Err(error)) = (logged, &result)
             && is_failure(error)
         {

@@ -17,8 +17,8 @@ use raftsman_protocol::Payload;
 use raftsman_protocol::payload::{decode_payload, encode};
 use serde::Serialize;
 
-use super::JobContext;
 use super::excerpt::excerpt;
+use super::{JobContext, SignalTimeout};
 
 /// The return type of a runner. `?` converts any standard error.
 pub type JobResult<T = ()> = Result<T, anyhow::Error>;
@@ -171,6 +171,9 @@ fn failed(error: &anyhow::Error) -> Outcome {
         Some(JobError::Fail(_)) => error_outcome(Action::ExecuteFailed, text),
         Some(JobError::Later { after, .. }) => {
             Outcome { retry_after: after.map(Millis::from), ..error_outcome(Action::ExecuteLater, text) }
+        }
+        None if error.chain().any(|cause| cause.is::<SignalTimeout>()) => {
+            error_outcome(Action::ExecuteFailed, text)
         }
         Some(JobError::Cancelled) | None => error_outcome(Action::ExecuteException, text),
     }

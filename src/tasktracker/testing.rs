@@ -36,6 +36,7 @@ use super::runner::TypedRunner;
 use super::workflow::{InMemory, WorkflowLink};
 use super::{JobRunner, Journal, RawRunner, StopCause, TaskTrackerBuilder};
 
+pub use super::checkpoint::TestCheckpoints;
 pub use super::test_cluster::TestCluster;
 
 /// The id of every test execution.
@@ -57,6 +58,7 @@ pub struct TestJob {
     push: pb::JobPush,
     stop_after: Option<Duration>,
     inputs: Vec<pb::Input>,
+    checkpoints: Option<TestCheckpoints>,
 }
 
 /// The items and steps of an execution. Both are empty if it did not succeed. The steps are not validated.
@@ -112,7 +114,8 @@ impl Tester {
     /// # Panics
     /// Panics outside a Tokio runtime.
     pub async fn run_with_output(&self, job: TestJob) -> (TestOutcome, TestOutput) {
-        let memory = Arc::new(InMemory { inputs: job.inputs, ..InMemory::default() });
+        let checkpoints = job.checkpoints.unwrap_or_default();
+        let memory = Arc::new(InMemory { inputs: job.inputs, checkpoints, ..InMemory::default() });
         let link = WorkflowLink::in_memory(TASKTRACKER, Arc::clone(&memory));
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
         let journal = Arc::new(Journal::new(Arc::clone(&clock), BizLogLevel::Debug));
@@ -121,6 +124,7 @@ impl Tester {
         let execution = ExecutionId::from_u64(EXECUTION);
         let timeout = job.push.run_timeout.and_then(|span| raftsman_protocol::read_duration(span).ok());
         let mut push = job.push;
+        push.has_checkpoints = Some(memory.checkpoints.begin_execution());
         let payload = std::mem::take(&mut push.payload);
         pool.start(Arc::new(push), payload);
         let end = match (job.stop_after, timeout) {
@@ -195,7 +199,7 @@ impl TestJob {
             attempt: 1,
             ..pb::JobPush::default()
         };
-        TestJob { push, stop_after: None, inputs: Vec::new() }
+        TestJob { push, stop_after: None, inputs: Vec::new(), checkpoints: None }
     }
 
     #[must_use]
@@ -249,6 +253,14 @@ impl TestJob {
         let index = last.map_or(0, |last| last.index + 1);
         self.inputs.push(pb::Input { index, ..input });
         if self.push.parent.is_some() { self } else { self.step("test") }
+    }
+
+    /// Keeps the job's checkpoints in `checkpoints`, so that running the job again resumes it. By default, each
+    /// execution starts without any.
+    #[must_use]
+    pub fn checkpoints(mut self, checkpoints: &TestCheckpoints) -> TestJob {
+        self.checkpoints = Some(checkpoints.clone());
+        self
     }
 
     /// Sets the attempt number. The default is 1, the first attempt.

@@ -156,6 +156,21 @@ impl TaskTrackerService for FakeTrackerService {
         Ok(Response::new(workflow::inputs_page(&request.get_ref().page_token)))
     }
 
+    async fn write_checkpoint(
+        &self,
+        _: Request<pb::WriteCheckpointRequest>,
+    ) -> Result<Response<pb::WriteCheckpointResponse>, Status> {
+        let response = self.calls.lock().unwrap().writes.pop_front().expect("the test expects this call")?;
+        Ok(Response::new(response))
+    }
+
+    async fn read_checkpoints(
+        &self,
+        _: Request<pb::ReadCheckpointsRequest>,
+    ) -> Result<Response<pb::ReadCheckpointsResponse>, Status> {
+        Err(RpcError::not_applied(Reason::InvalidArgument, "the run has no checkpoints").into())
+    }
+
     async fn poll(&self, _: Request<pb::PollRequest>) -> Result<Response<pb::PollResponse>, Status> {
         Err(Status::unimplemented("the SDK has a stream"))
     }

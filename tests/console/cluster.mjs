@@ -156,6 +156,10 @@ export async function nginx(port, locations, upstreams = '') {
   await until('nginx responds', () => fetch(`http://127.0.0.1:${port}/`))
 }
 
+/** A TaskTracker for a cluster without authentication. Stopping it interrupts its jobs at once. */
+export const stoppableWorker = (url, group) =>
+  start(`w-${group}`, ['tasktracker', 'run', '--addr', new URL(url).host, '-g', group, '--runner', 'shell', '--script-from-payload', '--drain-timeout', '1ms'])
+
 /** A TaskTracker of a node group of that cluster. */
 export async function worker({ url, call }, group) {
   const { secret } = await call('POST', '/v1/access/tokens', { name: `w-${group}`, role: 'TASKTRACKER', node_groups: [group] })

@@ -90,6 +90,7 @@ scenario('a double click, or a second click during a slow request, retries a run
   const retry = page.locator('.run .run-details').getByRole('button', { name: 'Retry' })
   await retry.click()
   await retry.click()
+  await until('the retry is sent', () => held.length)
   await page.locator('.toasts .busy').first().waitFor()
   assert.equal(held.length, 1)
   await held[0].continue()

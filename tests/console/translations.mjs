@@ -48,6 +48,7 @@ scenario('every cron error of the server has a translation', async ({ page }) =>
 const INVALID_FIELDS = [
   { kind: '' }, { kind: 'x'.repeat(65) }, { task_id: 'a\nb' }, { need_feedback: true }, { run_timeout: '0s' }, { run_timeout: 'soon' },
   { repeat: {} }, { repeat: { interval: '1s', count: 0 } }, { repeat: { interval: '1s', count: -7 } }, { misfire: { catch_up: 0 } },
+  { at_most_once: true, retry: { retries_max: 1 } }, { repeat: { interval: '1h', fixed_delay: true }, spread: '1m' },
   { retry: { retries_max: -1 } }, { retry: { retries_max: 10001 } }, { retry: { fixed: '31d' } },
   { retry: { exponential: { initial: '0s' } } }, { retry: { exponential: { initial: '31d' } } }, { trigger_time: '1960-01-01T00:00:00Z' },
 ]

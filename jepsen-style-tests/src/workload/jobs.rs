@@ -120,7 +120,8 @@ fn repeat(rng: &mut Rng, task_id: String) -> pb::Job {
     let count = (rng.u8(..10) < 7).then(|| rng.i64(1..=30));
     let interval = Some(duration_ms(rng.u64(250..2_000)));
     let first_time = rng.bool().then(|| in_ms(rng.u64(200..2_000)));
-    one.schedule = Some(Schedule::Repeat(pb::RepeatSchedule { interval, count, first_time }));
+    one.schedule =
+        Some(Schedule::Repeat(pb::RepeatSchedule { interval, count, first_time, fixed_delay: None }));
     recurring(rng, one)
 }
 

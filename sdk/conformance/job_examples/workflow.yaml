@@ -34,3 +34,5 @@ steps:
   - {name: nested, after: first, on_failure: stop, steps: [{name: inner, kind: k}]}
   - {name: announce, kind: k, after: first, only_if: {param: env, not_equals: test}, optional: true, secrets: [key]}
   - {name: migrate, kind: k, only_if: {result_of: first, field: changed, equals: "true"}}
+  - {name: packed, signal: packed}
+  - {name: charge, kind: k, after: packed, at_most_once: true}

@@ -96,9 +96,13 @@ fn listed_requirement(service: &str, method: &str) -> Option<Requirement> {
         )
         | ("SelectionService", "ActOnJobs")
         | ("ScheduleService", "PruneJobs" | "DeclareSchedules" | "RollbackJob")
-        | ("WorkflowService", "Backfill")
+        | ("WorkflowService", "Backfill" | "Signal")
         | ("JobClientService", "Listen" | "Hear") => submit,
-        ("TaskTrackerService", "Session" | "Poll" | "Report" | "Complete" | "Return" | "Emit" | "ReadInputs") => work,
+        (
+            "TaskTrackerService",
+            "Session" | "Poll" | "Report" | "Complete" | "Return" | "Emit" | "ReadInputs" | "WriteCheckpoint"
+            | "ReadCheckpoints",
+        ) => work,
         ("AlarmService", "ListAlarms")
         | ("NodeService", "ListNodes" | "ListNodeEvents" | "ListNodeGroups" | "GetUsableSlots")
         | (
@@ -107,7 +111,7 @@ fn listed_requirement(service: &str, method: &str) -> Option<Requirement> {
             | "TailLogs",
         )
         | ("SelectionService", "SelectJobs")
-        | ("WorkflowService", "GetSteps" | "ListChildren" | "Explain")
+        | ("WorkflowService", "GetSteps" | "ListChildren" | "Explain" | "ListCheckpoints")
         | ("GateService", "ListGates" | "GetGate")
         | ("CalendarService", "ListCalendars" | "GetCalendar" | "GetCalendarMonth")
         // The handler of `ApplyJobs` requires the right to submit unless the call is a dry run.

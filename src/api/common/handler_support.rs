@@ -102,6 +102,8 @@ pub(crate) fn rejection_error(rejection: &Rejection) -> RpcError {
         Rejection::GroupInUse { .. } => Reason::GroupInUse,
         Rejection::GateConflict(_) => Reason::GateConflict,
         Rejection::CalendarConflict(_) => Reason::CalendarConflict,
+        Rejection::Checkpoint(_) => Reason::CheckpointRejected,
+        Rejection::Signal(_) => Reason::SignalRejected,
         Rejection::UnknownGate(..) => {
             let text = format!(
                 "{rejection}; check the name, create it with `raftsman gate set`, or declare its limits in a job"

@@ -1,5 +1,5 @@
 //! `TaskTrackerService`: sessions and long polls. The leader serves them, and a follower forwards them to the
-//! leader (one hop). Every JobTracker serves `Emit` and `ReadInputs` itself.
+//! leader (one hop). Every JobTracker serves the calls for items, inputs and checkpoints itself.
 
 use std::future::ready;
 
@@ -20,7 +20,7 @@ use crate::forwarding::leader_location::{LeaderLocation, locate_leader, not_lead
 use crate::forwarding::leader_router::{LeaderRouter, Route, connect};
 use crate::forwarding::peer_calls;
 use crate::long_poll::tasktracker::TaskTrackerPolls;
-use crate::services::workflow::execution;
+use crate::services::workflow::{checkpoints, execution};
 use crate::streams::session_stream::{self, Responses};
 
 type Client = TaskTrackerServiceClient<Channel>;
@@ -95,6 +95,20 @@ impl TaskTrackerService for TaskTrackerHandler {
 
     async fn emit(&self, request: Request<pb::EmitRequest>) -> RpcResult<pb::EmitResponse> {
         execution::emit(&self.tracker, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn write_checkpoint(
+        &self,
+        request: Request<pb::WriteCheckpointRequest>,
+    ) -> RpcResult<pb::WriteCheckpointResponse> {
+        checkpoints::write(&self.tracker, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn read_checkpoints(
+        &self,
+        request: Request<pb::ReadCheckpointsRequest>,
+    ) -> RpcResult<pb::ReadCheckpointsResponse> {
+        checkpoints::read(&self.tracker, request.into_inner()).await.map(Response::new)
     }
 
     async fn read_inputs(

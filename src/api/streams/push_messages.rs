@@ -54,6 +54,8 @@ fn job_push(push: Push, term: u64) -> pb::JobPush {
         term,
         trace: spec.trace.clone().map(Into::into),
         parent: spec.extension.parent.as_deref().map(pb::Parent::from),
+        has_checkpoints: push.has_checkpoints.then_some(true),
+        checkpoint_scope: push.checkpoint_scope,
     }
 }
 
@@ -81,6 +83,8 @@ mod tests {
             attempt: 1,
             retries: 0,
             reclaims: 0,
+            has_checkpoints: false,
+            checkpoint_scope: None,
         }
     }
 

@@ -48,6 +48,8 @@ records! {
     Problem PruneJobsResponse Revision RollbackJobResponse ScheduleStatus
     // Workflows.
     BackfillResponse Child ExplainResponse GetStepsResponse
+    // Checkpoints.
+    ListCheckpointsResponse SignalResponse
     // Gates.
     DeleteGateResponse Gate GetGateResponse ReleaseGateKeyResponse SetGateKeyResponse SetGateResponse
 }
@@ -194,8 +196,11 @@ mod tests {
                 ],
                 "count": 1,
                 "dismissed": false,
+                "has_checkpoints": false,
                 "has_steps": false,
                 "manual": false,
+                "outcome_unknown": false,
+                "parks": 0,
                 "reclaims": 0,
                 "result": {
                   "binary_bytes": 2

@@ -8,7 +8,8 @@ use super::time_args::TypedTime;
 const CONNECTION: [&str; 5] = ["addr", "tls", "ca_file", "token_file", "request_timeout"];
 
 /// Commands that never connect to a cluster as a client, with all their subcommands.
-const LOCAL: [&str; 13] = [
+const LOCAL: [&str; 14] = [
+    "checkpoint",
     "cluster recover",
     "completions",
     "config",
@@ -25,7 +26,7 @@ const LOCAL: [&str; 13] = [
 ];
 
 /// Commands whose output has only one format.
-const UNFORMATTED: [&str; 5] = ["completions", "dev", "help", "jobtracker", "tasktracker run"];
+const UNFORMATTED: [&str; 6] = ["checkpoint", "completions", "dev", "help", "jobtracker", "tasktracker run"];
 
 /// Returns one warning for each flag that has no effect.
 pub(crate) fn flags(line: &Invocation<'_>) -> Vec<String> {

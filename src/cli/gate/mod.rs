@@ -77,6 +77,9 @@ struct GateRef {
 
 /// Fails if the cluster would drop a field of `job` that needs [`GATES_LEVEL`] or a later one.
 pub(super) async fn require_job_support(client: &JobClient, job: &pb::Job) -> CommandResult {
+    if job.uses_checkpoint_fields() {
+        client.require_feature_level(pb::Job::CHECKPOINTS_LEVEL, pb::Job::CHECKPOINT_FIELDS).await?;
+    }
     if job.uses_health_fields() {
         client.require_feature_level(pb::Job::HEALTH_LEVEL, pb::Job::HEALTH_FIELDS).await?;
     }

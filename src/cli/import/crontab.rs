@@ -15,8 +15,7 @@ use super::super::GlobalOptions;
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::output::warn;
 use super::super::cron::Dst;
-use super::execute::execute;
-use super::job_file::JobFileFlags;
+use super::execute::{SharedFlags, execute};
 use super::report::{Origin, Report};
 
 const CRON: Origin = Origin { name: "cron", id_key: "crontab_line" };
@@ -69,7 +68,7 @@ pub(super) struct Import {
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
     #[command(flatten)]
-    job_file: JobFileFlags,
+    shared: SharedFlags,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -119,7 +118,7 @@ impl Import {
         let read_as = read_as.collect();
         let report = Report::new(CRON, plan, read_as, self.dry_run).with_warnings(warnings);
         let report = report.with_untimed_plan(without_spread, None);
-        execute(global, report, &self.files, self.report.as_deref(), &self.job_file).await
+        execute(global, report, &self.files, self.report.as_deref(), &self.shared).await
     }
 
     fn options(&self) -> Result<Options, Failure> {

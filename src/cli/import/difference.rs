@@ -33,6 +33,7 @@ pub(super) fn difference(stored: &pb::StoredJob, wanted: &pb::Job) -> Option<Not
         end_time,
         spread,
         sharding,
+        at_most_once,
         on_demand: _,
         // Only cron schedules are compared, through `cron`.
         schedule: _,
@@ -86,6 +87,7 @@ pub(super) fn difference(stored: &pb::StoredJob, wanted: &pb::Job) -> Option<Not
         ("start_time", start_time.is_some() && spec.start_time != *start_time),
         ("end_time", spec.end_time != *end_time),
         ("spread", spec.spread != *spread),
+        ("at_most_once", spec.at_most_once() != at_most_once.unwrap_or_default()),
     ];
     let names: Vec<&str> = fields.into_iter().filter_map(|(name, differs)| differs.then_some(name)).collect();
     (!names.is_empty()).then(|| {
@@ -112,10 +114,14 @@ fn is_same_step(stored: &pb::Step, wanted: &pb::Step) -> bool {
         && stored.fan_out == wanted.fan_out
         && stored.labels == wanted.labels
         && stored.sticky == wanted.sticky
+        && stored.at_most_once() == wanted.at_most_once()
 }
 
 fn is_compared(wanted: &pb::Job) -> bool {
-    cron(wanted).is_some() || wanted.start_time.or(wanted.end_time).is_some() || uses_workflow_fields(wanted)
+    cron(wanted).is_some()
+        || wanted.start_time.or(wanted.end_time).is_some()
+        || uses_workflow_fields(wanted)
+        || wanted.at_most_once()
 }
 
 fn cron(job: &pb::Job) -> Option<&pb::CronSchedule> {
@@ -139,6 +145,7 @@ mod tests {
             pb::Step { fan_out: Some(pb::step::FanOut::Broadcast(true)), ..step.clone() },
             pb::Step { labels: [("dc".to_owned(), "eu".to_owned())].into(), ..step.clone() },
             pb::Step { params: [("day".to_owned(), "1".to_owned())].into(), ..step.clone() },
+            pb::Step { at_most_once: Some(true), ..step.clone() },
             pb::Step { sticky: true, ..step },
         ] {
             let note = difference(&stored, &workflow(changed));

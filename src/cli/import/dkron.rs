@@ -11,9 +11,8 @@ use serde_json::{Value, json};
 use super::super::GlobalOptions;
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::cron::Dst;
-use super::execute::execute;
+use super::execute::{SharedFlags, execute};
 use super::file::read_bytes;
-use super::job_file::JobFileFlags;
 use super::report::{Origin, Report};
 
 const DKRON: Origin = Origin { name: "Dkron", id_key: "dkron_job" };
@@ -77,7 +76,7 @@ pub(super) struct Import {
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
     #[command(flatten)]
-    job_file: JobFileFlags,
+    shared: SharedFlags,
 }
 
 impl Import {
@@ -113,7 +112,7 @@ impl Import {
         };
         let report = Report::new(DKRON, plan, files.iter().map(file).collect(), self.dry_run);
         let report = report.with_workflows(workflows).with_untimed_plan(untimed, untimed_workflows);
-        execute(global, report, &self.files, self.report.as_deref(), &self.job_file).await
+        execute(global, report, &self.files, self.report.as_deref(), &self.shared).await
     }
 }
 

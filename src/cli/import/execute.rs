@@ -30,6 +30,17 @@ const REIMPORTS_MAX: u32 = 100;
 /// The feature level from which jobs have a description.
 const DESCRIPTION_LEVEL: u32 = 8;
 
+// The flags that all importers share. A doc comment would replace the help of the commands.
+#[derive(Debug, clap::Args)]
+pub(super) struct SharedFlags {
+    /// Never start a run twice, even if its TaskTracker is stopped or lost. Jobs that have retries keep them instead,
+    /// and are reported
+    #[arg(long)]
+    at_most_once: bool,
+    #[command(flatten)]
+    job_file: JobFileFlags,
+}
+
 /// Submits the planned jobs or writes them to a job file, unless this is a dry run, and prints the report. Fails
 /// if any row was skipped or no row was found.
 pub(super) async fn execute(
@@ -37,8 +48,12 @@ pub(super) async fn execute(
     mut report: Report,
     inputs: &[String],
     path: Option<&Path>,
-    job_file: &JobFileFlags,
+    flags: &SharedFlags,
 ) -> CommandResult {
+    let job_file = &flags.job_file;
+    if flags.at_most_once {
+        report.make_at_most_once();
+    }
     check_outputs(inputs, path, job_file.to_file.as_deref())?;
     if let Some(to_file) = job_file.to_file.as_deref() {
         report.clear_cluster_checked();

@@ -1,7 +1,7 @@
 //! Adapts an import to a cluster whose feature level is too low for some of the planned jobs.
 
 use raftsman_client::{ClientError, JobClient};
-use raftsman_protocol::Reason;
+use raftsman_protocol::{Reason, pb};
 
 use super::report::Report;
 
@@ -13,6 +13,9 @@ const TIMING_LEVEL: u32 = 10;
 /// Switches to a plan that the cluster can store. An older JobTracker would silently drop the newer fields, so this
 /// must succeed before anything is submitted.
 pub(super) async fn fit_to_cluster(client: &JobClient, report: &mut Report) -> Result<(), ClientError> {
+    if report.is_at_most_once() {
+        client.require_feature_level(pb::Job::CHECKPOINTS_LEVEL, "--at-most-once").await?;
+    }
     if report.needs_timing() && !supports(client, TIMING_LEVEL, "start times, end times and spread").await? {
         report.use_untimed_jobs();
     }

@@ -13,7 +13,7 @@ use super::super::common::output::{print_stderr, warn};
 use super::super::job_files::{FileFormat, write_jobs};
 use super::report::{JobOutcome, Report};
 
-// The flags that all importers share. A doc comment would replace the help of the commands.
+// The flags for a job file. A doc comment would replace the help of the commands.
 #[derive(Debug, clap::Args)]
 pub(super) struct JobFileFlags {
     /// Write a job file for `raftsman apply` instead of submitting; needs no cluster. The format is JSON for

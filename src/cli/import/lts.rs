@@ -10,9 +10,8 @@ use raftsman_import::{Encoding, QuoteStyle, ReadOptions};
 use super::super::GlobalOptions;
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::cron::Dst;
-use super::execute::execute;
+use super::execute::{SharedFlags, execute};
 use super::file::{Files, read_files};
-use super::job_file::JobFileFlags;
 use super::report::{Origin, Report};
 
 const LTS: Origin = Origin { name: "LTS", id_key: "lts_job_id" };
@@ -77,7 +76,7 @@ pub(super) struct Import {
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
     #[command(flatten)]
-    job_file: JobFileFlags,
+    shared: SharedFlags,
 }
 
 impl Import {
@@ -93,7 +92,7 @@ impl Import {
             return Err(Failure::usage("--time-zone", problem));
         }
         let report = Report::new(LTS, plan, files.read_as, self.dry_run).with_warnings(files.warnings);
-        execute(global, report, &self.files, self.report.as_deref(), &self.job_file).await
+        execute(global, report, &self.files, self.report.as_deref(), &self.shared).await
     }
 
     fn options(&self) -> Options {

@@ -56,6 +56,7 @@ pub(super) struct Report {
     /// Problems of the import as a whole.
     warnings: Vec<String>,
     dry_run: bool,
+    is_at_most_once: bool,
     /// The outcomes take the cluster's jobs into account. False for a job file, and for a dry run that could not read them.
     cluster_checked: bool,
     outcomes: BTreeMap<usize, JobOutcome>,
@@ -111,6 +112,7 @@ impl Report {
             files,
             warnings: Vec::new(),
             dry_run,
+            is_at_most_once: false,
             cluster_checked: !dry_run,
             outcomes: BTreeMap::new(),
         }
@@ -136,6 +138,16 @@ impl Report {
     /// Adds the plans for the same rows that use no start time, end time or spread.
     pub(super) fn with_untimed_plan(self, plan: Plan, workflows: Option<WorkflowPlan>) -> Report {
         Report { untimed_plans: Some((plan, workflows)), ..self }
+    }
+
+    /// Applies `--at-most-once`. The fallback plans stay as they are, because a cluster that needs them is rejected.
+    pub(super) fn make_at_most_once(&mut self) {
+        self.plan.make_at_most_once();
+        self.is_at_most_once = true;
+    }
+
+    pub(super) fn is_at_most_once(&self) -> bool {
+        self.is_at_most_once
     }
 
     /// Returns whether any job has a start time, an end time or a spread.
@@ -357,7 +369,8 @@ fn table_lines(entry: &Entry, result: RowOutcome<'_>) -> Vec<TableLine> {
         }),
     };
     let line = |note: &Note| TableLine {
-        repeated_note: (note.reason == Reason::NotCarried).then(|| note.message.clone()),
+        repeated_note: matches!(note.reason, Reason::NotCarried | Reason::NotAtMostOnce)
+            .then(|| note.message.clone()),
         row: row(note),
     };
     result.reason.into_iter().chain(&entry.notes).map(line).collect()

@@ -10,9 +10,8 @@ use raftsman_import::{CronZone, Encoding, QuoteStyle, ReadOptions};
 use super::super::GlobalOptions;
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::cron::Dst;
-use super::execute::execute;
+use super::execute::{SharedFlags, execute};
 use super::file::{Files, read_files};
-use super::job_file::JobFileFlags;
 use super::report::{Origin, Report};
 
 const XXL_JOB: Origin = Origin { name: "XXL-JOB", id_key: "xxl_job_id" };
@@ -76,7 +75,7 @@ pub(super) struct Import {
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
     #[command(flatten)]
-    job_file: JobFileFlags,
+    shared: SharedFlags,
 }
 
 impl Import {
@@ -100,7 +99,7 @@ impl Import {
             return Err(Failure::usage("--time-zone", problem));
         }
         let report = Report::new(XXL_JOB, plan, files.read_as, self.dry_run).with_warnings(files.warnings);
-        execute(global, report.with_workflows(workflows), &self.files, self.report.as_deref(), &self.job_file)
+        execute(global, report.with_workflows(workflows), &self.files, self.report.as_deref(), &self.shared)
             .await
     }
 

@@ -7,8 +7,8 @@ use super::super::common::connect::schedules;
 use super::super::common::json;
 use super::super::common::output::{counted, labels_text};
 use super::super::common::pagination::page_size;
-use super::shortened;
 use super::workflow_flags::TOLERATE_ALL;
+use super::{run_status, shortened};
 use crate::gate::text::limits_text;
 use crate::job_files::in_largest_unit;
 
@@ -69,6 +69,9 @@ pub(super) fn lines(job: &pb::StoredJob) -> Vec<(&'static str, String)> {
         format!("run {} at {}{in_a_row}", run.run_id, json::time(run.end_time))
     });
     let error = if summary.last_error.is_empty() { run_error(job) } else { summary.last_error.as_str() };
+    // The time of a parked one-shot job is the end of its wait, and not a further run.
+    let is_parked = job.run.as_ref().is_some_and(|run| run.parked.is_some());
+    let next_time = job.next_time.filter(|_| !is_parked || is_active_periodic(job));
     let lines = [
         ("Description:", spec.description.clone()),
         ("Owner:", spec.owner.clone()),
@@ -84,11 +87,12 @@ pub(super) fn lines(job: &pb::StoredJob) -> Vec<(&'static str, String)> {
         ("Gate:", spec.gate.as_ref().map(gate_text).unwrap_or_default()),
         ("Key:", spec.gate.as_ref().map(|gate| gate.key.clone()).unwrap_or_default()),
         ("Debounce:", spec.debounce.map(debounce_text).unwrap_or_default()),
+        ("At most once:", if spec.at_most_once() { "yes" } else { "" }.to_owned()),
         ("Schedule:", schedule_text(&spec)),
         ("Calendar:", calendar_text(&spec)),
         ("Window:", window_text(&spec)),
         ("Spread:", spread_text(&spec)),
-        ("Next run:", json::time(job.next_time)),
+        ("Next run:", json::time(next_time)),
         ("Notifies:", spec.notify.map(notify_text).unwrap_or_default()),
         ("Payload:", preview(&spec.payload, "payload")),
         ("Result:", job.run.as_ref().map(|run| preview(&run.result, "result")).unwrap_or_default()),
@@ -100,7 +104,8 @@ pub(super) fn lines(job: &pb::StoredJob) -> Vec<(&'static str, String)> {
     let problems = job.problems.iter().flat_map(|problem| {
         [("Problem:", display_message(&problem.description)), ("Fix:", problem.remedy.clone())]
     });
-    lines.into_iter().chain(problems).filter(|(_, value)| !value.is_empty()).collect()
+    let of_run = job.run.iter().flat_map(run_status::lines);
+    lines.into_iter().chain(of_run).chain(problems).filter(|(_, value)| !value.is_empty()).collect()
 }
 
 /// Returns the start of a payload or result. `field` is the value of `--raw` that prints all of it.
@@ -177,9 +182,14 @@ pub(super) fn schedule_text(spec: &pb::Job) -> String {
         Some(Cron(cron)) => format!("{} ({})", cron.expression, cron.time_zone),
         Some(Repeat(repeat)) => {
             let interval = duration_text(repeat.interval.unwrap_or_default());
+            let period = if repeat.fixed_delay() {
+                format!("{interval} after each run")
+            } else {
+                format!("every {interval}")
+            };
             match repeat.count {
-                Some(count) if count > 0 => format!("every {interval}, {count} in total"),
-                _ => format!("every {interval}"),
+                Some(count) if count > 0 => format!("{period}, {count} in total"),
+                _ => period,
             }
         }
         Some(TriggerTime(at)) => format!("once at {}", json::time(Some(*at))),

@@ -6,6 +6,7 @@ mod bulk;
 mod bulk_preview;
 mod bulk_targets;
 mod cancel;
+mod checkpoints;
 mod common_flags;
 mod delete;
 mod details;
@@ -21,8 +22,10 @@ mod resume;
 mod retry;
 mod rollback;
 mod run_counts;
+mod run_status;
 mod schedules;
 mod show;
+mod signal;
 mod step_tree;
 pub(crate) mod step_warnings;
 mod step_watch;
@@ -64,6 +67,7 @@ enum Subcommands {
     Schedules(schedules::Schedules),
     Runs(show::Runs),
     Steps(steps::Steps),
+    Checkpoints(checkpoints::Checkpoints),
     Explain(explain::Explain),
     Problems(problems::Problems),
     Approvals(problems::Approvals),
@@ -71,9 +75,10 @@ enum Subcommands {
     Update(Box<update::Update>),
     History(history::History),
     Rollback(rollback::Rollback),
-    // The aliases keep abbreviations working that `explain`, `approvals` and `backfill` would make ambiguous.
+    // The aliases keep abbreviations working that `explain`, `checkpoints`, `approvals` and `backfill` would make ambiguous.
     #[command(aliases = ["e", "ex", "exp"])]
     Export(job_files::ExportArgs),
+    #[command(alias = "c")]
     Cancel(cancel::Cancel),
     Terminate(terminate::Terminate),
     Retry(retry::Retry),
@@ -83,6 +88,7 @@ enum Subcommands {
     Trigger(trigger::Trigger),
     #[command(aliases = ["a", "ap", "app", "appr", "appro", "approv"])]
     Approve(approve::Approve),
+    Signal(signal::Signal),
     Backfill(backfill::Backfill),
     Delete(delete::Delete),
     #[command(alias = "b")]
@@ -99,6 +105,7 @@ impl JobCommand {
             Subcommands::Schedules(schedules) => schedules.run(global).await,
             Subcommands::Runs(runs) => runs.run(global).await,
             Subcommands::Steps(steps) => steps.run(global).await,
+            Subcommands::Checkpoints(checkpoints) => checkpoints.run(global).await,
             Subcommands::Explain(explain) => explain.run(global).await,
             Subcommands::Problems(problems) => problems.run(global).await,
             Subcommands::Approvals(approvals) => approvals.run(global).await,
@@ -115,6 +122,7 @@ impl JobCommand {
             Subcommands::Resume(resume) => resume.run(global).await,
             Subcommands::Trigger(trigger) => trigger.run(global).await,
             Subcommands::Approve(approve) => approve.run(global).await,
+            Subcommands::Signal(signal) => signal.run(global).await,
             Subcommands::Backfill(backfill) => backfill.run(global).await,
             Subcommands::Delete(delete) => delete.run(global).await,
             Subcommands::Bulk(bulk) => bulk.run(global).await,
@@ -156,7 +164,10 @@ fn job_row(job: &pb::StoredJob) -> Row<JsonObject> {
             match () {
                 () if job.cancel_requested => format!("{state} (cancel requested)"),
                 () if details::is_failing(job) => format!("{state} (failing)"),
-                () => state.into(),
+                () => job
+                    .run
+                    .as_ref()
+                    .map_or_else(|| state.into(), |run| run_status::state_cell(state, run, "")),
             },
             json::time(job.next_time),
             json::time(job.end_time),
@@ -208,7 +219,7 @@ fn run_row(run: &pb::Run) -> Row<JsonObject> {
         cells: vec![
             run.run_id.clone(),
             json::time(run.planned_time),
-            if why.is_empty() { state.into() } else { format!("{state} ({why})") },
+            run_status::state_cell(state, run, &why),
             run.retries.to_string(),
             run.reclaims.to_string(),
             last,

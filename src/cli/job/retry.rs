@@ -18,12 +18,16 @@ use super::workflow_flags::require_workflows;
 /// The new run keeps the original scheduled time. Given a job id, the job's last dead run is
 /// retried, unless it has already been retried or dismissed.
 ///
+/// The new run continues from the checkpoints of an unsuccessful one. A run with an unknown
+/// outcome may already have done its work, so check that first.
+///
 /// A workflow resumes: children that succeeded do not run again, and the steps that follow a
 /// repeated step are evaluated again. Use `raftsman job update` first to correct it. Retrying a
 /// successful run repeats its tolerated failures.
 ///
 /// Examples:
 ///   raftsman job retry 42.0/3 --rerun split --skip notify
+///   raftsman job retry 42.0/3 --from-start
 ///   raftsman job list --state dead -o id | xargs -rn1 raftsman job retry
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
@@ -36,6 +40,9 @@ pub(super) struct Retry {
     /// Workflows: count this top-level step as successful without running it again; repeatable
     #[arg(long, value_name = "STEP", value_parser = NonEmptyStringValueParser::new())]
     skip: Vec<String>,
+    /// Discard the run's checkpoints, signals and finished steps, and do all of its work again
+    #[arg(long, conflicts_with_all = ["rerun", "skip"])]
+    from_start: bool,
     /// Reason to record in the job log
     #[arg(long, default_value = "", hide_default_value = true)]
     reason: String,
@@ -48,9 +55,13 @@ impl Retry {
         if !self.rerun.is_empty() || !self.skip.is_empty() {
             require_workflows(&client, "--rerun and --skip").await?;
         }
+        if self.from_start {
+            client.require_feature_level(pb::Job::CHECKPOINTS_LEVEL, "--from-start").await?;
+        }
         let mut request = pb::RetryRequest {
             rerun_steps: self.rerun,
             skip_steps: self.skip,
+            from_start: self.from_start.then_some(true),
             reason: self.reason,
             idempotency: new_idempotency(),
             ..pb::RetryRequest::default()

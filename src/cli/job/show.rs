@@ -14,7 +14,7 @@ use super::super::common::time_args::{TimeBound, time_range};
 use super::super::group::warn_if_unknown;
 use super::metadata_flags::MetadataFilter;
 use super::target::{Target, job_id, target};
-use super::{JOB_COLUMNS, RUN_COLUMNS, details, job_row, run_counts, run_row, task_cell};
+use super::{JOB_COLUMNS, RUN_COLUMNS, details, job_row, run_counts, run_row, run_status, task_cell};
 
 /// The feature level from which every JobTracker knows the filter `held`.
 const HELD_FILTER_LEVEL: u32 = 12;
@@ -93,7 +93,7 @@ pub(super) struct Filter {
     /// Only jobs in this state; repeatable
     #[arg(long = "state", value_enum, ignore_case = true)]
     states: Vec<State>,
-    /// Only jobs that `snapshot restore --missed hold` suspended for review
+    /// Only jobs that `snapshot restore` suspended for review
     #[arg(long)]
     held: bool,
     /// Only jobs of this type
@@ -452,7 +452,7 @@ fn entry_row(job: &pb::StoredJob, now: Option<prost_types::Timestamp>) -> Row<Js
             task_cell(spec.task_id, job.parent.as_ref()),
             spec.node_group,
             spec.kind,
-            json::job_state(job.state()).into(),
+            run_status::state_cell(json::job_state(job.state()), &run, ""),
             json::time(run.due_time.or(job.next_time)),
             attempt.tasktracker,
             json::time(started),

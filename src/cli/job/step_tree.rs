@@ -7,7 +7,7 @@ use raftsman_protocol::{display_message, pb};
 use super::super::common::connect::workflows;
 use super::super::common::json::{self, JsonObject};
 use super::super::common::output::{Column, Output, Row, Shape, column, wide};
-use super::shortened;
+use super::{run_status, shortened};
 
 /// The maximum number of requests for nested workflows and children, which keeps a redraw cheap for the leader.
 const NESTED_READS_MAX: usize = 32;
@@ -122,10 +122,7 @@ impl StepTree {
 
     /// Describes the run as a whole in one line.
     pub(super) fn summary(&self) -> String {
-        let mut text = match &self.root.run {
-            Some(run) => format!("run {} is {}", run.run_id, json::run_state(run.state())),
-            None => "the job has no run yet".to_owned(),
-        };
+        let mut text = run_status::summary(self.root.run.as_ref());
         if !self.root.continued_by.is_empty() {
             text += &format!("; the steps are those of its retry {}", self.root.continued_by);
         }

@@ -89,6 +89,10 @@ impl Steps {
             Selection::Failed => "; no step has failed",
         };
         print_stderr(tree.summary() + note);
+        if let Some(run) = tree.root.run.as_ref().filter(|run| run.has_checkpoints) {
+            let command = global.suggested_command(format_args!("job checkpoints {}", run.run_id));
+            print_stderr(format_args!("see its checkpoints and unread signals with `{command}`"));
+        }
         if let Some(run) = tree.root.run.as_ref().filter(|run| run.state() == pb::RunState::Executing)
             && let Some(change) = super::explain::older_revision(&client, &run.run_id).await?
         {

@@ -17,7 +17,7 @@ const CLEANUP_LEVEL: u32 = 13;
 ///
 /// The execution is asked to stop, and is killed after a grace period. Given a job id, the
 /// job's active run is terminated. An on-demand job with several active runs needs a run id, and
-/// a run of it that is not executing is cancelled.
+/// a run of it that is not executing is cancelled. So is a parked run of any job.
 ///
 /// Examples:
 ///   raftsman job terminate 42.0/3 --reason 'wrong input'

@@ -28,6 +28,9 @@ use super::workflow_flags::{WorkflowFlags, require_support};
 const GATES_LEVEL_PATHS: [&str; 6] =
     ["gate", "cron.calendar", "cron.shift", "start_time", "end_time", "spread"];
 
+/// The arguments that describe other schedules than that of a repeat job.
+const NOT_REPEAT: [&str; 7] = ["cron", "dst", "calendar", "shift", "no_calendar", "at", "delay"];
+
 /// Update an active job, creating a new revision
 ///
 /// The change applies to runs that have not been dispatched. Running executions keep their
@@ -101,6 +104,12 @@ pub(super) struct Update {
     /// Repeat jobs: the interval, such as 30s, counted from the last occurrence
     #[arg(long, value_name = "DURATION", conflicts_with_all = ["at", "delay"])]
     every: Option<Millis>,
+    /// Repeat jobs: count the interval from the end of the previous run
+    #[arg(long, conflicts_with_all = NOT_REPEAT)]
+    fixed_delay: bool,
+    /// Repeat jobs: return to a fixed rate
+    #[arg(long, conflicts_with = "fixed_delay", conflicts_with_all = NOT_REPEAT)]
+    no_fixed_delay: bool,
     /// Repeat jobs: the total number of runs, or -1 for unlimited
     #[arg(long, value_name = "COUNT", allow_negative_numbers = true, conflicts_with_all = ["at", "delay"])]
     count: Option<i64>,
@@ -126,6 +135,12 @@ pub(super) struct Update {
     /// Maximum number of retries
     #[arg(long, value_name = "COUNT", allow_negative_numbers = true)]
     retries: Option<i32>,
+    /// Never start a run twice; a job that has retries also needs --retries 0
+    #[arg(long)]
+    at_most_once: bool,
+    /// Start a run again if its execution is lost or interrupted
+    #[arg(long, conflicts_with = "at_most_once")]
+    no_at_most_once: bool,
     /// Delay before a retry: fixed (30s), or exponential between two bounds (1s..1h)
     #[arg(long, value_name = "DURATION[..DURATION]", value_parser = backoff)]
     backoff: Option<Backoff>,
@@ -300,7 +315,8 @@ impl Update {
                 "applies only to cron jobs; remove --count and --first",
             ));
         }
-        if cron_zone.is_some() && (self.every.is_some() || self.count.is_some()) {
+        let fixed_delay = (self.fixed_delay || self.no_fixed_delay).then_some(self.fixed_delay);
+        if cron_zone.is_some() && (self.every.is_some() || self.count.is_some() || fixed_delay.is_some()) {
             return Err(Failure::usage("--tz", "needs --first on a repeat job: an interval has no zone"));
         }
         let mut changes = Changes {
@@ -327,6 +343,7 @@ impl Update {
             ("start_time", self.no_start),
             ("end_time", self.no_end),
             ("spread", self.no_spread),
+            ("at_most_once", self.no_at_most_once),
         ];
         let cleared = cleared.into_iter().filter(|(_, is_cleared)| *is_cleared);
         changes.paths.extend(cleared.map(|(path, _)| path.to_owned()));
@@ -354,6 +371,7 @@ impl Update {
         changes.repeat("repeat.interval", self.every, |it, every| it.interval = Some(duration(every)));
         changes.repeat("repeat.count", self.count, |it, count| it.count = Some(count));
         changes.repeat("repeat.first_time", first, |it, at| it.first_time = Some(timestamp(at)));
+        changes.repeat("repeat.fixed_delay", fixed_delay, |it, is_set| it.fixed_delay = Some(is_set));
         changes.set("trigger_time", at, |job, at| {
             job.schedule = Some(pb::job::Schedule::TriggerTime(timestamp(at)));
         });
@@ -373,6 +391,7 @@ impl Update {
         changes.set("retry.fixed", self.backoff, |job, it| {
             job.retry.get_or_insert_default().backoff = Some(it.into());
         });
+        changes.set("at_most_once", self.at_most_once.then_some(true), |job, it| job.at_most_once = Some(it));
         changes.set("run_timeout", self.timeout, |job, value| job.run_timeout = value.to_wire());
         changes.set("start_deadline", self.start_deadline, |job, value| job.start_deadline = value.to_wire());
         let needs_feedback = (self.no_feedback || self.feedback.is_some()).then_some(self.feedback.is_some());
@@ -440,60 +459,4 @@ fn update_result(response: &pb::UpdateResponse) -> CommandResult {
 }
 
 #[cfg(test)]
-mod tests {
-    use clap::Parser;
-
-    use super::*;
-
-    #[derive(Parser)]
-    struct TestCli {
-        #[command(flatten)]
-        update: Update,
-    }
-
-    fn changes(line: &str) -> Changes {
-        let words = std::iter::once("update").chain(line.split(' '));
-        TestCli::try_parse_from(words)
-            .unwrap_or_else(|error| panic!("{error}"))
-            .update
-            .changes()
-            .expect("the changes are valid")
-    }
-
-    #[test]
-    fn update_mask_lists_only_the_given_fields() {
-        let parsed =
-            changes("42.0 --tz Asia/Shanghai --cron @daily --timeout none --clear-params --retries 3");
-        let paths = ["params", "cron.expression", "cron.time_zone", "retry.retries_max", "run_timeout"];
-        assert_eq!(parsed.paths, paths);
-        let Some(pb::job::Schedule::Cron(cron)) = parsed.job.schedule else {
-            panic!("expected a cron schedule")
-        };
-        assert_eq!((cron.expression.as_str(), cron.time_zone.as_str()), ("@daily", "Asia/Shanghai"));
-        assert!(parsed.job.params.is_empty() && parsed.job.run_timeout.is_none());
-        let parsed = changes("42.0 --feedback shop");
-        assert_eq!(parsed.paths, ["need_feedback", "submit_node_group"]);
-        assert_eq!((parsed.job.need_feedback, parsed.job.submit_node_group.as_str()), (true, "shop"));
-        assert_eq!(changes("42.0 --no-feedback").paths, ["need_feedback"]);
-    }
-
-    #[test]
-    fn zone_of_a_start_time_becomes_the_zone_of_the_job_only_with_cron() {
-        let parsed = changes("42.0 --start 1970-01-01T09:00 --tz GMT+8 --no-end --shift -1");
-        assert_eq!(parsed.paths, ["start_time", "end_time", "cron.shift"]);
-        assert_eq!(parsed.job.start_time.map(|time| time.seconds), Some(3600));
-        let parsed = changes("42.0 --start 2031-01-01T09:00 --tz GMT+8 --cron @daily");
-        assert_eq!(parsed.paths, ["start_time", "cron.expression", "cron.time_zone"]);
-    }
-
-    #[test]
-    fn each_outcome_has_its_exit_code() {
-        use pb::UpdateOutcome::{AlreadyFinished, KeyTaken, NotFound, RevisionConflict, Updated};
-        let code = |outcome: pb::UpdateOutcome| {
-            let response = pb::UpdateResponse { outcome: outcome.into(), ..Default::default() };
-            update_result(&response).map_or_else(|failure| failure.exit_code(), |()| 0)
-        };
-        let outcomes = [Updated, RevisionConflict, AlreadyFinished, KeyTaken, NotFound];
-        assert_eq!(outcomes.map(code), [0, 6, 6, 6, 3]);
-    }
-}
+mod tests;

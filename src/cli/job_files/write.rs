@@ -87,6 +87,10 @@ fn without_defaults(mut job: pb::Job) -> pb::Job {
         clear(&mut cron.time_zone, "UTC".to_owned());
         clear(&mut cron.dst, i32::from(pb::DstRule::Auto));
     }
+    if let Some(pb::job::Schedule::Repeat(repeat)) = &mut job.schedule {
+        clear(&mut repeat.fixed_delay, Some(false));
+    }
+    clear(&mut job.at_most_once, Some(false));
     clear_retry_defaults(&mut job.retry, &mut job.steps);
     clear_gate_defaults(&mut job.gate, &mut job.steps);
     if !job.steps.is_empty() {

@@ -48,6 +48,7 @@ fn work_of(steps: &[pb::Step]) -> Vec<pb::Step> {
             after,
             when: step.when.max(pb::When::Success.into()),
             approval: step.approval,
+            signal: step.signal.clone().filter(|signal| !signal.is_empty()),
             fan_out: step.fan_out.clone(),
             only_if: step.only_if.clone(),
             optional: step.optional.filter(|is_optional| *is_optional),

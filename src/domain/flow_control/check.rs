@@ -1,4 +1,4 @@
-//! Validates the job fields that control when runs start: gate, debounce, calendar, start, end and spread.
+//! Validates the job fields that control when runs start: gate, debounce, calendar, start, end, spread and fixed delay.
 
 use crate::extension::Extension as _;
 use crate::limits::SPAN_MS_MAX;
@@ -11,6 +11,8 @@ const GATES_LEVEL: u32 = 10;
 const STEP_OPTIONS_LEVEL: u32 = 13;
 /// The same for `approvers`.
 const APPROVERS_LEVEL: u32 = 15;
+/// The same for `signal` and `at_most_once`.
+const SIGNALS_LEVEL: u32 = 16;
 
 impl JobSpec {
     /// The lowest feature level that knows all extension fields of the job and of its steps; 0 if it uses none.
@@ -27,6 +29,7 @@ impl JobSpec {
         }
         errors.extend(self.debounce_error());
         errors.extend(self.calendar_error());
+        errors.extend(self.fixed_delay_error());
         let periodic_fields = [
             ("start_time", fields.start.is_some()),
             ("end_time", fields.end.is_some()),
@@ -85,6 +88,20 @@ impl JobSpec {
         Some(FieldError::new(field, problem))
     }
 
+    fn fixed_delay_error(&self) -> Option<FieldError> {
+        if !self.extension.fixed_delay {
+            return None;
+        }
+        if self.job_type() != JobType::Repeat || self.is_on_demand() {
+            return Some(FieldError::new(
+                "repeat.fixed_delay",
+                "applies only to repeat jobs; remove it from this job",
+            ));
+        }
+        let problem = "cannot be combined with a fixed delay, which has no fixed times to spread; remove one of the two";
+        self.extension.spread.map(|_| FieldError::new("spread", problem))
+    }
+
     fn calendar_error(&self) -> Option<FieldError> {
         let (has_calendar, shift) = (self.extension.calendar.is_some(), self.extension.shift);
         if has_calendar && self.job_type() != JobType::Cron {
@@ -108,8 +125,11 @@ impl Workflow {
         self.steps.iter().any(uses_gate)
     }
 
-    /// The feature level that the gates, options and approvers of the steps need; 0 if there are none.
+    /// The feature level that the fields of the steps need; 0 if they are all as old as workflows.
     pub fn level(&self) -> u32 {
+        if self.uses_signals_or_at_most_once() {
+            return SIGNALS_LEVEL;
+        }
         if self.uses_approvers() {
             return APPROVERS_LEVEL;
         }

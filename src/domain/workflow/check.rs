@@ -12,6 +12,7 @@ use super::{
     Children, FanOut, ITEM_KEY_PARAM, SHARD_INDEX_PARAM, SHARD_TOTAL_PARAM, SpawnTarget, Step, Workflow,
     graph,
 };
+use crate::checkpoint::{self, limits::WAIT_MAX};
 use crate::limits::{PARAMS_BYTES_MAX, PARAMS_MAX, PAYLOAD_BYTES_MAX, SPAN_MS_MAX};
 use crate::{FieldError, JobSpec, Millis, NodeGroup, Route};
 
@@ -186,6 +187,7 @@ struct Inherited<'a> {
     secret_params: &'a BTreeMap<String, String>,
     has_sticky_key: bool,
     has_submit_node_group: bool,
+    at_most_once: bool,
 }
 
 impl<'a> Inherited<'a> {
@@ -195,6 +197,7 @@ impl<'a> Inherited<'a> {
             secret_params: job.secret_params.reveal(),
             has_sticky_key: job.extension.route.as_ref().is_some_and(|route| route.sticky_key.is_some()),
             has_submit_node_group: job.submit_node_group.is_some(),
+            at_most_once: job.extension.at_most_once,
         }
     }
 
@@ -204,6 +207,7 @@ impl<'a> Inherited<'a> {
         child.params.extend(step.params.iter().map(|(name, value)| (name.as_str(), value.len())));
         child.add_engine_params(&step.fan_out.children);
         child.has_sticky_key = step.sticky;
+        child.at_most_once |= step.at_most_once;
         child
     }
 
@@ -240,6 +244,7 @@ impl Step {
         let mut errors = self.combination_errors(inherited, origin);
         errors.extend(self.gate_errors());
         errors.extend(approvers_error(&self.approvers));
+        errors.extend(self.signal_error());
         errors.extend(self.only_if.as_ref().and_then(|condition| condition.error()));
         if let Some(names) = self.secrets.as_ref().filter(|names| names.len() > PARAMS_MAX) {
             let problem = format!("has {} names; at most {PARAMS_MAX} are allowed", names.len());
@@ -276,6 +281,15 @@ impl Step {
             (None, None) => {}
         }
         errors
+    }
+
+    fn signal_error(&self) -> Option<FieldError> {
+        if let Some(problem) = checkpoint::name_problem(self.signal.as_ref()?) {
+            return Some(FieldError::new("signal", problem));
+        }
+        let timeout = self.run_timeout.filter(|timeout| *timeout > WAIT_MAX)?;
+        let problem = format!("is {timeout}; a step can wait at most {WAIT_MAX} for a signal");
+        Some(FieldError::new("run_timeout", problem))
     }
 
     /// Finds the fields that contradict each other, or that need something which the workflow lacks.
@@ -321,6 +335,31 @@ impl Step {
                 !self.approvers.is_empty() && !self.approval,
                 "approvers",
                 "applies only to a step that needs an approval; set approval too",
+            ),
+            (
+                self.signal.is_some() && !self.only_waits(),
+                "signal",
+                "cannot be combined with a kind or nested steps; wait for the signal in a step of its own",
+            ),
+            (
+                self.signal.is_some() && self.approval,
+                "signal",
+                "cannot be combined with approval; use one step for each",
+            ),
+            (
+                self.signal.is_some() && self.gate.is_some(),
+                "signal",
+                "cannot be combined with a gate, because the step executes nothing; give the gate to its workflow",
+            ),
+            (
+                self.at_most_once && self.only_waits(),
+                "at_most_once",
+                "applies only to a step with a kind or nested steps; remove it",
+            ),
+            (
+                self.retry.retries_max > 0 && (self.at_most_once || inherited.at_most_once),
+                "retry",
+                "cannot be combined with at_most_once, which this step sets or inherits; remove one of the two",
             ),
             (
                 self.need_feedback && !inherited.has_submit_node_group,

@@ -24,6 +24,7 @@ impl Step {
             need_feedback,
             workflow,
             gate,
+            at_most_once,
             // The methods below read these fields.
             labels: _,
             sticky: _,
@@ -36,6 +37,7 @@ impl Step {
             when: _,
             approval: _,
             approvers: _,
+            signal: _,
             fan_out: _,
             only_if: _,
             optional: _,
@@ -72,6 +74,7 @@ impl Step {
         child.params.extend(params.clone());
         // A step that only waits is a workflow without steps, which succeeds as soon as it starts.
         child.extension.workflow = workflow.clone().or_else(|| kind.is_none().then(Arc::default));
+        child.extension.at_most_once = (child.extension.at_most_once || *at_most_once) && !self.only_waits();
         child.extension.may_spawn = self.child_may_spawn(parent);
         child.extension.route = self.child_route(parent, child.node_group == parent.node_group);
         child.extension.gate =

@@ -134,6 +134,12 @@ pub struct Step {
     /// The names of the only callers who may approve or reject the children. If empty, every caller may.
     #[serde(skip)]
     pub approvers: Vec<String>,
+    /// The signal for which a step without a kind waits. Its payload becomes the step's result.
+    #[serde(skip)]
+    pub signal: Option<String>,
+    /// Whether the children run at most once, even if the workflow's job does not.
+    #[serde(skip)]
+    pub at_most_once: bool,
 }
 
 /// The condition on its predecessors under which a step runs.
@@ -238,16 +244,28 @@ impl Workflow {
 
     /// Whether any step, including nested ones, sets `only_if`, `optional` or `secrets`.
     pub fn uses_step_options(&self) -> bool {
-        let mut steps = self.steps.iter();
-        steps.any(|step| {
-            step.has_options() || step.workflow.as_deref().is_some_and(Workflow::uses_step_options)
-        })
+        self.any_step(Step::has_options)
     }
 
     /// Whether any step, including nested ones, names its approvers.
     pub fn uses_approvers(&self) -> bool {
-        self.steps.iter().any(|step| {
-            !step.approvers.is_empty() || step.workflow.as_deref().is_some_and(Workflow::uses_approvers)
+        self.any_step(|step| !step.approvers.is_empty())
+    }
+
+    /// Whether any step, including nested ones, sets `signal` or `at_most_once`.
+    pub fn uses_signals_or_at_most_once(&self) -> bool {
+        self.any_step(Step::has_signal_or_at_most_once)
+    }
+
+    /// Whether any step, including nested ones, sets `at_most_once`.
+    pub fn has_at_most_once_step(&self) -> bool {
+        self.any_step(|step| step.at_most_once)
+    }
+
+    fn any_step(&self, matches: fn(&Step) -> bool) -> bool {
+        let mut steps = self.steps.iter();
+        steps.any(|step| {
+            matches(step) || step.workflow.as_ref().is_some_and(|nested| nested.any_step(matches))
         })
     }
 
@@ -317,6 +335,8 @@ impl Step {
             optional: false,
             secrets: None,
             approvers: Vec::new(),
+            signal: None,
+            at_most_once: false,
         }
     }
 
@@ -344,6 +364,10 @@ impl Step {
         self.only_if.is_some() || self.optional || self.secrets.is_some()
     }
 
+    fn has_signal_or_at_most_once(&self) -> bool {
+        self.signal.is_some() || self.at_most_once
+    }
+
     /// Whether the step has neither a kind nor nested steps.
     pub fn only_waits(&self) -> bool {
         self.kind.is_none() && self.workflow.is_none()
@@ -354,7 +378,8 @@ impl Step {
         let has_input = self.payload.is_some() || self.payload_from.is_some() || !self.params.is_empty();
         let has_settings = self.run_timeout.is_some() || !self.labels.is_empty() || !self.has_one_child();
         // The input of an approval describes what is to be approved.
-        self.only_waits() && !self.approval && (has_input || has_settings && self.delay.is_none())
+        let awaits_caller = self.approval || self.signal.is_some();
+        self.only_waits() && !awaits_caller && (has_input || has_settings && self.delay.is_none())
     }
 
     /// Whether both steps have the same condition, and take their payload and items from the same steps.
@@ -375,7 +400,8 @@ impl Step {
             _ => 0,
         };
         let nested = self.workflow.as_ref().map_or(0, |nested| nested.bytes());
-        let names: usize = self.secrets.iter().flatten().chain(&self.approvers).map(String::len).sum();
+        let names: usize =
+            self.secrets.iter().flatten().chain(&self.approvers).chain(&self.signal).map(String::len).sum();
         let options = self.only_if.as_deref().map_or(0, Condition::bytes) + names;
         self.payload.as_ref().map_or(0, Bytes::len) + texts.sum::<usize>() + times + nested + options
     }
@@ -397,6 +423,12 @@ impl JobSpec {
     /// Whether the job has steps, sharding, a route or a `may_spawn` list, all of which need feature level 9.
     pub fn uses_workflow_fields(&self) -> bool {
         self.is_workflow() || self.extension.route.is_some() || !self.extension.may_spawn.is_empty()
+    }
+
+    /// Whether the job or any of its steps, including nested ones, sets `at_most_once`.
+    pub fn has_at_most_once_work(&self) -> bool {
+        self.extension.at_most_once
+            || self.extension.workflow.as_deref().is_some_and(Workflow::has_at_most_once_step)
     }
 
     /// Returns the job's steps. A sharded or broadcast job is a workflow with one step.

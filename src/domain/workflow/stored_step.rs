@@ -1,6 +1,6 @@
 //! The stored form of a step.
 //!
-//! A step's gate, options and approvers were added after its positional format was fixed. They therefore share the tag of the last
+//! The fields from a step's gate on were added after its positional format was fixed. They therefore share the tag of the last
 //! field, whose first two values are those of an `Option`, and a step without them keeps its bytes and its hash.
 
 use std::fmt;
@@ -33,6 +33,16 @@ enum Tail {
         secrets: Option<Vec<String>>,
         approvers: Vec<String>,
     },
+    WithSignalOrAtMostOnce {
+        workflow: Option<Arc<Workflow>>,
+        gate: Option<Box<JobGate>>,
+        only_if: Option<Box<Condition>>,
+        optional: bool,
+        secrets: Option<Vec<String>>,
+        approvers: Vec<String>,
+        signal: Option<String>,
+        at_most_once: bool,
+    },
 }
 
 /// The fields that the derived encoding of [`Step`] covers.
@@ -53,6 +63,16 @@ impl<'de> Deserialize<'de> for Head<Step> {
 impl Serialize for Step {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let tail = match (self.workflow.clone(), self.gate.clone()) {
+            (workflow, gate) if self.has_signal_or_at_most_once() => Tail::WithSignalOrAtMostOnce {
+                workflow,
+                gate,
+                only_if: self.only_if.clone(),
+                optional: self.optional,
+                secrets: self.secrets.clone(),
+                approvers: self.approvers.clone(),
+                signal: self.signal.clone(),
+                at_most_once: self.at_most_once,
+            },
             (workflow, gate) if !self.approvers.is_empty() => Tail::WithApprovers {
                 workflow,
                 gate,
@@ -89,6 +109,16 @@ impl<'de> Deserialize<'de> for Step {
             Tail::WithApprovers { workflow, gate, only_if, optional, secrets, approvers } => {
                 Step { workflow, gate, only_if, optional, secrets, approvers, ..step }
             }
+            Tail::WithSignalOrAtMostOnce {
+                workflow,
+                gate,
+                only_if,
+                optional,
+                secrets,
+                approvers,
+                signal,
+                at_most_once,
+            } => Step { workflow, gate, only_if, optional, secrets, approvers, signal, at_most_once, ..step },
         })
     }
 }
@@ -109,22 +139,28 @@ impl Hash for Step {
         if !self.approvers.is_empty() {
             self.approvers.hash(state);
         }
+        if self.has_signal_or_at_most_once() {
+            (&self.signal, self.at_most_once).hash(state);
+        }
     }
 }
 
-/// Shows the options and the approvers only if they are used, so that they change no golden file.
+/// Shows the fields of later feature levels only if they are used, so that they change no golden file.
 impl fmt::Debug for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut shown = f.debug_struct("Step");
         macro_rules! show {
             ($($always:ident)*; $($option:ident)*) => {
-                let Step { $($always,)* $($option,)* approvers } = self;
+                let Step { $($always,)* $($option,)* approvers, signal, at_most_once } = self;
                 $(shown.field(stringify!($always), $always);)*
                 if self.has_options() {
                     $(shown.field(stringify!($option), $option);)*
                 }
                 if !approvers.is_empty() {
                     shown.field("approvers", approvers);
+                }
+                if self.has_signal_or_at_most_once() {
+                    shown.field("signal", signal).field("at_most_once", at_most_once);
                 }
             };
         }

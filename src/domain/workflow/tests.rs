@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::limits::{BACKFILL_TIMES_MAX, DEFINITION_BYTES_MAX, DEPTH_MAX, STEPS_MAX};
 use super::{Children, FanOut, SpawnTarget, Step, When, Workflow};
+use crate::checkpoint::limits::WAIT_MAX;
 use crate::limits::PARAMS_MAX;
 use crate::{FieldError, JobSpec, Kind, Millis, NodeGroup, RetryPolicy, Route, StepName, TaskId, Timestamp};
 
@@ -194,4 +195,43 @@ fn shards_inherit_the_sticky_key_of_their_job() {
     assert_eq!(key_of_child(Children::Shards(3)).as_deref(), Some("acme"));
     assert_eq!(key_of_child(Children::AutoShards).as_deref(), Some("acme"));
     assert_eq!(key_of_child(Children::Broadcast), None);
+}
+
+#[test]
+fn signal_step_only_waits_and_has_a_bounded_timeout() {
+    let waiting =
+        || Step { signal: Some("packed".into()), run_timeout: Some(WAIT_MAX), ..Step::new(name("a")) };
+    assert!(job(vec![waiting()]).check().is_ok() && !waiting().lacks_kind());
+    for (invalid, field) in [
+        (Step { signal: Some(String::new()), ..waiting() }, "steps[0].signal"),
+        (Step { kind: Kind::new("k").ok(), ..waiting() }, "steps[0].signal"),
+        (Step { approval: true, ..waiting() }, "steps[0].signal"),
+        (
+            Step {
+                gate: Some(Box::new(crate::JobGate::new("api".parse().unwrap(), "key".parse().unwrap()))),
+                ..waiting()
+            },
+            "steps[0].signal",
+        ),
+        (Step { at_most_once: true, ..waiting() }, "steps[0].at_most_once"),
+        (Step { run_timeout: Some(Millis::new(WAIT_MAX.get() + 1)), ..waiting() }, "steps[0].run_timeout"),
+    ] {
+        assert_eq!(fields(job(vec![invalid]).check()), [field]);
+    }
+}
+
+#[test]
+fn at_most_once_is_inherited_and_excludes_retries() {
+    let retry = RetryPolicy { retries_max: 1, ..RetryPolicy::default() };
+    let (mut once, retried) = (plain_job(), Step { retry, ..step("a", &[]) });
+    once.extension.at_most_once = true;
+    assert_eq!(fields(JobSpec { retry, ..once.clone() }.check()), ["at_most_once"]);
+    assert_eq!(fields(workflow(vec![retried.clone()]).check_returned(&once)), ["steps[0].retry"]);
+    let group = Step { at_most_once: true, ..nested(vec![retried]) };
+    assert_eq!(fields(job(vec![group.clone()]).check()), ["steps[0].steps[0].retry"]);
+
+    let inherits = |step: &Step, job: &JobSpec| step.child_spec(job, Timestamp::ZERO).extension.at_most_once;
+    assert!(inherits(&group, &plain_job()) && inherits(&step("a", &[]), &once));
+    assert!(!inherits(&step("a", &[]), &plain_job()) && !inherits(&Step::new(name("waits")), &once));
+    assert!(job(vec![nested(vec![group])]).has_at_most_once_work() && !job(many(1)).has_at_most_once_work());
 }

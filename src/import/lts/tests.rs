@@ -67,8 +67,11 @@ fn sample_covers_every_reason_that_needs_no_cluster() {
         })
         .collect();
     let cluster_reasons = [Reason::ClusterRefused, Reason::NotTried, Reason::ImportedOtherwise];
-    let elsewhere =
-        cluster_reasons.into_iter().chain([Reason::NotForJobFile]).chain(NON_LTS_REASONS).collect::<Vec<_>>();
+    let elsewhere = cluster_reasons
+        .into_iter()
+        .chain([Reason::NotForJobFile, Reason::NotAtMostOnce])
+        .chain(NON_LTS_REASONS)
+        .collect::<Vec<_>>();
     let expected = Reason::ALL.iter().filter(|reason| !elsewhere.contains(reason));
     let missing: Vec<&Reason> = expected.filter(|reason| !covered.contains(reason)).collect();
     assert!(missing.is_empty(), "no row of the sample shows {missing:?}");

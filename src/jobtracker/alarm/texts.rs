@@ -6,6 +6,7 @@ use raftsman_state_machine::schema::alarm::AlarmTransition;
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
 
 use super::AlarmView;
+use crate::health::{CHECK_BEFORE_RETRY, reports_unknown_outcome};
 
 impl AlarmView {
     /// Returns the text for a list of alarms. A failed run can still be retried after its alarm has recovered.
@@ -27,7 +28,12 @@ impl AlarmView {
         let (text, run) = (&self.row.reading.text, self.row.extension.job.as_ref().and_then(|job| job.run));
         match (self.rule, run) {
             (AlarmRule::JobFailed | AlarmRule::RunFailures, Some(run)) => {
-                format!("{text}; retry the failed run with `raftsman job retry {run}`")
+                let action = if reports_unknown_outcome(text) {
+                    CHECK_BEFORE_RETRY
+                } else {
+                    "retry the failed run with"
+                };
+                format!("{text}; {action} `raftsman job retry {run}`")
             }
             _ => text.clone(),
         }

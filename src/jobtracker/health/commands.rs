@@ -1,6 +1,6 @@
-//! Builds the commands that remove a gate's obstacle, so that they can be pasted into a shell.
+//! Builds the commands that release a waiting run, so that they can be pasted into a shell.
 
-use raftsman_domain::{Millis, NodeGroup, Rate};
+use raftsman_domain::{Millis, NodeGroup, Rate, RunId};
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState};
 use raftsman_state_machine::{GateCause, GateWait};
 
@@ -16,6 +16,12 @@ pub fn shell_word(text: &str) -> String {
 /// Formats an option. A separate value that begins with a hyphen would be taken for another option.
 pub(super) fn option(name: &str, value: &str) -> String {
     format!("{name}{}{}", if value.starts_with('-') { '=' } else { ' ' }, shell_word(value))
+}
+
+/// Returns the command that sends a signal without a payload.
+pub fn signal_command(run: RunId, signal: &str) -> String {
+    let separator = if signal.starts_with('-') { "-- " } else { "" };
+    format!("raftsman job signal {run} {separator}{}", shell_word(signal))
 }
 
 /// Returns the words that introduce the command, and the command. Where there is a choice, the command stops no work.
@@ -88,5 +94,6 @@ mod tests {
     fn names_are_quoted_for_the_shell() {
         assert_eq!(["acme", "", "Joe's $5"].map(shell_word), ["acme", "''", r"'Joe'\''s $5'"]);
         assert_eq!(["a b", "-1"].map(|key| option("--key", key)), ["--key 'a b'", "--key=-1"]);
+        assert!(signal_command(RunId::default(), "-a b").ends_with("/0 -- '-a b'"));
     }
 }

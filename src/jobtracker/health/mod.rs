@@ -23,9 +23,9 @@ use raftsman_state_machine::{BaseError, Indexes, LoadSnapshot, Rows, RunState};
 use crate::JobTracker;
 use wait_reasons::WaitExplainer;
 
-pub use commands::shell_word;
+pub use commands::{shell_word, signal_command};
 pub(crate) use problem::format_duration;
-pub use problem::{Condition, Problem};
+pub use problem::{CHECK_BEFORE_RETRY, Condition, Problem, reports_unknown_outcome};
 pub use search::{Found, Search};
 
 /// How many active runs of one job are examined, starting with the oldest.

@@ -15,6 +15,15 @@ const SUBJECT_CHARS_KEPT: usize = 120;
 /// How much of the description an alarm keeps even if its command is very long.
 const DESCRIPTION_BYTES_MIN: usize = 128;
 
+/// The words that introduce the retry of a run whose outcome is unknown.
+pub const CHECK_BEFORE_RETRY: &str = "check whether the work was done, and only if it was not, retry it with";
+
+/// Whether the error is that of a lost at-most-once execution, or of a step or workflow that failed because of one. Alarms,
+/// run summaries and steps store only the error's text.
+pub fn reports_unknown_outcome(error: &str) -> bool {
+    error.contains("the outcome is unknown")
+}
+
 /// The kinds of problems, the most urgent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Condition {

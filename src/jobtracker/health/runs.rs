@@ -14,9 +14,9 @@ use raftsman_state_machine::schema::row::{
 use raftsman_state_machine::schema::run_summary::ERROR_EXCERPT_BYTES_MAX;
 use raftsman_state_machine::schema::workflow::{Halt, StepRow, StepState, WorkflowId};
 
-use super::wait_reasons::WaitExplanation;
+use super::wait_reasons::{WaitDetail, WaitExplanation};
 use super::waits::Wait;
-use super::{Condition, Health, Problem, format_duration, read_indexes};
+use super::{Condition, Health, Problem, format_duration, read_indexes, signal_command};
 
 /// How many descendants of one run are examined.
 const DESCENDANTS_MAX: usize = 1_000;
@@ -70,6 +70,15 @@ struct Tree {
     /// A run that waits without a problem, and whether an operator caused that.
     waiting: Option<(RunId, WaitExplanation, bool)>,
     examined: usize,
+}
+
+impl Tree {
+    /// Returns the command that releases the waiting run, if it waits for a signal and nothing executes.
+    fn signal_command(&self) -> Option<String> {
+        let (run, why, _) = self.waiting.as_ref().filter(|_| self.executing.is_none())?;
+        let Some(WaitDetail::Signal(signal)) = &why.detail else { return None };
+        Some(signal_command(*run, signal))
+    }
 }
 
 impl Health<'_> {
@@ -260,7 +269,11 @@ impl Health<'_> {
         is_paused: bool,
     ) -> Result<Option<Problem>, BaseError> {
         let (run, is_explained) = (root.run, !tree.problems.is_empty());
+        // A run that snoozes again and again has only short executions and waits, so its whole age counts.
+        let blocks_by_parking =
+            (live.extension.parks > 0 || live.parked().is_some()) && root.blocks_schedule && !is_paused;
         let since = match &live.state {
+            _ if blocks_by_parking => live.created,
             ActiveState::Executing { since, .. } => *since,
             ActiveState::Parent(parent) => parent.since,
             ActiveState::Ready { since } if live.periodic && !is_paused => {
@@ -279,7 +292,8 @@ impl Health<'_> {
         };
         let threshold = own_limit.unwrap_or(self.late_after);
         let description = format!(
-            "run {run} has been running for {} (threshold: {}){}{}",
+            "run {run} has been {} for {} (threshold: {}){}{}",
+            if blocks_by_parking { "active" } else { "running" },
             format_duration(running),
             format_duration(threshold),
             root.effect_on_schedule(),
@@ -296,7 +310,10 @@ impl Health<'_> {
                 return Ok(Some(Problem { rule: None, ..problem }));
             }
         }
-        Ok(Some(problem.advise("check its log, or stop it with", format!("raftsman job terminate {run}"))))
+        Ok(Some(match tree.signal_command() {
+            Some(command) => problem.advise("terminate the run, or send the signal with", command),
+            None => problem.advise("check its log, or stop it with", format!("raftsman job terminate {run}")),
+        }))
     }
 
     fn late_start(
@@ -342,7 +359,10 @@ impl Health<'_> {
                 Problem { description: format!("{}; {}", problem.description, cause.description), ..problem }
                     .advise(cause.action.clone(), cause.command.clone())
             }
-            None => problem,
+            None => match tree.signal_command() {
+                Some(command) => problem.advise("send the signal with", command),
+                None => problem,
+            },
         }))
     }
 

@@ -10,7 +10,9 @@ use raftsman_state_machine::schema::run_summary::RunSummaryRow;
 use raftsman_state_machine::{BaseError, Order, RunState};
 
 use super::commands::shell_word;
-use super::{Condition, Health, Problem, format_duration, read_indexes};
+use super::{
+    CHECK_BEFORE_RETRY, Condition, Health, Problem, format_duration, read_indexes, reports_unknown_outcome,
+};
 
 /// How many of a job's newest runs are searched for its last outcome.
 const NEWEST_RUNS_MAX: usize = 4;
@@ -29,8 +31,12 @@ impl Problem {
         let detail = if error.is_empty() { String::new() } else { format!(": {error}") };
         let description = format!("run {run} failed{times}{detail}");
         let problem = Problem::new((Condition::Failed, "failed"), (run.job, spec), at, description);
-        Problem { run: Some(run), error, ..problem }
-            .advise("fix the cause, and retry it with", format!("raftsman job retry {run}"))
+        let action = if reports_unknown_outcome(&error) {
+            CHECK_BEFORE_RETRY
+        } else {
+            "fix the cause, and retry it with"
+        };
+        Problem { run: Some(run), error, ..problem }.advise(action, format!("raftsman job retry {run}"))
     }
 
     fn advise_trigger(self) -> Problem {

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use raftsman_domain::{Identity, Kind, Labels, NodeGroup, RunId, Timestamp};
 use raftsman_protocol::{pb, timestamp};
+use raftsman_state_machine::schema::checkpoint::RunWait;
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState, Hold};
 use raftsman_state_machine::{
     BaseError, GateCause, GateWait, JobView, LoadSnapshot, Rows, RunState, RunView, TrackerView,
@@ -36,6 +37,10 @@ pub enum WaitDetail {
     ShuttingDown,
     Sticky,
     Gate(GateWait),
+    /// The run snoozes, or waits for a time.
+    Parked,
+    /// The run waits for the signal with this name.
+    Signal(String),
 }
 
 /// What a ready run requires of a TaskTracker.
@@ -122,6 +127,7 @@ impl<'a> WaitExplainer<'a> {
         let suspended_since = view.row.suspended_since().filter(|_| !active.despite_suspend);
         Ok(match (&active.state, suspended_since) {
             (ActiveState::Executing { .. }, _) => None,
+            (ActiveState::Waiting { .. }, _) if active.parked().is_some() => active.parked().map(parked),
             (ActiveState::Waiting { .. }, _) if active.is_queued() => {
                 let sentence = "this retry starts when the earlier runs of its job have ended".to_owned();
                 Some(WaitExplanation::new(pb::WaitReason::Retry, sentence))
@@ -226,6 +232,17 @@ impl<'a> WaitExplainer<'a> {
         self.ready.borrow_mut().insert(demand, reason.clone());
         Ok(reason)
     }
+}
+
+pub(super) fn parked(wait: &RunWait) -> WaitExplanation {
+    let RunWait { name, signal, since, until } = wait;
+    let sentence = match signal {
+        Some(signal) => format!("it waits for signal {signal:?} until {until}"),
+        None if name.is_empty() => format!("it snoozes until {until}"),
+        None => format!("it waits at checkpoint {name:?} until {until}"),
+    };
+    let detail = signal.clone().map_or(WaitDetail::Parked, WaitDetail::Signal);
+    WaitExplanation::new(pb::WaitReason::NotDue, sentence).since(*since).until(*until).because(detail)
 }
 
 /// Names the gate in a reason whose counts of slots stay valid.

@@ -9,10 +9,10 @@ use raftsman_state_machine::{BaseError, GateCause, HaltedKey, RunState};
 
 use super::commands::{self, option, shell_word};
 use super::runs::Root;
-use super::wait_reasons::{WaitDetail, WaitExplanation, label_list};
+use super::wait_reasons::{WaitDetail, WaitExplanation, label_list, parked};
 use super::{Condition, Health, Problem};
 
-/// What a run that is ready or suspended waits for.
+/// What a run that is ready, parked or suspended waits for.
 pub(super) enum Wait {
     /// The wait ends by itself, as the queue for a slot or a permit does.
     Ordinary(WaitExplanation),
@@ -22,15 +22,14 @@ pub(super) enum Wait {
 }
 
 impl Health<'_> {
-    /// Classifies the wait of `root` or of one of its descendants. Returns `None` if the run waits only for a time, or
-    /// does not wait.
+    /// Classifies the wait of `root` or of one of its descendants. Returns `None` if the run waits only for its due time
+    /// or a retry, or does not wait.
     pub(super) fn wait(&self, root: &Root, run: RunId, live: &ActiveRun) -> Result<Option<Wait>, BaseError> {
         let since = match live.state {
             ActiveState::Ready { since } => since,
             ActiveState::Suspended { .. } => live.created,
-            ActiveState::Waiting { .. } | ActiveState::Executing { .. } | ActiveState::Parent(_) => {
-                return Ok(None);
-            }
+            ActiveState::Waiting { .. } => return Ok(live.parked().map(parked).map(Wait::Ordinary)),
+            ActiveState::Executing { .. } | ActiveState::Parent(_) => return Ok(None),
         };
         let Some(view) = self.rows.job_view(run.job)? else { return Ok(None) };
         let Some(why) = self.waits.explain_run(&view, run, live)? else { return Ok(None) };

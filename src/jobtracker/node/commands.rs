@@ -169,7 +169,9 @@ impl JobTracker {
     ) -> Result<AdmissionPermit, CommandError> {
         let adds_jobs = matches!(command.innermost(), Command::Submit(_) | Command::ApplyJobs(_));
         // Output takes disk space like a submit. Quotas do not apply to it, because its job was already admitted.
-        let adds_output = matches!(command.innermost(), Command::BizLog(_) | Command::Emit(_));
+        // A checkpoint is accepted like a result, because rejecting it would repeat finished work.
+        let adds_output =
+            matches!(command.innermost(), Command::BizLog(_) | Command::Emit(_) | Command::Signal(_));
         if self.lacks_disk_space() && (adds_jobs || adds_output) {
             let message = messages::disk_low(self.shared.options.disk_free_min_percent);
             return Err(CommandError::DiskLow { message });

@@ -9,10 +9,14 @@ use raftsman_domain::{
     JobGate, JobSpec, Millis, MisfirePolicy, OnConflict, OnFailure, RepeatSchedule, RetryPolicy, Schedule,
     Step, Timestamp, When, Workflow,
 };
+use raftsman_state_machine::schema::checkpoint::CheckpointOperation;
 
 use crate::rng::Rng;
 
 const EVENTS: usize = 26;
+/// How many events about checkpoints a story gets in addition, if it has any.
+const CHECKPOINT_EVENTS: usize = 5;
+pub(super) const SIGNAL: &str = "packed";
 pub(super) const WAYS: [Way; 4] = [Way::Update, Way::Replace, Way::Apply, Way::Rollback];
 pub(super) const SHAPES: [Shape; 6] =
     [Shape::Plain, Shape::Shards, Shape::Broadcast, Shape::Steps, Shape::Nested, Shape::Returned];
@@ -55,6 +59,10 @@ pub(super) enum Event {
     Resume,
     Trigger,
     Retry,
+    RetryFromStart,
+    /// Every execution writes this checkpoint, and ends if its run is to be parked.
+    Checkpoint(CheckpointOperation),
+    Signal,
     /// Submits another job with the same gate and key.
     Rival,
     Upgrade,
@@ -90,6 +98,37 @@ impl Case {
         Case { seed, spec, shape, holidays: holidays(rng), is_upgraded, events }
     }
 
+    /// Adds the fields and events of feature level 16 to some of the stories that do not begin before an upgrade.
+    pub(super) fn with_checkpoints(mut self) -> Case {
+        let (rng, spec) = (&mut Rng::new(!self.seed), &mut self.spec);
+        if self.is_upgraded || rng.percent(50) {
+            return self;
+        }
+        let has_interval = matches!(spec.schedule, Schedule::Repeat(_)) && !spec.is_on_demand();
+        spec.extension.fixed_delay = has_interval && spec.extension.spread.is_none();
+        match spec.extension.workflow.as_mut().map(Arc::make_mut) {
+            Some(workflow) if self.shape == Shape::Steps => {
+                workflow.steps[1].at_most_once = rng.percent(50);
+                workflow.steps.push(Step { kind: None, signal: Some(SIGNAL.into()), ..step("inbox", &[]) });
+            }
+            Some(_) => {}
+            None => spec.extension.at_most_once = spec.retry.retries_max == 0 && rng.percent(40),
+        }
+        let events = [
+            Event::Checkpoint(CheckpointOperation::Result("7".into())),
+            Event::Checkpoint(CheckpointOperation::Wait(hours(7))),
+            Event::Checkpoint(CheckpointOperation::Snooze(hours(7))),
+            Event::Checkpoint(CheckpointOperation::Receive { signal: SIGNAL.into(), timeout: hours(30) }),
+            Event::Checkpoint(CheckpointOperation::AtMostOnce),
+            Event::Signal,
+            Event::RetryFromStart,
+        ];
+        for _ in 0..CHECKPOINT_EVENTS {
+            self.events.insert(rng.below(EVENTS), rng.pick(&events).clone());
+        }
+        self
+    }
+
     pub(super) fn without_edits(&self) -> Case {
         let unedited = |event: &Event| match event {
             Event::Edit(..) => None,
@@ -107,6 +146,7 @@ impl fmt::Display for Case {
         writeln!(f, "RAFTSMAN_SEED={seed}: {shape:?} {:?}, upgraded: {is_upgraded}", spec.schedule)?;
         write!(f, "{:?}, overlap: {overlaps}, deadline: {:?}, ", spec.misfire, spec.start_deadline)?;
         writeln!(f, "shift: {}, spread: {:?}, holidays: {holidays:?}", fields.shift, fields.spread)?;
+        writeln!(f, "fixed delay: {}, at most once: {}", fields.fixed_delay, fields.at_most_once)?;
         write!(f, "{events:?}")
     }
 }

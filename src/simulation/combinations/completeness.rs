@@ -12,7 +12,7 @@ use super::case::{SHAPES, WAYS};
 
 pub(super) fn required() -> impl Iterator<Item = String> {
     let states = "timed cron repeat on-demand gated shifted paused unplanned overdue delayed waiting retrying ready \
-                  suspended executing parent approval";
+                  suspended executing parent approval parked fixed-delay at-most-once";
     let labels = states.split(' ').map(str::to_owned).chain(SHAPES.map(|shape| format!("{shape:?}")));
     let one_shot =
         ["Update real-time", "Rollback real-time", "Apply real-time", "Apply ended"].map(str::to_owned);
@@ -37,6 +37,8 @@ pub(super) fn states(
         |time: fn(&PeriodicRow) -> Option<Timestamp>| row.and_then(time).is_some_and(|time| time <= now);
     let of_job = [
         (job_type, true),
+        ("fixed-delay", spec.extension.fixed_delay),
+        ("at-most-once", spec.has_at_most_once_work()),
         ("gated", spec.extension.gate.is_some()),
         ("shifted", spec.extension.shift != 0),
         ("approval", spec.extension.workflow.iter().flat_map(|workflow| &workflow.steps).any(has_approval)),
@@ -47,6 +49,7 @@ pub(super) fn states(
         ("ended", row.is_none() && runs.is_empty()),
     ];
     let of_runs = runs.iter().map(|(_, run)| match run.state {
+        ActiveState::Waiting { .. } if run.parked().is_some() => "parked",
         ActiveState::Waiting { .. } if run.executions > 0 => "retrying",
         ActiveState::Waiting { .. } => "waiting",
         ActiveState::Ready { .. } => "ready",
@@ -74,6 +77,7 @@ pub(super) fn has_same_work(old: &JobSpec, new: &JobSpec) -> bool {
         description: _, owner: _, tags: _, notify: _, calendar, end,
         // The cases vary these.
         workflow: _, sharding: _, parent: _, gate: _, debounce: _, shift: _, start: _, spread: _, on_demand: _,
+        fixed_delay: _, at_most_once: _,
         // These have no state that an edit could lose.
         actor: _, route: _, may_spawn: _, finish_within: _,
     } = &**extension;
@@ -85,7 +89,7 @@ fn has_approval(step: &Step) -> bool {
     let Step {
         // The cases vary these.
         approval, workflow, name: _, kind: _, retry: _, after: _, when: _, delay: _, fan_out: _, only_if: _, optional: _,
-        secrets: _,
+        secrets: _, signal: _, at_most_once: _,
         // These are copied to children, which an edit of their root does not touch.
         node_group: _, content_type: _, payload: _, payload_from: _, params: _, priority: _, run_timeout: _,
         start_deadline: _, labels: _, sticky: _, may_spawn: _, need_feedback: _, gate: _, approvers: _,
@@ -108,6 +112,7 @@ pub(super) fn may_edit(command: &Command) -> bool {
         | C::SilenceAlarm(_) | C::RaiseLevel(_) | C::SetToken(_) | C::Note(_) | C::Purge(_) | C::Dismiss(_)
         | C::PruneJobs(_) | C::TriggerWith(_) | C::SetTarget(_) | C::SetJobAlarms(_) | C::Emit(_)
         | C::RetrySteps(_) | C::TrackerOnlineWith(_) | C::ChangeGate(_) | C::SetCalendar(_)
-        | C::StopWorkflow(_) | C::TrackerStopping(_) | C::ChangeScheduleSet(_) => false,
+        | C::StopWorkflow(_) | C::TrackerStopping(_) | C::ChangeScheduleSet(_) | C::Checkpoint(_) | C::Signal(_)
+        | C::RetryFromStart(_) => false,
     }
 }

@@ -12,12 +12,12 @@ mod world;
 
 use std::collections::BTreeSet;
 
-use raftsman_state_machine::schema::level::NEWEST;
+use raftsman_state_machine::schema::level::{CHECKPOINTS, NEWEST};
 
 use case::Case;
 use world::World;
 
-const SEEDS_DEFAULT: u64 = 200;
+const SEEDS_DEFAULT: u64 = 230;
 /// The most failures that are listed.
 const FAILURES_MAX: usize = 30;
 
@@ -30,6 +30,7 @@ fn unrelated_edit_does_not_matter() {
     let (mut reached, mut failures) = (BTreeSet::new(), Vec::new());
     for seed in seeds.clone() {
         let case = Case::generate(seed);
+        let case = if level >= CHECKPOINTS { case.with_checkpoints() } else { case };
         if difference(&case, level, &mut reached).is_some() {
             failures.push(report(case, level));
         }
@@ -38,7 +39,7 @@ fn unrelated_edit_does_not_matter() {
         }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
-    if seeds.end - seeds.start >= SEEDS_DEFAULT {
+    if seeds.end - seeds.start >= SEEDS_DEFAULT && level == NEWEST {
         let missing: Vec<_> = completeness::required().filter(|state| !reached.contains(state)).collect();
         assert!(missing.is_empty(), "no edit reached {missing:?}");
     }

@@ -9,6 +9,7 @@ use raftsman_domain::{
     Outcome, Position, RunId, Schedule, SessionId, Timestamp, WorkCalendar,
 };
 use raftsman_state_machine::schema::calendar::SetCalendar;
+use raftsman_state_machine::schema::checkpoint::{CheckpointOperation, Signal, WriteCheckpoint};
 use raftsman_state_machine::schema::command::{
     Complete, Completion, Dispatch, JobOperation, JobRef, Plan, RaiseLevel, RequestKey, Retry, RetryTarget,
     Return, Submit, TrackerOnline, Update,
@@ -22,7 +23,7 @@ use raftsman_state_machine::{
     Command, EmptyBaseStore, Key, LogEntry, Order, Reply, RunState, RunView, StateMachine,
 };
 
-use super::case::{Case, Event, Field, Shape, Way, hours, job, step, time, workflow};
+use super::case::{Case, Event, Field, SIGNAL, Shape, Way, hours, job, step, time, workflow};
 use super::completeness;
 
 const SLOTS: u32 = 256;
@@ -119,7 +120,10 @@ impl World {
             Event::Suspend => _ = self.run(Command::Suspend(operation(self.job))),
             Event::Resume => _ = self.run(Command::Resume(operation(self.job))),
             Event::Trigger => _ = self.run(Command::Trigger(operation(self.job))),
-            Event::Retry => self.retry(),
+            Event::Retry => self.retry(Command::Retry),
+            Event::RetryFromStart => self.retry(Command::RetryFromStart),
+            Event::Checkpoint(operation) => self.write_checkpoints(operation),
+            Event::Signal => self.signal(),
             Event::Rival => {
                 let mut rival = JobSpec { priority: 0, ..job("rival") };
                 rival.extension.gate.clone_from(&self.previous.extension.gate);
@@ -255,8 +259,12 @@ impl World {
         let describe = |push: &Push| {
             let place = push.spec.extension.parent.as_ref().map(|parent| (&parent.step, parent.index));
             format!(
-                "{}: {} {place:?} of {}, attempt {}",
-                self.now, push.spec.task_id, push.planned, push.attempt
+                "{}: {} {place:?} of {}, attempt {}{}",
+                self.now,
+                push.spec.task_id,
+                push.planned,
+                push.attempt,
+                if push.has_checkpoints { ", with checkpoints" } else { "" }
             )
         };
         let mut pushes: Vec<(String, Push)> =
@@ -281,11 +289,47 @@ impl World {
         }
     }
 
-    fn retry(&mut self) {
+    fn write_checkpoints(&mut self, operation: &CheckpointOperation) {
+        self.dispatch();
+        let is_named = !matches!(operation, CheckpointOperation::Snooze(_) | CheckpointOperation::AtMostOnce);
+        let name = if is_named { format!("{operation:?}") } else { String::new() };
+        let mut continuing = Vec::new();
+        for push in std::mem::take(&mut self.executing) {
+            let (execution, name, operation) = (push.execution, name.clone(), operation.clone());
+            match self.run(Command::Checkpoint(WriteCheckpoint {
+                execution,
+                name,
+                operation,
+                progress: None,
+            })) {
+                Reply::Checkpointed(reply) if reply.park => self.executing.push(push),
+                _ => continuing.push(push),
+            }
+        }
+        self.finish(Action::ExecuteLater);
+        self.executing = continuing;
+    }
+
+    fn signal(&mut self) {
+        // The replacement of a one-shot job that is not due yet is meant to start without the signals of the old run.
+        if matches!(self.previous.schedule, Schedule::TriggerTime(at) if at > self.now) {
+            return;
+        }
+        let (request, job) = (RequestKey::None, JobRef::Id(self.job));
+        self.run(Command::Signal(Box::new(Signal {
+            request,
+            job,
+            number: None,
+            name: SIGNAL.into(),
+            payload: "7".into(),
+        })));
+    }
+
+    fn retry(&mut self, command: fn(Retry) -> Command) {
         let has_failed = |run: &RunView| matches!(&run.state, RunState::Ended(row) if matches!(row.final_state, FinalState::Failed | FinalState::Dead));
         if let Some(run) = self.runs().into_iter().rfind(has_failed) {
             let target = RetryTarget::Run(run.id);
-            self.run(Command::Retry(Retry { request: RequestKey::None, target, reason: String::new() }));
+            self.run(command(Retry { request: RequestKey::None, target, reason: String::new() }));
         }
     }
 

@@ -1,7 +1,7 @@
 //! Tracks executions: which session received which run and how each execution ended. Checks that every
 //! dispatch was allowed.
 
-use raftsman_domain::{ExecutionId, JobSpec, JobType, RunId, SessionId, Timestamp};
+use raftsman_domain::{Action, ExecutionId, JobSpec, JobType, RunId, SessionId, Timestamp};
 use raftsman_state_machine::schema::command::{Completion, ReclaimReason, TrackerOnline};
 use raftsman_state_machine::schema::reply::{CompleteReply, Push};
 
@@ -125,14 +125,19 @@ impl History {
         result: &Completion,
         response: CompleteReply,
     ) -> Result<(), CheckFailure> {
-        let (execution, action) = (result.execution, result.outcome.action);
+        let (execution, parks) = (result.execution, self.parking.contains(&result.execution));
+        let action = if parks { Action::ExecuteLater } else { result.outcome.action };
         let known = self.executions.get(&execution).map(|execution| (execution.run, execution.end));
         match (response, known) {
             (_, None) => Err(format!("execution {execution} has a result but was never dispatched")),
             (CompleteReply::Accepted, Some((run, None))) => {
                 self.count_event(RareEvent::Completions);
                 self.end(execution, ExecutionEnd::Completed(action));
-                self.note_retry(run, result);
+                if parks {
+                    self.count_event(RareEvent::Parks);
+                } else {
+                    self.note_retry(run, result);
+                }
                 Ok(())
             }
             (CompleteReply::Accepted, Some((_, Some(ExecutionEnd::Completed(first))))) if first == action => {
@@ -164,7 +169,7 @@ impl History {
             return;
         }
         let retryable = |end: Option<ExecutionEnd>| matches!(end, Some(ExecutionEnd::Completed(action)) if action.is_retryable());
-        let retry = self.ends_of(run).filter(|end| retryable(*end)).count();
+        let retry = self.ends_of(run).filter(|end| retryable(*end)).count() - self.parks(run);
         let retry = u32::try_from(retry).expect("few retries");
         let policy = self.spec_of(run).map(|spec| spec.retry);
         let delay = result.outcome.retry_after.or(policy.map(|policy| policy.delay(run, retry)));

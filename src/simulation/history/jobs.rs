@@ -158,6 +158,14 @@ impl History {
                 self.no_more_attempts.insert(run);
                 Ok(())
             }
+            // The run was parked or requeued since the request was sent.
+            Reply::Terminating(_)
+                if self.resumable.contains(&run.job) && !self.current.contains_key(&run) =>
+            {
+                self.no_more_attempts.insert(run);
+                self.withdrawn.insert(run);
+                Ok(())
+            }
             Reply::Rejected(Rejection::NotExecuting(_) | Rejection::UnknownRun(_)) => {
                 match self.current.get(&run) {
                     Some(execution) => {

@@ -5,6 +5,7 @@
 //! The checks that need the final state are in `guarantees`.
 
 mod calendars;
+mod checkpoints;
 mod executions;
 mod jobs;
 mod operations;
@@ -86,6 +87,12 @@ pub(super) struct History {
     pub(super) executions: BTreeMap<ExecutionId, Execution>,
     /// The executions whose user code started.
     pub(super) begun: BTreeSet<ExecutionId>,
+    /// The executions that were told to park.
+    parking: BTreeSet<ExecutionId>,
+    /// The jobs that have made a checkpoint call.
+    resumable: BTreeSet<JobId>,
+    /// The resumable runs that a terminate cancelled between two executions.
+    pub(super) withdrawn: BTreeSet<RunId>,
     current: BTreeMap<RunId, ExecutionId>,
     /// All executions of each run, in log order.
     pub(super) executions_by_run: BTreeMap<RunId, Vec<ExecutionId>>,
@@ -168,7 +175,9 @@ impl History {
             (Command::Terminate(terminate), reply) if self.is_first(&terminate.request, reply)? => {
                 self.terminate(terminate.run, reply)
             }
-            (Command::Retry(retry), reply) if self.is_first(&retry.request, reply)? => {
+            (Command::Retry(retry) | Command::RetryFromStart(retry), reply)
+                if self.is_first(&retry.request, reply)? =>
+            {
                 self.retried(&retry.target, reply)
             }
             (Command::RetrySteps(request), reply) if self.is_first(&request.retry.request, reply)? => {
@@ -180,6 +189,8 @@ impl History {
                 self.retried(&request.retry.target, reply)
             }
             (Command::Emit(emit), reply) => self.emitted(emit, reply),
+            (Command::Checkpoint(write), reply) => self.checkpointed(write.execution, reply),
+            (Command::Signal(signal), reply) => self.signalled(signal, reply),
             (
                 Command::Suspend(action)
                 | Command::Resume(action)

@@ -8,10 +8,11 @@ use std::sync::Arc;
 
 use raftsman_domain::{Action, RunId, Timestamp};
 
+use crate::lifecycle::checkpoints::parking;
 use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::requeue::end_attempt;
 use crate::lifecycle::workflow::{output, replacement};
-use crate::lifecycle::{revision, suspension};
+use crate::lifecycle::{at_most_once, revision, suspension};
 use crate::schema::command::{Complete, Completion};
 use crate::schema::reply::{CompleteReply, Reply};
 use crate::schema::row::{
@@ -36,6 +37,14 @@ fn complete_execution(change: &mut Change<'_>, result: &Completion) -> Result<Co
     let current = current.filter(|(_, live)| live.execution().is_some_and(|(id, _)| id == result.execution));
     let Some((run, live)) = current else { return handle_duplicate_or_stale(change, result) };
     let mut live = ActiveRun::clone(&live);
+    // Job code that ignores its wait must not be able to skip it, so the reported outcome does not matter.
+    if live.extension.wait.is_some() {
+        end_attempt(change, &mut live, AttemptEnd::Completed(Action::ExecuteLater), String::new());
+        live.extension.parks += 1;
+        live.extension.forgiven_reclaims = live.reclaims;
+        change.count(&live.node_group, |group| group.count_execution(Action::ExecuteLater))?;
+        return parking::park(change, run, live).map(|()| CompleteReply::Accepted);
+    }
     let action = result.outcome.action;
     end_attempt(change, &mut live, AttemptEnd::Completed(action), result.outcome.error.clone());
     if let Some(ended) = live.attempts.last_mut() {
@@ -87,13 +96,13 @@ fn retry_or_end(
         return end_with(change, run, live, FinalState::Dead, result);
     };
     let spec = Arc::clone(&job.spec);
-    if live.retries >= spec.retry.retries_max {
+    if live.retries >= spec.retry.retries_max || at_most_once::applies(change, run, &live)? {
         return end_with(change, run, live, FinalState::Dead, result);
     }
     let delay = result.outcome.retry_after.unwrap_or_else(|| spec.retry.delay(run, live.retries + 1));
     let until = change.now() + delay;
     let is_suspended = suspension::is_suspended(change, run.job, &live)?;
-    if is_suspended && live.periodic && !spec.is_on_demand() {
+    if is_suspended && live.periodic && !spec.is_on_demand() && !live.is_resumable() {
         let failed = RunEnd::without_result(FinalState::Failed, "its job was suspended");
         return end::end_run(
             change,
@@ -124,7 +133,7 @@ fn next_cycle_comes_first(
     live: &ActiveRun,
     until: Timestamp,
 ) -> Result<bool, BaseError> {
-    if !live.periodic {
+    if !live.periodic || live.is_resumable() {
         return Ok(false);
     }
     let next = change.periodic(run.job)?.and_then(|row| row.next_delayed_time());
@@ -141,7 +150,7 @@ fn handle_duplicate_or_stale(
         return Ok(CompleteReply::Stale);
     }
     if let Some(live) = change.active_run(result.run)?
-        && let Some(index) = recorded_attempt(&live.attempts, result)
+        && let Some(index) = recorded_attempt(&live.attempts, live.extension.parks, result)
     {
         if !live.attempts[index].resent {
             let mut live = ActiveRun::clone(&live);
@@ -151,7 +160,7 @@ fn handle_duplicate_or_stale(
         return Ok(CompleteReply::Accepted);
     }
     if let Some(row) = change.history_row(result.run)?
-        && let Some(index) = recorded_attempt(&row.attempts, result)
+        && let Some(index) = recorded_attempt(&row.attempts, row.extension.parks, result)
     {
         if !row.attempts[index].resent {
             let mut new = HistoryRow::clone(&row);
@@ -165,9 +174,13 @@ fn handle_duplicate_or_stale(
 }
 
 /// Returns the index of the attempt that an earlier delivery of this result ended.
-fn recorded_attempt(attempts: &[Attempt], result: &Completion) -> Option<usize> {
-    let end = AttemptEnd::Completed(result.outcome.action);
-    attempts.iter().position(|attempt| attempt.execution == result.execution && attempt.end == end)
+fn recorded_attempt(attempts: &[Attempt], parks: u32, result: &Completion) -> Option<usize> {
+    // An execution that parked its run is recorded as LATER, whatever it reported.
+    let fits = |action| action == result.outcome.action || parks > 0 && action == Action::ExecuteLater;
+    attempts.iter().position(|attempt| {
+        attempt.execution == result.execution
+            && matches!(attempt.end, AttemptEnd::Completed(action) if fits(action))
+    })
 }
 
 /// Logs a stale result, but only for a known run: retention cleanup would never find a line about an unknown

@@ -32,6 +32,8 @@ fn stored_response(reply: Reply) -> StoredReply {
         | Reply::Applied(_)
         | Reply::Pruned(_)
         | Reply::Emitted(_)
+        | Reply::Checkpointed(_)
+        | Reply::Signalled(_)
         | Reply::Online(_)
         | Reply::Dispatched(_)
         | Reply::Completed(_)

@@ -9,13 +9,13 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
-use std::sync::Arc;
 
 use raftsman_domain::{ExecutionId, Identity, RunId};
 
 use crate::index::active::{Indexes, ReadyGroup, ReadyRank};
+use crate::lifecycle::checkpoints::waits;
 use crate::lifecycle::workflow::control;
-use crate::lifecycle::{end, gates};
+use crate::lifecycle::{end, gates, revision};
 use crate::schema::command::{Dispatch, RunClass};
 use crate::schema::limits::CAPACITY_MAX;
 use crate::schema::reply::{Dispatched, Push, Rejection, Reply};
@@ -147,11 +147,8 @@ fn start_execution(
     if !control::admit(change, run, &live)? {
         return Ok(None);
     }
-    let spec = change.spec_of(run.job, live.revision)?;
-    let spec = match &live.extension.overrides {
-        Some(overrides) => Arc::new(overrides.applied_to(&spec)),
-        None => spec,
-    };
+    let spec = revision::effective_spec(change, run, &live)?;
+    waits::clear(change, run, &mut live)?;
     let execution = ExecutionId(change.new_id());
     gates::on_start(change, &live, execution.0)?;
     let start_by = live.may_start_by();
@@ -172,6 +169,8 @@ fn start_execution(
         attempt: live.executions,
         retries: live.retries,
         reclaims: live.reclaims,
+        has_checkpoints: live.extension.has_checkpoints,
+        checkpoint_scope: live.checkpoint_scope(run),
     };
     change.put_active(run, live)?;
     Ok(Some(push))

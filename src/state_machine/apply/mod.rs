@@ -10,6 +10,7 @@ mod biz_log;
 mod cancel;
 mod change_gate;
 mod change_schedule_set;
+mod checkpoint;
 mod client_open;
 mod common;
 mod complete;
@@ -40,6 +41,7 @@ mod set_limits;
 mod set_slots;
 mod set_target;
 mod set_token;
+mod signal;
 mod silence_alarm;
 mod stats;
 mod stop_workflow;
@@ -57,7 +59,7 @@ mod update;
 use raftsman_domain::Labels;
 
 use super::schema::command::Command;
-use super::schema::level::{GATES, JOB_SETS, SCHEDULE_SETS, WORKFLOWS};
+use super::schema::level::{CHECKPOINTS, GATES, JOB_SETS, SCHEDULE_SETS, WORKFLOWS};
 use super::schema::reply::Reply;
 use super::schema::workflow::StepChoices;
 use super::tables::base_store::BaseError;
@@ -75,7 +77,7 @@ fn route(change: &mut Change<'_>, command: &Command) -> Result<Reply, BaseError>
         Command::Cancel(cancel) => cancel::apply(change, cancel),
         Command::Terminate(terminate) => terminate::apply(change, terminate),
         Command::StopWorkflow(stop) => stop_workflow::apply(change, stop),
-        Command::Retry(retry) => retry::apply(change, retry, &StepChoices::default()),
+        Command::Retry(retry) => retry::apply(change, retry, Some(&StepChoices::default())),
         Command::Dismiss(dismiss) => dismiss::apply(change, dismiss),
         Command::Suspend(operation) => suspend::apply(change, operation),
         Command::Resume(operation) => resume::apply(change, operation),
@@ -136,12 +138,20 @@ fn route(change: &mut Change<'_>, command: &Command) -> Result<Reply, BaseError>
         }
         Command::TrackerOnlineWith(it) => tracker_online::apply(change, &it.online, &it.labels),
         Command::Emit(emit) => emit::apply(change, emit),
-        Command::RetrySteps(it) => retry::apply(change, &it.retry, &it.steps),
+        Command::RetrySteps(it) => retry::apply(change, &it.retry, Some(&it.steps)),
         Command::ChangeGate(_) | Command::SetCalendar(_) if change.feature_level() < GATES => Ok(Reply::Done),
         Command::ChangeGate(it) => change_gate::apply(change, it),
         Command::SetCalendar(set) => set_calendar::apply(change, set),
         Command::ChangeScheduleSet(_) if change.feature_level() < SCHEDULE_SETS => Ok(Reply::Done),
         Command::ChangeScheduleSet(it) => change_schedule_set::apply(change, it),
+        Command::Checkpoint(_) | Command::Signal(_) | Command::RetryFromStart(_)
+            if change.feature_level() < CHECKPOINTS =>
+        {
+            Ok(Reply::Done)
+        }
+        Command::Checkpoint(it) => checkpoint::apply(change, it),
+        Command::Signal(it) => signal::apply(change, it),
+        Command::RetryFromStart(retry) => retry::apply(change, retry, None),
         // A note describes an operation that has already happened. Its `Audited` wrapper writes the audit
         // record.
         Command::Note(_) => Ok(Reply::Done),

@@ -10,6 +10,7 @@ use crate::lifecycle::{end, occurrences, revision_history};
 use crate::query::job_set::applied_job;
 use crate::schema::job_set::{PruneJobs, SetMemberRow};
 use crate::schema::key::Key;
+use crate::schema::level::CHECKPOINTS;
 use crate::schema::level::COMPOSITION;
 use crate::schema::reply::Reply;
 use crate::schema::row::{
@@ -83,8 +84,10 @@ pub(super) fn stop_recurrence(
     change.log_job(id, LoggedOperation::Cancelled, requester)?;
     let recurrence = Recurrence::Stopped { restart: false };
     end::store_or_end_recurrence(change, id, PeriodicRow { recurrence, ..row.clone() })?;
-    // Nothing would resume the held runs of an on-demand job, and they would be stale if it returned.
-    if change.job(id)?.is_some_and(|job| job.spec.is_on_demand()) {
+    // Nothing would resume the held runs of the job, and they would be stale if it returned.
+    if row.suspended && change.feature_level() >= CHECKPOINTS
+        || change.job(id)?.is_some_and(|job| job.spec.is_on_demand())
+    {
         for (run, live) in change.active_runs(id)? {
             if matches!(live.state, ActiveState::Suspended { .. }) {
                 cancel_run(change, run, &live)?;

@@ -2,27 +2,34 @@
 //! newest revision.
 //!
 //! From feature level 7 on, the new run keeps the original's scheduled time, and only `RetryTarget::Run` repeats
-//! a run that was already retried or dismissed. The retry of a workflow continues its steps.
+//! a run that was already retried or dismissed. The retry of a workflow continues its steps, and that of another
+//! unsuccessful run continues its checkpoints.
 
 use raftsman_domain::{JobId, RunId};
 
 use crate::Resolution;
 use crate::apply::common::{idempotency, job_lookup};
 use crate::lifecycle::active::is_active;
+use crate::lifecycle::checkpoints::inheritance;
 use crate::lifecycle::{manual_retry, manual_run, workflow};
 use crate::schema::command::{Retry, RetryTarget};
 use crate::schema::extension::ActiveRunExtension;
-use crate::schema::level::EXTENSIONS;
+use crate::schema::level::{CHECKPOINTS, EXTENSIONS};
 use crate::schema::reply::{Rejection, Reply};
-use crate::schema::row::{LoggedOperation, Requester, StoredReply};
+use crate::schema::row::{FinalState, LoggedOperation, Requester, StoredReply};
 use crate::schema::workflow::StepChoices;
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
-type Request<'a> = (&'a Retry, &'a StepChoices);
+/// Without step choices, the retry starts from the beginning.
+type Request<'a> = (&'a Retry, Option<&'a StepChoices>);
 type RetryResult = Result<Result<RunId, Rejection>, BaseError>;
 
-pub(super) fn apply(change: &mut Change<'_>, retry: &Retry, steps: &StepChoices) -> Result<Reply, BaseError> {
+pub(super) fn apply(
+    change: &mut Change<'_>,
+    retry: &Retry,
+    steps: Option<&StepChoices>,
+) -> Result<Reply, BaseError> {
     idempotency::deduplicate(change, &retry.request, |change| {
         let retried = match &retry.target {
             RetryTarget::Run(run) => retry_run(change, *run, (retry, steps))?,
@@ -58,10 +65,25 @@ fn retry_run(change: &mut Change<'_>, run: RunId, (retry, steps): Request<'_>) -
     let (Some(original), Some(job)) = (change.history_row(run)?, change.job(run.job)?) else {
         return Ok(Err(Rejection::UnknownRun(run)));
     };
-    let resumption = match workflow::retry::plan(change, (run, &original), &job.spec, steps)? {
+    let plan = steps.map(|steps| workflow::retry::plan(change, (run, &original), &job.spec, steps));
+    let resumption = match plan.transpose()?.unwrap_or(Ok(None)) {
         Ok(resumption) => resumption,
         Err(rejection) => return Ok(Err(rejection)),
     };
+    // A workflow that never started has no steps to continue, but it can have unread signals.
+    let has_steps = resumption.is_some()
+        || original.extension.workflow.is_some()
+        || job.spec.is_workflow() && original.executions > 0;
+    let continues = change.feature_level() >= CHECKPOINTS
+        && steps.is_some()
+        && !has_steps
+        && job.spec.extension.parent.is_none()
+        && original.final_state != FinalState::Succeeded;
+    let inherited =
+        match continues.then(|| inheritance::plan(change, run, &original)).transpose()?.transpose() {
+            Ok(inherited) => inherited,
+            Err(problem) => return Ok(Err(Rejection::Checkpoint(problem))),
+        };
     let is_extended = change.feature_level() >= EXTENSIONS;
     if !can_add_run(change, run.job)? {
         // A periodic job cannot hold a suspended run.
@@ -77,7 +99,10 @@ fn retry_run(change: &mut Change<'_>, run: RunId, (retry, steps): Request<'_>) -
         manual_run::create(change, run.job, &job, ActiveRunExtension::default())?
     };
     if let Ok(new) = created {
-        if !steps.skip.is_empty() {
+        if let Some(inherited) = &inherited {
+            inheritance::pass_on(change, new, inherited)?;
+        }
+        if steps.is_some_and(|steps| !steps.skip.is_empty()) {
             workflow::decision::note_skip(change, new, &retry.reason)?;
         }
         change.log_operation(

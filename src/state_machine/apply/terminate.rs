@@ -29,8 +29,12 @@ pub(super) fn apply(change: &mut Change<'_>, terminate: &Terminate) -> Result<Re
             }
             // A workflow has no execution, so the id of its steps stands in for one.
             (None, Some(workflow)) => ExecutionId(workflow.node),
-            // Cancelling an on-demand job would end all of its runs, so this is how one waiting run is withdrawn.
-            (None, None) if change.job(run.job)?.is_some_and(|job| job.spec.is_on_demand()) => {
+            // Cancelling the job would end all of its runs, so this is how one on-demand or parked run is withdrawn.
+            (None, None)
+                if live.is_resumable()
+                    || live.parked().is_some()
+                    || change.job(run.job)?.is_some_and(|job| job.spec.is_on_demand()) =>
+            {
                 let why = Requester::of(&terminate.request, &terminate.reason);
                 change.log_operation(run, LoggedOperation::Cancelled, why)?;
                 crate::lifecycle::stop::cancel_run(change, run, &live)?;

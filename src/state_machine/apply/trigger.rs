@@ -9,9 +9,11 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use raftsman_domain::{JobId, JobSpec, RunId, RunOverrides};
 
 use crate::apply::common::{idempotency, job_lookup};
+use crate::lifecycle::checkpoints::waits;
 use crate::lifecycle::workflow::approval;
 use crate::lifecycle::{manual_retry, manual_run};
 use crate::schema::command::JobOperation;
@@ -85,6 +87,14 @@ fn trigger_with(
     if let Some(problem) = overrides_problem(&job.spec, overrides) {
         return rejected(problem);
     }
+    if change.periodic(id)?.is_none()
+        && let Some((run, _)) =
+            change.active_runs(id)?.iter().find(|(_, live)| live.extension.has_checkpoints)
+    {
+        return rejected(format!(
+            "run {run} has checkpoints, so it keeps its input; trigger it without overrides"
+        ));
+    }
     match trigger(change, id, job)? {
         StoredReply::Operation(OperationReply::Triggered(run)) => {
             if let Some(live) = change.active_run(run)? {
@@ -122,7 +132,18 @@ fn trigger(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result<StoredRep
     };
     match change.active_runs(id)?.into_iter().next().filter(|_| has_one_run) {
         Some((run, live)) => {
-            trigger_existing_run(change, run, ActiveRun::clone(&live)).map(StoredReply::Operation)
+            let mut live = ActiveRun::clone(&live);
+            let ended = match live.parked().map(|wait| wait.signal.clone()) {
+                Some(Some(signal)) => Err(format!(
+                    "run {run} waits for signal {signal:?}, which a trigger cannot replace; send it with `raftsman job signal`"
+                )),
+                Some(None) => waits::end_early(change, (run, &mut live), Bytes::new())?,
+                None => Ok(()),
+            };
+            match ended {
+                Ok(()) => trigger_existing_run(change, run, live).map(StoredReply::Operation),
+                Err(problem) => Ok(StoredReply::Rejected(Rejection::Checkpoint(problem))),
+            }
         }
         None => {
             let created = new_run(change, id, job)?;

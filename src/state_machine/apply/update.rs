@@ -6,7 +6,7 @@
 //! unchanged schedule is left alone, and a plan that is in flight for it stays valid. Occurrences that are
 //! already due are first settled under the old revision. Only a replacement can change the job type.
 //!
-//! The calendar, shift, start, end and spread are part of the schedule. A cron job that keeps its expression
+//! The calendar, shift, start, end, spread and fixed delay are part of the schedule. A cron job that keeps its expression
 //! also keeps its delayed occurrences and the progress of its shift.
 
 use std::collections::VecDeque;
@@ -19,7 +19,7 @@ use raftsman_domain::{
 use crate::apply::common::{idempotency, job_lookup};
 use crate::lifecycle::active::{self, is_active};
 use crate::lifecycle::workflow::correction;
-use crate::lifecycle::{end, gates, occurrences, revision, revision_history, start, suspension};
+use crate::lifecycle::{end, fixed_delay, gates, occurrences, revision, revision_history, start, suspension};
 use crate::schema::command::Update;
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;
@@ -162,8 +162,8 @@ fn skip_expired_runs(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError
 fn has_same_times(old: &JobSpec, new: &JobSpec) -> bool {
     let (a, b) = (&old.extension, &new.extension);
     old.schedule == new.schedule
-        && (&a.calendar, a.shift, a.start, a.end, a.spread)
-            == (&b.calendar, b.shift, b.start, b.end, b.spread)
+        && (&a.calendar, a.shift, a.start, a.end, a.spread, a.fixed_delay)
+            == (&b.calendar, b.shift, b.start, b.end, b.spread, b.fixed_delay)
 }
 
 /// Whether two revisions of a repeat job differ in their times by the end at most.
@@ -171,7 +171,7 @@ fn has_same_grid(old: &JobSpec, new: &JobSpec) -> bool {
     let (a, b) = (&old.extension, &new.extension);
     old.job_type() == JobType::Repeat
         && old.schedule == new.schedule
-        && (a.start, a.spread) == (b.start, b.spread)
+        && (a.start, a.spread, a.fixed_delay) == (b.start, b.spread, b.fixed_delay)
 }
 
 /// Moves the job, its recurrence and its runs that are not executing to the next revision.
@@ -267,6 +267,7 @@ fn revise_run(
         }
         live.schedule_revision = job.schedule_revision;
     }
+    revision::keep_input(change, (run, &mut live), &job.spec)?;
     revision::adopt(&mut live, &job.spec, job.revision);
     live.start_by.take_if(|_| is_exempt);
     if matches!(live.state, ActiveState::Ready { .. }) {
@@ -298,7 +299,7 @@ fn revised_periodic_row(
         _ if has_same_grid(old, new) => {}
         _ if occurrences::continues_plan(change, old, new) => row.continue_from(old_row, (old, new), now),
         (Schedule::Repeat(new), Schedule::Repeat(old)) => {
-            row.recurrence = revised_interval(&row, (old, new), starts, now)
+            row.recurrence = revised_interval(old_row, (old, new), starts, now)
         }
         _ => {
             row.recurrence = Recurrence::Planned { ahead: VecDeque::new(), ended: false, stalled: false };
@@ -312,7 +313,8 @@ fn revised_periodic_row(
 /// Returns the recurrence of a repeat job after an update. A new interval counts from the last occurrence,
 /// and a new first time counts from that time. The next occurrence is never in the past. The new count
 /// includes the occurrences that are already settled, unless the old schedule was endless and therefore did
-/// not count them. Without a first time, a new start anchors the grid.
+/// not count them. Without a first time, a new start anchors the grid. After a fixed delay, the new interval counts from
+/// the end of the last run.
 fn revised_interval(
     row: &PeriodicRow,
     (old, new): (&RepeatSchedule, &RepeatSchedule),
@@ -323,15 +325,18 @@ fn revised_interval(
         Recurrence::Grid { next, remaining, .. } => (next, remaining),
         Recurrence::Planned { .. } | Recurrence::Stopped { .. } => (row.settled + old.interval, old.count),
     };
-    let is_after_another = next == row.settled + old.interval;
+    let counted_from = if row.extension.fixed_delay {
+        fixed_delay::delay_start(row, old.first.max(old_start))
+    } else {
+        (next == row.settled + old.interval).then_some(row.settled)
+    };
     let was_held_back = start != old_start && old_start.is_some_and(|start| start > now);
     let next = match new.first {
         None if start.is_some() && (start != old_start || old.first.is_some()) => {
             new.first_time(start, now.max(row.settled + Millis::new(1)))
         }
         first if first != old.first || was_held_back => first.unwrap_or(now),
-        _ if is_after_another => row.settled + new.interval,
-        _ => next,
+        _ => counted_from.map_or(next, |from| from + new.interval),
     };
     let next = if next.max(now) > row.settled { next.max(now) } else { row.settled + new.interval };
     let next = start.map_or(next, |start| new.advance_to(next, start));

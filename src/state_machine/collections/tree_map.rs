@@ -9,8 +9,8 @@ use crate::schema::workflow::{TreeId, TreePart};
 
 #[derive(Debug)]
 pub(super) struct TreeMap<V> {
-    /// The maps of each tree are in key order: the rows about whole workflows, the children, and the items.
-    trees: BTreeMap<TreeId, [IdMap<TreePart, V>; 3]>,
+    /// The maps of each tree are in key order: the rows about whole workflows, the children, the items, and the stores.
+    trees: BTreeMap<TreeId, [IdMap<TreePart, V>; 4]>,
     len: usize,
 }
 
@@ -59,6 +59,7 @@ fn map_index(part: &TreePart) -> usize {
         TreePart::Bytes | TreePart::Workflow(_) | TreePart::Definition(_) => 0,
         TreePart::Child(..) => 1,
         TreePart::Item(..) => 2,
+        TreePart::Store(_) | TreePart::Checkpoint(..) | TreePart::Signal(..) | TreePart::Receiver(..) => 3,
     }
 }
 

@@ -119,6 +119,8 @@ impl KnownIds {
             | Reply::Updated(_)
             | Reply::Changed(_)
             | Reply::Emitted(_)
+            | Reply::Checkpointed(_)
+            | Reply::Signalled(_)
             | Reply::Pruned(_)
             | Reply::Cancelled(_)
             | Reply::Terminating(_)

@@ -729,6 +729,6 @@ impl GroupCounters {
 
 impl ActiveRun {
     pub(super) fn is_suspected_poison(&self) -> bool {
-        self.reclaims >= POISON_RECLAIMS
+        self.recent_reclaims() >= POISON_RECLAIMS
     }
 }

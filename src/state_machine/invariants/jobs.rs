@@ -60,6 +60,9 @@ pub(super) fn old_specs_count_their_users(rows: &AllRows, violations: &mut Vec<V
             violations
                 .push(Violation::Run(*run, "it is waiting for an attempt but has an old revision".into()));
         }
+        if let Some(kept) = active.extension.input_revision {
+            *users.entry((run.job, kept)).or_default() += 1;
+        }
         if !is_newest {
             *users.entry((run.job, active.revision)).or_default() += 1;
         }
@@ -98,7 +101,7 @@ pub(super) fn suspended_jobs_dispatch_nothing(rows: &AllRows, violations: &mut V
         }
         for (run, active) in rows.active_runs_of(*id) {
             let is_suspended = matches!(active.state, ActiveState::Suspended { .. });
-            let can_be_held = !active.periodic || job.spec.is_on_demand();
+            let can_be_held = !active.periodic || job.spec.is_on_demand() || active.is_resumable();
             let has_own_reason = suspended && can_be_held && !active.despite_suspend;
             if is_suspended && !has_own_reason && !workflows::waits_for_an_ancestor(rows, active) {
                 violations.push(Violation::Run(*run, "it is suspended without a reason".into()));

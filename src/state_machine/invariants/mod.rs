@@ -5,6 +5,7 @@
 //! executes at most as many runs as its concurrency, because a reconnecting TaskTracker may lower its
 //! concurrency below its current executions. The model test checks that `Dispatch` respects the concurrency.
 
+mod checkpoints;
 mod feedback;
 mod gates;
 mod history;
@@ -134,6 +135,9 @@ pub(super) fn check(tables: &Tables) -> Result<Vec<Violation>, BaseError> {
         workflows::tree_bytes_add_up,
         workflows::pinned_runs_execute_on_their_tracker,
         workflows::labels_belong_to_a_tracker,
+        checkpoints::store_counters_equal_a_scan,
+        checkpoints::runs_match_their_stores,
+        checkpoints::waits_can_end,
     ];
     invariants.iter().for_each(|invariant| invariant(&rows, &mut violations));
     indexes::indexes_mirror_rows(tables, &rows, &mut violations);

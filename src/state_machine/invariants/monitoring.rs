@@ -61,7 +61,8 @@ pub(super) fn counters_cover_retained_runs(rows: &AllRows, violations: &mut Vec<
         let group = shown.entry(group.clone()).or_default();
         count_final_state(group, row.final_state);
         let has_steps = row.extension.workflow.is_some();
-        group.exe_success += u64::from(row.final_state == FinalState::Succeeded && !has_steps);
+        group.exe_success +=
+            u64::from(row.final_state == FinalState::Succeeded && !has_steps && row.executions > 0);
         group.dispatched += u64::from(dispatched_executions(row.executions, &row.attempts, has_steps));
         group.retried += u64::from(row.retries);
         group.reclaimed += u64::from(row.reclaims);

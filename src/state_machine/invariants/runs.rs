@@ -47,7 +47,7 @@ pub(super) fn dispatched_executions(executions: u32, attempts: &[Attempt], has_s
     executions - u32::from(has_steps && executions == 1 && attempts.is_empty())
 }
 
-/// Each execution is the current one, returned steps, or ended in a retry, a reclaim or an interruption. A push that
+/// Each execution is the current one, returned steps, or ended in a retry, a wait, a reclaim or an interruption. A push that
 /// the TaskTracker returned does not count.
 pub(super) fn runs_add_up(rows: &AllRows, violations: &mut Vec<Violation>) {
     for (run, active) in &rows.active {
@@ -58,7 +58,13 @@ pub(super) fn runs_add_up(rows: &AllRows, violations: &mut Vec<Violation>) {
         let success = AttemptEnd::Completed(Action::ExecuteSuccess);
         let returned_steps = is_parent && active.attempts.last().is_some_and(|last| last.end == success);
         let wanted = i64::from(current) + i64::from(returned_steps);
-        if unexplained_executions(executions, retries + reclaims, &active.attempts, wanted) != wanted {
+        if unexplained_executions(
+            executions,
+            retries + reclaims + active.extension.parks,
+            &active.attempts,
+            wanted,
+        ) != wanted
+        {
             let text = format!(
                 "{executions} executions do not match {retries} retries, {reclaims} reclaims \
                  and {current} current"
@@ -78,7 +84,12 @@ pub(super) fn runs_add_up(rows: &AllRows, violations: &mut Vec<Violation>) {
         }
     }
     for (run, row) in &rows.history {
-        let last = unexplained_executions(row.executions, row.retries + row.reclaims, &row.attempts, 1);
+        let last = unexplained_executions(
+            row.executions,
+            row.retries + row.reclaims + row.extension.parks,
+            &row.attempts,
+            1,
+        );
         if !(0..=1).contains(&last) {
             violations.push(Violation::Run(*run, format!("{last} executions have no known end")));
         }

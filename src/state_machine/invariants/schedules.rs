@@ -48,6 +48,11 @@ pub(super) fn periodic_rows_count_their_runs(rows: &AllRows, violations: &mut Ve
         {
             violations.push(Violation::Job(*id, "its periodic row disagrees about running on demand".into()));
         }
+        if !periodic.is_exhausted()
+            && job.is_some_and(|job| job.spec.extension.fixed_delay != periodic.extension.fixed_delay)
+        {
+            violations.push(Violation::Job(*id, "its periodic row disagrees about its fixed delay".into()));
+        }
         recurrence_is_consistent(*id, periodic, violations);
     }
 }
@@ -144,7 +149,11 @@ pub(super) fn occurrences_are_settled_once_and_in_order(rows: &AllRows, violatio
                 format!("it is settled up to {}, but its last occurrence is at {}", row.settled, last.last);
             violations.push(Violation::Job(*id, text));
         }
-        repeat_schedule_has_no_gap(*id, job, &settled, rows, violations);
+        if job.spec.extension.fixed_delay {
+            fixed_delay_is_kept(*id, job, &settled, rows, violations);
+        } else {
+            repeat_schedule_has_no_gap(*id, job, &settled, rows, violations);
+        }
     }
 }
 
@@ -156,6 +165,28 @@ fn are_manual(rows: &AllRows, job: JobId, mut numbers: std::ops::Range<u64>) -> 
         let active = rows.active.get(&run).is_some_and(|active| active.manual);
         active || rows.history.get(&run).is_some_and(|row| row.manual)
     })
+}
+
+/// Each occurrence, including the pending one, is at least one interval after the end of the run before it.
+fn fixed_delay_is_kept(
+    id: JobId,
+    job: &JobRow,
+    settled: &[Settled],
+    rows: &AllRows,
+    violations: &mut Vec<Violation>,
+) {
+    let Schedule::Repeat(repeat) = &job.spec.schedule else { return };
+    let newest = settled.iter().filter(|one| one.revision == job.schedule_revision);
+    let pending = rows.periodic.get(&id).and_then(|row| Some((row.next_number, row.next_scheduled_time()?)));
+    for (number, time) in newest.map(|one| (one.number, one.first)).chain(pending) {
+        let Some(previous) = number.checked_sub(1).map(|number| RunId { job: id, number }) else { continue };
+        let ended = rows.history.get(&previous).filter(|row| row.schedule_revision == job.schedule_revision);
+        if rows.active.contains_key(&previous) || ended.is_some_and(|row| time < row.ended + repeat.interval)
+        {
+            let text = format!("occurrence {time} does not keep the fixed delay after run {previous}");
+            violations.push(Violation::Job(id, text));
+        }
+    }
 }
 
 fn repeat_schedule_has_no_gap(

@@ -5,8 +5,10 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, Position, RunId, Step, When, Workflow};
 
+use super::checkpoints::StoreRows;
 use super::{AllRows, Violation};
 use crate::lifecycle::workflow::output::ITEM_BYTES;
+use crate::schema::checkpoint::StoreId;
 use crate::schema::key::Key;
 use crate::schema::row::{ActiveRun, ActiveState, Row};
 use crate::schema::workflow::{ChildRow, StepRow, StepState, TreeId, TreePart, WorkflowId, WorkflowRow};
@@ -25,6 +27,7 @@ pub(super) struct TreeRows {
     children: BTreeMap<(WorkflowId, u32, u32), Arc<ChildRow>>,
     /// What the items of each batch count towards the limit of their tree.
     batch_bytes: BTreeMap<(TreeId, Position), u64>,
+    pub(super) stores: StoreRows,
 }
 
 impl TreeRows {
@@ -49,7 +52,7 @@ impl TreeRows {
             (Key::Tree(tree, TreePart::Item(batch, _)), Row::Item(item)) => {
                 *self.batch_bytes.entry((tree, batch)).or_default() += item.bytes() as u64 + ITEM_BYTES;
             }
-            (key, _) => return Some(key),
+            (key, row) => return self.stores.add(key, row),
         }
         None
     }
@@ -195,15 +198,18 @@ pub(super) fn running_steps_meet_their_conditions(rows: &AllRows, violations: &m
 pub(super) fn trees_have_one_holder(rows: &AllRows, violations: &mut Vec<Violation>) {
     let mut held: Vec<TreeId> = rows.trees.unused.iter().copied().collect();
     for root in rows.active.values().filter(|active| active.extension.child.is_none()) {
-        held.extend(root.extension.workflow.map(|id| id.tree));
-        held.extend(root.extension.output.as_ref().map(|staged| staged.tree));
+        let staged = root.extension.output.as_ref().map(|staged| staged.tree);
+        // They must all be the same tree. Another one would be reported as having no holder.
+        held.extend(root.extension.workflow.map(|id| id.tree).or(root.tree()).or(staged));
     }
     for (run, id) in &rows.trees.owners {
         held.push(id.tree);
-        if rows.history.get(run).is_none_or(|row| row.extension.workflow != Some(*id)) {
+        let fields = rows.history.get(run).map(|row| &row.extension);
+        if fields.and_then(|it| it.workflow.or(it.store.map(StoreId::as_owned_tree))) != Some(*id) {
             violations.push(Violation::Run(*run, "it owns a tree but is not retained with it".into()));
         }
-        if !rows.trees.workflows.contains_key(id) {
+        let store = StoreId { tree: id.tree, node: id.node };
+        if !rows.trees.workflows.contains_key(id) && !rows.trees.stores.counters.contains_key(&store) {
             violations.push(Violation::Run(*run, "it owns a tree that does not exist".into()));
         }
     }
@@ -217,7 +223,7 @@ pub(super) fn trees_have_one_holder(rows: &AllRows, violations: &mut Vec<Violati
     }
 }
 
-/// The bytes of a tree are those of its steps, of the items of returned steps, and of staged output.
+/// The bytes of a tree are those of its steps, of the items of returned steps, of staged output and of its stores.
 pub(super) fn tree_bytes_add_up(rows: &AllRows, violations: &mut Vec<Violation>) {
     let batch_bytes = |tree, batch| rows.trees.batch_bytes.get(&(tree, batch)).copied().unwrap_or(0);
     let mut shares = BTreeMap::<TreeId, u64>::new();
@@ -228,6 +234,9 @@ pub(super) fn tree_bytes_add_up(rows: &AllRows, violations: &mut Vec<Violation>)
     }
     for staged in rows.active.values().filter_map(|active| active.extension.output.as_ref()) {
         *shares.entry(staged.tree).or_default() += batch_bytes(staged.tree, staged.execution.0);
+    }
+    for (id, store) in &rows.trees.stores.counters {
+        *shares.entry(id.tree).or_default() += store.bytes;
     }
     for tree in rows.trees.stored.difference(&rows.trees.unused) {
         let counted = rows.trees.bytes.get(tree).copied();

@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use raftsman_domain::{Action, JobId, RunId};
 
+use super::checkpoints::{inheritance, waits};
 use super::{dead_queue, feedback, gates, history_size, job_alarms, manual_retry, revision, start, workflow};
 use crate::lifecycle::workflow::failed_children;
 use crate::schema::effect::Effect;
@@ -38,10 +39,12 @@ impl RunEnd {
 pub(crate) fn end_run(
     change: &mut Change<'_>,
     run: RunId,
-    live: ActiveRun,
+    mut live: ActiveRun,
     end: RunEnd,
 ) -> Result<(), BaseError> {
     change.delete(Key::Active(run))?;
+    waits::clear(change, run, &mut live)?;
+    inheritance::give_back(change, run, &mut live)?;
     // A schedule change or the next occurrence can cut a run's retries short. No later occurrence makes up
     // for a manual retry, so such a run returns to the dead queue.
     let is_cut_short = end.final_state == FinalState::Failed
@@ -111,6 +114,9 @@ pub(crate) fn end_run(
         count_final_state(group, final_state);
     })?;
     change.effect(Effect::Finished(run));
+    if let Some(kept) = live.extension.input_revision {
+        revision::release_spec(change, run.job, kept)?;
+    }
     if newest.as_ref().is_some_and(|newest| newest.revision != live.revision) {
         revision::release_spec(change, run.job, live.revision)?;
     }
@@ -128,6 +134,12 @@ fn history_extension(live: &ActiveRunExtension, final_state: FinalState) -> Hist
         dismissed: live.child.is_some() && final_state == FinalState::Dead,
         workflow: live.workflow,
         resumes: live.resumption.as_ref().map(|resumption| resumption.from),
+        store: live.store,
+        store_from: live.store_from,
+        first_number: live.first_number,
+        parks: live.parks,
+        input_revision: live.input_revision,
+        outcome_unknown: live.outcome_unknown,
         ..HistoryExtension::default()
     }
 }
@@ -157,6 +169,7 @@ fn periodic_run_ended(change: &mut Change<'_>, id: JobId) -> Result<(), BaseErro
     let Some(row) = change.periodic(id)? else { return Ok(()) };
     let mut row = PeriodicRow::clone(&row);
     row.active_runs = row.active_runs.saturating_sub(1);
+    super::fixed_delay::on_run_ended(change.now(), &mut row);
     if row.active_runs > 0 && change.feature_level() >= EXTENSIONS {
         manual_retry::start_next(change, id)?;
     }

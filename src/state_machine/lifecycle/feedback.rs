@@ -37,7 +37,7 @@ pub(crate) fn write(
     if !has_room {
         return Ok(());
     }
-    let spec = change.spec_of(run.job, ended.revision)?;
+    let spec = change.spec_of(run.job, ended.extension.input_revision.unwrap_or(ended.revision))?;
     let mut params = spec.params.clone();
     if let Some(overrides) = &ended.extension.overrides {
         params.extend(overrides.params.clone());

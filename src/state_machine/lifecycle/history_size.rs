@@ -26,10 +26,11 @@ pub(super) fn of_run(
     let attempts: usize = history.attempts.iter().map(|attempt| ATTEMPT_BYTES + attempt.error.len()).sum();
     let overrides = history.extension.overrides.as_ref().map_or(0, |overrides| overrides.bytes());
     let own = ROW_BYTES + history.result.len() + history.error.len() + attempts + overrides;
-    let tree = match history.extension.workflow {
-        Some(id) if change.tree_owned_by(run)?.is_some() => change.tree_bytes(id.tree)?,
-        Some(_) | None => 0,
-    };
+    let tree =
+        match history.extension.workflow.map(|id| id.tree).or(history.extension.store.map(|id| id.tree)) {
+            Some(tree) if change.tree_owned_by(run)?.is_some() => change.tree_bytes(tree)?,
+            Some(_) | None => 0,
+        };
     // A replacement ends the run of the previous revision, so each of those runs counts one revision.
     let spec = job.filter(|job| !job.spec.is_periodic()).map_or(0, |job| spec_bytes(&job.spec));
     Ok((own + spec) as u64 + tree)

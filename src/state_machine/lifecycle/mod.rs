@@ -3,11 +3,14 @@
 
 pub(super) mod active;
 pub(super) mod alarm_queue;
+pub(super) mod at_most_once;
 mod backfill;
+pub(super) mod checkpoints;
 pub(super) mod dead_queue;
 pub(super) mod due;
 pub(super) mod end;
 pub(super) mod feedback;
+pub(super) mod fixed_delay;
 pub(super) mod gates;
 mod history_size;
 pub(super) mod job_alarms;

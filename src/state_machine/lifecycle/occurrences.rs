@@ -13,7 +13,7 @@ use std::sync::Arc;
 use raftsman_domain::extension::Sparse;
 use raftsman_domain::{JobId, JobSpec, JobType, Millis, MisfirePolicy, RunId, Timestamp};
 
-use super::{end, start};
+use super::{end, fixed_delay, start};
 use crate::schema::command::SkippedRange;
 use crate::schema::effect::Effect;
 use crate::schema::level::COMPOSITION;
@@ -104,6 +104,7 @@ pub(crate) fn skip(
     reason: SkipReason,
 ) -> Result<(), BaseError> {
     row.settled = range.last;
+    fixed_delay::on_run_ended(change.now(), row);
     change.count(&spec.node_group, |group| group.skipped += range.count)?;
     if let Some((number, _)) = row.last_skip.filter(|(_, last)| *last == reason)
         && extend(change, RunId { job: id, number }, range)?
@@ -342,11 +343,15 @@ struct MissedCount {
     may_have_more: bool,
 }
 
-/// Counts the occurrences of a fixed-interval schedule before `limit`.
+/// Counts the occurrences of a fixed-interval schedule before `limit`. A fixed delay has at most one.
 fn count_intervals(row: &PeriodicRow, limit: Timestamp) -> u64 {
     let Recurrence::Grid { next, interval, remaining } = row.recurrence else { return 0 };
     let duration = row.extension.end.map_or(limit, |end| end.min(limit)).since(next).get();
-    let count = duration.div_ceil(interval.get().max(1));
+    let count = if row.extension.fixed_delay {
+        u64::from(duration > 0 && row.active_runs == 0)
+    } else {
+        duration.div_ceil(interval.get().max(1))
+    };
     remaining.map_or(count, |left| left.min(count))
 }
 

@@ -3,8 +3,9 @@
 
 use raftsman_domain::RunId;
 
+use crate::lifecycle::checkpoints::parking;
 use crate::lifecycle::end::{self, RunEnd};
-use crate::lifecycle::{revision, suspension};
+use crate::lifecycle::{at_most_once, revision, suspension};
 use crate::schema::command::ReclaimReason;
 use crate::schema::effect::Effect;
 use crate::schema::level::COMPOSITION;
@@ -22,13 +23,25 @@ pub(crate) fn reclaim(change: &mut Change<'_>, run: RunId, reason: ReclaimReason
     change.count(&live.node_group, |group| group.reclaimed += 1)?;
     end_attempt(change, &mut live, AttemptEnd::Reclaimed(reason), String::new());
     live.reclaims += 1;
-    let (dead, reclaims_max) = (live.reclaims > change.limits().reclaims_max, change.limits().reclaims_max);
+    let reclaims_max = change.limits().reclaims_max;
+    let dead = live.recent_reclaims() > reclaims_max;
     match live.stop {
         Some(StopReason::Cancel) => {
             end::end_run(change, run, live, RunEnd::without_result(FinalState::Cancelled, "cancelled"))
         }
         Some(StopReason::Terminate) => {
             end::end_run(change, run, live, RunEnd::without_result(FinalState::Failed, "terminated"))
+        }
+        None if live.extension.wait.is_some() && reason != ReclaimReason::TimedOut && !dead => {
+            parking::park(change, run, live)
+        }
+        None if at_most_once::applies(change, run, &live)? => {
+            let event = if reason == ReclaimReason::TimedOut {
+                "did not stop after its run timeout"
+            } else {
+                "was lost"
+            };
+            at_most_once::end_with_unknown_outcome(change, (run, live), event)
         }
         None if live.superseded => end::end_run(
             change,
@@ -58,6 +71,8 @@ pub(crate) fn return_execution(change: &mut Change<'_>, run: RunId, began: bool)
         return Ok(());
     }
     let mut live = ActiveRun::clone(&live);
+    // A mark or a wait proves that the execution has started, whatever its TaskTracker reports.
+    let began = began || live.extension.at_most_once || live.extension.wait.is_some();
     if began {
         end_attempt(change, &mut live, AttemptEnd::Interrupted, String::new());
     } else {
@@ -69,6 +84,10 @@ pub(crate) fn return_execution(change: &mut Change<'_>, run: RunId, began: bool)
         }
         Some(StopReason::Terminate) => {
             end::end_run(change, run, live, RunEnd::without_result(FinalState::Failed, "terminated"))
+        }
+        None if live.extension.wait.is_some() => parking::park(change, run, live),
+        None if began && at_most_once::applies(change, run, &live)? => {
+            at_most_once::end_with_unknown_outcome(change, (run, live), "was interrupted")
         }
         None if live.superseded => {
             // A run that never started ends as if the replacement had found it waiting.

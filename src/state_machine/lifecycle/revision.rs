@@ -1,5 +1,6 @@
 //! Tracks which revision of a job each run uses. An executing run keeps the specification with which it was
-//! dispatched. A run that has not been dispatched yet, or that is retried, uses the newest revision.
+//! dispatched. A run that has not been dispatched yet, or that is retried, uses the newest revision. If it has
+//! checkpoints, it keeps the input from which they were computed.
 
 use std::sync::Arc;
 
@@ -22,8 +23,51 @@ pub(crate) fn retain_spec(
     if live.revision != old.revision {
         return Ok(());
     }
-    let users = change.old_spec(job, live.revision)?.map_or(0, |body| body.users);
-    change.put_old_spec(job, live.revision, OldSpecRow { users: users + 1, spec: Arc::clone(&old.spec) })
+    add_user(change, (job, live.revision), Arc::clone(&old.spec))
+}
+
+fn add_user(
+    change: &mut Change<'_>,
+    (job, revision): (JobId, u32),
+    spec: Arc<JobSpec>,
+) -> Result<(), BaseError> {
+    let users = change.old_spec(job, revision)?.map_or(0, |body| body.users);
+    change.put_old_spec(job, revision, OldSpecRow { users: users + 1, spec })
+}
+
+/// Lets a run with checkpoints keep its input before it moves to the revision `new`. Until the input changes, a rotation
+/// of secret params still reaches the run.
+pub(crate) fn keep_input(
+    change: &mut Change<'_>,
+    (run, live): (RunId, &mut ActiveRun),
+    new: &JobSpec,
+) -> Result<(), BaseError> {
+    if !live.extension.has_checkpoints || live.executions == 0 || live.extension.input_revision.is_some() {
+        return Ok(());
+    }
+    let old = change.spec_of(run.job, live.revision)?;
+    if (JobSpec { secret_params: new.secret_params.clone(), ..new.with_input_of(&old) }) == *new {
+        return Ok(());
+    }
+    live.extension.input_revision = Some(live.revision);
+    add_user(change, (run.job, live.revision), old)
+}
+
+/// Returns the run's revision with the input that the run has kept or was triggered with.
+#[inline]
+pub(crate) fn effective_spec(
+    change: &Change<'_>,
+    run: RunId,
+    live: &ActiveRun,
+) -> Result<Arc<JobSpec>, BaseError> {
+    let mut spec = change.spec_of(run.job, live.revision)?;
+    if let Some(revision) = live.extension.input_revision {
+        spec = Arc::new(spec.with_input_of(&*change.spec_of(run.job, revision)?));
+    }
+    Ok(match &live.extension.overrides {
+        Some(overrides) => Arc::new(overrides.applied_to(&spec)),
+        None => spec,
+    })
 }
 
 /// Decrements the reference count of an old specification, and deletes it when the count reaches zero.
@@ -46,6 +90,7 @@ pub(crate) fn adopt_newest(
 ) -> Result<(), BaseError> {
     let Some(job) = change.job(run.job)?.filter(|job| job.revision != live.revision) else { return Ok(()) };
     let is_exempt = is_exempt_from_deadline(change, run, live)?;
+    keep_input(change, (run, live), &job.spec)?;
     release_spec(change, run.job, live.revision)?;
     adopt(live, &job.spec, job.revision);
     live.start_by.take_if(|_| is_exempt);
@@ -77,9 +122,11 @@ pub(crate) fn adopt(live: &mut ActiveRun, spec: &JobSpec, revision: u32) {
         }
     }
     let continues_steps = live.extension.resumption.is_some() || live.extension.workflow.is_some();
-    live.extension.is_workflow = spec.is_workflow() || continues_steps;
+    if live.extension.input_revision.is_none() {
+        live.extension.is_workflow = spec.is_workflow() || continues_steps;
+        live.kind = spec.kind.clone();
+    }
     live.extension.route.clone_from(&spec.extension.route);
-    live.kind = spec.kind.clone();
     live.priority = spec.priority;
     live.feedback_to = spec.feedback_group().cloned();
     live.start_by = spec

@@ -99,6 +99,7 @@ pub(crate) fn periodic_extension(
         delay: Millis::new(fields.spread.map_or(0, offset)),
         end: fields.end.filter(|_| spec.job_type() == JobType::Repeat),
         on_demand: fields.on_demand,
+        fixed_delay: fields.fixed_delay,
         ..PeriodicExtension::default()
     })
 }

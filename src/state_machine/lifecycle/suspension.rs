@@ -15,9 +15,12 @@ pub(crate) fn is_suspended(change: &Change<'_>, job: JobId, live: &ActiveRun) ->
     Ok(suspended && !live.despite_suspend)
 }
 
-/// Suspends a waiting or ready run. The run of a cron or repeat job ends instead.
+/// Suspends a waiting or ready run. The run of a cron or repeat job ends instead, unless it has done part of its work.
 pub(crate) fn suspend_run(change: &mut Change<'_>, id: RunId, mut live: ActiveRun) -> Result<(), BaseError> {
-    if live.periodic && !change.job(id.job)?.is_some_and(|job| job.spec.is_on_demand()) {
+    if live.periodic
+        && !live.is_resumable()
+        && !change.job(id.job)?.is_some_and(|job| job.spec.is_on_demand())
+    {
         return end_periodic_run(change, id, live);
     }
     live.state = suspended_state(&live.state);

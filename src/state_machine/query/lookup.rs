@@ -207,13 +207,19 @@ impl Rows<'_> {
         active: &ActiveRun,
     ) -> Result<Option<Arc<raftsman_domain::JobSpec>>, BaseError> {
         let newest = self.job_row(run.job)?;
-        let spec = match newest.filter(|job| job.revision == active.revision) {
+        let mut spec = match newest.filter(|job| job.revision == active.revision) {
             Some(job) => Arc::clone(&job.spec),
             None => match self.get(&Key::OldSpec(run.job, active.revision))? {
                 Some(Row::OldSpec(old)) => old.spec,
                 Some(_) | None => return Ok(None),
             },
         };
+        if let Some(revision) = active.extension.input_revision {
+            let Some(Row::OldSpec(kept)) = self.get(&Key::OldSpec(run.job, revision))? else {
+                return Ok(None);
+            };
+            spec = Arc::new(spec.with_input_of(&kept.spec));
+        }
         Ok(Some(match &active.extension.overrides {
             Some(overrides) => Arc::new(overrides.applied_to(&spec)),
             None => spec,

@@ -1,6 +1,7 @@
 //! Read-only views of the tables: lookups, listings, queue depths and time series.
 
 pub mod backfills;
+pub mod checkpoints;
 pub mod inputs;
 pub(crate) mod job_log_feed;
 pub mod job_set;

@@ -47,7 +47,7 @@ impl ResultStep {
         {
             return Ok(ResultStep { path: format!("{}/{}", step.name, inner.path), ..inner });
         }
-        let (path, only_waits) = (step.name.to_string(), step.only_waits());
+        let (path, only_waits) = (step.name.to_string(), !has_result(step));
         Ok(ResultStep { workflow, row: row.clone(), path, only_waits, child })
     }
 
@@ -64,6 +64,10 @@ impl ResultStep {
             .map(|at| ResultStep::of(tree, nested, (&definition.steps[at], &progress.steps[at])))
             .transpose()
     }
+}
+
+fn has_result(step: &Step) -> bool {
+    !step.only_waits() || step.signal.is_some()
 }
 
 /// Returns the last listed `success` step or, if a condition skipped it, the last one of another branch that was taken.
@@ -85,7 +89,7 @@ pub(crate) fn result_position(definition: &Workflow, progress: &WorkflowRow) -> 
                     );
                 }
             }
-        } else if !is_excluded[at] && !definition.steps[at].only_waits() {
+        } else if !is_excluded[at] && has_result(&definition.steps[at]) {
             return Some(at);
         }
     }

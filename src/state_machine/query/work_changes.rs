@@ -106,6 +106,7 @@ fn without_tuning(workflow: &Workflow) -> Arc<Workflow> {
         run_timeout: None,
         start_deadline: None,
         gate: None,
+        at_most_once: false,
         fan_out: FanOut::of(step.fan_out.children.clone()),
         workflow: step.workflow.as_deref().map(without_tuning),
         ..step.clone()

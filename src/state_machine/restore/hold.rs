@@ -32,13 +32,17 @@ fn hold(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
     if is_scheduled || active.stop.is_some() || suspension::is_suspended(change, run.job, &active)? {
         return Ok(());
     }
-    change.put_job(run.job, JobRow { suspended: JobRow::HELD, ..JobRow::clone(&job) })?;
-    if let Some(row) = change.periodic(run.job)? {
-        change.put_periodic(run.job, PeriodicRow { suspended: true, ..PeriodicRow::clone(&row) })?;
+    suspend_job(change, run.job, &job)
+}
+
+pub(super) fn suspend_job(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result<(), BaseError> {
+    change.put_job(id, JobRow { suspended: JobRow::HELD, ..job.clone() })?;
+    if let Some(row) = change.periodic(id)? {
+        change.put_periodic(id, PeriodicRow { suspended: true, ..PeriodicRow::clone(&row) })?;
     }
     let requester = Requester { by: None, reason: "held for review by a restore".into() };
-    change.log_job(run.job, LoggedOperation::Suspended, requester)?;
-    for (run, active) in change.active_runs(run.job)? {
+    change.log_job(id, LoggedOperation::Suspended, requester)?;
+    for (run, active) in change.active_runs(id)? {
         let active = ActiveRun { despite_suspend: false, ..ActiveRun::clone(&active) };
         if active.is_in_flight() {
             control::store(change, run, active)?;

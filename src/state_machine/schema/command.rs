@@ -17,6 +17,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use super::alarm::{AlarmReading, AlarmTransition};
 use super::audit::Note;
 use super::calendar::SetCalendar;
+use super::checkpoint::{Signal, WriteCheckpoint};
 use super::extension::{NotifiedExtension, PlanExtension};
 use super::gate::ChangeGate;
 use super::guard::Guard;
@@ -97,6 +98,10 @@ pub enum Command {
     StopWorkflow(Terminate),
     TrackerStopping(TrackerStopping),
     ChangeScheduleSet(ChangeScheduleSet),
+    Checkpoint(WriteCheckpoint),
+    Signal(Box<Signal>),
+    /// Like `Retry`, but the new run keeps no checkpoints, signals or steps.
+    RetryFromStart(Retry),
 }
 
 /// The idempotency key by which a retry of a mutating request is recognised.

@@ -16,8 +16,8 @@ use raftsman_domain::extension::Extension as _;
 use super::command::{JobRef, RequestKey, RetryTarget, RunRef, SetAlarms, Update};
 use super::job_set::JobDefinition;
 use super::level::{
-    AUDIT, BACKUPS, COMPOSITION, DEDUP, EXTENSIONS, FIRST, GATES, HEALTH, JOB_SETS, PURGE, SCHEDULE_SETS,
-    TOKENS, WORKFLOWS,
+    AUDIT, BACKUPS, CHECKPOINTS, COMPOSITION, DEDUP, EXTENSIONS, FIRST, GATES, HEALTH, JOB_SETS, PURGE,
+    SCHEDULE_SETS, TOKENS, WORKFLOWS,
 };
 use super::token::SetToken;
 use super::workflow::RetrySteps;
@@ -161,6 +161,9 @@ command_table! {
     StopWorkflow       75   COMPOSITION No            Request     OwnKey         Yes    Target;
     TrackerStopping    80   COMPOSITION No            Completion  Unneeded       No     No;
     ChangeScheduleSet  81   SCHEDULE_SETS No          Request     Unneeded       Yes    Custom;
+    Checkpoint         82   CHECKPOINTS No            Request     Unneeded       No     No;
+    Signal             83   CHECKPOINTS No            Request     OwnKey         No     Custom;
+    RetryFromStart     84   CHECKPOINTS No            Request     OwnKey         Yes    Target;
 }
 
 /// The leader's admission queues, the most urgent first.
@@ -255,7 +258,8 @@ impl Command {
             Command::Submit(it) => &it.request,
             Command::Cancel(it) => &it.request,
             Command::Terminate(it) | Command::StopWorkflow(it) => &it.request,
-            Command::Retry(it) => &it.request,
+            Command::Retry(it) | Command::RetryFromStart(it) => &it.request,
+            Command::Signal(it) => &it.request,
             Command::RetrySteps(it) => &it.retry.request,
             Command::Dismiss(it) => &it.request,
             Command::Update(it) => &it.request,
@@ -291,7 +295,10 @@ impl Command {
                 RunRef::Id(run) => JobRef::Id(run.job),
                 RunRef::LastDead(job) => job.clone(),
             },
-            Command::Retry(retry) | Command::RetrySteps(RetrySteps { retry, .. }) => match &retry.target {
+            Command::Signal(signal) => signal.job.clone(),
+            Command::Retry(retry)
+            | Command::RetryFromStart(retry)
+            | Command::RetrySteps(RetrySteps { retry, .. }) => match &retry.target {
                 RetryTarget::Run(run) | RetryTarget::Unresolved(run) => JobRef::Id(run.job),
                 RetryTarget::LastDead(job) => job.clone(),
             },

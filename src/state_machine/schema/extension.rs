@@ -7,6 +7,7 @@ use raftsman_domain::extension::extension;
 use raftsman_domain::{CalendarName, Millis, Position, Route, RunOverrides, ShiftProgress, Timestamp};
 
 use super::alarm_delivery::{AlarmOccasion, DeliveryState, MergedOccasions};
+use super::checkpoint::{RunWait, StoreId};
 use super::gate::RunGate;
 use super::job_alarm::AlarmJob;
 use super::workflow::{ChildLink, Decision, Resumption, StagedOutput, WorkflowId};
@@ -40,6 +41,28 @@ extension! {
         [tag 25, level 13] approve_by: Option<Timestamp> = None,
         /// For a retry that skips steps and has not started: who requested it.
         [tag 26, level 15] skip_decision: Option<Box<Decision>> = None,
+        /// The run's checkpoints and unread signals.
+        [tag 30, level 16] store: Option<StoreId> = None,
+        /// For a manual retry: the number of the run from which it took the store.
+        [tag 31, level 16] store_from: Option<u64> = None,
+        /// For a manual retry that continues earlier work: the number of the run that began it.
+        [tag 32, level 16] first_number: Option<u64> = None,
+        /// The number of executions that ended in a wait.
+        [tag 33, level 16] parks: u32 = 0,
+        /// Set only while an at-most-once run is being ended without a result, for its history row.
+        [tag 34, level 16] outcome_unknown: bool = false,
+        /// Whether the store has a checkpoint.
+        [tag 35, level 16] has_checkpoints: bool = false,
+        /// The wait that the current or last execution has begun.
+        [tag 36, level 16] wait: Option<Box<RunWait>> = None,
+        /// The number of reclaims when the run last made progress.
+        [tag 37, level 16] forgiven_reclaims: u32 = 0,
+        /// Whether the current execution has marked itself as the last.
+        [tag 38, level 16] at_most_once: bool = false,
+        /// The earlier revision whose input the run keeps because of its checkpoints. The run counts as one of its users.
+        [tag 39, level 16] input_revision: Option<u32> = None,
+        /// The completed and the total units of work at the last checkpoint.
+        [tag 40, level 16] progress: Option<Box<(u64, u64)>> = None,
     }
 }
 
@@ -65,6 +88,8 @@ extension! {
         [tag 20, level 13] on_demand: bool = false,
         /// For a job that got its calendar and shift in an edit: until this time, its dates ran without being moved.
         [tag 8, level 13] unshifted_until: Option<Timestamp> = None,
+        /// Whether the interval of a repeat job counts from the end of its previous run.
+        [tag 21, level 16] fixed_delay: bool = false,
     }
 }
 
@@ -103,6 +128,18 @@ extension! {
         [tag 20, level 13] deletion_cursor: Option<(Position, u32, u32)> = None,
         /// When the run started its steps.
         [tag 21, level 15] steps_started: Option<Timestamp> = None,
+        /// The run's checkpoints and unread signals. A later retry may have taken them over.
+        [tag 30, level 16] store: Option<StoreId> = None,
+        /// See [`ActiveRunExtension::store_from`]. A retry that never started has given the store back.
+        [tag 31, level 16] store_from: Option<u64> = None,
+        /// See [`ActiveRunExtension::first_number`].
+        [tag 32, level 16] first_number: Option<u64> = None,
+        /// The number of executions that ended in a wait.
+        [tag 33, level 16] parks: u32 = 0,
+        /// Whether the run was at most once, and its execution was lost or interrupted.
+        [tag 34, level 16] outcome_unknown: bool = false,
+        /// The earlier revision whose input the run kept because of its checkpoints.
+        [tag 39, level 16] input_revision: Option<u32> = None,
     }
 }
 

@@ -141,6 +141,10 @@ mod part_tag {
     pub(super) const DEFINITION: u8 = 2;
     pub(super) const CHILD: u8 = 3;
     pub(super) const ITEM: u8 = 4;
+    pub(super) const STORE: u8 = 5;
+    pub(super) const CHECKPOINT: u8 = 6;
+    pub(super) const SIGNAL: u8 = 7;
+    pub(super) const RECEIVER: u8 = 8;
 }
 
 impl Key {
@@ -444,7 +448,10 @@ impl Key {
 
     /// Returns the half-open key range of the rows of one tree. Both keys are in the same table.
     pub fn tree(tree: TreeId) -> (Key, Key) {
-        (Key::Tree(tree, TreePart::Bytes), Key::Tree(tree, TreePart::Item(Position::MAX, u32::MAX)))
+        (
+            Key::Tree(tree, TreePart::Bytes),
+            Key::Tree(tree, TreePart::Receiver(u64::MAX, JobId(Position::MAX))),
+        )
     }
 
     /// Returns the half-open key range of the rows of all trees.
@@ -597,10 +604,23 @@ fn tree_part(out: &mut Vec<u8>, part: TreePart) {
         TreePart::Definition(node) => (part_tag::DEFINITION, node, [None, None]),
         TreePart::Child(node, slot, index) => (part_tag::CHILD, node, [Some(slot), Some(index)]),
         TreePart::Item(batch, item) => (part_tag::ITEM, batch, [Some(item), None]),
+        TreePart::Store(node) => (part_tag::STORE, node, [None, None]),
+        TreePart::Signal(node, hash, signal) => (part_tag::SIGNAL, node, [Some(hash), Some(signal)]),
+        TreePart::Checkpoint(node, hash) => {
+            return wide_tree_part(out, part_tag::CHECKPOINT, [node.as_u64(), hash]);
+        }
+        TreePart::Receiver(hash, job) => {
+            return wide_tree_part(out, part_tag::RECEIVER, [hash, job.as_u64()]);
+        }
     };
     out.push(kind);
     number(out, node.as_u64());
     numbers.into_iter().flatten().for_each(|number| out.extend_from_slice(&number.to_be_bytes()));
+}
+
+fn wide_tree_part(out: &mut Vec<u8>, kind: u8, numbers: [u64; 2]) {
+    out.push(kind);
+    numbers.into_iter().for_each(|value| number(out, value));
 }
 
 /// A lower bound for the names of node groups.
@@ -672,6 +692,12 @@ impl<'a> Reader<'a> {
             part_tag::DEFINITION => TreePart::Definition(self.position()?),
             part_tag::CHILD => TreePart::Child(self.position()?, self.small_number()?, self.small_number()?),
             part_tag::ITEM => TreePart::Item(self.position()?, self.small_number()?),
+            part_tag::STORE => TreePart::Store(self.position()?),
+            part_tag::CHECKPOINT => TreePart::Checkpoint(self.position()?, self.number()?),
+            part_tag::SIGNAL => {
+                TreePart::Signal(self.position()?, self.small_number()?, self.small_number()?)
+            }
+            part_tag::RECEIVER => TreePart::Receiver(self.number()?, JobId(self.position()?)),
             _ => return None,
         })
     }
@@ -705,7 +731,7 @@ mod tests {
 
     /// The numbers are few, so that keys often share a prefix.
     fn any_tree_key() -> impl Strategy<Value = Key> {
-        (0..2u64, 0..5usize, 255..257u64, 255..257u32, 255..257u32).prop_map(
+        (0..2u64, 0..9usize, 255..257u64, 255..257u32, 255..257u32).prop_map(
             |(tree, kind, node, slot, index)| {
                 let node = Position::from_u64(node);
                 let parts = [
@@ -714,6 +740,10 @@ mod tests {
                     TreePart::Definition(node),
                     TreePart::Child(node, slot, index),
                     TreePart::Item(node, index),
+                    TreePart::Store(node),
+                    TreePart::Checkpoint(node, index.into()),
+                    TreePart::Signal(node, slot, index),
+                    TreePart::Receiver(slot.into(), JobId(node)),
                 ];
                 Key::Tree(TreeId(Position::from_u64(tree)), parts[kind])
             },

@@ -24,6 +24,7 @@
 //! | 13 | Data, halts and deadlines cross nested workflows; conditional and optional steps; on-demand jobs; gates, calendars and renames in job sets; edits keep the progress of a schedule |
 //! | 14 | Tokens with several roles; `ChangeScheduleSet`: pruning the schedules of an application |
 //! | 15 | The alarms about blocked, late and skipped work; the queue of notifications; named approvers and their decisions; `finish_within`; the start and duration of runs with steps |
+//! | 16 | `Checkpoint`, `Signal` and `RetryFromStart`: checkpoints, waits and signals; at-most-once runs; fixed delays |
 
 /// The level of the first release. Every log starts at this level.
 pub const FIRST: u32 = 1;
@@ -63,5 +64,7 @@ pub const SCHEDULE_SETS: u32 = 14;
 pub const TOKEN_ROLES: u32 = SCHEDULE_SETS;
 /// The log may name the alarm rules about work that needs a person, and the fields that came with them may be set.
 pub const HEALTH: u32 = 15;
+/// Checkpoints, waits, signals, at-most-once runs and fixed delays may be in the log and the tables.
+pub const CHECKPOINTS: u32 = 16;
 /// The highest level that this release supports.
-pub const NEWEST: u32 = 15;
+pub const NEWEST: u32 = 16;

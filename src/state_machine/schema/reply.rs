@@ -10,6 +10,7 @@ use raftsman_domain::{
 };
 use serde::{Deserialize, Serialize};
 
+use super::checkpoint::CheckpointReply;
 use super::job_set::AppliedJob;
 use super::limits::{ACTIVE_RUNS_MAX, DEAD_RUN_LOOKBACK};
 use super::row::FinalState;
@@ -47,6 +48,9 @@ pub enum Reply {
     Pruned(Vec<bool>),
     /// The number of items that the execution has emitted so far.
     Emitted(u32),
+    Checkpointed(CheckpointReply),
+    /// The signal was stored for this run.
+    Signalled(RunId),
 }
 
 impl Reply {
@@ -173,6 +177,9 @@ pub struct Push {
     pub attempt: u32,
     pub retries: u32,
     pub reclaims: u32,
+    pub has_checkpoints: bool,
+    /// See [`ActiveRun::checkpoint_scope`](super::row::ActiveRun::checkpoint_scope).
+    pub checkpoint_scope: Option<String>,
 }
 
 /// The error text that follows the id of a job that is missing or outside a token's scope. The API and the state
@@ -256,6 +263,10 @@ pub enum Rejection {
     UnknownCalendar(CalendarName),
     /// The calendar has another revision, is in use, or would be one too many; the text explains why.
     CalendarConflict(String),
+    /// The operation does not fit the run's checkpoints or their limits; the text explains why.
+    Checkpoint(String),
+    /// No run can take the signal; the text explains why.
+    Signal(String),
 }
 
 impl fmt::Display for Rejection {
@@ -298,6 +309,8 @@ impl fmt::Display for Rejection {
             }
             Rejection::OutOfScope(problem)
             | Rejection::Workflow(problem)
+            | Rejection::Checkpoint(problem)
+            | Rejection::Signal(problem)
             | Rejection::GateConflict(problem)
             | Rejection::CalendarConflict(problem) => f.write_str(problem),
             Rejection::UnknownGate(group, gate) => write!(f, "node group {group} has no gate {gate}"),

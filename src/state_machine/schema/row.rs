@@ -15,6 +15,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use super::alarm::{AlarmRow, SilenceRow};
 use super::audit::{AuditRange, AuditRow};
 use super::calendar::CalendarRow;
+use super::checkpoint::{CheckpointRow, SignalRow, StoreRow};
 use super::command::{Fingerprint, OfflineReason, ReclaimReason, RequestKey};
 use super::extension::{
     ActiveRunExtension, GroupExtension, HistoryExtension, MetaExtension, PeriodicExtension,
@@ -93,6 +94,11 @@ pub enum Row {
     Gate(Arc<GateRow>),
     GateKey(Arc<GateKeyRow>),
     Calendar(Arc<CalendarRow>),
+    /// This variant and the following three are stored under [`Key::Tree`](super::key::Key::Tree).
+    Store(Box<StoreRow>),
+    Checkpoint(Arc<CheckpointRow>),
+    Signal(Arc<SignalRow>),
+    Receiver,
 }
 
 const _: () = assert!(size_of::<Row>() <= 40, "a row must stay small because it is moved often");
@@ -240,7 +246,8 @@ pub struct ActiveRun {
 impl ActiveRun {
     /// Returns the start deadline, or `None` if the run has none or has already started once.
     pub fn may_start_by(&self) -> Option<Timestamp> {
-        self.start_by.filter(|_| self.executions == 0)
+        // The child of a signal step starts by waiting.
+        self.start_by.filter(|_| self.executions == 0 && self.extension.wait.is_none())
     }
 
     /// Whether the run is a scheduled occurrence of a periodic job and has not started.
@@ -272,7 +279,7 @@ pub(crate) type ActiveRunHead = (
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ActiveState {
-    /// Not yet due, or waiting for a retry.
+    /// Not yet due, waiting for a retry, or parked.
     Waiting {
         until: Timestamp,
     },
@@ -675,6 +682,8 @@ pub enum StoredReply {
     /// This variant and the following one exist from feature level 8 on.
     Applied(Vec<AppliedJob>),
     Pruned(Vec<bool>),
+    /// This variant exists from feature level 16 on.
+    Signalled(RunId),
 }
 
 /// A stored reply, keyed by client session and sequence number.

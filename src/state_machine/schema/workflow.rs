@@ -40,6 +40,14 @@ pub enum TreePart {
     Child(Position, u32, u32),
     /// An item, by [`ItemBatch::id`] and number.
     Item(Position, u32),
+    /// The counters of the store with this node. This variant and the following ones exist from feature level 16 on.
+    Store(Position),
+    /// A checkpoint, by the node of its store and the hash of its name.
+    Checkpoint(Position, u64),
+    /// An unread signal, by the node of its store, the hash of its name and its number.
+    Signal(Position, u32, u32),
+    /// A child that waits for a signal, by the hash of the signal's name.
+    Receiver(u64, JobId),
 }
 
 /// The state of a run that waits for its children.
@@ -204,6 +212,8 @@ extension! {
     pub struct ChildExtension {
         /// Set once a child that needs an approval has been approved or rejected.
         [tag 1, level 15] decision: Option<Box<Decision>> = None,
+        /// The node of the store of a child that has ended, which its successor in a retry takes over.
+        [tag 2, level 16] store: Option<Position> = None,
     }
 }
 
@@ -411,6 +421,15 @@ impl ActiveRun {
     /// The last moment at which a pending approval can be granted.
     pub fn approval_deadline(&self) -> Option<Timestamp> {
         self.extension.approve_by.filter(|at| *at != Timestamp::MAX && self.awaits_approval())
+    }
+
+    /// The tree that the run belongs to before it has steps of its own.
+    pub(crate) fn tree(&self) -> Option<TreeId> {
+        self.extension
+            .child
+            .as_ref()
+            .map(|link| link.workflow.tree)
+            .or(self.extension.store.map(|id| id.tree))
     }
 
     /// Returns the state of a run that waits for its children.

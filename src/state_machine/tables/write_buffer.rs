@@ -294,6 +294,7 @@ fn payload_bytes(row: &Row) -> usize {
             crate::schema::row::StoredReply::Cancelled(_)
             | crate::schema::row::StoredReply::Terminating(_)
             | crate::schema::row::StoredReply::Retried(_)
+            | crate::schema::row::StoredReply::Signalled(_)
             | crate::schema::row::StoredReply::Operation(_)
             | crate::schema::row::StoredReply::Updated(_)
             | crate::schema::row::StoredReply::Rejected(_)
@@ -311,11 +312,15 @@ fn payload_bytes(row: &Row) -> usize {
             child.key.len() + child.end.as_ref().map_or(0, |end| end.result.len() + end.error.len())
         }
         Row::Item(item) => item.bytes(),
+        Row::Checkpoint(row) => row.bytes() as usize,
+        Row::Signal(row) => row.bytes() as usize,
         Row::Calendar(row) => row.calendar.days.values().map(|day| size_of_val(day) + day.name.len()).sum(),
         Row::TaskKey(_)
         | Row::Gate(_)
         | Row::GateKey(_)
         | Row::TreeOwner(_)
+        | Row::Store(_)
+        | Row::Receiver
         | Row::UnusedTree
         | Row::TreeBytes(_)
         | Row::Periodic(_)

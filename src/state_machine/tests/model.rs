@@ -483,6 +483,9 @@ impl Model {
             Command::ChangeGate(_) | Command::SetCalendar(_) => {
                 unreachable!("the model has no gates or calendars")
             }
+            Command::Checkpoint(_) | Command::Signal(_) | Command::RetryFromStart(_) => {
+                unreachable!("the model has no checkpoints")
+            }
             Command::TrackerStopping(_) => unreachable!("the model has no sticky keys or broadcasts"),
             Command::SetJobAlarms(_) => unreachable!("the model has no alarms about jobs"),
         }

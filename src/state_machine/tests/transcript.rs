@@ -56,6 +56,8 @@ fn reply(reply: &Reply) -> String {
         Reply::Updated(result) => updated(result),
         Reply::Applied(results) => format!("{results:?}"),
         Reply::Emitted(items) => format!("emitted {items}"),
+        Reply::Checkpointed(reply) => format!("{reply:?}"),
+        Reply::Signalled(run) => format!("signalled {run}"),
         Reply::Pruned(results) => format!("pruned {results:?}"),
         Reply::Changed(true) => "switched".into(),
         Reply::Changed(false) => "as before".into(),

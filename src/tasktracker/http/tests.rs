@@ -116,6 +116,21 @@ async fn https_requires_a_trusted_certificate() {
     );
 }
 
+/// At-most-once jobs rely on this.
+#[tokio::test]
+async fn request_is_not_repeated_after_a_lost_response() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let runner = HttpRunner::new(&format!("http://{}/jobs", listener.local_addr().unwrap())).unwrap();
+    let second_request = async {
+        listener.accept().await.unwrap().0.read_buf(&mut Vec::with_capacity(4096)).await.unwrap();
+        listener.accept().await
+    };
+    tokio::select! {
+        _ = second_request => panic!("the request was sent again"),
+        result = runner.call(context().0, Bytes::new()) => assert!(result.is_err()),
+    }
+}
+
 #[tokio::test]
 async fn stop_aborts_the_request() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

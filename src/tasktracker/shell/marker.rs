@@ -4,7 +4,7 @@
 //! A later process can use it to determine which run a process belongs to, whether that run was still active
 //! when its TaskTracker died, and whether that TaskTracker is dead. Background processes of an ended run
 //! still carry the marker, but its directory no longer exists. The directory also holds the script if the
-//! script names its own interpreter, and the files of `workflow_files`.
+//! script names its own interpreter, the files of `workflow_files` and the socket of `checkpoints`.
 //!
 //! A process carries the marker in two ways. An environment variable names the directory, but daemons clear
 //! their environment. The directory's random number is therefore also set as the `RLIMIT_LOCKS` soft limit,

@@ -10,6 +10,7 @@
 
 #[cfg(target_os = "linux")]
 mod channel;
+pub mod checkpoints;
 mod input_cache;
 #[cfg(target_os = "linux")]
 mod leftovers;
@@ -36,6 +37,7 @@ use bytes::Bytes;
 use super::environment::environment;
 use super::workflow::parse_json_steps;
 use super::{JobContext, JobError, JobResult, RawRun, RawRunner, StepParser};
+use checkpoints::CheckpointServer;
 use marker::RunMarker;
 use output::{CapturedOutput, OutputReader, Streams};
 use run::CommandRun;
@@ -106,6 +108,8 @@ pub struct ShellRunner {
     step_parser: StepParser,
     /// `None` in programs whose binary cannot act as a supervisor.
     supervisors: Option<Arc<SupervisorPool>>,
+    /// The `PATH` of scripts, if it differs from that of this process.
+    search_path: Option<String>,
 }
 
 impl ShellRunner {
@@ -129,6 +133,7 @@ impl ShellRunner {
             background,
             step_parser: parse_json_steps,
             supervisors: None,
+            search_path: None,
         }
     }
 
@@ -162,11 +167,11 @@ impl ShellRunner {
 
     /// Runs commands under supervisors, so that their processes do not survive if this process is killed. The
     /// binary's `main` must call [`run_supervisor_if_requested`] first, and this method must be called inside
-    /// a Tokio runtime.
+    /// a Tokio runtime. Scripts can then also call that binary as `raftsman`.
     #[must_use]
-    #[cfg_attr(not(target_os = "linux"), expect(unused_mut, reason = "supervisors exist only on Linux"))]
     #[doc(hidden)]
     pub fn supervised(mut self) -> ShellRunner {
+        self.search_path = checkpoints::search_path();
         #[cfg(target_os = "linux")]
         {
             let supervisors = Arc::new(SupervisorPool::default());
@@ -189,7 +194,9 @@ impl ShellRunner {
         let workflow_files = WorkflowFiles::prepare(marker.directory(), &context).await?;
         let mut environment = environment(&context);
         environment.extend(workflow_files.variables());
+        environment.extend(self.search_path.clone().map(|path| ("PATH".to_owned(), path)));
         let (streams, files) = Streams::open().context("cannot open pipes")?;
+        let checkpoints = CheckpointServer::listen(marker.directory());
         let plan = LaunchOptions {
             program,
             marker,
@@ -199,11 +206,20 @@ impl ShellRunner {
             may_stay: self.background == Background::Stay,
         };
         let started = Processes::start(plan, self.supervisors.as_ref()).await;
-        let run = CommandRun::new(started.with_context(|| cannot_run.clone())?, context.clone());
+        let mut run = CommandRun::new(started.with_context(|| cannot_run.clone())?, context.clone());
         let (mut output, logger) = (CapturedOutput::empty(), context.biz_logger());
         let processes = {
             let following = std::pin::pin!(streams.capture(&input, &logger, &mut output));
-            run.wait(OutputReader::new(following), self.grace, self.background).await.context(cannot_run)?
+            let mut reader = OutputReader::new(following);
+            // Requests are also served during the grace period, so that a signal handler can save a cursor.
+            tokio::select! {
+                biased;
+                ended = run.wait(&mut reader, self.grace, self.background) => ended.context(cannot_run)?,
+                halted = checkpoints.serve(&context) => {
+                    Box::pin(run.kill(&mut reader)).await;
+                    return Err(halted.error);
+                }
+            }
         };
         // Releasing the processes removes the directory, so the files are opened first.
         let (status, written) = (processes.status(), workflow_files.finish());

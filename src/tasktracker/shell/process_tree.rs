@@ -105,13 +105,27 @@ pub(super) fn signal(processes: &[Process], signal: Signal) {
     let own = getpgrp().as_raw_nonzero().get();
     // Errors are ignored: the process has exited or belongs to another user.
     for group in
-        processes.iter().map(|process| process.group).filter(|group| *group != own).collect::<BTreeSet<i32>>()
+        groups_oldest_first(processes).into_iter().filter(|group| group.as_raw_nonzero().get() != own)
     {
-        let _ = Pid::from_raw(group).map(|group| kill_process_group(group, signal));
+        let _ = kill_process_group(group, signal);
     }
     for process in processes.iter().filter(|process| process.group == own) {
         let _ = Pid::from_raw(process.pid).map(|pid| kill_process(pid, signal));
     }
+}
+
+/// Orders the process groups so that a shell is killed before the command that it waits for. It would otherwise continue
+/// with its next line.
+pub(super) fn groups_oldest_first(processes: &[Process]) -> Vec<Pid> {
+    let mut by_age: Vec<&Process> = processes.iter().collect();
+    by_age.sort_by_key(|process| (process.start_time, process.pid));
+    let mut seen = BTreeSet::new();
+    by_age
+        .into_iter()
+        .map(|process| process.group)
+        .filter(|group| seen.insert(*group))
+        .filter_map(Pid::from_raw)
+        .collect()
 }
 
 /// Represents a process group as a single process, for systems without `/proc`.

@@ -7,7 +7,7 @@ use tokio::runtime::Handle;
 
 use super::Background;
 use super::output::OutputReader;
-use super::process_tree::describe_processes;
+use super::process_tree::{Process, describe_processes};
 use super::spawn::Processes;
 use crate::{BizLogger, JobContext};
 
@@ -36,8 +36,8 @@ impl CommandRun {
     /// # Errors
     /// Fails if the program could not be started.
     pub(super) async fn wait<F: Future<Output = ()>>(
-        mut self,
-        mut output: OutputReader<'_, F>,
+        &mut self,
+        output: &mut OutputReader<'_, F>,
         grace: Duration,
         background: Background,
     ) -> io::Result<Processes> {
@@ -57,14 +57,30 @@ impl CommandRun {
         } else {
             output.during(processes.stop(grace)).await
         };
+        Ok(self.end(&stuck, output).await)
+    }
+
+    /// Kills all processes without a grace period, so that no further line or signal handler of the script runs.
+    pub(super) async fn kill<F: Future<Output = ()>>(mut self, output: &mut OutputReader<'_, F>) {
+        let processes = self.processes.as_mut().expect("the run has not ended");
+        processes.kill_group();
+        let stuck = output.during(processes.stop(Duration::ZERO)).await;
+        self.end(&stuck, output).await.release();
+    }
+
+    async fn end<F: Future<Output = ()>>(
+        &mut self,
+        stuck: &[Process],
+        output: &mut OutputReader<'_, F>,
+    ) -> Processes {
         if !stuck.is_empty() {
             self.logger.error(format_args!(
                 "cannot kill these processes, which keep running: {}",
-                describe_processes(&stuck)
+                describe_processes(stuck)
             ));
         }
         output.closes_within(OUTPUT_CLOSE_TIMEOUT).await;
-        Ok(self.processes.take().expect("the run has not ended"))
+        self.processes.take().expect("the run has not ended")
     }
 }
 
@@ -88,7 +104,7 @@ async fn handle_background(
     logger: &BizLogger,
     grace: Duration,
     background: Background,
-) -> Vec<super::process_tree::Process> {
+) -> Vec<Process> {
     if processes.remaining().await.is_empty() {
         return Vec::new();
     }

@@ -1,4 +1,4 @@
-//! Tests the `Emit` and `ReadInputs` calls of a TaskTracker against a fake cluster.
+//! Tests the `Emit`, `ReadInputs` and `WriteCheckpoint` calls of a TaskTracker against a fake cluster.
 
 use std::collections::VecDeque;
 
@@ -10,6 +10,8 @@ pub(super) struct WorkflowCalls {
     /// The number of the first item and the item count of each `Emit` call.
     emits: Vec<(u32, usize)>,
     faults: VecDeque<Reason>,
+    /// The responses to the next `WriteCheckpoint` calls.
+    pub(super) writes: VecDeque<Result<pb::WriteCheckpointResponse, RpcError>>,
 }
 
 impl WorkflowCalls {
@@ -120,5 +122,41 @@ async fn execution_with_a_lost_batch_does_not_succeed() {
     ] {
         let (result, emits) = run_producer(&[reason]).await;
         assert_eq!((result.action(), emits), (action, vec![(0, 1000)]));
+    }
+}
+
+#[tokio::test]
+async fn mark_is_retried_until_the_cluster_itself_confirms_or_rejects_it() {
+    async fn careless(context: JobContext, _: Produce) -> JobResult {
+        context.load::<u32>("needs no call").await?;
+        let _ = context.at_most_once().await;
+        Ok(())
+    }
+    let mut node = FakeNode::start().await;
+    node.leadership.announce(node.server.address, 1);
+    let _tracker = Tracker::start(&[&node], |builder| builder.register(careless));
+    let mut session = node.session().await;
+    session.hello().await;
+    session.welcome(1).await;
+    let echo = |execution| Ok(pb::WriteCheckpointResponse { execution, ..Default::default() });
+    let error = |reason, text: &str| Err(RpcError::not_applied(reason, text));
+    let for_admins = "this call requires a token that has the role admin";
+    for (execution, response, action, text) in [
+        (1, echo(1), pb::Action::ExecuteSuccess, ""),
+        (2, error(Reason::ExecutionUnknown, "fenced"), pb::Action::ExecuteException, "fenced"),
+        (3, error(Reason::Unsupported, "unknown"), pb::Action::ExecuteFailed, "upgrade"),
+        (4, error(Reason::PermissionDenied, for_admins), pb::Action::ExecuteFailed, "upgrade"),
+    ] {
+        node.calls.lock().unwrap().writes = [echo(0), response].into();
+        let job = pb::JobPush {
+            execution,
+            term: 1,
+            kind: "produce".into(),
+            payload: "0".into(),
+            ..Default::default()
+        };
+        session.send(FromCluster::Push(pb::Push { jobs: vec![job] })).await;
+        let result = session.result().await;
+        assert!(result.action() == action && result.error.contains(text), "{result:?}");
     }
 }

@@ -1,6 +1,6 @@
-//! Makes the `Emit` and `ReadInputs` calls of running executions.
+//! Makes the `Emit`, `ReadInputs`, `WriteCheckpoint` and `ReadCheckpoints` calls of running executions.
 //!
-//! Both calls are idempotent, so they are retried until the cluster rejects their content or the execution is asked to
+//! All calls are idempotent, so they are retried until the cluster rejects their content or the execution is asked to
 //! stop. The session asks for that before the cluster gives the run to another TaskTracker.
 
 use std::sync::Arc;
@@ -12,16 +12,21 @@ use pb::task_tracker_service_client::TaskTrackerServiceClient;
 use raftsman_connection::{
     Backoff, ClusterConnection, ClusterView, GrpcChannel, LogThrottle, MESSAGE_BYTES_MAX, Target,
 };
-use raftsman_protocol::workflow::{STEP_OPTIONS, STEP_OPTIONS_LEVEL, uses_approvers, uses_step_options};
+use raftsman_protocol::workflow::{
+    STEP_OPTIONS, STEP_OPTIONS_LEVEL, uses_approvers, uses_signals_or_at_most_once, uses_step_options,
+};
 use raftsman_protocol::{Reason, RpcError, pb};
 use tonic::{Response, Status};
 
+use crate::checkpoint::TestCheckpoints;
 use crate::{JobContext, JobError};
 
 /// The time limit of one attempt. It is longer than an election.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest pause between attempts, even if the cluster asks for a longer one.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
+/// Identifies the denial of a call for admins, which has no reason code of its own.
+const ADMIN_REQUIRED: &str = "requires a token that has the role admin";
 
 /// The identity of a TaskTracker, and the destination of its executions' calls.
 #[derive(Debug)]
@@ -44,11 +49,12 @@ pub(crate) struct InMemory {
     pub(crate) inputs: Vec<pb::Input>,
     pub(crate) inputs_read: AtomicUsize,
     pub(crate) emitted: Mutex<Vec<pb::EmitRequest>>,
+    pub(crate) checkpoints: TestCheckpoints,
 }
 
 /// The reason why a call failed for good.
 #[derive(Debug)]
-pub(super) enum LinkError {
+pub(crate) enum LinkError {
     /// Another execution would be rejected too.
     Rejected(String),
     /// Another execution may succeed.
@@ -56,7 +62,7 @@ pub(super) enum LinkError {
 }
 
 impl LinkError {
-    pub(super) fn to_job_error(&self) -> anyhow::Error {
+    pub(crate) fn to_job_error(&self) -> anyhow::Error {
         match self {
             LinkError::Rejected(why) => JobError::fail(why.clone()),
             LinkError::Interrupted(why) => anyhow::Error::msg(why.clone()),
@@ -94,6 +100,11 @@ impl WorkflowLink {
                 let features = [
                     (uses_step_options(&request.steps), STEP_OPTIONS, STEP_OPTIONS_LEVEL),
                     (uses_approvers(&request.steps), "steps with approvers", pb::Job::HEALTH_LEVEL),
+                    (
+                        uses_signals_or_at_most_once(&request.steps),
+                        "steps with a signal or at_most_once",
+                        pb::Job::CHECKPOINTS_LEVEL,
+                    ),
                 ];
                 let missing = features.into_iter().find(|(is_used, _, needed)| *is_used && level < *needed);
                 if let Some((_, feature, needed)) = missing {
@@ -135,6 +146,53 @@ impl WorkflowLink {
             }
         }
     }
+
+    pub(crate) async fn write_checkpoint(
+        &self,
+        context: &JobContext,
+        action: &str,
+        request: pb::WriteCheckpointRequest,
+    ) -> Result<pb::WriteCheckpointResponse, LinkError> {
+        let connection = match &self.destination {
+            Destination::Cluster(connection) => connection,
+            Destination::Memory(memory) => return memory.checkpoints.write(request),
+        };
+        let call = |channel: GrpcChannel| {
+            let request = request.clone();
+            async move {
+                let response = TaskTrackerServiceClient::new(channel).write_checkpoint(request).await?;
+                check_echo(context, response.get_ref().execution).map(|()| response)
+            }
+        };
+        retry(connection, context, action, call).await
+    }
+
+    pub(crate) async fn read_checkpoints(
+        &self,
+        context: &JobContext,
+        request: pb::ReadCheckpointsRequest,
+    ) -> Result<pb::ReadCheckpointsResponse, LinkError> {
+        let connection = match &self.destination {
+            Destination::Cluster(connection) => connection,
+            Destination::Memory(memory) => return Ok(memory.checkpoints.read()),
+        };
+        let call = |channel: GrpcChannel| {
+            let request = request.clone();
+            async move {
+                let response = TaskTrackerServiceClient::new(channel).read_checkpoints(request).await?;
+                check_echo(context, response.get_ref().execution).map(|()| response)
+            }
+        };
+        retry(connection, context, "read the checkpoints", call).await
+    }
+}
+
+/// Treats a response that does not repeat the execution id as foreign, so that a proxy cannot confirm a commit.
+fn check_echo(context: &JobContext, execution: u64) -> Result<(), Status> {
+    match execution == context.fencing_token() {
+        true => Ok(()),
+        false => Err(Status::internal("the response does not name the execution")),
+    }
 }
 
 /// Repeats `call` until it succeeds, fails permanently or the execution is asked to stop. An execution that was already
@@ -166,6 +224,12 @@ where
         if error.reason == Reason::ExecutionUnknown {
             return Err(LinkError::Interrupted(why));
         }
+        if needs_upgrade(&error) {
+            return Err(LinkError::Rejected(format!(
+                "cannot {action}: the cluster does not support this yet; upgrade all JobTrackers, then run \
+                 `raftsman cluster finish-upgrade` ({error})"
+            )));
+        }
         if !error.is_temporary() && !error.is_denial() {
             return Err(LinkError::Rejected(why));
         }
@@ -180,6 +244,12 @@ where
             () = tokio::time::sleep(pause) => {}
         }
     }
+}
+
+fn needs_upgrade(error: &RpcError) -> bool {
+    // An older JobTracker restricts the calls that it does not know to admins.
+    let is_restricted = error.reason == Reason::PermissionDenied && error.message.contains(ADMIN_REQUIRED);
+    is_restricted || !error.is_foreign() && matches!(error.reason, Reason::Unsupported | Reason::NodeBehind)
 }
 
 async fn attempt<T>(

@@ -21,7 +21,7 @@ use serde::Serialize;
 use super::{JobContext, JobResult};
 
 pub use inputs::{Input, Inputs};
-pub(super) use link::{InMemory, WorkflowLink};
+pub(super) use link::{InMemory, LinkError, WorkflowLink};
 pub(super) use output::OutputSlot;
 #[cfg(feature = "cli")]
 pub use step_text::StepParser;
@@ -88,6 +88,7 @@ impl JobContext {
     /// # Errors
     /// See [`JobContext::emit`].
     pub async fn emit_raw(&self, item: Item) -> JobResult {
+        self.check_outside_once()?;
         self.stop.output.lock().await.add(self, item).await
     }
 
@@ -104,7 +105,9 @@ impl JobContext {
         on_failure: OnFailure,
     ) {
         let steps: Vec<pb::Step> = steps.into_iter().map(Into::into).collect();
-        self.stop.output.lock().await.set_steps(steps, on_failure_to_pb(on_failure));
+        if self.check_outside_once().is_ok() {
+            self.stop.output.lock().await.set_steps(steps, on_failure_to_pb(on_failure));
+        }
     }
 
     /// Returns the outcomes of the children of all predecessors of this job's step, ordered by step and index. There
@@ -123,6 +126,7 @@ impl JobContext {
         if !self.stop.output.is_used() {
             return Ok(());
         }
+        self.stop.checkpoints.overrule(Ok(()))?;
         // The box keeps the state of the call out of the future of every other execution.
         Box::pin(async { self.stop.output.lock().await.finish(self).await }).await
     }

@@ -103,6 +103,8 @@ struct JsonStep {
     only_if: Option<JsonCondition>,
     optional: Option<bool>,
     secrets: Option<Vec<String>>,
+    signal: Option<String>,
+    at_most_once: Option<bool>,
 }
 
 #[derive(Default, Deserialize)]
@@ -186,6 +188,8 @@ impl JsonStep {
             only_if: self.only_if.map(JsonCondition::into_condition),
             optional: self.optional,
             secrets: self.secrets.map(|names| pb::StepSecrets { names }),
+            signal: self.signal,
+            at_most_once: self.at_most_once,
             ..Default::default()
         })
     }

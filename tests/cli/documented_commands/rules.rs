@@ -29,6 +29,9 @@ const SETUP: &[(&str, &str)] = &[
     ("raftsman job explain --task-id nightly-close", CLOSE),
     ("raftsman job approve --task-id deploy", DEPLOY),
     ("raftsman job terminate --task-id deploy", DEPLOY),
+    ("raftsman job signal order-17", ORDER),
+    ("raftsman job signal --task-id order-17", ORDER),
+    ("raftsman job checkpoints invoice-17", INVOICE),
     ("raftsman gate show exports", "raftsman gate set exports -g trade --concurrency 4"),
     ("raftsman gate release orders", "raftsman gate set orders -g trade --ordered --on-failure halt"),
     ("raftsman gate delete", "raftsman gate set old-exports -g trade"),
@@ -37,6 +40,11 @@ const SETUP: &[(&str, &str)] = &[
     ("raftsman calendar show office", "raftsman calendar set office --weekend sat,sun"),
     ("raftsman calendar delete", "raftsman calendar set old-office --weekend sat,sun"),
 ];
+
+/// Submits a job whose run stays active.
+const ORDER: &str = "raftsman job submit order.ship -g trade --task-id order-17 --in 1h";
+/// Runs a job that stores a checkpoint.
+const INVOICE: &str = r#"raftsman job submit sh --task-id invoice-17 --payload "$(type -P raftsman) checkpoint save charge 1" --wait"#;
 
 /// Writes an iCalendar file with one holiday and one make-up working day.
 const ICS: &str = "printf '%s\\n' BEGIN:VCALENDAR BEGIN:VEVENT 'DTSTART;VALUE=DATE:20311001' SUMMARY:国庆节 END:VEVENT \

@@ -1,6 +1,7 @@
 //! Tests `raftsman job`.
 
 mod bulk;
+mod checkpoints;
 mod diagnosis;
 mod metadata;
 mod on_demand;

@@ -1,5 +1,6 @@
 //! Tests the shell runner on a cluster whose JobTrackers and agents are separate processes.
 
+mod checkpoints;
 mod cluster;
 mod job_files;
 mod process_cleanup;

@@ -164,6 +164,7 @@ impl ScopeFixture {
             "ListRevisions",
             "RollbackJob",
             "GetSteps",
+            "ListCheckpoints",
             "Explain",
             "Backfill",
         ] {
@@ -178,11 +179,15 @@ impl ScopeFixture {
             "Wait",
             "GetLogs",
             "GetSteps",
+            "ListCheckpoints",
             "ListChildren",
             "Explain",
         ] {
             cases.extend([dead, running].map(|job| (call, json!({ "run_id": format!("{job}/0") }), HIDDEN)));
         }
+        cases.push(("Signal", json!({ "job_id": waiting, "name": "go" }), HIDDEN));
+        cases.push(("Signal", json!({ "run_id": format!("{running}/0"), "name": "go" }), HIDDEN));
+        cases.push(("Retry", json!({ "run_id": format!("{dead}/0"), "from_start": true }), HIDDEN));
         cases.push(("Retry", json!({ "run_id": format!("{dead}/0"), "skip_steps": ["a"] }), HIDDEN));
         for call in ["SearchLogs", "TailLogs"] {
             cases.push((call, json!({ "filter": { "job_id": dead } }), HIDDEN));
@@ -286,8 +291,14 @@ impl ScopeFixture {
             ("Poll", tasktracker(group, "victim", hello), DENIED),
             ("Poll", tasktracker(group, "new", json!({ "kinds": [kind] })), DENIED),
         ]);
-        for call in ["Emit", "ReadInputs"] {
-            let claim = |group: &str, name: &str| json!({ "node_group": group, "identity": name, "execution": execution });
+        for call in ["Emit", "ReadInputs", "WriteCheckpoint", "ReadCheckpoints"] {
+            let claim = |group: &str, name: &str| {
+                let mut claim = json!({ "node_group": group, "identity": name, "execution": execution });
+                if call == "WriteCheckpoint" {
+                    claim["at_most_once"] = json!(true);
+                }
+                claim
+            };
             cases.push((call, claim(group, "victim"), DENIED));
             cases.extend(
                 ["victim", "absent"].map(|name| (call, claim("spare", name), Some(Reason::ExecutionUnknown))),

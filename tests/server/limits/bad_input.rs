@@ -36,6 +36,7 @@ async fn invalid_job_is_rejected_with_the_field_and_the_fix() {
         interval: Some(prost_types::Duration::default()),
         count: None,
         first_time: None,
+        fixed_delay: None,
     };
     let retry = pb::RetryPolicy { retries_max: -1, backoff: None };
     let all = [

@@ -81,6 +81,20 @@ impl TaskTrackerService for RecreatedCluster {
     async fn read_inputs(&self, _: Request<pb::ReadInputsRequest>) -> Reply<pb::ReadInputsResponse> {
         Err(Status::unimplemented("read_inputs"))
     }
+
+    async fn write_checkpoint(
+        &self,
+        _: Request<pb::WriteCheckpointRequest>,
+    ) -> Reply<pb::WriteCheckpointResponse> {
+        Err(Status::unimplemented("write_checkpoint"))
+    }
+
+    async fn read_checkpoints(
+        &self,
+        _: Request<pb::ReadCheckpointsRequest>,
+    ) -> Reply<pb::ReadCheckpointsResponse> {
+        Err(Status::unimplemented("read_checkpoints"))
+    }
 }
 
 #[tokio::test]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use raftsman_domain::{Labels, Scope};
+use raftsman_domain::{ExecutionId, Labels, Scope};
 use raftsman_jobtracker::leader::LeaderHandle;
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::pb::session_request::Message;
@@ -98,7 +98,11 @@ impl SessionBridge {
 
     /// Serves one poll. Returns once a quorum has confirmed the leader and either there is something to
     /// deliver or the wait has timed out.
-    pub(super) async fn poll(&self, poll: &pb::PollRequest) -> Result<pb::PollResponse, SessionEnd> {
+    pub(super) async fn poll(
+        &self,
+        tracker: &JobTracker,
+        poll: &pb::PollRequest,
+    ) -> Result<pb::PollResponse, SessionEnd> {
         self.wait_with_timeout(PollState::is_attached).await?;
         let Ok(permits) = self.send.try_reserve_many(MESSAGES_PER_POLL_MAX) else {
             let busy = RpcError::not_applied(
@@ -114,8 +118,13 @@ impl SessionBridge {
                 SessionEnd::Rejected(Box::new(busy))
             });
         };
+        let is_at_most_once = |execution| {
+            tracker
+                .read(|machine| machine.tables().is_at_most_once(ExecutionId::from_u64(execution)))
+                .unwrap_or(true)
+        };
         let sequence = self.update(|state| {
-            let (sequence, messages) = state.poll(poll);
+            let (sequence, messages) = state.poll(poll, is_at_most_once);
             // Send while the state is locked, so that the session receives the polls in order.
             permits.zip(messages).for_each(|(permit, message)| permit.send(request(message)));
             sequence

@@ -73,7 +73,7 @@ impl TaskTrackerPolls {
         poll.capacity = poll.capacity.max(1);
         for _ in 0..SESSIONS_PER_POLL_MAX {
             let bridge = self.bridge(leader, &key, &poll)?;
-            match bridge.poll(&poll).await {
+            match bridge.poll(&self.tracker, &poll).await {
                 Ok(response) => return Ok(response),
                 Err(SessionEnd::Ended) => {}
                 Err(SessionEnd::Replaced) if self.has_newer(&key, &bridge) => {}

@@ -71,6 +71,8 @@ pub(super) struct PollState {
     full: bool,
     /// Pushed jobs that no poll has named yet.
     jobs: BTreeMap<u64, pb::JobPush>,
+    /// The highest execution that a response has included.
+    sent_up_to: u64,
     stops: BTreeMap<u64, Stop>,
     /// Executions whose status the session has requested. The next poll resolves them.
     status_requested: Vec<u64>,
@@ -137,7 +139,11 @@ impl PollState {
 
     /// Records a poll, and returns its sequence number and the messages for the session. A poll that arrives
     /// after a newer one gets the number 0 and no messages.
-    pub(super) fn poll(&mut self, poll: &pb::PollRequest) -> (u64, Vec<ToSession>) {
+    pub(super) fn poll(
+        &mut self,
+        poll: &pb::PollRequest,
+        is_at_most_once: impl Fn(u64) -> bool,
+    ) -> (u64, Vec<ToSession>) {
         if poll.poll_number < self.newest {
             return (0, Vec::new());
         }
@@ -154,7 +160,12 @@ impl PollState {
             messages.push(ToSession::AskAnswer(pb::AskAnswer { executions: missed }));
         }
         // Return the jobs that the TaskTracker has not received and must no longer start.
-        let unwanted = |execution: &u64| poll.draining || poll.leave || self.stops.contains_key(execution);
+        // A draining poll can overtake the start of a job that was sent. If that job is at most once, it is sent again,
+        // so that the TaskTracker itself lists or returns it.
+        let is_in_doubt = |execution: u64| execution <= self.sent_up_to && is_at_most_once(execution);
+        let unwanted = |execution: &u64| {
+            self.stops.contains_key(execution) || (poll.draining || poll.leave) && !is_in_doubt(*execution)
+        };
         let executions: Vec<u64> = self.jobs.keys().copied().filter(unwanted).collect();
         if !executions.is_empty() {
             executions.iter().for_each(|execution| drop(self.jobs.remove(execution)));
@@ -216,6 +227,7 @@ impl PollState {
             if jobs.is_empty() {
                 jobs.extend(self.jobs.values().next().cloned());
             }
+            self.sent_up_to = self.sent_up_to.max(jobs.last().map_or(0, |job| job.execution));
             self.stops.values_mut().for_each(|stop| stop.delivered = true);
             self.drain_delivered = self.drain.is_some();
         }

@@ -29,7 +29,7 @@ fn stops(response: &pb::PollResponse) -> Vec<u64> {
 
 /// Records a poll and returns its session messages without the final heartbeat.
 fn send_poll(state: &mut PollState, request: &pb::PollRequest) -> (u64, Vec<ToSession>) {
-    let (sequence, mut messages) = state.poll(request);
+    let (sequence, mut messages) = state.poll(request, |_| false);
     let heartbeat = messages.pop().expect("every poll produces a heartbeat");
     assert!(matches!(heartbeat, ToSession::Heartbeat(heartbeat) if heartbeat.sequence == sequence));
     (sequence, messages)
@@ -60,7 +60,7 @@ fn superseded_poll_gets_no_jobs_and_sends_no_messages() {
     let (older, _) = send_poll(&mut state, &poll(4, &[]));
     let (newer, _) = send_poll(&mut state, &poll(5, &[]));
     state.receive(push(&[7]));
-    let (late, messages) = state.poll(&poll(3, &[]));
+    let (late, messages) = state.poll(&poll(3, &[]), |_| false);
     assert_eq!(messages, []);
     for superseded in [older, late] {
         assert!(state.should_respond(superseded), "a superseded poll returns at once");
@@ -207,4 +207,17 @@ fn long_execution_is_acknowledged_after_many_others_have_ended() {
     complete(&mut state, 1);
     assert!(state.result_acks([1].into_iter()).is_some());
     assert!(state.result_acks([2].into_iter()).is_none(), "memory is bounded");
+}
+
+#[test]
+fn draining_poll_does_not_return_an_at_most_once_job_that_may_have_started() {
+    let mut state = PollState::new(&poll(1, &[]));
+    let (sequence, _) = send_poll(&mut state, &poll(1, &[]));
+    state.receive(push(&[7, 8]));
+    state.response(sequence);
+    state.receive(push(&[9]));
+    let draining = pb::PollRequest { draining: true, ..poll(2, &[]) };
+    let (sequence, messages) = state.poll(&draining, |execution| execution >= 8);
+    assert!(matches!(&messages[0], ToSession::Returned(returned) if returned.executions == [7, 9]));
+    assert_eq!(jobs(&state.response(sequence)), [8]);
 }

@@ -26,7 +26,7 @@ use serde_json::{Map, Value, json};
 
 use super::log_job_fields_json::{job_fields, patch_fields};
 use super::log_reply_json::reply;
-use super::{log_gate_json, log_job_set_json, log_workflow_json};
+use super::{log_checkpoint_json, log_gate_json, log_job_set_json, log_workflow_json};
 
 /// Converts an applied entry into a message of the export stream.
 pub(crate) fn record(applied: &AppliedEntry) -> pb::ExportLogResponse {
@@ -77,6 +77,9 @@ fn command(command: &Command) -> Value {
         Command::Retry(args) => json!({"retry": retry(args)}),
         Command::RetrySteps(args) => log_workflow_json::retry_steps(args),
         Command::Emit(emit) => log_workflow_json::emit(emit),
+        Command::Checkpoint(args) => log_checkpoint_json::checkpoint(args),
+        Command::Signal(args) => log_checkpoint_json::signal(args),
+        Command::RetryFromStart(args) => log_checkpoint_json::retry_from_start(args),
         Command::ChangeGate(change) => log_gate_json::change_gate(change),
         Command::SetCalendar(set) => log_gate_json::set_calendar(set),
         Command::Dismiss(args) => {
@@ -301,7 +304,7 @@ pub(super) fn request(key: &RequestKey) -> Value {
     }
 }
 
-fn job_ref(job: &JobRef) -> Value {
+pub(super) fn job_ref(job: &JobRef) -> Value {
     match job {
         JobRef::Id(id) => json!({"id": text(id)}),
         JobRef::Key(group, task) => json!({"node_group": text(group), "task_id": text(task)}),

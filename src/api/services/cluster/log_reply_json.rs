@@ -38,6 +38,8 @@ pub(super) fn reply(reply: &Reply) -> Value {
         }
         Reply::Pruned(removed) => json!({"pruned": removed}),
         Reply::Emitted(items) => json!({"emitted": items}),
+        Reply::Checkpointed(reply) => super::log_checkpoint_json::checkpointed(reply),
+        Reply::Signalled(run) => json!({"signalled": text(run)}),
         Reply::Rejected(rejected) => json!({"refused": self::rejection(rejected)}),
         // A replayed reply is exported as the original reply. The request key in the command identifies it as
         // a retry.
@@ -161,6 +163,8 @@ fn rejection(rejected: &Rejection) -> Value {
         Rejection::NoJobInScope(job) => json!({"reason": "no_job_in_scope", "job": job}),
         Rejection::InvalidOverrides(problem) => json!({"reason": "invalid_overrides", "problem": problem}),
         Rejection::TooManyTargets => json!({"reason": "too_many_targets"}),
+        Rejection::Checkpoint(problem) => json!({"reason": "checkpoint", "problem": problem}),
+        Rejection::Signal(problem) => json!({"reason": "signal", "problem": problem}),
         Rejection::Workflow(problem) => json!({"reason": "workflow", "problem": problem}),
         Rejection::UnknownExecution(id) => {
             json!({"reason": "unknown_execution", "execution": execution(*id)})

@@ -82,6 +82,12 @@ fn step(step: &Step) -> Value {
     if !step.approvers.is_empty() {
         fields["approvers"] = json!(step.approvers);
     }
+    if let Some(signal) = &step.signal {
+        fields["signal"] = json!(signal);
+    }
+    if step.at_most_once {
+        fields["at_most_once"] = json!(true);
+    }
     fields
 }
 

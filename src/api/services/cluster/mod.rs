@@ -4,6 +4,7 @@ mod creation_wait;
 pub(crate) mod feature_level;
 pub mod init;
 pub(crate) mod limits;
+mod log_checkpoint_json;
 pub(crate) mod log_entry_json;
 pub(crate) mod log_export;
 pub(crate) mod log_gate_json;

@@ -74,6 +74,14 @@ pub(crate) async fn retry(
 ) -> Result<pb::RetryResponse, Status> {
     let steps = workflow_retry::parse_choices(&request)?;
     let names_steps = steps != StepChoices::default();
+    let from_start = request.from_start();
+    if from_start && names_steps {
+        let problem = "repeats all steps, so it cannot be combined with steps to rerun or skip";
+        return Err(invalid_argument(vec![FieldError::new("from_start", problem)]));
+    }
+    if from_start {
+        require_level(tracker, level::CHECKPOINTS, "a retry from the start")?;
+    }
     let mut retry = retry_command(request)?;
     if names_steps {
         require_level(tracker, level::WORKFLOWS, "rerunning or skipping steps")?;
@@ -81,8 +89,13 @@ pub(crate) async fn retry(
     if supports_workflows(tracker) {
         retry.target = workflow_retry::resolve_target(tracker, retry.target, names_steps).await?;
     }
-    let command =
-        if names_steps { Command::RetrySteps(RetrySteps { retry, steps }) } else { Command::Retry(retry) };
+    let command = if names_steps {
+        Command::RetrySteps(RetrySteps { retry, steps })
+    } else if from_start {
+        Command::RetryFromStart(retry)
+    } else {
+        Command::Retry(retry)
+    };
     let done = propose_command(tracker, command).await?;
     let (outcome, committed) = (retry_outcome(&done)?.into(), commit_info(&done));
     let Reply::Retried(run) = done.reply else {

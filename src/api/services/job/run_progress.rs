@@ -1,4 +1,4 @@
-//! Adds the reported progress to a run. Progress is held in memory and not stored in any table.
+//! Adds the reported progress to a run. It is held in memory, and is newer than the progress of the run's last checkpoint.
 
 use raftsman_domain::{ExecutionId, Identity};
 use raftsman_jobtracker::JobTracker;
@@ -12,5 +12,5 @@ pub(crate) fn add(tracker: &JobTracker, run: Option<&mut pb::Run>) {
     let Some(attempt) = run.attempts.last() else { return };
     let Ok(identity) = Identity::new(attempt.tasktracker.as_str()) else { return };
     let reported = tracker.progress().of(ExecutionId::from_u64(attempt.execution), &identity);
-    run.progress = reported.map(|(done, total)| pb::RunProgress { done, total });
+    run.progress = reported.map(|(done, total)| pb::RunProgress { done, total }).or(run.progress);
 }

@@ -582,6 +582,8 @@ pub(crate) fn reply_error(done: &Committed) -> Status {
         | Reply::Dispatched(_)
         | Reply::Completed(_)
         | Reply::Emitted(_)
+        | Reply::Checkpointed(_)
+        | Reply::Signalled(_)
         | Reply::Duplicate(_) => mismatch_status(done),
     }
 }

@@ -55,6 +55,7 @@ mask_paths! {
         "repeat.interval",
         "repeat.count",
         "repeat.first_time",
+        "repeat.fixed_delay",
         retry,
         "retry.retries_max",
         "retry.fixed",
@@ -76,6 +77,7 @@ mask_paths! {
         "notify.running_longer_than",
         "notify.no_success_for",
         "notify.finish_within",
+        at_most_once,
     ];
 
     /// The paths that need feature level 9. Each of `shards`, `auto_shards` and `broadcast` replaces the job's sharding.
@@ -175,6 +177,9 @@ pub(super) fn patch(
     };
     // Even clearing the field needs its feature level, and the path `notify` of any client covers it.
     patch.extension.finish_within.take_if(|new| new.or(current.extension.finish_within).is_none());
+    // The same holds for the path `repeat`, and for a client that names every field.
+    patch.extension.fixed_delay.take_if(|new| !*new && !current.extension.fixed_delay);
+    patch.extension.at_most_once.take_if(|new| !*new && !current.extension.at_most_once);
     let Some(workflow) = &current.extension.workflow else { return Ok(patch) };
     if workflow.steps.is_empty() {
         // The child of a step that only waits shows no steps. Sending that back must not make it executable.
@@ -282,6 +287,7 @@ fn overlay_schedule(job: &mut pb::Job, values: &pb::Job, path: &str) -> Option<(
         ("repeat.interval", S::Repeat(new), S::Repeat(old)) => old.interval = new.interval,
         ("repeat.count", S::Repeat(new), S::Repeat(old)) => old.count = new.count,
         ("repeat.first_time", S::Repeat(new), S::Repeat(old)) => old.first_time = new.first_time,
+        ("repeat.fixed_delay", S::Repeat(new), S::Repeat(old)) => old.fixed_delay = new.fixed_delay,
         _ => return None,
     }
     Some(())
@@ -347,6 +353,8 @@ fn patch_of_paths(spec: &JobSpec, paths: &BTreeSet<String>) -> JobPatch {
             end: has("end_time").then_some(spec.extension.end),
             spread: has("spread").then_some(spec.extension.spread),
             finish_within: part("notify", "finish_within").then_some(spec.extension.finish_within),
+            at_most_once: has("at_most_once").then_some(spec.extension.at_most_once),
+            fixed_delay: part("repeat", "fixed_delay").then_some(spec.extension.fixed_delay),
         },
     }
 }
@@ -396,6 +404,25 @@ mod tests {
         let schedule = Some(SchedulePatch::Cron { expression, time_zone: None, dst: None });
         let params = Some(std::collections::BTreeMap::new());
         assert_eq!(actual, Ok(JobPatch { schedule, params, ..JobPatch::default() }));
+    }
+
+    #[test]
+    fn fixed_delay_and_at_most_once_need_their_level_only_if_they_are_used() {
+        let repeat =
+            raftsman_domain::RepeatSchedule { interval: Millis::from_secs(60), count: None, first: None };
+        let plain = JobSpec { schedule: Schedule::Repeat(repeat), ..cron() };
+        let mut both = plain.clone();
+        (both.extension.fixed_delay, both.extension.at_most_once) = (true, true);
+        for (old, new, level) in [(&plain, &plain, 0), (&plain, &both, 16), (&both, &plain, 16)] {
+            for path in ["repeat", "repeat.fixed_delay"] {
+                let patch = patch(old, new.clone().into(), &set(&[path, "at_most_once"]), NOW).unwrap();
+                assert_eq!((patch.applied_to(old).as_ref(), patch.level()), (Ok(new), level));
+            }
+        }
+        assert_eq!(
+            patch(&both, plain.into(), &set(&["repeat.interval"]), NOW).unwrap().extension.fixed_delay,
+            None
+        );
     }
 
     #[test]
@@ -479,8 +506,8 @@ mod tests {
             paths(vec![path.to_owned()]).expect_err("the path is not updatable").message().to_owned()
         });
         expect_test::expect![[r#"
-            update_mask.nonsense: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, notify.finish_within, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread
-            update_mask.: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, notify.finish_within, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread"#]].assert_eq(&messages.join("\n"));
+            update_mask.nonsense: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, repeat.fixed_delay, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, notify.finish_within, at_most_once, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread
+            update_mask.: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, repeat.fixed_delay, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, notify.finish_within, at_most_once, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread"#]].assert_eq(&messages.join("\n"));
     }
 
     #[test]

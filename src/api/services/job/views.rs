@@ -84,6 +84,7 @@ pub(crate) fn run(job: &JobSpec, view: &RunView) -> pb::Run {
         RunState::Ended(row) => ended_run(view.id, row),
     };
     run.has_steps = view.workflow().is_some();
+    run.has_checkpoints = view.store().is_some();
     // A dead child is stored as dismissed only to keep it out of the dead queue.
     run.dismissed &= job.extension.parent.is_none();
     run
@@ -131,6 +132,14 @@ fn active_run(id: RunId, active: &ActiveRun) -> pb::Run {
         attempts,
         stop_requested: active.stop.is_some(),
         manual: active.manual,
+        parked: active.parked().map(|wait| pb::Parked {
+            name: wait.name.clone(),
+            signal: wait.signal.clone().unwrap_or_default(),
+            since_time: Some(timestamp(wait.since)),
+            until_time: Some(timestamp(wait.until)),
+        }),
+        parks: active.extension.parks,
+        progress: active.extension.progress.as_deref().map(|&(done, total)| pb::RunProgress { done, total }),
         overrides: active.extension.overrides.as_deref().map(pb::RunOverrides::from),
         ..pb::Run::default()
     }
@@ -169,6 +178,8 @@ fn ended_run(id: RunId, row: &HistoryRow) -> pb::Run {
             .map(|number| RunId { number, ..id }.to_string())
             .unwrap_or_default(),
         dismissed: row.extension.dismissed,
+        parks: row.extension.parks,
+        outcome_unknown: row.extension.outcome_unknown,
         overrides: row.extension.overrides.as_deref().map(pb::RunOverrides::from),
         ..pb::Run::default()
     }

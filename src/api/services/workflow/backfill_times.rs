@@ -34,6 +34,10 @@ pub(super) fn scheduled_times(
             "target",
             "is an on-demand job, which has no scheduled times; trigger it instead",
         )]),
+        _ if spec.extension.fixed_delay => Err(vec![FieldError::new(
+            "target",
+            "has a fixed delay, so it has no scheduled times to fill; trigger it instead",
+        )]),
         Schedule::Cron(cron) => {
             if cron.expression.trim_start().to_ascii_lowercase().starts_with("@every") {
                 let next = PreparedCron::new(cron)?.anchored_at(since).occurrences(since).next();
@@ -167,6 +171,13 @@ mod tests {
         daily.schedule =
             Schedule::Repeat(RepeatSchedule { interval: day(2).since(day(0)), count: None, first: None });
         assert_eq!(days(&daily, None), [1, 3, 5]);
+    }
+
+    #[test]
+    fn job_with_a_fixed_delay_is_rejected() {
+        let mut spec = job(&repeat(None, None));
+        spec.extension.fixed_delay = true;
+        assert!(scheduled_times((&spec, None), submitted(at(0)), &(at(0)..at(9)), 5).is_err());
     }
 
     #[test]

@@ -31,14 +31,19 @@ use crate::services::job::service::reply_error;
 const INPUTS_PER_PAGE: usize = 1_000;
 
 /// A TaskTracker's claim that it holds an execution.
-struct Claim {
+pub(super) struct Claim {
     name: (NodeGroup, Identity),
     execution: ExecutionId,
     scope: Scope,
 }
 
 impl Claim {
-    fn parse(tracker: &JobTracker, group: &str, identity: &str, execution: u64) -> Result<Claim, Status> {
+    pub(super) fn parse(
+        tracker: &JobTracker,
+        group: &str,
+        identity: &str,
+        execution: u64,
+    ) -> Result<Claim, Status> {
         let name = match (NodeGroup::new(group), Identity::new(identity)) {
             (Ok(group), Ok(identity)) => (group, identity),
             (group, identity) => {
@@ -50,18 +55,41 @@ impl Claim {
     }
 
     /// Returns the run of the execution if the TaskTracker holds it. It reads only the indexes.
-    fn held_run(&self, tables: &Tables) -> Option<RunId> {
+    pub(super) fn held_run(&self, tables: &Tables) -> Option<RunId> {
         let (run, _) = tables.indexes().execution(self.execution)?;
         (!tables.is_foreign_execution(self.execution, Some(&self.name))).then_some(run)
     }
 
     /// Returns the row of the held run, unless its kind is outside the token's scope.
-    fn active_run(&self, rows: &Rows<'_>, held: Option<RunId>) -> Result<Option<Arc<ActiveRun>>, BaseError> {
+    pub(super) fn active_run(
+        &self,
+        rows: &Rows<'_>,
+        held: Option<RunId>,
+    ) -> Result<Option<Arc<ActiveRun>>, BaseError> {
         let active = held.map(|run| rows.active_run(run)).transpose()?.flatten();
         Ok(active.filter(|active| self.scope.has_kind(&active.kind)))
     }
 
-    fn rejection(&self) -> Status {
+    /// Checks the claim, and that the cluster has the level that `feature` needs.
+    pub(super) async fn verify(&self, tracker: &JobTracker, level: u32, feature: &str) -> Result<(), Status> {
+        let is_held = || {
+            let run =
+                tracker.read(|machine| self.active_run(machine.tables(), self.held_run(machine.tables())));
+            run.map(|run| run.is_some()).map_err(|error| storage_error(&error))
+        };
+        // An execution never changes its holder, so only a negative answer can be out of date.
+        let is_known = is_held()? && tracker.with_state(StateMachine::feature_level) >= level;
+        if !is_known {
+            linearize(tracker).await?;
+            require_level(tracker, level, feature)?;
+            if !is_held()? {
+                return Err(self.rejection());
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn rejection(&self) -> Status {
         rejection_error(&Rejection::UnknownExecution(self.execution)).into()
     }
 }
@@ -69,20 +97,7 @@ impl Claim {
 pub(crate) async fn emit(tracker: &JobTracker, request: pb::EmitRequest) -> Result<pb::EmitResponse, Status> {
     let claim = Claim::parse(tracker, &request.node_group, &request.identity, request.execution)?;
     let command = parse_emit(request).map_err(invalid_argument)?;
-    let is_held = || {
-        let run =
-            tracker.read(|machine| claim.active_run(machine.tables(), claim.held_run(machine.tables())));
-        run.map(|run| run.is_some()).map_err(|error| storage_error(&error))
-    };
-    // An execution never changes its holder, so only a negative answer can be out of date.
-    let is_known = is_held()? && tracker.with_state(StateMachine::feature_level) >= level::WORKFLOWS;
-    if !is_known {
-        linearize(tracker).await?;
-        require_level(tracker, level::WORKFLOWS, "emitting items or steps")?;
-        if !is_held()? {
-            return Err(claim.rejection());
-        }
-    }
+    claim.verify(tracker, level::WORKFLOWS, "emitting items or steps").await?;
     if command.steps.as_ref().is_some_and(|steps| steps.uses_gates()) {
         require_level(tracker, level::GATES, "steps with gates")?;
     }

@@ -2,6 +2,7 @@
 
 use raftsman_domain::{FieldError, RunId, Timestamp};
 use raftsman_jobtracker::JobTracker;
+use raftsman_jobtracker::health::{CHECK_BEFORE_RETRY, reports_unknown_outcome};
 use raftsman_protocol::pb;
 use raftsman_state_machine::schema::row::{
     ActiveRun, ActiveState, FinalState, HistoryRow, LoggedOperation, SkipReason,
@@ -11,7 +12,7 @@ use raftsman_state_machine::{BaseError, JobView, RunState, RunView};
 use tonic::Status;
 
 use super::explain_changes::expiry_cause;
-use super::explainer::{Explainer, cause, pin_of, related_to, with_detail};
+use super::explainer::{Explainer, cause, fixed_delay_cause, pin_of, related_to, with_detail};
 use super::step_causes::StepsContext;
 use super::subject::{Subject, Target, step_position};
 use crate::common::handler_support::invalid_argument;
@@ -47,12 +48,14 @@ impl Explainer<'_> {
                 causes.extend(self.causes_of_all_steps(context, run)?);
             }
             if let Some(run) = run {
+                causes.extend(self.checkpoint_causes(run)?);
                 causes.extend(self.late_start(job, run)?);
             }
             if run.is_none_or(|run| matches!(run.state, RunState::Ended(_))) {
                 causes.extend(self.gated_earlier_run(job, run)?);
                 causes.extend(self.schedule_cause(job)?);
             }
+            causes.extend(fixed_delay_cause(job));
             if run.is_none() {
                 causes.extend(expiry_cause(job));
             }
@@ -144,6 +147,11 @@ impl Explainer<'_> {
         let retried = row.extension.retried_by.map(|number| RunId { number, ..run });
         let retry = match (retried, root) {
             (Some(retry), _) => format!("it was retried; see `raftsman job explain {retry}`"),
+            (None, _)
+                if reports_unknown_outcome(&row.error) && (root.is_some() || !row.extension.dismissed) =>
+            {
+                format!("{CHECK_BEFORE_RETRY} `raftsman job retry {}`", root.unwrap_or(run))
+            }
             (None, Some(root)) => format!("retry its workflow with `raftsman job retry {root}`"),
             (None, None) if row.extension.dismissed => {
                 format!("it was dismissed; `raftsman job logs {run}` shows why")
@@ -161,6 +169,7 @@ impl Explainer<'_> {
                 return self.skip_cause(job, (run, row), (reason, last, count)).map(Some);
             }
             FinalState::Failed => ("failed", with_detail("it failed".to_owned(), &row.error)),
+            FinalState::Dead if row.extension.outcome_unknown => ("outcome_unknown", row.error.clone()),
             FinalState::Dead => {
                 ("dead", with_detail("it is dead and is not retried automatically".to_owned(), &row.error))
             }
@@ -183,6 +192,7 @@ impl Explainer<'_> {
         let update = |flags: &str| format!("`raftsman job update {id} {flags}`");
         let rerun = match &spec.extension.parent {
             Some(parent) => format!("retry its workflow with `raftsman job retry {}`", parent.root),
+            None if spec.extension.fixed_delay => format!("start a run now with `raftsman job trigger {id}`"),
             None if spec.is_periodic() && !spec.is_on_demand() => format!(
                 "run the skipped times with `raftsman job backfill {id} --from FROM --to TO --missing`"
             ),
@@ -264,7 +274,10 @@ fn summary(job: &JobView, run: Option<&RunView>) -> String {
 
 fn active_phrase(active: &ActiveRun) -> String {
     match &active.state {
-        ActiveState::Waiting { .. } => "is waiting".to_owned(),
+        ActiveState::Waiting { .. } => match active.parked() {
+            Some(wait) => format!("has been parked since {}", wait.since),
+            None => "is waiting".to_owned(),
+        },
         ActiveState::Ready { since } => format!("has been ready to start since {since}"),
         ActiveState::Suspended { .. } => "is suspended".to_owned(),
         ActiveState::Executing { tracker, since, .. } => {

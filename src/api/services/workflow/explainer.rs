@@ -1,9 +1,9 @@
 //! Explains why an active run or a job is waiting. The facts come from `health::wait_reasons`, and this file adds the
 //! stable names and the remedies.
 
-use raftsman_domain::{Debounce, Identity, JobId, Millis, NodeGroup, Principal, RunId, Timestamp};
+use raftsman_domain::{Debounce, Identity, JobId, Millis, NodeGroup, Principal, RunId, Schedule, Timestamp};
 use raftsman_jobtracker::health::wait_reasons::{WaitDetail, WaitExplanation, label_list};
-use raftsman_jobtracker::health::{Health, IndexReader, read_indexes, shell_word};
+use raftsman_jobtracker::health::{Health, IndexReader, read_indexes, shell_word, signal_command};
 use raftsman_protocol::pb;
 use raftsman_state_machine::schema::row::{ActiveRun, LoggedOperation};
 use raftsman_state_machine::{
@@ -50,6 +50,19 @@ pub(super) fn with_detail(text: String, detail: &str) -> String {
 /// Returns the only TaskTracker that may execute a child of a broadcast.
 pub(super) fn pin_of(job: &JobView) -> Option<&Identity> {
     job.row.spec.extension.route.as_ref()?.pin.as_ref()
+}
+
+/// Explains how the next scheduled time of a job with a fixed delay comes about.
+pub(super) fn fixed_delay_cause(job: &JobView) -> Option<pb::Cause> {
+    let periodic = job.periodic.as_ref().filter(|row| row.extension.fixed_delay && !row.is_exhausted())?;
+    let Schedule::Repeat(repeat) = &job.row.spec.schedule else { return None };
+    let start =
+        if periodic.waits_for_run_end() { "once it has no active run" } else { "at the end of each run" };
+    Some(cause(
+        "fixed_delay",
+        format!("the job has a fixed delay of {}, which begins {start}", repeat.interval),
+        "",
+    ))
 }
 
 impl<'a> Explainer<'a> {
@@ -178,6 +191,20 @@ impl<'a> Explainer<'a> {
                 let remedy =
                     format!("start {identity} again, or give up this child with `raftsman job cancel {id}`");
                 cause("pinned_tasktracker_offline", sentence, remedy)
+            }
+            // The trigger of a periodic job adds a run instead of ending the wait.
+            WaitDetail::Parked if active.periodic => cause(
+                "parked",
+                sentence,
+                format!("wait, or give up the run with `raftsman job terminate {run}`"),
+            ),
+            WaitDetail::Parked => cause(
+                "parked",
+                sentence,
+                format!("wait, or continue it now with `raftsman job trigger {id}`"),
+            ),
+            WaitDetail::Signal(signal) => {
+                cause("awaiting_signal", sentence, format!("send it with `{}`", signal_command(run, &signal)))
             }
             WaitDetail::ShuttingDown => no_tasktracker(group, sentence),
             WaitDetail::Gate(wait) => gate_cause(group, &wait, sentence),

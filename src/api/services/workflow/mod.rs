@@ -1,18 +1,21 @@
-//! `WorkflowService`: the steps and children of workflows, explanations and backfills. The two calls of
-//! `TaskTrackerService` that concern workflows are in `execution`.
+//! `WorkflowService`: the steps and children of workflows, checkpoints, signals, explanations and backfills. The related
+//! calls of `TaskTrackerService` are in `execution` and `checkpoints`.
 
 mod backfill;
 mod backfill_times;
+pub(crate) mod checkpoints;
 #[cfg(test)]
 mod combinations;
 mod decisions;
 pub(crate) mod execution;
 mod explain;
 mod explain_changes;
+mod explain_checkpoints;
 mod explainer;
 mod gate_causes;
 mod late_start;
 mod nested_path;
+mod signal;
 mod step_causes;
 mod steps;
 mod subject;
@@ -46,6 +49,20 @@ impl WorkflowService for WorkflowHandler {
         request: Request<pb::ExplainRequest>,
     ) -> Result<Response<pb::ExplainResponse>, Status> {
         explain::explain(&self.0, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn signal(
+        &self,
+        request: Request<pb::SignalRequest>,
+    ) -> Result<Response<pb::SignalResponse>, Status> {
+        signal::send(&self.0, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn list_checkpoints(
+        &self,
+        request: Request<pb::ListCheckpointsRequest>,
+    ) -> Result<Response<pb::ListCheckpointsResponse>, Status> {
+        checkpoints::list(&self.0, request.into_inner()).await.map(Response::new)
     }
 
     async fn backfill(

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use raftsman_domain::{Children, RunId, Step, When};
+use raftsman_jobtracker::health::{CHECK_BEFORE_RETRY, reports_unknown_outcome};
 use raftsman_protocol::pb;
 use raftsman_state_machine::BaseError;
 use raftsman_state_machine::query::steps::{ChildOutcome, ChildView, StepsView};
@@ -67,6 +68,14 @@ impl Explainer<'_> {
             StepState::Succeeded => Vec::new(),
             StepState::Failed => {
                 let remedy = match context.root {
+                    root if reports_unknown_outcome(&row.error) => {
+                        let skip = if root.is_none() {
+                            format!("; if it was, add `--skip {name}`")
+                        } else {
+                            String::new()
+                        };
+                        format!("{CHECK_BEFORE_RETRY} `raftsman job retry {}`{skip}", root.unwrap_or(run))
+                    }
                     Some(_) => format!("fix the cause and {}", retry()),
                     None => format!(
                         "fix the cause and {}, or add `--skip {name}` to continue without it",

@@ -15,7 +15,7 @@ use crate::job::timing_flags::TimingFlags;
 use crate::job::workflow_flags::WorkflowFlags;
 
 /// The arguments and groups of arguments that cannot be combined with `--file`.
-const SET_BY_FILE: [&str; 22] = [
+const SET_BY_FILE: [&str; 24] = [
     "kind",
     "node_group",
     "priority",
@@ -24,10 +24,12 @@ const SET_BY_FILE: [&str; 22] = [
     "dst",
     "count",
     "first",
+    "fixed_delay",
     "allow_overlap",
     "misfire",
     "misfire_after",
     "retries",
+    "at_most_once",
     "backoff",
     "jitter",
     "timeout",
@@ -115,6 +117,9 @@ pub(in crate::job) struct Submit {
     /// Run repeatedly at this interval, such as 30s
     #[arg(long, value_name = "DURATION", group = "schedule")]
     pub(super) every: Option<Millis>,
+    /// Count the interval of --every from the end of the previous run
+    #[arg(long, requires = "every", conflicts_with_all = ["cron", "at", "delay", "on_demand", "debounce"])]
+    pub(super) fixed_delay: bool,
     /// Total number of runs with --every. Default: unlimited
     #[arg(long, value_name = "COUNT", requires = "every", allow_negative_numbers = true)]
     pub(super) count: Option<i64>,
@@ -145,6 +150,10 @@ pub(in crate::job) struct Submit {
     /// Maximum number of retries after EXECUTE_LATER or EXECUTE_EXCEPTION
     #[arg(long, value_name = "COUNT", default_value_t = 0, allow_negative_numbers = true)]
     pub(super) retries: i32,
+    /// Never start a run twice: if its execution is lost or interrupted, it becomes DEAD with an unknown outcome.
+    /// The job cannot have retries
+    #[arg(long)]
+    pub(super) at_most_once: bool,
     /// Delay before a retry: fixed (30s), or exponential between two bounds (1s..1h)
     #[arg(long, value_name = "DURATION[..DURATION]", value_parser = backoff, default_value = "30s")]
     pub(super) backoff: Backoff,

@@ -90,6 +90,7 @@ impl Submit {
             gate: self.gating.merged_into(None)?,
             debounce: self.debounce,
             on_demand: self.on_demand.then_some(true),
+            at_most_once: self.at_most_once.then_some(true),
             ..pb::Job::default()
         };
         let job = self.timing.applied_to(job, self.tz.as_deref())?;
@@ -112,7 +113,8 @@ impl Submit {
         }
         if let Some(every) = self.every {
             let (interval, first_time) = (Some(duration(every)), resolve(self.first, "--first")?);
-            let repeat = pb::RepeatSchedule { interval, count: self.count, first_time };
+            let fixed_delay = self.fixed_delay.then_some(true);
+            let repeat = pb::RepeatSchedule { interval, count: self.count, first_time, fixed_delay };
             return Ok(Some(pb::job::Schedule::Repeat(repeat)));
         }
         let at = resolve(self.at, "--at")?.map(pb::job::Schedule::TriggerTime);

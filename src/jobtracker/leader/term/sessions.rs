@@ -405,7 +405,7 @@ impl LeaderState {
         let (stopped, wanted): (Vec<_>, Vec<_>) = missing.into_iter().partition(|(_, stopped)| *stopped);
         let pushes: Vec<Push> = wanted.into_iter().map(|(push, _)| push).collect();
         if !stopped.is_empty() {
-            // These executions never started on the TaskTracker and must not start now.
+            // The TaskTracker does not have these executions, and must not start them now.
             let executions = stopped.into_iter().map(|(push, _)| push.execution).collect();
             let reclaim = Reclaim { executions, reason: ReclaimReason::Unknown };
             self.queues.push(AdmissionQueue::Completion, Command::Reclaim(reclaim), Origin::Internal);

@@ -55,6 +55,7 @@ fn effect_of(command: &Command) -> Option<Effect<'_>> {
         // A retry reaches only a root, and checks its own choices. A child has no task key that the others could name.
         Command::Retry(_)
         | Command::RetrySteps(_)
+        | Command::RetryFromStart(_)
         | Command::Submit(_)
         | Command::ApplyJobs(_)
         | Command::PruneJobs(_)
@@ -62,6 +63,7 @@ fn effect_of(command: &Command) -> Option<Effect<'_>> {
         // These decide nothing.
         | Command::Suspend(_)
         | Command::Dismiss(_)
+        | Command::Signal(_)
         | commands_with!(scope, No) => return None,
     })
 }

@@ -75,6 +75,7 @@ impl PendingAudit {
         match command {
             Command::Cancel(_)
             | Command::Retry(_)
+            | Command::RetryFromStart(_)
             | Command::Update(_)
             | Command::Trigger(_)
             | Command::TriggerWith(_)
@@ -282,7 +283,7 @@ fn signer_and_reason(command: &Command) -> (&str, &str) {
     match command {
         Command::Cancel(it) => ("", &it.reason),
         Command::Terminate(it) | Command::StopWorkflow(it) => ("", &it.reason),
-        Command::Retry(it) => ("", &it.reason),
+        Command::Retry(it) | Command::RetryFromStart(it) => ("", &it.reason),
         Command::RetrySteps(it) => ("", &it.retry.reason),
         Command::Dismiss(it) => ("", &it.reason),
         Command::Suspend(it) | Command::Resume(it) | Command::Trigger(it) | Command::Delete(it) => {

@@ -133,6 +133,7 @@ impl From<StoredReply> for Reply {
             StoredReply::Updated(response) => Reply::Updated(response),
             StoredReply::Applied(results) => Reply::Applied(results),
             StoredReply::Pruned(results) => Reply::Pruned(results),
+            StoredReply::Signalled(run) => Reply::Signalled(run),
             StoredReply::Done => Reply::Done,
             StoredReply::Changed(changed) => Reply::Changed(changed),
             StoredReply::FeedbackMoved(count) => Reply::FeedbackMoved(count),

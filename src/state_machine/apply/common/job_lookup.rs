@@ -57,7 +57,9 @@ pub(in crate::apply) fn is_being_cancelled(change: &Change<'_>, id: JobId) -> Re
         // A prune also stops the recurrence, but the workflows and held runs that it leaves must remain controllable.
         let continues = |live: &ActiveRun| {
             live.stop != Some(StopReason::Cancel)
-                && (live.extension.is_workflow || matches!(live.state, ActiveState::Suspended { .. }))
+                && (live.extension.is_workflow
+                    || live.is_resumable()
+                    || matches!(live.state, ActiveState::Suspended { .. }))
         };
         return Ok(matches!(row.recurrence, Recurrence::Stopped { restart: false })
             && !(change.feature_level() >= COMPOSITION

@@ -36,6 +36,7 @@ impl Guard {
             }
             Command::Update(Update { patch: None, .. })
             | Command::TriggerWith(_)
+            | Command::Signal(_)
             | commands_with!(scope, Target)
             | commands_with!(scope, No) => None,
         }
@@ -50,9 +51,13 @@ impl Guard {
                 let replaces = || submit.jobs.iter().any(|job| job.on_conflict == OnConflict::Replace);
                 !self.scope.kinds.is_empty() || replaces()
             }
-            Command::Update(_) | Command::ApplyJobs(_) | Command::TriggerWith(_) => true,
+            Command::Update(_) | Command::ApplyJobs(_) | Command::TriggerWith(_) | Command::Signal(_) => true,
             Command::PruneJobs(_) | Command::ChangeScheduleSet(_) | commands_with!(scope, Target) => {
-                !self.scope.is_all() || matches!(command, Command::Retry(_) | Command::RetrySteps(_))
+                !self.scope.is_all()
+                    || matches!(
+                        command,
+                        Command::Retry(_) | Command::RetrySteps(_) | Command::RetryFromStart(_)
+                    )
             }
             commands_with!(scope, No) => false,
         }
@@ -99,6 +104,10 @@ impl Guard {
             }
             // Overriding the input of a script is the same as submitting a script. Steps inherit the input.
             Command::TriggerWith(it) => self.check_target(rows, &it.operation.job, |job| {
+                Ok(self.check_kind(&job.kind).or_else(|| self.check_steps(job)))
+            })?,
+            // A signal is input too, and can become the payload of a step.
+            Command::Signal(signal) => self.check_target(rows, &signal.job, |job| {
                 Ok(self.check_kind(&job.kind).or_else(|| self.check_steps(job)))
             })?,
             Command::ApplyJobs(apply) => {

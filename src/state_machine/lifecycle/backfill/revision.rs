@@ -48,7 +48,10 @@ pub(crate) fn adopt_newest_revision(
         old.extension.workflow.iter().flat_map(|steps| steps.all_steps()).any(|step| step.approval);
     let obstacles = [
         (!is_in_scope, "uses other kinds or node groups"),
-        (!job.spec.is_periodic() || job.spec.is_on_demand(), "has no scheduled times"),
+        (
+            !job.spec.is_periodic() || job.spec.is_on_demand() || job.spec.extension.fixed_delay,
+            "has no scheduled times",
+        ),
         (has_approval, "needs new approvals"),
         (spec.check().is_err(), "exceeds the limits of a backfill"),
     ];

@@ -5,9 +5,11 @@ use std::sync::Arc;
 use raftsman_domain::workflow::limits::DEPTH_MAX;
 use raftsman_domain::{Millis, RunId, Workflow};
 
-use super::{approvers, control, decision, enabled_steps, output, retry};
+use super::{approvers, control, decision, enabled_steps, output, retry, signal_step};
+use crate::lifecycle::checkpoints::{inheritance, waits};
 use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::gates;
+use crate::schema::checkpoint::StoreId;
 use crate::schema::row::{ActiveRun, ActiveState, FinalState};
 use crate::schema::workflow::{
     ItemBatch, ParentState, StepChoices, StepRow, TreeId, WorkflowExtension, WorkflowId, WorkflowRow,
@@ -29,6 +31,11 @@ pub(super) fn from_ready(
     }
     output::discard(change, live.extension.output.take().as_deref())?;
     let spec = change.spec_of(run.job, live.revision)?;
+    if let Some(signal) = signal_step::signal_of(change, &live)? {
+        return signal_step::advance(change, (run, live), &spec, &signal).map(|()| 0);
+    }
+    // An update can give steps to the job of a run that has snoozed.
+    waits::clear(change, run, &mut live)?;
     let mut choices = StepChoices::default();
     if let Some(resumption) = live.extension.resumption.clone() {
         let owner = RunId { number: resumption.from, ..run };
@@ -46,6 +53,7 @@ pub(super) fn from_ready(
                 .map(|()| 0);
         };
         live.extension.workflow = Some(id);
+        inheritance::attach(change, (run, &mut live), StoreId::of_root(id.tree))?;
     }
     let definition = match (spec.definition(), live.extension.workflow) {
         (Some(definition), _) => definition,
@@ -76,7 +84,7 @@ pub(super) fn from_ready(
         }
         None => {
             let node = change.new_id();
-            let tree = live.extension.child.as_ref().map_or(TreeId(node), |link| link.workflow.tree);
+            let tree = live.tree().unwrap_or(TreeId(node));
             (WorkflowId { tree, node }, new_row(change, run, &definition, None))
         }
     };

@@ -7,7 +7,9 @@ use raftsman_domain::{Children, GateKey, Identity, Item, JobId, JobSpec, Parent,
 
 use super::budget::{Budget, RUN_ROWS};
 use super::steps::Progress;
+use crate::lifecycle::checkpoints::inheritance;
 use crate::lifecycle::{gates, start, suspension};
+use crate::schema::checkpoint::StoreId;
 use crate::schema::effect::Effect;
 use crate::schema::level;
 use crate::schema::row::{ActiveState, JobRow};
@@ -61,9 +63,8 @@ impl Progress<'_> {
             };
             let spec = self.spec_of_child(template, (position, index), item.as_deref());
             budget.spend(RUN_ROWS, spec_bytes(&spec));
-            let resumed = self.resumed_workflow(change, &spec, earlier.as_deref())?;
             super::failed_children::on_replaced(change, self.id.tree, earlier.as_deref())?;
-            let job = self.create_job(change, (position, index), spec, resumed)?;
+            let job = self.create_job(change, (position, index), spec, earlier.as_deref())?;
             let key = item.map(|item| item.key.clone()).unwrap_or_default();
             let child =
                 ChildRow { job, key, created: change.now(), end: None, extension: Default::default() };
@@ -196,8 +197,9 @@ impl Progress<'_> {
         change: &mut Change<'_>,
         (position, index): (usize, u32),
         spec: JobSpec,
-        resumed: Option<WorkflowId>,
+        earlier: Option<&ChildRow>,
     ) -> Result<JobId, BaseError> {
+        let resumed = self.resumed_workflow(change, &spec, earlier)?;
         let step = &self.definition.steps[position];
         let (job, now) = (JobId(change.new_id()), change.now());
         let due = spec.one_shot_due(now).unwrap_or(now);
@@ -221,6 +223,13 @@ impl Progress<'_> {
         }));
         live.extension.is_workflow |= resumed.is_some();
         live.extension.workflow = resumed;
+        if let Some(node) = earlier.and_then(|child| child.extension.store) {
+            inheritance::attach(
+                change,
+                (RunId { job, number: 0 }, &mut live),
+                StoreId { tree: self.id.tree, node },
+            )?;
+        }
         if step.approval {
             super::approval::request(change, &mut live, &spec)?;
         }

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use raftsman_domain::RunId;
 
 use super::{output, tree_full_error};
+use crate::schema::checkpoint::StoreId;
 use crate::schema::extension::ActiveRunExtension;
 use crate::schema::level::HEALTH;
 use crate::schema::row::{ActiveRun, ActiveState, FinalState, HistoryRow};
@@ -14,7 +15,7 @@ use crate::tables::transaction::Change;
 /// The part of a child's error message that its parent keeps.
 const ERROR_CHARS_MAX: usize = 400;
 
-/// Does nothing for a run that is unrelated to workflows.
+/// Does nothing for a run that has no tree.
 pub(crate) fn on_run_ended(
     change: &mut Change<'_>,
     run: RunId,
@@ -25,7 +26,8 @@ pub(crate) fn on_run_ended(
         return on_child_ended(change, link, links, history);
     }
     output::discard(change, links.output.as_deref())?;
-    links.workflow.map_or(Ok(()), |id| change.put_tree_owner(run, id))
+    let owned = links.workflow.or(links.store.map(StoreId::as_owned_tree));
+    owned.map_or(Ok(()), |id| change.put_tree_owner(run, id))
 }
 
 /// Whether the run is a failed child whose step tolerates the failure. Its end must already be recorded in its tree.
@@ -88,11 +90,9 @@ fn on_child_ended(
         }
         step.failed += 1;
     }
-    change.put_child(
-        link.workflow,
-        (link.slot, link.index),
-        ChildRow { end: Some(end), ..ChildRow::clone(&child) },
-    )?;
+    let mut ended = ChildRow { end: Some(end), ..ChildRow::clone(&child) };
+    ended.extension.store = links.store.map(|id| id.node);
+    change.put_child(link.workflow, (link.slot, link.index), ended)?;
     change.put_workflow(link.workflow, workflow)?;
     queue_parent(change, link.parent)
 }

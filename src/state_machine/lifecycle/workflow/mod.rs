@@ -23,6 +23,7 @@ pub(crate) mod output;
 mod reapproval;
 pub(crate) mod replacement;
 pub(crate) mod retry;
+pub(crate) mod signal_step;
 mod steps;
 
 use raftsman_domain::workflow::limits::TREE_BYTES_MAX;

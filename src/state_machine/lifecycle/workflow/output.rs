@@ -24,7 +24,7 @@ pub(crate) fn stage(
     emit: &Emit,
 ) -> Result<Result<u32, String>, BaseError> {
     discard_unless_of(change, &mut live, emit.execution)?;
-    let tree = live.extension.child.as_ref().map_or(TreeId(emit.execution.0), |link| link.workflow.tree);
+    let tree = live.tree().unwrap_or(TreeId(emit.execution.0));
     let mut staged = live.extension.output.take().unwrap_or_else(|| {
         Box::new(StagedOutput {
             execution: emit.execution,
@@ -86,7 +86,10 @@ fn steps_error(
     (run, live): (RunId, &ActiveRun),
     steps: &Workflow,
 ) -> Result<Option<String>, BaseError> {
-    let spec = change.spec_of(run.job, live.revision)?;
+    let mut spec = change.spec_of(run.job, live.revision)?;
+    if let Some(kept) = live.extension.input_revision {
+        spec = spec.with_input_of(&*change.spec_of(run.job, kept)?).into();
+    }
     Ok(match steps.check_returned(&spec) {
         Ok(()) => begin::depth_error(live, steps),
         Err(errors) => Some(errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")),

@@ -1,5 +1,5 @@
 //! What a replacement means for a workflow that has started. Like a plain execution it may finish, but it gets no second
-//! chance: its steps are not retried, except for cleanup, and its approvals are withdrawn.
+//! chance: its steps neither retry nor wait, except for cleanup, and its approvals are withdrawn.
 
 use raftsman_domain::{RunId, When};
 

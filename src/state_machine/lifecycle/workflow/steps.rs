@@ -11,7 +11,7 @@ use super::budget::Budget;
 use super::control::Control;
 use super::data_flow::NotStarted;
 use super::tree_full_error;
-use crate::lifecycle::{gates, routing};
+use crate::lifecycle::{gates, revision, routing};
 use crate::schema::level;
 use crate::schema::row::ActiveRun;
 use crate::schema::workflow::{Halt, StepRow, StepState, WorkflowId, WorkflowRow};
@@ -82,11 +82,7 @@ impl Progress<'_> {
 
     /// Returns the job of the workflow, with the input that its run was triggered with.
     pub(super) fn parent_spec(&self, change: &Change<'_>) -> Result<Arc<JobSpec>, BaseError> {
-        let spec = change.spec_of(self.run.job, self.live.revision)?;
-        Ok(match &self.live.extension.overrides {
-            Some(overrides) => Arc::new(overrides.applied_to(&spec)),
-            None => spec,
-        })
+        revision::effective_spec(change, self.run, self.live)
     }
 
     /// Returns whether the budget ran out before the step could start.

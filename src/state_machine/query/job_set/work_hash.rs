@@ -51,6 +51,7 @@ fn work_of_extension(fields: JobExtension) -> JobExtension {
         start: fields.start,
         end: fields.end,
         on_demand: fields.on_demand,
+        fixed_delay: fields.fixed_delay,
 
         actor: plain.actor,
         description: plain.description,
@@ -64,6 +65,7 @@ fn work_of_extension(fields: JobExtension) -> JobExtension {
         debounce: plain.debounce,
         spread: plain.spread,
         finish_within: plain.finish_within,
+        at_most_once: plain.at_most_once,
     }
 }
 
@@ -85,6 +87,7 @@ fn work_of_step(step: Step) -> Step {
         only_if: step.only_if,
         delay: step.delay,
         approval: step.approval,
+        signal: step.signal,
         fan_out: work_of_fan_out(step.fan_out),
         workflow: step.workflow.as_deref().map(work_of_workflow),
 
@@ -101,6 +104,7 @@ fn work_of_step(step: Step) -> Step {
         optional: false,
         secrets: None,
         approvers: Vec::new(),
+        at_most_once: false,
     }
 }
 

@@ -2,11 +2,13 @@
 
 use std::ops::Bound;
 
+use raftsman_domain::Position;
+
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;
-use crate::schema::level::WORKFLOWS;
+use crate::schema::level::{CHECKPOINTS, WORKFLOWS};
 use crate::schema::limits::EXPIRE_MAX;
-use crate::schema::workflow::TreeId;
+use crate::schema::workflow::{TreeId, TreePart};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -35,7 +37,11 @@ pub(super) fn purge(change: &mut Change<'_>) -> Result<(), BaseError> {
 
 /// Returns the number of rows that it read.
 fn remove_tree(change: &mut Change<'_>, tree: TreeId) -> Result<usize, BaseError> {
-    let (from, to) = Key::tree(tree);
+    let (from, mut to) = Key::tree(tree);
+    // The bounds of a range delete are part of the digest, which nodes of earlier releases compare.
+    if change.feature_level() < CHECKPOINTS {
+        to = Key::Tree(tree, TreePart::Item(Position::MAX, u32::MAX));
+    }
     // Items and results can be large, so the rows are not decoded. This command has not written to the tree.
     let rows = change.rows_before().scan_undecoded(Bound::Included(&from), &to).take(LARGE_TREE_ROWS);
     let keys = rows.map(|row| row.map(|(key, _)| key)).collect::<Result<Vec<Key>, BaseError>>()?;

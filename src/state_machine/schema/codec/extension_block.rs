@@ -242,7 +242,13 @@ impl Extended for TreeRow {
         match self {
             TreeRow::Workflow(row) => visitor.section(&row.extension),
             TreeRow::Child(row) => visitor.section(&row.extension),
-            TreeRow::Bytes(_) | TreeRow::Definition(_) | TreeRow::Item(_) => {}
+            TreeRow::Bytes(_)
+            | TreeRow::Definition(_)
+            | TreeRow::Item(_)
+            | TreeRow::Store(_)
+            | TreeRow::Checkpoint(_)
+            | TreeRow::Signal(_)
+            | TreeRow::Receiver => {}
         }
     }
 
@@ -250,7 +256,13 @@ impl Extended for TreeRow {
         match self {
             TreeRow::Workflow(row) => block.section(&mut Arc::make_mut(row).extension),
             TreeRow::Child(row) => block.section(&mut Arc::make_mut(row).extension),
-            TreeRow::Bytes(_) | TreeRow::Definition(_) | TreeRow::Item(_) => Ok(()),
+            TreeRow::Bytes(_)
+            | TreeRow::Definition(_)
+            | TreeRow::Item(_)
+            | TreeRow::Store(_)
+            | TreeRow::Checkpoint(_)
+            | TreeRow::Signal(_)
+            | TreeRow::Receiver => Ok(()),
         }
     }
 }

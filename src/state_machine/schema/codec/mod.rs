@@ -20,6 +20,7 @@ use raftsman_domain::{Actor, Item, JobId, NodeGroup, Timestamp, Workflow};
 use serde::{Deserialize, Serialize};
 
 use super::alarm::AlarmRow;
+use super::checkpoint::{CheckpointRow, SignalRow, StoreRow};
 use super::command::{Command, LogEntry};
 use super::command_table::CommandKind;
 use super::extension::FinishedExtension;
@@ -76,6 +77,8 @@ mod reply_tag {
     pub(super) const APPLIED: u8 = 61;
     pub(super) const PRUNED: u8 = 62;
     pub(super) const EMITTED: u8 = 66;
+    pub(super) const CHECKPOINTED: u8 = 82;
+    pub(super) const SIGNALLED: u8 = 83;
 }
 
 /// The body of a row of a tree. These rows share one table, so the body names the variant.
@@ -86,6 +89,10 @@ enum TreeRow {
     Definition(Arc<Workflow>),
     Child(Arc<ChildRow>),
     Item(Arc<Item>),
+    Store(Box<StoreRow>),
+    Checkpoint(Arc<CheckpointRow>),
+    Signal(Arc<SignalRow>),
+    Receiver,
 }
 
 /// Encodes an entry for the log and for replication.
@@ -191,6 +198,8 @@ pub fn encode_reply(reply: &Reply) -> Bytes {
         Reply::Applied(r) => put_frame(&mut out, t::APPLIED, r, &[]),
         Reply::Pruned(r) => put_frame(&mut out, t::PRUNED, r, &[]),
         Reply::Emitted(r) => put_frame(&mut out, t::EMITTED, r, &[]),
+        Reply::Checkpointed(r) => put_frame(&mut out, t::CHECKPOINTED, r, &[]),
+        Reply::Signalled(r) => put_frame(&mut out, t::SIGNALLED, r, &[]),
         Reply::Duplicate(first) => put_frame(&mut out, t::DUPLICATE, &encode_reply(first), &[]),
     }
     out.freeze()
@@ -220,6 +229,8 @@ pub fn decode_reply(bytes: Bytes) -> Result<Reply, CodecError> {
         t::APPLIED => Reply::Applied(frame.body()?),
         t::PRUNED => Reply::Pruned(frame.body()?),
         t::EMITTED => Reply::Emitted(frame.body()?),
+        t::CHECKPOINTED => Reply::Checkpointed(frame.body()?),
+        t::SIGNALLED => Reply::Signalled(frame.body()?),
         t::DUPLICATE => match decode_reply(frame.body()?)? {
             Reply::Duplicate(_) => {
                 return Err(CodecError::Body {
@@ -304,6 +315,10 @@ pub fn put_row(out: &mut BytesMut, row: &Row) {
             put_extended(out, &row, |out| put_frame(out, tag::TREE, &row, &[]));
         }
         Row::Item(r) => put_frame(out, tag::TREE, &TreeRow::Item(Arc::clone(r)), &[]),
+        Row::Store(r) => put_frame(out, tag::TREE, &TreeRow::Store(r.clone()), &[]),
+        Row::Checkpoint(r) => put_frame(out, tag::TREE, &TreeRow::Checkpoint(Arc::clone(r)), &[]),
+        Row::Signal(r) => put_frame(out, tag::TREE, &TreeRow::Signal(Arc::clone(r)), &[]),
+        Row::Receiver => put_frame(out, tag::TREE, &TreeRow::Receiver, &[]),
         Row::Gate(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::GATE, r, &[])),
         Row::GateKey(r) => put_frame(out, tag::GATE_KEY, r, &[]),
         Row::Calendar(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::CALENDAR, r, &[])),
@@ -374,6 +389,10 @@ pub fn decode_row(bytes: Bytes) -> Result<Row, CodecError> {
             TreeRow::Definition(r) => Row::Definition(r),
             TreeRow::Child(r) => Row::Child(r),
             TreeRow::Item(r) => Row::Item(r),
+            TreeRow::Store(r) => Row::Store(r),
+            TreeRow::Checkpoint(r) => Row::Checkpoint(r),
+            TreeRow::Signal(r) => Row::Signal(r),
+            TreeRow::Receiver => Row::Receiver,
         },
         unknown => return Err(CodecError::Tag(unknown)),
     })

@@ -30,11 +30,16 @@ impl PeriodicRow {
     /// The next scheduled time, if one is known and the job is not suspended.
     pub fn next_scheduled_time(&self) -> Option<Timestamp> {
         match &self.recurrence {
-            _ if self.suspended || self.extension.on_demand => None,
+            _ if self.suspended || self.extension.on_demand || self.waits_for_run_end() => None,
             Recurrence::Planned { ahead, .. } => ahead.front().copied(),
             Recurrence::Grid { next, .. } => (!self.is_exhausted()).then_some(*next),
             Recurrence::Stopped { .. } => None,
         }
+    }
+
+    /// Whether the job has a fixed delay that has not begun, because a run is active.
+    pub fn waits_for_run_end(&self) -> bool {
+        self.extension.fixed_delay && self.active_runs > 0
     }
 
     /// The next scheduled time plus the offset of the job's spread.

@@ -108,6 +108,8 @@ fn step(nested: BoxedStrategy<Option<Arc<Workflow>>>) -> BoxedStrategy<Step> {
                 optional: false,
                 secrets: None,
                 approvers: Vec::new(),
+                signal: None,
+                at_most_once: false,
             }
         })
         .boxed()

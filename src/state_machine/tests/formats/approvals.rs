@@ -26,7 +26,7 @@ fn rows() -> [Row; 3] {
         key: String::new(),
         created: Timestamp::ZERO,
         end: None,
-        extension: ChildExtension { decision: Some(Box::new(decision(Verdict::Rejected))) },
+        extension: ChildExtension { decision: Some(Box::new(decision(Verdict::Rejected))), store: None },
     };
     let progress = WorkflowRow {
         run: RunId::default(),

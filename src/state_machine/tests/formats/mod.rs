@@ -3,6 +3,7 @@
 mod alarm_queue;
 mod applications;
 mod approvals;
+mod checkpoints;
 mod codec;
 mod edits;
 mod gates;
@@ -13,6 +14,7 @@ mod job_sets;
 mod on_demand;
 pub(super) mod released;
 mod step_options;
+mod step_signals;
 mod tracker_stopping;
 mod workflow_control;
 mod workflows;

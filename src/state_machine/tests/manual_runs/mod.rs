@@ -10,7 +10,7 @@ use crate::schema::command::{JobRef, RaiseLevel, RequestKey, Update};
 use crate::schema::reply::UpdateReply;
 use crate::{Command, Reply};
 
-fn at_level(to: u32) -> Fixture {
+pub(super) fn at_level(to: u32) -> Fixture {
     let mut it = Fixture::new();
     it.run(Command::RaiseLevel(RaiseLevel { to }));
     it
@@ -21,7 +21,7 @@ fn every_minute(task: &str) -> JobSpec {
     JobSpec { schedule: Schedule::Repeat(repeat), ..plain_job(task) }
 }
 
-fn update(it: &mut Fixture, job: JobId, patch: JobPatch) {
+pub(super) fn update(it: &mut Fixture, job: JobId, patch: JobPatch) {
     let reply = it.run(Command::Update(Update {
         request: RequestKey::None,
         job: JobRef::Id(job),

@@ -87,6 +87,8 @@ impl Model {
             attempt: run.executions,
             retries: run.retries,
             reclaims: run.reclaims,
+            has_checkpoints: false,
+            checkpoint_scope: None,
         })
     }
 

@@ -3,6 +3,7 @@
 mod alarms;
 mod approvers;
 mod bounds;
+mod checkpoints;
 mod conditions;
 mod control;
 mod corrections;

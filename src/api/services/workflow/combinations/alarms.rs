@@ -35,6 +35,8 @@ fn rule_for(reason: Reason, skips_occurrences: bool) -> Option<AlarmRule> {
         | Reason::GateTotalRate => skips_occurrences.then_some(AlarmRule::JobBlocked),
         Reason::NotDue
         | Reason::Retry
+        | Reason::Parked
+        | Reason::Signal
         | Reason::NextOccurrence
         | Reason::Planning
         | Reason::SlotsBusy
@@ -128,7 +130,7 @@ impl Cluster {
         vec![problem.code]
     }
 
-    fn evaluate_for_two_minutes(&mut self, monitor: &mut OfflineMonitor) {
+    pub(super) fn evaluate_for_two_minutes(&mut self, monitor: &mut OfflineMonitor) {
         for _ in 0..3 {
             if let Some(command) = monitor.evaluate(&self.machine, self.now) {
                 self.apply(command);

@@ -16,6 +16,7 @@ use raftsman_state_machine::schema::workflow::{Emit, WorkflowId};
 use raftsman_state_machine::{Command, EmptyBaseStore, LogEntry, Order, Reply, RunView, StateMachine};
 
 use super::Case;
+use super::checkpoints::{SIGNAL, signal};
 use super::shapes::labels;
 
 pub(super) const START: Timestamp = Timestamp::from_millis(1_000_000);
@@ -148,12 +149,17 @@ impl Cluster {
         self.create_gate();
     }
 
-    /// Resumes, approves, executes and waits until no run is active.
+    /// Resumes, approves, signals, executes and waits until no run is active.
     pub(super) fn finish(&mut self, action: Action) {
         for _ in 0..ROUNDS_MAX {
             let mut runs = self.active_runs();
             if runs.is_empty() {
                 return;
+            }
+            for (run, _) in
+                runs.iter().filter(|(_, live)| live.parked().is_some_and(|wait| wait.signal.is_some()))
+            {
+                self.apply(signal(*run, SIGNAL));
             }
             runs.retain(|(run, _)| self.job(run.job).is_some_and(|job| job.suspended.is_some()));
             for (run, _) in &runs {

@@ -1,8 +1,8 @@
 //! Every operation is defined in every state: crosses the operations on jobs with their shapes and their reasons to wait,
 //! and adds random further operations. Afterwards, every run must end without being cancelled.
 //!
-//! `RAFTSMAN_SEEDS=n` runs more cases; 10,000 cover the whole product. `RAFTSMAN_LEVEL=12` shows the faults of that
-//! level.
+//! `RAFTSMAN_SEEDS=n` runs more cases; 14,000 cover the whole product. `RAFTSMAN_LEVEL=12` shows the faults of that
+//! level. `RAFTSMAN_STATES=Parked,Dead` limits the additional cases to those states.
 
 /// Defines an enum with the list of its variants, so that none can be left out of the cases.
 macro_rules! dimension {
@@ -17,6 +17,7 @@ macro_rules! dimension {
 }
 
 mod alarms;
+mod checkpoints;
 mod cluster;
 mod operations;
 mod rules;
@@ -28,7 +29,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use raftsman_state_machine::Command;
 use raftsman_state_machine::schema::command::{JobRef, RaiseLevel};
-use raftsman_state_machine::schema::level::{COMPOSITION, HEALTH, HISTORY_BYTES, NEWEST};
+use raftsman_state_machine::schema::level::{CHECKPOINTS, COMPOSITION, HEALTH, HISTORY_BYTES, NEWEST};
 
 use super::subject::Target;
 use cluster::Cluster;
@@ -60,6 +61,7 @@ impl Case {
         let timing = state.timing().unwrap_or(pick(Timing::ALL, random(0)));
         let is_new = timing == Timing::OnDemand || matches!(shape, Shape::Optional | Shape::Conditional);
         let first_level = match random(1) % 4 {
+            _ if timing == Timing::FixedDelay || state.needs_checkpoints() => level.max(CHECKPOINTS),
             _ if is_new => level.max(COMPOSITION),
             0 => HISTORY_BYTES,
             _ => level,
@@ -81,9 +83,14 @@ fn pick<T: Copy>(all: &[T], number: usize) -> T {
 fn every_operation_is_defined_in_every_state() {
     let seeds = std::env::var("RAFTSMAN_SEEDS").map_or(PAIRS, |text| text.parse().unwrap()).max(PAIRS);
     let level = std::env::var("RAFTSMAN_LEVEL").map_or(NEWEST, |text| text.parse().unwrap());
+    let states = std::env::var("RAFTSMAN_STATES").ok();
     let (mut reasons, mut faults) = (BTreeSet::new(), BTreeMap::<&str, Vec<String>>::new());
     for seed in 0..seeds {
         let case = Case::of(seed, level);
+        let state = format!("{:?}", case.state);
+        if seed >= PAIRS && states.as_ref().is_some_and(|names| names.split(',').all(|name| name != state)) {
+            continue;
+        }
         let Ok((reached, broken)) = std::panic::catch_unwind(|| run(&case, level)) else {
             faults.entry("nothing panics").or_default().push(format!("seed {seed}: {case:?}"));
             continue;

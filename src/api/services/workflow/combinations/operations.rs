@@ -5,18 +5,20 @@ use std::sync::Arc;
 use raftsman_domain::{
     Action, Actor, JobId, JobPatch, JobSpec, OnConflict, Principal, Role, RunId, RunOverrides, Scope,
 };
+use raftsman_state_machine::schema::checkpoint::CheckpointOperation;
 use raftsman_state_machine::schema::command::{
     Audited, Cancel, Dismiss, JobOperation, JobRef, RequestKey, Retry, RetryTarget, RunRef, Terminate,
     TriggerWith, Update,
 };
 use raftsman_state_machine::schema::job_set::{ApplyJobs, JobDefinition, PruneJobs};
-use raftsman_state_machine::schema::level::SCHEDULE_SETS;
+use raftsman_state_machine::schema::level::{CHECKPOINTS, SCHEDULE_SETS};
 use raftsman_state_machine::schema::reply::{OperationReply, UpdateReply};
 use raftsman_state_machine::schema::row::FinalState;
 use raftsman_state_machine::schema::schedule_set::{ChangeScheduleSet, MembershipChange, ScheduleRef};
 use raftsman_state_machine::schema::workflow::{RetrySteps, StepChoices};
 use raftsman_state_machine::{Command, Reply, RunState, RunView};
 
+use super::checkpoints::{SIGNAL, WAIT, signal};
 use super::cluster::{APPROVER, Cluster, HOUR, name, submit};
 use super::shapes::Timing;
 use crate::services::job::workflow_retry::workflow_target;
@@ -27,6 +29,7 @@ dimension!(Operation:
     CancelChild, TerminateChild, SuspendChild, ResumeChild, TriggerChild, DeleteChild, UpdateChild, RetryChild,
     StopGroup, SuspendGroup, CancelSibling,
     Dispatch, Succeed, Throw, Finish, PassDeadline, PassTimeout,
+    Wait, Receive, Signal, SignalChild, RetryFromStart,
 );
 
 impl Cluster {
@@ -40,7 +43,7 @@ impl Cluster {
             let mut runs = active.iter().map(|(run, _)| *run);
             runs.find(|run| steps.contains(&self.step_of(run.job).as_str())).unwrap_or(root)
         };
-        let (child, group) = (of_step(&["review", "work", "shards"]), of_step(&["group", "spawn"]));
+        let (child, group) = (of_step(&["review", "inbox", "work", "shards"]), of_step(&["group", "spawn"]));
         let (request, reason) = (RequestKey::None, String::new());
         let changed = self.case.job(self.machine.applied_index());
         let command = match operation {
@@ -102,6 +105,24 @@ impl Cluster {
             }
             Operation::RetryChild => Command::Retry(retry(RetryTarget::Run(child))),
             Operation::Rerun | Operation::Skip => self.retry_steps(job, operation),
+            Operation::Wait
+            | Operation::Receive
+            | Operation::Signal
+            | Operation::SignalChild
+            | Operation::RetryFromStart
+                if self.machine.feature_level() < CHECKPOINTS =>
+            {
+                return;
+            }
+            Operation::Wait => return self.park(&CheckpointOperation::Wait(WAIT)),
+            Operation::Receive => {
+                return self.park(&CheckpointOperation::Receive { signal: SIGNAL.into(), timeout: HOUR });
+            }
+            Operation::Signal => signal(root, SIGNAL),
+            Operation::SignalChild => signal(child, SIGNAL),
+            Operation::RetryFromStart => {
+                Command::RetryFromStart(retry(RetryTarget::LastDead(JobRef::Id(job))))
+            }
             Operation::Dispatch => return self.dispatch(),
             Operation::Succeed => {
                 self.execute(Action::ExecuteSuccess);
@@ -216,6 +237,8 @@ fn aborted_job(command: &Command) -> Option<JobId> {
         | C::Submit(_)
         | C::Retry(_)
         | C::RetrySteps(_)
+        | C::RetryFromStart(_)
+        | C::Signal(_)
         | C::Suspend(_)
         | C::Resume(_)
         | C::Trigger(_)
@@ -265,6 +288,7 @@ fn aborted_job(command: &Command) -> Option<JobId> {
         | C::SetTarget(_)
         | C::SetJobAlarms(_)
         | C::Emit(_)
+        | C::Checkpoint(_)
         | C::ChangeGate(_)
         | C::SetCalendar(_) => {
             panic!("{command:?} is not an operation on a job")

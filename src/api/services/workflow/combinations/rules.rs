@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 
 use raftsman_domain::{JobId, RunId, Scope, When};
+use raftsman_protocol::pb;
 use raftsman_state_machine::Indexes;
 use raftsman_state_machine::schema::reply::Push;
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState};
@@ -11,6 +12,7 @@ use raftsman_state_machine::schema::workflow::StepState;
 use super::super::explainer::Explainer;
 use super::super::subject::{Target, oldest_children};
 use super::cluster::{Cluster, MINUTE, name};
+use super::states::State;
 
 impl Cluster {
     pub(super) fn require(&mut self, holds: bool, rule: &'static str, detail: impl Debug) {
@@ -42,7 +44,12 @@ impl Cluster {
             tables.workflow(id).unwrap().unwrap().halt.is_some()
                 && tables.definition(id).unwrap().unwrap().steps.iter().all(|step| step.when == When::Success)
         });
-        let explains_wait = |code: &String| !matches!(code.as_str(), "step_approved" | "step_rejected");
+        let explains_wait = |code: &String| {
+            !matches!(
+                code.as_str(),
+                "step_approved" | "step_rejected" | "checkpoints" | "unread_signals" | "fixed_delay"
+            )
+        };
         self.require(!(is_idle && has_nothing_left), "a halted workflow without cleanup ends", run);
         self.require(
             !is_idle || self.causes(run).iter().any(explains_wait),
@@ -51,6 +58,9 @@ impl Cluster {
         );
         let awaits_retry = live.retries > 0 && matches!(live.state, ActiveState::Waiting { .. });
         self.require(!(is_replaced && awaits_retry), "replaced work is not retried", run);
+        if live.parked().is_some() {
+            self.require(!self.causes(run).contains(&"retry_wait".to_owned()), "parking is not a retry", run);
+        }
         let is_undecided = self.job(run.job).is_some_and(|job| job.suspended == Some(job.created));
         if self.step_of(run.job) == "review" && is_undecided && !live.despite_suspend {
             self.require(!live.is_too_late(self.now), "an approval ends at its deadline", run);
@@ -59,6 +69,9 @@ impl Cluster {
     }
 
     pub(super) fn check_push(&mut self, push: &Push) {
+        let is_repeated =
+            self.case.state == State::OutcomeUnknown && push.spec.kind.as_str() == "work" && push.attempt > 1;
+        self.require(!is_repeated, "at-most-once work has one execution", push.run);
         if self.case.has_approval() && push.spec.kind.as_str() == "work" {
             let amount = &push.spec.params["amount"];
             self.require(self.approved.contains(amount), "only approved work runs", amount);
@@ -81,6 +94,10 @@ impl Cluster {
     }
 
     pub(super) fn causes_of(&self, target: &Target) -> Vec<String> {
+        self.explain(target).into_iter().map(|cause| cause.code).collect()
+    }
+
+    pub(super) fn explain(&self, target: &Target) -> Vec<pb::Cause> {
         let tables = self.machine.tables();
         let mut subject = target.find(tables, &Scope::default()).unwrap().unwrap();
         subject.children = subject.run.iter().flat_map(|run| oldest_children(tables, run.id)).collect();
@@ -90,6 +107,6 @@ impl Cluster {
             .explain(&subject, "")
             .unwrap()
             .unwrap();
-        response.causes.into_iter().map(|cause| cause.code).collect()
+        response.causes
     }
 }

@@ -9,11 +9,12 @@ use raftsman_domain::{
 };
 
 use super::Case;
+use super::checkpoints::SIGNAL;
 use super::cluster::{APPROVER, HOUR, MINUTE, START, name};
 use super::states::State;
 
 dimension!(Shape: Plain, Shards, Broadcast, Step, Chain, Nested, Returned, ReturnedByStep, Backfill, Optional, Conditional);
-dimension!(Timing: Once, Repeat, Frequent, Cron, OnDemand);
+dimension!(Timing: Once, Repeat, Frequent, Cron, OnDemand, FixedDelay);
 
 /// The interval of a job whose second occurrence comes while the first run waits.
 pub(super) const SHORT_INTERVAL: Millis = Millis::from_secs(10);
@@ -68,7 +69,8 @@ impl Case {
         }
         match self.timing {
             Timing::Once => {}
-            Timing::Repeat | Timing::Frequent => {
+            Timing::Repeat | Timing::Frequent | Timing::FixedDelay => {
+                job.extension.fixed_delay = self.timing == Timing::FixedDelay;
                 let interval = if self.timing == Timing::Frequent {
                     SHORT_INTERVAL
                 } else {
@@ -87,7 +89,8 @@ impl Case {
 
     /// Makes the job itself do the work.
     fn make_work(&self, job: &mut JobSpec, children: Option<Children>) {
-        let Step { retry, labels, gate, delay, .. } = self.work();
+        let Step { retry, labels, gate, delay, at_most_once, .. } = self.work();
+        job.extension.at_most_once = at_most_once;
         (job.kind, job.retry) = (name("work"), retry);
         job.extension.gate = gate.filter(|_| self.shape != Shape::Broadcast);
         job.extension.route = Route { labels, ..Route::default() }.unless_empty();
@@ -110,6 +113,10 @@ impl Case {
                 Step { approval: true, approvers, start_deadline: Some(HOUR), ..Step::new(name("review")) };
             steps.insert(0, review);
         }
+        if self.state == State::SignalStep {
+            steps[0].after.push(name("inbox"));
+            steps.insert(0, Step { signal: Some(SIGNAL.to_owned()), ..Step::new(name("inbox")) });
+        }
         workflow(steps)
     }
 
@@ -123,11 +130,13 @@ impl Case {
         let operand = Operand::Param("amount".to_owned());
         let condition = Condition { operand, comparison: Comparison::NotEquals, value: "none".to_owned() };
         let mut retry = step("work").retry;
-        (retry.retries_max, retry.backoff) = (1, Backoff::Fixed(MINUTE));
+        let at_most_once = self.state == State::OutcomeUnknown;
+        (retry.retries_max, retry.backoff) = (u32::from(!at_most_once), Backoff::Fixed(MINUTE));
         Step {
             name: name("work"),
             kind: Some(name("work")),
             retry,
+            at_most_once,
             delay: (self.state == State::NotDue).then_some(MINUTE),
             labels: if self.state == State::Labels { labels() } else { Labels::new() },
             sticky: self.state == State::Sticky,
@@ -139,6 +148,7 @@ impl Case {
             when: When::Success,
             approval: false,
             approvers: Vec::new(),
+            signal: None,
             start_deadline: None,
             fan_out: FanOut::default(),
             workflow: None,

@@ -17,11 +17,12 @@ dimension!(State:
     Ready, Executing, NotDue, RetryDelay, QueuedRetry, Suspended, ChildSuspended, Approval, GroupPaused, Offline,
     OtherKind, Drained, ShuttingDown, Labels, Sticky, GateMissing, GateHalted, GateOrder, GateConcurrency,
     GateTotalConcurrency, GateRate, GateTotalRate, Stopping, Dead, DeadAfterApproval, Succeeded,
+    Parked, AwaitingSignal, SignalStep, OutcomeUnknown,
 );
 dimension!(Reason:
     NotDue, Retry, NextOccurrence, Planning, Suspended, GroupPaused, NoTaskTracker, KindNotAccepted, Drained, SlotsBusy,
     Approval, AncestorSuspended, Labels, PinnedOffline, PinnedBusy, ShuttingDown, Sticky, GateMissing, GateHalted, GateOrder,
-    GateConcurrency, GateTotalConcurrency, GateRate, GateTotalRate,
+    GateConcurrency, GateTotalConcurrency, GateRate, GateTotalRate, Parked, Signal,
 );
 
 impl State {
@@ -32,6 +33,10 @@ impl State {
             State::QueuedRetry => Some(Timing::Cron),
             _ => None,
         }
+    }
+
+    pub(super) fn needs_checkpoints(self) -> bool {
+        matches!(self, State::Parked | State::AwaitingSignal | State::SignalStep | State::OutcomeUnknown)
     }
 
     pub(super) fn gate_limits(self) -> Option<GateLimits> {
@@ -92,10 +97,18 @@ impl Cluster {
             }
             State::Dead | State::DeadAfterApproval => self.finish(Action::ExecuteException),
             State::Succeeded => self.finish(Action::ExecuteSuccess),
+            State::Parked => self.perform(Operation::Wait),
+            State::AwaitingSignal => self.perform(Operation::Receive),
+            State::OutcomeUnknown => {
+                self.dispatch();
+                self.connect(Vec::new(), Labels::new());
+                self.finish(Action::ExecuteSuccess);
+            }
             // The job's own fields make it wait.
             State::Ready
             | State::NotDue
             | State::Approval
+            | State::SignalStep
             | State::Labels
             | State::Sticky
             | State::GateHalted
@@ -123,7 +136,9 @@ impl Cluster {
         self.perform(if is_in_code { Operation::Replace } else { Operation::Apply });
         assert!(!self.jobs.is_empty(), "the job was refused: {:?}", self.case.job(0).check());
         match self.case.timing {
-            Timing::Once | Timing::Repeat | Timing::Frequent => _ = self.apply(Command::Tick),
+            Timing::Once | Timing::Repeat | Timing::Frequent | Timing::FixedDelay => {
+                _ = self.apply(Command::Tick)
+            }
             Timing::Cron | Timing::OnDemand => self.perform(Operation::Trigger),
         }
         if matches!(self.case.shape, Shape::Returned | Shape::ReturnedByStep) {
@@ -153,6 +168,8 @@ fn reason(explanation: WaitExplanation) -> Reason {
         Some(WaitDetail::PinnedUnavailable(_)) => Reason::PinnedOffline,
         Some(WaitDetail::PinnedBusy) => Reason::PinnedBusy,
         Some(WaitDetail::ShuttingDown) => Reason::ShuttingDown,
+        Some(WaitDetail::Parked) => Reason::Parked,
+        Some(WaitDetail::Signal(_)) => Reason::Signal,
         Some(WaitDetail::Sticky) => Reason::Sticky,
         Some(WaitDetail::Gate(wait)) => match wait.cause {
             GateCause::Missing => Reason::GateMissing,

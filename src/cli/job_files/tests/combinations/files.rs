@@ -22,6 +22,7 @@ const TUNING: &[&str] = &[
     "need_feedback: true, submit_node_group: clients#",
 ];
 /// In the remaining templates, `#` is tuning too. An entry that starts with `!` needs the newest feature level.
+/// With `!!`, it is only a candidate in cases that reach the level of checkpoints, so that the other cases stay the same.
 const SCHEDULES: &[&str] = &[
     "real_time: {}",
     "trigger_time: '2030-01-01T06:00:00Z'",
@@ -32,6 +33,7 @@ const SCHEDULES: &[&str] = &[
     "cron: {expression: '0 3 * * *'}",
     "!cron: {expression: '0 3 * * *', calendar: office, shift: 1}",
     "!on_demand: true",
+    "!!repeat: {interval: 90d, fixed_delay: true}",
 ];
 /// `GATE` marks a step that has the job's gate.
 const SHAPES: &[&str] = &[
@@ -47,6 +49,8 @@ const SHAPES: &[&str] = &[
     "steps: [{name: a, kind: k}, {name: b, kind: k, after: a, payload_from: a, delay: 1h, approval: true}]",
     "steps: [{name: a, kind: k, broadcast: true}, {name: b, kind: k, after: a, when: always}]",
     "!steps: [{name: a, kind: k, only_if: {param: x, equals: y}, optional: true, secrets: [], approval: true, approvers: [p#]}]",
+    "!!kind: k, at_most_once: true",
+    "!!steps: [{name: a, signal: paid, run_timeout: #h}, {name: b, kind: k, after: a, at_most_once: true}]",
 ];
 
 #[derive(Clone, Debug)]
@@ -73,6 +77,7 @@ pub(super) struct Files {
     /// The set of the calendar `office`, and the day of its holiday.
     pub(super) calendar: Option<(&'static str, u32)>,
     pub(super) has_newest_level: bool,
+    pub(super) reaches_checkpoints: bool,
     defaults: BTreeMap<&'static str, u32>,
     tuning: u32,
     counter: u32,
@@ -151,8 +156,11 @@ impl Files {
     }
 
     fn template(&mut self, rng: &mut Rng, all: &[&'static str]) -> &'static str {
-        let chosen =
-            Some(pick(rng, all)).filter(|it| self.has_newest_level || !it.starts_with('!')).unwrap_or(all[0]);
+        let all: Vec<_> =
+            all.iter().copied().filter(|it| self.reaches_checkpoints || !it.starts_with("!!")).collect();
+        let chosen = Some(pick(rng, &all))
+            .filter(|it| self.has_newest_level || !it.starts_with('!'))
+            .unwrap_or(all[0]);
         if chosen.contains("calendar") {
             self.calendar.get_or_insert((pick(rng, &SETS), 1));
         }

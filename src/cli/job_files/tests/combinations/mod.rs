@@ -48,7 +48,8 @@ fn apply_converges() {
     let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     let seeds =
         number("RAFTSMAN_SEED").map_or(0..number("RAFTSMAN_SEEDS").unwrap_or(SEEDS), |seed| seed..seed + 1);
-    let (faults, reached) = run(REGRESSIONS.into_iter().chain(seeds.clone()), pb::Job::HEALTH_LEVEL);
+    let (mut faults, reached) = run(seeds.clone(), pb::Job::CHECKPOINTS_LEVEL);
+    faults.extend(run(REGRESSIONS.into_iter(), pb::Job::HEALTH_LEVEL).0);
     assert!(faults.is_empty(), "{}", Vec::from_iter(faults.into_values()).join("\n\n"));
     let missing: Vec<_> = REQUIRED.iter().filter(|state| !reached.contains(**state)).collect();
     assert!(seeds.end - seeds.start < SEEDS || missing.is_empty(), "no case reached {missing:?}");
@@ -148,6 +149,7 @@ fn read(texts: &[String]) -> JobFiles {
 impl Case<'_> {
     fn run(&mut self, level: u32) -> Checked {
         self.files.has_newest_level = self.cluster.state().level() >= COMPOSITION_LEVEL;
+        self.files.reaches_checkpoints = level >= pb::Job::CHECKPOINTS_LEVEL;
         (0..self.rng.u8(2..4)).for_each(|_| self.files.add_job(&mut self.rng));
         for round in 0..ROUNDS {
             (0..self.rng.u8(1..5)).for_each(|_| self.files.edit(&mut self.rng));

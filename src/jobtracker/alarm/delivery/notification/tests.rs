@@ -157,3 +157,11 @@ fn recovery_of_a_job_says_that_the_condition_is_over_and_gives_no_advice() {
         }
     }
 }
+
+#[test]
+fn failure_with_an_unknown_outcome_asks_for_a_check_before_the_retry() {
+    let mut lost = job_failure("ledger", "", &[]);
+    Arc::make_mut(&mut lost.alarm).row.reading.text = "the outcome is unknown".into();
+    let text = source().body(&lost).text;
+    assert!(text.ends_with("only if it was not, retry it with `raftsman job retry 42.0/3`"), "{text}");
+}

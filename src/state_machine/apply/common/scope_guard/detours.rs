@@ -44,6 +44,11 @@ impl Guard {
             }
             (_, None) => Ok(None),
             (Command::Update(_), Some((_, job))) => self.check_ancestors(rows, job),
+            (Command::Signal(_), Some((id, job))) => {
+                let rejection = old_specs(rows, id)?.iter().find_map(|old| self.check_definition(old));
+                let rule = "a signal needs the right to update the revisions that the job's runs still use";
+                Ok(explained(rejection, rule).or(self.check_ancestors(rows, job)?))
+            }
             (Command::Trigger(_), Some((_, job))) => self.check_backfilled_job(rows, job),
             (Command::TriggerWith(_), Some((_, job))) => {
                 Ok(self.check_ancestors(rows, job)?.or(self.check_backfilled_job(rows, job)?))
@@ -52,7 +57,9 @@ impl Guard {
                 let rejection = running_spec(rows, stop.run)?.and_then(|job| self.check_scope_of_steps(&job));
                 Ok(explained(rejection, "stopping a workflow with its cleanup needs the scope of its steps"))
             }
-            (Command::Retry(retry), Some(job)) => self.check_retry(rows, job, retry, &StepChoices::default()),
+            (Command::Retry(retry) | Command::RetryFromStart(retry), Some(job)) => {
+                self.check_retry(rows, job, retry, &StepChoices::default())
+            }
             (Command::RetrySteps(it), Some(job)) => self.check_retry(rows, job, &it.retry, &it.steps),
             // The workflow continues after a child has ended, so this would reject the approvals within the child.
             (Command::Cancel(_) | Command::Terminate(_) | Command::Delete(_), Some((_, job))) => {
@@ -78,12 +85,8 @@ impl Guard {
         }
         // A replacement also ends the approvals of the runs that still use an earlier revision.
         let Some(id) = rows.find_job(group, task)? else { return Ok(None) };
-        for row in rows.scan(Bound::Included(&Key::OldSpec(id, 0)), &Key::OldSpec(id, u32::MAX)) {
-            if matches!(row?, (_, Row::OldSpec(old)) if self.check_steps(&old.spec).is_some()) {
-                return Ok(Some(foreign_job(group, task)));
-            }
-        }
-        Ok(None)
+        let is_denied = old_specs(rows, id)?.iter().any(|old| self.check_steps(old).is_some());
+        Ok(is_denied.then(|| foreign_job(group, task)))
     }
 
     fn check_overwritten(&self, rows: &Rows<'_>, definition: &JobDefinition) -> Verdict {
@@ -142,12 +145,14 @@ impl Guard {
         let Some(ended) = history_row(rows, run)? else { return Ok(None) };
         // A retry that never started stands for the run that it was to continue.
         let resumed = ended.extension.resumes.filter(|_| ended.extension.workflow.is_none());
+        let resumed = resumed.or(ended.extension.store_from.filter(|_| ended.extension.store.is_none()));
         let resumed = resumed.map(|number| history_row(rows, RunId { number, ..run })).transpose()?.flatten();
         let original = resumed.unwrap_or(ended);
         let started = original.extension.workflow.map(|id| rows.definition(id)).transpose()?.flatten();
-        let earlier = rows.revision(id, original.revision + 1)?.map(|row| Arc::clone(&row.previous));
+        let revision = original.extension.input_revision.unwrap_or(original.revision);
+        let earlier = rows.revision(id, revision + 1)?.map(|row| Arc::clone(&row.previous));
         // The caller could have chosen that run's input, results and approvals, which the retry would carry over.
-        if (started.is_some() || original.extension.overrides.is_some())
+        if (started.is_some() || original.extension.overrides.is_some() || original.extension.store.is_some())
             && earlier.as_ref().is_some_and(|earlier| !self.forbids_redefining(earlier))
             && self.forbids_redefining(job)
         {
@@ -204,6 +209,17 @@ fn can_need_approval(step: &Step, child: &JobSpec) -> bool {
     step.approval
         || !child.extension.may_spawn.is_empty()
         || all_steps(child).iter().any(|step| step.approval || !step.may_spawn.is_empty())
+}
+
+/// Returns the earlier revisions that active runs of the job still use.
+fn old_specs(rows: &Rows<'_>, id: JobId) -> Result<Vec<Arc<JobSpec>>, BaseError> {
+    let mut specs = Vec::new();
+    for row in rows.scan(Bound::Included(&Key::OldSpec(id, 0)), &Key::OldSpec(id, u32::MAX)) {
+        if let (_, Row::OldSpec(old)) = row? {
+            specs.push(old.spec);
+        }
+    }
+    Ok(specs)
 }
 
 fn running_spec(rows: &Rows<'_>, run: RunId) -> Result<Option<Arc<JobSpec>>, BaseError> {

@@ -9,13 +9,15 @@ use raftsman_domain::{
 
 use super::coverage::TOKEN_CALLS;
 use super::definitions::{MARK, SECRET_NAME, SPAWN, group, plain_job, step, workflow};
-use super::world::World;
+use super::world::{SIGNAL, World};
 use crate::query::backfills::{self, backfill_job};
+use crate::schema::checkpoint::Signal;
 use crate::schema::command::{
     Dismiss, JobRef, RequestKey, Retry, RetryTarget, RunRef, Submit, Terminate, TriggerWith, Update,
 };
 use crate::schema::command_table::CommandKind as Kind;
 use crate::schema::job_set::{ApplyJobs, JobDefinition, PruneJobs};
+use crate::schema::level::CHECKPOINTS;
 use crate::schema::schedule_set::{ChangeScheduleSet, MembershipChange, ScheduleRef};
 use crate::schema::workflow::{RetrySteps, StepChoices};
 use crate::tests::workflows::{cancel, operation, terminate};
@@ -44,6 +46,7 @@ impl World {
             RetryTarget::LastDead(JobRef::Id(job)),
         ]);
         let mut details = run.to_string();
+        let uses_checkpoints = self.dice.seed % 2 == 1 && self.machine.feature_level() >= CHECKPOINTS;
         let command = match kind {
             Kind::Submit => {
                 let jobs = vec![Arc::new(self.submission(root)?)];
@@ -74,6 +77,17 @@ impl World {
                 details = format!("{field} of {job}");
                 update(job, patch)
             }
+            Kind::TriggerWith if uses_checkpoints && active.contains(&run) => {
+                let (job, number) = (JobRef::Id(job), Some(run.number));
+                Command::Signal(Box::new(Signal {
+                    request,
+                    job,
+                    number,
+                    name: SIGNAL.into(),
+                    payload: MARK.into(),
+                }))
+            }
+            Kind::Retry if uses_checkpoints => Command::RetryFromStart(Retry { request, target, reason }),
             Kind::TriggerWith => {
                 let params = [("mode".to_owned(), MARK.to_owned())].into();
                 let overrides =

@@ -23,14 +23,14 @@ classify_commands! {
     token:
         Submit Cancel Terminate Retry Suspend Resume Trigger Delete Update Dismiss ApplyJobs PruneJobs
         TriggerWith RetrySteps StopWorkflow;
-    variants: ChangeScheduleSet;
+    variants: ChangeScheduleSet Signal RetryFromStart;
     // These change no job, or come from operators, TaskTrackers or the leader.
     others:
         ClientOpen TrackerOnline TrackerOffline Dispatch Return Complete Reclaim Plan Tick BizLog Expire
         SetLimits AckFeedback FeedbackFailed FeedbackRetry FeedbackDrop DeleteGroup Stats PauseQueue
         ResumeQueue Drain Undrain SetSlots SetAlarms AlarmsNotified SilenceAlarm RaiseLevel Deduplicated
         SetToken Audited Note Purge Guarded DispatchOnly SetTarget SetJobAlarms Emit TrackerOnlineWith
-        ChangeGate SetCalendar TrackerStopping;
+        ChangeGate SetCalendar TrackerStopping Checkpoint;
 }
 
 const _: fn(DefinitionExtension) =
@@ -96,6 +96,8 @@ pub(super) fn describe(job: &JobSpec) -> String {
         end: _,
         spread: _,
         finish_within: _,
+        at_most_once: _,
+        fixed_delay: _,
     } = &**extension;
     format!("{schedule:?}, on demand: {on_demand}{}", describe_steps(workflow.as_deref(), "\n  "))
 }
@@ -129,6 +131,9 @@ fn describe_steps(steps: Option<&Workflow>, indent: &str) -> String {
             sticky: _,
             need_feedback: _,
             gate: _,
+            at_most_once: _,
+            // A signal is sent to a run, so the scope of that run applies.
+            signal: _,
             // Approvers only restrict a token further. The API's combinations of workflows vary them.
             approvers: _,
         } = step;

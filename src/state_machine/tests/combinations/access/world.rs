@@ -15,9 +15,10 @@ use super::definitions::{
     APPROVAL, CHECK, Generator, MARK, NEEDS, Revisions, SECRET, SPAWN, Token, group, step, workflow,
 };
 use super::{Checks, Dice, Fault};
+use crate::schema::checkpoint::{CheckpointOperation, CheckpointReply, WriteCheckpoint};
 use crate::schema::command::{Complete, Completion, Dispatch, Guarded, RaiseLevel, TrackerOnline};
 use crate::schema::job_set::JobDefinition;
-use crate::schema::level::COMPOSITION;
+use crate::schema::level::{CHECKPOINTS, COMPOSITION};
 use crate::schema::reply::{Push, Rejection, UpdateReply};
 use crate::schema::row::{ActiveRun, Row};
 use crate::schema::workflow::Emit;
@@ -25,6 +26,7 @@ use crate::tests::workflows::{cancel, operation};
 use crate::{Command, EmptyBaseStore, Key, LogEntry, Reply, StateMachine};
 
 const SLOTS: u32 = 16;
+pub(super) const SIGNAL: &str = "input";
 
 pub(super) struct World {
     pub(super) machine: StateMachine,
@@ -166,10 +168,28 @@ impl World {
         for reply in self.entry(commands.collect()) {
             let Reply::Dispatched(dispatched) = reply else { panic!("{reply:?}") };
             for push in &dispatched.pushes {
+                let push = &self.with_signal(push);
                 let action = if self.dice.one_in(4) { Action::ExecuteFailed } else { Action::ExecuteSuccess };
                 self.observe(push, action);
                 self.execute(push, action);
             }
+        }
+    }
+
+    /// Every execution looks for a signal, and then uses it in place of its payload.
+    fn with_signal(&mut self, push: &Push) -> Push {
+        if self.machine.feature_level() < CHECKPOINTS {
+            return push.clone();
+        }
+        let operation = CheckpointOperation::Receive { signal: SIGNAL.into(), timeout: Millis::ZERO };
+        let receive =
+            WriteCheckpoint { execution: push.execution, name: SIGNAL.into(), operation, progress: None };
+        match self.run(Command::Checkpoint(receive)) {
+            Reply::Checkpointed(CheckpointReply { checkpoint: Some(row), .. }) if !row.value.is_empty() => {
+                let spec = Arc::new(JobSpec { payload: row.value.clone(), ..JobSpec::clone(&push.spec) });
+                Push { spec, ..push.clone() }
+            }
+            _ => push.clone(),
         }
     }
 

@@ -10,6 +10,7 @@ use raftsman_domain::{
 };
 
 use crate::query::lookup::LogEvent;
+use crate::schema::checkpoint::{CheckpointOperation, WriteCheckpoint};
 use crate::schema::command::{
     BizLog, Complete, Completion, Dispatch, ExecutionLines, RaiseLevel, Reclaim, ReclaimReason, RequestKey,
     Submit, TrackerOnline, TrackerOnlineWith, TriggerWith,
@@ -37,6 +38,8 @@ pub(super) struct Program {
     pub(super) result: Bytes,
     pub(super) items: u32,
     pub(super) steps: Option<Arc<Workflow>>,
+    /// The first attempt ends with this call.
+    pub(super) checkpoint: Option<CheckpointOperation>,
 }
 
 /// Everything that can be observed of a run, except ids.
@@ -69,6 +72,7 @@ pub(super) struct Execution {
     attempt: u32,
     pub(super) retries: u32,
     pub(super) reclaims: u32,
+    pub(super) has_checkpoints: bool,
     /// The worker's lines and the end of the attempt, as a client reads them afterwards.
     pub(super) log: Vec<String>,
 }
@@ -164,6 +168,15 @@ impl Cluster {
             let mut commands: Vec<Command> =
                 self.operations.extract_if(.., |(at, _)| *at <= now).map(|(_, command)| command).collect();
             for (_, push) in running.extract_if(.., |(end, push)| *end <= now || self.is_stopped(push)) {
+                let call = programs[&push.spec.kind].checkpoint.clone().filter(|_| push.attempt == 1);
+                commands.extend(call.map(|operation| {
+                    Command::Checkpoint(WriteCheckpoint {
+                        execution: push.execution,
+                        name: "a".into(),
+                        operation,
+                        progress: None,
+                    })
+                }));
                 commands.extend(self.reports(&push, &programs[&push.spec.kind]));
             }
             for push in self.dispatch_after(commands) {
@@ -254,7 +267,19 @@ impl Cluster {
     }
 
     fn observe(&self, push: &Push) -> Result<Execution, String> {
-        let Push { execution: _, run, ref spec, due, planned, start_by, attempt, retries, reclaims } = *push;
+        let Push {
+            execution: _,
+            run,
+            ref spec,
+            due,
+            planned,
+            start_by,
+            attempt,
+            retries,
+            reclaims,
+            has_checkpoints,
+            checkpoint_scope: _,
+        } = *push;
         let route = spec.extension.route.as_deref().cloned().unwrap_or_default();
         Ok(Execution {
             kind: spec.kind.clone(),
@@ -276,6 +301,7 @@ impl Cluster {
             attempt,
             retries,
             reclaims,
+            has_checkpoints,
             log: Vec::new(),
         })
     }

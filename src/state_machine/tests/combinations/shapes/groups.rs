@@ -324,6 +324,7 @@ fn random_program(dice: &mut Dice, step: &Step) -> Program {
         duration: dice.hours(4),
         attempts: dice.one_in(4).then(|| dice.pick(&failures)).into_iter().collect(),
         result: Outcome::cut_to_limit(result),
+        checkpoint: None,
         items: dice.pick(&[0, 1, 1, 2]),
         steps: None,
     }

@@ -14,10 +14,12 @@ use super::differences::{self, Rule, Shape};
 use super::{Dice, Reached, first_difference};
 use crate::Command;
 use crate::query::backfills::backfill_job;
+use crate::schema::checkpoint::CheckpointOperation;
+use crate::schema::level::CHECKPOINTS;
 use crate::schema::row::FinalState;
 use crate::tests::workflows::{cancel, group, operation, step, workflow};
 
-pub(super) const SITUATIONS: [&str; 7] = [
+pub(super) const SITUATIONS: [&str; 8] = [
     "a retry",
     "a reclaim",
     "a timeout",
@@ -25,6 +27,7 @@ pub(super) const SITUATIONS: [&str; 7] = [
     "a missed deadline",
     "feedback",
     "returned steps",
+    "a resumed run",
 ];
 
 #[derive(Debug)]
@@ -46,7 +49,18 @@ enum Operation {
 }
 
 pub(super) fn check(seed: u64, level: u32, reached: &mut Reached) -> Result<(), String> {
-    let case = Case::random(&mut Dice { seed, throws: 0 });
+    let dice = &mut Dice { seed, throws: 0 };
+    let mut case = Case::random(dice);
+    case.job.extension.at_most_once =
+        level >= CHECKPOINTS && case.job.retry.retries_max == 0 && dice.one_in(3);
+    let calls = [
+        CheckpointOperation::Result("value".into()),
+        CheckpointOperation::Wait(dice.hours(3)),
+        CheckpointOperation::Receive { signal: "go".into(), timeout: dice.hours(3) },
+        CheckpointOperation::Snooze(dice.hours(3)),
+        CheckpointOperation::AtMostOnce,
+    ];
+    case.programs.get_mut(&case.job.kind).unwrap().checkpoint = dice.one_in(2).then(|| dice.pick(&calls));
     let run = |job: &JobSpec, shape| {
         case.run(job, shape, level).map_err(|error| format!("{shape:?}: {error}\n{case:?}"))
     };
@@ -91,6 +105,7 @@ fn note_situations(plain: &View, reached: &mut Reached) {
         matches!(plain.end.state, FinalState::Skipped { .. }),
         !plain.feedback.is_empty(),
         plain.executions.iter().any(|execution| execution.kind.as_str() == "next"),
+        plain.executions.iter().any(|execution| execution.has_checkpoints),
     ];
     reached
         .extend(SITUATIONS.into_iter().zip(occurred).filter_map(|(name, occurred)| occurred.then_some(name)));
@@ -107,6 +122,7 @@ impl Case {
             attempts: (0..dice.below(3)).map(|_| dice.pick(&ends)).collect(),
             result: "done".into(),
             items: 0,
+            checkpoint: None,
             steps: (!job.extension.may_spawn.is_empty()).then(|| workflow(vec![next])),
         };
         let next = Program { duration: dice.hours(2), result: "continued".into(), ..Program::default() };
@@ -200,6 +216,7 @@ impl Case {
             start_deadline: job.start_deadline.take(),
             need_feedback: take(&mut job.need_feedback),
             gate: job.extension.gate.take(),
+            at_most_once: is_own && take(&mut job.extension.at_most_once),
             sticky: route.sticky_key.is_some(),
             // A plain job has no counterpart of these.
             payload_from: None,
@@ -210,6 +227,7 @@ impl Case {
             delay: None,
             approval: false,
             approvers: Vec::new(),
+            signal: None,
             fan_out: FanOut::default(),
             workflow: None,
         };
@@ -238,6 +256,8 @@ fn random_job(dice: &mut Dice) -> JobSpec {
         notify: NotifyPolicy { on_failure: dice.one_in(2), ..NotifyPolicy::default() },
         // Only the leader's alarm rules read this.
         finish_within: None,
+        // `check` sets this, because it depends on the feature level.
+        at_most_once: false,
         // `Case::start` and the cluster set these.
         workflow: None,
         sharding: None,
@@ -251,6 +271,7 @@ fn random_job(dice: &mut Dice) -> JobSpec {
         start: None,
         end: None,
         spread: None,
+        fixed_delay: false,
     };
     // Jitter depends on the run id, so it would differ between the shapes.
     let exponential =

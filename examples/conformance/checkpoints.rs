@@ -1,0 +1,146 @@
+//! Runs the `script` command of a job function, and the client commands for checkpoints and signals.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::bail;
+use futures_util::future::{BoxFuture, join_all};
+use raftsman::client::JobRef;
+use raftsman::domain::Timestamp;
+use raftsman::protocol::pb;
+use raftsman::{ClientError, JobClient, JobContext, JobResult, SignalTimeout};
+use serde_json::{Value, json};
+
+use crate::line::{base64, duration, emit, text};
+use crate::typed_jobs::{Float, Integer, Text, Typed};
+use crate::user_code::emit_items;
+
+pub(crate) fn run_script<'a>(context: &'a JobContext, calls: &'a Value) -> BoxFuture<'a, JobResult> {
+    Box::pin(async move {
+        for call in calls.as_array().map_or(&[][..], Vec::as_slice) {
+            let result = match text(call, "type") {
+                "integer" => run_call::<Integer>(context, call, &call["value"]).await,
+                "unencodable" => run_call::<Float>(context, call, &json!("NaN")).await,
+                _ => run_call::<Text>(context, call, &json!(text(call, "value"))).await,
+            };
+            let event = match result {
+                Ok(value) => json!({ "event": "called", "op": call["op"], "value": value }),
+                Err(error) if call["catch"] == true => json!({
+                    "event": "caught", "op": call["op"], "timeout": error.is::<SignalTimeout>(), "message": error.to_string(),
+                }),
+                Err(error) => return Err(error),
+            };
+            report(context, call, event);
+        }
+        Ok(())
+    })
+}
+
+async fn run_call<T: Typed>(context: &JobContext, call: &Value, value: &Value) -> JobResult<Value> {
+    let name = text(call, "name");
+    // A negative duration does not parse.
+    let time = |field| duration(call, field).unwrap_or_default();
+    match text(call, "op") {
+        "once" => {
+            let work = async {
+                report(context, call, json!({ "event": "effect" }));
+                run_script(context, &call["calls"]).await?;
+                Ok(T::build(value))
+            };
+            return Ok(context.once(name, || work).await?.describe());
+        }
+        "load" => return Ok(context.load::<T>(name).await?.map(|value| value.describe()).into()),
+        "receive" => {
+            let mut receive = context.receive::<T>(text(call, "signal"));
+            if call["name"].is_string() {
+                receive = receive.name(name);
+            }
+            if call["timeout"].is_string() {
+                receive = receive.timeout(time("timeout"));
+            }
+            return Ok(receive.await?.describe());
+        }
+        "key" => return Ok(context.checkpoint_key(name).into()),
+        "save" => context.save(name, T::build(value)).await?,
+        "wait" => context.wait(name, time("duration")).await?,
+        "wait_until" => {
+            context
+                .wait_until(name, Timestamp::from_millis(call["unix_ms"].as_u64().unwrap_or_default()))
+                .await?
+        }
+        "snooze" => return context.snooze(time("duration")).await,
+        "at_most_once" => context.at_most_once().await?,
+        "progress" => context.progress(call["percent"].as_u64().unwrap_or_default(), 100),
+        "emit" => drop(emit_items(context, call).await?),
+        "throw" => bail!("{}", text(call, "error")),
+        "hold" => {
+            while !Path::new(text(call, "file")).exists() {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        }
+        "parallel" => {
+            let branches = call["branches"].as_array().into_iter().flatten();
+            let branches: Vec<_> = branches.map(|calls| run_script(context, calls)).collect();
+            join_all(branches).await.into_iter().collect::<JobResult>()?;
+        }
+        unknown => panic!("the suite sent the unknown call {unknown:?}"),
+    }
+    Ok(Value::Null)
+}
+
+fn report(context: &JobContext, call: &Value, mut event: Value) {
+    event["execution"] = context.fencing_token().to_string().into();
+    if let Some(name) = call.get("name") {
+        event["name"] = name.clone();
+    }
+    emit(&event);
+}
+
+pub(crate) async fn signal(client: &JobClient, line: &Value) -> Result<Value, ClientError> {
+    let mut signal = match text(line, "type") {
+        "integer" => client.signal(target(line), text(line, "name"), Integer::build(&line["value"])),
+        _ => client.signal(target(line), text(line, "name"), text(line, "value")),
+    };
+    if let Some(key) = line["idempotency_key"].as_str() {
+        signal = signal.request_id(key);
+    }
+    signal.await.map(|_| json!({}))
+}
+
+pub(crate) async fn list(client: &JobClient, line: &Value) -> Result<Value, ClientError> {
+    let listed = client.checkpoints(target(line)).await?;
+    let checkpoints = listed.checkpoints.iter().map(|one| {
+        json!({
+            "name": one.name, "kind": one.kind().as_str_name().trim_start_matches("CHECKPOINT_KIND_"),
+            "value_base64": base64(&one.value), "pending": one.pending, "timed_out": one.timed_out,
+        })
+    });
+    let signals =
+        listed.signals.iter().map(|one| json!({ "name": one.name, "payload_base64": base64(&one.payload) }));
+    Ok(json!({ "checkpoints": Value::from_iter(checkpoints), "signals": Value::from_iter(signals) }))
+}
+
+pub(crate) async fn retry(client: &JobClient, line: &Value) -> Result<Value, ClientError> {
+    let run_id = client.get(text(line, "job_id")).await?.run.unwrap_or_default().run_id;
+    let retried = match line["from_start"] == true {
+        true => client.retry_from_start(run_id).await,
+        false => client.retry(&run_id).await,
+    };
+    retried.map(|_| json!({}))
+}
+
+pub(crate) async fn run(client: &JobClient, line: &Value) -> Result<Value, ClientError> {
+    let pb::Run { parks, has_checkpoints, outcome_unknown, parked, .. } =
+        client.checkpoints(target(line)).await?.run.unwrap_or_default();
+    let parked = parked.map(|parked| json!({ "name": parked.name, "signal": parked.signal }));
+    Ok(
+        json!({ "parks": parks, "has_checkpoints": has_checkpoints, "outcome_unknown": outcome_unknown, "parked": parked }),
+    )
+}
+
+fn target(line: &Value) -> JobRef {
+    match line["run_id"].as_str().or(line["job_id"].as_str()) {
+        Some(id) => id.into(),
+        None => JobRef::task(text(line, "node_group"), text(line, "task_id")),
+    }
+}

@@ -1,0 +1,48 @@
+//! The exported form of checkpoints and signals. Like payloads, their values are exported only as sizes.
+
+use raftsman_state_machine::schema::checkpoint::{
+    CheckpointOperation, CheckpointReply, Signal, WaitState, WriteCheckpoint,
+};
+use raftsman_state_machine::schema::command::Retry;
+use serde_json::{Value, json};
+
+use super::log_entry_json::{execution, job_ref, request, retry};
+
+pub(super) fn checkpoint(command: &WriteCheckpoint) -> Value {
+    let mut fields = match &command.operation {
+        CheckpointOperation::Result(value) => json!({"operation": "result", "value": {"bytes": value.len()}}),
+        CheckpointOperation::Cursor { value, sequence } => {
+            json!({"operation": "cursor", "value": {"bytes": value.len()}, "sequence": sequence})
+        }
+        CheckpointOperation::Wait(duration) => json!({"operation": "wait", "duration": duration.get()}),
+        CheckpointOperation::WaitUntil(until) => {
+            json!({"operation": "wait_until", "until": until.as_millis()})
+        }
+        CheckpointOperation::Receive { signal, timeout } => {
+            json!({"operation": "receive", "signal": signal, "duration": timeout.get()})
+        }
+        CheckpointOperation::Snooze(delay) => json!({"operation": "snooze", "duration": delay.get()}),
+        CheckpointOperation::AtMostOnce => json!({"operation": "at_most_once"}),
+    };
+    fields["execution"] = json!(execution(command.execution));
+    fields["name"] = json!(command.name);
+    json!({"checkpoint": fields})
+}
+
+pub(super) fn checkpointed(reply: &CheckpointReply) -> Value {
+    let timed_out = reply.checkpoint.as_ref().and_then(|row| row.wait_state()) == Some(WaitState::TimedOut);
+    json!({"checkpointed": {"park": reply.park, "timed_out": timed_out}})
+}
+
+pub(super) fn signal(signal: &Signal) -> Value {
+    json!({"signal": {
+        "request": request(&signal.request), "job": job_ref(&signal.job), "number": signal.number,
+        "name": signal.name, "payload": {"bytes": signal.payload.len()},
+    }})
+}
+
+pub(super) fn retry_from_start(args: &Retry) -> Value {
+    let mut fields = retry(args);
+    fields["from_start"] = json!(true);
+    json!({"retry": fields})
+}

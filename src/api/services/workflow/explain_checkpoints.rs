@@ -1,0 +1,52 @@
+//! Explains what a run has stored: its checkpoints, and the signals that it has not received.
+
+use std::collections::BTreeSet;
+
+use raftsman_protocol::pb;
+use raftsman_state_machine::schema::row::FinalState;
+use raftsman_state_machine::{BaseError, RunState, RunView};
+
+use super::explainer::{Explainer, cause};
+
+/// The maximum number of signals that one sentence names.
+const NAMES_MAX: usize = 5;
+
+impl Explainer<'_> {
+    /// Returns nothing once a retry has taken over the run's checkpoints.
+    pub(super) fn checkpoint_causes(&self, run: &RunView) -> Result<Vec<pb::Cause>, BaseError> {
+        let mut causes = Vec::new();
+        let Some(id) = run.store() else { return Ok(causes) };
+        let Some(store) = self.rows.store(id)?.filter(|store| store.run == run.id) else { return Ok(causes) };
+        let remedy = format!("see `raftsman job checkpoints {}`", run.id);
+        let effect = match &run.state {
+            RunState::Active(active) if active.extension.is_workflow || active.parent_state().is_some() => {
+                None
+            }
+            RunState::Active(_) => Some("from which a later execution continues"),
+            RunState::Ended(row) if row.final_state == FinalState::Succeeded => None,
+            RunState::Ended(_) => Some("from which a retry continues unless it has `--from-start`"),
+        };
+        if let Some(effect) = effect.filter(|_| store.names > 0) {
+            let description = format!("it has {}, {effect}", counted(store.names, "checkpoint"));
+            causes.push(cause("checkpoints", description, &remedy));
+        }
+        if store.unread_signals > 0 {
+            // The names reveal a misspelled signal.
+            let signals = self.rows.unread_signals(id)?;
+            let names: BTreeSet<&str> = signals.iter().map(|signal| signal.name.as_str()).collect();
+            let shown: Vec<String> = names.iter().take(NAMES_MAX).map(|name| format!("{name:?}")).collect();
+            let others = if names.len() > NAMES_MAX { " and others" } else { "" };
+            let count = counted(store.unread_signals, "unread signal");
+            causes.push(cause(
+                "unread_signals",
+                format!("it has {count}: {}{others}", shown.join(", ")),
+                remedy,
+            ));
+        }
+        Ok(causes)
+    }
+}
+
+fn counted(count: u32, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}

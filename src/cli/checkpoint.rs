@@ -1,0 +1,182 @@
+//! `raftsman checkpoint`: the checkpoints, waits and signals of a shell job, for use inside its script.
+//!
+//! The command talks only to the TaskTracker that runs the script. It returns only if the script may continue, because
+//! a shell ignores exit codes by default. Even a usage error is therefore sent to the TaskTracker.
+
+mod once;
+
+use std::ffi::OsString;
+use std::io::{self, Write as _};
+use std::os::unix::ffi::OsStringExt as _;
+use std::process::ExitCode;
+
+use bytes::Bytes;
+use clap::{Parser, Subcommand};
+use raftsman_domain::{Millis, Timestamp, redact_tokens};
+use raftsman_tasktracker::script_checkpoints::{Request, Script};
+use tokio::signal::unix::{SignalKind, signal};
+
+use super::common::failure::Failure;
+use super::common::time_args::parse_timestamp;
+
+/// Store checkpoints and wait from inside a shell job
+///
+/// A later execution of the run starts the script from the top and skips what has finished. If the run has to wait or
+/// a call fails, the command does not return: the TaskTracker kills the script. To read the checkpoints of a run from
+/// outside, use `raftsman job checkpoints`.
+#[derive(Debug, Parser)]
+#[command(infer_subcommands = true, disable_help_subcommand = true)]
+pub(crate) struct CheckpointCommand {
+    #[command(subcommand)]
+    call: Call,
+}
+
+#[derive(Debug, Subcommand)]
+enum Call {
+    /// Run a command unless it has already succeeded in this run, and print its stored output
+    ///
+    /// Its standard output may have at most 64 KiB. If it fails, nothing is stored and its exit code is passed on.
+    Once {
+        /// Name of the checkpoint, which must be unique within the run
+        name: String,
+        /// Program and its arguments
+        #[arg(last = true, required = true)]
+        command: Vec<OsString>,
+    },
+    /// Replace a cursor
+    Save {
+        /// Name of the cursor
+        name: String,
+        /// New value, at most 64 KiB
+        #[arg(allow_hyphen_values = true)]
+        value: OsString,
+    },
+    /// Print a cursor
+    Load {
+        /// Name of the cursor
+        name: String,
+        /// Print this if the cursor has not been saved yet
+        #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
+        default: Option<OsString>,
+    },
+    /// Wait without using a slot or a retry
+    Wait {
+        /// Name of the checkpoint, which must be unique within the run
+        name: String,
+        /// How long to wait, counted from the run's first call
+        #[arg(required_unless_present = "until")]
+        duration: Option<Millis>,
+        /// Wait until this time instead
+        #[arg(long, value_name = "TIME", value_parser = parse_timestamp, conflicts_with = "duration")]
+        until: Option<Timestamp>,
+    },
+    /// Wait for a signal, and print its payload
+    Receive {
+        /// Name of the signal
+        signal: String,
+        /// Name of the checkpoint, which a loop must vary [default: the name of the signal]
+        #[arg(long)]
+        name: Option<String>,
+        /// Fail the run if no signal arrives within this time [default: 366d]
+        #[arg(long, value_name = "DURATION")]
+        timeout: Option<Millis>,
+        /// After the timeout, print this and continue
+        #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
+        default: Option<OsString>,
+    },
+    /// End this execution, and start the script again later without using a retry
+    Snooze {
+        /// Time until the next execution
+        duration: Millis,
+    },
+    /// Make this execution the last one of its run
+    AtMostOnce,
+    /// Print an idempotency key that is the same in every execution of the run
+    Key {
+        /// Name of the checkpoint
+        name: String,
+    },
+}
+
+/// Runs the command if a script has called it. This precedes the general parser, which exits after a usage error, and
+/// which takes longer than the call.
+pub(crate) fn run_if_called_by_script() -> Option<ExitCode> {
+    if std::env::args_os().nth(1)? != "checkpoint" {
+        return None;
+    }
+    let mut script = Script::current()?;
+    let call = match CheckpointCommand::try_parse_from(std::env::args_os().skip(1)) {
+        Ok(command) => Ok(command.call),
+        Err(error) if error.use_stderr() => Err(summary(&error)),
+        Err(_help) => return None,
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build();
+    Some(runtime.unwrap_or_else(|error| script.kill(&error)).block_on(async {
+        match call {
+            Ok(call) => call.run(script).await,
+            Err(problem) => print(script.request(&Request::Invalid { problem }).await),
+        }
+    }))
+}
+
+impl CheckpointCommand {
+    pub(crate) async fn run(self) -> Result<ExitCode, Failure> {
+        let problem =
+            "works only inside a shell job; to read the checkpoints of a run, use `raftsman job checkpoints`";
+        let script = Script::current().ok_or_else(|| Failure::usage("checkpoint", problem))?;
+        Ok(self.call.run(script).await)
+    }
+}
+
+impl Call {
+    async fn run(self, mut script: Script) -> ExitCode {
+        // If a signal ended this process, a script that handles the signal would continue without the response.
+        let _ignored_signals =
+            [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup()].map(signal);
+        let bytes = |text: OsString| Bytes::from(text.into_vec());
+        let request = match self {
+            Call::Once { name, command } => return once::run(script, name, &command).await,
+            Call::Load { name, default } => {
+                return print(script.request(&Request::Load { name }).await.or(default.map(bytes)));
+            }
+            Call::Save { name, value } => Request::Save { name, value: bytes(value) },
+            Call::Wait { name, until: Some(at), .. } => Request::WaitUntil { name, unix_ms: at.as_millis() },
+            Call::Wait { name, duration, until: None } => {
+                Request::Wait { name, time: duration.expect("clap requires it without --until").into() }
+            }
+            Call::Receive { signal, name, timeout, default } => Request::Receive {
+                name: name.unwrap_or_else(|| signal.clone()),
+                signal,
+                timeout: timeout.map(Into::into),
+                default: default.map(bytes),
+            },
+            Call::Snooze { duration } => Request::Snooze { delay: duration.into() },
+            Call::AtMostOnce => Request::AtMostOnce,
+            Call::Key { name } => Request::Key { name },
+        };
+        print(script.request(&request).await)
+    }
+}
+
+/// Writes a value to stdout unchanged.
+fn print(value: Option<Bytes>) -> ExitCode {
+    match io::stdout().write_all(&value.unwrap_or_default()).and_then(|()| io::stdout().flush()) {
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
+            let _closed = writeln!(io::stderr(), "error: cannot print the value: {error}");
+            ExitCode::FAILURE
+        }
+        Ok(()) | Err(_) => ExitCode::SUCCESS,
+    }
+}
+
+/// Returns clap's message and usage as one line.
+fn summary(error: &clap::Error) -> String {
+    let text = error.to_string();
+    let text = text
+        .trim_start_matches("error: ")
+        .split("\n\nFor more")
+        .next()
+        .unwrap_or_default()
+        .replace("\n\n", "; ");
+    redact_tokens(&text).split_whitespace().collect::<Vec<_>>().join(" ")
+}

@@ -1,0 +1,67 @@
+//! `raftsman checkpoint once`: runs a command, and prints its output after the cluster has stored it.
+
+use std::ffi::OsString;
+use std::io::{self, Read as _, Write as _};
+use std::os::unix::process::ExitStatusExt as _;
+use std::path::Path;
+use std::process::{Command, ExitCode, ExitStatus, Stdio};
+
+use bytes::Bytes;
+use raftsman_domain::checkpoint::limits::VALUE_BYTES_MAX;
+use raftsman_tasktracker::script_checkpoints::{OnceEnd, Request, Script};
+
+use super::print;
+
+/// The exit codes of shells. A signal's number is added to the last one.
+const CANNOT_EXECUTE: u8 = 126;
+const NOT_FOUND: u8 = 127;
+const KILLED: i32 = 128;
+
+struct Finished {
+    status: ExitStatus,
+    /// The start of the output, up to the limit of a value.
+    stdout: Bytes,
+    stdout_bytes: usize,
+}
+
+pub(super) async fn run(mut script: Script, name: String, command: &[OsString]) -> ExitCode {
+    if let Some(stored) = script.request(&Request::Once { name }).await {
+        return print(Some(stored));
+    }
+    // A later execution would lose the command's items and steps. A separate file shows whether it writes any.
+    let items = script.directory().join(format!("once-{:016x}", fastrand::u64(..)));
+    let code = match execute(command, &items) {
+        Ok(Finished { status, stdout, stdout_bytes }) if status.success() => {
+            let end = if items.exists() {
+                OnceEnd::WroteItemsOrSteps
+            } else if stdout_bytes > stdout.len() {
+                OnceEnd::TooMuchOutput { bytes: stdout_bytes }
+            } else {
+                OnceEnd::Succeeded { stdout }
+            };
+            return print(script.end_once(&end).await);
+        }
+        Ok(Finished { status, stdout, .. }) => {
+            print(Some(stdout));
+            u8::try_from(status.code().unwrap_or(KILLED + status.signal().unwrap_or(0))).unwrap_or(1)
+        }
+        Err(error) => {
+            let _closed =
+                writeln!(io::stderr(), "error: cannot run {}: {error}", command[0].to_string_lossy());
+            if error.kind() == io::ErrorKind::NotFound { NOT_FOUND } else { CANNOT_EXECUTE }
+        }
+    };
+    script.end_once(&OnceEnd::Failed).await;
+    ExitCode::from(code)
+}
+
+/// Blocks the thread, because this process has nothing else to do.
+fn execute(words: &[OsString], items: &Path) -> io::Result<Finished> {
+    let mut command = Command::new(&words[0]);
+    command.args(&words[1..]).env("RAFTSMAN_ITEMS", items).env("RAFTSMAN_STEPS", items);
+    let mut child = command.stdout(Stdio::piped()).spawn()?;
+    let (mut pipe, mut stdout) = (child.stdout.take().expect("stdout is a pipe"), Vec::new());
+    let kept = (&mut pipe).take(VALUE_BYTES_MAX as u64).read_to_end(&mut stdout)?;
+    let excess = usize::try_from(io::copy(&mut pipe, &mut io::sink())?).unwrap_or(usize::MAX);
+    Ok(Finished { status: child.wait()?, stdout: stdout.into(), stdout_bytes: kept.saturating_add(excess) })
+}

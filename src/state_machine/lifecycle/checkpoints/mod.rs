@@ -1,0 +1,15 @@
+//! Checkpoints, waits and signals, with which a later execution continues the work of an earlier one.
+//!
+//! A wait has two parts. A `Checkpoint` command records it while the execution is still current, and the end of that
+//! execution parks the run. A signal can end the wait at any moment from the first part on, so no wake-up is lost.
+
+pub(crate) mod inheritance;
+pub(crate) mod parking;
+pub(crate) mod signals;
+pub(crate) mod store;
+pub(crate) mod waits;
+
+use crate::tables::base_store::BaseError;
+
+/// The value of an operation, or the reason why it was rejected without any change.
+pub(crate) type Checked<T> = Result<Result<T, String>, BaseError>;

@@ -1,0 +1,85 @@
+//! Keeps at-most-once work from starting if the old cluster may have started it after the snapshot, because it is overdue or
+//! follows a pending signal. A one-shot or on-demand job is held for review, and a schedule skips what it has missed.
+
+use raftsman_domain::{JobId, Position, RunId, Timestamp};
+
+use super::{MissedPolicy, hold, skip_missed_occurrences, stop_workflow};
+use crate::lifecycle::suspension;
+use crate::query::overdue::SnapshotState;
+use crate::schema::key::Key;
+use crate::schema::limits::DUE_PER_ENTRY_MAX;
+use crate::schema::row::ActiveRun;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
+
+/// Handles a batch of active runs that starts at `from`. Returns the start of the next batch.
+pub(super) fn next_runs(
+    change: &mut Change<'_>,
+    from: RunId,
+    missed: MissedPolicy,
+) -> Result<Option<RunId>, BaseError> {
+    let end = Key::Active(RunId::of_whole(JobId(Position::MAX)));
+    let mut next = None;
+    for (key, _) in change.scan(&Key::Active(from), &end, DUE_PER_ENTRY_MAX)? {
+        let Key::Active(run) = key else { continue };
+        // The end of an earlier run can have made this one ready, so the row is read again.
+        if let Some(active) = change.active_run(run)?
+            && may_have_continued(&active, change.now(), missed)
+            && leads_to_protected_work(change, run)?
+        {
+            protect(change, active.extension.child.as_ref().map_or(run, |link| link.root))?;
+        }
+        next = Some(RunId { number: run.number + 1, ..run });
+    }
+    Ok(next)
+}
+
+/// Handles a batch of schedules that starts at `from`. Returns the start of the next batch.
+pub(super) fn next_schedules(change: &mut Change<'_>, from: JobId) -> Result<Option<JobId>, BaseError> {
+    let mut next = None;
+    for (key, _) in
+        change.scan(&Key::Periodic(from), &Key::Periodic(JobId(Position::MAX)), DUE_PER_ENTRY_MAX)?
+    {
+        let Key::Periodic(id) = key else { continue };
+        if change.job(id)?.is_some_and(|job| job.spec.has_at_most_once_work()) {
+            skip_missed_occurrences(change, id)?;
+        }
+        next = Some(JobId::from_u64(id.as_u64() + 1));
+    }
+    Ok(next)
+}
+
+/// The other policies start no overdue run anyway.
+fn may_have_continued(run: &ActiveRun, now: Timestamp, missed: MissedPolicy) -> bool {
+    missed == MissedPolicy::RunLate && SnapshotState::of_overdue(run, now).is_some()
+        || run.parked().is_some_and(|wait| wait.signal.is_some())
+}
+
+/// Whether the run or one of its ancestors is at most once, or has such a step.
+fn leads_to_protected_work(change: &Change<'_>, run: RunId) -> Result<bool, BaseError> {
+    let mut next = Some(run);
+    while let Some(run) = next
+        && let Some(active) = change.active_run(run)?
+    {
+        let started = active.extension.workflow.map(|id| change.definition(id)).transpose()?;
+        if change.job(run.job)?.is_some_and(|job| job.spec.has_at_most_once_work())
+            || change.spec_of(run.job, active.revision)?.has_at_most_once_work()
+            || started.is_some_and(|steps| steps.all_steps().iter().any(|step| step.at_most_once))
+        {
+            return Ok(true);
+        }
+        next = active.extension.child.as_ref().map(|link| link.parent);
+    }
+    Ok(false)
+}
+
+fn protect(change: &mut Change<'_>, root: RunId) -> Result<(), BaseError> {
+    let (Some(active), Some(job)) = (change.active_run(root)?, change.job(root.job)?) else { return Ok(()) };
+    if active.stop.is_some() || suspension::is_suspended(change, root.job, &active)? {
+        Ok(())
+    } else if job.spec.is_periodic() && !job.spec.is_on_demand() {
+        stop_workflow(change, root)
+    } else {
+        hold::suspend_job(change, root.job, &job)
+    }
+}

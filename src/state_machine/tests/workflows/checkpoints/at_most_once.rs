@@ -1,0 +1,84 @@
+//! At-most-once runs, by the job's option and by an execution's mark.
+
+use raftsman_domain::{Action, JobSpec, RetryPolicy, RunId, Step};
+
+use super::{Operation, assert_rejected, every_minute, signal_step, wait};
+use crate::schema::reply::Push;
+use crate::schema::row::FinalState;
+use crate::schema::workflow::StepChoices;
+use crate::tests::workflows::{Fixture, job, operation, plain_job, step};
+use crate::{Command, MissedPolicy};
+
+fn with_option(mut job: JobSpec) -> JobSpec {
+    job.extension.at_most_once = true;
+    job
+}
+
+fn protected_executions() -> [(Fixture, RunId, Push); 3] {
+    let retry = RetryPolicy { retries_max: 3, ..RetryPolicy::default() };
+    let (mut marked, run, push) = Fixture::executing(JobSpec { retry, ..plain_job("a") });
+    marked.try_write(&push, "", Operation::AtMostOnce);
+    let workflow = with_option(job(vec![step("a", &[])]));
+    [(marked, run, push), Fixture::executing(with_option(plain_job("a"))), Fixture::executing(workflow)]
+}
+
+#[test]
+fn at_most_once_run_starts_again_only_for_an_operator() {
+    for ending in 0..4 {
+        for (mut it, run, push) in protected_executions() {
+            assert_rejected(&it.try_write(&push, "pause", wait(1)), "cannot wait");
+            match ending {
+                0 => it.complete(&push, Action::ExecuteException),
+                1 => it.lose_tracker(),
+                2 => it.give_back(&push, true),
+                _ => it.restore_after(1, MissedPolicy::RunLate),
+            }
+            it.wait(3600);
+            assert_eq!(it.dispatch(), []);
+            let ended = it.ended(push.run);
+            assert_eq!((ended.final_state, ended.extension.outcome_unknown), (FinalState::Dead, ending > 0));
+            it.retry(run, StepChoices::default());
+            it.only_push();
+        }
+    }
+}
+
+#[test]
+fn push_that_was_never_started_is_dispatched_again() {
+    let (mut it, _, push) = Fixture::executing(with_option(plain_job("a")));
+    it.give_back(&push, false);
+    assert_eq!(it.only_push().attempt, 1);
+}
+
+#[test]
+fn restore_starts_no_overdue_at_most_once_work() {
+    let mut it = Fixture::with_checkpoints();
+    let plain = it.submit(plain_job("plain"));
+    let single = it.submit(with_option(plain_job("single")));
+    let workflow = it.submit(job(vec![step("a", &[]), Step { at_most_once: true, ..step("pay", &["a"]) }]));
+    let periodic = it.submit(with_option(every_minute()));
+    it.wait(0);
+    it.restore_after(150, MissedPolicy::RunLate);
+    assert_eq!(it.only_push().run, plain);
+    for held in [single, workflow] {
+        assert!(it.machine.tables().job_row(held.job).unwrap().unwrap().is_held());
+        it.run(Command::Resume(operation(held.job)));
+        it.only_push();
+    }
+    it.wait(30);
+    let next = it.only_push();
+    assert_eq!((next.run.job, next.planned), (periodic.job, it.now));
+}
+
+#[test]
+fn restore_holds_at_most_once_work_behind_a_signal_that_may_be_sent_again() {
+    for missed in [MissedPolicy::Skip, MissedPolicy::Hold, MissedPolicy::RunLate] {
+        let mut it = Fixture::with_checkpoints();
+        let run = it.submit(job(vec![signal_step("w"), Step { at_most_once: true, ..step("pay", &["w"]) }]));
+        it.restore_after(1, missed);
+        it.signal(run, "go", "");
+        assert_eq!(it.dispatch(), [], "{missed:?}");
+        it.run(Command::Resume(operation(run.job)));
+        it.start("pay");
+    }
+}

@@ -1,0 +1,138 @@
+//! Signals for plain runs, for the children of workflows and for signal steps.
+
+use raftsman_domain::{Action, Children, JobSpec, Millis, OnConflict, Schedule, Step, When};
+
+use super::{assert_rejected, every_minute, receive, signal, signal_step};
+use crate::schema::checkpoint::WaitState;
+use crate::schema::row::FinalState;
+use crate::schema::workflow::StepChoices;
+use crate::tests::workflows::{Fixture, cancel, fan_out, job, name, nested, operation, plain_job, step};
+use crate::{Command, Reply};
+
+#[test]
+fn signals_before_during_and_after_parking_arrive_once_and_in_order() {
+    for spec in [plain_job("a"), job(vec![step("a", &[])])] {
+        let (mut it, run, push) = Fixture::executing(spec);
+        it.signal(run, "other", "unrelated");
+        it.signal(run, "go", "before");
+        it.write(&push, "1", receive());
+        it.begin_wait(&push, "2", receive());
+        it.signal(run, "go", "during");
+        it.complete(&push, Action::ExecuteLater);
+        let push = it.only_push();
+        it.park(&push, "3", receive());
+        assert_eq!(it.dispatch(), []);
+        ["after", "fourth", "fifth"].into_iter().for_each(|payload| it.signal(run, "go", payload));
+        let push = it.only_push();
+        let received = ["1", "2", "3", "4", "5"].map(|name| it.write(&push, name, receive()).value.clone());
+        assert_eq!(received, ["before", "during", "after", "fourth", "fifth"]);
+        it.begin_wait(&push, "6", receive());
+    }
+}
+
+#[test]
+fn time_of_the_signal_decides_its_race_with_the_timeout_for_good() {
+    for (seconds, winner) in [(60, WaitState::Done), (61, WaitState::TimedOut)] {
+        let (mut it, run, push) = Fixture::executing(plain_job("a"));
+        it.park(&push, "go", receive());
+        it.wait(seconds);
+        it.signal(run, "go", "");
+        for _ in 0..2 {
+            it.wait(10);
+            let push = it.only_push();
+            assert_eq!(it.write(&push, "go", receive()).wait_state(), Some(winner));
+            it.lose_tracker();
+        }
+    }
+}
+
+#[test]
+fn sender_is_rejected_by_a_full_inbox_and_without_exactly_one_active_run() {
+    let mut it = Fixture::with_checkpoints();
+    let run = it.submit(every_minute());
+    it.wait(0);
+    let to_job = || signal(run.job, None, "go", "".into());
+    let replies = it.entry((0..=100).map(|_| to_job()).collect());
+    assert_eq!(replies[99], Reply::Signalled(run));
+    assert_rejected(&replies[100], "maximum of 100 unread");
+    it.run(Command::Trigger(operation(run.job)));
+    assert_rejected(&it.run(to_job()), "2 active runs");
+    it.run(cancel(run.job));
+    assert_rejected(&it.run(to_job()), "no active run");
+    assert_rejected(&it.run(signal(run.job, Some(0), "go", "".into())), "has ended");
+}
+
+#[test]
+fn signal_becomes_the_result_of_its_step_at_any_depth() {
+    for (waiting, is_early) in
+        [(signal_step("w"), true), (nested("w", Children::One, vec![signal_step("in")]), false)]
+    {
+        let last = Step { payload_from: Some(name("w")), ..step("last", &[]) };
+        let steps = vec![step("first", &[]), Step { after: vec![name("first")], ..waiting }, last];
+        let (mut it, run, first) = Fixture::executing(job(steps));
+        if is_early {
+            it.signal(run, "go", "parcel");
+        }
+        it.complete(&first, Action::ExecuteSuccess);
+        if !is_early {
+            assert_eq!(it.dispatch(), []);
+            it.signal(run, "go", "parcel");
+        }
+        assert_eq!(it.start("last").spec.payload, "parcel");
+    }
+}
+
+#[test]
+fn signal_step_times_out_and_waits_again_in_a_retry() {
+    let mut it = Fixture::with_checkpoints();
+    let run = it.submit(job(vec![signal_step("w")]));
+    it.wait(60);
+    assert!(it.ended(run).error.contains("signal \"go\" did not arrive"));
+    let retry = it.retry(run, StepChoices::default());
+    it.wait(59);
+    it.signal(retry, "go", "late");
+    assert_eq!((it.final_state(retry), &it.ended(retry).result[..]), (FinalState::Succeeded, &b"late"[..]));
+}
+
+#[test]
+fn signal_wakes_one_child_of_a_fan_out() {
+    let mut it = Fixture::with_checkpoints();
+    let run = it.submit(job(vec![fan_out("a", Children::Shards(3))]));
+    let pushes = it.dispatch();
+    pushes.iter().for_each(|push| it.park(push, "go", receive()));
+    it.signal(run, "go", "");
+    assert_eq!(it.only_push().run, pushes[0].run);
+    it.signal(pushes[2].run, "go", "");
+    assert_eq!(it.only_push().run, pushes[2].run);
+}
+
+#[test]
+fn replacement_ends_the_waits_of_a_workflow() {
+    let (mut it, run, push) = Fixture::executing(job(vec![signal_step("w"), step("a", &[])]));
+    it.park(&push, "go", receive());
+    it.submit(JobSpec { on_conflict: OnConflict::Replace, ..plain_job("flow") });
+    assert_eq!(it.final_state(run), FinalState::Failed);
+    assert!(!it.only_push().has_checkpoints);
+}
+
+#[test]
+fn cleanup_step_of_a_replaced_workflow_still_gets_its_signal() {
+    let cleanup = Step { when: When::Always, after: vec![name("w")], ..signal_step("cleanup") };
+    let mut it = Fixture::with_checkpoints();
+    let run = it.submit(job(vec![signal_step("w"), cleanup]));
+    it.submit(JobSpec { on_conflict: OnConflict::Replace, ..plain_job("flow") });
+    assert_rejected(&it.run(signal(run.job, None, "other", "".into())), "was replaced");
+    it.signal(run, "go", "");
+    assert_eq!(it.final_state(run), FinalState::Failed);
+}
+
+#[test]
+fn retry_of_a_workflow_that_never_started_keeps_its_signals() {
+    let mut it = Fixture::with_checkpoints();
+    let schedule = Schedule::TriggerTime(it.now + Millis::from_secs(60));
+    let run = it.submit(JobSpec { schedule, ..job(vec![signal_step("w")]) });
+    it.signal(run, "go", "early");
+    it.run(cancel(run.job));
+    let retry = it.retry(run, StepChoices::default());
+    assert_eq!(it.ended(retry).result, "early");
+}

@@ -1,0 +1,213 @@
+//! The checkpoint calls of one execution, with values as bytes.
+//!
+//! The stored checkpoints are read at the first call, and only if the run has any. A finished one needs no further call.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use bytes::Bytes;
+use pb::CheckpointKind as Kind;
+use pb::write_checkpoint_request::Operation;
+use raftsman_domain::checkpoint::limits::VALUE_BYTES_MAX;
+use raftsman_protocol::{duration, pb};
+use tokio::sync::RwLockWriteGuard;
+
+use super::SignalTimeout;
+use super::state::{Halt, State};
+use crate::workflow::LinkError;
+use crate::{JobContext, JobResult};
+
+#[derive(Clone, Copy)]
+pub(crate) struct Checkpoints<'a> {
+    context: &'a JobContext,
+    state: &'a State,
+}
+
+pub(crate) enum Once<'a> {
+    Stored(Bytes),
+    Running(RunningOnce<'a>),
+}
+
+/// A `once` whose work must be done. Dropping it without storing a result releases the name.
+pub(crate) struct RunningOnce<'a> {
+    checkpoints: Checkpoints<'a>,
+    name: &'a str,
+}
+
+impl JobContext {
+    pub(crate) fn checkpoints(&self) -> Checkpoints<'_> {
+        Checkpoints { context: self, state: self.stop.checkpoints.state() }
+    }
+}
+
+impl<'a> Checkpoints<'a> {
+    pub(crate) async fn begin_once(self, name: &'a str) -> JobResult<Once<'a>> {
+        let _turn = self.state.turn.read().await;
+        Ok(match self.claim(name, Kind::Result).await? {
+            Some(stored) => Once::Stored(stored.value),
+            None => Once::Running(RunningOnce { checkpoints: self, name }),
+        })
+    }
+
+    pub(crate) async fn save(self, name: &str, value: Bytes) -> JobResult {
+        self.check_size(name, value.len())?;
+        let _turn = self.state.turn.read().await;
+        self.claim(name, Kind::Cursor).await?;
+        let sequence = self.state.names.lock().next_sequence(name);
+        self.write(name, Operation::Cursor(pb::SaveCursor { value, sequence })).await.map(drop)
+    }
+
+    pub(crate) async fn load(self, name: &str) -> JobResult<Option<Bytes>> {
+        Ok(self.claim(name, Kind::Cursor).await?.map(|stored| stored.value))
+    }
+
+    pub(super) async fn wait(self, name: &str, operation: Operation) -> JobResult {
+        self.finish_or_park(name, Kind::Wait, operation).await.map(drop)
+    }
+
+    pub(crate) async fn receive(
+        self,
+        name: &str,
+        signal: &str,
+        timeout: Option<Duration>,
+    ) -> JobResult<Bytes> {
+        let timeout = timeout.map(|timeout| duration(timeout.into()));
+        let operation = Operation::Receive(pb::ReceiveSignal { signal: signal.into(), timeout });
+        let received = self.finish_or_park(name, Kind::Signal, operation).await?;
+        if received.timed_out {
+            return Err(SignalTimeout { name: name.into(), signal: signal.into() }.into());
+        }
+        Ok(received.value)
+    }
+
+    pub(super) async fn snooze(self, delay: Duration) -> JobResult<Infallible> {
+        let operation = Operation::Snooze(duration(delay.into()));
+        let _turn = self.turn_to_park("", &operation).await?;
+        self.write("", operation).await?;
+        Err(self.reject("the cluster accepted a snooze but did not park the run".into()))
+    }
+
+    pub(super) async fn mark_at_most_once(self) -> JobResult {
+        let _turn = self.state.turn.read().await;
+        self.write("", Operation::AtMostOnce(true)).await.map(drop)
+    }
+
+    pub(crate) fn check_size(self, name: &str, bytes: usize) -> JobResult {
+        if bytes > VALUE_BYTES_MAX {
+            return Err(self.reject(format!(
+                "the value of checkpoint {name:?} has {bytes} bytes; at most {VALUE_BYTES_MAX} are allowed, so store \
+                 the data elsewhere and keep a reference to it"
+            )));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn reject_output_in(self, once: &str) -> anyhow::Error {
+        self.reject(format!(
+            "cannot emit items or return steps inside the `once` of checkpoint {once:?}, because a later execution \
+             skips it; do so afterwards"
+        ))
+    }
+
+    /// Fails the run permanently.
+    pub(crate) fn reject(self, why: String) -> anyhow::Error {
+        self.state.halt(Halt::Failed(LinkError::Rejected(why)))
+    }
+
+    async fn finish_or_park(self, name: &str, kind: Kind, operation: Operation) -> JobResult<pb::Checkpoint> {
+        let _turn = self.turn_to_park(name, &operation).await?;
+        match self.claim(name, kind).await? {
+            Some(finished) => Ok(finished),
+            None => self.write(name, operation).await,
+        }
+    }
+
+    async fn turn_to_park(self, name: &str, operation: &Operation) -> JobResult<RwLockWriteGuard<'a, ()>> {
+        let turn = self.state.turn.write().await;
+        let Some(once) = self.state.names.lock().running_once() else { return Ok(turn) };
+        let action = describe(name, operation);
+        Err(self.reject(format!(
+            "cannot {action} while the `once` of checkpoint {once:?} is running; let it finish first"
+        )))
+    }
+
+    async fn claim(self, name: &str, kind: Kind) -> JobResult<Option<pb::Checkpoint>> {
+        self.state.check()?;
+        if self.context.push.has_checkpoints() {
+            self.state.loaded.get_or_try_init(|| Box::pin(self.read_all())).await?;
+        }
+        self.state.names.lock().claim(name, kind).map_err(|why| self.reject(why))
+    }
+
+    async fn read_all(self) -> JobResult {
+        let (context, mut page_token) = (self.context, String::new());
+        loop {
+            let request = pb::ReadCheckpointsRequest {
+                node_group: context.node_group().into(),
+                identity: context.tasktracker().into(),
+                execution: context.fencing_token(),
+                page_token,
+            };
+            let page = context.link.read_checkpoints(context, request).await;
+            let page = page.map_err(|error| self.state.halt(Halt::Failed(error)))?;
+            page.checkpoints.into_iter().for_each(|stored| self.state.names.lock().remember(stored));
+            page_token = page.next_page_token;
+            if page_token.is_empty() {
+                return self.state.check();
+            }
+        }
+    }
+
+    /// Returns the finished checkpoint, which is empty for an operation without a name.
+    async fn write(self, name: &str, operation: Operation) -> JobResult<pb::Checkpoint> {
+        self.state.check()?;
+        let (context, action) = (self.context, describe(name, &operation));
+        let (progress_done, progress_total) = *context.stop.progress.lock();
+        let request = pb::WriteCheckpointRequest {
+            node_group: context.node_group().into(),
+            identity: context.tasktracker().into(),
+            execution: context.fencing_token(),
+            name: name.into(),
+            operation: Some(operation),
+            progress_done,
+            progress_total,
+        };
+        // The box keeps the state of the call out of the runner's future.
+        let response = Box::pin(context.link.write_checkpoint(context, &action, request)).await;
+        let response = response.map_err(|error| self.state.halt(Halt::Failed(error)))?;
+        if response.park {
+            return Err(self.state.halt(Halt::Parked(format!("parked to {action}"))));
+        }
+        Ok(response
+            .checkpoint
+            .inspect(|stored| self.state.names.lock().remember(stored.clone()))
+            .unwrap_or_default())
+    }
+}
+
+impl RunningOnce<'_> {
+    /// Stores the result, and returns the value that the cluster now has.
+    pub(crate) async fn store(self, value: Bytes) -> JobResult<Bytes> {
+        self.checkpoints.check_size(self.name, value.len())?;
+        Ok(self.checkpoints.write(self.name, Operation::Result(pb::StoreResult { value })).await?.value)
+    }
+}
+
+impl Drop for RunningOnce<'_> {
+    fn drop(&mut self) {
+        self.checkpoints.state.names.lock().end_once(self.name);
+    }
+}
+
+/// Returns a verb phrase for messages.
+fn describe(name: &str, operation: &Operation) -> String {
+    match operation {
+        Operation::Result(_) | Operation::Cursor(_) => format!("store checkpoint {name:?}"),
+        Operation::Wait(_) | Operation::WaitUntil(_) => format!("wait at checkpoint {name:?}"),
+        Operation::Receive(receive) => {
+            format!("receive the signal {:?} at checkpoint {name:?}", receive.signal)
+        }
+        Operation::Snooze(_) => "snooze".into(),
+        Operation::AtMostOnce(_) => "mark the run as at most once".into(),
+    }
+}

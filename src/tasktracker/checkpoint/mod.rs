@@ -1,0 +1,147 @@
+//! The part of a [`JobContext`] with which a run continues where it stopped: stored results, cursors, waits, signals
+//! and the at-most-once mark.
+//!
+//! This file encodes and decodes values. `calls` applies the rules to bytes, which the shell runner uses too, `state`
+//! holds what one execution knows, and `in_memory` replaces the cluster in tests of runners.
+
+mod calls;
+mod in_memory;
+mod receive;
+mod state;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use pb::write_checkpoint_request::Operation;
+use raftsman_domain::Timestamp;
+use raftsman_protocol::payload::{decode_result, encode};
+use raftsman_protocol::{duration, pb, timestamp};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::{JobContext, JobResult};
+
+pub(super) use calls::Once;
+pub use in_memory::TestCheckpoints;
+pub use receive::{Receive, SignalTimeout};
+pub(super) use state::CheckpointSlot;
+
+tokio::task_local! {
+    /// The name of the `once` whose function is being polled.
+    static ENCLOSING_ONCE: String;
+}
+
+impl JobContext {
+    /// Calls `work` and stores its result, unless an earlier execution of the run has stored one under this name.
+    /// Returns the decoded stored value in both cases. A crash just after `work` repeats it, so pass
+    /// [`JobContext::checkpoint_key`] to the systems that it changes. `work` must not wait, snooze or emit.
+    ///
+    /// # Errors
+    /// An error of `work` is returned unchanged and stores nothing. The run fails permanently if the name was already
+    /// used, the value does not fit its type or 64 KiB of JSON, or the cluster is below feature level 16. After such an
+    /// error, or if the execution is no longer current, it cannot succeed, even if the runner ignores the error.
+    pub async fn once<T, Working>(&self, name: &str, work: impl FnOnce() -> Working) -> JobResult<T>
+    where
+        T: Serialize + DeserializeOwned,
+        Working: Future<Output = JobResult<T>>,
+    {
+        let stored = match self.checkpoints().begin_once(name).await? {
+            Once::Stored(value) => value,
+            Once::Running(running) => {
+                let working = async { self.encode_checkpoint(name, &work().await?) };
+                let value = ENCLOSING_ONCE.scope(name.into(), working).await?;
+                running.store(value).await?
+            }
+        };
+        self.decode_checkpoint(name, &stored)
+    }
+
+    /// Replaces a cursor, and returns after the commit.
+    ///
+    /// # Errors
+    /// See [`JobContext::once`], but the name may be used repeatedly.
+    pub async fn save(&self, name: &str, value: impl Serialize) -> JobResult {
+        let value = self.encode_checkpoint(name, &value)?;
+        self.checkpoints().save(name, value).await
+    }
+
+    /// Returns the value that the run last saved under this name, or `None` if there is none.
+    ///
+    /// # Errors
+    /// See [`JobContext::save`].
+    pub async fn load<T: DeserializeOwned>(&self, name: &str) -> JobResult<Option<T>> {
+        let value = self.checkpoints().load(name).await?;
+        value.map(|value| self.decode_checkpoint(name, &value)).transpose()
+    }
+
+    /// Waits for at most 366 days, counted from the run's first call with this name, without using a slot or a retry.
+    ///
+    /// # Errors
+    /// Until the time has come, the call parks the run and returns an error that the runner must pass on with `?`. A
+    /// later execution starts from the top, and its call succeeds. For other errors, see [`JobContext::once`].
+    pub async fn wait(&self, name: &str, time: Duration) -> JobResult {
+        self.checkpoints().wait(name, Operation::Wait(duration(time.into()))).await
+    }
+
+    /// Like [`JobContext::wait`], until a cluster time. The run's first call with this name decides.
+    ///
+    /// # Errors
+    /// See [`JobContext::wait`].
+    pub async fn wait_until(&self, name: &str, at: Timestamp) -> JobResult {
+        self.checkpoints().wait(name, Operation::WaitUntil(timestamp(at))).await
+    }
+
+    /// Prepares to receive the oldest unread signal of this name. Await the returned value to get its payload. If there
+    /// is no such signal yet, the run is parked as by [`JobContext::wait`].
+    pub fn receive<T: DeserializeOwned>(&self, signal: impl Into<String>) -> Receive<T> {
+        Receive::new(self.clone(), signal.into())
+    }
+
+    /// Ends this execution, and starts another one after `delay` without using a retry. Write
+    /// `return context.snooze(delay).await`.
+    ///
+    /// # Errors
+    /// It always returns an error, which normally is the one that parks the run.
+    pub async fn snooze<T>(&self, delay: Duration) -> JobResult<T> {
+        self.checkpoints().snooze(delay).await.map(|never| match never {})
+    }
+
+    /// Makes this execution the run's last one, and returns after the commit. If the execution is then lost or
+    /// interrupted, the run becomes DEAD with an unknown outcome. It is not retried and cannot wait.
+    ///
+    /// # Errors
+    /// If the mark may not have been committed. The protected work must then not begin.
+    pub async fn at_most_once(&self) -> JobResult {
+        self.checkpoints().mark_at_most_once().await
+    }
+
+    /// Returns an idempotency key for the work of a checkpoint. It is the same in every execution of the run, and in a
+    /// manual retry that keeps the checkpoints.
+    pub fn checkpoint_key(&self, name: &str) -> String {
+        let scope = self.push.checkpoint_scope.as_deref().filter(|scope| !scope.is_empty());
+        format!("{}:{}:{name}", scope.unwrap_or(self.run_id()), self.planned_time().as_millis())
+    }
+
+    /// Fails the run if the caller is the function of a `once`, whose output a later execution would not repeat.
+    pub(super) fn check_outside_once(&self) -> JobResult {
+        let rejected = ENCLOSING_ONCE.try_with(|name| self.checkpoints().reject_output_in(name));
+        rejected.map_or(Ok(()), Err)
+    }
+
+    fn encode_checkpoint(&self, name: &str, value: &impl Serialize) -> JobResult<Bytes> {
+        encode(value).map(Bytes::from).map_err(|error| {
+            self.checkpoints()
+                .reject(format!("the value of checkpoint {name:?} cannot be written as JSON: {error}"))
+        })
+    }
+
+    fn decode_checkpoint<T: DeserializeOwned>(&self, name: &str, value: &[u8]) -> JobResult<T> {
+        decode_result(value).map_err(|error| {
+            self.checkpoints().reject(format!(
+                "cannot decode checkpoint {name:?}: {error}; correct its type, or use `raftsman job retry --from-start`"
+            ))
+        })
+    }
+}

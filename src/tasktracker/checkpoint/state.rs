@@ -1,0 +1,145 @@
+//! What one execution knows about the checkpoints of its run.
+//!
+//! The first reason to halt is kept. It fails every later call and decides the outcome, whatever the runner returns.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
+
+use parking_lot::Mutex;
+use pb::CheckpointKind as Kind;
+use raftsman_domain::checkpoint::name_problem;
+use raftsman_protocol::pb;
+use tokio::sync::{OnceCell, RwLock};
+
+use crate::workflow::LinkError;
+use crate::{JobError, JobResult};
+
+/// The checkpoints of one execution. It allocates nothing until it is used.
+#[derive(Debug, Default)]
+pub(crate) struct CheckpointSlot(OnceLock<Box<State>>);
+
+#[derive(Debug, Default)]
+pub(super) struct State {
+    /// Set when the checkpoints of earlier executions have been read.
+    pub(super) loaded: OnceCell<()>,
+    /// A call that may park holds this exclusively, so that no other call begins work that could not be stored.
+    pub(super) turn: RwLock<()>,
+    pub(super) names: Mutex<Names>,
+    halt: OnceLock<Halt>,
+}
+
+/// The reason why an execution must not continue.
+#[derive(Debug)]
+pub(super) enum Halt {
+    Parked(String),
+    Failed(LinkError),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Names {
+    stored: BTreeMap<String, pb::Checkpoint>,
+    /// The names that this execution has used.
+    used: BTreeMap<String, Kind>,
+    /// The names of the `once` calls that have not ended.
+    running: BTreeSet<String>,
+    /// The number of the last save that was sent for each cursor, even if its call was dropped.
+    sequences: BTreeMap<String, u64>,
+}
+
+impl CheckpointSlot {
+    pub(super) fn state(&self) -> &State {
+        self.0.get_or_init(Box::default)
+    }
+
+    /// Replaces the runner's result if the execution has halted.
+    pub(crate) fn overrule<T>(&self, result: JobResult<T>) -> JobResult<T> {
+        match self.0.get().and_then(|state| state.halt.get()) {
+            Some(Halt::Failed(LinkError::Interrupted(_))) if result.is_err() => result,
+            Some(halt) => Err(halt.to_job_error()),
+            None => result,
+        }
+    }
+}
+
+impl State {
+    pub(super) fn check(&self) -> JobResult {
+        self.halt.get().map_or(Ok(()), |halt| Err(halt.to_job_error()))
+    }
+
+    pub(super) fn halt(&self, halt: Halt) -> anyhow::Error {
+        self.halt.get_or_init(|| halt).to_job_error()
+    }
+}
+
+impl Halt {
+    fn to_job_error(&self) -> anyhow::Error {
+        match self {
+            Halt::Parked(why) => JobError::later(why.clone()),
+            Halt::Failed(error) => error.to_job_error(),
+        }
+    }
+}
+
+impl Names {
+    /// Records the use of a name, and returns its checkpoint if that is finished. The error describes a misuse.
+    pub(super) fn claim(&mut self, name: &str, kind: Kind) -> Result<Option<pb::Checkpoint>, String> {
+        // The cluster checks this too, but only after the function of a `once` has run.
+        if let Some(problem) = name_problem(name) {
+            return Err(format!("the checkpoint name {name:?} {problem}"));
+        }
+        let stored = self.stored.get(name);
+        if let Some(other) = stored.map(pb::Checkpoint::kind).filter(|other| *other != kind) {
+            let (other, call) = (call_of(other), call_of(kind));
+            return Err(format!("checkpoint {name:?} was stored by {other}, so {call} needs another name"));
+        }
+        if self
+            .used
+            .insert(name.into(), kind)
+            .is_some_and(|used| (used, kind) != (Kind::Cursor, Kind::Cursor))
+        {
+            return Err(format!(
+                "checkpoint {name:?} is used twice in one execution; in a loop, add the index or a key to the name"
+            ));
+        }
+        if kind == Kind::Result && stored.is_none() {
+            self.running.insert(name.into());
+        }
+        Ok(stored.filter(|stored| !stored.pending).cloned())
+    }
+
+    /// Ends a `once`. If it has stored nothing, its name can be used again.
+    pub(super) fn end_once(&mut self, name: &str) {
+        self.running.remove(name);
+        if !self.stored.contains_key(name) {
+            self.used.remove(name);
+        }
+    }
+
+    pub(super) fn running_once(&self) -> Option<String> {
+        self.running.first().cloned()
+    }
+
+    pub(super) fn next_sequence(&mut self, name: &str) -> u64 {
+        let stored = self.stored.get(name).map_or(0, |stored| stored.sequence);
+        let sent = self.sequences.entry(name.into()).or_default();
+        *sent = stored.max(*sent).saturating_add(1);
+        *sent
+    }
+
+    /// Caches a checkpoint, unless the response to a later save arrived first.
+    pub(super) fn remember(&mut self, checkpoint: pb::Checkpoint) {
+        if self.stored.get(&checkpoint.name).is_none_or(|known| known.sequence <= checkpoint.sequence) {
+            self.stored.insert(checkpoint.name.clone(), checkpoint);
+        }
+    }
+}
+
+fn call_of(kind: Kind) -> &'static str {
+    match kind {
+        Kind::Result => "`once`",
+        Kind::Cursor => "`save`",
+        Kind::Wait => "`wait`",
+        Kind::Signal => "`receive`",
+        Kind::Unspecified => "a newer version",
+    }
+}

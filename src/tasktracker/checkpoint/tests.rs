@@ -1,0 +1,108 @@
+//! Tests the checkpoint methods of a job context without a cluster.
+
+use raftsman_domain::Action;
+use raftsman_protocol::Payload;
+
+use super::*;
+use crate::testing::{TestJob, TestOutcome, Tester};
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Case(String);
+
+impl Payload for Case {
+    const KIND: &'static str = "case";
+}
+
+async fn execute(runner: impl crate::JobRunner<Case>, case: &str, run: &TestCheckpoints) -> TestOutcome {
+    Tester::of(runner).run(TestJob::of(&Case(case.into())).checkpoints(run)).await
+}
+
+/// Logs its name, so that a test sees whether it ran.
+async fn work(context: &JobContext, name: &str) -> JobResult<u32> {
+    let working = async {
+        context.biz_logger().info(name);
+        tokio::task::yield_now().await;
+        Ok(7)
+    };
+    context.once(name, || working).await
+}
+
+async fn fulfil(context: JobContext, _: Case) -> JobResult<(u32, u32, String)> {
+    let executions = context.load("executions").await?.unwrap_or(0) + 1;
+    context.save("executions", executions).await?;
+    let (charged, _) = tokio::try_join!(work(&context, "charge"), work(&context, "reserve"))?;
+    context.wait("cool-off", HOUR).await?;
+    Ok((executions, charged, context.receive("packed").timeout(HOUR).await?))
+}
+
+#[tokio::test]
+async fn later_executions_skip_finished_parts() {
+    let run = TestCheckpoints::new();
+    let first = execute(fulfil, "", &run).await;
+    assert_eq!((first.action, first.lines.len()), (Action::ExecuteLater, 2));
+    assert_eq!(execute(fulfil, "", &run).await.error, "parked to wait at checkpoint \"cool-off\"");
+    run.end_wait();
+    run.signal("packed", "\"box\"");
+    let last = execute(fulfil, "", &run).await;
+    assert_eq!((last.result, last.lines.len(), run.is_parked()), (r#"[3,7,"box"]"#.into(), 0, false));
+}
+
+#[tokio::test]
+async fn unhandled_signal_timeout_fails_the_run() {
+    let run = TestCheckpoints::new();
+    for _wait in ["cool-off", "packed"] {
+        execute(fulfil, "", &run).await;
+        run.end_wait();
+    }
+    let last = execute(fulfil, "", &run).await;
+    assert!(last.action == Action::ExecuteFailed && last.error.contains("timed out"), "{last:?}");
+}
+
+#[tokio::test]
+async fn failed_function_stores_nothing_and_releases_its_name() {
+    async fn twice(context: JobContext, _: Case) -> JobResult<u32> {
+        let failed: JobResult<u32> = context.once("a", || async { anyhow::bail!("declined") }).await;
+        assert_eq!(failed.unwrap_err().to_string(), "declined");
+        work(&context, "a").await
+    }
+    assert_eq!(execute(twice, "", &TestCheckpoints::new()).await.result, "7");
+}
+
+#[tokio::test]
+async fn ignored_error_still_decides_the_outcome_and_stops_later_work() {
+    async fn careless(context: JobContext, case: Case) -> JobResult {
+        work(&context, "done").await?;
+        context.save("cursor", "text").await?;
+        let _ignored = match case.0.as_str() {
+            "park" => context.snooze(HOUR).await,
+            "repeat" => work(&context, "done").await.map(drop),
+            "kind" => context.wait("cursor", HOUR).await,
+            "name" => work(&context, "").await.map(drop),
+            "decode" => context.load::<u32>("cursor").await.map(drop),
+            "encode" => context.save("a", f64::NAN).await,
+            "size" => context.save("a", "x".repeat(64 << 10)).await,
+            "emit" => context.once("a", || context.emit(1)).await,
+            _ => context.once("a", || context.wait("b", HOUR)).await,
+        };
+        let _ignored = work(&context, "later").await;
+        Ok(())
+    }
+    for (case, expected) in [
+        ("park", "parked to snooze"),
+        ("repeat", "\"done\" is used twice"),
+        ("kind", "\"cursor\" was stored by `save`"),
+        ("name", "is empty"),
+        ("decode", "cannot decode checkpoint \"cursor\""),
+        ("encode", "\"a\" cannot be written as JSON"),
+        ("size", "\"a\" has 65538 bytes"),
+        ("emit", "inside the `once` of checkpoint \"a\""),
+        ("wait", "while the `once` of checkpoint \"a\" is running"),
+    ] {
+        let outcome = execute(careless, case, &TestCheckpoints::new()).await;
+        let action = if case == "park" { Action::ExecuteLater } else { Action::ExecuteFailed };
+        assert!(outcome.action == action && outcome.error.contains(expected), "{case}: {outcome:?}");
+        assert_eq!(outcome.lines, ["INFO done"], "{case}");
+    }
+}

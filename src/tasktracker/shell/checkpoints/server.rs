@@ -1,0 +1,105 @@
+//! The TaskTracker's end of the socket, which passes a script's requests to its job context.
+
+use std::io;
+
+use anyhow::{Context as _, anyhow};
+use bytes::Bytes;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use raftsman_domain::Timestamp;
+use tokio::io::BufReader;
+use tokio::net::{UnixListener, UnixStream};
+
+use super::{Connection, OnceEnd, Request, socket_path};
+use crate::checkpoint::Once;
+use crate::{JobContext, JobResult, SignalTimeout};
+
+/// The most concurrent commands of one script. Each takes a file descriptor, and further ones wait in the backlog.
+const CONNECTIONS_MAX: usize = 256;
+const CALLER_LOST: &str =
+    "`raftsman checkpoint` was killed or sent an unknown request, so the script was stopped";
+
+/// The listener is `None` if the temporary directory is unusable, which affects only scripts that use checkpoints.
+#[derive(Debug)]
+pub(crate) struct CheckpointServer(Option<UnixListener>);
+
+/// The reason why a script must be killed.
+#[derive(Debug)]
+pub(crate) struct Halted {
+    pub(crate) error: anyhow::Error,
+    /// The command waits for its response as long as this is open.
+    _caller: Option<Connection>,
+}
+
+impl CheckpointServer {
+    pub(crate) fn listen(directory: &str) -> CheckpointServer {
+        CheckpointServer(socket_path(directory).and_then(|(path, _directory)| UnixListener::bind(path)).ok())
+    }
+
+    /// Serves requests until the script must not continue.
+    pub(crate) async fn serve(&self, context: &JobContext) -> Halted {
+        let Some(listener) = &self.0 else { return std::future::pending().await };
+        let mut calls = FuturesUnordered::new();
+        loop {
+            tokio::select! {
+                accepted = listener.accept(), if calls.len() < CONNECTIONS_MAX => match accepted {
+                    Ok((stream, _)) => calls.push(Box::pin(serve_connection(stream, context))),
+                    Err(error) => return cannot_accept(&error),
+                },
+                Some(served) = calls.next() => if let Some(halted) = served {
+                    return halted;
+                },
+            }
+        }
+    }
+}
+
+fn cannot_accept(error: &io::Error) -> Halted {
+    Halted { error: anyhow!("cannot accept a connection from `raftsman checkpoint`: {error}"), _caller: None }
+}
+
+async fn serve_connection(stream: UnixStream, context: &JobContext) -> Option<Halted> {
+    let mut caller = Connection(BufReader::new(stream));
+    let error = respond(&mut caller, context).await.err()?;
+    Some(Halted { error, _caller: Some(caller) })
+}
+
+async fn respond(caller: &mut Connection, context: &JobContext) -> JobResult {
+    let checkpoints = context.checkpoints();
+    let value: Option<Bytes> = match caller.receive().await.context(CALLER_LOST)? {
+        Request::Once { name } => once(caller, context, &name).await?,
+        Request::Save { name, value } => checkpoints.save(&name, value).await.map(|()| None)?,
+        Request::Load { name } => checkpoints.load(&name).await?,
+        Request::Wait { name, time } => context.wait(&name, time).await.map(|()| None)?,
+        Request::WaitUntil { name, unix_ms } => {
+            context.wait_until(&name, Timestamp::from_millis(unix_ms)).await.map(|()| None)?
+        }
+        Request::Receive { name, signal, timeout, default } => {
+            match checkpoints.receive(&name, &signal, timeout).await {
+                Err(error) if error.is::<SignalTimeout>() && default.is_some() => default,
+                received => Some(received?),
+            }
+        }
+        Request::Snooze { delay } => context.snooze(delay).await?,
+        Request::AtMostOnce => context.at_most_once().await.map(|()| None)?,
+        Request::Key { name } => Some(format!("{}\n", context.checkpoint_key(&name)).into()),
+        Request::Invalid { problem } => {
+            return Err(checkpoints.reject(format!("invalid call of `raftsman checkpoint`: {problem}")));
+        }
+    };
+    caller.send(&value).await.context(CALLER_LOST)
+}
+
+async fn once(caller: &mut Connection, context: &JobContext, name: &str) -> JobResult<Option<Bytes>> {
+    let checkpoints = context.checkpoints();
+    let running = match checkpoints.begin_once(name).await? {
+        Once::Stored(value) => return Ok(Some(value)),
+        Once::Running(running) => running,
+    };
+    caller.send(&None::<Bytes>).await.context(CALLER_LOST)?;
+    match caller.receive().await.context(CALLER_LOST)? {
+        OnceEnd::Succeeded { stdout } => running.store(stdout).await.map(Some),
+        OnceEnd::Failed => Ok(None),
+        OnceEnd::TooMuchOutput { bytes } => checkpoints.check_size(name, bytes).map(|()| None),
+        OnceEnd::WroteItemsOrSteps => Err(checkpoints.reject_output_in(name)),
+    }
+}

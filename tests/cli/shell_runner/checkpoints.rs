@@ -1,0 +1,110 @@
+//! Scripts use `raftsman checkpoint` on a real cluster. None of them checks an exit code or uses `set -e`.
+
+use std::fs;
+
+use raftsman_test_kit::wait;
+use serde_json::Value;
+use tempfile::NamedTempFile;
+
+use crate::support::{DevCluster, raftsman};
+
+/// The cases share one cluster, because starting it takes longer than they do.
+#[test]
+fn scripts_resume_and_never_continue_after_parking_or_a_failed_call() {
+    let mut dev = raftsman(&["dev", "--port", "0"]);
+    // The TaskTracker must make its own binary available.
+    dev.env("PATH", "/usr/bin:/bin");
+    let cluster = DevCluster::spawn(dev);
+    script_resumes(&cluster);
+    failed_call_stops_the_script(&cluster);
+    marked_script_saves_during_the_grace_period(&cluster);
+    assert_eq!(cluster.run_line("checkpoint at-most-once").0, 2, "this is not a shell job");
+}
+
+fn script_resumes(cluster: &DevCluster) {
+    // `timeout` starts another process group.
+    let script = r#"
+trap 'echo exit' EXIT
+n=$(($(raftsman checkpoint load n --default 0) + 1))
+raftsman checkpoint save n $n
+[ $n = 1 ] && { raftsman checkpoint once charge -- sh -c 'exit 9'; echo "declined $?"; }
+charge=$(raftsman checkpoint once charge -- echo "charged in $n")
+[ $n = 1 ] && raftsman checkpoint snooze 1ms
+parcel=$(timeout 600 sh -c 'raftsman checkpoint receive packed; echo " received"' | tee -a "$RAFTSMAN_PARAM_TRACE")
+raftsman checkpoint wait pause 1ms
+raftsman checkpoint wait past --until 2020-01-01T00:00:00Z
+late=$(raftsman checkpoint receive late --timeout 1ms --default none)
+echo "$charge, $parcel, $late"
+"#;
+    let job = Job::submit(cluster, script);
+    wait::until("the script to park", || job.run()["parked"]["signal"] == "packed");
+    assert_eq!(job.trace(), "declined 9\n");
+    cluster.ok(&format!("job signal {} packed --payload box", job.id));
+    let run = job.finished();
+    assert_eq!(run["state"], "SUCCEEDED", "{run:#}");
+    assert_eq!(
+        job.trace().replace("box received\n", ""),
+        "declined 9\ncharged in 1, box received, none\nexit\n"
+    );
+}
+
+fn failed_call_stops_the_script(cluster: &DevCluster) {
+    let cases = [
+        ("raftsman checkpoint at-most-once --typo", "--typo"),
+        (
+            r#"rm "$RAFTSMAN_RUN_MARK/socket"; timeout 600 raftsman checkpoint at-most-once"#,
+            "killed by signal 9",
+        ),
+        ("raftsman checkpoint at-most-once; raftsman checkpoint wait a 1h", "cannot wait"),
+        ("raftsman checkpoint receive a --timeout 1ms", "timed out"),
+        ("raftsman checkpoint once a -- head -c 70000 /dev/zero", "has 70000 bytes"),
+        ("raftsman checkpoint once a -- raftsman checkpoint snooze 1h", "is running"),
+        (r#"raftsman checkpoint once a -- sh -c 'echo x > "$RAFTSMAN_ITEMS"'"#, "cannot emit"),
+    ];
+    let jobs = cases.map(|(call, _)| Job::submit(cluster, &format!("x=$({call}); echo continued")));
+    for (job, (call, expected)) in jobs.iter().zip(cases) {
+        let run = job.finished();
+        assert!(run["error"].as_str().is_some_and(|error| error.contains(expected)), "{call}: {run:#}");
+        assert_eq!(job.trace(), "", "{call}");
+    }
+}
+
+fn marked_script_saves_during_the_grace_period(cluster: &DevCluster) {
+    let script = "trap 'raftsman checkpoint save row -5; raftsman checkpoint load row; exit 1' TERM
+        raftsman checkpoint at-most-once; (echo marked; exec sleep 600) & wait";
+    let job = Job::submit(cluster, script);
+    wait::until("the mark", || job.trace() == "marked\n");
+    cluster.ok(&format!("job terminate {}", job.id));
+    job.finished();
+    assert_eq!(job.trace(), "marked\n-5");
+}
+
+/// A script whose executions all append their output to one file.
+struct Job<'a> {
+    cluster: &'a DevCluster,
+    id: String,
+    trace: NamedTempFile,
+}
+
+impl<'a> Job<'a> {
+    fn submit(cluster: &'a DevCluster, script: &str) -> Job<'a> {
+        let trace = NamedTempFile::new().expect("a temporary file");
+        let param = format!("trace={}", trace.path().display());
+        let script = format!("exec >> \"$RAFTSMAN_PARAM_TRACE\"\n{script}");
+        let id =
+            cluster.succeed(&["job", "submit", "sh", "-o", "id", "--param", &param, "--payload", &script]);
+        Job { cluster, id: id.trim().into(), trace }
+    }
+
+    fn run(&self) -> Value {
+        self.cluster.json(&format!("job get {}", self.id))["run"].take()
+    }
+
+    fn finished(&self) -> Value {
+        wait::until("the run to finish", || Some(self.run()).filter(|run| run["end_time"].is_string()))
+    }
+
+    fn trace(&self) -> String {
+        fs::read_to_string(self.trace.path()).expect("the file is readable")
+    }
+}
