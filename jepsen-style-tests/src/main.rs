@@ -42,8 +42,8 @@ struct Jst {
 enum Command {
     /// Run one workload on a cluster while injecting faults. Requires root and a `raftsman` binary.
     Run(RunArgs),
-    /// Run the workloads of workflows, gates and calendars on a cluster while injecting faults. Requires root and a
-    /// `raftsman` binary.
+    /// Run the workloads of workflows, gates, calendars and checkpoints on a cluster while injecting faults. Requires
+    /// root and a `raftsman` binary.
     Workflows(commands::workflows::WorkflowsArgs),
     /// Repeat test runs with consecutive seeds, and append a summary row to a table.
     Soak(commands::soak::SoakArgs),

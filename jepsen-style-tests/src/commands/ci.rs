@@ -26,8 +26,8 @@ const RUN_DURATION_MAX: Duration = Duration::from_secs(80);
 const SLOW_SYNC_MS: u32 = 300;
 const FAILPOINTS: usize = 10;
 const FAILPOINTS_TIME_S: u64 = 70;
-/// The workloads of workflows, gates and calendars share one short test run, in which the leader is killed twice and a
-/// TaskTracker once.
+/// The workloads of workflows, gates, calendars and checkpoints share one short test run, in which the leader is killed
+/// twice and a TaskTracker once.
 const WORKFLOW_ARGUMENTS: &str = "workflows --time 12 --nemesis snapshot --fault kill:at=2500,hold=1000 \
      --fault tracker-kill:at=6000,hold=500,measure=1 --fault kill:at=9000,hold=500";
 

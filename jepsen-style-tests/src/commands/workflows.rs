@@ -33,8 +33,8 @@ use crate::workflows::log_events::{LogEvent, MergedLog};
 use crate::workflows::plan::WorkflowWorkload;
 use crate::workflows::runner::WORKFLOWS_VARIABLE;
 
-/// The total number of clients, which the workloads share equally.
-const CLIENTS: usize = 12;
+/// The workloads share this many clients equally, but each has at least two.
+const CLIENTS_MIN: usize = 12;
 const AGREE_TIMEOUT: Duration = Duration::from_secs(60);
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the last workflows may take after healing. They normally need a few seconds.
@@ -200,7 +200,8 @@ impl WorkflowsArgs {
         phase: &watch::Sender<Phase>,
     ) -> JoinSet<Vec<Case>> {
         let (mut rng, mut clients) = (Rng::with_seed(seed), JoinSet::new());
-        for (number, workload) in self.workload.iter().cycle().take(CLIENTS).enumerate() {
+        let count = CLIENTS_MIN.max(2 * self.workload.len());
+        for (number, workload) in self.workload.iter().cycle().take(count).enumerate() {
             let client = WorkflowClient {
                 name: format!("{}-{number}", workload.name()),
                 workload: *workload,

@@ -55,6 +55,8 @@ pub(crate) struct FinishedRun {
     pub(super) state: String,
     /// Empty if the run has expired.
     pub(super) steps: Vec<FinishedStep>,
+    #[serde(default)]
+    pub(super) outcome_unknown: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -64,7 +66,7 @@ pub(crate) struct FinishedStep {
     pub(super) succeeded: u32,
 }
 
-/// An event in one execution of a child, as its TaskTracker saw it.
+/// An event in one execution of a child or a program, as its TaskTracker saw it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Observation {
     /// The time on the host's monotonic clock, in nanoseconds.
@@ -76,6 +78,8 @@ pub(crate) struct Observation {
     pub(super) step: String,
     pub(super) index: u32,
     pub(super) job: String,
+    #[serde(default)]
+    pub(super) run: String,
     /// The execution id, which is the log position of the dispatch.
     pub(super) execution: u64,
     pub(super) event: Event,
@@ -89,11 +93,29 @@ pub(crate) enum Event {
     Received(String),
     /// A reducer read these inputs, each a step name and a result.
     Read(Vec<(String, String)>),
-    /// A producer is about to die, after some of its items were committed.
+    /// A producer is about to die, after some of its items were committed, or a program during its protected work.
     Dying,
     Succeeded,
     /// The child failed permanently.
     Failed,
+    /// A program computes the result of this round, because it found no checkpoint.
+    Computing(usize),
+    /// The cluster returned this result, which is the id of the execution that computed it.
+    Stored {
+        round: usize,
+        value: u64,
+    },
+    /// A program read its cursor. A missing cursor counts as 0.
+    Loaded(usize),
+    /// The cluster acknowledged this value of the cursor.
+    Saved(usize),
+    /// A program received the signal with this number.
+    Signalled {
+        round: usize,
+        number: usize,
+    },
+    /// A program begins the work that must not be repeated.
+    Protected,
 }
 
 impl Case {
@@ -106,6 +128,11 @@ impl Observation {
     /// Identifies the child within its tree.
     pub(super) fn child(&self) -> (&str, &str, u32) {
         (&self.parent_run, &self.step, self.index)
+    }
+
+    /// Returns the run of a program that its client follows: the program's own, or that of its workflow.
+    pub(super) fn followed_run(&self) -> &str {
+        if self.parent_run.is_empty() { &self.run } else { &self.parent_run }
     }
 }
 

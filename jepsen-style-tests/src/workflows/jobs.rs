@@ -54,6 +54,18 @@ pub(super) fn job(task: &str, plan: &Plan) -> Option<pb::Job> {
             let cleanup = pb::Step { when: pb::When::Always.into(), ..step("cleanup", &["branch"]) };
             pb::Job { steps: vec![branch, cleanup], ..root }
         }
+        Plan::Program(program) => {
+            let retry = (!program.has_job_option()).then(retry_policy);
+            let root = pb::Job {
+                payload: payload(&Behavior::Program(program.clone())),
+                at_most_once: program.has_job_option().then_some(true),
+                ..root
+            };
+            match program.is_step {
+                true => pb::Job { steps: vec![pb::Step { retry, ..step("program", &[]) }], ..root },
+                false => pb::Job { kind: STEP_KIND.into(), retry, ..root },
+            }
+        }
         Plan::Routes { shards, labels, is_sticky } => pb::Job {
             kind: STEP_KIND.into(),
             retry: Some(retry_policy()),

@@ -1,6 +1,6 @@
-//! The workflow workloads: `dag`, `fanout`, `tree-cancel`, `routes`, `gates` and `calendar`. They share the cluster
-//! and the nemeses with the other workloads, but have their own clients and checker, because the main checker's
-//! model of the state machine has no workflows, gates or calendars.
+//! The workflow workloads: `dag`, `fanout`, `tree-cancel`, `routes`, `gates`, `calendar`, `checkpoints` and
+//! `at-most-once`. They share the cluster and the nemeses with the other workloads, but have their own clients and
+//! checker, because the main checker's model of the state machine has none of these features.
 
 pub(crate) mod checker;
 pub(crate) mod client;
@@ -8,5 +8,6 @@ pub(crate) mod evidence;
 mod jobs;
 pub(crate) mod log_events;
 pub(crate) mod plan;
+mod program;
 pub(crate) mod runner;
 mod script;

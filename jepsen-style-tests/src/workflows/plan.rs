@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use fastrand::Rng;
 use serde::{Deserialize, Serialize};
 
+use super::program::Program;
 use super::script::Script;
 
 /// The steps of a `fanout` workflow.
@@ -32,6 +33,10 @@ pub(crate) enum WorkflowWorkload {
     Gates,
     /// Cron jobs whose calendar changes while they are being planned.
     Calendar,
+    /// Jobs that store results and a cursor, fail, snooze, wait, and receive numbered signals.
+    Checkpoints,
+    /// Jobs with the at-most-once option or mark, some of which fail or kill their TaskTracker.
+    AtMostOnce,
 }
 
 /// One workflow and the client's actions on it.
@@ -50,6 +55,8 @@ pub(crate) enum Plan {
     Gate { script: Script, permits: Option<u32> },
     /// The client sets `finished_until` to the time in milliseconds up to which it saw all runs finish.
     Calendar { script: Script, finished_until: i64 },
+    /// The client sends one signal for each round. A run that ends dead is retried once.
+    Program(Program),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -91,16 +98,27 @@ pub(crate) enum Action {
 }
 
 impl WorkflowWorkload {
-    pub(crate) const ALL: [WorkflowWorkload; 6] =
-        [Self::Dag, Self::Fanout, Self::TreeCancel, Self::Routes, Self::Gates, Self::Calendar];
+    pub(crate) const ALL: [WorkflowWorkload; 8] = [
+        Self::Dag,
+        Self::Fanout,
+        Self::TreeCancel,
+        Self::Routes,
+        Self::Gates,
+        Self::Calendar,
+        Self::Checkpoints,
+        Self::AtMostOnce,
+    ];
 
     pub(crate) fn name(self) -> String {
         clap::ValueEnum::to_possible_value(&self)
             .map_or_else(String::new, |value| value.get_name().to_owned())
     }
 
-    pub(super) fn generate(self, client: &str, rng: &mut Rng) -> Plan {
+    /// `number` counts the client's earlier plans.
+    pub(super) fn generate(self, client: &str, number: usize, rng: &mut Rng) -> Plan {
         match self {
+            Self::Checkpoints => Plan::Program(Program::resumable(rng)),
+            Self::AtMostOnce => Plan::Program(Program::at_most_once(number, rng)),
             Self::Gates => Plan::Gate { script: Script::gate(client, rng), permits: None },
             Self::Calendar => Plan::Calendar { script: Script::calendar(client, rng), finished_until: 0 },
             Self::Dag => random_dag(rng),
@@ -138,6 +156,8 @@ impl Plan {
             Plan::Routes { .. } => WorkflowWorkload::Routes,
             Plan::Gate { .. } => WorkflowWorkload::Gates,
             Plan::Calendar { .. } => WorkflowWorkload::Calendar,
+            Plan::Program(Program { protected: None, .. }) => WorkflowWorkload::Checkpoints,
+            Plan::Program(_) => WorkflowWorkload::AtMostOnce,
         }
     }
 }

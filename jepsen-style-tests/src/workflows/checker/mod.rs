@@ -6,6 +6,9 @@ mod calendar;
 mod dag;
 mod fanout;
 mod gates;
+#[cfg(test)]
+mod program_tests;
+mod programs;
 mod routes;
 #[cfg(test)]
 mod script_tests;
@@ -17,13 +20,13 @@ mod tree;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::evidence::{Case, EXPIRED, Event, FinishedRun, Observation, WorkflowEvidence};
-use super::plan::WorkflowWorkload;
+use super::plan::{Plan, WorkflowWorkload};
 use crate::checker::Finding;
 
-/// Checks one workflow that has ended, given the observations of its descendants.
+/// Checks one workflow, given the observations of its descendants.
 type Check = fn(&Case, &[&Observation], &mut Finding);
 
-/// The code, name and check of each rule that applies to single workflows.
+/// The code, name and check of each rule that applies to single workflows that have ended.
 const RULES: [(&str, &str, Check); 8] = [
     ("S2", "single creation", single_creation),
     ("S3", "graph outcomes", dag::outcomes),
@@ -35,6 +38,14 @@ const RULES: [(&str, &str, Check); 8] = [
     ("S9", "shards", routes::shards),
 ];
 
+/// These rules also apply to a program that never ended, which is a likely effect of a violation.
+const PROGRAM_RULES: [(&str, &str, Check); 4] = [
+    ("R1", "checkpoint durability", programs::checkpoints),
+    ("R2", "signal delivery", programs::signals),
+    ("R3", "at most once", programs::at_most_once),
+    ("R4", "program outcomes", programs::outcomes),
+];
+
 /// Returns the code, name and finding of each rule.
 pub(crate) fn check(evidence: &WorkflowEvidence) -> Vec<(&'static str, &'static str, Finding)> {
     let mut by_task: BTreeMap<&str, Vec<&Observation>> = BTreeMap::new();
@@ -43,15 +54,18 @@ pub(crate) fn check(evidence: &WorkflowEvidence) -> Vec<(&'static str, &'static 
     }
     let mut findings =
         vec![("S0", "cluster health", health(evidence)), ("S1", "completion", completion(evidence))];
-    for (id, name, check_case) in RULES {
+    let evaluate = |(id, name, check_case): (&'static str, &'static str, Check),
+                    applies: fn(&Case) -> bool| {
         let mut finding = Finding::default();
-        for case in evidence.cases.iter().filter(|case| case.error.is_none()) {
+        for case in evidence.cases.iter().filter(|case| applies(case)) {
             let observed = by_task.get(case.task.as_str()).map(Vec::as_slice).unwrap_or_default();
             check_case(case, observed, &mut finding);
         }
-        findings.push((id, name, finding));
-    }
+        (id, name, finding)
+    };
+    findings.extend(RULES.map(|rule| evaluate(rule, |case| case.error.is_none())));
     findings.extend(scripts::check(evidence));
+    findings.extend(PROGRAM_RULES.map(|rule| evaluate(rule, |case| matches!(case.plan, Plan::Program(_)))));
     findings
 }
 

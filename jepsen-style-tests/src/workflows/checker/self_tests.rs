@@ -10,11 +10,11 @@ use crate::workflows::plan::{Action, DagStep, MAPPER, PRODUCER, Plan, REDUCER, W
 /// Describes a fault, names the rule that must detect it, and introduces it.
 type Mutation = (&'static str, &'static str, fn(&mut WorkflowEvidence));
 
-fn verdict(evidence: &WorkflowEvidence, rule: &str) -> Verdict {
+pub(super) fn verdict(evidence: &WorkflowEvidence, rule: &str) -> Verdict {
     check(evidence).iter().find(|(id, ..)| *id == rule).unwrap().2.verdict()
 }
 
-fn assert_detected(valid: &WorkflowEvidence, mutations: &[Mutation]) {
+pub(super) fn assert_detected(valid: &WorkflowEvidence, mutations: &[Mutation]) {
     let findings = check(valid);
     assert_eq!(Verdict::combine(findings.iter().map(|one| one.2.verdict())), Verdict::Valid, "{findings:?}");
     for (fault, rule, mutate) in mutations {
@@ -25,19 +25,24 @@ fn assert_detected(valid: &WorkflowEvidence, mutations: &[Mutation]) {
     }
 }
 
-fn history(plan: Plan, runs: Vec<FinishedRun>) -> WorkflowEvidence {
+pub(super) fn history(plan: Plan, runs: Vec<FinishedRun>) -> WorkflowEvidence {
     let workloads = vec![plan.workload()];
     let case = Case { task: "task".into(), plan, operations: Vec::new(), runs, error: None };
     WorkflowEvidence { workloads, cases: vec![case], ..WorkflowEvidence::default() }
 }
 
-fn run(id: &str, state: &str, steps: &[(&str, u32)]) -> FinishedRun {
+pub(super) fn run(id: &str, state: &str, steps: &[(&str, u32)]) -> FinishedRun {
     let steps = steps.iter().map(|&(state, succeeded)| FinishedStep { state: state.into(), succeeded });
-    FinishedRun { id: id.into(), state: state.into(), steps: steps.collect() }
+    FinishedRun { id: id.into(), state: state.into(), steps: steps.collect(), outcome_unknown: false }
 }
 
 /// Adds an execution on `w1` that is dispatched at `log_index`, begins, and then has `events`.
-fn execute(evidence: &mut WorkflowEvidence, log_index: u64, child: (&str, &str, u32), events: &[Event]) {
+pub(super) fn execute(
+    evidence: &mut WorkflowEvidence,
+    log_index: u64,
+    child: (&str, &str, u32),
+    events: &[Event],
+) {
     for event in [Event::Began].iter().chain(events) {
         let t = evidence.observations.len() as u64;
         evidence.observations.push(Observation {
@@ -48,6 +53,7 @@ fn execute(evidence: &mut WorkflowEvidence, log_index: u64, child: (&str, &str, 
             step: child.1.into(),
             index: child.2,
             job: format!("{child:?}"),
+            run: String::new(),
             execution: Id::new(log_index, 0).0,
             event: event.clone(),
         });

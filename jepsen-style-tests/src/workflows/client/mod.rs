@@ -18,6 +18,7 @@ use tonic::{Code, Response, Status};
 use super::evidence::{Case, EXPIRED, FinishedRun, FinishedStep, Operation};
 use super::jobs::job;
 use super::plan::{Action, Plan, WorkflowWorkload};
+use super::program::{Program, SIGNAL};
 use super::script::{Mode, Script};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -50,7 +51,8 @@ impl WorkflowClient {
     pub(crate) async fn run(self) -> Vec<Case> {
         let (mut rng, mut cases) = (Rng::with_seed(self.seed), Vec::new());
         while cases.is_empty() || self.phase() == Phase::Submitting {
-            if !self.add_case(&mut cases, self.workload.generate(&self.name, &mut rng)).await {
+            let plan = self.workload.generate(&self.name, cases.len(), &mut rng);
+            if !self.add_case(&mut cases, plan).await {
                 return cases;
             }
         }
@@ -97,8 +99,11 @@ impl WorkflowClient {
             }
         }
         let run_id = format!("{job_id}/0");
+        if let Plan::Program(program) = &case.plan {
+            self.send_signals(&case.task, &run_id, program).await?;
+        }
         case.runs.push(self.wait_for_end(run_id.clone()).await?);
-        if self.workload == WorkflowWorkload::Dag && case.runs[0].state == "DEAD" {
+        if matches!(case.plan, Plan::Dag(_) | Plan::Program(_)) && case.runs[0].state == "DEAD" {
             let idempotency = idempotency(format!("{}-retry", case.task));
             let request = pb::RetryRequest { run_id, idempotency, ..Default::default() };
             let retry = |channel: Channel, request| async move {
@@ -108,6 +113,26 @@ impl WorkflowClient {
             let outcome = response.outcome();
             anyhow::ensure!(outcome == pb::RetryOutcome::Accepted, "the retry returned {outcome:?}");
             case.runs.push(self.wait_for_end(response.run_id).await?);
+        }
+        Ok(())
+    }
+
+    /// Sends each signal after the previous one was acknowledged, which fixes their order.
+    async fn send_signals(&self, task: &str, run_id: &str, program: &Program) -> anyhow::Result<()> {
+        for (number, round) in program.rounds.iter().enumerate() {
+            sleep(Duration::from_millis(round.signal_after_ms)).await;
+            let request = pb::SignalRequest {
+                target: Some(pb::signal_request::Target::RunId(run_id.into())),
+                name: SIGNAL.into(),
+                payload: number.to_string().into(),
+                idempotency: idempotency(format!("{task}-signal-{number}")),
+            };
+            let send = |channel: Channel, request| async move {
+                WorkflowServiceClient::new(channel).signal(request).await
+            };
+            for _ in 0..=u8::from(round.resends_signal) {
+                self.call(request.clone(), send).await.with_context(|| format!("signal {number} failed"))?;
+            }
         }
         Ok(())
     }
@@ -163,20 +188,30 @@ impl WorkflowClient {
             let response = match self.call(request, read).await {
                 Ok(response) => response,
                 Err(status) if status.code() == Code::NotFound => {
-                    return Ok(FinishedRun { id, state: EXPIRED.into(), steps: Vec::new() });
+                    return Ok(FinishedRun {
+                        id,
+                        state: EXPIRED.into(),
+                        steps: Vec::new(),
+                        outcome_unknown: false,
+                    });
                 }
                 Err(status) => {
                     return Err(status).with_context(|| format!("cannot read the steps of run {id}"));
                 }
             };
-            let state =
-                response.run.unwrap_or_default().state().as_str_name().trim_start_matches("RUN_STATE_");
+            let run = response.run.unwrap_or_default();
+            let state = run.state().as_str_name().trim_start_matches("RUN_STATE_");
             if FINAL_STATES.contains(&state) {
                 let steps = response.steps.iter().map(|step| FinishedStep {
                     state: step.state().as_str_name().trim_start_matches("STEP_STATE_").into(),
                     succeeded: step.succeeded,
                 });
-                return Ok(FinishedRun { id, state: state.into(), steps: steps.collect() });
+                return Ok(FinishedRun {
+                    id,
+                    state: state.into(),
+                    steps: steps.collect(),
+                    outcome_unknown: run.outcome_unknown,
+                });
             }
             if self.phase() == Phase::TimedOut {
                 let reasons: Vec<&str> = response.steps.iter().map(|step| step.why.as_str()).collect();

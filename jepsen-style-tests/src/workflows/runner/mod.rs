@@ -1,6 +1,8 @@
 //! The runner that executes all steps of the workflow workloads and records its observations. The file is
 //! unbuffered, so its lines survive a kill of the process.
 
+mod programs;
+
 use std::fs::{File, OpenOptions};
 use std::io::Write as _;
 use std::path::Path;
@@ -16,13 +18,14 @@ use tokio::time::sleep;
 
 use super::evidence::{Event, Observation, item_text};
 use super::plan::{TWO_BATCHES, Work};
+use super::program::Program;
 use crate::host::timestamps::monotonic_ns;
 
 pub(crate) const STEP_KIND: &str = "step";
 /// If this environment variable is `true`, a test TaskTracker offers labels and executes steps.
 pub(crate) const WORKFLOWS_VARIABLE: &str = "JST_WORKFLOWS";
 
-/// The payload of a child.
+/// The payload of a child or a program.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Behavior {
@@ -36,6 +39,7 @@ pub(super) enum Behavior {
     Map(String),
     /// Reads all inputs.
     Reduce,
+    Program(Program),
 }
 
 #[derive(Debug)]
@@ -70,9 +74,11 @@ impl StepRunner {
     }
 
     async fn execute(&self, context: &JobContext, behavior: Behavior) -> JobResult<String> {
-        let parent = context.parent().context("the job is not a step of a workflow")?;
+        let parent = || context.parent().context("the job is not a step of a workflow");
         match behavior {
+            Behavior::Program(program) => self.run_program(context, &program).await.map(|()| String::new()),
             Behavior::Work(work) => {
+                let parent = parent()?;
                 sleep(Duration::from_millis(work.ms)).await;
                 anyhow::ensure!(
                     !work.is_flaky || context.retries() > 0,
@@ -86,7 +92,7 @@ impl StepRunner {
                 Ok(String::new())
             }
             Behavior::Produce { items, kills_tasktracker } => {
-                let dies = parent.index == 0 && context.attempt() == 1;
+                let dies = parent()?.index == 0 && context.attempt() == 1;
                 // The SDK sends only full batches early, so a producer must fill one to leave items behind.
                 let count = if dies { TWO_BATCHES } else { items };
                 for number in 0..count {
@@ -126,6 +132,7 @@ impl StepRunner {
             step: parent.step,
             index: parent.index,
             job: context.job_id().into(),
+            run: context.run_id().into(),
             execution: context.fencing_token(),
             event,
         };
