@@ -179,7 +179,7 @@ export const inUnit = (value, unit) =>
       ? bytes(value)
       : compact(value)
 
-const TOKENS = /"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s{}[\],:"]+/g
+export const TOKENS = /"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s{}[\],:"]+/g
 
 /**
  * Returns the raw JSON text of the field at a path, without parsing it, so that numbers keep every digit.
@@ -213,17 +213,6 @@ export function rawField(text, fields) {
     }
     if (next() !== ',') return undefined
   }
-}
-
-/** Splits the raw JSON text of a list of objects into the raw text of each. @param {string} list */
-export function rawItems(list) {
-  const items = []
-  let [depth, start] = [0, 0]
-  for (const { 0: token, index } of list.matchAll(TOKENS)) {
-    if (token === '{' && depth++ === 0) start = index
-    if (token === '}' && --depth === 0) items.push(list.slice(start, index + 1))
-  }
-  return items
 }
 
 /**

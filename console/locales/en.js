@@ -445,7 +445,7 @@ export default {
   'fan.out.shards': 'Shards: {count}',
   'fan.out.times': 'Scheduled times: {count}, from {first} to {last}',
 
-  // Checkpoints, signals, at-most-once runs and fixed delays
+  // Checkpoints and signals
   'checkpoints': 'Checkpoints',
   'checkpoints.continued': 'Run {id} has taken over these checkpoints.',
   'checkpoint.RESULT': 'Result',
@@ -467,7 +467,7 @@ export default {
   'signal.send': 'Send signal',
   'signal.title': 'Send a signal to run {id}',
   'signal.text': 'The run keeps the signal until its code or one of its steps receives it. A signal cannot be withdrawn.',
-  'signal.payload.hint': 'Optional, up to 64 KiB. It is sent exactly as you type it',
+  'signal.payload.hint': 'Optional, up to 64 KiB',
   'signal.sent': 'The signal "{name}" was sent to run {id}',
   'at.most.once': 'At most once',
   'at.most.once.hint': 'A run whose execution is lost or interrupted does not start again. The job cannot have retries',

@@ -447,7 +447,7 @@ export default {
   'fan.out.shards': '{count} 个分片',
   'fan.out.times': '{count} 个计划时间，从 {first} 到 {last}',
 
-  // Checkpoints, signals, at-most-once runs and fixed delays
+  // Checkpoints and signals
   'checkpoints': '检查点',
   'checkpoints.continued': '这些检查点已由实例 {id} 接管。',
   'checkpoint.RESULT': '结果',
@@ -469,7 +469,7 @@ export default {
   'signal.send': '发送信号',
   'signal.title': '向实例 {id} 发送信号',
   'signal.text': '实例会保留此信号，直到其代码或某个步骤接收为止。信号发出后无法撤回。',
-  'signal.payload.hint': '可选，最大 64 KiB，按输入原样发送',
+  'signal.payload.hint': '可选，最大 64 KiB',
   'signal.sent': '已向实例 {id} 发送信号“{name}”',
   'at.most.once': '至多执行一次',
   'at.most.once.hint': '执行丢失或中断后，实例不会再次启动。此任务不能设置重试',
