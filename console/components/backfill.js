@@ -7,7 +7,7 @@ import { clockChangeNote, dateTime, number, toLocalInput, toTimestamp } from '..
 import { t } from '../app/i18n.js'
 import { confirm, errorDetails, notify } from './notifications.js'
 import { Button } from './permissions.js'
-import { localTimes } from './schedule.js'
+import { localTimes } from './wait-reason.js'
 
 const DEFAULT_RANGE_MS = 7 * 86_400_000
 

@@ -7,7 +7,8 @@ import { runUrl } from '../app/route.js'
 import { serverText, t } from '../app/i18n.js'
 import { BackfillButton } from './backfill.js'
 import { Card } from './common.js'
-import { canBackfill, localTimes } from './schedule.js'
+import { canBackfill } from './schedule.js'
+import { localTimes } from './wait-reason.js'
 
 const REFRESH_MS = 3000
 

@@ -4,7 +4,7 @@ import { html } from '../app/html.js'
 import { runUrl } from '../app/route.js'
 import { enumLabel, serverText, t } from '../app/i18n.js'
 import { lazy } from './lazy.js'
-import { gateValues, localTimes, withPlainKey } from './schedule.js'
+import { gateValues, localTimes, withPlainKey } from './wait-reason.js'
 
 /** A few words, such as "Key halted". @param {Api<'Problem'>} problem */
 export const problemTitle = ({ code }) => enumLabel('problem', code)

@@ -12,7 +12,7 @@ import { Checkpoints, SignalButton } from './checkpoints.js'
 import { Code, Icon, Properties, StateBadge, Table, Time } from './common.js'
 import { displayedPayload } from './job-payload.js'
 import { RunLog } from './log-run.js'
-import { parkedText } from './schedule.js'
+import { parkedText } from './wait-reason.js'
 import { RetryButton } from './step-actions.js'
 
 /** @param {Api<'Attempt'>} attempt */

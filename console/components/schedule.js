@@ -1,8 +1,8 @@
-// Describes a job's schedule, previews a cron expression, and explains why a job is waiting.
+// Describes a job's schedule, and previews a cron expression.
 import { encodeSegment, get } from '../app/api.js'
 import { html } from '../app/html.js'
-import { dateTime, duration, parseDuration } from '../app/format.js'
-import { displayMessage, language, previewText, serverText, t } from '../app/i18n.js'
+import { duration, parseDuration } from '../app/format.js'
+import { language, previewText, t } from '../app/i18n.js'
 import { Time } from './common.js'
 
 /** @param {string} name */
@@ -90,47 +90,3 @@ const exclusion = ({ date, reason, shifted_to }) =>
       ${shifted_to ? t('cron.shifted', { date: shifted_to }) : t('cron.left.out')}
     </span>
   </li>`
-
-const UTC_TIME = /\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z/g
-
-/** Converts the UTC times in a server's message to the chosen time zone. @param {string} text */
-export const localTimes = (text) => text.replace(UTC_TIME, (at) => dateTime(at))
-
-/** The values for a translated sentence about a gate. @param {Api<'GateWait'>} gate */
-export const gateValues = ({ name, key = '', run_ids = [] }) => ({ gate: name, key: `"${key}"`, holder: run_ids[0] })
-
-/** Removes the escapes from a key that a server's message quotes. @param {string} text @param {{key?: string}} [gate] */
-export const withPlainKey = (text, { key = '' } = {}) => text.replace(JSON.stringify(key), () => `"${key}"`)
-
-/** Describes what a parked run is waiting for. @param {Api<'Parked'>} parked */
-export const parkedText = ({ name, signal, until_time }) =>
-  t(signal ? 'parked.signal' : name ? 'parked.wait' : 'parked.snooze', { name, signal, time: dateTime(until_time) })
-
-/**
- * Returns why a job is waiting, in the user's language and time zone.
- * @param {Omit<Api<'StoredJob'>, 'waiting'> & {waiting?: Partial<Api<'Waiting'>>}} job
- */
-export function waitReason({ why_waiting = '', waiting = {}, spec, run }) {
-  if (run?.parked && run.state === 'WAITING' && waiting.reason !== 'SUSPENDED') return parkedText(run.parked)
-  if (spec.on_demand && waiting.reason === 'NOT_DUE' && !waiting.until_time) return t('on.demand.hint')
-  const [since, until] = [waiting.since_time, waiting.until_time].map((at) => at && dateTime(at))
-  const pause = [since, waiting.by, waiting.comment].filter(Boolean).join('，')
-  const values = {
-    group: spec.node_group,
-    kind: spec.kind,
-    since,
-    until,
-    pause,
-    slots: waiting.slots ?? 0,
-    busy: waiting.busy_slots ?? 0,
-    ready: waiting.ready_runs || '–',
-  }
-  // A run at a gate has the reason SLOTS_BUSY, even if slots are free. Its sentence quotes the key, which must not be reworded.
-  if (waiting.gate)
-    return serverText(
-      `wait.${waiting.gate.code}`,
-      withPlainKey(why_waiting, waiting.gate).replace(/(?<=start is at )\S+$/, localTimes),
-      gateValues(waiting.gate),
-    )
-  return serverText(`wait.${waiting.reason}`, localTimes(displayMessage(why_waiting)), values)
-}

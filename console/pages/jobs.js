@@ -33,7 +33,8 @@ import { findNextMatch } from '../components/continue-search.js'
 import { errorDetails, notify } from '../components/notifications.js'
 import { Ownership } from '../components/run-summary.js'
 import { isUnresolved, Resolution, RunTag } from '../components/run-timeline.js'
-import { Schedule, waitReason } from '../components/schedule.js'
+import { Schedule } from '../components/schedule.js'
+import { waitReason } from '../components/wait-reason.js'
 import { TimePresets, TimeRange } from '../components/time-filter.js'
 
 const QUEUES = ['WAITING', 'READY', 'EXECUTING', 'CRON', 'REPEAT', 'SUSPENDED', 'FINISHED', 'DEAD']

@@ -29,7 +29,8 @@ import { RowActions, suspendOrResume } from '../components/job-actions.js'
 import { errorDetails, notify } from '../components/notifications.js'
 import { ProblemAction, ProblemBadge, problemText, problemTitle, problemUrl } from '../components/problems.js'
 import { DurationTrend, LastFailure, Ownership, recentSlowdown, RunStrip } from '../components/run-summary.js'
-import { Schedule, waitReason } from '../components/schedule.js'
+import { Schedule } from '../components/schedule.js'
+import { waitReason } from '../components/wait-reason.js'
 import { TimePresets } from '../components/time-filter.js'
 
 const FILTERS = ['search', 'group', 'health', 'owner', 'tag', 'failed']

@@ -48,7 +48,7 @@ pub(super) const BUILT_IN: &[(&str, &[u8])] = files! {
     "components/backfill.js" "components/explanation.js" "components/step-actions.js"
     "components/step-details.js" "components/step-graph.js" "components/step-progress.js"
     "components/action-menu.js" "components/job-header-actions.js" "components/job-problems.js"
-    "components/checkpoints.js" "components/log-run.js" "components/step-grid.js"
+    "components/checkpoints.js" "components/log-run.js" "components/step-grid.js" "components/wait-reason.js"
     "components/workflow.js" "components/calendar.js" "components/gate.js" "components/gate-actions.js"
     "locales/en.js" "locales/zh-server-messages.js" "locales/zh.js"
     "pages/access.js" "pages/alarms.js" "pages/audit.js" "pages/cluster.js" "pages/feedback.js"
