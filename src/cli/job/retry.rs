@@ -34,7 +34,7 @@ use super::workflow_flags::require_workflows;
 pub(super) struct Retry {
     #[command(flatten)]
     target: RunTarget,
-    /// Workflows: run this top-level step again completely, even if it succeeded; repeatable
+    /// Run this top-level step or this checkpoint again, even if it succeeded; repeatable
     #[arg(long, value_name = "STEP", value_parser = NonEmptyStringValueParser::new())]
     rerun: Vec<String>,
     /// Workflows: count this top-level step as successful without running it again; repeatable

@@ -94,9 +94,9 @@ impl CheckpointChecker {
                     self.compare(run, &read(machine, row.extension.store), history)?;
                 }
                 let Some((execution, protection)) = self.last_executions.get(&run) else { continue };
-                let is_lost = !matches!(history.executions[execution].end, Some(ExecutionEnd::Completed(_)));
+                let is_in_doubt = !matches!(history.executions[execution].end, Some(ExecutionEnd::Completed(action)) if action != raftsman_domain::Action::ExecuteException);
                 let is_unknown = row.final_state == FinalState::Dead && row.extension.outcome_unknown;
-                if is_lost != is_unknown && !history.no_more_attempts.contains(&run) {
+                if is_in_doubt != is_unknown && !history.no_more_attempts.contains(&run) {
                     let end = history.executions[execution].end;
                     return Err(format!(
                         "the at-most-once run {run} ended as {end:?}, but its row is {row:?}"

@@ -79,6 +79,8 @@ fn lost_repeated_and_reordered_signals_are_detected() {
     let mut model = StoreModel::default();
     receive(&mut model, &wait("first", Pending, "")).unwrap();
     model.inbox.extend(sent.clone());
+    compare(&model, &[wait("first", Pending, "")], &sent).unwrap();
+    assert_rejected(compare(&model, &[wait("first", Pending, "")], &sent[1..]), "unread signals");
     let first = [wait("first", Done, "a")];
     compare(&model, &first, &sent[1..]).unwrap();
     assert_rejected(compare(&model, &first, &sent), "unread signals");

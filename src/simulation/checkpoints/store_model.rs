@@ -68,7 +68,12 @@ impl StoreModel {
         {
             return Err(format!("the acknowledged checkpoint {name:?} was lost"));
         }
-        stored.checkpoints.iter().try_for_each(|row| self.observe(row, counts))?;
+        for row in &stored.checkpoints {
+            // A wait that a retry has inherited stays pending until the job repeats its call, even if a signal is there.
+            if self.checkpoints.get(&row.name) != Some(row) {
+                self.observe(row, counts)?;
+            }
+        }
         if !stored.inbox.iter().map(Arc::as_ref).eq(&self.inbox) {
             return Err(format!("the unread signals are {:?} instead of {:?}", stored.inbox, self.inbox));
         }

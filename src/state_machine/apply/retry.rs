@@ -5,7 +5,7 @@
 //! a run that was already retried or dismissed. The retry of a workflow continues its steps, and that of another
 //! unsuccessful run continues its checkpoints.
 
-use raftsman_domain::{JobId, RunId};
+use raftsman_domain::{JobId, JobSpec, RunId};
 
 use crate::Resolution;
 use crate::apply::common::{idempotency, job_lookup};
@@ -16,7 +16,7 @@ use crate::schema::command::{Retry, RetryTarget};
 use crate::schema::extension::ActiveRunExtension;
 use crate::schema::level::{CHECKPOINTS, EXTENSIONS};
 use crate::schema::reply::{Rejection, Reply};
-use crate::schema::row::{FinalState, LoggedOperation, Requester, StoredReply};
+use crate::schema::row::{FinalState, HistoryRow, LoggedOperation, Requester, StoredReply};
 use crate::schema::workflow::StepChoices;
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
@@ -65,25 +65,18 @@ fn retry_run(change: &mut Change<'_>, run: RunId, (retry, steps): Request<'_>) -
     let (Some(original), Some(job)) = (change.history_row(run)?, change.job(run.job)?) else {
         return Ok(Err(Rejection::UnknownRun(run)));
     };
-    let plan = steps.map(|steps| workflow::retry::plan(change, (run, &original), &job.spec, steps));
+    let continues = steps.filter(|steps| continues_checkpoints(change, &original, &job.spec, steps));
+    let plan = continues.map(|steps| inheritance::plan(change, (run, &original), &steps.rerun));
+    let inherited = match plan.transpose()?.transpose() {
+        Ok(inherited) => inherited,
+        Err(problem) => return Ok(Err(Rejection::Checkpoint(problem))),
+    };
+    let of_workflow = steps.filter(|_| inherited.is_none());
+    let plan = of_workflow.map(|steps| workflow::retry::plan(change, (run, &original), &job.spec, steps));
     let resumption = match plan.transpose()?.unwrap_or(Ok(None)) {
         Ok(resumption) => resumption,
         Err(rejection) => return Ok(Err(rejection)),
     };
-    // A workflow that never started has no steps to continue, but it can have unread signals.
-    let has_steps = resumption.is_some()
-        || original.extension.workflow.is_some()
-        || job.spec.is_workflow() && original.executions > 0;
-    let continues = change.feature_level() >= CHECKPOINTS
-        && steps.is_some()
-        && !has_steps
-        && job.spec.extension.parent.is_none()
-        && original.final_state != FinalState::Succeeded;
-    let inherited =
-        match continues.then(|| inheritance::plan(change, run, &original)).transpose()?.transpose() {
-            Ok(inherited) => inherited,
-            Err(problem) => return Ok(Err(Rejection::Checkpoint(problem))),
-        };
     let is_extended = change.feature_level() >= EXTENSIONS;
     if !can_add_run(change, run.job)? {
         // A periodic job cannot hold a suspended run.
@@ -112,6 +105,29 @@ fn retry_run(change: &mut Change<'_>, run: RunId, (retry, steps): Request<'_>) -
         )?;
     }
     Ok(created)
+}
+
+/// Whether the retry takes over the checkpoints and signals of a run without steps. `rerun` then names checkpoints.
+fn continues_checkpoints(
+    change: &Change<'_>,
+    original: &HistoryRow,
+    spec: &JobSpec,
+    steps: &StepChoices,
+) -> bool {
+    let fields = &original.extension;
+    // A workflow that never started has no steps to continue, but it can have unread signals.
+    let has_steps = fields.workflow.is_some()
+        || fields.resumes.is_some()
+        || spec.is_workflow() && original.executions > 0;
+    let has_work_left = match steps.rerun.is_empty() {
+        true => original.final_state != FinalState::Succeeded,
+        false => fields.store.is_some() || fields.store_from.is_some(),
+    };
+    change.feature_level() >= CHECKPOINTS
+        && !has_steps
+        && spec.extension.parent.is_none()
+        && steps.skip.is_empty()
+        && has_work_left
 }
 
 /// Whether the job can take another run. A one-shot job has at most one active run, whereas a periodic job

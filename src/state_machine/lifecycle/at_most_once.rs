@@ -14,16 +14,17 @@ pub(crate) fn applies(change: &Change<'_>, run: RunId, live: &ActiveRun) -> Resu
         || change.spec_of(run.job, live.revision)?.extension.at_most_once)
 }
 
-/// Ends a run whose execution has ended without a result. `event` completes "its execution ...".
+/// Ends a run whose execution has ended without a result.
 pub(crate) fn end_with_unknown_outcome(
     change: &mut Change<'_>,
     (run, mut live): (RunId, ActiveRun),
     event: &str,
 ) -> Result<(), BaseError> {
     live.extension.outcome_unknown = true;
-    let error = format!(
-        "the outcome is unknown: the run is at most once, and its execution {event}; check whether the work was done \
-         before you retry it"
-    );
-    end::end_run(change, run, live, RunEnd::without_result(FinalState::Dead, error))
+    end::end_run(change, run, live, RunEnd::without_result(FinalState::Dead, unknown_outcome(event)))
+}
+
+/// Returns the run's error, in which `event` completes "its execution ...". Alarms recognise it by its first words.
+pub(crate) fn unknown_outcome(event: &str) -> String {
+    format!("the outcome is unknown: the run is at most once, and its execution {event}")
 }

@@ -60,7 +60,7 @@ impl Rows<'_> {
     /// Returns all checkpoints in the order of their creation.
     pub fn checkpoints(&self, id: StoreId) -> Result<Vec<Arc<CheckpointRow>>, BaseError> {
         let (mut rows, _) = self.checkpoint_page(id, 0, u64::MAX)?;
-        rows.sort_unstable_by_key(|row| row.number);
+        rows.sort_unstable_by_key(|row| (row.number, row.updated));
         Ok(rows)
     }
 

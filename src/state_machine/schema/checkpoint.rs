@@ -79,7 +79,7 @@ pub struct StoreRow {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct CheckpointRow {
     pub name: String,
-    /// The position among the run's checkpoints in the order of their creation.
+    /// The number of checkpoints that the run had before this one, by which listings are ordered.
     pub number: u32,
     pub updated: Timestamp,
     pub kind: CheckpointKind,

@@ -34,8 +34,8 @@ fn parse_names(field: &'static str, names: &[String]) -> Result<Vec<StepName>, F
         .collect()
 }
 
-/// A job normally stands for its last dead run. A workflow can also be resumed after it failed or was cancelled, and
-/// its steps can be rerun after it succeeded, unless an earlier run is still in the dead queue.
+/// A job normally stands for its last dead run. A run with steps or checkpoints can also be resumed after it failed or was
+/// cancelled, and its steps can be rerun after it succeeded, unless an earlier run is still in the dead queue.
 pub(crate) async fn resolve_target(
     tracker: &JobTracker,
     target: RetryTarget,
@@ -62,8 +62,9 @@ pub(crate) fn workflow_target(
     }
     let Some(run) = rows.newest_unskipped_run(id)? else { return Ok(None) };
     let RunState::Ended(ended) = &run.state else { return Ok(None) };
-    let has_steps = run.workflow().is_some() || ended.extension.resumes.is_some();
-    let is_resumable = has_steps && matches!(ended.final_state, FinalState::Cancelled | FinalState::Failed);
+    let has_progress = run.workflow().is_some() || run.store().is_some() || ended.extension.resumes.is_some();
+    let is_resumable =
+        has_progress && matches!(ended.final_state, FinalState::Cancelled | FinalState::Failed);
     if names_steps {
         let dead = if is_resumable { None } else { rows.last_unresolved_run(id)? };
         return Ok(Some(dead.map_or(RetryTarget::Run(run.id), RetryTarget::Unresolved)));

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use raftsman_domain::StepName;
 use raftsman_protocol::pb;
+use raftsman_state_machine::schema::checkpoint::{CheckpointKind, StoreId};
 use raftsman_state_machine::schema::row::FinalState;
 use raftsman_state_machine::{BaseError, RunState, RunView};
 
@@ -28,7 +30,11 @@ impl Explainer<'_> {
         };
         if let Some(effect) = effect.filter(|_| store.names > 0) {
             let description = format!("it has {}, {effect}", counted(store.names, "checkpoint"));
-            causes.push(cause("checkpoints", description, &remedy));
+            causes.push(cause(
+                "checkpoints",
+                description,
+                self.rerun_advice(run, id)?.unwrap_or(remedy.clone()),
+            ));
         }
         if store.unread_signals > 0 {
             // The names reveal a misspelled signal.
@@ -44,6 +50,19 @@ impl Explainer<'_> {
             ));
         }
         Ok(causes)
+    }
+
+    /// A plain retry would fail again if the run failed on the timeout or the payload of a signal.
+    fn rerun_advice(&self, run: &RunView, id: StoreId) -> Result<Option<String>, BaseError> {
+        let has_failed = matches!(&run.state, RunState::Ended(row) if row.final_state == FinalState::Failed);
+        if !has_failed || id != StoreId::of_root(id.tree) {
+            return Ok(None);
+        }
+        let last = self.rows.checkpoints(id)?.pop();
+        let signal = last.filter(|row| matches!(row.kind, CheckpointKind::Wait { signal: Some(_), .. }));
+        Ok(signal.and_then(|row| StepName::new(&row.name).ok()).map(|name| {
+            format!("to wait for another signal, use `raftsman job retry {} --rerun={name}`", run.id)
+        }))
     }
 }
 

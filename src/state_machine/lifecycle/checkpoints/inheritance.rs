@@ -1,6 +1,6 @@
 //! Passes a store from a finished run to the manual retry that continues its work.
 
-use raftsman_domain::RunId;
+use raftsman_domain::{RunId, StepName};
 
 use super::{Checked, store};
 use crate::schema::checkpoint::{StoreId, StoreRow};
@@ -13,10 +13,16 @@ pub(crate) struct Inheritance {
     first_number: u64,
     /// The finished run that owns the store, if there is a store.
     owner: Option<RunId>,
+    /// The checkpoints whose calls are to run again.
+    rerun: Vec<StepName>,
 }
 
 /// Rejects the retry if the run's checkpoints are gone, because it would silently repeat finished work.
-pub(crate) fn plan(change: &Change<'_>, run: RunId, original: &HistoryRow) -> Checked<Inheritance> {
+pub(crate) fn plan(
+    change: &Change<'_>,
+    (run, original): (RunId, &HistoryRow),
+    rerun: &[StepName],
+) -> Checked<Inheritance> {
     let fields = &original.extension;
     let owner = fields.store.map(|_| run).or(fields.store_from.map(|number| RunId { number, ..run }));
     if let Some(owner) = owner
@@ -33,7 +39,17 @@ pub(crate) fn plan(change: &Change<'_>, run: RunId, original: &HistoryRow) -> Ch
             ),
         }));
     }
-    Ok(Ok(Inheritance { first_number: fields.first_number.unwrap_or(run.number), owner }))
+    if let Some(id) = owner.map(|owner| change.tree_owned_by(owner)).transpose()?.flatten() {
+        for name in rerun {
+            if change.rows_before().checkpoint(StoreId::of_root(id.tree), name.as_str())?.is_none() {
+                return Ok(Err(format!(
+                    "run {run} has no checkpoint {name}; see `raftsman job checkpoints {run}`"
+                )));
+            }
+        }
+    }
+    let first_number = fields.first_number.unwrap_or(run.number);
+    Ok(Ok(Inheritance { first_number, owner, rerun: rerun.to_vec() }))
 }
 
 /// Gives a retry that has just been created what [`plan`] found.
@@ -49,6 +65,9 @@ pub(crate) fn pass_on(
         && let Some(id) = change.take_tree_from(owner)?
     {
         live.extension.store_from = Some(owner.number);
+        for name in &inheritance.rerun {
+            store::remove_checkpoint(change, StoreId::of_root(id.tree), name.as_str())?;
+        }
         attach(change, (retry, &mut live), StoreId::of_root(id.tree))?;
     }
     change.put_active(retry, live)

@@ -94,6 +94,16 @@ pub(crate) fn put_checkpoint(
     Ok(Ok(new))
 }
 
+pub(crate) fn remove_checkpoint(change: &mut Change<'_>, id: StoreId, name: &str) -> Result<(), BaseError> {
+    let key = id.checkpoint_key(name);
+    let (Some(Row::Checkpoint(old)), Some(row)) = (change.get(&key)?, counters(change, id)?) else {
+        return Ok(());
+    };
+    change.delete(key)?;
+    change.release_tree_bytes(id.tree, old.bytes())?;
+    put_counters(change, id, StoreRow { names: row.names - 1, bytes: row.bytes - old.bytes(), ..row })
+}
+
 pub(crate) fn push_signal(
     change: &mut Change<'_>,
     (run, id): (RunId, StoreId),

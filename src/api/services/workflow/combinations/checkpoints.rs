@@ -118,10 +118,10 @@ fn explanations_name_the_wait_and_what_the_run_has_stored() {
           predecessors: it waits for step inbox []
           predecessors: it waits for step work []
         Plain OutcomeUnknown
-          outcome_unknown: the outcome is unknown: the run is at most once, and its execution was lost; check whether the work was done before you retry it [check whether the work was done, and only if it was not, retry it with `raftsman job retry 3.0/0`]
+          outcome_unknown: the outcome is unknown: the run is at most once, and its execution was lost [check whether the work was done, and only if it was not, retry it with `raftsman job retry 3.0/0`]
         Step OutcomeUnknown
-          dead: it is dead and is not retried automatically: step work failed: job 3.3 is dead: the outcome is unknown: the run is at most once, and its execution was lost; check whether the work was done before you retry it [check whether the work was done, and only if it was not, retry it with `raftsman job retry 3.0/0`]
-          step_failed: it failed: job 3.3 is dead: the outcome is unknown: the run is at most once, and its execution was lost; check whether the work was done before you retry it [check whether the work was done, and only if it was not, retry it with `raftsman job retry 3.0/0`; if it was, add `--skip work`]
+          dead: it is dead and is not retried automatically: step work failed: job 3.3 is dead: the outcome is unknown: the run is at most once, and its execution was lost [check whether the work was done, and only if it was not, retry it with `raftsman job retry 3.0/0`]
+          step_failed: it failed: job 3.3 is dead: the outcome is unknown: the run is at most once, and its execution was lost [check whether the work was done, and only if it was not, retry it with `raftsman job retry 3.0/0`; if it was, add `--skip work`]
     "#]].assert_eq(&text);
 }
 

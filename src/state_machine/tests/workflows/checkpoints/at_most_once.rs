@@ -24,13 +24,14 @@ fn protected_executions() -> [(Fixture, RunId, Push); 3] {
 
 #[test]
 fn at_most_once_run_starts_again_only_for_an_operator() {
-    for ending in 0..4 {
+    for ending in 0..5 {
         for (mut it, run, push) in protected_executions() {
             assert_rejected(&it.try_write(&push, "pause", wait(1)), "cannot wait");
             match ending {
-                0 => it.complete(&push, Action::ExecuteException),
+                0 => it.complete(&push, Action::ExecuteLater),
                 1 => it.lose_tracker(),
                 2 => it.give_back(&push, true),
+                3 => it.complete(&push, Action::ExecuteException),
                 _ => it.restore_after(1, MissedPolicy::RunLate),
             }
             it.wait(3600);

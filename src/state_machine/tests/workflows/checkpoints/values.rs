@@ -3,7 +3,7 @@
 use raftsman_domain::checkpoint::limits::{NAMES_MAX, VALUE_BYTES_MAX};
 use raftsman_domain::{Action, JobPatch, JobSpec};
 
-use super::{Operation, assert_rejected, cursor, result, wait, write};
+use super::{Operation, assert_rejected, cursor, receive, result, wait, write};
 use crate::Reply;
 use crate::schema::row::FinalState;
 use crate::schema::workflow::StepChoices;
@@ -133,4 +133,20 @@ fn feedback_has_the_input_that_the_run_kept() {
     it.wait(5);
     it.finish(run);
     assert_eq!(it.machine.tables().feedback_row(&group(), run).unwrap().unwrap().kind.as_str(), "plain");
+}
+
+#[test]
+fn rerun_discards_only_the_named_checkpoint() {
+    let (mut it, run, push) = Fixture::executing(plain_job("a"));
+    it.write(&push, "charge", result("first"));
+    it.signal(run, "go", "malformed");
+    it.write(&push, "go", receive());
+    it.complete(&push, Action::ExecuteFailed);
+    let rerun = |text| StepChoices { rerun: vec![name(text)], skip: Vec::new() };
+    assert_rejected(&it.try_retry(run, rerun("typo")), "has no checkpoint typo");
+    it.retry(run, rerun("go"));
+    let push = it.only_push();
+    assert_eq!(push.checkpoint_scope, Some(run.to_string()));
+    assert_eq!(it.write(&push, "charge", result("second")).value, "first");
+    it.begin_wait(&push, "go", receive());
 }
