@@ -18,7 +18,6 @@ mod actions;
 mod batches;
 mod builder;
 mod calendars;
-mod checkpoints;
 mod counters;
 mod definition;
 mod error;
@@ -66,7 +65,6 @@ use submitter::Submitter;
 
 pub use actions::JobAction;
 pub use builder::JobClientBuilder;
-pub use checkpoints::Signal;
 pub use counters::ClientCounters;
 pub use definition::{Enqueue, Job, TypedHandle};
 pub use error::ClientError;
@@ -82,6 +80,7 @@ pub use step::{Condition, Step};
 pub use submit::{Retry, Submit};
 pub use update::{JobUpdate, UpdateResult};
 pub use workflows::RetrySteps;
+pub use workflows::checkpoints::Signal;
 // Names from earlier releases; see `compat.rs`.
 #[doc(hidden)]
 pub use self::{

@@ -6,8 +6,7 @@ use bytes::Bytes;
 use raftsman_domain::checkpoint::limits::WAIT_MAX;
 use raftsman_domain::{RunId, Timestamp};
 
-use crate::lifecycle::at_most_once;
-use crate::lifecycle::checkpoints::{Checked, store, waits};
+use crate::lifecycle::checkpoints::{Checked, at_most_once, store, waits};
 use crate::schema::checkpoint::{
     CheckpointKind, CheckpointOperation, CheckpointReply, CheckpointRow, RunWait, WaitState, WriteCheckpoint,
 };

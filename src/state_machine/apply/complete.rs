@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use raftsman_domain::{Action, RunId, Timestamp};
 
-use crate::lifecycle::checkpoints::parking;
+use crate::lifecycle::checkpoints::{at_most_once, parking};
 use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::requeue::end_attempt;
 use crate::lifecycle::workflow::{output, replacement};
-use crate::lifecycle::{at_most_once, revision, suspension};
+use crate::lifecycle::{revision, suspension};
 use crate::schema::command::{Complete, Completion};
 use crate::schema::reply::{CompleteReply, Reply};
 use crate::schema::row::{

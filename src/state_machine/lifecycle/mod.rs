@@ -3,7 +3,6 @@
 
 pub(super) mod active;
 pub(super) mod alarm_queue;
-pub(super) mod at_most_once;
 mod backfill;
 pub(super) mod checkpoints;
 pub(super) mod dead_queue;

@@ -3,9 +3,9 @@
 
 use raftsman_domain::RunId;
 
-use crate::lifecycle::checkpoints::parking;
+use crate::lifecycle::checkpoints::{at_most_once, parking};
 use crate::lifecycle::end::{self, RunEnd};
-use crate::lifecycle::{at_most_once, revision, suspension};
+use crate::lifecycle::{revision, suspension};
 use crate::schema::command::ReclaimReason;
 use crate::schema::effect::Effect;
 use crate::schema::level::COMPOSITION;

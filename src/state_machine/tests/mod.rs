@@ -9,7 +9,6 @@ mod combinations;
 mod counters;
 mod determinism;
 mod filtered_listing;
-mod fixed_delay;
 mod formats;
 mod gates;
 mod guard;

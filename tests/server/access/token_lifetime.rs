@@ -76,8 +76,11 @@ fn every_call_is_either_short_or_tested_with_a_token_that_ends() {
                 assert_eq!(path.is_some(), call.options().has_extension(&http_rule), "{name}")
             }
             None => {
-                let waits =
-                    ["wait", "timeout"].iter().any(|field| call.input().get_field_by_name(field).is_some());
+                // The field `wait` of WriteCheckpoint makes the run wait, and not the call.
+                let waits = name != "WriteCheckpoint"
+                    && ["wait", "timeout"]
+                        .iter()
+                        .any(|field| call.input().get_field_by_name(field).is_some());
                 let is_listed = SHORT_CALLS.split_whitespace().any(|short| short == name);
                 let is_short = is_listed && !waits && !call.is_server_streaming();
                 assert!(is_short, "add {name} to `long_calls`, or to `SHORT_CALLS` if it never waits");

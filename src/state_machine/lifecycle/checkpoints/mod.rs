@@ -3,6 +3,7 @@
 //! A wait has two parts. A `Checkpoint` command records it while the execution is still current, and the end of that
 //! execution parks the run. A signal can end the wait at any moment from the first part on, so no wake-up is lost.
 
+pub(crate) mod at_most_once;
 pub(crate) mod inheritance;
 pub(crate) mod parking;
 pub(crate) mod signals;

@@ -1,5 +1,7 @@
-//! Tests of calendars, start, end and spread. The fixture starts at second 1000, and checks the invariants after every
+//! Tests of calendars, start, end, spread and fixed delays. The fixture starts at second 1000, and checks the invariants after every
 //! entry.
+
+mod fixed_delay;
 
 use std::sync::Arc;
 

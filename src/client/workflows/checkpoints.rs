@@ -8,9 +8,9 @@ use raftsman_protocol::payload::encode_sorted;
 use raftsman_protocol::{Reason, pb};
 use serde::Serialize;
 
-use super::feature_level::{CHECKPOINTS, level_too_low};
-use super::workflows::workflows;
-use super::{ClientError, JobClient, JobRef};
+use super::workflows;
+use crate::feature_level::{CHECKPOINTS, level_too_low};
+use crate::{ClientError, JobClient, JobRef};
 
 /// A signal that has not been sent yet. Await it to send it.
 ///

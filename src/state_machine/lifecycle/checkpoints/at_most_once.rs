@@ -2,7 +2,7 @@
 
 use raftsman_domain::RunId;
 
-use super::end::{self, RunEnd};
+use crate::lifecycle::end::{self, RunEnd};
 use crate::schema::row::{ActiveRun, FinalState};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;

@@ -5,13 +5,13 @@ use raftsman_domain::{
     RetryPolicy, RunId, Schedule, Timestamp,
 };
 
-use super::manual_runs::{at_level, update};
-use super::workflows::{Fixture, job, operation, plain_job, step};
 use crate::Command;
 use crate::restore::{MissedPolicy, Restore};
 use crate::schema::level::CHECKPOINTS;
 use crate::schema::reply::Push;
 use crate::schema::row::{FinalState, SkipReason};
+use crate::tests::manual_runs::{at_level, update};
+use crate::tests::workflows::{Fixture, job, operation, plain_job, step};
 
 const MINUTELY: RepeatSchedule = RepeatSchedule { interval: Millis::from_secs(60), count: None, first: None };
 

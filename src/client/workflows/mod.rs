@@ -1,5 +1,7 @@
 //! The calls that submit, inspect and retry workflows, explain runs and start backfills.
 
+pub(crate) mod checkpoints;
+
 use pb::workflow_service_client::WorkflowServiceClient;
 use raftsman_connection::MESSAGE_BYTES_MAX;
 use raftsman_protocol::pb;

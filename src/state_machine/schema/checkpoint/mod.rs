@@ -3,60 +3,21 @@
 //! The checkpoints and unread signals of a run form a *store*. Its rows are part of the run's tree, so they share the
 //! tree's size limit and retention.
 
-use std::sync::Arc;
+mod commands;
 
 use bytes::Bytes;
-use raftsman_domain::{ExecutionId, JobId, Millis, Position, RunId, Timestamp};
+use raftsman_domain::{JobId, Position, RunId, Timestamp};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::command::{JobRef, RequestKey};
 use super::key::Key;
 use super::row::{ActiveRun, ActiveState};
 use super::workflow::{TreeId, TreePart, WorkflowId};
 
+pub use commands::{CheckpointOperation, CheckpointReply, Signal, WriteCheckpoint};
+
 /// What a checkpoint or signal counts towards the size limits, in addition to its names and value.
 const ROW_BYTES: usize = 32;
-
-/// Writes a checkpoint for a current execution. The command is idempotent.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WriteCheckpoint {
-    pub execution: ExecutionId,
-    /// Empty for a snooze and for the at-most-once mark.
-    pub name: String,
-    pub operation: CheckpointOperation,
-    /// The completed and the total units of work.
-    pub progress: Option<(u64, u64)>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum CheckpointOperation {
-    Result(Bytes),
-    Cursor { value: Bytes, sequence: u64 },
-    Wait(Millis),
-    WaitUntil(Timestamp),
-    Receive { signal: String, timeout: Millis },
-    Snooze(Millis),
-    AtMostOnce,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CheckpointReply {
-    pub checkpoint: Option<Arc<CheckpointRow>>,
-    /// Whether the execution must end, so that the run can wait.
-    pub park: bool,
-}
-
-/// Sends a signal to an active run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Signal {
-    pub request: RequestKey,
-    pub job: JobRef,
-    /// The number of the run. `None` selects the job's only active run.
-    pub number: Option<u64>,
-    pub name: String,
-    pub payload: Bytes,
-}
 
 /// Identifies the store of a run and of the manual retries that continue it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
