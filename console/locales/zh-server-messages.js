@@ -166,6 +166,7 @@ export default {
   'error.CALENDAR_NOT_FOUND': '日历不存在',
   'error.CALENDAR_CONFLICT': '该操作与日历的当前状态冲突',
   'error.CHECKPOINT_REJECTED': '检查点超出限制，或此实例不能等待',
+  'error.CHECKPOINT_NOT_FOUND': '检查点不存在',
   'error.SIGNAL_REJECTED': '没有唯一的活动实例可接收信号，或其未读信号已达上限',
   'error.EXECUTION_UNKNOWN': '该执行已结束、已被回收，或属于其他 TaskTracker',
   'error.INTERNAL': 'Raftsman 内部错误',

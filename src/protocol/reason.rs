@@ -245,6 +245,9 @@ reasons! {
         "No run can take the signal. The run has ended or has too many unread signals, or the job has no \
          active run or several."
         fix "Name an active run. `raftsman job checkpoints` shows its unread signals."
+    CheckpointNotFound "CHECKPOINT_NOT_FOUND" NotFound 404 Never exit 3:
+        "The run has no checkpoint with this name."
+        fix "Check the name with `raftsman job checkpoints`."
 }
 
 impl Reason {

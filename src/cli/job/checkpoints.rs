@@ -18,7 +18,7 @@ use crate::common::output::{Column, Format, Row, Shape, column, print_stderr, pr
 /// `raftsman job steps` shows its run id.
 ///
 /// The table shows the start of each value, and -o json its first 1 KiB. With NAME, -o json and
-/// --raw print the whole value. Exits 2 if the run has no such checkpoint.
+/// --raw print the whole value. Exits 3 if the run has no such checkpoint.
 ///
 /// Examples:
 ///   raftsman job checkpoints 42.0/3

@@ -29,7 +29,7 @@ fn parked_run_is_shown_signalled_and_retried_from_the_start() {
     check(&dev, "job steps order", 0, &format!("`raftsman job checkpoints {job}/0"));
     check(&dev, "job checkpoints --task-id order long --raw", 0, "499\n500");
     check(&dev, "job checkpoints order paid --raw", 6, "is PENDING");
-    check(&dev, "job checkpoints order missing", 2, "missing");
+    check(&dev, "job checkpoints order missing", 3, "missing");
     check(&dev, "job checkpoints order --raw", 2, "needs the name");
 
     for _ in 0..2 {

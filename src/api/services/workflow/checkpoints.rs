@@ -141,8 +141,8 @@ pub(super) async fn list(
     let response = response
         .ok_or_else(|| RpcError::not_applied(Reason::RunNotFound, "the run's checkpoints have expired"))?;
     if let Some(name) = only.filter(|_| response.checkpoints.is_empty()) {
-        let problem = format!("is {name:?}, which is not a checkpoint of the run; omit it to list them");
-        return Err(invalid_argument(vec![FieldError::new("name", problem)]));
+        let problem = format!("the run has no checkpoint {name:?}; omit the name to list its checkpoints");
+        return Err(RpcError::not_applied(Reason::CheckpointNotFound, problem).into());
     }
     Ok(pb::ListCheckpointsResponse { read, ..response })
 }
