@@ -35,7 +35,12 @@ pub(crate) struct CheckpointCommand {
 enum Call {
     /// Run a command unless it has already succeeded in this run, and print its stored output
     ///
-    /// Its standard output may have at most 64 KiB. If it fails, nothing is stored and its exit code is passed on.
+    /// Its standard output may have at most 64 KiB. If it fails, nothing is stored and its exit code is
+    /// passed on.
+    ///
+    /// Example:
+    ///   raftsman job submit sh --payload 'raftsman checkpoint once today -- date' --wait
+    #[command(verbatim_doc_comment)]
     Once {
         /// Name of the checkpoint, which must be unique within the run
         name: String,
@@ -44,6 +49,10 @@ enum Call {
         command: Vec<OsString>,
     },
     /// Replace a cursor
+    ///
+    /// Example:
+    ///   raftsman job submit sh --payload 'raftsman checkpoint save row 500' --wait
+    #[command(verbatim_doc_comment)]
     Save {
         /// Name of the cursor
         name: String,
@@ -52,6 +61,10 @@ enum Call {
         value: OsString,
     },
     /// Print a cursor
+    ///
+    /// Example:
+    ///   raftsman job submit sh --payload 'raftsman checkpoint load row --default 0' --wait
+    #[command(verbatim_doc_comment)]
     Load {
         /// Name of the cursor
         name: String,
@@ -60,6 +73,10 @@ enum Call {
         default: Option<OsString>,
     },
     /// Wait without using a slot or a retry
+    ///
+    /// Example:
+    ///   raftsman job submit sh --payload 'raftsman checkpoint wait pause 1s' --wait
+    #[command(verbatim_doc_comment)]
     Wait {
         /// Name of the checkpoint, which must be unique within the run
         name: String,
@@ -71,6 +88,10 @@ enum Call {
         until: Option<Timestamp>,
     },
     /// Wait for a signal, and print its payload
+    ///
+    /// Example:
+    ///   raftsman job submit sh --payload 'raftsman checkpoint receive packed --timeout 3d'
+    #[command(verbatim_doc_comment)]
     Receive {
         /// Name of the signal
         signal: String,
@@ -85,13 +106,25 @@ enum Call {
         default: Option<OsString>,
     },
     /// End this execution, and start the script again later without using a retry
+    ///
+    /// Example:
+    ///   raftsman job submit sh --payload '[ -e ready ] || raftsman checkpoint snooze 1h'
+    #[command(verbatim_doc_comment)]
     Snooze {
         /// Time until the next execution
         duration: Millis,
     },
     /// Make this execution the last one of its run
+    ///
+    /// Example:
+    ///   raftsman job submit sh --payload 'raftsman checkpoint at-most-once && echo paid' --wait
+    #[command(verbatim_doc_comment)]
     AtMostOnce,
     /// Print an idempotency key that is the same in every execution of the run
+    ///
+    /// Example:
+    ///   raftsman job submit sh --payload 'raftsman checkpoint key charge' --wait
+    #[command(verbatim_doc_comment)]
     Key {
         /// Name of the checkpoint
         name: String,
