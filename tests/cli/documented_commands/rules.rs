@@ -69,6 +69,7 @@ pub(super) struct Workflow {
 const WORKFLOWS: &[(&str, Workflow)] = &[
     ("raftsman job steps", FINISHING),
     ("raftsman job retry 42.0/3 --rerun", FINISHING),
+    ("raftsman job retry 42.0/3 --from-start", FINISHING),
     (
         "raftsman job approve",
         Workflow { steps: "[{name: release, approval: true}]", release_state: "SUSPENDED" },
