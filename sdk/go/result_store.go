@@ -41,7 +41,10 @@ func openResultStore(directory string) (*resultStore, error) {
 	return &resultStore{directory, lock}, nil
 }
 
-func (r *resultStore) close() { r.lock.Close() }
+func (r *resultStore) close() {
+	unlockFile(r.lock)
+	r.lock.Close()
+}
 
 // identity returns the stored identity, and generates one at the first start. Only the same identity can report the stored results.
 func (r *resultStore) identity() (string, error) {

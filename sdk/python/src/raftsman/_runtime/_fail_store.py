@@ -7,10 +7,14 @@ import json
 import logging
 import os
 import stat
+import sys
 from pathlib import Path
 from typing import IO, Any
 
 from ..errors import Rejected
+
+if sys.platform != "win32":  # The directory is not locked on Windows.
+    import fcntl
 
 logger = logging.getLogger("raftsman")
 
@@ -28,7 +32,7 @@ class FailStore:
         for pattern in ("lock", "identity", "*.json", "*.new"):
             for file in self._directory.glob(pattern):
                 _restrict(file, _FILE_MODE)
-        self._lock = _acquire_lock(self._directory / "lock")
+        self._lock, self._pid = _acquire_lock(self._directory / "lock"), os.getpid()
 
     def identity(self, default: str) -> str:
         """Returns the identity that is stored in the directory. If there is none, stores and returns `default`."""
@@ -64,6 +68,9 @@ class FailStore:
 
     def close(self) -> None:
         """Releases the directory for another process."""
+        # Closing the file does not end the lock while a fork has a copy of it. A fork must not end its parent's lock.
+        if sys.platform != "win32" and self._pid == os.getpid() and not self._lock.closed:
+            fcntl.flock(self._lock, fcntl.LOCK_UN)
         self._lock.close()
 
 
@@ -111,11 +118,8 @@ def _write_atomically(file: Path, text: str) -> None:
 def _acquire_lock(file: Path) -> IO[str]:
     lock = _create(file)
     try:
-        import fcntl  # noqa: PLC0415 (Windows has no fcntl, so the directory is not locked there)
-
-        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except ImportError:
-        pass
+        if sys.platform != "win32":
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except OSError:
         lock.close()
         text = f"{file.parent} is locked by another TaskTracker; give each TaskTracker its own results_dir"
