@@ -33,7 +33,7 @@ unexport MAKEFLAGS
 .PHONY: help
 .PHONY: dev demo build test lint fix install setup
 .PHONY: proto package release
-.PHONY: test-slow test-combinations test-upgrade-all test-console test-sdk test-examples test-upgrade test-package test-containers test-monitoring test-git long
+.PHONY: test-slow test-combinations test-upgrade-all test-console test-sdk test-celery test-celery-upstream test-examples test-upgrade test-package test-containers test-monitoring test-git long
 .PHONY: jepsen jepsen-long simulation liveness test-damage failpoints planted soak fuzz fuzz-http
 .PHONY: bench
 .PHONY: jepsen-simulated jepsen-clusters dist clippy test-runner jst fault-binaries simulation-binary hurt
@@ -114,6 +114,12 @@ test-console: $(if $(BINARY),,build) ## test the console in a browser; up to 10 
 test-sdk: $(if $(BINARY),,build) setup ## run the conformance tests on every packaged SDK; 15 min (BINARY=, SDK="go rust")
 	tests/released/binary.sh 11ab109 > /dev/null
 	scripts/test/test-sdk.sh $(or $(BINARY),$(RAFTSMAN)) $(SDK)
+
+test-celery: $(if $(BINARY),,build) ## take workers of each supported Celery version through all scenarios; 15 min (BINARY=)
+	RAFTSMAN_BINARY="$$(realpath $(or $(BINARY),$(RAFTSMAN)))" sdk/python/celery_tests/check.sh --full
+
+test-celery-upstream: $(if $(BINARY),,build) ## download Celery's integration tests, and compare Raftsman with the Redis broker; 30 min (BINARY=)
+	RAFTSMAN_BINARY="$$(realpath $(or $(BINARY),$(RAFTSMAN)))" sdk/python/celery_tests/upstream/run.sh
 
 test-examples: $(if $(BINARY),,build) ## take the Django and Spring Boot examples through faults on PostgreSQL; 2 min (BINARY=, EXAMPLE=django)
 	scripts/test/test-examples.sh $(or $(BINARY),$(RAFTSMAN)) $(EXAMPLE)

@@ -24,6 +24,7 @@ Usage: make bench NAME=<benchmark> [ARGS="<options>"] [BINARY=<raftsman>] [PROFI
   sdk_peers       each SDK against Celery, BullMQ, River or db-scheduler; isolation between node groups; the memory of workers
   workflow_peers  chains and fan-outs against Celery, DBOS, Restate and Temporal
   checkpoints     ten checkpointed steps against Restate and DBOS, side effects after kills, and the memory of a parked run
+  celery_broker   one Celery application on Raftsman against Redis
   sdk_python_cpu  CPU-bound Python jobs in processes against threads
 
 ARGS=--help lists a benchmark's options. Without BINARY, the checkout is built and measured. See benches/README.md.
@@ -67,7 +68,7 @@ case $name in
         fi
         run_cargo bench --bench "$name" -- "$@"
         ;;
-    realistic | versions | restore | second_fan_out | health | sdk_peers | workflow_peers | checkpoints | sdk_python_cpu)
+    realistic | versions | restore | second_fan_out | health | sdk_peers | workflow_peers | checkpoints | celery_broker | sdk_python_cpu)
         script=benches/$name.py
         [ -f "$script" ] || script=benches/$name/run.py
         [ "${1:-}" != --help ] || exec "$script" --help

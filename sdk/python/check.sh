@@ -69,4 +69,5 @@ grep -q "JobClient" "$work/reference/raftsman.html"
 wait "$rules" || { cat "$work/rules"; exit 1; }
 sed -n '/ slowest /,$p' "$work/rules"
 django_tests/check.sh
+CELERY_VERSIONS=5.7.0 celery_tests/check.sh
 echo "Python SDK: ok"

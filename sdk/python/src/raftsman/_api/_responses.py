@@ -21,7 +21,10 @@ _REQUIRED_FIELDS = {
     "POST inputs": "inputs",
     "POST hear": "feedback",
     "POST job-sets/*/declare": "renew_after",
+    "POST job-sets/*/apply": "results",
     "POST jobs": "outcome",
+    "POST jobs/select": "ids",
+    "POST jobs/bulk": "done",
     "POST jobs/*": "results",
     "POST jobs/*/backfill": "exists",
     "POST jobs/*/signal": "run_id",
@@ -29,8 +32,10 @@ _REQUIRED_FIELDS = {
     "POST clients": "client_id",
     "POST calendars/*": "changed",
     "POST groups/*/gates/*": "changed",
+    "GET access/caller": "asked",
     "GET cluster": "feature_level",
     "GET jobs": "jobs",
+    "GET jobs/counts": "total",
     "GET jobs/*": "job",
     "GET jobs/*/result": "done",
     "GET jobs/*/logs": "entries",
@@ -57,7 +62,7 @@ class AttemptFailed(Exception):
 
 def is_complete(request: Request, value: dict[str, Any]) -> bool:
     """Whether the body of a successful response has what the cluster returns for this request."""
-    route = request.target[len("/v1/") :]
+    route = request.target[len("/v1/") :].partition("?")[0]
     if route == "complete":
         return _has_one_outcome_each(value.get("answers"), (request.body or {})["results"])
     if route == "jobs/batch" and request.body:
@@ -121,7 +126,7 @@ def _has_one_outcome_each(outcomes: Any, sent: list[Any]) -> bool:
 
 def _required_field(method: str, route: str) -> str:
     """Without an entry in the table, the field is the one that reads, actions on jobs or other changes have in common."""
-    parts = route.partition("?")[0].split("/")
+    parts = route.split("/")
     pattern = "/".join("*" if index % 2 else part for index, part in enumerate(parts)).replace("/runs/*/", "/")
     return _REQUIRED_FIELDS.get(
         f"{method} {pattern}", "read" if method == "GET" else "outcome" if parts[0] == "jobs" else "committed"

@@ -52,8 +52,12 @@ class JobLogBuffer:
 
     def add_line(self, level: str, text: str) -> None:
         """Appends a line. Does nothing once the buffer is closed."""
+        self.add_line_at(now(), level, text)
+
+    def add_line_at(self, time: str, level: str, text: str) -> None:
+        """Like `add_line`, for a line that was logged earlier."""
         text = truncate_middle(text, LINE_BYTES_MAX)
-        line = {"time": now(), "level": level, "text": text}
+        line = {"time": time, "level": level, "text": text}
         cost, tail_bytes_max = len(text.encode()) + _LINE_OVERHEAD, self._bytes_max // _TAIL_DIVISOR
         with self._lock:
             if self._closed:

@@ -338,12 +338,17 @@ class Session:
         log_buffer = self._reporter.open_log_buffer(push["execution"], self._lines_max)
         fields = {"execution": push["execution"], **{name: self._identity_fields[name] for name in ("node_group", "identity")}}
         open_channel = functools.partial(StepChannel, self._transport, fields)
-        arguments = (push, function, log_buffer, (self._result_max, self._error_max), open_channel)
-        execution = ProcessExecution(self._processes, self.fail, *arguments) if self._processes else Execution(*arguments)
+        execution = self._create_execution(push, function, log_buffer, (self._result_max, self._error_max), open_channel)
         if push.get("run_timeout"):
             execution.timeout_at = time.monotonic() + parse_duration(push["run_timeout"], float("inf"))
         execution.variables = self._variables
         self._running[execution.id] = execution
+        self._run_execution(execution, function)
+
+    def _create_execution(self, *arguments: Any) -> Execution:
+        return ProcessExecution(self._processes, self.fail, *arguments) if self._processes else Execution(*arguments)
+
+    def _run_execution(self, execution: Execution, function: JobFunction) -> None:
         if function.is_async and not self._processes:
             self._loop.submit(execution.run_async(self._on_finished))
         else:

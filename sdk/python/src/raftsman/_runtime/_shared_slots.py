@@ -59,6 +59,12 @@ class SharedSlots:
         self._groups.append(GroupSlots(on_offer_change, self._size))
         return self._groups[-1]
 
+    def remove_group(self, group: GroupSlots) -> None:
+        """Removes a node group whose session has ended, and frees its reservations."""
+        self._groups.remove(group)
+        self._end_limits()
+        self._update_offers()
+
     def resize(self, size: int) -> None:
         """Changes the number of slots, which ends the limits. Running executions may exceed it until they end."""
         if size != self._size:

@@ -1,0 +1,82 @@
+#!/usr/bin/env python3
+"""Compares one Celery application on three JobTrackers and on one Redis with `appendfsync always`.
+
+setup.sh installs Celery and Redis. The output ends with one line of JSON. The exit status is 1 if Raftsman runs fewer tasks per second.
+benches/README.md explains the method.
+"""
+
+import argparse
+import contextlib
+import json
+import os
+import statistics
+import sys
+import tempfile
+from pathlib import Path
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+
+from python_harness import ROOT, SDK
+from python_harness.arguments import executable, positive_int
+from python_harness.cluster import ClusterOptions, running_cluster
+from python_harness.peer_servers import describe_host, reason_to_skip, start_redis
+from python_kit import HOST, Processes, exit_on_signals, reserve_port, run
+from workflow_peers.installation import PYTHON
+
+from celery_broker import COUNTERS_FILE, PROCESSES
+
+APPLICATION = "celery_broker.application"
+TIME_LIMIT_SECONDS = 1800
+
+
+def measure(broker: str, binary: Path, tasks: int) -> dict[str, float]:
+    with contextlib.ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="raftsman-bench-")))
+        if broker == "raftsman":
+            cluster = stack.enter_context(running_cluster(binary, ClusterOptions()))
+            servers, url = cluster.processes, f"raftsman://{cluster.addresses}"
+        else:
+            servers, port = stack.enter_context(Processes(folder)), reserve_port()
+            start_redis(servers, port)
+            url = f"redis://{HOST}:{port}"
+        (folder / COUNTERS_FILE).write_bytes(bytes(8 + tasks + PROCESSES))
+        environment = {name: value for name, value in os.environ.items() if not name.startswith(("RAFTSMAN_", "CELERY_"))}
+        environment.update(CELERY_BROKER_URL=url, PYTHONPATH=f"{SDK}:{ROOT / 'benches'}", PYTHONDONTWRITEBYTECODE="1")
+        command = (PYTHON, "-m", "celery", "-A", APPLICATION, "worker", "--concurrency", PROCESSES)
+        worker = stack.enter_context(Processes(folder)).spawn("worker", *command, env=environment, start_new_session=True)
+        output = run(PYTHON, "-m", APPLICATION, tasks, worker.pid, *servers.pids, cwd=folder, env=environment, timeout_seconds=TIME_LIMIT_SECONDS)
+    return {f"{task} {name}": value for task, figures in json.loads(output).items() for name, value in figures.items()}
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
+    parser.add_argument("binary", type=executable, help="the raftsman binary")
+    parser.add_argument("--rounds", type=positive_int, default=3, help="how often each broker is measured")
+    parser.add_argument("--tasks", type=positive_int, default=2000, help="the number of tasks for each rate, at least 100")
+    arguments = parser.parse_args()
+    if arguments.tasks < 100:
+        parser.error("--tasks must be at least 100")
+    if reason := reason_to_skip("redis-server"):
+        raise SystemExit(reason)
+    exit_on_signals()
+    print(host := describe_host(), flush=True)
+    rounds: dict[str, list[dict[str, float]]] = {"raftsman": [], "redis": []}
+    for number in range(arguments.rounds):
+        for broker in sorted(rounds, reverse=number % 2 == 1):
+            print(f"round {number + 1}: {broker}", flush=True)
+            rounds[broker].append(measure(broker, arguments.binary, arguments.tasks))
+    rounds["ratio"] = [{name: ours[name] / theirs[name] for name in ours} for ours, theirs in zip(*rounds.values(), strict=True)]
+    medians = {
+        name: {column: round(statistics.median(figures[name] for figures in values), 2) for column, values in rounds.items()}
+        for name in rounds["ratio"][0]
+    }
+    missed = [name for name, row in medians.items() if name.endswith("_per_second") and row["ratio"] < 1]
+    for name, row in medians.items():
+        print(f"{name:<26}", *(f"{column} {value:<9}" for column, value in row.items()), "FAILED" if name in missed else "")
+    print(json.dumps({"bench": "celery_broker", "host": host, **medians}))
+    return 1 if missed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,82 @@
+"""The application under test. Its tasks count their starts in Redis, and wait there until a test releases them."""
+
+import os
+import signal
+import time
+from pathlib import Path
+
+from celery import Celery, current_app, shared_task
+from celery.exceptions import Ignore, Reject
+from celery.utils.log import get_task_logger
+
+import raftsman.celery
+
+
+def create_app(folder):
+    created, file, settings = Celery("shop"), folder / "shop_settings.py", {}
+    raftsman.celery.install(created)
+    exec(file.read_text() if file.exists() else "", {}, settings)
+    created.conf.update(settings)
+    return created
+
+
+app = create_app(Path())
+
+
+def count_start(name):
+    return current_app.backend.client.hincrby("starts", name)
+
+
+def act(task, name, ending="return", hold=False):
+    starts = count_start(name)
+    current_app.backend.client.hset("pids", name, os.getpid())
+    while hold and not current_app.backend.client.sismember("released", name):
+        time.sleep(0.05)
+    if ending == "retry" and task.request.retries < 3:
+        raise task.retry(exc=OSError("try again"), countdown=0.1)
+    if ending == "retry tomorrow":
+        raise task.retry(countdown=86_400)
+    if ending == "requeue" and starts < 12:
+        raise Reject("not now", requeue=True)
+    if ending == "replace":
+        task.replace(add.s(1, 2))
+    if starts == 1 or name.startswith("always"):
+        if ending == "raise":
+            get_task_logger(__name__).warning("charging %s", name)
+            raise ValueError("card declined")
+        if ending == "crash":
+            os.kill(os.getpid(), signal.SIGKILL)
+        if error := {"reject": Reject("no"), "ignore": Ignore(), "exit": SystemExit(3)}.get(ending):
+            raise error
+    return name
+
+
+@shared_task(bind=True)
+def early(self, *args, **kwargs):
+    return act(self, *args, **kwargs)
+
+
+@shared_task(bind=True, acks_late=True, reject_on_worker_lost=True)
+def late(self, *args, **kwargs):
+    return act(self, *args, **kwargs)
+
+
+@shared_task
+def add(a, b):
+    return a + b
+
+
+@shared_task
+def length(value):
+    count_start("length")
+    return len(value)
+
+
+@shared_task(bind=True)
+def tick(self):
+    count_start(self.request.id)
+
+
+@shared_task(bind=True, name="shop." + "very_long_" * 8)
+def describe(self):
+    return {**self.request.delivery_info, "tenant": self.request.get("tenant"), "position": count_start("describe")}

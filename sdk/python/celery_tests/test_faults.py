@@ -1,0 +1,167 @@
+"""Workers and JobTrackers that stop, die or freeze."""
+
+import contextlib
+import signal
+import time
+from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime, timedelta, timezone
+
+import pytest
+from celery import chord
+
+from python_kit import is_running, wait_until
+from shop import add, early, late, length
+
+
+@contextlib.contextmanager
+def frozen_cluster(site):
+    try:
+        for node in site.cluster.jobtrackers:
+            node.send_signal(signal.SIGSTOP)
+        yield
+    finally:
+        for node in site.cluster.jobtrackers:
+            node.send_signal(signal.SIGCONT)
+
+
+@pytest.mark.parametrize("how", [pytest.param("killed", marks=pytest.mark.quick), "cold shutdown"])
+def test_a_lost_worker_repeats_only_late_and_prefetched_tasks(site, how):
+    worker = site.worker()
+    lost, repeated, prefetched = site.start_held(early, "early"), site.start_held(late, "late"), early.delay("prefetched")
+    site.wait_for_state(prefetched.id, "EXECUTING")
+    if how == "killed":
+        site.kill(worker)
+    else:
+        worker.send_signal(signal.SIGQUIT)
+        site.processes.wait_for_exit(worker)
+    site.release("early", "late")
+    site.worker(name="w2")
+    assert [site.ended(result.id)["state"] for result in (lost, repeated, prefetched)] == ["DEAD", "SUCCEEDED", "SUCCEEDED"]
+    assert site.ended(lost.id)["outcome_unknown"]
+    assert [site.starts(name) for name in ("early", "late", "prefetched")] == [1, 2, 1]
+
+
+def test_a_warm_shutdown_of_a_minute_repeats_nothing(site):
+    worker = site.worker()
+    running, prefetched = [site.start_held(early, "early"), site.start_held(late, "late")], early.delay("prefetched")
+    site.wait_for_state(prefetched.id, "EXECUTING")
+    worker.terminate()
+    site.worker(name="w2")
+    assert prefetched.get(50) == "prefetched"
+    time.sleep(60)
+    site.release("early", "late")
+    assert site.processes.wait_for_exit(worker) == 0
+    assert [site.job(result.id)["state"] for result in running] == ["SUCCEEDED"] * 2
+    assert [site.starts(name) for name in ("early", "late", "prefetched")] == [1, 1, 1]
+
+
+def test_an_expired_lease_stops_only_late_tasks(site):
+    site.worker()
+    results = [site.start_held(early, "early"), site.start_held(late, "late"), early.delay("prefetched")]
+    site.wait_for_state(results[2].id, "EXECUTING")
+    pids = {name: int(site.redis.hget("pids", name)) for name in ("early", "late")}
+    with frozen_cluster(site):
+        wait_until(lambda: not is_running(pids["late"]), "the late task is stopped")
+        assert is_running(pids["early"]) and not site.starts("prefetched")
+    site.release("early", "late")
+    assert [result.get(50) for result in results] == ["early", "late", "prefetched"]
+    assert [site.starts(name) for name in ("early", "late", "prefetched")] == [1, 2, 1]
+
+
+@pytest.mark.quick
+def test_a_chord_survives_a_leader_kill(site, request):
+    size = 1000 if request.config.getoption("--full") else 100
+    site.worker("-c", "4")
+    parts = [early.s(f"part {number}", hold=number == 0) for number in range(size)]
+
+    def kill_leader():
+        wait_until(lambda: site.redis.hlen("starts") > size // 10)
+        site.cluster.kill_leader()
+        site.release("part 0")
+
+    with ThreadPoolExecutor() as threads:
+        killing = threads.submit(kill_leader)
+        assert chord(parts)(length.s()).get(200) == size
+        killing.result()
+    wait_until(lambda: site.count("succeeded") == size + 1)
+    assert site.redis.hvals("starts") == [b"1"] * (size + 1)
+
+
+def test_delayed_tasks_stay_in_the_cluster_and_survive_its_restart(site):
+    size, cluster = 10_000, site.cluster
+    site.worker("-c", "8")
+
+    def send(numbers, **options):
+        with ThreadPoolExecutor(8) as threads:
+            list(threads.map(lambda number: early.apply_async((number,), ignore_result=True, **options).id, numbers))
+
+    # The delay must outlast the publishing on any host, so a sample measures it.
+    began = time.monotonic()
+    send(range(size // 20), queue="a")
+    delay = 30 + 40 * (time.monotonic() - began)
+    send(range(size), eta=datetime.now(timezone.utc) + timedelta(seconds=delay))
+    assert (site.count("waiting"), site.count("dispatched")) == (size, 0)
+    assert site.app.control.inspect(timeout=30).scheduled() == {"w1@test": []}
+    for number in range(3):
+        cluster.stop(number, signal.SIGKILL)
+    cluster.jobtrackers = [cluster.start(number) for number in range(3)]
+    wait_until(lambda: site.count("succeeded") == size, timeout_seconds=delay + 300, pause_seconds=1)
+    assert site.redis.hvals("starts") == [b"1"] * size
+
+
+def test_an_operator_can_end_a_worker(site):
+    worker = site.worker()
+    [node] = site.cluster.get(f"/v1/nodes?node_group={site.prefix}.celery")["nodes"]
+    site.cluster.command("tasktracker", "drain", node["identity"], "--exit")
+    assert site.processes.wait_for_exit(worker) == 0
+
+
+def test_a_worker_that_returns_after_a_freeze_spoils_no_outcome(site):
+    frozen = site.worker("-c", "1")
+    running, expires = site.start_held(early, "running"), datetime.now(timezone.utc) + timedelta(seconds=40)
+    result = chord([early.s("moved", hold=True).set(task_id="moved", expires=expires), add.s(1, 2)])(length.s())
+    frozen.wait_for_output(r"moved\] received")
+    frozen.send_signal(signal.SIGSTOP)
+    site.worker(name="w2")
+    wait_until(lambda: site.starts("moved"))
+    frozen.send_signal(signal.SIGCONT)
+    wait_until(lambda: datetime.now(timezone.utc) > expires)
+    site.release("running")
+    wait_until(lambda: site.ended(running.id)["dismissed"])
+    site.release("moved")
+    assert (result.get(50), site.starts("moved")) == (2, 1)
+
+
+@pytest.mark.parametrize("pool", ["threads", "solo"])
+def test_no_pool_starts_a_task_during_a_shutdown(site, pool):
+    early.delay("running", hold=True)
+    prefetched = early.delay("prefetched")
+    worker = site.worker("--pool", pool, "-c", "1")
+    wait_until(lambda: site.starts("running"))
+    worker.terminate()
+    worker.wait_for_output("Warm shutdown")
+    site.release("running")
+    assert site.processes.wait_for_exit(worker) == 0
+    assert (site.job(prefetched.id)["state"], site.starts("prefetched"), site.count("succeeded")) == ("READY", 0, 1)
+
+
+def test_a_slow_mark_does_not_reach_the_time_limit(site):
+    worker = site.worker("-c", "1")
+    site.start_held(early, "running")
+    limited = early.apply_async(("limited",), time_limit=4)
+    worker.wait_for_output(rf"{limited.id}\] received")
+    with frozen_cluster(site):
+        site.release("running")
+        worker.wait_for_output("did not confirm its start")
+    assert "TimeLimitExceeded" not in site.ended(limited.id).get("error", "")
+
+
+def test_a_chain_outlasts_an_outage_that_exceeds_the_request_timeout(site):
+    result = (early.s("first", hold=True) | length.s())()
+    site.configure("broker_url += '&request_timeout=5'\nbroker_connection_timeout = 1")
+    site.worker()
+    wait_until(lambda: site.starts("first"))
+    with frozen_cluster(site):
+        site.release("first")
+        time.sleep(30)
+    assert result.get(50) == len("first")

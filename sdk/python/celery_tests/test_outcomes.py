@@ -1,0 +1,88 @@
+"""Every way in which a task can end also ends its run, with the true outcome."""
+
+import json
+
+import pytest
+
+from python_kit import wait_until
+from shop import add, early, late
+
+#: For each ending: the run's state and a part of its result or error, with early and with late acknowledgement.
+ENDINGS = {
+    "return": [("SUCCEEDED", "return")] * 2,
+    "raise": [("DEAD", "ValueError: card declined")] * 2,
+    "ignore": [("SUCCEEDED", "ignored")] * 2,
+    "replace": [("SUCCEEDED", "replaced by job")] * 2,
+    "retry tomorrow": [("SUCCEEDED", "retried as job")] * 2,
+    "reject": [("DEAD", "Reject")] * 2,
+    "requeue": [("DEAD", "Reject"), ("SUCCEEDED", "requeue")],
+}
+
+
+@pytest.mark.parametrize("pool", [pytest.param("prefork", marks=pytest.mark.quick), "threads", "solo"])
+def test_each_ending_of_a_task(site, pool):
+    site.worker("--pool", pool)
+    for ending, expectations in ENDINGS.items():
+        for task, (state, text) in zip((early, late), expectations):
+            run = site.ended(task.delay(f"{task.name} {ending}", ending).id)
+            assert (run["state"], run["outcome_unknown"]) == (state, False), run
+            assert text in run.get("error", "") + run.get("result", "")
+    wait_until(lambda: site.count("executing") == 0)
+
+
+def test_a_lost_or_timed_out_process(site):
+    site.worker()
+    lost, repeated = early.delay("lost", "crash"), late.delay("repeated", "crash")
+    run = site.ended(lost.id)
+    assert run["outcome_unknown"] and "WorkerLostError" in run["error"]
+    assert repeated.get(50) == "repeated"
+    assert site.ended(early.delay("exit", "exit").id)["state"] == "DEAD"
+    for task in (early, late):
+        for limit in ("time_limit", "soft_time_limit"):
+            run = site.ended(task.apply_async(("slow",), {"hold": True}, **{limit: 2}).id)
+            assert run["state"] == "DEAD" and "TimeLimitExceeded" in run["error"]
+    assert (site.starts("lost"), site.starts("repeated"), site.count("executing")) == (1, 2, 0)
+
+
+def test_messages_that_cannot_run(site):
+    site.worker()
+    assert "NotRegistered" in site.ended(site.app.send_task("shop.missing").id)["error"]
+    assert "ContentDisallowed" in site.ended(add.apply_async((1, 2), serializer="pickle").id)["error"]
+    assert "invalid ETA" in site.ended(add.apply_async((1, 2), eta="soon").id)["error"]
+    with site.app.producer_or_acquire() as producer:
+        encoding = {"content_type": "application/json", "content_encoding": "utf-8"}
+        producer.publish("[", "celery", headers={"task": add.name, "id": "garbled"}, **encoding)
+    assert "DecodeError" in site.ended("garbled")["error"]
+    site.cluster.command("job", "submit", "echo", "--task-id", "foreign", "-g", f"{site.prefix}.celery")
+    assert "not a Celery message" in site.ended("foreign")["error"]
+    expired = add.apply_async((1, 2), countdown=0.2, expires=0.1)
+    assert (site.ended(expired.id)["state"], expired.state) == ("CANCELLED", "REVOKED")
+
+
+@pytest.mark.quick
+def test_retries_raise_no_alarm(site):
+    site.worker()
+    assert late.delay("flaky", "retry").get(50) == "flaky"
+    wait_until(lambda: site.count("succeeded") == 4)
+    assert (site.starts("flaky"), site.alarms()) == (4, set())
+
+
+def test_a_failure_notifies_and_can_be_retried(site, webhook):
+    site.worker()
+    result = early.delay("order", "raise")
+    run = site.ended(result.id)
+    assert site.job(result.id)["spec"]["kind"] == "shop.early"
+    assert run["error"].startswith("ValueError: card declined\nTraceback") and "shop.py" in run["error"]
+    assert "charging order" in json.dumps(site.cluster.get(f"/v1/jobs/{run['job_id']}/logs"))
+    wait_until(lambda: any(all(text in body for text in (site.prefix, "card declined", "shop.py")) for body in webhook.bodies))
+    site.operate("retry", result.id)
+    site.wait_for_state(result.id, "SUCCEEDED")
+    assert site.app.backend.get_task_meta(result.id, cache=False)["result"] == "order"
+
+
+def test_a_task_that_always_crashes_ends(site):
+    site.configure("worker_lost_wait = 0.1")
+    site.worker()
+    result = late.delay("always", "crash")
+    wait_until(lambda: site.count("dead"), timeout_seconds=200, pause_seconds=0.5)
+    assert "after 10 attempts: WorkerLostError" in site.ended(result.id)["error"]

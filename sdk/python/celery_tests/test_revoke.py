@@ -1,0 +1,82 @@
+"""Revokes through Celery and cancellations through Raftsman, in each state of a task."""
+
+import pytest
+from celery import chord
+from celery.exceptions import ChordError, TaskRevokedError
+
+from python_kit import wait_until
+from shop import add, early, late, length
+
+
+@pytest.mark.quick
+def test_a_task_revoked_without_workers_never_starts(site):
+    result = early.delay("revoked")
+    result.revoke()
+    with pytest.raises(TaskRevokedError):
+        result.get(50)
+    site.worker("-c", "1")
+    assert add.delay(1, 2).get(50) == 3
+    assert (site.starts("revoked"), site.job(result.id)["state"]) == (0, "CANCELLED")
+
+
+@pytest.mark.parametrize("task", [early, late], ids=["early", "late"])
+@pytest.mark.parametrize("through", ["celery", "raftsman"])
+def test_delayed_prefetched_and_running_tasks_become_revoked(site, task, through):
+    site.worker("-c", "1")
+    running, prefetched = site.start_held(task, "running"), task.delay("prefetched")
+    site.wait_for_state(prefetched.id, "EXECUTING")
+    for result in (prefetched, running, task.apply_async(("delayed",), countdown=86_400)):
+        if through == "celery":
+            result.revoke(terminate=True)
+        else:
+            site.operate("cancel", result.id)
+        with pytest.raises(TaskRevokedError):
+            result.get(50)
+        assert site.ended(result.id)["state"] == "CANCELLED"
+        if result is prefetched:
+            assert running.state == "PENDING"
+    assert add.delay(1, 2).get(50) == 3
+    assert site.redis.hgetall("starts") == {b"running": b"1"}
+
+
+def test_a_plain_revoke_lets_a_task_finish_but_not_retry(site):
+    site.worker()
+    finishing, retrying = site.start_held(early, "finishing"), site.start_held(late, "retrying", "retry tomorrow")
+    site.app.control.revoke([finishing.id, retrying.id], reply=True, timeout=30)
+    site.release("finishing", "retrying")
+    assert site.ended(finishing.id)["state"] == "SUCCEEDED"
+    assert site.ended(f"{retrying.id}~1")["state"] == "CANCELLED"
+
+
+def test_a_revoke_finds_a_retry_whose_first_job_is_gone(site):
+    site.worker()
+    result = late.delay("retrying", "retry tomorrow")
+    site.cluster.command("job", "delete", site.ended(result.id)["job_id"])
+    result.revoke()
+    assert site.job(f"{result.id}~1")["state"] == "CANCELLED"
+
+
+def test_a_cancelled_part_fails_its_chord_once_with_several_workers(site):
+    result = chord([add.s(1, 2), early.s("part").set(task_id="part")])(length.s())
+    site.operate("cancel", "part")
+    site.worker()
+    site.worker(name="w2")
+    with pytest.raises((ChordError, TaskRevokedError)):
+        result.get(50)
+    later = early.apply_async(("later",), countdown=86_400)
+    site.operate("cancel", later.id)
+    wait_until(lambda: later.state == "REVOKED" and site.count("executing") == 0)
+    jobs = site.cluster.get(f"/v1/jobs?node_group={site.prefix}.celery&kind=celery.raftsman_revoke_cancelled")["jobs"]
+    assert sum(int(site.cluster.get(f"/v1/jobs/{job['job_id']}/result")["run"]["result"]) for job in jobs) == 2
+    assert not site.redis.hgetall("starts")
+
+
+def test_the_thread_pool_does_not_start_a_cancelled_task(site):
+    site.worker("--pool", "threads", "-c", "1")
+    site.start_held(early, "running")
+    prefetched = early.delay("prefetched")
+    site.wait_for_state(prefetched.id, "EXECUTING")
+    site.operate("cancel", prefetched.id)
+    assert site.ended(prefetched.id)["state"] == "CANCELLED"
+    site.release("running")
+    assert (add.delay(1, 2).get(50), site.starts("prefetched")) == (3, 0)

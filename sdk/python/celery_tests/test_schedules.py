@@ -1,0 +1,118 @@
+"""`celery raftsman sync`."""
+
+import json
+import random
+import sys
+from datetime import datetime, timedelta, timezone
+
+import pytest
+from celery.beat import BeatLazyFunc
+from celery.schedules import crontab, schedule
+
+from python_kit import wait_until
+from raftsman.celery._beat._entries import NotExpressible, definition
+from raftsman.celery._cluster import cluster_at
+from shop import add, early
+
+TICK = "beat_schedule = {'tick': {'task': 'shop.tick', 'schedule': 1}}\n"
+
+
+def convert(site, **entry):
+    return definition(site.app, cluster_at(site.url), "entry", {"task": "shop.tick", "schedule": 5, **entry})
+
+
+@pytest.mark.quick
+def test_schedules_fire_once_without_beat_and_are_pruned(site):
+    site.configure(TICK)
+    site.worker()
+    site.worker(name="w2")
+    assert "created    tick" in site.celery("raftsman", "sync")
+    assert "unchanged  tick" in site.celery("raftsman", "sync")
+    wait_until(lambda: site.redis.hlen("starts") >= 3)
+    site.configure()
+    assert "pruned     tick" in site.celery("raftsman", "sync")
+    site.ended("tick")
+    assert site.redis.hvals("starts") == [b"1"] * site.count("succeeded")
+
+
+def test_beat_sends_only_the_entries_that_are_not_synced(site):
+    site.configure(TICK + "beat_schedule['rest'] = {'task': 'shop.early', 'args': ['rest'], 'schedule': 1, 'relative': True}")
+    assert "skipped    rest: a relative interval" in site.celery("raftsman", "sync", status=3)
+    site.worker()
+    beat = site.spawn("beat", "beat", "-l", "info")
+    wait_until(lambda: site.starts("rest") >= 3)
+    assert "due task tick" not in beat.output()
+    site.celery("raftsman", "sync", "--remove")
+    beat.wait_for_output("due task tick")
+
+
+def test_a_dry_run_an_invalid_entry_and_a_purge_change_no_schedule(site):
+    site.configure(TICK.replace("1}", "3600}"))
+    site.celery("raftsman", "sync")
+    site.configure(TICK.replace("'tick'", "'new'"))
+    assert "pruned     tick" in site.celery("raftsman", "sync", "--dry-run")
+    for bad in ("'hourly'", "0"):
+        site.configure(TICK.replace("'tick'", "'new'") + f"beat_schedule['bad'] = {{'task': 'shop.tick', 'schedule': {bad}}}")
+        assert "invalid    bad" in site.celery("raftsman", "sync", status=1)
+    add.delay(1, 2)
+    add.apply_async((1, 2), countdown=3600)
+    assert site.app.control.purge() == 2
+    jobs = site.cluster.get(f"/v1/jobs?node_group={site.prefix}.celery")["jobs"]
+    assert [(job["spec"]["task_id"], job["state"]) for job in jobs] == [("tick", "WAITING")]
+
+
+@pytest.mark.quick
+def test_inexact_entries_are_reported(site, monkeypatch):
+    for reason, entry in {
+        "both the day": {"schedule": crontab(0, 0, "mon", "1-7")},
+        "own times": {"schedule": type("Sunrise", (schedule,), {})(5)},
+        "own clock": {"schedule": crontab(nowfun=datetime.now)},
+        "BeatLazyFunc": {"args": [BeatLazyFunc(datetime.now)]},
+        "'link'": {"options": {"link": add.s(1)}},
+        "'countdown'": {"options": {"countdown": 3}},
+        "number of seconds": {"options": {"expires": datetime.now()}},
+        "through an exchange": {"options": {"exchange": "feeds", "routing_key": "news"}},
+    }.items():
+        with pytest.raises(NotExpressible, match=reason):
+            convert(site, **entry)
+    monkeypatch.setitem(sys.modules, "django_celery_beat", sys)
+    with pytest.raises(NotExpressible, match="django-celery-beat"):
+        convert(site)
+
+
+@pytest.mark.quick
+def test_routes_and_options_apply(site):
+    site.configure("task_routes = {'shop.*': {'queue': 'a'}}\ntimezone = 'Asia/Shanghai'\nbeat_cron_starting_deadline = 90")
+    job = convert(site, schedule=crontab("*/15", "9-17", "mon-fri"), options={"expires": 30, "priority": 2})
+    assert job["cron"] == {"expression": "*/15 9-17 * * 1-5", "time_zone": "Asia/Shanghai"}
+    assert (job["misfire"], job["misfire_after"]) == ({"skip": {}}, "90000ms")
+    assert (job["node_group"], job["start_deadline"], job["priority"]) == (f"{site.prefix}.a", "30000ms", 102)
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_a_crontab_has_the_same_times_in_the_cluster(site, seed):
+    choose = random.Random(seed).choice
+    day = choose(["day_of_week", "day_of_month"])
+    fields = ["*", "*/2", "*/3", "*/5", "1-6/2", "5-2", "3", "1,2,6"]
+    cron = crontab(choose([*fields, "*/45"]), choose(fields), month_of_year=choose(fields), **{day: choose(fields)})
+    expression, time = convert(site, schedule=cron)["cron"]["expression"], datetime(2031, 1, 30, tzinfo=timezone.utc)
+    preview = json.loads(
+        site.cluster.command("cron", "preview", expression, "--after", time.isoformat(), "-n", "100", "-o", "json")
+    )
+    assert len(preview) == 100
+    for occurrence in preview:
+        cron.nowfun = lambda time=time: time
+        time += cron.remaining_estimate(time)
+        assert datetime.fromisoformat(occurrence["time"]) - time == timedelta(), expression
+
+
+def test_a_prefetched_run_expires_without_ending_its_schedule(site):
+    site.configure(TICK + "beat_schedule['tick']['options'] = {'expires': 2}")
+    worker = site.worker("-c", "1")
+    site.start_held(early, "running")
+    site.celery("raftsman", "sync")
+    first = worker.wait_for_output(r"shop.tick\[(.*)\] received")[1]
+    wait_until(lambda: site.count("skipped"), pause_seconds=0.2)
+    site.release("running")
+    wait_until(lambda: site.redis.hlen("starts") > 3)
+    assert (site.app.AsyncResult(first).state, site.starts(first)) == ("REVOKED", 0)

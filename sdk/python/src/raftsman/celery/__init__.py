@@ -1,0 +1,35 @@
+"""Runs a Celery application on Raftsman. It needs the extra `raftsman[celery]`, and `docs/celery.md` is its guide.
+
+    app = Celery("shop", broker="raftsman://n1:5870,n2:5870,n3:5870")
+    raftsman.celery.install(app)
+
+The tasks, the `celery worker` command and the result backend stay as they are.
+"""
+
+from __future__ import annotations
+
+from celery import Celery, signals
+from kombu.transport import TRANSPORT_ALIASES
+
+from ._apps import installed_apps
+from ._beat._job_set import skip_synced_entries
+from ._broker._transport import Transport
+from ._cluster import SCHEME
+from ._messages import MessageTooLarge
+from ._worker._steps import add_worker_steps
+
+__all__ = ["MessageTooLarge", "install"]
+
+# The `celery` command imports this package, so `celery --broker URL inspect ping` needs no application.
+TRANSPORT_ALIASES[SCHEME] = f"{Transport.__module__}:Transport"
+
+
+def install(app: Celery) -> None:
+    """Lets `app` use a `raftsman://` broker URL. With any other URL, the application behaves as before.
+
+    Call it in the module that creates the application. It reads no settings and opens no connection.
+    """
+    signals.beat_init.connect(skip_synced_entries)
+    if app not in installed_apps:
+        installed_apps.add(app)
+        add_worker_steps(app)

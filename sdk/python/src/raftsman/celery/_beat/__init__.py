@@ -1,0 +1,1 @@
+"""Turns `beat_schedule` into a job set."""

@@ -1,0 +1,1 @@
+"""The kombu transport: queues are node groups, and messages are jobs."""

@@ -1,0 +1,125 @@
+"""Celery's remote control. A command is a broadcast job, and each worker's reply is the result of its child."""
+
+from __future__ import annotations
+
+import contextlib
+import contextvars
+import time
+import zlib
+from collections.abc import Iterator
+from typing import Any
+
+from celery import Celery
+from celery.utils.functional import maybe_list
+from kombu import serialization
+from kombu.utils import json
+
+from ..._api._operation import get
+from ..._encoding._serialization import decode_field
+from ..._runtime._job_function import RESULT_BYTES_MAX
+from ..._support._ids import new_id
+from .._cluster import Cluster, fit_name
+from .._messages import Message, to_job
+from . import _queues
+
+#: A worker that is missing or lost must neither fail the command nor raise an alarm. The deadline is below the default of
+#: `alarms.no_tasktracker_after`.
+_STEP = {"name": "workers", "broadcast": True, "optional": True, "tolerate": -1, "at_most_once": True, "start_deadline": "15s"}
+_REPLY_POLL = "50ms"
+
+# kombu sends a command or a reply in the same thread as the related call, but on another connection.
+_sent: contextvars.ContextVar[Replies | None] = contextvars.ContextVar("raftsman_command", default=None)
+_outgoing: contextvars.ContextVar[list[bytes] | None] = contextvars.ContextVar("raftsman_reply", default=None)
+
+
+def is_command_exchange(name: str) -> bool:
+    """Whether a fanout exchange carries commands."""
+    return name.endswith(".pidbox") and not is_reply_exchange(name)
+
+
+def is_reply_exchange(name: str) -> bool:
+    """Whether an exchange carries the replies to commands."""
+    return name.startswith("reply.") and name.endswith(".pidbox")
+
+
+def mailbox_labels(queue: str) -> dict[str, str]:
+    """Returns the labels by which a command reaches only the worker with this control queue."""
+    return {"mailbox": fit_name(queue)}
+
+
+def send_command(app: Celery, cluster: Cluster, exchange: str, message: Message) -> None:
+    """Broadcasts a command. A revoke for all workers also cancels the jobs, so that it lasts."""
+    command, job = _decode_own(message), to_job(cluster, exchange, message)
+    destination, kind = command.get("destination") or [], fit_name(command["method"])
+    if kind in ("revoke", "terminate") and not destination and not command.get("pattern"):
+        _queues.revoke(app, cluster, maybe_list(command["arguments"].get("task_id")) or [])
+    labels = mailbox_labels(f"{destination[0]}.{exchange}") if len(destination) == 1 else {}
+    job.update(task_id=new_id(), kind=kind, steps=[{**_STEP, "kind": kind, "labels": labels}], notify={"on_failure": False})
+    job_id = cluster.submit(job)["job_id"]
+    if command.get("ticket"):
+        _sent.set(Replies(cluster, job_id))
+
+
+def take_replies() -> Replies | None:
+    """Returns the replies to this thread's latest command."""
+    replies = _sent.get()
+    _sent.set(None)
+    return replies
+
+
+class Replies:
+    """The replies to one command that have not been read."""
+
+    def __init__(self, cluster: Cluster, job_id: str) -> None:
+        self._cluster, self._job_id = cluster, job_id
+        self._seen: set[str] = set()
+        self._unread: list[str] = []
+        self._is_complete = False
+
+    def next(self, timeout: float | None) -> Message | None:
+        """Returns `None` after the timeout, or as soon as every worker has finished."""
+        deadline = time.monotonic() + (float("inf") if timeout is None else timeout)
+        while True:
+            while self._unread:
+                if data := decode_field(self._cluster.call(get("jobs", self._unread.pop(), "result"))["run"], "result"):
+                    envelope, _, body = zlib.decompress(data).partition(b"\n")
+                    return {**json.loads(envelope), "body": body, "properties": {"delivery_tag": None}}
+            if self._is_complete or time.monotonic() >= deadline:
+                return None
+            self._is_complete = self._cluster.call(get("jobs", self._job_id, "result", timeout=_REPLY_POLL))["done"]
+            path = ("jobs", self._job_id, "runs", "0", "children")
+            children = self._cluster.list_all("children", *path, step=_STEP["name"], filter="SUCCEEDED")
+            self._unread = [child["job_id"] for child in children if child["job_id"] not in self._seen]
+            self._seen.update(self._unread)
+
+
+@contextlib.contextmanager
+def capture_reply(results: list[bytes]) -> Iterator[None]:
+    """Appends the reply that this thread publishes while it handles a command."""
+    token = _outgoing.set(results)
+    try:
+        yield
+    finally:
+        _outgoing.reset(token)
+
+
+def send_reply(app: Celery, message: Message) -> None:
+    """Replaces a reply that exceeds the size of a result by an error, in the form of Celery's own."""
+    data = _encode_reply(message)
+    if len(data) > RESULT_BYTES_MAX:
+        problem = f"the compressed reply has {len(data)} bytes, but at most {RESULT_BYTES_MAX} are allowed; use the console"
+        errors = {worker: {"error": problem} for worker in _decode_own(message)}
+        data = _encode_reply({**message, "body": serialization.dumps(errors, app.conf.task_serializer)[2]})
+    if (results := _outgoing.get()) is not None:
+        results.append(data)
+
+
+def _encode_reply(message: Message) -> bytes:
+    body = message["body"].encode() if isinstance(message["body"], str) else message["body"]
+    return zlib.compress(json.dumps({**message, "body": None, "properties": None}).encode() + b"\n" + body)
+
+
+def _decode_own(message: Message) -> dict[str, Any]:
+    """Decodes a message that this process has just encoded."""
+    content_type = message["content-type"]
+    return dict(serialization.loads(message["body"], content_type, message["content-encoding"], accept=[content_type]))

@@ -1,0 +1,51 @@
+"""Passes work from the sessions' threads to the thread that consumes messages."""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import socket
+from typing import Callable
+
+
+class Inbox:
+    """A queue of calls, with a socket that wakes an event loop."""
+
+    def __init__(self) -> None:
+        self._calls: collections.deque[Callable[[], None]] = collections.deque()
+        self.reader, self._writer = socket.socketpair()
+        self._writer.setblocking(False)
+        self._is_signalled = False
+
+    def put(self, call: Callable[[], None]) -> None:
+        """It may be called from any thread."""
+        self._calls.append(call)
+        self._signal()
+
+    def run(self, timeout: float | None = 0) -> bool:
+        """Waits for calls, and makes those that are queued. Returns false after the timeout."""
+        if self.reader.gettimeout() != timeout:
+            self.reader.settimeout(timeout)
+        try:
+            self.reader.recv(4096)
+        except (BlockingIOError, socket.timeout):
+            return False
+        self._is_signalled = False
+        try:
+            for _ in range(len(self._calls)):
+                self._calls.popleft()()
+        finally:
+            if self._calls:
+                self._signal()
+        return True
+
+    def close(self) -> None:
+        """Later calls are never made."""
+        self.reader.close()
+        self._writer.close()
+
+    def _signal(self) -> None:
+        if not self._is_signalled:
+            self._is_signalled = True
+            with contextlib.suppress(OSError):
+                self._writer.send(b".")

@@ -1,0 +1,195 @@
+"""A TaskTracker session whose executions are handed to kombu's consumers instead of a job function."""
+
+from __future__ import annotations
+
+import base64
+import logging
+import threading
+from typing import Any, Callable
+
+from ..._api._operation import post
+from ..._api._request import Request
+from ..._api._transport import RequestAborted
+from ..._encoding._time_format import now
+from ..._runtime._event_loop import JobLoop
+from ..._runtime._execution import Execution, StopCause
+from ..._runtime._job_function import JobFunction
+from ..._runtime._job_log import truncate_middle
+from ..._runtime._session import Resources, Session
+from ..._runtime._shared_slots import SharedSlots
+from ..._runtime._worker_pool import WorkerPool
+from ...errors import RaftsmanError
+from .._cluster import Cluster
+
+logger = logging.getLogger("raftsman")
+
+#: The reason of a stop request for an execution that the cluster has already taken back.
+_RECLAIMED = "reclaimed"
+_ANY_KIND: dict[str | None, JobFunction] = {None: JobFunction(lambda: None, None, False, ())}
+
+
+class Delivery(Execution):
+    """The execution of one message. Any thread may end it, and only the first ending counts."""
+
+    def __init__(self, session: QueueSession, push: dict[str, Any], *arguments: Any) -> None:
+        super().__init__(push, *arguments)
+        self.session, self.push = session, push
+        #: Guards the ending. It is reentrant, because Celery shuts down inside signal handlers.
+        self.lock = session.lock
+        self.is_template = self.is_ending = False
+        #: Set when the hooks of a task take over. Acknowledgements then do not end the execution.
+        self.is_task = False
+        self.on_stop: Callable[[StopCause, str, float], None] | None = None
+        self.on_kill: Callable[[], None] | None = None
+        #: Whether the consumer may have begun the work.
+        self.is_started = False
+        self._return_reason = ""
+
+    @property
+    def claim(self) -> dict[str, str]:
+        """The fields that identify this execution in a request."""
+        return self._channel.execution_fields
+
+    def mark_started(self) -> None:
+        """Records the start of the work, which can be long after the dispatch."""
+        self.is_started, self._start_time = True, now()
+
+    def succeed(self, result: str | bytes = b"") -> None:
+        """Ends the run as SUCCEEDED."""
+        data = truncate_middle(result, self._limits[0]).encode() if isinstance(result, str) else result
+        self._end({"action": "EXECUTE_SUCCESS", "result_base64": base64.b64encode(data).decode()})
+
+    def fail(self, error: str, action: str = "EXECUTE_EXCEPTION") -> None:
+        """Ends the run as DEAD, or as CANCELLED if its job was cancelled."""
+        self._end({"action": action, "error": truncate_middle(error, self._limits[1])})
+
+    def give_back(self) -> None:
+        """Returns the run to the cluster. That counts as an attempt if the work has started."""
+        self._end({"action": "EXECUTE_EXCEPTION"}, "INTERRUPTED" if self.is_started else "NO_SLOT")
+
+    def requeue(self) -> None:
+        """Delivers the message again. A snooze, unlike a return, does not pause the dispatch of other messages."""
+        snooze = Request("POST", "/v1/checkpoints/write", {**self.claim, "snooze": "0ms"})
+        self.end_after(lambda: self.session.cluster.call(snooze), lambda: self.fail("requeued", "EXECUTE_LATER"))
+
+    def dismiss_if_dead(self, reason: str) -> None:
+        """Takes the run out of the dead queue as soon as the cluster can be reached."""
+        job_id, _, number = self.run_id.partition("/")
+        request = post("jobs", job_id, "runs", number, "dismiss", body={"reason": reason})
+
+        def run() -> None:
+            try:
+                self.session.cluster.transport.send(request, None, self.session.has_ended)
+            except (RaftsmanError, RequestAborted) as error:
+                logger.warning("cannot dismiss run %s, although %s: %r", self.run_id, reason, error)
+
+        self.session.threads.submit(run)
+
+    def end_after(self, call: Callable[[], object], end: Callable[[], None]) -> None:
+        """Calls the cluster without blocking the consumer, and then ends the execution."""
+
+        def run() -> None:
+            try:
+                call()
+            except RaftsmanError as error:
+                logger.warning("cannot end run %s, so it returns to the cluster: %s", self.run_id, error)
+                self.give_back()
+            else:
+                end()
+
+        self.is_ending = True
+        self.session.threads.submit(run)
+
+    def stop(self, cause: StopCause, reason: str, grace: float) -> None:
+        """The session repeats a request for as long as it applies."""
+        cause = StopCause.CUT_OFF if reason == _RECLAIMED else cause
+        with self.lock:
+            if self.on_stop:
+                self.on_stop(cause, reason, grace)
+            elif not self.is_started:
+                self.give_back()
+
+    def kill(self) -> None:
+        """Called at `kill_at`."""
+        with self.lock:
+            self.kill_at = float("inf")
+            if self.on_kill:
+                self.on_kill()
+
+    @property
+    def was_interrupted(self) -> bool:
+        """Whether the execution goes back to the cluster."""
+        return bool(self._return_reason)
+
+    @property
+    def return_reason(self) -> str:
+        """The reason with which it goes back."""
+        return self._return_reason
+
+    def _end(self, outcome: dict[str, Any], return_reason: str = "") -> None:
+        with self.lock:
+            if not self.has_ended:
+                self._return_reason, self.on_stop, self.on_kill = return_reason, None, None
+                self.session._on_finished(self, self._result_message(outcome, self._start_time))
+
+
+class QueueSession(Session):
+    """Consumes one node group. Its threads send the heartbeats, also while Celery's main thread is blocked."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        identity_fields: dict[str, str],
+        *,
+        labels: dict[str, str],
+        slots: SharedSlots | None,
+        capacity: Callable[[], int],
+        on_delivery: Callable[[Delivery], None],
+    ) -> None:
+        self.cluster, self.node_group, self.threads = cluster, identity_fields["node_group"], WorkerPool("raftsman-celery")
+        self._capacity, self._on_delivery = capacity, on_delivery
+        self.has_ended, self.is_cancelled = threading.Event(), False
+        super().__init__(
+            cluster.transport,
+            identity_fields,
+            _ANY_KIND,
+            Resources(self.threads, JobLoop(None), None, slots, [self], {}),
+            on_connected=lambda: None,
+            concurrency=capacity(),
+            labels=labels,
+            blocked_max=capacity(),
+            fail_store=None,
+            drain_timeout=float("inf"),
+        )
+        self.lock = self._changed
+
+    def run(self) -> None:
+        """Polls until the session has drained or failed."""
+        try:
+            super().run()
+        finally:
+            if self._slots and self._group:
+                with self.lock:
+                    self._slots.remove_group(self._group)
+            self.threads.close()
+            self.has_ended.set()
+
+    def cancel(self) -> None:
+        """Ends the session after its last delivery, at the consumer's own request."""
+        self.is_cancelled = True
+        self.drain()
+
+    def deliveries(self) -> list[Delivery]:
+        """Returns the deliveries that have not ended."""
+        with self.lock:
+            return [execution for execution in self._running.values() if isinstance(execution, Delivery)]
+
+    def _usable_slots(self) -> int:
+        return self._capacity()
+
+    def _create_execution(self, *arguments: Any) -> Execution:
+        return Delivery(self, *arguments)
+
+    def _run_execution(self, execution: Execution, function: JobFunction) -> None:  # noqa: ARG002
+        assert isinstance(execution, Delivery)
+        self._on_delivery(execution)

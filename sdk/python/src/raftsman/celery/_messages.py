@@ -1,0 +1,117 @@
+"""Converts between kombu's messages and jobs.
+
+The body is the payload, which only a worker decodes. The headers and the properties are two params that hold JSON.
+Waiting jobs outlive a release, so this format must stay readable.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import uuid
+from datetime import datetime, timedelta, timezone
+from typing import Any
+
+from celery import Celery
+from celery.utils.time import maybe_iso8601, maybe_make_aware
+from kombu import compression, serialization
+from kombu.exceptions import EncodeError
+from kombu.utils import json
+
+from .._encoding._serialization import decode_field, encode_field
+from .._encoding._time_format import format_timestamp
+from ._cluster import Cluster, fit_name
+
+#: A message in the form of kombu's virtual transports.
+Message = dict[str, Any]
+
+HEADERS, PROPERTIES = "celery.headers", "celery.properties"
+_BODY_BYTES_MAX, _PARAMS_BYTES_MAX = 1 << 20, 64 << 10
+#: The options of `apply_async` that a template supports, apart from routing and encoding.
+TEMPLATE_OPTIONS = ("time_limit", "soft_time_limit", "shadow", "ignore_result", "argsrepr", "kwargsrepr")
+_RUN_NAMESPACE = uuid.UUID("0b6f6a53-51c4-4f0e-8a39-6d1c7be2a0f4")
+
+
+class MessageTooLarge(EncodeError):
+    """The message exceeds a size limit, and was not sent."""
+
+
+def to_job(cluster: Cluster, queue: str, message: Message) -> dict[str, Any]:
+    """Returns the API's `Job` without a task id. Raises `MessageTooLarge`."""
+    headers, properties, body = message["headers"], message["properties"], message["body"]
+    name = str(headers.get("task") or "message")
+    data = body.encode() if isinstance(body, str) else bytes(body)
+    params = {HEADERS: json.dumps(headers), PROPERTIES: json.dumps({**properties, "encoding": message["content-encoding"]})}
+    params_bytes = sum(len(key) + len(value) for key, value in params.items())
+    for part, size, limit in (("arguments", len(data), _BODY_BYTES_MAX), ("headers", params_bytes, _PARAMS_BYTES_MAX)):
+        if size > limit:
+            fix = "store large data elsewhere, and pass a reference to it"
+            raise MessageTooLarge(f"the {part} of {name} have {size} bytes, but at most {limit} are allowed; {fix}")
+    job = {
+        "node_group": cluster.node_group(queue),
+        "kind": fit_name(name),
+        "content_type": message["content-type"] or "",
+        "params": params,
+        "priority": cluster.priority(properties.get("priority")),
+        **encode_field("payload", data),
+    }
+    if eta := _future_eta(headers):
+        job["trigger_time"] = format_timestamp(eta + timedelta(microseconds=999))
+    return job
+
+
+def from_job(job: dict[str, Any]) -> Message:
+    """Returns the message of a dispatched or stored job. Raises `ValueError` if it holds none."""
+    try:
+        headers, properties = (dict(json.loads(job["params"][name])) for name in (HEADERS, PROPERTIES))
+        delivery_info = {**properties["delivery_info"], "redelivered": job.get("attempt", 1) > 1}
+    except (KeyError, TypeError, ValueError):
+        raise ValueError("the job is not a Celery message; send it with Celery, or to another node group") from None
+    properties.update(delivery_tag=job.get("execution"), delivery_info=delivery_info)
+    if _future_eta(headers):  # An operator has triggered the job, or this host's clock is behind.
+        headers["eta"] = datetime.now(timezone.utc).isoformat()
+    return {
+        "body": decode_field(job, "payload"),
+        "content-type": job.get("content_type"),
+        "content-encoding": properties.pop("encoding", None),
+        "headers": headers,
+        "properties": properties,
+    }
+
+
+def template(app: Celery, name: str, args: Any, kwargs: Any, options: dict[str, Any]) -> Message:
+    """Returns a task's message without a Celery id, for a job that the cluster starts. Equal calls give equal messages."""
+    known = {option: options[option] for option in TEMPLATE_OPTIONS if options.get(option) is not None}
+    headers, _, body, _ = app.amqp.as_task_v2(None, name, args, kwargs, origin="raftsman", **known)
+    headers.update(options.get("headers") or {})
+    content_type, encoding, data = serialization.dumps(body, options.get("serializer") or app.conf.task_serializer)
+    if method := options.get("compression") or app.conf.task_compression:
+        data, headers["compression"] = compression.compress(data, method)
+    route = {"exchange": "", "routing_key": options["routing_key"]}
+    properties = {"priority": options.get("priority"), "delivery_info": route}
+    return {
+        "body": data,
+        "content-type": content_type,
+        "content-encoding": encoding,
+        "headers": headers,
+        "properties": properties,
+    }
+
+
+def is_template(message: Message) -> bool:
+    """Whether each run of the job needs its own Celery id."""
+    return "task" in message["headers"] and message["headers"].get("id") is None
+
+
+def assign_id(message: Message, push: dict[str, Any]) -> None:
+    """Gives a template the id and the deadline of its run. The scheduled time distinguishes the runs of different clusters."""
+    celery_id = str(uuid.uuid5(_RUN_NAMESPACE, f"{push['node_group']} {push['run_id']} {push.get('planned_time')}"))
+    message["headers"].update(id=celery_id, root_id=celery_id, expires=push.get("deadline"))
+    message["properties"]["correlation_id"] = celery_id
+
+
+def _future_eta(headers: dict[str, Any]) -> datetime | None:
+    if headers.get("eta"):
+        with contextlib.suppress(AttributeError, TypeError, ValueError, OverflowError):  # The worker reports an invalid ETA.
+            eta: datetime = maybe_make_aware(maybe_iso8601(headers["eta"]))
+            return eta if eta > datetime.now(timezone.utc) else None
+    return None

@@ -1,0 +1,126 @@
+"""Revokes the tasks whose jobs were cancelled before a worker received them, so that no result or chord waits forever.
+
+Every worker watches its queues. On finding such jobs, it submits a task that handles a range of end times. The latest of these
+tasks records where the next range begins, and an idempotency key lets only one worker submit its successor.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import logging
+import threading
+from collections.abc import Iterator
+from typing import Any
+
+from celery import Celery, signals
+from celery.app.task import Context, Task
+from kombu import Message as KombuMessage
+from kombu.exceptions import ContentDisallowed, DecodeError
+from kombu.serialization import prepare_accept_content
+
+from ..._api._operation import get, post
+from ..._support._throttled_log import ThrottledLog
+from ...errors import NotFound, RaftsmanError
+from .._cluster import Cluster, cluster_at
+from .._messages import HEADERS, from_job, template, to_job
+
+logger = logging.getLogger("raftsman")
+
+#: Celery hides tasks with this prefix from its lists.
+TASK_NAME = "celery.raftsman_revoke_cancelled"
+_INTERVAL = 2.0
+#: The task runs before the others, and outlasts an outage of the result backend.
+_JOB_OPTIONS = {"task_id": TASK_NAME, "priority": -1000, "retry": {"retries_max": 10, "exponential": {"initial": "2s"}}}
+
+
+def register_task(app: Celery) -> None:
+    """Adds the task to a worker's application."""
+
+    def revoke_cancelled(queue: str, since: str | None, until: str) -> int:
+        cluster = cluster_at(app.conf.broker_read_url)
+        return sum(_revoke(app, cluster, job["job_id"]) for job in _cancelled_jobs(cluster, queue, since, until))
+
+    app.task(name=TASK_NAME, base=Task, acks_late=True, rate_limit=0, ignore_result=True, shared=False, lazy=False)(
+        revoke_cancelled
+    )
+
+
+class CancellationWatch:
+    """A thread that makes one read per queue and interval while nothing is cancelled."""
+
+    def __init__(self, app: Celery, cluster: Cluster) -> None:
+        self._app, self._cluster = app, cluster
+        self._stopped, self._log = threading.Event(), ThrottledLog()
+        #: The number of cancelled runs of each queue that need no further action, and the time up to which that is known.
+        self._handled: dict[str, tuple[int, str]] = {}
+        threading.Thread(target=self._run, name="raftsman-cancellations", daemon=True).start()
+
+    def stop(self) -> None:
+        """The thread ends after its current request."""
+        self._stopped.set()
+
+    def _run(self) -> None:
+        while not self._stopped.wait(_INTERVAL):
+            for queue in list(self._app.amqp.queues.consume_from.values()):
+                if not queue.exchange or queue.exchange.type != "fanout":
+                    self._watch(queue.name)
+
+    def _watch(self, queue: str) -> None:
+        try:
+            response = self._cluster.call(get("jobs", "counts", node_group=self._cluster.node_group(queue)))
+            count, now = int(response["total"]["cancelled"]), response["read"]["time"]
+            handled, since = self._handled.get(queue, (0, ""))
+            if count == handled or self._check(queue, since, now):
+                self._handled[queue] = (count, now)
+        except RaftsmanError as error:
+            if error.reason != "IDEMPOTENCY_MISMATCH":
+                self._log.warn("cannot check for cancelled tasks, retrying: %s", error)
+
+    def _check(self, queue: str, since: str, now: str) -> bool:
+        """Returns whether nothing is left to do. More runs can still end at `now`, so a range excludes that time."""
+        cluster, group = self._cluster, self._cluster.node_group(queue)
+        previous = cluster.find_job(group, TASK_NAME)
+        if previous and not previous.get("end_time"):
+            return False
+        start = max(since, previous["spec"]["params"].get("until", "") if previous else "") or None
+        if not any(_cancelled_jobs(cluster, queue, start, None)):
+            return True
+        message = template(self._app, TASK_NAME, (queue, start, now), {}, {"routing_key": queue, "ignore_result": True})
+        job = {**to_job(cluster, queue, message), **_JOB_OPTIONS}
+        job["params"]["until"] = now
+        key = hashlib.sha256(f"{TASK_NAME} {group} {previous['job_id'] if previous else now[:16]}".encode()).hexdigest()
+        cluster.call(post("jobs", body=job, request_id=key))
+        return False
+
+
+def _cancelled_jobs(cluster: Cluster, queue: str, since: str | None, until: str | None) -> Iterator[dict[str, Any]]:
+    filters = {"node_group": cluster.node_group(queue), "end_time.from_time": since, "end_time.to_time": until}
+    for job in cluster.list_all("jobs", "jobs", queue="FINISHED", states="CANCELLED", **filters):
+        attempts = job["run"].get("attempts") or [{}]
+        is_known_to_celery = attempts[-1].get("action") == "EXECUTE_EXCEPTION"
+        if HEADERS in job["spec"].get("params", {}) and not is_known_to_celery:
+            yield job
+
+
+def _revoke(app: Celery, cluster: Cluster, job_id: str) -> bool:
+    try:
+        job = cluster.call(get("jobs", job_id))["job"]
+        fields = from_job(job["spec"])
+    except (NotFound, ValueError):
+        return False
+    request = Context(fields["headers"], delivery_info=fields["properties"]["delivery_info"])
+    task = app.tasks.get(request.get("task"))
+    backend = (task or app).backend
+    if job["state"] != "CANCELLED" or request.id is None:  # It has been retried, or is a schedule.
+        return False
+    try:
+        accept = prepare_accept_content(app.conf.accept_content)
+        encoding = {"content_type": fields["content-type"], "content_encoding": fields["content-encoding"]}
+        args, kwargs, canvas = KombuMessage(fields["body"], headers=fields["headers"], accept=accept, **encoding).decode()
+        request.update(canvas or {}, args=args, kwargs=kwargs)
+    except (ContentDisallowed, DecodeError, TypeError, ValueError) as error:
+        logger.warning("cannot decode the cancelled job %s, so no chord is notified: %s", job_id, error)
+    backend.mark_as_revoked(request.id, "revoked", request=request, store_result=not request.get("ignore_result"))
+    if task:
+        signals.task_revoked.send(task, request=request, terminated=False, signum=None, expired=False)
+    return True

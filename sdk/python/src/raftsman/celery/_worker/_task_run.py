@@ -1,0 +1,232 @@
+"""Holds the execution of a task from its receipt to its end, and reports its true outcome.
+
+Celery's acknowledgement cannot end the execution: it comes before the task starts, or also after a failure.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+import re
+import signal
+import time
+from typing import Any, Callable
+
+from billiard.einfo import ExceptionWithTraceback
+from celery.concurrency import prefork
+from celery.exceptions import Ignore, Reject, Retry, Terminated
+from celery.utils.functional import noop
+from celery.utils.saferepr import saferepr
+from celery.utils.serialization import get_pickled_exception
+from celery.worker import state
+
+from ..._runtime._execution import StopCause
+from .._apps import is_raftsman_url
+from .._broker import _queues
+from .._broker._inbox import Inbox
+from .._broker._session import Delivery
+from ._child import Mark, Report, run_task
+
+logger = logging.getLogger("raftsman")
+
+#: Celery would requeue a task forever if it always kills its process or reaches its time limit.
+_ATTEMPTS_MAX = 10
+#: Alarms show only the start of an error, so the frames of Celery's tracer are left out.
+_TRACER_FRAME = re.compile(r'^  File ".*/celery/app/trace\.py".*\n(?:    .*\n)*', re.MULTILINE)
+
+
+class TaskRun:
+    """The session's threads call `_on_stop` and `_on_kill` with the delivery's lock. Celery calls the other methods."""
+
+    def __init__(self, request: Any, inbox: Inbox, pool: Any) -> None:
+        self._request, self._inbox, self._pool_time_limit = request, inbox, pool.options.get("timeout")
+        self._terminate_process = pool.terminate_job if isinstance(pool, prefork.TaskPool) else None
+        self._delivery: Delivery = request.message.delivery
+        #: Whether Celery has stored REVOKED, and why.
+        self._revoked_as = ""
+        self._is_cancelled = self._was_cut_off = self._wants_requeue = False
+        #: Why the task's process is being stopped, and the signal that it has received.
+        self._stop_cause: StopCause | None = None
+        self._signal, self._grace = 0, 0.0
+        with self._delivery.lock:
+            self._delivery.is_task, self._delivery.is_started = True, False
+            self._delivery.on_stop, self._delivery.on_kill = self._on_stop, self._on_kill
+
+    def start(self, apply_async: Callable[..., Any], trace: Any, args: Any, **options: Any) -> Any:
+        """Passes the task to the pool."""
+        request, cluster = self._request, self._delivery.session.cluster
+        on_return, on_error = options["callback"], options["error_callback"]
+
+        def on_end(value: Any) -> None:
+            if value is not None:
+                self._finish(value if isinstance(value, Report) else Report(error=value), on_return, on_error)
+
+        # The hard time limit is already running during the mark, and must not fail a task that has not started.
+        timeout = min(cluster.timeout, (options.get("timeout") or self._pool_time_limit or math.inf) / 2)
+        mark = None if request.task.acks_late else Mark(cluster.url, self._delivery.claim, timeout)
+        arguments: tuple[Any, ...] = (mark, request.id, trace, *args)
+        options.update(callback=on_end, error_callback=on_end)
+        if not self._terminate_process:  # The thread pool has its own queue, in which a task has not started yet.
+            return apply_async(lambda: run_task(*arguments) if self._begin() else None, **options)
+        if self._begin():
+            return apply_async(run_task, arguments, **options)
+        return apply_async(noop, callback=noop)  # The end of a call releases Celery's slot.
+
+    def _begin(self) -> bool:
+        """Returns whether the task may still start."""
+        delivery = self._delivery
+        if self._is_cancelled:
+            self._announce_revoked()
+        with delivery.lock:
+            if not (delivery.has_ended or delivery.is_ending):
+                if state.should_stop is None and state.should_terminate is None:
+                    delivery.mark_started()
+                    return True
+                delivery.give_back()
+        self._forget()
+        return False
+
+    def on_revoked(self, reason: str) -> None:
+        """A started task keeps its execution until its process has stopped."""
+        self._revoked_as = reason
+        if not self._delivery.is_started:
+            self._end_as_revoked()
+
+    def on_rejected(self, requeue: bool) -> None:
+        """Celery rejects a task after a failure, or before its start if its ETA is invalid."""
+        self._wants_requeue = requeue
+        if not self._delivery.is_started:
+            if requeue:
+                self._delivery.requeue()
+            else:
+                self._delivery.fail("the worker rejected the task before it started; see the worker's log")
+
+    def _on_stop(self, cause: StopCause, reason: str, grace: float) -> None:
+        delivery, was_cancelled = self._delivery, self._is_cancelled
+        self._is_cancelled |= cause is StopCause.TERMINATED
+        self._was_cut_off |= cause is StopCause.CUT_OFF
+        if not delivery.is_started:
+            if not self._is_cancelled and not delivery.is_ending:
+                delivery.give_back()
+            elif not was_cancelled:
+                self._inbox.put(self._announce_revoked)
+            return
+        # No other worker will repeat a task that is acknowledged early, so it may finish without a lease.
+        may_finish = reason == _queues.REVOKE_REASON or (cause is StopCause.CUT_OFF and not self._request.task.acks_late)
+        if not may_finish and self._stop_cause is None:
+            self._stop_cause, self._grace, delivery.kill_at = cause, grace, 0.0
+
+    def _on_kill(self) -> None:
+        """It does not rely on the main thread, which is blocked during a warm shutdown."""
+        if not self._terminate_process or self._stop_cause is None:
+            return
+        if self._request.worker_pid is None:
+            self._delivery.kill_at = 0.0
+            return
+        self._signal = signal.SIGKILL if self._signal else signal.SIGTERM
+        self._terminate_process(self._request.worker_pid, self._signal)
+        if self._signal == signal.SIGTERM:
+            self._delivery.kill_at = time.monotonic() + self._grace
+
+    def _announce_revoked(self) -> None:
+        if not (self._revoked_as or self._delivery.has_ended):
+            signum = self._signal or None
+            self._request._announce_revoked("terminated" if signum else "revoked", bool(signum), signum, False)
+
+    def _forget(self) -> None:
+        """Removes the request from Celery's lists, which may already hold a redelivery with the same id."""
+        state.reserved_requests.discard(self._request)
+        state.active_requests.discard(self._request)
+        if state.requests.get(self._request.id) is self._request:
+            del state.requests[self._request.id]
+
+    def _finish(self, report: Report, on_return: Callable[[Any], None], on_error: Callable[[Any], None]) -> None:
+        delivery = self._delivery
+        with delivery.lock:
+            delivery.on_kill = None  # The process may now get another task.
+        for line in report.lines:
+            delivery.log_buffer.add_line_at(line["time"], line["level"], line["text"])
+        was_stopped = bool(report.error and self._signal)
+        if report.not_started:
+            logger.warning(
+                "task %s returns to the cluster, which did not confirm its start: %s", self._request, report.not_started
+            )
+            delivery.is_started = False
+        if report.not_started or (was_stopped and self._stop_cause in (StopCause.CUT_OFF, StopCause.DRAINING)):
+            self._forget()
+            delivery.give_back()
+            return
+        try:
+            with _queues.record_successors(self._request.id, report.successors):
+                if was_stopped:
+                    self._announce_revoked()
+                elif report.error:
+                    on_error(report.error)
+                else:
+                    on_return(report.traced)
+        finally:
+            self._report(report)
+
+    def _report(self, report: Report) -> None:
+        delivery = self._delivery
+        has_failed, value = (True, report.error) if report.error else report.traced[:2]
+        if not has_failed:
+            self._succeed(value or "")
+            return
+        error = get_pickled_exception(
+            value.exception.exc if isinstance(value.exception, ExceptionWithTraceback) else value.exception
+        )
+        traceback = _TRACER_FRAME.sub("", value.traceback)
+        description = f"{_summary(error)}\n{traceback}"
+        if report.error and self._stop_cause is StopCause.TIMED_OUT:
+            delivery.fail(StopCause.TIMED_OUT.value)
+        elif self._revoked_as:
+            self._end_as_revoked()
+        elif self._wants_requeue and isinstance(error, Reject):
+            delivery.requeue()
+        elif self._wants_requeue and delivery.push["attempt"] >= _ATTEMPTS_MAX:
+            delivery.fail(f"the task is not requeued after {delivery.push['attempt']} attempts: {description}")
+        elif self._wants_requeue or (report.error and self._request._already_cancelled) or isinstance(error, Terminated):
+            delivery.give_back()
+        elif isinstance(error, Ignore):
+            self._end_with_successors("replaced by job" if report.successors else "ignored or replaced", report.successors)
+        elif report.successors and (isinstance(error, Retry) or report.error):
+            delivery.log_buffer.add_line("WARN", description)
+            self._end_with_successors("retried as job", report.successors)
+        elif isinstance(error, Retry) and not is_raftsman_url(self._request.app.conf.broker_write_url):
+            self._succeed("retried on another broker")
+        else:
+            delivery.log_buffer.add_line("ERROR", traceback)  # A notification shows the last lines of the log.
+            # After the mark, the cluster takes an exception for an unknown outcome. That is true only of a lost process.
+            is_known = not self._request.task.acks_late and not report.error
+            delivery.fail(description, "EXECUTE_LATER" if is_known else "EXECUTE_EXCEPTION")
+
+    def _end_with_successors(self, outcome: str, job_ids: list[str]) -> None:
+        delivery, result = self._delivery, f"{outcome} {', '.join(job_ids)}".strip()
+        if self._is_cancelled:
+            cluster = delivery.session.cluster
+            delivery.end_after(lambda: [_queues.cancel(cluster, job_id) for job_id in job_ids], lambda: delivery.succeed(result))
+        else:
+            self._succeed(result)
+
+    def _succeed(self, result: str) -> None:
+        self._delivery.succeed(result)
+        if self._was_cut_off:  # Nobody must retry the run if the cluster has ended it with an unknown outcome in the meantime.
+            self._delivery.dismiss_if_dead("the task succeeded after its worker had lost contact with the cluster")
+
+    def _end_as_revoked(self) -> None:
+        delivery, error = self._delivery, f"TaskRevokedError: {self._revoked_as}"
+        if self._is_cancelled or delivery.has_ended:
+            delivery.fail(error)
+        elif delivery.is_template:  # Cancelling the job would end its schedule.
+            delivery.fail(error, "EXECUTE_FAILED")
+        else:
+            cluster = delivery.session.cluster
+            delivery.end_after(lambda: _queues.cancel(cluster, delivery.push["job_id"]), lambda: delivery.fail(error))
+
+
+def _summary(error: BaseException) -> str:
+    try:
+        return f"{type(error).__name__}: {error}"
+    except Exception:
+        return str(saferepr(error))
