@@ -7,7 +7,7 @@ from kombu.exceptions import OperationalError
 
 from python_kit import reserve_address, wait_until
 from raftsman.celery import MessageTooLarge
-from shop import add, describe, early, length
+from shop import add, describe, early, late, length
 
 
 @pytest.mark.quick
@@ -88,3 +88,13 @@ def test_an_unreachable_cluster_fails_in_the_caller(site):
     site.configure(f"broker_url = 'raftsman://{reserve_address()}'\nbroker_connection_timeout = 0.2")
     with pytest.raises(OperationalError, match="no response"):
         add.delay(1, 2)
+
+
+def test_task_protocol_1(site):
+    site.configure("task_protocol = 1")
+    site.worker()
+    delayed = add.apply_async((1, 2), countdown=86_400)
+    assert (site.job(delayed.id)["spec"]["kind"], site.job(delayed.id)["state"]) == ("shop.add", "WAITING")
+    assert (late.s("flaky", "retry") | length.s())().get(50) == len("flaky")
+    site.operate("cancel", delayed.id)
+    wait_until(lambda: delayed.state == "REVOKED")

@@ -12,7 +12,6 @@ import shop
     ("code", "advice"),
     [
         ("result_backend = 'rpc://'", "use Redis or a database"),
-        ("task_protocol = 1", "protocol 2"),
         ("broker_use_ssl = True", "ca_file"),
         ("broker_transport_options = {'global_keyprefix': 'x'}", "prefix such as"),
         ("broker_url += '&timeout=1'", "unknown option 'timeout'"),

@@ -41,8 +41,6 @@ def _problems(app: Celery) -> Iterator[str]:
         yield f"Celery {celery.__version__} is not supported; install Celery {versions}"
     if str(app.backend_cls or app.conf.result_backend).startswith("rpc"):
         yield "the result backend rpc:// is not supported; use Redis or a database (db+postgresql://...)"
-    if app.conf.task_protocol != 2:
-        yield f"task_protocol = {app.conf.task_protocol!r} is not supported; remove it to use protocol 2"
     if app.conf.broker_use_ssl:
         yield "broker_use_ssl is not supported; remove it, and add ?ca_file=FILE or ?tls=require to the broker URL"
     if (app.conf.broker_transport_options or {}).get("global_keyprefix"):

@@ -1,6 +1,6 @@
 """Converts between kombu's messages and jobs.
 
-The body is the payload, which only a worker decodes. The headers and the properties are two params that hold JSON.
+The body is the payload, which the cluster never decodes. The headers and the properties are two params that hold JSON.
 Waiting jobs outlive a release, so this format must stay readable.
 """
 
@@ -11,10 +11,11 @@ import uuid
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
+import kombu
 from celery import Celery
 from celery.utils.time import maybe_iso8601, maybe_make_aware
 from kombu import compression, serialization
-from kombu.exceptions import EncodeError
+from kombu.exceptions import ContentDisallowed, DecodeError, EncodeError
 from kombu.utils import json
 
 from .._encoding._serialization import decode_field, encode_field
@@ -76,6 +77,24 @@ def from_job(job: dict[str, Any]) -> Message:
         "headers": headers,
         "properties": properties,
     }
+
+
+def decode(app: Celery, message: Message) -> Any:
+    """Returns the body, or `None` if it is invalid or not among the application's `accept_content`."""
+    accept = serialization.prepare_accept_content(app.conf.accept_content)
+    encoding = {"content_type": message["content-type"], "content_encoding": message["content-encoding"]}
+    try:
+        return kombu.Message(message["body"], headers=message["headers"], accept=accept, **encoding).decode()
+    except (ContentDisallowed, DecodeError):
+        return None
+
+
+def add_missing_headers(app: Celery, message: Message) -> None:
+    """Task protocol 1 has the name, id and ETA only in the body. Workers also accept them in the headers."""
+    if "task" not in message["headers"] and (celery_id := message["properties"].get("correlation_id")):
+        body = decode(app, message)
+        if isinstance(body, dict) and body.get("id") == celery_id and {"task", "args"} <= body.keys():
+            message["headers"] = {**message["headers"], **{name: body.get(name) for name in ("task", "id", "eta")}}
 
 
 def template(app: Celery, name: str, args: Any, kwargs: Any, options: dict[str, Any]) -> Message:

@@ -11,7 +11,7 @@ from kombu.exceptions import OperationalError
 from kombu.transport import virtual
 
 from .._cluster import broker_errors
-from .._messages import Message, assign_id, from_job, is_template
+from .._messages import Message, add_missing_headers, assign_id, from_job, is_template
 from . import _control, _queues
 from ._session import Delivery, QueueSession
 
@@ -72,6 +72,7 @@ class Channel(virtual.Channel):
         """Returns once the cluster has committed the message."""
         app, cluster = self.connection.app, self.connection.cluster
         message["properties"]["delivery_info"].update(exchange=exchange, routing_key=routing_key)
+        add_missing_headers(app, message)
         with broker_errors():
             if not exchange:
                 _queues.publish(cluster, routing_key, message)

@@ -14,15 +14,12 @@ from typing import Any
 
 from celery import Celery, signals
 from celery.app.task import Context, Task
-from kombu import Message as KombuMessage
-from kombu.exceptions import ContentDisallowed, DecodeError
-from kombu.serialization import prepare_accept_content
 
 from ..._api._operation import get, post
 from ..._support._throttled_log import ThrottledLog
 from ...errors import NotFound, RaftsmanError
 from .._cluster import Cluster, cluster_at
-from .._messages import HEADERS, from_job, template, to_job
+from .._messages import HEADERS, decode, from_job, template, to_job
 
 logger = logging.getLogger("raftsman")
 
@@ -113,13 +110,13 @@ def _revoke(app: Celery, cluster: Cluster, job_id: str) -> bool:
     backend = (task or app).backend
     if job["state"] != "CANCELLED" or request.id is None:  # It has been retried, or is a schedule.
         return False
-    try:
-        accept = prepare_accept_content(app.conf.accept_content)
-        encoding = {"content_type": fields["content-type"], "content_encoding": fields["content-encoding"]}
-        args, kwargs, canvas = KombuMessage(fields["body"], headers=fields["headers"], accept=accept, **encoding).decode()
-        request.update(canvas or {}, args=args, kwargs=kwargs)
-    except (ContentDisallowed, DecodeError, TypeError, ValueError) as error:
-        logger.warning("cannot decode the cancelled job %s, so no chord is notified: %s", job_id, error)
+    body = decode(app, fields)
+    if isinstance(body, (list, tuple)) and len(body) == 3:
+        request.update(body[2] or {}, args=body[0], kwargs=body[1])
+    elif isinstance(body, dict):
+        request.update(body)
+    else:
+        logger.warning("cannot decode the cancelled job %s, so no chord is notified", job_id)
     backend.mark_as_revoked(request.id, "revoked", request=request, store_result=not request.get("ignore_result"))
     if task:
         signals.task_revoked.send(task, request=request, terminated=False, signum=None, expired=False)
