@@ -25,9 +25,12 @@ pub(super) fn next_runs(
         // The end of an earlier run can have made this one ready, so the row is read again.
         if let Some(active) = change.active_run(run)?
             && may_have_continued(&active, change.now(), missed)
-            && leads_to_protected_work(change, run)?
         {
-            protect(change, active.extension.child.as_ref().map_or(run, |link| link.root))?;
+            let is_protected = leads_to_protected_work(change, run)?;
+            // Any job may have set the mark after its signal, so a restore for review holds every signal wait.
+            if is_protected || missed == MissedPolicy::Hold {
+                protect(change, active.extension.child.as_ref().map_or(run, |link| link.root), is_protected)?;
+            }
         }
         next = Some(RunId { number: run.number + 1, ..run });
     }
@@ -73,12 +76,12 @@ fn leads_to_protected_work(change: &Change<'_>, run: RunId) -> Result<bool, Base
     Ok(false)
 }
 
-fn protect(change: &mut Change<'_>, root: RunId) -> Result<(), BaseError> {
+fn protect(change: &mut Change<'_>, root: RunId, stops_periodic: bool) -> Result<(), BaseError> {
     let (Some(active), Some(job)) = (change.active_run(root)?, change.job(root.job)?) else { return Ok(()) };
     if active.stop.is_some() || suspension::is_suspended(change, root.job, &active)? {
         Ok(())
     } else if job.spec.is_periodic() && !job.spec.is_on_demand() {
-        stop_workflow(change, root)
+        if stops_periodic { stop_workflow(change, root) } else { Ok(()) }
     } else {
         hold::suspend_job(change, root.job, &job)
     }

@@ -1,10 +1,11 @@
 //! At-most-once runs, by the job's option and by an execution's mark.
 
-use raftsman_domain::{Action, JobSpec, RetryPolicy, RunId, Step};
+use raftsman_domain::{Action, JobSpec, Millis, RetryPolicy, RunId, Step};
 
 use super::{Operation, assert_rejected, every_minute, signal_step, wait};
+use crate::lifecycle::run_summary::RunResult;
 use crate::schema::reply::Push;
-use crate::schema::row::FinalState;
+use crate::schema::row::{FinalState, HistoryRow};
 use crate::schema::workflow::StepChoices;
 use crate::tests::workflows::{Fixture, job, operation, plain_job, step};
 use crate::{Command, MissedPolicy};
@@ -41,6 +42,17 @@ fn at_most_once_run_starts_again_only_for_an_operator() {
             it.retry(run, StepChoices::default());
             it.only_push();
         }
+    }
+}
+
+#[test]
+fn alarms_learn_that_the_outcome_of_an_exception_is_unknown() {
+    for (mut it, _, push) in protected_executions() {
+        it.complete(&push, Action::ExecuteException);
+        let mut ended = HistoryRow::clone(&it.ended(push.run));
+        ended.attempts[0].error = "killed".into();
+        let Some(RunResult::Failure(error)) = RunResult::of(&ended, None) else { panic!("{ended:?}") };
+        assert!(error.starts_with("the outcome is unknown"), "{error}");
     }
 }
 
@@ -82,4 +94,16 @@ fn restore_holds_at_most_once_work_behind_a_signal_that_may_be_sent_again() {
         it.run(Command::Resume(operation(run.job)));
         it.start("pay");
     }
+}
+
+#[test]
+fn restore_with_hold_starts_no_run_that_waited_for_a_signal() {
+    let (mut it, run, push) = Fixture::executing(plain_job("a"));
+    it.park(&push, "paid", Operation::Receive { signal: "paid".into(), timeout: Millis::from_secs(30) });
+    it.restore_after(1, MissedPolicy::Hold);
+    it.wait(60);
+    assert_eq!(it.dispatch(), []);
+    it.run(Command::Resume(operation(run.job)));
+    it.wait(1);
+    it.only_push();
 }
