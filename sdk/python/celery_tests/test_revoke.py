@@ -80,3 +80,14 @@ def test_the_thread_pool_does_not_start_a_cancelled_task(site):
     assert site.ended(prefetched.id)["state"] == "CANCELLED"
     site.release("running")
     assert (add.delay(1, 2).get(50), site.starts("prefetched")) == (3, 0)
+
+
+def test_a_failing_backend_does_not_end_the_worker_at_a_cancellation(site):
+    worker = site.worker("-c", "1")
+    running, prefetched = site.start_held(early, "running"), early.delay("prefetched")
+    worker.wait_for_output(rf"{prefetched.id}\] received")
+    site.redis.sadd(site.app.backend.get_key_for_task(prefetched.id), "a value of the wrong type")
+    site.operate("cancel", prefetched.id)
+    worker.wait_for_output("cannot store that task")
+    site.release("running")
+    assert (running.get(50), add.delay(1, 2).get(50), site.starts("prefetched")) == ("running", 3, 0)

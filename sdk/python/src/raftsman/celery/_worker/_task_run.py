@@ -131,7 +131,10 @@ class TaskRun:
     def _announce_revoked(self) -> None:
         if not (self._revoked_as or self._delivery.has_ended):
             signum = self._signal or None
-            self._request._announce_revoked("terminated" if signum else "revoked", bool(signum), signum, False)
+            try:
+                self._request._announce_revoked("terminated" if signum else "revoked", bool(signum), signum, False)
+            except Exception:  # An outage of the result backend must not end the worker's event loop.
+                logger.exception("cannot store that task %s is revoked", self._request)
 
     def _forget(self) -> None:
         """Removes the request from Celery's lists, which may already hold a redelivery with the same id."""
