@@ -48,7 +48,7 @@ def mailbox_labels(queue: str) -> dict[str, str]:
 
 
 def send_command(app: Celery, cluster: Cluster, exchange: str, message: Message) -> None:
-    """Broadcasts a command. A revoke for all workers also cancels the jobs, so that it lasts."""
+    """Broadcasts a command. A revoke for all workers also cancels the jobs, so that it survives restarts."""
     command, job = _decode_own(message), to_job(cluster, exchange, message)
     destination, kind = command.get("destination") or [], fit_name(command["method"])
     if kind in ("revoke", "terminate") and not destination and not command.get("pattern"):
