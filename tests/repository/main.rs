@@ -4,6 +4,7 @@ mod architecture;
 mod docs;
 mod monitoring;
 mod old_names;
+mod version;
 
 use std::fs;
 use std::path::{Path, PathBuf};
