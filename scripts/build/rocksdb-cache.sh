@@ -37,7 +37,7 @@ seldom='^rocksdb/((options|table/(adaptive|cuckoo|plain)|test_util|tools|trace_r
 '|util/(auto_tune|io_dispatcher|ribbon))'
 checksum=rocksdb/util/crc32c.cc
 # It grows when this script makes another library of the same sources.
-recipe=3
+recipe=4
 # On macOS, fsync leaves data in the drive's cache. RocksDB uses F_FULLFSYNC only with this definition, which its package omits.
 case $compiler in
     *-darwin*) recipe=$recipe-fullfsync; export CXXFLAGS="${CXXFLAGS:-} -DHAVE_FULLFSYNC" ;;
@@ -120,8 +120,10 @@ compile_parts() {
     # shellcheck disable=SC2016
     { seq "$parts"; echo seldom; } | (cd "$(cat "$scratch/directory")" && xargs -P "$(getconf _NPROCESSORS_ONLN)" -I '{}' sh -c '
         level=-O2; [ "{}" != seldom ] || level=-O0
-        "$0" $(cat "$1/flags") "$level" -w -c "$1/part-{}.cc" -o "$1/part-{}.o" && echo "rocksdb-cache: part {} of $2 compiled" >&2
-        ' "$cxx" "$scratch" "$parts") || fail "RocksDB could not be compiled; the reason is above"
+        "$0" $(cat "$1/flags") "$level" -include "$3" -w -c "$1/part-{}.cc" -o "$1/part-{}.o" \
+            && echo "rocksdb-cache: part {} of $2 compiled" >&2
+        ' "$cxx" "$scratch" "$parts" "$root/scripts/build/rocksdb-symbol-versions.h") \
+        || fail "RocksDB could not be compiled; the reason is above"
     compile_checksum || fail "RocksDB's checksum could not be compiled; the reason is above"
     # Of what several parts have, the first one counts, and that is never one that was not optimised, or is for some processors only.
     # One word a part, on purpose.
