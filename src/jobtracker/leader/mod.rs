@@ -27,7 +27,6 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use slow_entries::EntryTimeline;
-use term::{InFlightEntry, LeaderState};
 
 pub use admission::controller::{
     AdmissionControl, AdmissionPermit, AdmissionQueue, QueueCapacities, QueueFull,
@@ -38,16 +37,18 @@ pub use admission::queues as lanes;
 pub use admission::queues::weight_of;
 pub use slow_entries::{LatencyBreakdown, SlowEntries, SlowEntry};
 pub use term::{ProposalOutcome, ToLeader};
+// The state machine simulation drives these in place of the loop below.
+#[doc(hidden)]
+pub use term::{InFlightEntry, LeaderState};
 
 /// The maximum number of entries in flight: one is synced while the next is filled. One, three or four are no
 /// faster.
-const IN_FLIGHT_MAX: usize = 2;
+#[doc(hidden)]
+pub const IN_FLIGHT_MAX: usize = 2;
 /// The maximum number of messages to handle before the loop proposes again.
 const MESSAGES_MAX: usize = 4096;
 /// The loop sleeps for at most half a second, so a gap of this length means that the process was suspended.
 const STALL_THRESHOLD: Duration = Duration::from_secs(2);
-/// The longest sleep, so that a clock jump is noticed quickly.
-const SLEEP_MAX: Duration = Duration::from_millis(500);
 
 /// A handle for sending messages to the leader's loop during one term.
 #[derive(Clone, Debug)]
@@ -58,10 +59,6 @@ pub struct LeaderHandle {
     /// applied, and each stream sends only one hello.
     pub messages: mpsc::UnboundedSender<ToLeader>,
 }
-
-/// The sleep time when work is already overdue. Such work is waiting for an in-flight entry, whose completion
-/// wakes the loop. Without this minimum, a leader that has no majority would spin.
-const OVERDUE_SLEEP: Duration = Duration::from_millis(1);
 
 /// The dependencies and settings of the leader's loop.
 #[derive(Clone, Debug)]
@@ -171,7 +168,7 @@ impl LeaderTerm<'_> {
             self.state.deliver_feedback(now, self.time())?;
             self.plan_periodic_jobs()?;
             self.search_old_runs();
-            let sleep = tokio::time::sleep(self.until_next());
+            let sleep = tokio::time::sleep(self.state.sleep_time(self.now(), self.time()));
             tokio::select! {
                 Some((entry, proposed, result)) = self.in_flight.next() => {
                     let (now, received) = (self.now(), entry.received);
@@ -259,13 +256,6 @@ impl LeaderTerm<'_> {
             // If the term has ended, the result is no longer needed.
             let _ = sender.send(ToLeader::SearchResult(found.ok().flatten()));
         });
-    }
-
-    fn until_next(&self) -> Duration {
-        let tick = self.state.next_tick().saturating_duration_since(self.now());
-        let due = self.state.next_due(self.now()).map(|due| Duration::from(due.since(self.time())));
-        let until = tick.min(due.unwrap_or(SLEEP_MAX)).min(SLEEP_MAX);
-        if until.is_zero() { OVERDUE_SLEEP } else { until }
     }
 
     /// Ends the term and fails the queued commands. In-flight entries may still commit, so a background task

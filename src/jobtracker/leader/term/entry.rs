@@ -28,7 +28,7 @@ const PREDICTED_RESULTS_MAX: usize = 8;
 
 impl LeaderState {
     /// Builds the next entry with the timestamp `at`, or returns `None` if there is nothing to propose.
-    pub(in crate::leader) fn build_entry(&mut self, now: Instant, at: Timestamp) -> Option<BuiltEntry> {
+    pub fn build_entry(&mut self, now: Instant, at: Timestamp) -> Option<BuiltEntry> {
         if self.is_backing_off(now) {
             return None;
         }

@@ -150,11 +150,7 @@ impl LeaderState {
 
     /// Delivers the feedback that is due at `at` to listeners with free capacity. Each call delivers a
     /// bounded number of items, and later calls deliver the rest.
-    pub(in crate::leader) fn deliver_feedback(
-        &mut self,
-        now: Instant,
-        at: Timestamp,
-    ) -> Result<(), BaseError> {
+    pub fn deliver_feedback(&mut self, now: Instant, at: Timestamp) -> Result<(), BaseError> {
         if self.feedback.outboxes.is_empty() {
             return Ok(());
         }

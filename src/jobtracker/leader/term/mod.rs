@@ -39,16 +39,20 @@ use proposal::Origin;
 use sessions::{OpenStream, send};
 use stats_collector::StatsCollector;
 
-pub(super) use proposal::InFlightEntry;
-pub use proposal::{ProposalOutcome, ToLeader};
+pub use proposal::{InFlightEntry, ProposalOutcome, ToLeader};
 
 /// How long to stop proposing after Raft rejects an entry, as it does when the leader has lost contact with
 /// the majority.
 const PROPOSE_BACKOFF: Duration = Duration::from_millis(50);
+/// The longest sleep, so that a clock jump is noticed quickly.
+const SLEEP_MAX: Duration = Duration::from_millis(500);
+/// The sleep time when work is already overdue. Such work is waiting for an in-flight entry, whose completion
+/// wakes the loop. Without this minimum, a leader that has no majority would spin.
+const OVERDUE_SLEEP: Duration = Duration::from_millis(1);
 
 /// The in-memory state of the leader during one term.
 #[derive(Debug)]
-pub(super) struct LeaderState {
+pub struct LeaderState {
     term: u64,
     machine: Arc<RwLock<StateMachine>>,
     dispatcher: Dispatcher,
@@ -87,7 +91,7 @@ pub(super) struct LeaderState {
 
 impl LeaderState {
     /// Rebuilds the state for a new term from the tables.
-    pub(super) fn recover(
+    pub fn recover(
         term: u64,
         machine: Arc<RwLock<StateMachine>>,
         timeouts: DispatchConfig,
@@ -128,7 +132,7 @@ impl LeaderState {
         Ok(state)
     }
 
-    pub(super) fn handle(&mut self, now: Instant, message: ToLeader) -> Result<(), BaseError> {
+    pub fn handle(&mut self, now: Instant, message: ToLeader) -> Result<(), BaseError> {
         match message {
             ToLeader::Propose { queue, command, permit, reply } => {
                 let weight = permit.bytes();
@@ -171,7 +175,7 @@ impl LeaderState {
     }
 
     /// Handles timeouts: silent sessions, overdue runs and feedback, and retention cleanup.
-    pub(super) fn tick(&mut self, now: Instant) {
+    pub fn tick(&mut self, now: Instant) {
         for intent in self.dispatcher.step(now, Event::Tick) {
             match intent {
                 Intent::Offline { session } if !self.ending.contains(&session) => {
@@ -206,8 +210,16 @@ impl LeaderState {
     }
 
     /// Returns whether to start a search for old runs now. The result arrives as [`ToLeader::SearchResult`].
-    pub(super) fn begin_search(&mut self) -> bool {
+    pub fn begin_search(&mut self) -> bool {
         self.cleanup.begin_search()
+    }
+
+    /// Returns how long the loop may wait for a message before it calls `tick`. `at` is the cluster time.
+    pub fn sleep_time(&self, now: Instant, at: Timestamp) -> Duration {
+        let tick = self.next_tick().saturating_duration_since(now);
+        let due = self.next_due(now).map(|due| Duration::from(due.since(at)));
+        let until = tick.min(due.unwrap_or(SLEEP_MAX)).min(SLEEP_MAX);
+        if until.is_zero() { OVERDUE_SLEEP } else { until }
     }
 
     /// Returns when `tick` next has work to do.
@@ -218,7 +230,7 @@ impl LeaderState {
     }
 
     /// Returns when the next run becomes due, unless a tick is already in flight or would be rejected.
-    pub(super) fn next_due(&self, now: Instant) -> Option<Timestamp> {
+    fn next_due(&self, now: Instant) -> Option<Timestamp> {
         self.next_due.filter(|_| !self.ticking && !self.is_backing_off(now))
     }
 
@@ -227,7 +239,7 @@ impl LeaderState {
     }
 
     /// Returns the periodic jobs that need planning. Returns none while an earlier plan is still pending.
-    pub(super) fn take_unplanned(&mut self, now: Instant) -> Result<Vec<UnplannedJob>, BaseError> {
+    pub fn take_unplanned(&mut self, now: Instant) -> Result<Vec<UnplannedJob>, BaseError> {
         if self.planning || self.is_backing_off(now) || !std::mem::take(&mut self.needs_plan) {
             return Ok(Vec::new());
         }
@@ -243,7 +255,7 @@ impl LeaderState {
     }
 
     /// Handles the result of a proposed entry, whether it was applied or not.
-    pub(super) fn handle_entry_result(
+    pub fn handle_entry_result(
         &mut self,
         now: Instant,
         proposed: InFlightEntry,
@@ -418,7 +430,7 @@ impl LeaderState {
 
     /// Ends the term. Commands that are still queued are reported as not applied, and the sessions are sent
     /// to find the next leader.
-    pub(super) fn end(mut self, now: Instant) {
+    pub fn end(mut self, now: Instant) {
         let waiting: Vec<Origin> = self.queues.drain().map(|(_, origin)| origin).collect();
         self.handle_failed_entry(now, waiting, true);
         for (_, stream) in std::mem::take(&mut self.streams) {

@@ -149,7 +149,7 @@ pub(in crate::leader) type BuiltEntry = (LogEntry, InFlightEntry);
 
 /// The bookkeeping for an entry that is in flight.
 #[derive(Debug)]
-pub(in crate::leader) struct InFlightEntry {
+pub struct InFlightEntry {
     pub(super) origins: Vec<Origin>,
     /// When the entry's earliest command was admitted.
     pub(in crate::leader) received: Instant,
