@@ -201,7 +201,7 @@ pub(crate) struct AppliedEntry {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct AppliedCommand {
-    /// The command, such as `{"submit": {...}}`. See docs/operations/log-export.md for the format.
+    /// The command, such as `{"submit": {...}}`. See docs/reference/log-export.md for the format.
     pub(crate) command: serde_json::Value,
     /// `None` if the node applied the entry before the export was opened.
     #[serde(default)]

@@ -1,5 +1,5 @@
 //! Every operation that deletes, replaces or reruns touches only the objects that it names and is harmless when repeated.
-//! docs/operations/destructive-operations.md lists them.
+//! docs/reference/destructive-operations.md lists them.
 
 mod commands;
 mod dry_runs;
@@ -24,7 +24,7 @@ const OTHER_CALLS: &str = "OpenClient Resume SelectJobs PreviewCron Hear Poll Re
 #[test]
 fn every_call_that_changes_something_is_classified() {
     let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
-    let manual = std::fs::read_to_string(root.join("docs/operations/destructive-operations.md"))
+    let manual = std::fs::read_to_string(root.join("docs/reference/destructive-operations.md"))
         .expect("the page exists");
     let mut calls = 0;
     for file in std::fs::read_dir(root.join("proto/raftsman/v1")).expect("the protos exist") {

@@ -1,4 +1,4 @@
-//! Converts applied log entries to JSON for operators and checkers. `docs/operations/log-export.md` documents
+//! Converts applied log entries to JSON for operators and checkers. `docs/reference/log-export.md` documents
 //! the format, which may only be extended.
 //!
 //! Ids are strings such as `42.0`. An execution id is the u64 that user code receives, also as a string.
