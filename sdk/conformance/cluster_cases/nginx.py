@@ -11,7 +11,7 @@ from python_kit import HOST, read_log, reserve_port, run
 from suite.real import RealCluster
 
 ROOT = Path(__file__).parents[3]
-MANUAL = ROOT / "docs/operations/cluster.md"
+MANUAL = ROOT / "docs/reference/cluster.md"
 # This includes the wait for another script that uses apt.
 DOWNLOAD_SECONDS_MAX = 1000
 

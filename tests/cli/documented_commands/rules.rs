@@ -20,6 +20,7 @@ const SETUP: &[(&str, &str)] = &[
     ("raftsman config hash", "raftsman config init > raftsman.toml"),
     ("raftsman snapshot inspect", "raftsman snapshot save raftsman.snapshot"),
     ("raftsman snapshot restore", "rm -rf /var/lib/raftsman; raftsman snapshot save raftsman.snapshot"),
+    ("raftsman tls cert create n4", "raftsman tls ca create"),
     ("raftsman cluster recover", STOPPED_NODE),
     ("raftsman doctor --data-dir", STOPPED_NODE),
     ("raftsman apply", JOB_FILE),

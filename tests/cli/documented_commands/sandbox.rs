@@ -194,8 +194,10 @@ impl Sandbox {
         for (index, address) in self.nodes.iter().enumerate() {
             line = line.replace(&format!("n{}:5870", index + 1), address);
         }
-        if line.contains("n4:5871") {
-            line = line.replace("n4:5871", &self.fourth_node_address());
+        for address in ["n4:5871", "10.0.0.4:5871"] {
+            if line.contains(address) {
+                line = line.replace(address, &self.fourth_node_address());
+            }
         }
         if line.contains("fail-store") {
             return line;

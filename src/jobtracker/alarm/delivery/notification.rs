@@ -1,5 +1,5 @@
 //! Builds alarm notifications: the stable JSON body of a webhook and the text of an email.
-//! `docs/operations/notifications.md` documents both.
+//! `docs/reference/alarms.md` documents the body.
 
 use std::fmt::Write as _;
 use std::num::NonZeroU64;
