@@ -12,7 +12,7 @@ use crate::apply::common::{idempotency, job_lookup};
 use crate::lifecycle::end;
 use crate::query::job_set::StoredJob;
 use crate::retention;
-use crate::schema::command::JobOperation;
+use crate::schema::command::{JobOperation, JobRef};
 use crate::schema::effect::Effect;
 use crate::schema::job_set::SetMemberRow;
 use crate::schema::key::Key;
@@ -27,7 +27,12 @@ pub(super) fn apply(change: &mut Change<'_>, command: &JobOperation) -> Result<R
     idempotency::deduplicate(change, &command.request, |change| {
         match job_lookup::find_with_revision(change, command)? {
             Ok((id, job)) => delete(change, id, job).map(StoredReply::Operation),
-            Err(result) => Ok(result),
+            Err(result) => Ok(match command.job {
+                JobRef::Id(id) if retention::is_deleted_child(change, id)? => {
+                    OperationReply::Deleted(id).into()
+                }
+                JobRef::Id(_) | JobRef::Key(..) => result,
+            }),
         }
     })
 }

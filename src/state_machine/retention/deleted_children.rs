@@ -3,13 +3,15 @@
 
 use std::sync::Arc;
 
-use raftsman_domain::{JobId, Position, RunId};
+use raftsman_domain::{JobId, Position, RequestId, RunId};
 
 use super::remove_job_details;
+use crate::schema::command::Fingerprint;
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;
-use crate::schema::level::COMPOSITION;
-use crate::schema::row::{HistoryRow, Row};
+use crate::schema::level::{COMPOSITION, Rule};
+use crate::schema::reply::OperationReply;
+use crate::schema::row::{HistoryRow, RequestRow, Row};
 use crate::schema::workflow::TreePart;
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
@@ -53,5 +55,32 @@ fn delete_child(change: &mut Change<'_>, id: JobId) -> Result<usize, BaseError> 
     remove_job_details(change, id, &job)?;
     change.delete(Key::Job(id))?;
     change.put_deleted(id, job.spec.node_group.clone())?;
+    remember_deletion(change, id)?;
     Ok(job.spec.payload.len())
+}
+
+/// A script that deletes a list of jobs reaches the children after their workflow, and its requests then repeat a deletion.
+/// The deletion is therefore stored like the response to a request, and expires like one.
+fn remember_deletion(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
+    if !Rule::DeletedChildrenAreRemembered.applies_at(change.feature_level()) {
+        return Ok(());
+    }
+    let (request, reply) = (deletion_request(id), OperationReply::Deleted(id).into());
+    // A caller can choose any request id, and keeps its response.
+    if change.request(&request)?.is_some() {
+        return Ok(());
+    }
+    change.put_request(&request, RequestRow { at: change.now(), fingerprint: Fingerprint::default(), reply })
+}
+
+/// Whether this job was recently deleted with its workflow.
+pub(crate) fn is_deleted_child(change: &Change<'_>, id: JobId) -> Result<bool, BaseError> {
+    Ok(Rule::DeletedChildrenAreRemembered.applies_at(change.feature_level())
+        && change
+            .request(&deletion_request(id))?
+            .is_some_and(|row| row.reply == OperationReply::Deleted(id).into()))
+}
+
+fn deletion_request(id: JobId) -> RequestId {
+    RequestId::new(format!("raftsman/deleted-child/{id}")).expect("a job id is short and printable")
 }

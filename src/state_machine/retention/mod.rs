@@ -6,4 +6,5 @@ mod job_details;
 mod oldest_runs;
 pub(crate) mod purge_search;
 
+pub(crate) use deleted_children::is_deleted_child;
 pub(crate) use job_details::remove_job_details;

@@ -25,6 +25,7 @@
 //! | 14 | Tokens with several roles; `ChangeScheduleSet`: pruning the schedules of an application |
 //! | 15 | The alarms about blocked, late and skipped work; the queue of notifications; named approvers and their decisions; `finish_within`; the start and duration of runs with steps |
 //! | 16 | `Checkpoint`, `Signal` and `RetryFromStart`: checkpoints, waits and signals; at-most-once runs; fixed delays |
+//! | 17 | The rules at the end of this file |
 
 /// The level of the first release. Every log starts at this level.
 pub const FIRST: u32 = 1;
@@ -67,4 +68,24 @@ pub const HEALTH: u32 = 15;
 /// Checkpoints, waits, signals, at-most-once runs and fixed delays may be in the log and the tables.
 pub const CHECKPOINTS: u32 = 16;
 /// The highest level that this release supports.
-pub const NEWEST: u32 = 16;
+pub const NEWEST: u32 = 17;
+
+/// A change to the result of `apply` or to the order of dispatch.
+///
+/// From level 17 on, a level has no constant to compare with. Code asks whether a named rule applies, so this list is the
+/// complete difference between two levels.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rule {
+    /// Deleting a child succeeds if it was deleted with its workflow within the request window.
+    DeletedChildrenAreRemembered,
+}
+
+impl Rule {
+    /// Whether a cluster at this feature level follows the rule.
+    pub const fn applies_at(self, level: u32) -> bool {
+        let first_level = match self {
+            Rule::DeletedChildrenAreRemembered => 17,
+        };
+        level >= first_level
+    }
+}
