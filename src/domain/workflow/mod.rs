@@ -88,6 +88,8 @@ pub enum OnFailure {
 }
 
 /// A template for child jobs. A field that is `None` or empty is inherited from the workflow's job.
+///
+/// Releases add fields, so end a struct literal with `..Step::new(name)`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 // `stored_step` completes the encoding.
 #[serde(remote = "Self")]
