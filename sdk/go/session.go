@@ -1,4 +1,4 @@
-// A TaskTracker's long-poll session, by the rules of docs/guides/tasktracker-over-http.md. Every poll lists an execution from the time
+// A TaskTracker's long-poll session, by the rules of docs/reference/workers.md. Every poll lists an execution from the time
 // it is accepted until the cluster has acknowledged its result or its return.
 
 package raftsman

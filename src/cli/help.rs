@@ -18,16 +18,24 @@ struct Page {
     text: &'static str,
 }
 
+/// Each entry has a topic, its files and a summary. Files that are joined with `+` are printed in that order.
 macro_rules! pages {
-    ($($name:literal $file:literal $about:literal)*) => {
-        &[$( Page { name: $name, about: $about, text: include_str!(concat!("../../docs/", $file, ".md")) }, )*]
+    ($($name:literal $file:literal $(+ $more:literal)* $about:literal)*) => {
+        &[$( Page {
+            name: $name,
+            about: $about,
+            text: concat!(
+                include_str!(concat!("../../docs/", $file, ".md")),
+                $( "\n", include_str!(concat!("../../docs/", $more, ".md")), )*
+            ),
+        }, )*]
     };
 }
 
 const PAGES: &[Page] = pages! {
-    "alarms" "operations/alarms" "alarm rules and how to respond to them"
+    "alarms" "operations/alarms" + "reference/alarms" "alarm rules and how to respond to them"
     "backup" "operations/backup" "saving and restoring snapshots; recovering from lost or damaged disks"
-    "calendars" "guides/calendars" "holidays and working days for cron jobs"
+    "calendars" "guides/calendars" + "reference/schedules" "holidays and working days for cron jobs"
     "changing-jobs" "guides/changing-jobs" "updating and replacing active jobs"
     "configuration" "reference/configuration" "JobTracker settings and cluster limits"
     "cron" "guides/cron" "expressions, time zones and daylight saving"
@@ -35,28 +43,28 @@ const PAGES: &[Page] = pages! {
     "feedback" "guides/feedback" "delivering run results to JobClients"
     "gates" "guides/gates" "concurrency, order and rate limits by key; debounce"
     "guarantees" "reference/guarantees" "delivery and durability guarantees, and their limits"
-    "identity-providers" "operations/single-sign-on" "single sign-on with Keycloak, Microsoft Entra ID and Google"
-    "job-files" "guides/job-files" "schedules in YAML or JSON files: apply, diff and export"
-    "jobs" "guides/jobs" "submitting, scheduling and stopping jobs; missed runs; exit codes"
+    "identity-providers" "operations/single-sign-on" + "reference/access" "single sign-on with Keycloak, Microsoft Entra ID and Google"
+    "job-files" "guides/job-files" + "reference/job-files" "schedules in YAML or JSON files: apply, diff and export"
+    "jobs" "guides/jobs" + "reference/jobs" "submitting, scheduling and stopping jobs; missed runs; size limits"
     "limits" "operations/limits" "retention, rate limits and backpressure"
-    "log-export" "operations/log-export" "the output format of `raftsman log export`"
+    "log-export" "reference/log-export" "the output format of `raftsman log export`"
     "metrics" "reference/metrics" "metrics and time series"
-    "migrating-from-cron" "guides/migrating-from-others" "importing jobs from crontabs"
-    "migrating-from-lts" "guides/migrating-from-lts" "migrating from LTS, with the export queries for `raftsman import lts`"
-    "migrating-from-others" "guides/migrating-from-others" "importing jobs from XXL-JOB and Dkron"
+    "migrating-from-cron" "guides/migrating-from-others" + "reference/imports" "importing jobs from crontabs"
+    "migrating-from-lts" "guides/migrating-from-lts" + "reference/imports" "migrating from LTS, with the export queries for `raftsman import lts`"
+    "migrating-from-others" "guides/migrating-from-others" + "reference/imports" "importing jobs from XXL-JOB and Dkron"
     "monitoring" "operations/monitoring" "Prometheus, alert runbooks, Grafana and logs"
-    "notifications" "operations/notifications" "notification targets, routes and message formats"
-    "operations" "operations/cluster" "starting a cluster, checking its health and replacing nodes"
+    "notifications" "operations/notifications" + "reference/alarms" "notification targets, routes and message formats"
+    "operations" "operations/cluster" + "reference/cluster" "starting a cluster, checking its health and replacing nodes"
     "performance" "reference/performance" "benchmarks and capacity planning"
     "retries" "guides/retries" "retry policies, backoff and dead runs"
     "routing" "guides/routing" "choosing TaskTrackers with labels and sticky keys"
-    "runners" "guides/runners" "the shell and HTTP runners"
-    "security" "operations/security" "TLS, API tokens and roles"
-    "single-sign-on" "operations/single-sign-on" "logging in to the console through OpenID Connect or a proxy"
-    "tasktracker" "guides/tasktracker" "running jobs as scripts or HTTP requests; fencing tokens"
-    "troubleshooting" "operations/troubleshooting" "causes and fixes, by symptom"
+    "runners" "guides/tasktracker" + "reference/workers" "the shell and HTTP runners"
+    "security" "operations/security" + "reference/access" "TLS, API tokens and roles"
+    "single-sign-on" "operations/single-sign-on" + "reference/access" "logging in to the console through OpenID Connect or a proxy"
+    "tasktracker" "guides/tasktracker" + "reference/workers" "running jobs as scripts or HTTP requests; fencing tokens"
+    "troubleshooting" "operations/on-call" "causes and fixes, by symptom"
     "upgrades" "operations/upgrades" "rolling upgrades and rollbacks"
-    "workflows" "guides/workflows" "steps, fan-outs, shards, approvals and backfills"
+    "workflows" "guides/workflows" + "reference/workflows" "steps, fan-outs, shards, approvals and backfills"
 };
 
 /// Show help for a command, a manual page or an error reason

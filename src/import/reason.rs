@@ -5,7 +5,7 @@ use std::fmt;
 
 macro_rules! reasons {
     ($($(#[doc = $doc:literal])+ $name:ident = $code:literal,)+) => {
-        /// A code in the import report. `docs/guides/migrating-from-lts.md` lists those that apply to LTS.
+        /// A code in the import report. `docs/reference/imports.md` lists them.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Reason {
             $($(#[doc = $doc])+ $name,)+

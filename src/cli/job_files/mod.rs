@@ -3,7 +3,7 @@
 //! A file becomes a tree with positions (`source`, `documents`, `variables`), the tree becomes jobs by reflection
 //! (`convert`, `read`), and the cluster plans what applying them would change (`plan`). Gates and calendars are
 //! `resources`, and `changes` puts all parts in order. `write` goes the other way.
-//! docs/guides/job-files.md describes the format.
+//! docs/reference/job-files.md describes the format.
 
 mod apply;
 mod changes;

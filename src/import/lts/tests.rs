@@ -78,16 +78,16 @@ fn sample_covers_every_reason_that_needs_no_cluster() {
 }
 
 #[test]
-fn migration_guide_lists_every_reason() {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/guides/migrating-from-lts.md");
-    let page = std::fs::read_to_string(page).expect("the guide exists");
+fn import_reference_lists_every_reason() {
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/imports.md");
+    let page = std::fs::read_to_string(page).expect("the page exists");
     let missing: Vec<String> = Reason::ALL
         .iter()
         .filter(|reason| !NON_LTS_REASONS.contains(reason))
         .map(|reason| format!("| `{reason}` | {} |", reason.description()))
         .filter(|line| !page.contains(line))
         .collect();
-    assert!(missing.is_empty(), "docs/guides/migrating-from-lts.md lacks:\n{}", missing.join("\n"));
+    assert!(missing.is_empty(), "docs/reference/imports.md lacks:\n{}", missing.join("\n"));
 }
 
 fn rows(table: Table, rows: &[&[(&str, &str)]]) -> (Arc<str>, Table, Vec<Record>) {

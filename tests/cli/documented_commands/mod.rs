@@ -41,8 +41,10 @@ fn manual_commands_run_and_print_the_documented_output() {
 #[test]
 fn tutorial_and_other_walkthroughs_run_from_start_to_end() {
     let walkthroughs = pages::walkthroughs();
-    let has_tutorial = walkthroughs.iter().flatten().any(|step| step.page.ends_with("tutorial.md"));
-    assert!(has_tutorial, "the tutorial must contain the line `{}`", pages::DEV_IN_BACKGROUND);
+    for page in ["docs/getting-started/tutorial.md", "docs/getting-started/python.md"] {
+        let is_walkthrough = walkthroughs.iter().flatten().any(|step| step.page == page);
+        assert!(is_walkthrough, "{page} must contain the line `{}`", pages::DEV_IN_BACKGROUND);
+    }
     let failures: Vec<String> =
         walkthroughs.iter().filter_map(|steps| walkthrough::run(steps).err()).collect();
     assert!(failures.is_empty(), "{} walkthroughs failed:\n\n{}", failures.len(), failures.join("\n\n"));

@@ -36,6 +36,9 @@ pub(super) fn run(steps: &[DocumentedCommand]) -> Result<(), String> {
     let bin = home.path().join("target/debug");
     fs::create_dir_all(&bin).expect("the temporary directory is writable");
     std::os::unix::fs::symlink(RAFTSMAN, bin.join("raftsman")).expect("the temporary directory is writable");
+    // The page for Python users imports the SDK from `$PWD/sdk`.
+    std::os::unix::fs::symlink(concat!(env!("CARGO_MANIFEST_DIR"), "/sdk"), home.path().join("sdk"))
+        .expect("the temporary directory is writable");
     fs::write(home.path().join("script.sh"), script(steps)).expect("the temporary directory is writable");
     let mut command = isolated_command("bash");
     command

@@ -1,4 +1,4 @@
-"""Tests the rules of docs/guides/tasktracker-over-http.md against a mock JobTracker that injects failures."""
+"""Tests the rules of docs/reference/workers.md against a mock JobTracker that injects failures."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """A TaskTracker's long-poll session: accepts executions, tracks them and enforces their deadlines.
 
-`docs/guides/tasktracker-over-http.md` describes the protocol.
+`docs/reference/workers.md` describes the protocol.
 """
 
 from __future__ import annotations
