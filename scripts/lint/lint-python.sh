@@ -11,4 +11,5 @@ check benches/realistic benches/sdk_peers/*.py benches/{restore,versions}.py
 MYPYPATH=sdk/python/src "$tools/mypy" --strict --cache-dir "$tools/../mypy" --no-error-summary --ignore-missing-imports benches/sdk_peers/clients/python
 MYPYPATH=tests:sdk/python/src "$tools/mypy" --strict --cache-dir "$tools/../mypy" --no-error-summary benches/checkpoints
 check tests/released/*.py
+check scripts/docs/collect.py
 echo "mypy: ok"
