@@ -11,4 +11,7 @@ mkdir -p "$share/bash-completion/completions" "$share/zsh/site-functions" "$shar
 "$program" completions fish > "$share/fish/vendor_completions.d/raftsman.fish"
 "$program" help --man "$share/man/man1"
 # Examples are copied from there, so no line is stretched or hyphenated.
-sed -i 's/^\.SH NAME$/.nh\n.ad l\n&/' "$share"/man/man1/raftsman*.1
+for page in "$share"/man/man1/raftsman*.1; do
+    awk '$0 == ".SH NAME" { print ".nh"; print ".ad l" } { print }' "$page" > "$page.new"
+    mv "$page.new" "$page"
+done
