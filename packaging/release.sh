@@ -17,6 +17,8 @@ export PIP_DISABLE_PIP_VERSION_CHECK=1
 
 check_inputs() {
     require_self_contained "$binary"
+    require_supported_symbol_versions "$binary"
+    packaging/sync-version.sh --check
     local actual missing=()
     actual=$("$binary" --version)
     [[ "$actual " == "raftsman $version "* ]] || fail "$binary is \"$actual\", but Cargo.toml has version $version; rebuild it"

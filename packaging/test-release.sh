@@ -2,7 +2,7 @@
 # Usage: test-release.sh OUTPUT_DIR
 #
 # Verifies the checksums of a release, installs its wheels into an empty environment, and runs jobs with them. It also checks that the
-# archive's binary starts and that the other SDK packages load. test.sh covers the Debian package.
+# archive's binary runs with old libraries and that the other SDK packages load. test.sh covers the Debian package.
 set -euo pipefail
 # shellcheck source=packaging/common.sh
 . "$(dirname "$0")/common.sh"
@@ -47,7 +47,7 @@ PYTHON
 say "wheels: ok"
 
 for archive in "$release"/raftsman-*.tar.*; do tar -xf "$archive"; done
-isolated raftsman-"$version"-linux-*/bin/raftsman --version
+"$REPOSITORY/packaging/test-old-libraries.sh" raftsman-"$version"-linux-*/bin/raftsman
 say "archive: ok"
 
 mkdir -p project/src
