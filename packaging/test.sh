@@ -10,28 +10,18 @@ say() { echo "test-package: $*"; }
 fail() { say "$*" >&2; exit 1; }
 
 [[ $(id -u) == 0 ]] || fail "this wants root, for a Debian of its own"
-# debootstrap is where only root looks.
 PATH=$PATH:/usr/sbin:/sbin
-if ! type debootstrap systemd-nspawn ssh ip > /dev/null 2>&1; then
-    ../scripts/test/apt.sh install debootstrap systemd-container openssh-client iproute2
+if ! type systemd-nspawn ssh ip > /dev/null 2>&1; then
+    ../scripts/test/apt.sh install systemd-container openssh-client iproute2
 fi
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 root=$work/root
 
-# The release and the mirror that this machine has itself.
-release=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
-# These are apt's own variables.
-# shellcheck disable=SC2016
-mirror=$(apt-get indextargets --format '$(RELEASE) $(COMPONENT) $(REPO_URI)' 'Created-By: Packages' \
-    | awk -v release="$release" '$1 == release && $2 == "main" && !found++ { print $3 }')
-[[ -n $mirror ]] || fail "apt has no mirror of $release here"
 # It has no network later, so what the package needs is there before.
 needs=$(for field in Depends Recommends; do dpkg-deb --field "$package" $field; done | sed 's/([^)]*)//g; s/ //g' | paste -sd ,)
-say "making a small $release: about a minute"
-debootstrap --variant=minbase --include="systemd,sudo,openssh-server,$needs" "$release" "$root" "$mirror" > "$work/log" 2>&1 \
-    || { tail "$work/log" >&2; fail "it cannot be made"; }
+../scripts/test/minimal-debian.sh "$root" --include="systemd,sudo,openssh-server,$needs"
 
 say "making a cluster of three, as docs/operations/cluster.md says"
 unshare --net --mount --pid --fork --kill-child --mount-proc ./test-three.sh "$root" "$package" || fail "it failed, see above"
