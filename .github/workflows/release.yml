@@ -1,4 +1,4 @@
-# Builds and tests the release files for a tag. It publishes nothing: the files are only attached to the workflow run.
+# Builds and tests the release files for a tag, and attaches them to a draft release, which a maintainer publishes.
 name: Release files
 
 on:
@@ -30,20 +30,12 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v5
-        with:
-          node-version: 22
-      - uses: actions/setup-go@v6
-        with:
-          go-version: stable
-          cache: false
-      - name: Trust the checkout, which belongs to the runner's user
-        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - name: Compare the tag with the version
         run: |
           . packaging/common.sh
           version=$(cargo_field version)
           [ "$GITHUB_REF_NAME" = "v$version" ] || fail "the tag is $GITHUB_REF_NAME, but Cargo.toml has version $version"
+      - uses: ./.github/actions/setup
       - run: make release
       - run: packaging/test-release.sh target/package
       - uses: actions/upload-artifact@v5
@@ -52,3 +44,29 @@ jobs:
           path: target/package
           if-no-files-found: error
           compression-level: 0
+
+  # Only this job can write to the repository, and it runs no code of the project or its dependencies.
+  attach:
+    name: Attach the files to the release
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v5
+      - name: Combine the server files of both architectures with one copy of the SDKs
+        run: |
+          for folder in raftsman-linux-*; do (cd "$folder" && sha256sum --check --strict SHA256SUMS); done
+          mv raftsman-linux-x86_64 files
+          mv raftsman-linux-aarch64/*{aarch64,arm64}.* files
+          cd files
+          sha256sum raftsman* > SHA256SUMS
+      - name: Upload the files
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
+        run: |
+          gh release view "$GITHUB_REF_NAME" > /dev/null \
+            || gh release create "$GITHUB_REF_NAME" --draft --verify-tag --generate-notes --title "Raftsman ${GITHUB_REF_NAME#v}"
+          gh release upload "$GITHUB_REF_NAME" files/*
