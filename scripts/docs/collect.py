@@ -119,9 +119,11 @@ def navigation() -> Navigation:
 
 def with_subpages(page: Path) -> str | Navigation:
     """Returns the entry for a page. An SDK's README is followed by the guides in its docs/, in the order in which it links to them."""
+    if page.parent.parent != ROOT / "sdk":
+        return site_path(page)
     text = page.read_text(encoding="utf-8")
     guides = sorted(page.parent.glob("docs/*.md"), key=lambda guide: (text.find(f"](docs/{guide.name})"), guide))
-    return [site_path(source) for source in [page, *guides]] if guides else site_path(page)
+    return [site_path(source) for source in [page, *guides]]
 
 
 def resolve(source: Path, link: str) -> Path:

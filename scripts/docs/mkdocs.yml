@@ -16,7 +16,6 @@ theme:
   features:
     - content.code.copy
     - navigation.footer
-    - navigation.indexes
     - navigation.tabs
     - search.highlight
   palette:
@@ -34,6 +33,8 @@ plugins:
   - search:
       # Splitting at dots finds `scheduler.reclaim_after` by its last part.
       separator: '[\s\-,:=/().]+'
+      # The default pipeline drops stop words, so a search for "job did not run" would miss that heading.
+      pipeline: [trimmer]
 
 markdown_extensions:
   - sane_lists
