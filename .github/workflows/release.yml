@@ -36,6 +36,7 @@ jobs:
           version=$(cargo_field version)
           [ "$GITHUB_REF_NAME" = "v$version" ] || fail "the tag is $GITHUB_REF_NAME, but Cargo.toml has version $version"
       - uses: ./.github/actions/setup
+      - run: make advisories
       - run: make release
       - run: packaging/test-release.sh target/package
       - uses: actions/upload-artifact@v5
