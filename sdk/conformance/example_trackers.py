@@ -13,7 +13,7 @@ from suite.case import Case, Part
 from suite.driver import Json, Sdk
 from suite.mutants import Mutant
 from suite.response_rules import faults_for
-from suite.steps import EXPECT_FAULTS, LONG_LEASE, NEVER_FAILS_A_JOB, delivered, inject
+from suite.steps import EXPECT_FAULTS, NEVER_FAILS_A_JOB, delivered, inject
 
 FOLDER = Path(__file__).resolve().parents[2] / "examples/http-tasktracker"
 EXAMPLES = [
@@ -40,7 +40,7 @@ def faults_on(call: str) -> Case:
         {"cluster": {"drain": "$identity"}},
         {"expect": {"exits": 0}},
     ]
-    return Case(f"worker meets faults on {call}", [Part("", steps)], totals=NEVER_FAILS_A_JOB, stop_working_after=LONG_LEASE)
+    return Case(f"worker meets faults on {call}", [Part("", steps)], totals=NEVER_FAILS_A_JOB)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The mock cluster's TaskTracker calls, which follow docs/guides/tasktracker-over-http.md."""
+"""The mock cluster's TaskTracker calls, which follow docs/reference/workers.md."""
 
 from __future__ import annotations
 
@@ -21,6 +21,8 @@ class Session:
     newest: int = 0
     # Whether its process has ended, which frees its identity.
     gone: bool = False
+    # A poll that was in flight when its process was killed must not revive the session.
+    killed: bool = False
     drain: Json | None = None
     drain_sent: bool = False
 
@@ -47,7 +49,7 @@ class Trackers:
     def poll(self, request: Json) -> Json:
         session = self.session(request)
         number = request.get("poll_number", 0)
-        overtaken = number < session.newest
+        overtaken = session.killed or number < session.newest
         if not overtaken:
             session.newest, session.gone = number, bool(request.get("leave"))
             self.reconcile(request)

@@ -18,7 +18,7 @@ from typing import Any
 from python_kit import Process
 
 Json = dict[str, Any]
-EXIT_TIMEOUT = 10.0
+EXIT_TIMEOUT = 60.0
 
 
 @dataclass

@@ -6,12 +6,11 @@ import json
 from collections.abc import Iterator
 from pathlib import Path
 
-from .case import Case, Part
+from .case import LONG_LEASE, Case, Part
 from .driver import Json
 from .steps import (
     CLEAR_FAULTS,
     EXPECT_FAULTS,
-    LONG_LEASE,
     NEVER_LEAVES,
     READY,
     TOKEN_FILE,
@@ -42,7 +41,7 @@ def health_cases() -> Iterator[Case]:
         inject("502 page", "poll", times=2), *outage("502 page", "briefly disconnected"),
         {"signal": "TERM"}, {"expect_request": {"call": "poll", "draining": True}}, health("draining"),
     ]
-    yield Case("health from startup to drain", [Part("", lifecycle)], stop_working_after=LONG_LEASE)
+    yield Case("health from startup to drain", [Part("", lifecycle)])
 
     parts = [Part(fault, outage(fault, "disconnected")) for fault in ("502 page", "200 empty object", "stall")]
     parts.append(Part("token", outage("UNAUTHENTICATED", "token rejected")))

@@ -10,7 +10,7 @@ from proxy.faults import FAULTS
 from proxy.injector import Injection
 from scripted.values import Json, to_base64
 
-# Most mutants are detected by a step that times out, so their timeout is short.
+# Most mutants are detected by a step that times out, so that step has a short timeout. A slow host cannot make it pass.
 MUTANT_TIMEOUT = 8.0
 _keys = itertools.count(1)
 
@@ -22,6 +22,11 @@ class Mutant:
     bug: str = ""
     case: str = ""
     symptom: str = ""
+    # A text in the step that must fail. Default: the symptom.
+    step: str = ""
+
+    def must_fail(self, step: str) -> bool:
+        return bool(self.bug) and (self.step or self.symptom) in step
 
     def request(self, call: str, request: Json) -> Json:
         match self.bug, call:
@@ -89,10 +94,10 @@ MUTANTS = [
     Mutant("rounds the fencing token", "job receives its run details", "invalid driver output"),
     Mutant("does not store results", "stored result is sent after a restart", "SUCCEEDED"),
     Mutant("ignores the run timeout", "job is stopped at its run timeout", "asked_to_stop"),
-    Mutant("drops the trace context", "trace context reaches the job", "traceparent"),
+    Mutant("drops the trace context", "trace context reaches the job", "traceparent", "began"),
     Mutant("handles redelivered feedback", "redelivered feedback is handled once", "times"),
     Mutant("turns a success into a failure", "worker meets faults on complete", "EXECUTE_EXCEPTION"),
     Mutant("treats every fault as final", "client meets faults on submit", "INVALID_ARGUMENT"),
-    Mutant("never meets the fault", "short outage does not affect running jobs", "only 0 times"),
+    Mutant("never meets the fault", "short outage does not affect running jobs", "only 0 times", "clear_faults"),
     Mutant("fails liveness when it is not ready", "health from startup to drain", '"live": false'),
 ]

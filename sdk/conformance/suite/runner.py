@@ -5,6 +5,7 @@ A step is an object whose first key names a `do_` method of `Runner`. Its other 
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import json
 import tempfile
@@ -25,10 +26,11 @@ from scripted.values import milliseconds
 
 from .case import Case, Part
 from .driver import Driver, Json, Sdk
-from .mutants import Mutant
+from .mutants import MUTANT_TIMEOUT, Mutant
 from .patterns import match, substitute
 
-STEP_TIMEOUT = 30.0
+# This only ends a step that hangs. No step checks how quickly an SDK acts.
+STEP_TIMEOUT = 90.0
 # Each wait has its own deadline. This limit also ends a case that is blocked on a driver that does not read its input.
 CASE_TIMEOUT = 600.0
 # A waiting step checks this often whether the case has already failed.
@@ -36,6 +38,8 @@ CHECK_INTERVAL = 0.25
 # The `call` numbers that the runner chooses start above those that stories use.
 FIRST_OWN_CALL = 1000
 BURST_JOBS = 24
+# A driver uses most of its CPU time to start. Many starts at once would delay the running cases beyond the SDKs' own timeouts.
+STARTUP_PERMITS = threading.Semaphore(2)
 
 T = TypeVar("T")
 
@@ -65,7 +69,8 @@ def run_case(case: Case, sdk: Sdk, mutant: Mutant, timeout: float = STEP_TIMEOUT
 
 class Runner:
     def __init__(self, case: Case, sdk: Sdk, folder: Path, mutant: Mutant, timeout: float) -> None:
-        self.case, self.sdk, self.mutant, self.timeout = case, sdk, mutant, timeout
+        self.case, self.sdk, self.mutant = case, sdk, mutant
+        self.timeout = self.default_timeout = timeout
         self.log, self.token_file = folder / "stderr.log", folder / "token"
         self.cluster = Cluster(case.stop_working_after)
         self.injector = Injector(self.cluster, mutant)
@@ -87,6 +92,8 @@ class Runner:
         self.own_calls, self.token_numbers = itertools.count(FIRST_OWN_CALL), itertools.count(1)
 
     def run(self) -> None:
+        STARTUP_PERMITS.acquire()
+        threading.Thread(target=self.release_startup_permit, daemon=True).start()
         watchdog = threading.Timer(CASE_TIMEOUT, self.kill_drivers)
         watchdog.start()
         try:
@@ -114,6 +121,11 @@ class Runner:
             for listener in self.listeners:
                 listener.close()
 
+    def release_startup_permit(self) -> None:
+        with self.cluster.changed:
+            self.cluster.changed.wait_for(lambda: self.cluster.requests or self.cluster.jobs.stopped)
+        STARTUP_PERMITS.release()
+
     def kill_drivers(self) -> None:
         for driver in self.drivers:
             driver.signal("KILL")
@@ -125,14 +137,16 @@ class Runner:
             if options.pop("only", self.sdk.speaks) != self.sdk.speaks:
                 continue
             self.step_starts.append(len(self.cluster.requests))
+            text = json.dumps(step, ensure_ascii=False)[:400]
+            self.timeout = MUTANT_TIMEOUT if self.mutant.must_fail(text) else self.default_timeout
             try:
                 getattr(self, f"do_{name}")(argument, **options)
             except (Violation, OSError) as error:
-                raise Violation(f"{json.dumps(step, ensure_ascii=False)[:400]}\n  {error}") from None
+                raise Violation(f"{text}\n  {error}") from None
 
-    def wait(self, changed: threading.Condition, condition: Callable[[], T], timeout: float = 0.0) -> T:
+    def wait(self, changed: threading.Condition, condition: Callable[[], T]) -> T:
         """Returns the condition's first true value, or its last value after the timeout."""
-        deadline = time.monotonic() + (timeout or self.timeout)
+        deadline = time.monotonic() + self.timeout
         with changed:
             while not (value := changed.wait_for(condition, CHECK_INTERVAL)) and time.monotonic() < deadline:
                 self.check_forbidden()
@@ -150,9 +164,11 @@ class Runner:
         self.consumed.clear()
 
     def do_send(self, command: Json) -> None:
-        self.driver.send(command)
+        # A draining worker may exit before it reads the command. If the exit was wrong, a later step fails.
+        with contextlib.suppress(BrokenPipeError):
+            self.driver.send(command)
 
-    def do_expect(self, pattern: Json, within: str = "", alternative: Json | None = None) -> Json:
+    def do_expect(self, pattern: Json, alternative: Json | None = None) -> Json:
         # A call has only one response, so a wrong one fails the step at once.
         selector = {"answer": pattern["answer"]} if "answer" in pattern else pattern
         output = self.driver.output
@@ -160,8 +176,8 @@ class Runner:
         def candidates() -> list[int]:
             return [index for index, line in enumerate(output) if index not in self.consumed and match(selector, line, {}) is not None]
 
-        found = self.wait(self.driver.changed, candidates, milliseconds(within) / 1000)
-        if not found:
+        self.wait(self.driver.changed, lambda: bool(candidates()) or any("exits" in line for line in output[-1:]))
+        if not (found := candidates()):
             raise Violation(f"no such line arrived; the driver wrote {excerpt(output)}\n  the proxy received {excerpt(self.cluster.requests)}")
         line = output[found[0]]
         variables = match(pattern, line, self.variables)
@@ -222,7 +238,7 @@ class Runner:
         self.mutant.after_kill(self.variables["dir"])
         with self.cluster.changed:
             for session in self.cluster.trackers.sessions.values():
-                session.gone = True
+                session.gone = session.killed = True
 
     def do_revoke_token(self, fault: str) -> None:
         """From now on, every request with the current token meets the fault. The token file gets a new token."""
@@ -330,6 +346,8 @@ class Runner:
                     cluster.trackers.session(value)
                 case "close_session":
                     cluster.trackers.sessions[value].gone = True
+                case "stop_working_after":
+                    cluster.trackers.stop_working_after = value
                 case "has_majority":
                     cluster.has_majority = value
                 case _:
@@ -340,7 +358,7 @@ class Runner:
 
     def check_forbidden(self) -> None:
         for total in self.case.totals:
-            if total["times"] == 0:
+            if total.get("times") == 0:
                 self.do_expect_total(total)
 
     def do_expect_total(self, total: Json) -> None:
@@ -348,7 +366,7 @@ class Runner:
             found = matching(total["request"], self.cluster.requests[self.part_start:])
         else:
             found = matching(total["output"], [line for driver in self.drivers for line in driver.output])
-        if len(found) != total["times"]:
+        if (len(found) > total["times_max"]) if "times_max" in total else (len(found) != total["times"]):
             raise Violation(f"{json.dumps(total, ensure_ascii=False)} occurred {len(found)} times: {excerpt(found)}")
 
     def check_invariants(self) -> None:

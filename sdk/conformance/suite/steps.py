@@ -9,8 +9,6 @@ from scripted.values import Json, to_base64
 RESULT = to_base64(b'"done"')
 FIXED_TOKEN = {"RAFTSMAN_TOKEN": "$token"}
 TOKEN_FILE = {"RAFTSMAN_TOKEN_FILE": "$token_file"}
-# This lease outlasts a case, so a slow machine cannot interrupt its jobs.
-LONG_LEASE = "600s"
 
 READY: Json = {"expect": {"event": "ready"}}
 EXPECT_FAULTS: Json = {"expect_faults": True}

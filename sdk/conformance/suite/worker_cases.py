@@ -17,7 +17,6 @@ from .steps import (
     CLEAR_FAULTS,
     EXPECT_FAULTS,
     FIXED_TOKEN,
-    LONG_LEASE,
     NEVER_FAILS_A_JOB,
     READY,
     RESULT,
@@ -76,7 +75,7 @@ def worker_cases(sdk: Sdk) -> Iterator[Case]:
 
 def worker_case(name: str, parts: list[Part], setup: list[Json] | None = None, **options: Any) -> Case:
     # The default is a fixed token, with which a foreign 401 must not be mistaken for a revocation.
-    options = {"totals": UNDISTURBED, "stop_working_after": LONG_LEASE, "environment": FIXED_TOKEN, **options}
+    options = {"totals": UNDISTURBED, "environment": FIXED_TOKEN, **options}
     return Case(name, parts, setup or [], **options)
 
 
