@@ -28,14 +28,12 @@ build_spring() (
     cd sdk/java
     # shellcheck source=sdk/java/cache.sh
     . ./cache.sh
-    if ! grep -qsx "$(state)" "$CACHE/checked" "$CACHE/installed"; then
-        maven -Dmaven.test.skip -pl raftsman-spring-boot-starter -am install
-        remember installed
-    fi
+    remove_installed_sdk
+    maven -Dmaven.test.skip -pl raftsman-spring-boot-starter -am install
     maven -f "$work/spring-shop/pom.xml" package
 )
 
-python=$(find_python 11) || { echo "test-examples: Python 3.11 or later was not found; name one in PYTHON" >&2; exit 1; }
+python=$(find_python 11)
 venv=$(django_5_venv "$python")
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

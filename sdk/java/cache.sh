@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What check.sh and lint.sh share: where they build and what they remember. RAFTSMAN_JAVA_CACHE names another place.
+# Runs Maven outside the checkout. Downloads are cached, but the result of a check never is. RAFTSMAN_JAVA_CACHE names another place.
 
 CACHE="${RAFTSMAN_JAVA_CACHE:-$HOME/.cache/raftsman/java}"
 mkdir -p "$CACHE"
@@ -15,19 +15,5 @@ maven() {
         -Dmaven.repo.local="$CACHE/repository" -Draftsman.out="$out" "$@" 9>&-
 }
 
-# Every file of this folder, whoever wrote it, and the guide and the example that check.sh runs.
-state() {
-    find . ../../docs/guides/workflows.md ../../examples/spring-shop -type f -print0 |
-        LC_ALL=C sort -z | xargs -0 sha256sum | sha256sum | cut -c1-32
-}
-
-skip_unless_changed() {
-    # A file that is edited during the check must not count as checked.
-    state_at_start="$(state)"
-    if [[ "$(cat "$CACHE/$1" 2> /dev/null)" == "$state_at_start" ]]; then
-        echo "Java SDK: nothing has changed since it was $1"
-        exit 0
-    fi
-}
-
-remember() { echo "${state_at_start:-$(state)}" > "$CACHE/$1"; }
+# Otherwise a project that depends on an outdated version or module would find the jar of an earlier run.
+remove_installed_sdk() { rm -rf "$CACHE/repository/io/github/raftsman"; }

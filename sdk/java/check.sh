@@ -1,16 +1,15 @@
 #!/usr/bin/env bash
+# Usage: check.sh [--quick]
+#
 # Tests the Java SDK and what stands on it, with a cluster of RAFTSMAN_BINARY: units, an application of Spring Boot, applications of LTS (one on
 # LTS itself too), the README's first job in an empty project with the installed packages, and the commands of the Spring shop's README on a
-# temporary PostgreSQL server. Writes nothing into the checkout, and does nothing if nothing has changed here: the stories of
-# sdk/conformance are what a new RAFTSMAN_BINARY is tried with.
+# temporary PostgreSQL server. Writes nothing into the checkout. --quick runs only the QUICK_TESTS of the core module.
 set -euo pipefail
 cd "$(dirname "$0")"
 binary="$(realpath "$(command -v "${RAFTSMAN_BINARY:-raftsman}")")"
 # shellcheck source=sdk/java/cache.sh
 . ./cache.sh
-skip_unless_changed checked
-# shellcheck source=sdk/java/raftsman-lts/itself.sh
-. raftsman-lts/itself.sh
+QUICK_TESTS='*ClusterTest,CheckpointsTest,GateTest,JobTest,JsonTest,RunnerMethodsTest,SecretsTest,TypedJobsTest,WorkflowTest'
 
 "$binary" dev --port 0 > "$out/cluster" 9>&- &
 cluster=$!
@@ -31,6 +30,24 @@ build() {
     }
 }
 
+# Tests that need a server disable themselves in a plain `mvn install`. Here they must all run.
+build_and_test() {
+    build -Draftsman.binary="$binary" -Dtest.cluster="$RAFTSMAN_ADDR" "$@"
+    if grep -l '<skipped' "$out"/*/surefire-reports/*.xml; then
+        echo "these reports contain skipped tests"
+        exit 1
+    fi
+}
+
+if [[ ${1:-} == --quick ]]; then
+    # Short runs need less CPU time without the optimising compiler.
+    JAVA_TOOL_OPTIONS="${JAVA_TOOL_OPTIONS:-} -XX:TieredStopAtLevel=1" build_and_test -pl raftsman -Dtest="$QUICK_TESTS" test
+    exit
+fi
+
+# shellcheck source=sdk/java/raftsman-lts/itself.sh
+. raftsman-lts/itself.sh
+
 # The starter is compiled against Spring Boot 3 and also tested with the jars of Spring Boot 4.
 boot4="$CACHE/boot4"
 pom=raftsman-spring-boot-starter/src/test/boot4/pom.xml
@@ -40,10 +57,11 @@ cmp -s "$pom" "$boot4/pom.xml" || {
     cp "$pom" "$boot4/pom.xml"
 }
 
-build -Draftsman.binary="$binary" -Dlts.itself="$lts" -Dtest.cluster="$RAFTSMAN_ADDR" -Dtest.boot4="$boot4" install
+remove_installed_sdk
+build_and_test -Dlts.itself="$lts" -Dtest.boot4="$boot4" install
 
 # The README's `mvn install` needs no server: the tests that start one are skipped.
-command -v raftsman > /dev/null || build -pl raftsman-lts surefire:test -Dtest=ProgramsTest
+build -pl raftsman-lts surefire:test -Dtest=ProgramsTest -Dsurefire.excludedEnvironmentVariables=PATH
 
 # The README's blocks, as its reader copies them.
 block() { sed -n "/^\`\`\`$1\$/,/^\`\`\`\$/{/^\`\`\`/d;p}" README.md | sed -n "$2"; }
@@ -87,5 +105,4 @@ MAVEN_OPTS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Dmaven.repo.local=$CACHE/r
     exit 1
 }
 
-remember checked
 echo "Java SDK: ok"

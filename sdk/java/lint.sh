@@ -5,8 +5,6 @@ set -euo pipefail
 cd "$(dirname "$0")"
 # shellcheck source=sdk/java/cache.sh
 . ./cache.sh
-command -v mvn > /dev/null || { echo "SKIPPED the Java SDK: there is no Maven"; exit 0; }
-skip_unless_changed linted
 
 maven -Plint -pl raftsman,raftsman-spring-boot-starter spotless:check
 maven -Plint -pl raftsman test-compile org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath \
@@ -14,5 +12,4 @@ maven -Plint -pl raftsman test-compile org.apache.maven.plugins:maven-dependency
 
 javadoc -quiet -Werror -Xdoclint:all -encoding UTF-8 --release 8 -d "$CACHE/reference" -classpath "$(cat "$out/libraries")" \
     -sourcepath raftsman/src/main/java io.github.raftsman{,.jackson,.logback,.micrometer,.opentelemetry,.testing}
-remember linted
 echo "Java SDK lint: ok; its API reference is $CACHE/reference/index.html"

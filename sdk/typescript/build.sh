@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# `build.sh` compiles the conformance driver into build/, if a source has changed.
+# `build.sh` compiles the conformance driver into build/.
 # `build.sh package` compiles the package into dist/, as ESM and as CommonJS. `npm pack` runs it.
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -12,6 +12,6 @@ if [ "${1:-}" = package ]; then
     node_modules/.bin/tsc -p tsconfig.package.json --outDir dist/esm >&2
     node_modules/.bin/tsc -p tsconfig.package.json --outDir dist/cjs --module commonjs --moduleResolution bundler --noCheck >&2
     echo '{ "type": "commonjs" }' > dist/cjs/package.json
-elif [ ! -e build/conformance/driver.js ] || [ -n "$(find src conformance tsconfig.json -newer build/conformance/driver.js)" ]; then
+else
     node_modules/.bin/tsc -p conformance
 fi

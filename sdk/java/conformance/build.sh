@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Compiles the drivers of the SDK and the LTS layer if a source has changed. Maven only downloads their libraries, once.
+# Compiles the drivers of the SDK and the LTS layer if an input has changed. Maven only downloads their libraries, once.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 CACHE="${RAFTSMAN_JAVA_CACHE:-$HOME/.cache/raftsman/java}"
@@ -16,7 +16,10 @@ cmp -s conformance/pom.xml "$libraries/pom.xml" || {
     cp conformance/pom.xml "$libraries"
 }
 
-state="$(find raftsman{,-lts}/src/main/java conformance{,-lts}/io -type f -print0 | LC_ALL=C sort -z | xargs -0 cat | sha256sum)"
+state="$({
+    javac -version
+    find raftsman{,-lts}/src/main/java conformance{,-lts} -type f -print0 | LC_ALL=C sort -z | xargs -0 sha256sum
+} | sha256sum)"
 built="$CACHE/driver-classes-${state:0:16}"
 if [[ ! -d "$built" ]]; then
     partial="$(mktemp -d "$CACHE/driver.XXXXXX")"

@@ -8,7 +8,6 @@ cd "$(dirname "$0")/.."
 . ./cache.sh
 # shellcheck source=sdk/java/raftsman-lts/itself.sh
 . raftsman-lts/itself.sh
-[[ -n "$lts" ]] || exit 0
 
 maven -Draftsman.binary="$binary" -Dlts.itself="$lts" -pl raftsman,raftsman-lts test \
     -Dtest=OriginalLtsComparisonTest -Dsurefire.failIfNoSpecifiedTests=false
