@@ -24,7 +24,6 @@ install_packages() {
     local directory=$1
     shift
     [ "$(cat "$directory/installed" 2> /dev/null)" != "$*" ] || return 0
-    command -v npm > /dev/null || { echo "SKIPPED the console: there is no npm"; exit 0; }
     mkdir -p "$directory"
     npm install --silent --no-audit --no-fund --no-save --prefix "$directory" "$@"
     echo "$*" > "$directory/installed"

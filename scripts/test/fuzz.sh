@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs coverage-guided fuzzing: fuzz.sh SECONDS [TARGET...]. See jepsen-style-tests/fuzz/README.md.
 #
-# If cargo-fuzz is missing, it is installed into the tools directory. If that fails, fuzzing is skipped with a message.
+# If cargo-fuzz is missing, it is installed into the tools directory.
 set -euo pipefail
 cd "$(dirname "$0")/../../jepsen-style-tests/fuzz"
 
@@ -30,10 +30,7 @@ install_cargo_fuzz() {
     CARGO_TARGET_DIR="$TOOLS/target" cargo install --quiet --locked --root "$TOOLS" "cargo-fuzz@$VERSION"
 }
 
-if ! command -v cargo-fuzz >/dev/null && ! install_cargo_fuzz; then
-    echo "SKIPPED fuzzing: cargo-fuzz cannot be installed"
-    exit 0
-fi
+[[ $(cargo-fuzz --version 2>/dev/null) == "cargo-fuzz $VERSION" ]] || install_cargo_fuzz
 
 # Sanitizers need a nightly compiler, and the product has no unsafe code for them to check.
 cargo fuzz build --fuzz-dir . --sanitizer none any

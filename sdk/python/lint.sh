@@ -7,7 +7,6 @@ PACKAGES=(ruff==0.17.8 mypy==2.5.0 pytest==9.2.0 pydantic==2.14.4 opentelemetry-
 TOOLS=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}/python-lint
 
 if [ "$(cat "$TOOLS/installed" 2> /dev/null)" != "${PACKAGES[*]}" ]; then
-    command -v python3 > /dev/null || { echo "SKIPPED the Python SDK: there is no python3"; exit 0; }
     rm -rf "$TOOLS"
     python3 -m venv "$TOOLS"
     "$TOOLS/bin/pip" install --quiet --disable-pip-version-check "${PACKAGES[@]}"

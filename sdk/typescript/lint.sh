@@ -2,7 +2,6 @@
 # Checks the sources and tests of the TypeScript SDK with strict tsc, and with biome's linter and formatter.
 set -euo pipefail
 cd "$(dirname "$0")"
-command -v npm > /dev/null || { echo "SKIPPED the TypeScript SDK: npm is not installed"; exit 0; }
 # shellcheck source=sdk/typescript/tools.sh
 . ./tools.sh
 link_dev_dependencies

@@ -4,7 +4,7 @@
 # shellcheck source=sdk/python/django_tests/venv.sh
 . ../django_tests/venv.sh
 
-python=$(find_python 11) || { echo "SKIPPED the Celery integration: its tests need Python 3.11 or later"; exit 0; }
+python=$(find_python 11)
 root=$(realpath ../../..)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

@@ -10,7 +10,7 @@ cd "$(dirname "$0")"
 # shellcheck source=sdk/python/django_tests/venv.sh
 . ./venv.sh
 
-python=$(find_python 10) || { echo "SKIPPED the Django integration: django-tasks needs Python 3.10 or later"; exit 0; }
+python=$(find_python 10)
 builder=$(django_5_venv "$python")
 environments=()
 for version in ${DJANGO_VERSIONS:-4.2 5.2 6}; do
@@ -18,11 +18,8 @@ for version in ${DJANGO_VERSIONS:-4.2 5.2 6}; do
         4.2) environments+=("$(make_venv django-4.2 "$python" "${PYTEST[@]}" django==4.2.30 "$DJANGO_TASKS")") ;;
         5.2) environments+=("$builder") ;;
         6)
-            if newer_python=$(find_python 12); then
-                environments+=("$(make_venv django-6 "$newer_python" "${PYTEST[@]}" django==6.1.4)")
-            else
-                echo "SKIPPED django.tasks of Django 6: it needs Python 3.12 or later"
-            fi
+            newer_python=$(find_python 12)
+            environments+=("$(make_venv django-6 "$newer_python" "${PYTEST[@]}" django==6.1.4)")
             ;;
         *) echo "invalid version $version in DJANGO_VERSIONS; use 4.2, 5.2 or 6"; exit 1 ;;
     esac

@@ -15,6 +15,9 @@ assert os.environ.get("RAFTSMAN_ADDR") and os.environ.get("DATABASE_URL"), "run 
 os.environ["DJANGO_SETTINGS_MODULE"] = "settings"
 django.setup()
 
+# The example application is written for Django 5.2, and only that environment has its requirements.
+collect_ignore = [] if django.VERSION[:2] == (5, 2) else ["test_example.py"]
+
 
 @pytest.fixture(scope="session", autouse=True)
 def databases():

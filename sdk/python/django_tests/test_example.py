@@ -17,8 +17,6 @@ from python_kit import reserve_address
 from raftsman import Access, JobClient, NotAllowed
 from support import TIMEOUT, manage, wait_for
 
-pytest.importorskip("gunicorn", reason="only the environment of Django 5.2 has the example's requirements")
-
 
 @pytest.fixture
 def shop(tmp_path):

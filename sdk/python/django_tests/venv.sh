@@ -43,5 +43,6 @@ find_python() {
             return
         fi
     done
+    echo "Python 3.$1 or later was not found; install it, or name it in PYTHON" >&2
     return 1
 }

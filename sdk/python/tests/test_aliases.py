@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import time
-
 import pytest
 
 import raftsman
@@ -19,10 +17,10 @@ def test_request_timeout_and_patience_limit_retries() -> None:
         assigned.patience = 0.1
         for caller in (JobClient(server.address, request_timeout=0.1), JobClient(server.address, patience=0.1), assigned):
             assert caller.request_timeout == caller.patience == 0.1
-            start = time.monotonic()
+            earlier = server.requests.qsize()
             with caller, pytest.raises(raftsman.OutcomeUnknown):
                 caller.submit("k")
-            assert time.monotonic() - start < 20, "the default timeout of 30 s was used"
+            assert server.requests.qsize() - earlier < 15, "the default timeout of 30 s was used"
     assert AsyncJobClient(patience=2).client.request_timeout == AsyncJobClient(request_timeout=2).client.patience == 2
 
 

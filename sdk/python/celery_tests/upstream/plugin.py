@@ -19,8 +19,6 @@ from raftsman.celery._cluster import cluster_at
 
 #: A URL with a host in a string. Links to bug reports are in comments and docstrings, and use https.
 ADDRESS = re.compile(r"""['"](?!https)[\w+]+://[^'"]""")
-#: This test clears its flag after `delay`, so it fails if the worker receives the task before that call returns.
-RACY_TEST = "test_replaced_task_nesting_level_0"
 
 Celery.on_init = raftsman.celery.install
 outcomes: dict[str, str] = {}
@@ -30,8 +28,6 @@ def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
     for item in items:
         if ADDRESS.search(inspect.getsource(item.function)):
             item.add_marker(pytest.mark.skip(reason="it names an outside address"))
-        if item.name == RACY_TEST:
-            item.add_marker(pytest.mark.flaky(reruns=5))
 
 
 def pytest_runtest_logreport(report: pytest.TestReport) -> None:

@@ -14,4 +14,7 @@ venv=$(make_venv celery-upstream "$python" "celery[redis]==$VERSION" pytest==9.1
 echo "celery==$VERSION --hash=sha256:$SHA256" > "$work/source.txt"
 "$venv/bin/pip" download --quiet --no-deps --no-binary celery --dest "$work" --requirement "$work/source.txt"
 tar -xzf "$work/celery-$VERSION.tar.gz" -C "$work"
+# This test clears its flag after `delay`, which races with the worker that sets it. Swapping the two lines removes the race.
+sed -i '/def test_replaced_task_nesting_level_0/,/assert res/ { /\.delay()/ { h; N; s/.*\n//; G } }' \
+    "$work/celery-$VERSION/t/integration/test_tasks.py"
 "$venv/bin/python" upstream/compare.py "$work/celery-$VERSION" "$@"
