@@ -24,12 +24,15 @@ from suite.checkpoint_cases import checkpoint_cases
 from suite.client_cases import client_cases
 from suite.driver import Sdk
 from suite.health_cases import health_cases
-from suite.mutants import MUTANT_TIMEOUT, MUTANTS, Mutant
+from suite.mutants import MUTANTS, Mutant
 from suite.runner import STEP_TIMEOUT, Failure, run_case
 from suite.worker_cases import worker_cases
 
 # Generated cases mostly wait for stalls and backoff. Stories are short, so starting their drivers is a larger share of their time.
 GENERATED_AT_A_TIME, STORIES_AT_A_TIME = 10, 4
+# The generated cases of the quick run. Every job depends on these calls.
+QUICK_CASES = {"client meets faults on submit", "worker meets faults on poll", "worker meets faults on complete", "checkpoint requests",
+               "worker meets faults on write_checkpoint", "listener meets faults on feedback", "health from startup to drain"}
 DURATIONS = Durations()
 
 
@@ -49,9 +52,9 @@ class Test:
             return None
         return Failure(None, f"an SDK that {self.mutant.bug} was not detected: {failure.message if failure else 'the case passed'}")
 
-    def report(self, verdict: str, failure: Failure) -> None:
+    def report(self, failure: Failure) -> None:
         part = f": {failure.part.name}" if failure.part and failure.part.name else ""
-        print(f"{verdict} {self.sdk.name}: {self.case.name}{part}\n  {failure.message}".rstrip() + "\n", end="", flush=True)
+        print(f"FAILED {self.sdk.name}: {self.case.name}{part}\n  {failure.message}".rstrip() + "\n", end="", flush=True)
 
 
 def main() -> int:
@@ -59,7 +62,7 @@ def main() -> int:
     parser.add_argument("--build", action="store_true", help="only build the drivers")
     parser.add_argument("--list", action="store_true", help="list the cases, and those that the driver's limits skip")
     parser.add_argument("--mutants", action="store_true", help="inject rule violations, which the cases must detect")
-    parser.add_argument("--keep-going", action="store_true", help="after a part of a generated case fails, run the rest with a new driver")
+    parser.add_argument("--keep-going", action="store_true", help="after a part of a case fails, run the rest with a new driver")
     parser.add_argument("--timeout", "--patience", type=float, default=STEP_TIMEOUT, metavar="SECONDS", help="the timeout of each step")
     parser.add_argument("-k", dest="texts", action="append", default=[], metavar="TEXT", help="run only the cases whose name contains this")
     parser.add_argument("--part", default="", metavar="TEXT", help="run only the parts whose name contains this, such as a fault")
@@ -81,10 +84,17 @@ def main() -> int:
     return 0 if passed else 1
 
 
-def check(sdk: Sdk) -> bool:
-    """Returns whether the driver passes all cases. A complete SDK also runs the mutants."""
+def check(sdk: Sdk, *, is_quick: bool) -> bool:
+    """Returns whether the driver passes its cases. In the full run, a complete SDK also runs the mutants."""
+    tests = case_tests(sdk)
+    if is_quick:
+        unknown = QUICK_CASES - {test.case.name for test in tests}
+        assert not unknown, f"QUICK_CASES names cases that do not exist: {unknown}"
+        tests = [test for test in tests if test.case.is_story or test.case.name in QUICK_CASES]
+    elif not sdk.limits:
+        tests += mutant_tests(sdk)
     DURATIONS.clear()
-    passed = run_tests(sdk.name, case_tests(sdk) + ([] if sdk.limits else mutant_tests(sdk)))
+    passed = run_tests(sdk.name, tests)
     print(DURATIONS.report(count=2), flush=True)
     return passed
 
@@ -100,8 +110,7 @@ def case_tests(sdk: Sdk, timeout: float = STEP_TIMEOUT) -> list[Test]:
 def mutant_tests(sdk: Sdk) -> list[Test]:
     unknown = {mutant.case for mutant in MUTANTS} - {case.name for case in all_cases(sdk)}
     assert not unknown, f"mutants name cases that do not exist: {unknown}"
-    return [Test(sdk, test.case, mutant, MUTANT_TIMEOUT if test.case.is_story else STEP_TIMEOUT)
-            for test in case_tests(sdk) for mutant in MUTANTS if mutant.case == test.case.name]
+    return [Test(sdk, test.case, mutant) for test in case_tests(sdk) for mutant in MUTANTS if mutant.case == test.case.name]
 
 
 def narrow(tests: list[Test], texts: Sequence[str], part_text: str) -> list[Test]:
@@ -121,24 +130,17 @@ def list_cases(sdk: Sdk) -> None:
 def run_tests(name: str, tests: list[Test], *, keep_going: bool = False) -> bool:
     started = time.monotonic()
     with ThreadPoolExecutor(GENERATED_AT_A_TIME) as generated_pool, ThreadPoolExecutor(STORIES_AT_A_TIME) as story_pool:
-        generated = [generated_pool.submit(run_generated, test, keep_going) for test in tests if not test.case.is_story]
-        story_runs = [(test, story_pool.submit(test.run)) for test in tests if test.case.is_story]
-    failed = sum(not future.result() for future in generated)
-    for test, future in story_runs:
-        if first := future.result():
-            # Some stories have deadlines of a second, which a busy machine can miss. A failed story therefore runs once more, alone.
-            second = test.run()
-            failed += bool(second)
-            test.report("FAILED" if second else "passed at the second try:", second or first)
+        runs = [(story_pool if test.case.is_story else generated_pool).submit(run_test, test, keep_going) for test in tests]
+    failed = sum(not future.result() for future in runs)
     print(f"{name}: {len(tests) - failed} of {len(tests)} cases passed, {time.monotonic() - started:.0f} s", flush=True)
     return bool(tests) and not failed
 
 
-def run_generated(test: Test, keep_going: bool) -> bool:
+def run_test(test: Test, keep_going: bool) -> bool:
     passed = True
     while test.case.parts and (failure := test.run()):
         passed = False
-        test.report("FAILED", failure)
+        test.report(failure)
         if not keep_going or not failure.part:
             break
         test.case = replace(test.case, parts=test.case.parts[test.case.parts.index(failure.part) + 1:])

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Usage: check.sh [FLAGS OF GO TEST, such as -race]
+# Usage: check.sh [--quick | FLAGS OF GO TEST, such as -race]
 #
 # Runs the tests and the recipes against RAFTSMAN_BINARY. Then it runs the README's quick start as written, and builds the same
-# program in an empty project that gets the module as a zip from a file proxy.
+# program in an empty project that gets the module as a zip from a file proxy. --quick runs only the tests in QUICK_FILES.
 set -euo pipefail
 RAFTSMAN_BINARY=$(realpath "${RAFTSMAN_BINARY:?set it to the raftsman executable}")
 export RAFTSMAN_BINARY
@@ -10,11 +10,16 @@ cd "$(dirname "$0")"
 PATH=$(./find-go.sh):$PATH
 # The tests mostly wait for the cluster.
 PARALLEL_TESTS=16
+QUICK_FILES=({checkpoint,codec,docs,execution,job_handle,submit,workflow}_test.go)
 VERSION=v0.1.0
 
 module=$(go list -m)
 dependencies=$(go list -m all)
 [ "$dependencies" = "$module" ] || { echo "the SDK must depend only on the standard library, but has: $dependencies" >&2; exit 1; }
+if [ "${1:-}" = --quick ]; then
+    names=$(sed -n 's/^func \(Test[^(]*\).*/\1/p' "${QUICK_FILES[@]}" | paste -s -d '|' -)
+    exec go test -count 1 -vet off -parallel "$PARALLEL_TESTS" -run "^($names)\$" .
+fi
 go test -count 1 -parallel "$PARALLEL_TESTS" "$@" ./...
 ../../scripts/test/with-postgres.sh go -C recipes test -count 1 "$@" ./...
 

@@ -1,11 +1,13 @@
 #!/usr/bin/env bash
 # Tests the Python SDK: its rules, the README's first job, and the package in a fresh environment, as a user would install it from a
 # folder and from git. RAFTSMAN_BINARY names the raftsman to test with, PYTHON the Python. Writes nothing into the checkout.
+# `check.sh --quick` runs only the QUICK_TESTS.
 set -euo pipefail
 cd "$(dirname "$0")"
 
 PYTHON=${PYTHON:-python3}
 PACKAGES=(pytest==8.4.2 pytest-timeout==2.4.0 pydantic==2.12.5 django==4.2.30 pytest-xdist==3.8.0 mypy==1.19.1 opentelemetry-sdk==1.41.1)
+QUICK_TESTS=(tests/test_{gates_cluster,workflows_cluster,checkpoints,gates,middleware,secrets,values,workflows}.py tests/values)
 RAFTSMAN_BINARY=$(command -v "${RAFTSMAN_BINARY:-raftsman}") || { echo "which raftsman? name it in RAFTSMAN_BINARY"; exit 1; }
 RAFTSMAN_BINARY=$(realpath "$RAFTSMAN_BINARY")
 version=$("$PYTHON" -c 'import sys; print("%d.%d" % sys.version_info[:2])')
@@ -21,6 +23,11 @@ fi
 
 work=$(mktemp -d)
 trap 'kill $(jobs -p) 2> /dev/null || true; rm -rf "$work"' EXIT
+
+if [ "${1:-}" = --quick ]; then
+    "$TOOLS/bin/pytest" -q --exitfirst --basetemp "$work/tests" "${QUICK_TESTS[@]}"
+    exit
+fi
 
 # The tests mostly wait, so they run in several processes while the package is built.
 "$TOOLS/bin/pytest" -q --numprocesses 4 --dist loadfile --basetemp "$work/tests" > "$work/rules" 2>&1 &
@@ -68,6 +75,14 @@ grep -q "JobClient" "$work/reference/raftsman.html"
 
 wait "$rules" || { cat "$work/rules"; exit 1; }
 sed -n '/ slowest /,$p' "$work/rules"
+# Some value tests use the syntax of Python 3.12.
+(
+    # shellcheck source=sdk/python/django_tests/venv.sh
+    . django_tests/venv.sh
+    newer_python=$(find_python 12)
+    venv=$(make_venv python-values "$newer_python" "${PACKAGES[@]}")
+    "$venv/bin/pytest" -q --basetemp "$work/values" tests/values
+)
 django_tests/check.sh
 CELERY_VERSIONS=5.7.0 celery_tests/check.sh
 echo "Python SDK: ok"

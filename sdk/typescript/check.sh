@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
 # Tests the packed SDK in empty projects outside the checkout, on a cluster of RAFTSMAN_BINARY. It does not touch build/, which
 # the conformance suite may be using. Arguments select test files: `check.sh worker` runs only tests/worker.test.ts.
+# `check.sh --quick` runs the QUICK_TESTS.
 set -euo pipefail
 cd "$(dirname "$0")"
-command -v npm > /dev/null || { echo "SKIPPED the TypeScript SDK: npm is not installed"; exit 0; }
+QUICK_TESTS=(arguments checkpoints client package run-job values)
+if [ "${1:-}" = --quick ]; then set -- "${QUICK_TESTS[@]}"; fi
 sdk=$PWD
 tsc=$sdk/node_modules/.bin/tsc
 work=$(mktemp -d)
@@ -38,7 +40,9 @@ ln -s "$sdk/node_modules" node_modules
 awk '/^```ts$/ { getline; file = "guide/" ($0 ~ /^\/\/ [a-z]+\.ts$/ ? $2 : "block" ++count ".ts") } /^```/ { file = "" } file { print > file }' \
     "$sdk/README.md" "$sdk"/docs/*.md
 compile --skipLibCheck
-SDK_DIRECTORY=$sdk PROJECTS_DIRECTORY=$work "$sdk/../../scripts/test/with-postgres.sh" node tests/run.js "$@"
+tests=(node tests/run.js "$@")
+if [[ $# == 0 || " $* " == *" recipes "* ]]; then tests=("$sdk/../../scripts/test/with-postgres.sh" "${tests[@]}"); fi
+SDK_DIRECTORY=$sdk PROJECTS_DIRECTORY=$work "${tests[@]}"
 
 if [ $# = 0 ]; then
     "$sdk/reference.sh" "$work/reference"
