@@ -4,6 +4,7 @@ mod architecture;
 mod docs;
 mod monitoring;
 mod old_names;
+mod old_names_page;
 mod version;
 
 use std::fs;
