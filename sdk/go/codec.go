@@ -7,8 +7,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"reflect"
 	"strings"
+	"sync"
 	"unicode/utf8"
 )
 
@@ -28,13 +30,17 @@ type Decoding struct {
 	// RejectMissingFields fails a payload in which a field is missing or null, instead of leaving that field zero. A pointer, or a
 	// field tagged omitempty or omitzero, is optional. Null is valid for slices and maps.
 	RejectMissingFields bool
-	// AllowRounding rounds a number that is decoded into an `any`, such as a long id in a map[string]any, to the nearest float64, as
-	// encoding/json does. By default, such a number fails the payload.
+	// AllowRounding accepts a number that an `any` rounds to the nearest float64, such as a long id in a map[string]any, without a
+	// warning. It takes precedence over RejectLossyValues.
 	AllowRounding bool
+	// RejectLossyValues fails a payload that loses information, instead of logging one warning per kind. This applies to a number that an
+	// `any` rounds, to invalid Unicode, and to a null element that becomes a zero value.
+	RejectLossyValues bool
 }
 
 // Decode converts a result to T. A []byte receives it unchanged, a string receives a JSON string or plain text, and any other type is
-// decoded from JSON. An empty result is valid for [None] and for types that can be nil.
+// decoded from JSON. An empty result is valid for [None] and for types that can be nil. A loss of information, as in
+// [Decoding.RejectLossyValues], is logged to [slog.Default] once per type.
 func Decode[T any](data []byte) (T, error) {
 	var zero T
 	switch any(zero).(type) {
@@ -45,8 +51,16 @@ func Decode[T any](data []byte) (T, error) {
 			return zero, errTruncated
 		}
 	}
-	return decode[T](data, "", Decoding{})
+	return decode[T](data, "", Decoding{}, func(loss error) {
+		target := reflect.TypeOf((*T)(nil)).Elem()
+		if _, isLogged := lossyResultTypes.LoadOrStore(target, true); !isLogged {
+			slog.Warn("a result lost information in decoding", "type", target.String(), "error", loss)
+		}
+	})
 }
+
+// lossyResultTypes holds the types about which Decode has warned.
+var lossyResultTypes sync.Map
 
 var errTruncated = errors.New("the result was truncated at 64 KiB; return a reference to the data instead")
 
@@ -58,7 +72,8 @@ func isTruncated(result []byte) bool {
 		(bytes.HasSuffix(result, []byte(marker)) || bytes.Contains(result[limit/2-toleranceBytes:limit/2+toleranceBytes], []byte(marker)))
 }
 
-func decode[T any](data []byte, contentType string, options Decoding) (T, error) {
+// decode calls warn if it accepts a value that has lost information, which it never does with RejectLossyValues.
+func decode[T any](data []byte, contentType string, options Decoding, warn func(loss error)) (T, error) {
 	var value T
 	switch target := any(&value).(type) {
 	case *None:
@@ -70,7 +85,11 @@ func decode[T any](data []byte, contentType string, options Decoding) (T, error)
 		if strings.HasPrefix(contentType, textType) || !bytes.HasPrefix(data, []byte(`"`)) || json.Unmarshal(data, target) != nil {
 			*target = string(data)
 		} else if hasInvalidText(data) {
-			return value, invalidTextError(describePath(""))
+			loss := invalidTextError(describePath(""))
+			if options.RejectLossyValues {
+				return value, loss
+			}
+			warn(loss)
 		}
 		return value, nil
 	case *any:
@@ -106,6 +125,8 @@ func decode[T any](data []byte, contentType string, options Decoding) (T, error)
 			check := valueCheck{Decoding: options, decodesLeaves: err != nil, hasMarks: isTextInvalid}
 			if problem := check.check(parsed, target, ""); problem != nil {
 				err = problem
+			} else if err == nil && check.loss != nil {
+				warn(check.loss)
 			}
 		}
 	}

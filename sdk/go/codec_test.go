@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -12,33 +13,56 @@ import (
 	"github.com/raftsman/raftsman/sdk/go/raftsmantest"
 )
 
-func TestAnyDoesNotRoundNumbers(t *testing.T) {
+// decodeExactly passes a payload to a job with RejectLossyValues.
+func decodeExactly[T any](data []byte) (value T, err error) {
+	tracker := raftsman.NewTaskTracker(nil, "g")
+	tracker.Decoding.RejectLossyValues = true
+	raftsman.AddWorker(tracker, raftsman.Define[T, bool]("k"), func(_ context.Context, _ *raftsman.Execution, payload T) (bool, error) {
+		value = payload
+		return true, nil
+	})
+	err = must(tracker.Simulate(context.Background(), raftsman.Simulation{Request: raftsman.NewRequest("k", data)})).Err
+	return value, err
+}
+
+func TestRoundingCanBeRejected(t *testing.T) {
 	for _, number := range []string{"9007199254740993", "12345678901.123456789"} {
-		_, err := raftsman.Decode[map[string]any]([]byte(`{"order":{"ids":[1,` + number + `]}}`))
+		_, err := decodeExactly[map[string]any]([]byte(`{"order":{"ids":[1,` + number + `]}}`))
 		contains(t, err, `"order.ids[1]"`, number)
 	}
-	equal(t, must(raftsman.Decode[any]([]byte(`[0.30000000000000004,0.10000000000000001,-9007199254740992,0.0,"9007199254740993"]`))),
+	equal(t, must(decodeExactly[any]([]byte(`[0.30000000000000004,0.10000000000000001,-9007199254740992,0.0,"9007199254740993"]`))),
 		any([]any{0.30000000000000004, 0.1, -9007199254740992.0, 0.0, "9007199254740993"}))
 }
 
-func TestRoundingCanBeAllowed(t *testing.T) {
+func TestRoundingWarnsOncePerKind(t *testing.T) {
+	var log strings.Builder
 	tracker := raftsman.NewTaskTracker(nil, "g")
+	tracker.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	tracker.Fallback = raftsman.Define[map[string]any, any]("").Handler(
 		func(_ context.Context, _ *raftsman.Execution, payload map[string]any) (any, error) {
 			return payload["id"], nil
 		})
 	tracker.DecodingByKind = map[string]raftsman.Decoding{
-		"lenient": {AllowRounding: true}, "required": {AllowRounding: true, RejectMissingFields: true},
+		"lenient": {AllowRounding: true}, "strict": {AllowRounding: true, RejectMissingFields: true, RejectLossyValues: true},
 	}
-	run := func(kind string) error {
-		request := raftsman.NewRequest(kind, []byte(`{"id":1234567890123456789}`))
-		return must(tracker.Simulate(testContext(t), raftsman.Simulation{Request: request})).Err
+	for kind, warnings := range map[string]int{"first": 1, "second": 1, "lenient": 0, "strict": 0} {
+		for i := 0; i < 2; i++ {
+			request := raftsman.NewRequest(kind, []byte(`{"id":1234567890123456789}`))
+			equal(t, must(tracker.Simulate(testContext(t), raftsman.Simulation{Request: request})).Err, nil)
+		}
+		equal(t, strings.Count(log.String(), "kind="+kind+` error="the field \"id\"`), warnings)
 	}
-	contains(t, run("default"), `"id"`, "Decoding.AllowRounding")
-	equal(t, []error{run("lenient"), run("required")}, []error{nil, nil})
 }
 
-func TestDecodingChangesNoValue(t *testing.T) {
+func TestToleratedLossHidesNoWrongNumber(t *testing.T) {
+	_, err := raftsman.Decode[struct {
+		Names  []string
+		Counts []int
+	}]([]byte(`{"names":[null],"counts":[null]}`))
+	contains(t, err, `"Counts[0]" is null`)
+}
+
+func TestExactDecodingChangesNoValue(t *testing.T) {
 	type values struct {
 		Text   string
 		Any    any
@@ -60,19 +84,19 @@ func TestDecodingChangesNoValue(t *testing.T) {
 		`{"pair":[1,2,3]}`:              `"Pair" has 3 items`,
 		`{"pair":[1]}`:                  `"Pair" has 1 items`,
 	} {
-		_, err := raftsman.Decode[values]([]byte(data))
+		_, err := decodeExactly[values]([]byte(data))
 		contains(t, err, want)
 	}
 	_, err := raftsman.Decode[[]int]([]byte(`[null]`))
 	contains(t, err, `"[0]" is null`)
 	_, err = raftsman.Decode[map[string]int]([]byte(`{"a":null}`))
 	contains(t, err, `"a" is null`)
-	_, err = raftsman.Decode[string]([]byte(`"a\ud83d"`))
+	_, err = decodeExactly[string]([]byte(`"a\ud83d"`))
 	contains(t, err, "the value is not valid Unicode")
 
 	valid := `{"text":"\ud83d\ude00\\ud83d\ufffd","any":[null],"list":null,"pair":[1,2],"holes":[null],"set":{"a":null},` +
 		`"raw":"\ud83d","unknown":"\ud83d"}`
-	equal(t, must(raftsman.Decode[values]([]byte(valid))).Text, "😀\\ud83d\uFFFD")
+	equal(t, must(decodeExactly[values]([]byte(valid))).Text, "😀\\ud83d\uFFFD")
 }
 
 func TestInvalidUTF8IsNotEncoded(t *testing.T) {

@@ -62,7 +62,7 @@ type WorkFunc[P, R any] func(ctx context.Context, job *Execution, payload P) (R,
 // decoded, unless [Decoding.RetryUndecodable] is set.
 func (d Definition[P, R]) Handler(work WorkFunc[P, R]) Handler {
 	return func(ctx context.Context, job *Execution) ([]byte, error) {
-		payload, err := decode[P](job.Payload(), job.ContentType, job.decoding)
+		payload, err := decode[P](job.Payload(), job.ContentType, job.decoding, job.warnOfLoss)
 		if err != nil {
 			if err = fmt.Errorf("cannot decode the payload: %w", err); job.decoding.RetryUndecodable {
 				return nil, err

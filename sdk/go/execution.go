@@ -46,6 +46,7 @@ type Execution struct {
 	cancel      context.CancelCauseFunc
 	startTime   time.Time
 	decoding    Decoding
+	tracker     *TaskTracker
 	baseLogger  *slog.Logger
 	log         logBuffer
 	steps       stepChannel
@@ -137,3 +138,14 @@ func (e *terminationError) Error() string {
 }
 
 func (e *terminationError) Unwrap() error { return ErrTerminated }
+
+// warnOfLoss logs the first payload of each kind that lost information. An Execution that a test has built has no TaskTracker.
+func (e *Execution) warnOfLoss(loss error) {
+	if e.tracker == nil {
+		return
+	}
+	if _, isLogged := e.tracker.lossyKinds.LoadOrStore(e.Kind, true); !isLogged {
+		e.tracker.logger().Warn("a payload lost information in decoding; set Decoding.RejectLossyValues to fail such jobs",
+			"kind", e.Kind, "error", loss)
+	}
+}

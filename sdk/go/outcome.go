@@ -76,7 +76,7 @@ type executionResult struct {
 
 // execute runs a job with its middleware, sends its items and steps, and logs a failure. It also returns the job's error.
 func (t *TaskTracker) execute(job *Execution, handler Handler, limits limits) (executionResult, error) {
-	job.decoding = t.Decoding
+	job.tracker, job.decoding = t, t.Decoding
 	if decoding, ok := t.DecodingByKind[job.Kind]; ok {
 		job.decoding = decoding
 	}

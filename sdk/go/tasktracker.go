@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -73,6 +74,8 @@ type TaskTracker struct {
 	isConstructed bool
 	session       atomic.Pointer[session]
 	runError      atomic.Pointer[error]
+	// lossyKinds holds the kinds about whose payloads the TaskTracker has warned.
+	lossyKinds sync.Map
 }
 
 // Who identifies a TaskTracker or Listener in each of its requests.

@@ -26,6 +26,8 @@ type valueCheck struct {
 	hasMarks bool
 	// decodesLeaves decodes each value on its own, to find the one that made the whole fail.
 	decodesLeaves bool
+	// loss is the first loss of information that was tolerated.
+	loss error
 }
 
 // parseExactly keeps numbers as their text.
@@ -36,7 +38,7 @@ func parseExactly(data []byte) (value any, ok bool) {
 	return value, ok
 }
 
-func (c valueCheck) check(value any, target reflect.Type, path string) error {
+func (c *valueCheck) check(value any, target reflect.Type, path string) error {
 	if value == nil {
 		if c.RejectMissingFields && !isNullable(target) {
 			return nullError(path)
@@ -51,14 +53,18 @@ func (c valueCheck) check(value any, target reflect.Type, path string) error {
 	case kind == reflect.Pointer:
 		return c.check(value, target.Elem(), path)
 	case c.isMarked(value) && !isUnmarshaler(target):
-		return invalidTextError(describePath(path))
+		if err := c.lose(invalidTextError(describePath(path))); err != nil {
+			return err
+		}
 	case decodesItself(target):
 	case isObject && kind == reflect.Struct:
 		return c.checkStruct(members, target, path)
 	case isObject && (kind == reflect.Map || kind == reflect.Interface):
 		for _, key := range sortedKeys(members) {
 			if c.isMarked(key) {
-				return invalidTextError("a key of " + describePath(path))
+				if err := c.lose(invalidTextError("a key of " + describePath(path))); err != nil {
+					return err
+				}
 			}
 			if err := c.checkElement(members[key], elementType(target), path+"."+key); err != nil {
 				return err
@@ -75,8 +81,11 @@ func (c valueCheck) check(value any, target reflect.Type, path string) error {
 		}
 		return nil
 	case isNumber && kind == reflect.Interface && !c.AllowRounding && !fitsFloat(string(number)):
-		return fmt.Errorf("%s is %s, which `any` would round; use int64 or json.Number, or set Decoding.AllowRounding for a payload",
+		loss := fmt.Errorf("%s is %s, which `any` rounds; use int64 or json.Number, or set Decoding.AllowRounding for a payload",
 			describePath(path), number)
+		if err := c.lose(loss); err != nil {
+			return err
+		}
 	}
 	if c.decodesLeaves && path != "" {
 		data, _ := json.Marshal(value) // The value was parsed from JSON.
@@ -87,15 +96,30 @@ func (c valueCheck) check(value any, target reflect.Type, path string) error {
 	return nil
 }
 
-// checkElement always rejects a null that would become zero, because an element, unlike a field, cannot be said to be missing.
-func (c valueCheck) checkElement(value any, target reflect.Type, path string) error {
+// lose returns the loss if it is an error, and otherwise records it.
+func (c *valueCheck) lose(loss error) error {
+	if c.RejectLossyValues {
+		return loss
+	}
+	if c.loss == nil {
+		c.loss = loss
+	}
+	return nil
+}
+
+// checkElement reports a null that becomes a zero value, because an element, unlike a field, cannot be said to be missing. For a number
+// this is always an error, because the job would calculate with the 0.
+func (c *valueCheck) checkElement(value any, target reflect.Type, path string) error {
 	if value == nil && losesNull(target) {
-		return nullError(path)
+		if zero := reflect.Zero(target); c.RejectMissingFields || zero.CanInt() || zero.CanUint() || zero.CanFloat() {
+			return nullError(path)
+		}
+		return c.lose(nullError(path))
 	}
 	return c.check(value, target, path)
 }
 
-func (c valueCheck) isMarked(value any) bool {
+func (c *valueCheck) isMarked(value any) bool {
 	text, _ := value.(string)
 	return c.hasMarks && strings.Contains(text, invalidTextMark)
 }
@@ -104,7 +128,7 @@ func nullError(path string) error {
 	return fmt.Errorf("%s is null; send a value, or use a pointer", describePath(path))
 }
 
-func (c valueCheck) checkStruct(members map[string]any, target reflect.Type, path string) error {
+func (c *valueCheck) checkStruct(members map[string]any, target reflect.Type, path string) error {
 	for _, field := range jsonFields(target) {
 		value, isPresent := findMember(members, field.name)
 		switch {

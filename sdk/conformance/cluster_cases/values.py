@@ -1,4 +1,4 @@
-"""Runs rules/values.json: a value arrives unchanged, or the job fails with the name of the field."""
+"""Runs rules/values.json: a value arrives unchanged, or an error or a warning names the field."""
 
 from __future__ import annotations
 
@@ -51,10 +51,23 @@ def run(sdks: list[Sdk], raftsman: Path, folder: Path, words: Sequence[str]) -> 
 def check_pair(jobs: TypedJobs, submitter: Program, worker: Program, case: Json) -> None:
     job = jobs.finished(jobs.submit(submitter, worker.log.stem, case), worker)
     payload = jobs.payload_seen_by(worker, job)
+    case = as_read_by(worker, submitter, case, "payload")
     check_decoded(case, submitter.sdk.name, worker.sdk.name, Encoding.of_payload(job), payload)
     assert job["state"] == ("SUCCEEDED" if payload.error is None else "FAILED"), f"the run is {job['run']}"
     if payload.error is None:
-        check_decoded(case, worker.sdk.name, submitter.sdk.name, Encoding.of_result(job), jobs.result_seen_by(submitter, job))
+        result = jobs.result_seen_by(submitter, job)
+        check_decoded(as_read_by(submitter, worker, case, "result"), worker.sdk.name, submitter.sdk.name, Encoding.of_result(job), result)
+
+
+def as_read_by(reader: Program, writer: Program, case: Json, subject: str) -> Json:
+    """Returns the case with the value that the reader must have received. If that is rounded, the reader must have warned."""
+    rounded = case.get("rounded", {}).get(f"{writer.sdk.name} to {reader.sdk.name}")
+    if rounded is None:
+        return case
+    words = [subject, "rounded", *RULES["fields"][case["kind"]]]
+    reader.wait(lambda: any(all(word in line for word in words) for line in reader.log.read_text(encoding="utf-8").splitlines()),
+                f"warns about the rounded {subject}")
+    return {**case, "value": rounded}
 
 
 def check_built_in(jobs: TypedJobs, submitter: Program, case: Json) -> None:

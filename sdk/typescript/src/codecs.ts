@@ -2,7 +2,7 @@
 import { types } from "node:util";
 import { classOf, hasMethods, summarize } from "./checks/values.js";
 import { InvalidValueError, messageOf } from "./errors.js";
-import { rejectRoundedNumbers } from "./numbers.js";
+import { findRoundedNumber } from "./numbers.js";
 import { DEFAULT_LIMITS } from "./worker/protocol.js";
 
 /** Converts values to bytes and back. */
@@ -58,29 +58,28 @@ export const bytesCodec: Codec<Uint8Array> = {
 };
 
 /** The default codec. `undefined` is the empty payload, and a `text/plain` payload from another SDK is a string. */
-export const jsonCodec: Codec<unknown> = createJsonCodec("all");
+export const jsonCodec: Codec<unknown> = {
+  contentType: "application/json",
+  encode: (value) => Buffer.from(JSON.stringify(value, rejectLossyValue) ?? ""),
+  decode(bytes, contentType) {
+    const text = utf8.decode(bytes);
+    if (isText(contentType)) return text;
+    if (!text) return undefined;
+    const value = JSON.parse(text);
+    const rounded = findRoundedNumber(text, "integers");
+    if (rounded) throw new RangeError(`JavaScript would round ${rounded}; send it as a string, or use another codec`);
+    return value;
+  },
+};
 
-const roundingJsonCodec = createJsonCodec("integers");
-
-/** Returns the variant of the default codec that rounds decimals. Any other codec is unaffected. */
-export function withRounding<T>(codec: Codec<T> | undefined): Codec<T> {
-  return !codec || codec === jsonCodec ? (roundingJsonCodec as Codec<T>) : codec;
+interface ValueRules {
+  requiredFields?: readonly string[];
+  /** Whether the default codec may round a decimal. If this is undefined, it does so with a warning. */
+  allowRounding?: boolean;
 }
 
-function createJsonCodec(exactNumbers: "all" | "integers"): Codec<unknown> {
-  return {
-    contentType: "application/json",
-    encode: (value) => Buffer.from(JSON.stringify(value, rejectLossyValue) ?? ""),
-    decode(bytes, contentType) {
-      const text = utf8.decode(bytes);
-      if (contentType.startsWith("text/plain")) return text;
-      if (!text) return undefined;
-      const value = JSON.parse(text);
-      rejectRoundedNumbers(text, exactNumbers);
-      return value;
-    },
-  };
-}
+/** The subjects of the values whose rounding has caused a warning. */
+const roundedSubjects = new Set<string>();
 
 /** The codec and validator of a job's payload or result. `subject` names the value in errors. */
 export class ValueType<Input, Output> {
@@ -88,7 +87,7 @@ export class ValueType<Input, Output> {
     private readonly subject: string,
     private readonly codec: Codec<Input> = jsonCodec as Codec<Input>,
     private readonly validator?: Validator<Output, Input>,
-    private readonly requiredFields?: readonly string[],
+    private readonly rules: ValueRules = {},
   ) {}
 
   get contentType(): string {
@@ -108,7 +107,7 @@ export class ValueType<Input, Output> {
   /** Encodes a value, and validates the form in which its reader will see it. */
   async encodeValid(value: Input): Promise<Buffer> {
     const bytes = this.encode(value);
-    if (!this.validator && !this.requiredFields) return bytes;
+    if (!this.validator && !this.rules.requiredFields) return bytes;
     try {
       await this.#check(this.codec.decode(bytes, this.contentType));
     } catch (cause) {
@@ -119,35 +118,54 @@ export class ValueType<Input, Output> {
 
   /** Decodes and validates a value. Only a result has no content type. */
   async decode(bytes: Buffer, contentType = ""): Promise<Output> {
-    const isDefaultCodec = this.codec === jsonCodec || this.codec === roundingJsonCodec;
+    const isDefaultCodec = this.codec === jsonCodec;
     if (isDefaultCodec && !contentType && isTruncated(bytes)) throw this.#invalid(new Error(TRUNCATED));
     try {
-      return await this.#check(this.codec.decode(bytes, contentType));
+      return await this.#check(this.#parse(bytes, contentType));
     } catch (cause) {
       const alternative = isDefaultCodec ? this.#reinterpret(bytes, contentType, cause) : Promise.reject(cause);
       return alternative.catch(() => Promise.reject(this.#invalid(cause)));
     }
   }
 
+  #parse(bytes: Buffer, contentType: string): unknown {
+    const value = this.codec.decode(bytes, contentType);
+    if (this.codec === jsonCodec && !isText(contentType)) this.#reportRounding(bytes);
+    return value;
+  }
+
+  #reportRounding(json: Buffer): void {
+    const { allowRounding } = this.rules;
+    if (allowRounding ?? roundedSubjects.has(this.subject)) return;
+    const rounded = findRoundedNumber(json.toString(), "decimals");
+    if (!rounded) return;
+    if (allowRounding === false) throw new RangeError(`JavaScript would round ${rounded}; send it as a string`);
+    roundedSubjects.add(this.subject);
+    const fix = "send it as a string, or set allowRounding in the job's definition";
+    process.emitWarning(`${this.subject}: JavaScript rounded ${rounded}; ${fix}`, "RaftsmanWarning");
+  }
+
   /** Reads a rejected value as another SDK may have meant it: Go writes an empty collection as null, and Java a string as plain text. */
   async #reinterpret(bytes: Buffer, contentType: string, cause: unknown): Promise<Output> {
     if (cause instanceof SchemaError) {
-      const root = { value: this.codec.decode(bytes, contentType) };
+      const root = { value: this.#parse(bytes, contentType) };
       if (cause.issues.every((issue) => fillCollection(root, issue))) return this.#check(root.value);
     }
     // A job must not get malformed JSON as a string, and a function that has rejected a value may not check its type.
     const text = utf8.decode(bytes);
     const hasSchema = this.validator && "~standard" in this.validator;
     const parsed = tryParse(text);
+    // Java labels every String as text, including one such as "42" that is meant for a number.
+    if (isText(contentType) && parsed && !startsLikeDocument(text)) return this.decode(bytes, jsonCodec.contentType);
     // Only a schema can tell plain text from a result that starts like a JSON object or array but is malformed.
-    const mayBeTextResult = hasSchema ? typeof parsed?.value !== "string" : !parsed && !/^\s*[[{]/.test(text);
+    const mayBeTextResult = hasSchema ? typeof parsed?.value !== "string" : !parsed && !startsLikeDocument(text);
     const mayBeText = contentType ? hasSchema && !parsed && !contentType.includes("json") : mayBeTextResult;
     if (!mayBeText) throw cause;
     return this.#check(text);
   }
 
   async #check(value: unknown): Promise<Output> {
-    const missing = this.requiredFields?.find((field) => Object(value)[field] == null);
+    const missing = this.rules.requiredFields?.find((field) => Object(value)[field] == null);
     if (missing !== undefined) throw new Error(`the required field "${missing}" is missing or null`);
     if (!this.validator) return value as Output;
     // Some schemas are also functions, so the property is checked first.
@@ -193,6 +211,14 @@ function fillCollection(root: { value: unknown }, issue: Issue): boolean {
   if (parent[last] !== null || !["array", "record"].includes(expected)) return false;
   parent[last] = expected === "array" ? [] : {};
   return true;
+}
+
+function isText(contentType: string): boolean {
+  return contentType.startsWith("text/plain");
+}
+
+function startsLikeDocument(text: string): boolean {
+  return /^\s*[[{]/.test(text);
 }
 
 function tryParse(text: string): { value: unknown } | undefined {

@@ -2,7 +2,7 @@
 
 import { checkCodec, checkValidator, JOB_CHECKS } from "./checks/jobs.js";
 import * as is from "./checks/values.js";
-import { type Codec, type StandardSchema, type Validator, ValueType, withRounding } from "./codecs.js";
+import { type Codec, type StandardSchema, type Validator, ValueType } from "./codecs.js";
 import type { JobOptions } from "./options.js";
 
 /**
@@ -42,7 +42,8 @@ export interface DefinitionOptions<Payload, Result, Input = Payload> extends Job
   /** Whether an invalid payload fails only the attempt, so that a newer worker can take the job. Defaults to the worker's setting. */
   retryUndecodable?: boolean;
   /**
-   * Whether a decimal with more digits than a `number` holds is rounded in a JSON payload or result. By default, it is an error.
+   * Whether a decimal with more digits than a `number` holds is rounded in a JSON payload or result. With `false`, it is an error.
+   * By default, it is rounded with one process warning per kind.
    * An integer that would be rounded is always an error, because it is usually an id.
    */
   allowRounding?: boolean;
@@ -88,9 +89,8 @@ export function defineJob<Payload, Result, Input>(
   is.nonEmptyString(kind, "kind");
   is.checkOptions(options, DEFINITION_CHECKS);
   const { validate, validateResult, payloadCodec, resultCodec, requiredFields, retryUndecodable, allowRounding, ...defaults } = options;
-  const adapt = <T>(codec?: Codec<T>) => (allowRounding ? withRounding(codec) : codec);
-  const payloadType = new ValueType(`payload of ${kind}`, adapt(payloadCodec), validate, requiredFields);
-  const resultType = new ValueType(`result of ${kind}`, adapt(resultCodec), validateResult);
+  const payloadType = new ValueType(`payload of ${kind}`, payloadCodec, validate, { requiredFields, allowRounding });
+  const resultType = new ValueType(`result of ${kind}`, resultCodec, validateResult, { allowRounding });
   // The defaults may hold secret params, so they are hidden from `console.log` and JSON.
   return Object.defineProperty({ kind, defaults, payloadType, resultType, retryUndecodable }, "defaults", { enumerable: false });
 }

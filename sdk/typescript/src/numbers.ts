@@ -7,18 +7,17 @@ const TOKENS_AND_PUNCTUATION = new RegExp(`${TOKENS.source}|[[\\]{}:,]`, "g");
 /** The limit of `toPrecision`. */
 const PRECISION_MAX = 100;
 
-/** Throws an error that names the field of the first such number. The JSON must be valid. */
-export function rejectRoundedNumbers(json: string, which: "all" | "integers"): void {
-  if (!MAY_ROUND.test(json)) return;
+/** Describes the first such number, with the name of its field. The JSON must be valid. */
+export function findRoundedNumber(json: string, which: "decimals" | "integers"): string | undefined {
+  if (!MAY_ROUND.test(json)) return undefined;
   for (const { 0: token, index } of json.matchAll(TOKENS)) {
     if (token.startsWith('"') || String(Number(token)) === token) continue;
     const isInteger = /^-?\d{16,}$/.test(token);
-    if (!isInteger && (which === "integers" || spellsDouble(token))) continue;
+    if (which === "integers" ? !isInteger : isInteger || spellsDouble(token)) continue;
     const field = fieldAfter(json.slice(0, index));
-    const subject = `the ${isInteger ? "integer" : "number"} ${token}${field && ` in "${field}"`}`;
-    const alternative = isInteger ? "use another codec" : "set allowRounding in the job's definition";
-    throw new RangeError(`JavaScript would round ${subject}; send it as a string, or ${alternative}`);
+    return `the ${isInteger ? "integer" : "number"} ${token}${field && ` in "${field}"`}`;
   }
+  return undefined;
 }
 
 /** Other languages may write a double with more digits than it needs, as in 0.10000000000000001. */

@@ -1,26 +1,32 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { type Codec, defineJob, jsonCodec, textCodec } from "raftsman";
+import { type Codec, type DefinitionOptions, defineJob, textCodec } from "raftsman";
 import { runJob } from "raftsman/testing";
 import { z } from "zod";
 import { fixture } from "./support.js";
 
-const decode = (text: string) => jsonCodec.decode(Buffer.from(text), "");
+function typesOf(kind: string, options?: DefinitionOptions<unknown, unknown>) {
+  return defineJob<unknown>(kind, options) as unknown as Record<"payloadType" | "resultType", Codec<Promise<unknown>>>;
+}
 
-it("a number that would be rounded is an error that names its field", () => {
+it("with allowRounding: false, a number that would be rounded is an error that names its field", async () => {
+  const decode = (text: string) => typesOf("exact", { allowRounding: false }).resultType.decode(Buffer.from(text), "");
   for (const number of ["9007199254740993", "12345678901.123456789", "1e400", "-1e-400"])
-    assert.throws(() => decode(`{"a":{"b":[1,"]"]},"lines":[{},{"amount":${number}}]}`), /would round .* in "lines.1.amount"/);
-  assert.deepEqual(decode("[0.10000000000000001,19.990000000000000000,4.9E-324,1.0E20,-0.0]"), [0.1, 19.99, 5e-324, 1e20, -0]);
+    await assert.rejects(decode(`{"a":{"b":[1,"]"]},"lines":[{},{"amount":${number}}]}`), /would round .* in "lines.1.amount"/);
+  assert.deepEqual(await decode("[0.10000000000000001,19.990000000000000000,4.9E-324,1.0E20,-0.0]"), [0.1, 19.99, 5e-324, 1e20, -0]);
 });
 
-it("a definition can allow the rounding of decimals, but not of integers", async () => {
-  const run = (text: string, allowRounding?: boolean) => {
-    const { payloadType, resultType } = defineJob<unknown>("share", { allowRounding }) as unknown as Record<string, Codec<unknown>>;
-    return Promise.all([payloadType?.decode(Buffer.from(text), "application/json"), resultType?.decode(Buffer.from(text), "")]);
-  };
-  await assert.rejects(run('{"share":0.3333333333333333333333333333}'), /in "share".*allowRounding/);
-  assert.deepEqual(await run("0.3333333333333333333333333333", true), [1 / 3, 1 / 3]);
-  await assert.rejects(run('{"id":1234567890123456789}', true), /integer .* in "id"/);
+it("decimals are rounded with one warning per kind, and integers are never rounded", async (t) => {
+  const warnings: string[] = [];
+  t.mock.method(process, "emitWarning", (text: string) => warnings.push(text));
+  const decode = (kind: string, text: string, allowRounding?: boolean) =>
+    typesOf(kind, { allowRounding }).payloadType.decode(Buffer.from(text), "application/json");
+  const third = '{"share":0.3333333333333333333333333333}';
+  for (const kind of ["first", "first", "second"]) assert.deepEqual(await decode(kind, third), { share: 1 / 3 });
+  assert.deepEqual(await decode("allowed", third, true), { share: 1 / 3 });
+  assert.match(warnings.join("\n"), /^payload of first: .* in "share".*allowRounding.*\npayload of second: .*$/);
+  await assert.rejects(decode("first", third, false), /in "share"/);
+  await assert.rejects(decode("allowed", '{"id":1234567890123456789}', true), /integer .* in "id"/);
 });
 
 it("a result is read as plain text, or with empty collections, where its reader expects that", async (t) => {

@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from "node:util";
 import { jsonCodec } from "../codecs.js";
 import { CallError } from "../errors.js";
 import { type Fields, path, toRecord } from "../http/json.js";
+import { findRoundedNumber } from "../numbers.js";
 import { type Duration, formatDuration, milliseconds } from "../time.js";
 import type { Api } from "./api.js";
 import type { PreparedJob, Submitter } from "./submit.js";
@@ -136,7 +137,8 @@ function haveSamePayload(...specs: [Work, Work]): boolean {
   if (first.equals(second)) return true;
   try {
     const areJson = specs.every(({ contentType }) => contentType === jsonCodec.contentType);
-    return areJson && isDeepStrictEqual(jsonCodec.decode(first, ""), jsonCodec.decode(second, ""));
+    const areEqual = areJson && isDeepStrictEqual(jsonCodec.decode(first, ""), jsonCodec.decode(second, ""));
+    return areEqual && ![first, second].some((json) => findRoundedNumber(json.toString(), "decimals"));
   } catch {
     // A payload that cannot be read exactly counts as changed.
     return false;

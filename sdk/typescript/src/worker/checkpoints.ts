@@ -223,7 +223,8 @@ export class Checkpoints {
 
   #decode<Value>({ name, value }: Checkpoint, { codec, validate }: CheckpointOptions<Value>): Promise<Value> {
     // The copy protects the cached value from a caller that changes its bytes.
-    return this.#guard(subjectOf(name), () => new ValueType<unknown, Value>("value", codec, validate).decode(Buffer.from(value ?? [])));
+    const type = new ValueType<unknown, Value>("value", codec, validate, { allowRounding: false });
+    return this.#guard(subjectOf(name), () => type.decode(Buffer.from(value ?? [])));
   }
 
   #inTurn<T>(subject: string, action: () => Promise<T>): Promise<T> {

@@ -46,10 +46,10 @@ class RoundTrip:
         try:
             if as_payload:
                 data, media_type = _serialization.write_payload(value)
-                decoded = _serialization.read(data, self._annotation, media_type)
+                decoded = _serialization.read_exactly(data, self._annotation, media_type)
             else:
                 data = _serialization.write_json([value])
-                (decoded,) = _serialization.read(data, list[self._annotation], _serialization.JSON)  # type: ignore[name-defined]
+                (decoded,) = _serialization.read_exactly(data, list[self._annotation], _serialization.JSON)  # type: ignore[name-defined]
         except Exception:
             return  # Middleware may yet correct the value. Otherwise the submit or the job reports it.
         for part in _parts(_Part(name, value, decoded)):

@@ -29,6 +29,12 @@ _DICTS: dict[Any, Callable[[Any], Any]] = {
     **{kind: kind for kind in (collections.OrderedDict, collections.Counter)},
     collections.defaultdict: functools.partial(collections.defaultdict, None),
 }
+#: The collections whose items a released SDK did not check, with the type of their parsed JSON.
+_TOLERANT_COLLECTIONS: dict[Any, type] = {
+    **dict.fromkeys((collections.deque, collections.abc.MutableSequence, collections.abc.Collection), list),
+    **dict.fromkeys((collections.abc.Set, collections.abc.MutableSet), list),
+    **dict.fromkeys((collections.OrderedDict, collections.Counter, collections.defaultdict), dict),
+}
 #: A float holds every integer up to this one.
 _EXACT_INTEGER_MAX = 2**53
 #: Go's zero time and zero UUID, which no program means as a value.
@@ -345,6 +351,23 @@ class Decoder:
                 elif isinstance(exact, list):
                     pairs += zip(rounded, exact)
         return self._exact_numbers.get(id(number), decimal.Decimal(repr(number)))
+
+
+class TolerantDecoder(Decoder):
+    """Leaves one of `_TOLERANT_COLLECTIONS` as parsed JSON, with a warning, if its items do not fit."""
+
+    def convert(self, value: Any, target: Any, path: str) -> Any:
+        try:
+            return super().convert(value, target, path)
+        except ValueError as error:
+            kind = class_of(unwrap(target))
+            if type(value) is not _TOLERANT_COLLECTIONS.get(kind):
+                raise
+            # The annotation is part of the message, so that each one gets its own warning.
+            annotation = str(target).replace("%", "%%")
+            self._fit.warn((kind, f"a value stays parsed JSON, because it does not fit {annotation}: %s", str(error)))
+            self._fit.coerced += 1
+            return value
 
 
 def _has_value(instance: Any, name: str, value: Any) -> bool:

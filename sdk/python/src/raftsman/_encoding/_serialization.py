@@ -7,16 +7,18 @@ sent as JSON, so that it keeps its type. When decoding, the requested type deter
 from __future__ import annotations
 
 import base64
+import contextlib
 import decimal
+import functools
 import json
 import re
 import typing
-from typing import Any
+from typing import Any, Callable
 
 from ..errors import UnreadableValue
 from . import _encoder
 from ._annotations import NONE, UNIONS, is_model, name_of, unwrap
-from ._decoder import Decoder
+from ._decoder import Decoder, TolerantDecoder
 
 JSON, TEXT, BYTES = "application/json", "text/plain", "application/octet-stream"
 #: Distinguishes `b""` from `None`, which is also sent as no bytes.
@@ -53,6 +55,24 @@ def write_json(value: Any) -> bytes:
 
 def read(data: bytes, target: Any = Any, media_type: str = "", *, reject_missing_fields: bool = False) -> Any:
     """Decodes `data` as the `target` type. For `Any`, returns the parsed JSON if possible, then the text, then the bytes."""
+    try:
+        return read_exactly(data, target, media_type, reject_missing_fields=reject_missing_fields)
+    except UnreadableValue:
+        # Java labels every String as text, including one such as "42" that is meant for a number.
+        if media_type.startswith(TEXT) and data.lstrip()[:1] not in (b"", b"{", b"["):
+            media_type = JSON
+        with contextlib.suppress(UnreadableValue):
+            create = Decoder if reject_missing_fields else TolerantDecoder
+            return _read(data, target, media_type, functools.partial(create, reject_missing_fields=reject_missing_fields))
+        raise
+
+
+def read_exactly(data: bytes, target: Any, media_type: str, *, reject_missing_fields: bool = False) -> Any:
+    """Like `read`, but text is only a string, and the items of every collection must fit."""
+    return _read(data, target, media_type, functools.partial(Decoder, reject_missing_fields=reject_missing_fields))
+
+
+def _read(data: bytes, target: Any, media_type: str, create_decoder: Callable[[bytes, Any], Decoder]) -> Any:
     target = unwrap(target)
     if target is bytes or target is bytearray:
         return target(data)
@@ -68,7 +88,7 @@ def read(data: bytes, target: Any = Any, media_type: str = "", *, reject_missing
             decoder.log_warnings()
             return converted
         value = _read_untyped(data, media_type)
-        decoder = Decoder(data, value, reject_missing_fields=reject_missing_fields)
+        decoder = create_decoder(data, value)
         kinds = [unwrap(kind) for kind in typing.get_args(target)] if typing.get_origin(target) in UNIONS else []
         if target is str and not isinstance(value, str):
             return data.decode()

@@ -120,15 +120,15 @@ class JobSignature:
         has_default = not job.payload and parameter.default is not Parameter.empty
         if has_default and _serialization.is_absent(job.payload, job.content_type):
             return {parameter.name: parameter.default}
+        source = job.payload, self._type_of(parameter), job.content_type
         try:
-            target = self._type_of(parameter)
-            value = _serialization.read(job.payload, target, job.content_type, reject_missing_fields=reject_missing_fields)
+            value = _serialization.read_exactly(*source, reject_missing_fields=reject_missing_fields)
         except UnreadableValue:
             if has_default or (parameter.default is None and job.payload == b"null"):
                 return {parameter.name: parameter.default}
-            if not self._names_parameters(job):
-                raise
-            return self._decode_arguments(job, reject_missing_fields)
+            if self._names_parameters(job):
+                return self._decode_arguments(job, reject_missing_fields)
+            value = _serialization.read(*source, reject_missing_fields=reject_missing_fields)
         if len(self._named) > 1 and isinstance(value, (str, bytes)) and self._names_parameters(job):
             text = "%s gets its whole payload as %s; to send arguments, use bind or the content type %s"
             warn_once(self, text, self._name, parameter.name, _serialization.ARGUMENTS)
@@ -194,7 +194,7 @@ class JobSignature:
             return True
         try:
             data, media_type = _serialization.write_payload(value)
-            received = _serialization.read(data, target, media_type)
+            received = _serialization.read_exactly(data, target, media_type)
         except Exception:
             return False
         return isinstance(value, type(received)) or not (isinstance(received, _RAW) or isinstance(value, _RAW[1:]))

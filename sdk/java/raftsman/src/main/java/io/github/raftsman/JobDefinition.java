@@ -76,8 +76,7 @@ public final class JobDefinition<P, R> {
      * @return a modified copy
      */
     public JobDefinition<P, R> retryUndecodable() {
-        return new JobDefinition<>(
-                template, payloadType, resultType, new Decoding(true, decoding.rejectsMissingFields));
+        return new JobDefinition<>(template, payloadType, resultType, decoding.retryUndecodable(true));
     }
 
     /**
@@ -86,7 +85,17 @@ public final class JobDefinition<P, R> {
      * @return a modified copy
      */
     public JobDefinition<P, R> rejectMissingFields() {
-        return new JobDefinition<>(template, payloadType, resultType, new Decoding(decoding.retriesUndecodable, true));
+        return new JobDefinition<>(template, payloadType, resultType, decoding.rejectMissingFields(true));
+    }
+
+    /**
+     * Enables {@link TaskTracker.Builder#rejectLossyValues} for the runner that is registered with this definition, and
+     * for the results that are read with it.
+     *
+     * @return a modified copy
+     */
+    public JobDefinition<P, R> rejectLossyValues() {
+        return new JobDefinition<>(template, payloadType, resultType, decoding.rejectLossyValues(true));
     }
 
     /**

@@ -28,7 +28,7 @@ public final class JobMethod {
     private JobMethod(
             Method method, JobRunnerItem item, Collection<JobCron> crons, UnaryOperator<String> placeholders) {
         this.method = method;
-        this.decoding = new Decoding(item.retryUndecodable(), item.rejectMissingFields());
+        this.decoding = new Decoding(item.retryUndecodable(), item.rejectMissingFields(), item.rejectLossyValues());
         this.kinds = new ArrayList<>(Arrays.asList(item.value()));
         this.crons = new ArrayList<>(crons);
         this.placeholders = placeholders;

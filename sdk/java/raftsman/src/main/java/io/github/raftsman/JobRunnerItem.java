@@ -122,4 +122,11 @@ public @interface JobRunnerItem {
      * @return true to enable it, or false to follow the TaskTracker
      */
     boolean rejectMissingFields() default false;
+
+    /**
+     * Returns whether {@link TaskTracker.Builder#rejectLossyValues} is enabled for this method.
+     *
+     * @return true to enable it, or false to follow the TaskTracker
+     */
+    boolean rejectLossyValues() default false;
 }

@@ -29,6 +29,19 @@ public interface JsonCodec {
     Object decode(byte[] json, Type type) throws IOException;
 
     /**
+     * Decodes a value unless it would lose information, such as the zone of a time in a {@code LocalDateTime}. The SDK
+     * calls this first, and warns if only {@link #decode} accepts the value. By default, the two are the same.
+     *
+     * @param json JSON in UTF-8
+     * @param type the type to create
+     * @return the value
+     * @throws IOException if the JSON is invalid, does not match the type or would lose information
+     */
+    default Object decodeExactly(byte[] json, Type type) throws IOException {
+        return decode(json, type);
+    }
+
+    /**
      * Checks that the JSON has every field of the type that is not optional, for
      * {@link TaskTracker.Builder#rejectMissingFields}. With Jackson, a field is optional if it is an {@code Optional}, or
      * has a {@code Nullable} or {@code JsonInclude} annotation.

@@ -9,6 +9,8 @@ import java.lang.reflect.TypeVariable;
 import java.lang.reflect.WildcardType;
 import java.util.Arrays;
 import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 
 /**
  * Encodes and decodes typed payloads and results. A {@code String} is UTF-8 text, a {@code byte[]} is unchanged,
@@ -19,9 +21,12 @@ final class Payloads {
     static final Payloads DEFAULT = new Payloads(null);
 
     private static final byte[] EMPTY = {};
+    private static final Log LOG = Log.of(JsonCodec.class);
 
     /** The application's codec, or null for the default. */
     private final JsonCodec codec;
+    /** The subjects, such as "a payload of mail", whose loss of information has been logged. */
+    private final Set<String> lossySubjects = ConcurrentHashMap.newKeySet();
 
     Payloads(JsonCodec codec) {
         this.codec = codec;
@@ -104,7 +109,15 @@ final class Payloads {
                 throw undecodable(type, e);
             }
         }
-        Object value = decode(bytes, type);
+        Object value;
+        try {
+            value = decode(bytes, type);
+        } catch (RaftsmanException e) {
+            if (options.rejectsLossyValues) {
+                throw e;
+            }
+            return decodeWithLoss(bytes, type, "a payload of " + job.kind(), e);
+        }
         return type == String.class && Texts.isJsonType(job.contentType()) ? Texts.unquote((String) value) : value;
     }
 
@@ -117,7 +130,7 @@ final class Payloads {
             if (bytes.length == 0) {
                 throw new IOException("it is empty");
             }
-            return json.decode(bytes, type);
+            return json.decodeExactly(bytes, type);
         } catch (IOException e) {
             throw undecodable(type, e);
         }
@@ -134,7 +147,31 @@ final class Payloads {
                     "the result was truncated to " + Result.BYTES_MAX + " bytes; return a reference to large data",
                     null);
         }
-        return (R) decodeWholeResult(bytes, type);
+        try {
+            return (R) decodeWholeResult(bytes, type);
+        } catch (RaftsmanException e) {
+            if (definition.decoding().rejectsLossyValues) {
+                throw e;
+            }
+            return (R) decodeWithLoss(bytes, type, "a result of " + definition.kind(), e);
+        }
+    }
+
+    /** Decodes a value that {@link #decode} has rejected, if the codec tolerates its loss, and warns once per subject. */
+    private Object decodeWithLoss(byte[] bytes, Type type, String subject, RaftsmanException rejection) {
+        if (!isJson(type) || bytes.length == 0) {
+            throw rejection;
+        }
+        try {
+            Object value = codecFor(type).decode(bytes, type);
+            if (lossySubjects.add(subject)) {
+                String summary = subject + " lost information; set rejectLossyValues to fail with this error: ";
+                LOG.warn(summary + rejection.getMessage(), null);
+            }
+            return value;
+        } catch (IOException e) {
+            throw undecodable(type, e);
+        }
     }
 
     /** Decodes the output of {@link #encodeResult}, such as a checkpoint, which is never truncated. */

@@ -374,7 +374,7 @@ public final class TaskTracker implements AutoCloseable {
          * @return this builder
          */
         public Builder retryUndecodable(boolean retries) {
-            registry.decoding = new Decoding(retries, registry.decoding.rejectsMissingFields);
+            registry.decoding = registry.decoding.retryUndecodable(retries);
             return this;
         }
 
@@ -385,7 +385,19 @@ public final class TaskTracker implements AutoCloseable {
          * @return this builder
          */
         public Builder rejectMissingFields(boolean rejects) {
-            registry.decoding = new Decoding(registry.decoding.retriesUndecodable, rejects);
+            registry.decoding = registry.decoding.rejectMissingFields(rejects);
+            return this;
+        }
+
+        /**
+         * Sets whether a payload is undecodable if it would lose information; see {@link JsonCodec#decodeExactly}.
+         * Default: false, which logs one warning per kind.
+         *
+         * @param rejects true to reject such payloads of all kinds
+         * @return this builder
+         */
+        public Builder rejectLossyValues(boolean rejects) {
+            registry.decoding = registry.decoding.rejectLossyValues(rejects);
             return this;
         }
 

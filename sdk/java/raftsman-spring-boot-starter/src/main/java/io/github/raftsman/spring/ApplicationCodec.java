@@ -71,6 +71,11 @@ final class ApplicationCodec implements JsonCodec {
     }
 
     @Override
+    public Object decodeExactly(byte[] json, Type type) throws IOException {
+        return delegate.get().decodeExactly(json, type);
+    }
+
+    @Override
     public void checkFields(byte[] json, Type type) throws IOException {
         delegate.get().checkFields(json, type);
     }

@@ -97,6 +97,7 @@ public class RaftsmanAutoConfiguration implements BeanFactoryAware {
         Binder binder = Binder.get(beans.getBean(Environment.class));
         binder.bind("raftsman.tasktracker.retry-undecodable", Boolean.class).ifBound(builder::retryUndecodable);
         binder.bind("raftsman.tasktracker.reject-missing-fields", Boolean.class).ifBound(builder::rejectMissingFields);
+        binder.bind("raftsman.tasktracker.reject-lossy-values", Boolean.class).ifBound(builder::rejectLossyValues);
         binder.bind("raftsman.tasktracker.schedule-set", String.class)
                 .ifBound(name -> builder.scheduleSet(name.isEmpty() ? null : name));
         binder.bind("raftsman.tasktracker.prune-after", Duration.class).ifBound(builder::pruneAfter);

@@ -12,13 +12,17 @@ import io.github.raftsman.JobTester;
 import io.github.raftsman.Result;
 import io.github.raftsman.TaskTracker;
 import java.time.Duration;
+import java.time.LocalDateTime;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.ExtendWith;
 import org.springframework.aop.framework.autoproxy.BeanNameAutoProxyCreator;
 import org.springframework.boot.availability.ApplicationAvailabilityBean;
 import org.springframework.boot.availability.LivenessState;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
+import org.springframework.boot.test.system.CapturedOutput;
+import org.springframework.boot.test.system.OutputCaptureExtension;
 
 /** Tests which beans are created. No server listens at the address, which must delay neither startup nor shutdown. */
 class AutoConfigurationTest {
@@ -217,6 +221,35 @@ class AutoConfigurationTest {
         assertEmptyOrder("plain", Action.EXECUTE_SUCCESS);
         assertEmptyOrder("plain", Action.EXECUTE_FAILED, "raftsman.tasktracker.reject-missing-fields=true");
         assertEmptyOrder("strict", Action.EXECUTE_EXCEPTION, "raftsman.tasktracker.retry-undecodable=true");
+    }
+
+    record Visit(LocalDateTime due) {}
+
+    static class Visits {
+        @JobRunnerItem("visit")
+        public void visit(Visit visit) {}
+
+        @JobRunnerItem(value = "exact", rejectLossyValues = true)
+        public void exact(Visit visit) {}
+    }
+
+    @Test
+    @ExtendWith(OutputCaptureExtension.class)
+    void lossyPayloadWarnsOnceUnlessItIsRejected(CapturedOutput output) {
+        assertTimeInUtc("visit", Action.EXECUTE_SUCCESS);
+        assertTimeInUtc("visit", Action.EXECUTE_FAILED, "raftsman.tasktracker.reject-lossy-values=true");
+        assertTimeInUtc("exact", Action.EXECUTE_FAILED);
+        assertThat(output.getAll()).containsOnlyOnce("lost information").containsPattern("payload of visit.*due");
+    }
+
+    private void assertTimeInUtc(String kind, Action action, String... properties) {
+        Job job = Job.of(kind).payload("{\"due\":\"2031-01-01T10:00:00.000Z\"}");
+        application.withBean(Visits.class).withPropertyValues(properties).run(context -> {
+            JobTester tester = JobTester.of(context.getBean(TaskTracker.class));
+            for (int i = 0; i < 2; i++) {
+                assertThat(tester.run(job).result().action()).isEqualTo(action);
+            }
+        });
     }
 
     private void assertEmptyOrder(String kind, Action action, String... properties) {

@@ -154,11 +154,24 @@ class CodecsTest {
         };
         for (String[] field : cases) {
             byte[] json = json("{'next':{'" + field[0] + "':" + field[1] + "}}");
-            assertThatThrownBy(() -> codec.decode(json, Sample.class), String.join(": ", field))
+            assertThatThrownBy(() -> codec.decodeExactly(json, Sample.class), String.join(": ", field))
                     .hasMessageStartingWith("field \"next." + field[0])
                     .hasMessageNotContainingAny("CoercionConfig", "REDACTED");
         }
         for (String json : List.of("{'level':200}", "{'flag':7}", "{'count':''}")) {
+            assertThatThrownBy(() -> codec.decodeExactly(json(json), Primitives.class), json)
+                    .hasMessageStartingWith("field ");
+        }
+    }
+
+    @ParameterizedTest
+    @MethodSource("codecs")
+    void wrongNumberIsNeverTolerated(JsonCodec codec) {
+        for (String json : List.of("{'level':200}", "{'ratio':1e60}", "{'sizes':[null]}", "{'sizes':['']}")) {
+            assertThatThrownBy(() -> codec.decode(json(json), Sample.class), json)
+                    .hasMessageStartingWith("field ");
+        }
+        for (String json : List.of("{'count':''}", "{'count':' '}")) {
             assertThatThrownBy(() -> codec.decode(json(json), Primitives.class), json)
                     .hasMessageStartingWith("field ");
         }
@@ -167,7 +180,7 @@ class CodecsTest {
     @ParameterizedTest
     @MethodSource("codecs")
     void losslessConversionsRemain(JsonCodec codec) throws IOException {
-        Sample sample = (Sample) codec.decode(
+        Sample sample = (Sample) codec.decodeExactly(
                 json("{'level':-128,'ratio':'Infinity','mass':0.0e-9,'flag':1,'count':'5','ratios':[0.1],"
                         + "'levels':[null],'time':'2031-01-01T10:00','day':'2031-01-01T00:00:00','weekday':1}"),
                 Sample.class);
@@ -181,7 +194,7 @@ class CodecsTest {
     @ParameterizedTest
     @MethodSource("codecs")
     void annotationsTakePrecedence(JsonCodec codec) throws IOException {
-        Configured configured = (Configured) codec.decode(
+        Configured configured = (Configured) codec.decodeExactly(
                 json("{'time':'2031-01-01T10:00:00Z','day':'2031-01-01T10:00:00Z','sizes':[1,null]}"),
                 Configured.class);
         assertThat(configured.day().atTime(10, 0)).isEqualTo(configured.time());
@@ -204,7 +217,7 @@ class CodecsTest {
                                 tools.jackson.databind.cfg.CoercionAction.AsNull))
                 .build();
         for (JsonCodec codec : List.of(new Jackson2Codec(second), new Jackson3Codec(third))) {
-            assertThat(codec.decode(json("{'count':'','time':'2031-01-01T10:00:00Z'}"), Sample.class))
+            assertThat(codec.decodeExactly(json("{'count':'','time':'2031-01-01T10:00:00Z'}"), Sample.class))
                     .extracting("count", "time")
                     .containsExactly(null, LocalDateTime.parse("2031-01-01T10:00"));
         }

@@ -22,6 +22,7 @@ public final class Jackson2Codec implements JsonCodec {
 
     // These copies are made on first use, when the application has finished configuring its mapper.
     private volatile ObjectMapper decoder;
+    private volatile ObjectMapper exactDecoder;
     private volatile ObjectMapper fieldChecker;
 
     /**
@@ -64,9 +65,20 @@ public final class Jackson2Codec implements JsonCodec {
     @Override
     public Object decode(byte[] json, Type type) throws IOException {
         if (decoder == null) {
-            decoder = withValueChecks();
+            decoder = withValueChecks(EmptyStrings.REJECTED_AS_ZERO);
         }
-        ObjectReader reader = reader(decoder, type);
+        return readWholeNumbers(reader(decoder, type), json);
+    }
+
+    @Override
+    public Object decodeExactly(byte[] json, Type type) throws IOException {
+        if (exactDecoder == null) {
+            exactDecoder = withValueChecks(EmptyStrings.REJECTED);
+        }
+        return readWholeNumbers(reader(exactDecoder, type).withAttribute(ValueRules.EXACT, true), json);
+    }
+
+    private static Object readWholeNumbers(ObjectReader reader, byte[] json) throws IOException {
         ObjectReader strict = reader.without(DeserializationFeature.ACCEPT_FLOAT_AS_INT);
         return WholeNumbers.decode(json, bytes -> read(strict, bytes), bytes -> read(reader, bytes));
     }
@@ -74,7 +86,7 @@ public final class Jackson2Codec implements JsonCodec {
     @Override
     public void checkFields(byte[] json, Type type) throws IOException {
         if (fieldChecker == null) {
-            fieldChecker = withValueChecks().copy().registerModule(Jackson2FieldCheck.module());
+            fieldChecker = withValueChecks(EmptyStrings.REJECTED).copy().registerModule(Jackson2FieldCheck.module());
         }
         JavaType declared = mapper.constructType(type);
         if (!declared.isContainerType()
@@ -106,9 +118,9 @@ public final class Jackson2Codec implements JsonCodec {
         }
     }
 
-    private ObjectMapper withValueChecks() {
+    private ObjectMapper withValueChecks(EmptyStrings emptyStrings) {
         try {
-            return Jackson2ValueCheck.addTo(mapper.copy());
+            return Jackson2ValueCheck.addTo(mapper.copy(), emptyStrings);
         } catch (IllegalStateException | LinkageError subclassWithoutCopyOrOldJackson) {
             return mapper;
         }

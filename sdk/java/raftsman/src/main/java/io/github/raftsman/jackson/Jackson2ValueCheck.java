@@ -35,20 +35,28 @@ final class Jackson2ValueCheck extends DelegatingDeserializer {
     }
 
     /** Needs Jackson 2.12. The codec itself must not refer to its classes, so that it loads with older versions. */
-    static ObjectMapper addTo(ObjectMapper copy) {
-        rejectEmptyStrings(copy);
+    static ObjectMapper addTo(ObjectMapper copy, EmptyStrings emptyStrings) {
+        rejectEmptyStrings(copy, emptyStrings);
         return copy.registerModule(module());
     }
 
     /** The application's own rules for empty strings take precedence. */
-    private static void rejectEmptyStrings(ObjectMapper copy) {
+    private static void rejectEmptyStrings(ObjectMapper copy, EmptyStrings emptyStrings) {
         if (copy.isEnabled(DeserializationFeature.ACCEPT_EMPTY_STRING_AS_NULL_OBJECT)
                 || copy.coercionConfigDefaults().findAction(CoercionInputShape.EmptyString) != null) {
             return;
         }
         for (LogicalType scalar : EnumSet.of(LogicalType.Integer, LogicalType.Float, LogicalType.Boolean)) {
-            if (copy.coercionConfigFor(scalar).findAction(CoercionInputShape.EmptyString) == null) {
+            if (copy.coercionConfigFor(scalar).findAction(CoercionInputShape.EmptyString) != null) {
+                continue;
+            }
+            if (emptyStrings == EmptyStrings.REJECTED) {
                 copy.coercionConfigFor(scalar).setCoercion(CoercionInputShape.EmptyString, CoercionAction.Fail);
+            }
+            for (Class<?> number : ValueRules.primitiveNumbers(scalar.name())) {
+                if (copy.coercionConfigFor(number).findAction(CoercionInputShape.EmptyString) == null) {
+                    copy.coercionConfigFor(number).setCoercion(CoercionInputShape.EmptyString, CoercionAction.Fail);
+                }
             }
         }
     }
@@ -99,11 +107,12 @@ final class Jackson2ValueCheck extends DelegatingDeserializer {
             check(parser, type, context);
             return super.deserialize(parser, context);
         }
+        boolean toleratesNull = type == boolean[].class && context.getAttribute(ValueRules.EXACT) == null;
         JsonParser elements = new JsonParserDelegate(parser) {
             @Override
             public JsonToken nextToken() throws IOException {
                 JsonToken token = super.nextToken();
-                if (token == JsonToken.VALUE_NULL && rejectsNull) {
+                if (token == JsonToken.VALUE_NULL && rejectsNull && !toleratesNull) {
                     context.reportInputMismatch(type, "null is not allowed in %s", type.getSimpleName());
                 }
                 check(parser, type.getComponentType(), context);
@@ -116,7 +125,10 @@ final class Jackson2ValueCheck extends DelegatingDeserializer {
     private static void check(JsonParser parser, Class<?> target, DeserializationContext context) throws IOException {
         JsonToken token = parser.currentToken();
         if (token != null && (token.isNumeric() || token == JsonToken.VALUE_STRING)) {
-            String loss = ValueRules.loss(target, parser.getText().trim(), token.isNumeric());
+            String text = parser.getText().trim();
+            String loss = context.getAttribute(ValueRules.EXACT) != null
+                    ? ValueRules.loss(target, text, token.isNumeric())
+                    : ValueRules.overflow(target, text);
             if (loss != null) {
                 context.reportInputMismatch(target, "%s", loss);
             }

@@ -30,6 +30,7 @@ public final class Jackson3Codec implements JsonCodec {
 
     // These copies are made on first use, when the application has finished configuring its mapper.
     private volatile ObjectMapper decoder;
+    private volatile ObjectMapper exactDecoder;
     private volatile ObjectMapper fieldChecker;
 
     /**
@@ -75,9 +76,20 @@ public final class Jackson3Codec implements JsonCodec {
     @Override
     public Object decode(byte[] json, Type type) throws IOException {
         if (decoder == null) {
-            decoder = withValueChecks().build();
+            decoder = withValueChecks(EmptyStrings.REJECTED_AS_ZERO).build();
         }
-        ObjectReader reader = reader(decoder, type);
+        return readWholeNumbers(reader(decoder, type), json);
+    }
+
+    @Override
+    public Object decodeExactly(byte[] json, Type type) throws IOException {
+        if (exactDecoder == null) {
+            exactDecoder = withValueChecks(EmptyStrings.REJECTED).build();
+        }
+        return readWholeNumbers(reader(exactDecoder, type).withAttribute(ValueRules.EXACT, true), json);
+    }
+
+    private static Object readWholeNumbers(ObjectReader reader, byte[] json) throws IOException {
         ObjectReader strict = reader.without(DeserializationFeature.ACCEPT_FLOAT_AS_INT);
         return WholeNumbers.decode(json, bytes -> read(strict, bytes), bytes -> read(reader, bytes));
     }
@@ -85,8 +97,9 @@ public final class Jackson3Codec implements JsonCodec {
     @Override
     public void checkFields(byte[] json, Type type) throws IOException {
         if (fieldChecker == null) {
-            fieldChecker =
-                    withValueChecks().addModule(Jackson3FieldCheck.module()).build();
+            fieldChecker = withValueChecks(EmptyStrings.REJECTED)
+                    .addModule(Jackson3FieldCheck.module())
+                    .build();
         }
         JavaType declared = mapper.constructType(type);
         if (!declared.isContainerType()
@@ -119,23 +132,32 @@ public final class Jackson3Codec implements JsonCodec {
         }
     }
 
-    private MapperBuilder<?, ?> withValueChecks() {
+    private MapperBuilder<?, ?> withValueChecks(EmptyStrings emptyStrings) {
         MapperBuilder<?, ?> copy = mapper.rebuild();
         copy.addModule(Jackson3ValueCheck.module());
         if (!mapper.isEnabled(DeserializationFeature.ACCEPT_EMPTY_STRING_AS_NULL_OBJECT)) {
-            copy.withAllCoercionConfigs(Jackson3Codec::rejectEmptyStrings);
+            copy.withAllCoercionConfigs(configs -> rejectEmptyStrings(configs, emptyStrings));
         }
         return copy;
     }
 
     /** The application's own rules for empty strings take precedence. */
-    private static void rejectEmptyStrings(CoercionConfigs configs) {
+    private static void rejectEmptyStrings(CoercionConfigs configs, EmptyStrings emptyStrings) {
         if (configs.defaultCoercions().findAction(CoercionInputShape.EmptyString) != null) {
             return;
         }
         for (LogicalType scalar : EnumSet.of(LogicalType.Integer, LogicalType.Float, LogicalType.Boolean)) {
-            if (configs.findOrCreateCoercion(scalar).findAction(CoercionInputShape.EmptyString) == null) {
+            if (configs.findOrCreateCoercion(scalar).findAction(CoercionInputShape.EmptyString) != null) {
+                continue;
+            }
+            if (emptyStrings == EmptyStrings.REJECTED) {
                 configs.findOrCreateCoercion(scalar).setCoercion(CoercionInputShape.EmptyString, CoercionAction.Fail);
+            }
+            for (Class<?> number : ValueRules.primitiveNumbers(scalar.name())) {
+                if (configs.findOrCreateCoercion(number).findAction(CoercionInputShape.EmptyString) == null) {
+                    configs.findOrCreateCoercion(number)
+                            .setCoercion(CoercionInputShape.EmptyString, CoercionAction.Fail);
+                }
             }
         }
     }

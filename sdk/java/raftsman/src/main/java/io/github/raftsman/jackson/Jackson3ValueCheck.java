@@ -85,7 +85,10 @@ final class Jackson3ValueCheck extends DelegatingDeserializer {
     private static void check(JsonParser parser, Class<?> target, DeserializationContext context) {
         JsonToken token = parser.currentToken();
         if (token != null && (token.isNumeric() || token == JsonToken.VALUE_STRING)) {
-            String loss = ValueRules.loss(target, parser.getString().trim(), token.isNumeric());
+            String text = parser.getString().trim();
+            String loss = context.getAttribute(ValueRules.EXACT) != null
+                    ? ValueRules.loss(target, text, token.isNumeric())
+                    : ValueRules.overflow(target, text);
             if (loss != null) {
                 context.reportInputMismatch(target, "%s", loss);
             }

@@ -5,11 +5,16 @@ import java.time.LocalDate;
 import java.time.LocalDateTime;
 import java.time.format.DateTimeFormatter;
 import java.util.Arrays;
+import java.util.Collections;
 import java.util.List;
+import java.util.Locale;
 import java.util.regex.Pattern;
 
 /** The conversions in which both versions of Jackson silently lose information. */
 final class ValueRules {
+    /** The key of a reader's attribute. If it is set, every loss is an error. Otherwise only a wrong number is. */
+    static final Object EXACT = new Object();
+
     /** A {@code byte[]} is absent because it is binary data, which other languages write as numbers up to 255. */
     private static final List<Class<?>> CHECKED = Arrays.asList(
             byte.class,
@@ -41,6 +46,14 @@ final class ValueRules {
                 && (name.startsWith("com.fasterxml.jackson.") || name.startsWith("tools.jackson."));
     }
 
+    /** Returns the primitive numbers of a {@code LogicalType}, for which each version of Jackson has its own class. */
+    static List<Class<?>> primitiveNumbers(String logicalType) {
+        if (logicalType.equals("Integer")) {
+            return Arrays.asList(byte.class, short.class, int.class, long.class);
+        }
+        return logicalType.equals("Float") ? Arrays.asList(float.class, double.class) : Collections.emptyList();
+    }
+
     static boolean isTime(Class<?> type) {
         return type == LocalDate.class || type == LocalDateTime.class;
     }
@@ -64,21 +77,15 @@ final class ValueRules {
         return true;
     }
 
+    /** Returns why the text of a JSON number or string would become a wrong number, or null if it would not. */
+    static String overflow(Class<?> type, String text) {
+        double parsed = parse(type, text);
+        boolean isByte = type == byte.class || type == Byte.class;
+        return (isByte ? parsed > Byte.MAX_VALUE : Double.isInfinite(parsed)) ? outOfRange(type, text) : null;
+    }
+
     /** Returns what the text of a JSON number or string would lose as this type, or null if it loses nothing. */
     static String loss(Class<?> type, String text, boolean isNumber) {
-        try {
-            if (type == byte.class || type == Byte.class) {
-                return Double.parseDouble(text) > Byte.MAX_VALUE ? text + " is out of range for a byte" : null;
-            }
-            if (type == float.class || type == Float.class) {
-                return isOutOfRange(Float.parseFloat(text), text) ? text + " is out of range for a float" : null;
-            }
-            if (type == double.class || type == Double.class) {
-                return isOutOfRange(Double.parseDouble(text), text) ? text + " is out of range for a double" : null;
-            }
-        } catch (NumberFormatException leftToJackson) {
-            return null;
-        }
         if (type == boolean.class || type == Boolean.class) {
             return isNumber && !text.equals("0") && !text.equals("1") ? text + " is not a boolean" : null;
         }
@@ -90,11 +97,28 @@ final class ValueRules {
                 && !MIDNIGHT.matcher(text).matches()) {
             return text + " would lose its time in a LocalDate; declare a LocalDateTime";
         }
-        return null;
+        return parse(type, text) == 0 ? outOfRange(type, text) : overflow(type, text);
     }
 
-    private static boolean isOutOfRange(double parsed, String text) {
-        return (parsed == 0 || Double.isInfinite(parsed))
-                && NOT_ZERO.matcher(text).matches();
+    /** Returns NaN if Jackson checks the range of the type itself, or if the text is not a number. */
+    private static double parse(Class<?> type, String text) {
+        try {
+            if (type == float.class || type == Float.class) {
+                return Float.parseFloat(text);
+            }
+            if (type == double.class || type == Double.class || type == byte.class || type == Byte.class) {
+                return Double.parseDouble(text);
+            }
+            return Double.NaN;
+        } catch (NumberFormatException leftToJackson) {
+            return Double.NaN;
+        }
+    }
+
+    /** Returns null if the text itself is zero or infinity. */
+    private static String outOfRange(Class<?> type, String text) {
+        return NOT_ZERO.matcher(text).matches()
+                ? text + " is out of range for a " + type.getSimpleName().toLowerCase(Locale.ROOT)
+                : null;
     }
 }

@@ -11,8 +11,8 @@ import java.util.regex.Pattern;
 final class WholeNumbers {
     /** Matches a string, to skip it, or a number. */
     private static final Pattern TOKEN = Pattern.compile("\"(?:[^\"\\\\]++|\\\\.)*+\"|(-?[0-9][0-9.eE+-]{0,99})");
-    /** Jackson converts through a double, which is exact only below this value. */
-    private static final double EXACT_MAX = 0x1p53;
+    /** Jackson reads no number with more digits, and writing out a huge exponent would exhaust the memory. */
+    private static final int EXPONENT_MAX = 1000;
 
     interface Decoder {
         Object decode(byte[] json) throws IOException;
@@ -49,10 +49,14 @@ final class WholeNumbers {
         return rewritten.append(text, copied, text.length()).toString().getBytes(StandardCharsets.ISO_8859_1);
     }
 
+    /** Jackson converts to a long through a double, so that must hold the number. A larger one fits only a BigInteger. */
     private static String asInteger(String number) {
         try {
-            return Math.abs(Double.parseDouble(number)) < EXACT_MAX
-                    ? Long.toString(new BigDecimal(number).longValueExact())
+            BigDecimal written = new BigDecimal(number);
+            double parsed = Double.parseDouble(number);
+            boolean exceedsLong = Math.abs(parsed) > 0x1p63 && written.scale() > -EXPONENT_MAX;
+            return exceedsLong || written.compareTo(new BigDecimal(parsed)) == 0
+                    ? written.toBigIntegerExact().toString()
                     : number;
         } catch (ArithmeticException | NumberFormatException notWhole) {
             return number;
