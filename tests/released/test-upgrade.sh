@@ -3,7 +3,7 @@
 #
 #     test-upgrade.sh RAFTSMAN JST [PART...]
 #
-# The default parts are fixtures, rust, python, java, go, typescript, protocol and rolling. `all` also runs rolling-older.
+# Without a part, it runs DEFAULT_PARTS for the newest release. `older` adds the older releases to the other parts. `all` runs everything.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../.." && pwd)
@@ -12,15 +12,19 @@ jst=$(realpath -m "${2:?usage: test-upgrade.sh RAFTSMAN JST [PART...]}")
 target=$(realpath -m "${CARGO_TARGET_DIR:-$root/target}")
 export PYTHONDONTWRITEBYTECODE=1
 
-OLDER_RELEASES=(e74a56c 6ee1266)
-NEWEST_RELEASE=11ab109
+RELEASES=(e74a56c 6ee1266 11ab109 d6990772)
+NEWEST_RELEASE=${RELEASES[-1]}
+# The releases that have all five SDKs.
+SDK_RELEASES=("${RELEASES[@]:2}")
 DEFAULT_PARTS=(fixtures rust python java go typescript protocol rolling)
+OTHER_PARTS=(older rust-released celery-released all)
+CELERY_VERSION=5.7.0
 # The time limits are several times what a busy machine with two cores needs.
 PROGRAM_SECONDS_MAX=120
 CHECK_SECONDS_MAX=1800
 
 parts=("${@:3}")
-[[ ${#parts[@]} -gt 0 ]] || parts=("${DEFAULT_PARTS[@]}")
+[[ ${parts[*]:-older} != older ]] || parts+=("${DEFAULT_PARTS[@]}")
 # The process group of each running check.
 declare -A running=()
 failed=()
@@ -28,29 +32,32 @@ failed=()
 main() {
     local part release
     for part in "${parts[@]}"; do
-        [[ " ${DEFAULT_PARTS[*]} rolling-older all " == *" $part "* ]] || fail "unknown part '$part'; use ${DEFAULT_PARTS[*]} rolling-older or all"
+        [[ " ${DEFAULT_PARTS[*]} ${OTHER_PARTS[*]} " == *" $part "* ]] || fail "unknown part '$part'; use ${DEFAULT_PARTS[*]} ${OTHER_PARTS[*]}"
     done
+    releases=("$NEWEST_RELEASE") sdk_releases=("$NEWEST_RELEASE")
+    if selected older; then releases=("${RELEASES[@]}") sdk_releases=("${SDK_RELEASES[@]}"); fi
     work=$(mktemp -d)
     trap clean_up EXIT
     install_tools
 
-    # The checks use different ports and mostly wait, so they run side by side. Compilers get the CPU time that is left.
-    if selected fixtures; then start fixtures_e74a56c; start fixtures_11ab109; fi
-    for part in rust python go typescript; do
-        if selected "$part"; then start "sdk_$part"; fi
+    # The checks use different ports and mostly wait, so they run side by side.
+    if selected fixtures celery-released; then start fixtures_d6990772; fi
+    for part in rust rust-released python go typescript; do
+        if selected "$part"; then start "sdk_${part/-/_}"; fi
     done
     if selected protocol; then start protocol; fi
-    if selected fixtures java; then start compile_java; finish compile_java; fi
-    if selected fixtures; then start fixtures_6ee1266; fi
-    if selected java; then start sdk_java; fi
-    finish fixtures_{e74a56c,6ee1266,11ab109} sdk_{python,java,go,typescript} protocol
-
-    # A cluster under load shares the machine only with the Rust check, whose first build takes the longest.
-    if selected rolling; then rolling "$NEWEST_RELEASE"; fi
-    if selected rolling-older; then
-        for release in "${OLDER_RELEASES[@]}"; do rolling "$release"; done
+    if needs_java; then start compile_java; finish compile_java; fi
+    if selected fixtures && selected older; then
+        for release in "${RELEASES[@]::${#RELEASES[@]}-1}"; do start "fixtures_$release"; done
     fi
-    finish sdk_rust
+    if selected java; then start sdk_java; fi
+    finish "${RELEASES[@]/#/fixtures_}" sdk_{rust,python,java,go,typescript} protocol
+
+    # A cluster under load shares the machine only with the builds of the released Rust SDKs, which take the longest.
+    if selected rolling; then
+        for release in "${releases[@]}"; do rolling "$release"; done
+    fi
+    finish sdk_rust_released
     [[ ${#failed[@]} == 0 ]] || fail "these checks failed: ${failed[*]}"
     rm -rf "$work"
     heading "passed"
@@ -73,30 +80,61 @@ fixtures_11ab109() {
     "$here/11ab109/surface.py" "$raftsman"
 }
 
-# The programs are built as binaries of one package, so the SDK is compiled once. The newest manifest has all their dependencies.
-sdk_rust() {
-    local package=$target/sdk-user/package releases=("${OLDER_RELEASES[@]}" "$NEWEST_RELEASE") release
-    mkdir -p "$package"
-    cd "$package"
-    cp "$root/Cargo.lock" .
-    sed "s|^raftsman = .*|raftsman = { path = \"$root\" }|" "$here/$NEWEST_RELEASE/sdk-user/Cargo.toml" > Cargo.toml
-    for release in "${releases[@]}"; do
-        printf '\n[[bin]]\nname = "user-%s"\npath = "%s"\n' "$release" "$here/$release/sdk-user/src/main.rs" >> Cargo.toml
-    done
-    nice cargo build --quiet --features exhaustive --target-dir "$target/sdk-user"
-    echo "ok: the released API compiles"
-    for release in "${releases[@]}"; do with_cluster "$target/sdk-user/debug/user-$release"; done
+# The two parts use the same ports, so they run one after the other.
+fixtures_d6990772() {
+    local venv
+    # shellcheck source=sdk/python/django_tests/venv.sh
+    . "$root/sdk/python/django_tests/venv.sh"
+    venv=$(make_venv released-celery python3 "celery==$CELERY_VERSION")
+    if selected fixtures; then
+        "$venv/bin/python" "$here/d6990772/check.py" "$raftsman" --celery "$root/sdk/python/src"
+        "$here/d6990772/surface.py" "$raftsman"
+    fi
+    if selected celery-released; then
+        "$venv/bin/python" "$here/d6990772/check.py" "$raftsman" --celery "$here"/d6990772/*.whl
+    fi
 }
 
-# Each program runs with its released SDK and with the current one.
-sdk_python() {
-    local current=$root/sdk/python/src sdk
-    compare_api python "$here/python_api.py" "$current"
-    "$here/6ee1266/python-user.py" "$raftsman"
-    "$here/6ee1266/python-user.py" "$raftsman" "$current"
-    for sdk in "$here"/11ab109/*.whl "$current"; do
-        with_cluster env PYTHONPATH="$sdk" python3 "$here/11ab109/python-user.py"
+sdk_rust() {
+    local release
+    for release in "${releases[@]}"; do
+        "$here/rust_program.py" "$here/$release/sdk-user/src/main.rs" "$work/rust-user"
+        with_cluster "$work/rust-user"
     done
+}
+
+# Here the current SDK is also built as an application's dependency, with only its default features.
+sdk_rust_released() {
+    local version sdk probes=()
+    for version in "${SDK_RELEASES[@]}" current; do
+        sdk=$(sdk_folder "$version" rust "$root")
+        mkdir -p "$target/sdk-user/$version"
+        cd "$target/sdk-user/$version"
+        # With the same lock file, the builds share their dependencies.
+        cp "$root/Cargo.lock" .
+        sed "s|^raftsman = .*|raftsman = { path = \"$sdk\" }|" "$here/$NEWEST_RELEASE/sdk-user/Cargo.toml" > Cargo.toml
+        printf '\n[[bin]]\nname = "%s"\npath = "%s"\n' "probe-$version" "$here/values/probe.rs" \
+            "user-$version" "$here/${version/current/$NEWEST_RELEASE}/sdk-user/src/main.rs" >> Cargo.toml
+        nice cargo build --quiet --target-dir "$target/sdk-user"
+        with_cluster "$target/sdk-user/debug/user-$version"
+        probes+=("'$target/sdk-user/debug/probe-$version'")
+    done
+    "$here/values/compare.py" rust "${probes[@]}"
+}
+
+sdk_python() {
+    local current=$root/sdk/python/src version sdk release probes=()
+    compare_api python "$here/python_api.py" "$current"
+    if selected older; then
+        "$here/6ee1266/python-user.py" "$raftsman"
+        "$here/6ee1266/python-user.py" "$raftsman" "$current"
+    fi
+    for version in "${SDK_RELEASES[@]}" current; do
+        sdk=$(sdk_folder "$version" python "$current")
+        for release in $(programs_for "$version"); do with_cluster env PYTHONPATH="$sdk" python3 "$here/$release/python-user.py"; done
+        probes+=("env PYTHONPATH='$sdk' python3 '$here/values/probe.py'")
+    done
+    "$here/values/compare.py" python "${probes[@]}"
 }
 
 compile_java() {
@@ -108,35 +146,70 @@ compile_java() {
     cp -r "$out"/*/classes/. "$work/java"
 }
 
+# The programs are compiled with their released SDK, so running them with the current one also checks binary compatibility.
 sdk_java() {
+    local version sdk release jackson probes=() java=(java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC)
     compare_api java "$here/java_api.py" "$work/java"
-    "$here/6ee1266/java-user.py" "$raftsman"
-    "$here/6ee1266/java-user.py" "$raftsman" "$work/java"
-    with_cluster java -cp "$work/java" "$here/11ab109/JavaUser.java"
+    if selected older; then
+        "$here/6ee1266/java-user.py" "$raftsman"
+        "$here/6ee1266/java-user.py" "$raftsman" "$work/java"
+    fi
+    jackson="$("$here/sdk.sh" "$NEWEST_RELEASE" java)/lib/*"
+    for version in "${SDK_RELEASES[@]}" current; do
+        sdk=$(sdk_folder "$version" java "$work/java"):$jackson
+        for release in $(programs_for "$version"); do
+            javac -J-XX:TieredStopAtLevel=1 -cp "$sdk" -d "$work/java-$version" "$here/$release/JavaUser.java"
+            with_cluster "${java[@]}" -cp "$sdk:$work/java-$release" JavaUser
+        done
+        probes+=("${java[*]} -cp '$sdk:$work/java-probe' Probe")
+    done
+    javac -J-XX:TieredStopAtLevel=1 -cp "$sdk" -d "$work/java-probe" "$here/values/Probe.java"
+    "$here/values/compare.py" java "${probes[@]/%/ 2}"
+    "$here/values/compare.py" java "${probes[@]/%/ 3}"
 }
 
 sdk_go() {
+    local version sdk release probes=()
     PATH=$("$root/sdk/go/find-go.sh"):$PATH
-    compare_api go nice go run "$here/go_api.go" "$root/sdk/go"
-    nice go build -C "$here/11ab109/go-user" -buildvcs=false -o "$work/go-user"
-    with_cluster "$work/go-user"
+    compare_api go go run "$here/go_api.go" "$root/sdk/go"
+    for version in "${SDK_RELEASES[@]}" current; do
+        sdk=$(sdk_folder "$version" go "$root/sdk/go")
+        mkdir "$work/go-$version"
+        cd "$work/go-$version"
+        sed "s|=> .*|=> \"$sdk\"|" "$here/$NEWEST_RELEASE/go-user/go.mod" > go.mod
+        for release in $(programs_for "$version"); do
+            go build -o user "$here/$release/go-user/main.go"
+            with_cluster ./user
+        done
+        go build -o probe "$here/values/probe.go"
+        probes+=("'$PWD/probe'")
+    done
+    "$here/values/compare.py" go "${probes[@]}"
 }
 
-# The package is built in a copy, and the program imports it from node_modules as a user's program does.
+# The package is built in a copy, and the programs import it from node_modules as a user's program does.
 sdk_typescript() {
-    local package=$work/typescript/raftsman compiler_api
-    mkdir -p "$package" "$work/typescript/node_modules"
+    local package=$work/typescript compiler_api version sdk release probes=()
+    mkdir "$package"
     cp -r "$root"/sdk/typescript/{src,*.json,*.sh} "$package"
-    nice "$package/build.sh" package
+    "$package/build.sh" package
     # shellcheck source=sdk/typescript/tools.sh
     . "$root/sdk/typescript/tools.sh"
     compiler_api=$(install_packages typescript@6.0.2)
     compare_api typescript env NODE_PATH="$compiler_api" node "$here/typescript_api.cjs" "$package"
-    cd "$work/typescript"
-    ln -s "$package" "$package/node_modules/@types" node_modules
-    cp "$here/11ab109/typescript-user.mts" .
-    nice "$package/node_modules/.bin/tsc" --strict --skipLibCheck --target es2022 --module nodenext --types node typescript-user.mts
-    with_cluster node typescript-user.mjs
+    for version in "${SDK_RELEASES[@]}" current; do
+        sdk=$(sdk_folder "$version" typescript "$package")
+        mkdir -p "$work/typescript-$version/node_modules"
+        cd "$work/typescript-$version"
+        ln -s "$sdk" node_modules/raftsman
+        ln -s "$package"/node_modules/{@types,zod} node_modules
+        cp "$here/values/probe.mts" .
+        for release in $(programs_for "$version"); do cp "$here/$release/typescript-user.mts" "$release.mts"; done
+        "$package/node_modules/.bin/tsc" --strict --skipLibCheck --target es2022 --module nodenext --types node ./*.mts
+        for release in $(programs_for "$version"); do with_cluster node "$release.mjs"; done
+        probes+=("node '$PWD/probe.mjs'")
+    done
+    "$here/values/compare.py" typescript "${probes[@]}"
 }
 
 protocol() {
@@ -154,6 +227,21 @@ rolling() {
     if ! grep -q 'upgraded again, and finished' "$work/rolling.log" || grep -q '^  upgrade: ' "$work/rolling.log"; then
         fail "the rolling upgrade from $release did not complete"
     fi
+}
+
+# Usage: sdk_folder VERSION LANGUAGE CURRENT_FOLDER
+# Prints the folder of an SDK. VERSION is a release or `current`.
+sdk_folder() {
+    echo "SDK: $1" >&2
+    if [[ $1 == current ]]; then echo "$3"; else "$here/sdk.sh" "$1" "$2"; fi
+}
+
+# Prints the selected releases whose programs run with this version of an SDK. Each runs with its own SDK and with the current one.
+programs_for() {
+    local release
+    for release in "${sdk_releases[@]}"; do
+        if [[ $1 == "$release" || $1 == current ]]; then echo "$release"; fi
+    done
 }
 
 # Usage: compare_api LANGUAGE COMMAND...
@@ -195,11 +283,14 @@ selected() {
     return 1
 }
 
+needs_java() { selected java || { selected fixtures && selected older; }; }
+
 install_tools() {
     local missing=()
     command -v python3 > /dev/null || missing+=(python3)
     command -v xz > /dev/null || missing+=(xz-utils)
-    if selected fixtures java; then
+    if selected fixtures celery-released; then python3 -c 'import ensurepip' 2> /dev/null || missing+=(python3-venv); fi
+    if needs_java; then
         command -v javac > /dev/null || missing+=(default-jdk-headless)
         command -v mvn > /dev/null || missing+=(maven)
     fi
