@@ -63,8 +63,14 @@ struct Term {
 
 impl Term {
     fn begin() -> Term {
+        Term::begin_at(level::NEWEST)
+    }
+
+    fn begin_at(level: u32) -> Term {
         let machine = Arc::new(RwLock::new(StateMachine::open(Arc::new(EmptyBase)).expect("an empty base")));
-        Term::of(machine, Timestamp::from_millis(1_000))
+        let mut term = Term::of(machine, Timestamp::from_millis(1_000));
+        term.propose(Command::RaiseLevel(RaiseLevel { to: level }));
+        term
     }
 
     fn of(machine: Arc<RwLock<StateMachine>>, at: Timestamp) -> Term {
@@ -415,7 +421,7 @@ fn submissions_are_throttled_only_while_a_backlog_drains() {
 
 #[test]
 fn old_run_search_needs_feature_level_and_runs_one_at_a_time() {
-    let mut term = Term::begin();
+    let mut term = Term::begin_at(level::FIRST);
     let limits = Limits { finished_runs_max: 1, ..Limits::default() };
     term.propose(Command::SetLimits(SetLimits { limits, expected: None }));
     let is_searched = |term: &mut Term, task: &str| {
@@ -465,26 +471,27 @@ fn tasktracker_cannot_end_executions_of_another_group() {
 /// Otherwise a poison job would crash the same unrelated runs each time, until all of them are dead.
 #[test]
 fn run_reclaimed_twice_runs_alone() {
-    let mut term = Term::begin();
-    let (mut stream, mut inbox) = term.hello(&[]);
-    term.commit();
-    ["a", "b"].iter().for_each(|task| term.submit(task));
-    assert_eq!(pushed(&mut inbox).len(), 2);
-    for (start, together) in [(8, 2), (9, 1)] {
-        // The process died, and its successor does not know these executions.
-        term.send(ToLeader::Detached { stream });
-        (stream, inbox) = term.hello_of("g", start, &[]);
+    for level in [level::FIRST, level::NEWEST] {
+        let mut term = Term::begin_at(level);
+        let (mut stream, mut inbox) = term.hello(&[]);
         term.commit();
-        assert_eq!(pushed(&mut inbox).len(), together, "start {start}");
+        ["a", "b"].iter().for_each(|task| term.submit(task));
+        assert_eq!(pushed(&mut inbox).len(), 2);
+        for (start, together) in [(8, 2), (9, 1)] {
+            // The process died, and its successor does not know these executions.
+            term.send(ToLeader::Detached { stream });
+            (stream, inbox) = term.hello_of("g", start, &[]);
+            term.commit();
+            assert_eq!(pushed(&mut inbox).len(), together, "level {level}, start {start}");
+        }
+        term.submit("c");
+        assert_eq!(pushed(&mut inbox), [], "a quarantined TaskTracker receives no later runs either");
     }
-    term.submit("c");
-    assert_eq!(pushed(&mut inbox), [], "a quarantined TaskTracker receives no later runs either");
 }
 
 #[test]
 fn suspects_occupy_a_quarter_of_the_tasktrackers_and_other_runs_pass_them() {
     let mut term = Term::begin();
-    term.propose(Command::RaiseLevel(RaiseLevel { to: level::EXTENSIONS }));
     term.submit_all((0..8).map(|n| format!("suspect{n}")));
     // Four TaskTrackers with two slots each take all eight runs and restart, twice.
     let mut trackers: Vec<(u64, mpsc::Receiver<ToTracker>)> = Vec::new();

@@ -29,7 +29,6 @@ fn jobs_in(commands: &[Command]) -> (usize, u32) {
 /// Lets a TaskTracker with enough slots start a backlog, some time after another group's job. Returns the runs of each entry.
 fn start_backlog(route: Option<Route>, after: Duration) -> Vec<u32> {
     let mut term = Term::begin();
-    term.propose(Command::RaiseLevel(RaiseLevel { to: level::NEWEST }));
     let backlog = (0..FLOOD_JOBS).map(|task| {
         let mut job = job_of("flood", task);
         job.extension.route = route.clone().and_then(Route::unless_empty);

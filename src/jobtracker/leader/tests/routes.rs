@@ -15,12 +15,6 @@ use super::{Term, job, pushed, success};
 use crate::leader::{AdmissionQueue, ToLeader};
 use crate::session_messages::{FromTracker, SessionRejection, ToTracker};
 
-fn begin() -> Term {
-    let mut term = Term::begin();
-    term.propose(Command::RaiseLevel(RaiseLevel { to: level::WORKFLOWS }));
-    term
-}
-
 fn gpu() -> Labels {
     Labels::from([("gpu".to_owned(), "a100".to_owned())])
 }
@@ -54,7 +48,7 @@ fn entries_of_submit(term: &mut Term, spec: JobSpec) -> Vec<Vec<&'static str>> {
 
 #[test]
 fn labelled_run_waits_without_dispatches_until_a_matching_tasktracker_joins() {
-    let mut term = begin();
+    let mut term = Term::begin();
     let (_, mut plain) = connect(&mut term, "plain", Labels::new());
     assert_eq!(entries_of_submit(&mut term, routed("a", gpu(), None)), [["other"]]);
     assert_eq!(entries_of_submit(&mut term, job("b")), [["other", "dispatch"]]);
@@ -65,7 +59,7 @@ fn labelled_run_waits_without_dispatches_until_a_matching_tasktracker_joins() {
 
 #[test]
 fn sticky_runs_wait_for_their_busy_owner_and_move_when_it_is_drained_or_leaves() {
-    let mut term = begin();
+    let mut term = Term::begin();
     let mut trackers = ["w0", "w1"].map(|identity| (identity, connect(&mut term, identity, Labels::new())));
     term.submit_jobs((0..8).map(|n| routed(&format!("t{n}"), Labels::new(), Some("key"))).collect());
     let mut started = trackers.each_mut().map(|(_, (_, inbox))| pushed(inbox));
@@ -100,8 +94,7 @@ fn sticky_runs_wait_for_their_busy_owner_and_move_when_it_is_drained_or_leaves()
 
 #[test]
 fn stopping_tasktracker_gives_up_its_sticky_keys_and_gets_no_broadcast() {
-    let mut term = begin();
-    term.propose(Command::RaiseLevel(RaiseLevel { to: level::COMPOSITION }));
+    let mut term = Term::begin();
     let mut trackers = ["w0", "w1"].map(|identity| connect(&mut term, identity, Labels::new()));
     term.submit_jobs((0..3).map(|n| routed(&format!("t{n}"), Labels::new(), Some("key"))).collect());
     if pushed(&mut trackers[0].1).is_empty() {
@@ -129,7 +122,7 @@ fn stopping_tasktracker_gives_up_its_sticky_keys_and_gets_no_broadcast() {
 fn stopping_needs_its_feature_level_and_ends_with_a_hello_that_is_not_draining() {
     // The start number 7 is the same process, and 8 a restarted one.
     for start in [7, 8] {
-        let mut term = begin();
+        let mut term = Term::begin_at(level::WORKFLOWS);
         let (stream, _inbox) = term.hello(&[]);
         term.commit();
         term.receive(stream, FromTracker::Stopping);
@@ -148,7 +141,7 @@ fn stopping_needs_its_feature_level_and_ends_with_a_hello_that_is_not_draining()
 
 #[test]
 fn shards_are_dispatched_in_the_entry_that_releases_them() {
-    let mut term = begin();
+    let mut term = Term::begin();
     let (stream, mut inbox) = connect(&mut term, "w", Labels::new());
     let mut spec = job("sharded");
     spec.extension.sharding = Some(Box::new(FanOut { parallel: 1, ..FanOut::of(Children::Shards(2)) }));
@@ -162,7 +155,7 @@ fn shards_are_dispatched_in_the_entry_that_releases_them() {
 
 #[test]
 fn step_is_dispatched_in_the_entry_with_the_result_of_its_last_predecessor() {
-    let mut term = begin();
+    let mut term = Term::begin();
     let (stream, mut inbox) = connect(&mut term, "w", Labels::new());
     let mut spec = job("join");
     let name = |name: &str| StepName::new(name).unwrap();
@@ -187,7 +180,7 @@ fn step_is_dispatched_in_the_entry_with_the_result_of_its_last_predecessor() {
 
 #[test]
 fn labels_from_before_the_upgrade_are_registered_after_it_and_survive_a_resize() {
-    let mut term = Term::begin();
+    let mut term = Term::begin_at(level::FIRST);
     let (_, mut inbox) = term.hello_with(("w", "g", 7), &[], gpu());
     assert!(matches!(term.commit()[..], [Command::TrackerOnline(_)]));
     term.propose(Command::RaiseLevel(RaiseLevel { to: level::WORKFLOWS }));
@@ -203,7 +196,7 @@ fn labels_from_before_the_upgrade_are_registered_after_it_and_survive_a_resize()
 
 #[test]
 fn raising_the_capacity_dispatches_the_runs_that_are_waiting() {
-    let mut term = begin();
+    let mut term = Term::begin();
     let (stream, mut inbox) = connect(&mut term, "w", Labels::new());
     term.receive(stream, FromTracker::Resize(1));
     term.commit();
@@ -216,7 +209,7 @@ fn raising_the_capacity_dispatches_the_runs_that_are_waiting() {
 
 #[test]
 fn routed_suspect_runs_alone_on_a_tasktracker_that_matches() {
-    let mut term = begin();
+    let mut term = Term::begin();
     let (_, mut plain) = connect(&mut term, "plain", Labels::new());
     let (mut stream, mut inbox) = connect(&mut term, "labelled", gpu());
     term.submit_jobs(vec![routed("a", gpu(), None), routed("b", gpu(), None)]);
