@@ -10,6 +10,7 @@ use raftsman_state_machine::{Command, Reply};
 
 use super::coverage::RareEvent;
 use super::history::CheckFailure;
+use super::workload::Environment as _;
 use super::world::{SimEvent, World};
 
 /// The number of JobClients.
@@ -82,9 +83,9 @@ impl World {
 
     /// Delivers a call to the leader. Without a leader, the call was certainly not proposed and is retried.
     pub(super) fn deliver_call(&mut self, call: u64) {
-        let command = self.calls.all[&call].command.clone();
+        let (now, command) = (self.monotonic(), self.calls.all[&call].command.clone());
         match &mut self.leader_term {
-            Some(leader_term) => leader_term.call(call, command),
+            Some(leader_term) => leader_term.call(now, call, command),
             None => {
                 let pause = self.rng.between(20, 400);
                 self.after(pause, SimEvent::Call { call });
@@ -100,7 +101,8 @@ impl World {
             return;
         }
         self.history.count_event(RareEvent::UnknownOutcomes);
-        if has_key && (self.healing || self.calling_jobs.contains_key(&call) || self.rng.percent(90)) {
+        if has_key && (self.healing || self.workload.calling_jobs.contains_key(&call) || self.rng.percent(90))
+        {
             let pause = self.rng.between(5, 1_500);
             self.after(pause, SimEvent::Call { call });
         } else {
@@ -115,7 +117,7 @@ impl World {
         let reply = reply.original().clone();
         self.calls.open.remove(&number);
         if matches!(self.calls.all[&number].command, Command::Checkpoint(_)) {
-            self.handle_checkpoint_reply(number, &reply);
+            self.requests().handle_checkpoint_reply(number, &reply);
             return Ok(());
         }
         if let (Some(client), Reply::ClientOpened(session)) = (self.calls.opening.remove(&number), &reply) {

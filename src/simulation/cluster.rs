@@ -2,7 +2,7 @@
 //! pace, and three wall clocks of which a minority may be wrong.
 //!
 //! It checks that all replicas produce the same replies, effects and digest at the same index, including
-//! during replay. `world` decides when entries are committed, and `leader_term` models the leader.
+//! during replay. `leader` proposes the entries and decides when they are committed.
 
 use raftsman_domain::{Millis, Timestamp};
 use raftsman_state_machine::{Applied, LogEntry};
@@ -67,7 +67,7 @@ impl Cluster {
     /// # Errors
     /// Fails if the result differs from another replica's.
     pub(super) fn apply_next(&mut self, node: usize) -> Result<Option<(u64, bool)>, String> {
-        let machine = &mut self.replicas[node].machine;
+        let mut machine = self.replicas[node].machine.write();
         let index = machine.applied_index() + 1;
         let Some(logged) = usize::try_from(index - 1).ok().and_then(|at| self.log.get_mut(at)) else {
             return Ok(None);

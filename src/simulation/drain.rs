@@ -1,14 +1,15 @@
 //! The final phase of a simulation. All faults are healed, periodic jobs are cancelled and the remaining work
 //! drains. The whole history is then checked against the guarantees.
 
+use parking_lot::RwLockReadGuard;
 use raftsman_domain::{Identity, JobId};
 use raftsman_state_machine::schema::command::{Cancel, JobOperation, JobRef, RequestKey};
 use raftsman_state_machine::{Command, StateMachine};
 
 use super::cluster::NODES;
 use super::history::CheckFailure;
+use super::workload::Environment as _;
 use super::world::{SimEvent, World};
-use super::{guarantees, workflows};
 
 /// The time in milliseconds within which all work must finish after healing.
 const DRAIN_MAX: u64 = 300_000;
@@ -28,16 +29,20 @@ impl World {
             self.run_until(self.now + 500)?;
         }
         self.check_replicas_agree()?;
-        if self.has_checkpoints {
-            self.checkpoint_checker.end(&self.cluster.replicas[0].machine, &mut self.history)?;
+        let level = self.machine().feature_level();
+        if level != self.levels.last() {
+            return Err(format!(
+                "the cluster ended at feature level {level}, but the seed has {:?}",
+                self.levels
+            ));
         }
-        let check = if self.has_workflows { workflows::check } else { guarantees::check };
-        check(&mut self.history, &self.cluster.replicas[0].machine)
+        self.workload.check_end(&self.cluster.replicas[0].machine.read(), &mut self.history)
     }
 
     fn heal(&mut self) -> Result<(), CheckFailure> {
         self.healing = true;
         self.cluster.offsets = [0; NODES];
+        self.reconnect_listener();
         for node in 0..NODES {
             self.after(0, SimEvent::NodeUp { node });
         }
@@ -52,13 +57,14 @@ impl World {
         Ok(())
     }
 
-    pub(super) fn machine(&self) -> &StateMachine {
+    pub(super) fn machine(&self) -> RwLockReadGuard<'_, StateMachine> {
         let node = self.leader_term.as_ref().map_or(0, |leader_term| leader_term.node);
-        &self.cluster.replicas[node].machine
+        self.cluster.replicas[node].machine.read()
     }
 
     fn is_drained(&self) -> bool {
-        let indexes = self.machine().tables().indexes();
+        let machine = self.machine();
+        let indexes = machine.tables().indexes();
         let no_active_runs =
             indexes.executing() == 0 && indexes.waiting() == 0 && indexes.ready_groups().next().is_none();
         let trackers_idle = self.trackers.iter().all(|tracker| tracker.alive && tracker.is_idle());
@@ -76,7 +82,8 @@ impl World {
     }
 
     fn describe_remaining_work(&self) -> String {
-        let indexes = self.machine().tables().indexes();
+        let machine = self.machine();
+        let indexes = machine.tables().indexes();
         let busy: Vec<&Identity> = self
             .trackers
             .iter()
@@ -99,14 +106,16 @@ impl World {
 
     /// Returns the jobs that still have a recurrence.
     fn periodic_jobs(&self) -> Vec<JobId> {
-        let tables = self.machine().tables();
+        let machine = self.machine();
+        let tables = machine.tables();
         let is_recurring = |job: &JobId| tables.periodic_row(*job).expect("memory").is_some();
         self.history.jobs.keys().copied().filter(is_recurring).collect()
     }
 
     /// Returns the suspended one-shot jobs.
     fn suspended_jobs(&self) -> Vec<JobId> {
-        let tables = self.machine().tables();
+        let machine = self.machine();
+        let tables = machine.tables();
         let is_suspended = |job: &JobId| {
             let row = tables.job_row(*job).expect("memory");
             let is_periodic = tables.periodic_row(*job).expect("memory").is_some();
@@ -117,10 +126,7 @@ impl World {
 
     fn finish_remaining_jobs(&mut self) {
         if self.calls.is_idle() {
-            if self.has_gates {
-                self.reopen_gates();
-            }
-            self.send_awaited_signals();
+            self.requests().release_waiting_work();
             for job in self.suspended_jobs() {
                 let (request, job, reason) = (RequestKey::None, JobRef::Id(job), String::new());
                 self.schedule_call(
@@ -145,7 +151,7 @@ impl World {
         for node in 0..NODES {
             self.apply(node, committed)?;
         }
-        let digests = [0, 1, 2].map(|node| self.cluster.replicas[node].machine.digest());
+        let digests = [0, 1, 2].map(|node| self.cluster.replicas[node].machine.read().digest());
         if digests.iter().any(|digest| *digest != digests[0]) {
             return Err(format!("digests differ at {committed}: {digests:x?}"));
         }

@@ -1,4 +1,4 @@
-//! Deterministic simulation of the real state machine, dispatcher and planner.
+//! Deterministic simulation of the real state machine and the real leader.
 //!
 //! TaskTrackers crash, stall and return late. Leaders change with work in flight. Proposals are lost, or
 //! committed without their proposer's knowledge. Clocks are wrong and clients retry.
@@ -8,7 +8,7 @@
 //! runs the first n. `RAFTSMAN_TRACE=42.0` prints the commands that mention that job or execution. `history`
 //! checks the log during the run, `guarantees` checks the final state, and `coverage` counts the rare events that a
 //! run must cover. The seeds from 2^32 on simulate workflows, those from 2^33 on gates, debouncing and calendars, and
-//! those from 2^34 on checkpoints, signals and at-most-once jobs.
+//! those from 2^34 on checkpoints, signals and at-most-once jobs. `level_plan` chooses the feature levels.
 //!
 //! Run it with `cargo test -p raftsman-simulation`, and add `-- --include-ignored` for the slow tests.
 //!
@@ -19,7 +19,6 @@
 
 #[cfg(test)]
 mod calls;
-#[cfg(test)]
 mod checkpoints;
 #[cfg(test)]
 mod cluster;
@@ -36,10 +35,9 @@ mod coverage;
 #[cfg(test)]
 mod drain;
 #[cfg(test)]
-mod feedback;
+mod environment;
 #[cfg(feature = "simulation")]
 mod full_cluster;
-#[cfg(test)]
 mod gates;
 mod guarantees;
 #[cfg_attr(not(test), expect(dead_code, reason = "parts are used only by the state machine simulation"))]
@@ -47,26 +45,26 @@ mod history;
 #[cfg_attr(not(test), expect(dead_code, reason = "parts are used only by the state machine simulation"))]
 mod jobs;
 #[cfg(test)]
-mod leader_term;
+mod leader;
+mod level_plan;
 #[cfg(test)]
 mod pagination;
-#[cfg(test)]
+#[cfg_attr(not(test), expect(dead_code, reason = "the full-cluster simulation uses only the disk"))]
 mod replica;
 mod rng;
 #[cfg(test)]
 mod steps;
-#[cfg(test)]
-mod term;
 #[cfg(test)]
 mod tests;
 #[cfg_attr(not(test), expect(dead_code, reason = "TaskTrackers do not drain in the full-cluster simulation"))]
 mod tracker;
 #[cfg(test)]
 mod tracker_events;
+mod tracker_messages;
 #[cfg(test)]
 mod workflow_scripts;
-#[cfg(test)]
 mod workflows;
+mod workload;
 #[cfg(test)]
 mod world;
 

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use raftsman_state_machine::{BaseError, BaseStore, RawRow, StateMachine, WriteBuffer};
 
 /// The flushed rows. Each write buffer is written as one batch, so a crash never leaves a partial one.
@@ -50,9 +50,15 @@ impl BaseStore for Disk {
     }
 }
 
+pub(super) fn open_machine(disk: Arc<Disk>) -> StateMachine {
+    raftsman_state_machine::use_small_thresholds();
+    StateMachine::open(disk).expect("a disk in memory does not fail")
+}
+
 #[derive(Debug)]
 pub(super) struct Replica {
-    pub(super) machine: StateMachine,
+    /// The leader shares the state machine of its node, as in a JobTracker.
+    pub(super) machine: Arc<RwLock<StateMachine>>,
     disk: Arc<Disk>,
     /// The sealed write buffers that wait to be flushed, oldest first.
     sealed: VecDeque<Arc<WriteBuffer>>,
@@ -66,29 +72,28 @@ impl Replica {
 
     fn on(disk: Disk) -> Replica {
         let disk = Arc::new(disk);
-        raftsman_state_machine::use_small_thresholds();
-        let machine = StateMachine::open(disk.clone()).expect("a disk in memory does not fail");
+        let machine = Arc::new(RwLock::new(open_machine(Arc::clone(&disk))));
         Replica { machine, disk, sealed: VecDeque::new(), up: true }
     }
 
     /// Seals the current write buffer. As in the real store, at most two wait for a flush.
     pub(super) fn seal(&mut self) {
         if self.sealed.len() < 2 {
-            self.sealed.extend(self.machine.seal());
+            self.sealed.extend(self.machine.write().seal());
         }
     }
 
     pub(super) fn flush(&mut self) {
         if let Some(buffer) = self.sealed.pop_front() {
             self.disk.write(&buffer);
-            self.machine.flushed(&buffer);
+            self.machine.write().flushed(&buffer);
         }
     }
 
     /// Crashes the process. Unflushed changes are lost and will be replayed from the log.
     pub(super) fn crash(&mut self) {
         self.sealed.clear();
-        self.machine = StateMachine::open(self.disk.clone()).expect("a disk in memory does not fail");
+        *self.machine.write() = open_machine(Arc::clone(&self.disk));
         self.up = false;
     }
 

@@ -3,17 +3,19 @@
 use std::sync::Arc;
 
 use raftsman_domain::{JobId, NodeGroup, Position, RunId, Schedule, TaskId};
-use raftsman_state_machine::Command;
 use raftsman_state_machine::schema::command::{
-    Cancel, JobOperation, JobRef, RequestKey, Retry, RetryTarget, SetLimits, Submit, Terminate,
+    Cancel, JobOperation, JobRef, RaiseLevel, RequestKey, Retry, RetryTarget, SetLimits, Submit, Terminate,
 };
+use raftsman_state_machine::schema::level::NEWEST;
 use raftsman_state_machine::schema::limits::Limits;
+use raftsman_state_machine::{Command, LogEntry};
 
 use super::cluster::NODES;
 use super::coverage::RareEvent;
 use super::history::CheckFailure;
 use super::jobs;
 use super::tracker::{Ms, RECLAIM_AFTER};
+use super::workload::{Environment as _, WorkloadKind};
 use super::world::{SKEW, SimEvent, World};
 
 impl World {
@@ -76,23 +78,30 @@ impl World {
         Ok(())
     }
 
-    /// Sets the cluster limits and opens the client sessions.
+    /// Sets the first feature level and the cluster limits, and opens the client sessions.
     pub(super) fn prepare(&mut self) {
+        let at = self.cluster.time(self.true_time());
+        let commands = vec![Command::RaiseLevel(RaiseLevel { to: self.levels.first })];
+        self.cluster.commit(Some(LogEntry { at, commands }));
         let reclaims_max = *self.rng.pick(&[1, 2, 5]);
         let limits = Limits { reclaims_max, ..Limits::default() };
         self.schedule_call(1, Command::SetLimits(SetLimits { limits, expected: None }), true);
         (0..super::calls::CLIENTS).for_each(|client| self.open_session(client));
     }
 
+    /// Requests the newest feature level, unless the cluster has it. The request may be lost.
+    pub(super) fn raise_level(&mut self) {
+        if self.machine().feature_level() < NEWEST {
+            self.schedule_call(1, Command::RaiseLevel(RaiseLevel { to: NEWEST }), false);
+        }
+    }
+
     fn submit(&mut self, size: u64) {
-        if self.has_workflows {
-            return self.submit_workflow();
-        }
-        if self.has_checkpoints {
-            return self.submit_resumable();
-        }
-        if self.has_gates {
-            return self.submit_gated(size);
+        match self.workload.kind {
+            WorkloadKind::Workflows => return self.requests().submit_workflow(),
+            WorkloadKind::Gates => return self.requests().submit_gated(size),
+            WorkloadKind::Checkpoints => return self.requests().submit_resumable(),
+            WorkloadKind::Plain => {}
         }
         let now = self.true_time();
         let jobs = jobs::batch(&mut self.rng, now, size);
@@ -195,8 +204,8 @@ impl World {
     }
 
     fn retry_manually(&mut self) {
-        if self.has_checkpoints {
-            return self.retry_resumable();
+        if self.workload.kind == WorkloadKind::Checkpoints {
+            return self.requests().retry_resumable();
         }
         if !self.calls.known.is_empty() {
             let (job, _, _) = self.rng.pick(&self.calls.known).clone();
@@ -290,7 +299,7 @@ impl World {
         let (from, to) = (self.rng.below(NODES), self.rng.below(NODES));
         let leader = self.leader_term.as_ref().map(|leader_term| leader_term.node);
         let [source, target] = [from, to].map(|node| &self.cluster.replicas[node]);
-        let is_ahead = source.machine.applied_index() > target.machine.applied_index();
+        let is_ahead = source.machine.read().applied_index() > target.machine.read().applied_index();
         if from != to && Some(to) != leader && source.up && target.up && is_ahead {
             self.history.count_event(RareEvent::Snapshots);
             self.cluster.replicas[to] = self.cluster.replicas[from].snapshot();
@@ -304,7 +313,7 @@ impl World {
     pub(super) fn lose_leader(&mut self, loss: LeaderLoss) {
         let Some(leader_term) = self.leader_term.take() else { return };
         self.history.count_event(RareEvent::LeaderChanges);
-        let (node, mut end) = (leader_term.node, leader_term.end());
+        let (node, mut end) = (leader_term.node, leader_term.end(self.monotonic()));
         if !end.uncommitted.is_empty() {
             self.history.count_event(RareEvent::LeaderChangesMidFlight);
         }
@@ -315,14 +324,7 @@ impl World {
             self.replicate(index, None);
         }
         self.history.counts.add(RareEvent::ProposalsLost, end.uncommitted.len() as u64);
-        for call in end.unknown {
-            let pause = self.rng.between(1, 300);
-            self.after(pause, SimEvent::Unknown { call });
-        }
-        for call in end.not_applied {
-            let pause = self.rng.between(1, 300);
-            self.after(pause, SimEvent::Call { call });
-        }
+        end.outcomes.into_iter().for_each(|(call, outcome)| self.send_outcome(call, outcome));
         self.break_all_streams(if loss == LeaderLoss::CutOff { 4_000 } else { 20 });
         if matches!(loss, LeaderLoss::Dies) && self.cluster.replicas.iter().all(|replica| replica.up) {
             self.crash_node(node);

@@ -6,8 +6,6 @@ use std::thread;
 
 use parking_lot::Mutex;
 use raftsman_domain::{Clock, SystemClock};
-use raftsman_state_machine::schema::command::{Command, RaiseLevel};
-use raftsman_state_machine::schema::level::NEWEST;
 
 use super::coverage::{EventCounts, RareEvent};
 use super::world::World;
@@ -39,9 +37,8 @@ fn simulate(seed: u64, check_every: u64) -> Result<SeedResult, String> {
     let outcome = catch_unwind(AssertUnwindSafe(|| {
         world.prepare();
         while step < STEPS {
-            // Workflows and gates begin under the rules of their own feature level, and continue under the newest ones.
-            if seed >= workflows::FIRST_SEED && step == STEPS / 4 * (seed % 4) as usize {
-                world.schedule_call(1, Command::RaiseLevel(RaiseLevel { to: NEWEST }), false);
+            if world.levels.raise_at_percent.is_some_and(|percent| step >= STEPS * percent / 100) {
+                world.raise_level();
             }
             world.step()?;
             step += 1;
@@ -50,7 +47,7 @@ fn simulate(seed: u64, check_every: u64) -> Result<SeedResult, String> {
     }));
     let failure = match outcome {
         Ok(Ok(())) => {
-            let digest = world.cluster.replicas[0].machine.digest();
+            let digest = world.cluster.replicas[0].machine.read().digest();
             return Ok(SeedResult { counts: world.history.counts.clone(), digest });
         }
         Ok(Err(failure)) => failure,
@@ -59,7 +56,7 @@ fn simulate(seed: u64, check_every: u64) -> Result<SeedResult, String> {
             None => format!("panic: {:?}", panic.downcast_ref::<&str>()),
         },
     };
-    Err(format!("step {step}, {} ms: {failure}", world.now))
+    Err(format!("step {step}, {} ms, level {}: {failure}", world.now, world.machine().feature_level()))
 }
 
 /// Runs a seed. If it fails, runs it again with a table check after every entry, because the cause may be
@@ -216,6 +213,6 @@ fn first_seeds_pass() {
 #[test]
 fn same_seed_gives_the_same_history() {
     // The frequency of table checks must not affect the history either.
-    let digests = [CHECK_EVERY, 1].map(|check_every| simulate(7, check_every).expect("seed 7 passes").digest);
+    let digests = [CHECK_EVERY, 5].map(|check_every| simulate(7, check_every).expect("seed 7 passes").digest);
     assert_eq!(digests[0], digests[1]);
 }

@@ -13,6 +13,7 @@ use super::jobs;
 use super::tracker::{
     FromTracker, Ms, RECLAIM_AFTER, STOP_GRACE, Stopping, ToTracker, Tracker, TrackerAction,
 };
+use super::workload::Environment as _;
 use super::world::{SessionStream, SimEvent, World};
 
 /// The maximum difference between cluster time and true time.
@@ -64,7 +65,7 @@ impl World {
                     })?;
                 }
             }
-            SimEvent::JobContinues { job, .. } => self.continue_job_code(job)?,
+            SimEvent::JobContinues { job, .. } => self.requests().continue_job_code(job)?,
             _ => {}
         }
         Ok(())
@@ -173,17 +174,10 @@ impl World {
             self.after(long.min(300), SimEvent::Crash { tracker, start });
             return Ok(());
         }
-        if self.has_workflows {
-            self.emit(push);
-        }
         if self.rng.percent(3) && !self.healing {
             self.ignores_stop.insert(execution);
         }
-        if self.has_checkpoints {
-            self.begin_job_code(tracker, push)?;
-        } else {
-            self.after(long, SimEvent::Ended { tracker, start, execution, interrupted: false });
-        }
+        self.requests().start_job(tracker, push, long)?;
         if let Some(timeout) = push.spec.run_timeout {
             self.after(timeout.get(), SimEvent::TimedOut { tracker, start, execution });
         }

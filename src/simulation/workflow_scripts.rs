@@ -14,13 +14,13 @@ use raftsman_state_machine::schema::command::{
     Cancel, Complete, Completion, Dispatch, JobRef, OfflineReason, RaiseLevel, RequestKey, Retry,
     RetryTarget, Submit, TrackerOffline, TrackerOnline,
 };
-use raftsman_state_machine::schema::level::WORKFLOWS;
+use raftsman_state_machine::schema::level::NEWEST;
 use raftsman_state_machine::schema::reply::{Push, SubmitReply};
 use raftsman_state_machine::schema::workflow::Emit;
 use raftsman_state_machine::{Command, LogEntry, Reply, StateMachine};
 
 use crate::jobs;
-use crate::replica::Replica;
+use crate::replica::open_machine;
 
 const SLOTS: u32 = 8;
 
@@ -106,8 +106,8 @@ struct Driver {
 
 impl Driver {
     fn new() -> Driver {
-        let mut driver = Driver { machine: Replica::new().machine };
-        driver.run(Command::RaiseLevel(RaiseLevel { to: WORKFLOWS }));
+        let mut driver = Driver { machine: open_machine(Arc::default()) };
+        driver.run(Command::RaiseLevel(RaiseLevel { to: NEWEST }));
         driver
     }
 

@@ -1,7 +1,7 @@
-//! The workflows of the state machine simulation: it generates them, their items, returned steps and retries, and
+//! The workflows of both simulations: it generates them, their items, returned steps and retries, and
 //! checks their final states.
 //!
-//! They have a range of seeds of their own, in which clients submit nothing else. The faults and the operations on jobs
+//! They have seeds of their own, in which clients submit nothing else. The faults and the operations on jobs
 //! are those of all other seeds.
 
 use std::sync::Arc;
@@ -10,8 +10,7 @@ use raftsman_domain::{
     Action, Children, FanOut, Item, JobId, JobSpec, Millis, NodeGroup, OnFailure, RetryPolicy, RunId,
     Schedule, SpawnTarget, Step, StepName, TaskId, Timestamp, When, Workflow,
 };
-use raftsman_state_machine::schema::command::{JobRef, RaiseLevel, RequestKey, Retry, RetryTarget, Submit};
-use raftsman_state_machine::schema::level::WORKFLOWS;
+use raftsman_state_machine::schema::command::{JobRef, RequestKey, Retry, RetryTarget, Submit};
 use raftsman_state_machine::schema::reply::Push;
 use raftsman_state_machine::schema::row::FinalState;
 use raftsman_state_machine::schema::workflow::{Emit, RetrySteps, StepChoices};
@@ -20,24 +19,23 @@ use raftsman_state_machine::{Command, StateMachine};
 use super::coverage::RareEvent;
 use super::history::{CheckFailure, ExecutionEnd, History};
 use super::rng::Rng;
-use super::world::World;
+use super::workload::Environment;
 use super::{guarantees, jobs};
 
-/// This seed and all greater ones simulate workflows.
+/// In the state machine simulation, the seeds from this one on run workflows.
+#[cfg(test)]
 pub(super) const FIRST_SEED: u64 = 1 << 32;
 
-impl World {
-    /// Raises the feature level, or submits or retries a workflow. A workflow is several jobs, so most calls do nothing.
+impl dyn Environment + '_ {
+    /// Submits or retries a workflow. A workflow is several jobs, so most calls do nothing.
     pub(super) fn submit_workflow(&mut self) {
-        if self.cluster.replicas.iter().all(|replica| replica.machine.feature_level() < WORKFLOWS) {
-            self.schedule_call(1, Command::RaiseLevel(RaiseLevel { to: WORKFLOWS }), false);
-        } else if self.rng.percent(30) {
+        if self.rng().percent(30) {
             let now = self.true_time();
-            let jobs = vec![Arc::new(spec(&mut self.rng, now))];
+            let jobs = vec![Arc::new(spec(self.rng(), now))];
             let request = self.request_key();
             let has_key = request != RequestKey::None;
             self.schedule_call(2, Command::Submit(Submit { request, jobs, rejected: Vec::new() }), has_key);
-        } else if self.rng.percent(10) {
+        } else if self.rng().percent(10) {
             self.retry_failed_workflow();
         }
     }
@@ -45,15 +43,15 @@ impl World {
     /// Retries a workflow in which a child has failed, and sometimes reruns its first step.
     fn retry_failed_workflow(&mut self) {
         let failure = Some(ExecutionEnd::Completed(Action::ExecuteFailed));
-        let failed: Vec<JobId> = (self.history.children.iter())
-            .filter(|(run, _)| self.history.ends_of(**run).any(|end| end == failure))
+        let failed: Vec<JobId> = (self.history().children.iter())
+            .filter(|(run, _)| self.history().ends_of(**run).any(|end| end == failure))
             .map(|(_, place)| place.root.job)
             .collect();
         if failed.is_empty() {
             return;
         }
-        let target = RetryTarget::LastDead(JobRef::Id(*self.rng.pick(&failed)));
-        let rerun = if self.rng.percent(20) { vec![name("s1")] } else { Vec::new() };
+        let target = RetryTarget::LastDead(JobRef::Id(*self.rng().pick(&failed)));
+        let rerun = if self.rng().percent(20) { vec![name("s1")] } else { Vec::new() };
         let request = self.request_key();
         let has_key = request != RequestKey::None;
         let retry = Retry { request, target, reason: String::new() };
@@ -64,18 +62,18 @@ impl World {
     /// Lets an execution that has just begun emit items and return steps. It does not wait for the replies, so an emit
     /// can be lost or arrive after the execution has ended.
     pub(super) fn emit(&mut self, push: &Push) {
-        if self.rng.percent(40) {
+        if self.rng().percent(40) {
             return;
         }
         let execution = push.execution;
         let item = |number: u64| Item { payload: format!("{execution}/{number}").into(), key: String::new() };
-        let items: Vec<Item> = (0..self.rng.between(1, 2)).map(item).collect();
+        let items: Vec<Item> = (0..self.rng().between(1, 2)).map(item).collect();
         // Only top-level children return steps, so that every tree stays small.
         let is_top_level = push.spec.extension.parent.as_ref().is_some_and(|place| place.run == place.root);
-        let steps = (is_top_level && self.rng.percent(15)).then(returned_steps);
-        if self.rng.percent(30) {
+        let steps = (is_top_level && self.rng().percent(15)).then(returned_steps);
+        if self.rng().percent(30) {
             // The two requests overlap in their first item, and arrive in either order.
-            let (delay, items) = (self.rng.between(1, 3), items[..1].to_vec());
+            let (delay, items) = (self.rng().between(1, 3), items[..1].to_vec());
             self.schedule_call(delay, Command::Emit(Emit { execution, first: 0, items, steps: None }), false);
         }
         self.schedule_call(2, Command::Emit(Emit { execution, first: 0, items, steps }), false);

@@ -1,27 +1,30 @@
 //! The state and event queue of one state machine simulation. It has one queue in virtual time and one random
 //! number generator, so the same seed always gives the same history.
 //!
-//! Leader terms are in `term`, TaskTracker events in `tracker_events`, requests and faults in `steps`, and the
+//! Leader terms are in `leader`, TaskTracker events in `tracker_events`, requests and faults in `steps`, and the
 //! final phase in `drain`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use raftsman_domain::{Clock, ExecutionId, Identity, Millis, NodeGroup, SystemClock, Timestamp};
+use raftsman_jobtracker::leader::ToLeader;
 use raftsman_state_machine::Reply;
 use raftsman_state_machine::schema::command::JobPlan;
 
 use super::calls::Calls;
-use super::checkpoints::{self, CheckpointChecker, RunningJob};
+use super::checkpoints::{self, RunningJob};
 use super::cluster::{Cluster, NODES};
 use super::coverage::RareEvent;
-use super::gates::{self, StartChecker};
+use super::gates;
 use super::history::{CheckFailure, History};
 use super::jobs;
-use super::leader_term::{LeaderTerm, Now};
+use super::leader::LeaderTerm;
+use super::level_plan::LevelPlan;
 use super::pagination::PaginationCheck;
 use super::rng::Rng;
 use super::tracker::{FromTracker, Ms, ToTracker, Tracker};
+use super::workload::{Workload, WorkloadKind};
 
 const TRACKER_WAKE_INTERVAL: Ms = 100;
 /// The maximum error of a correct clock.
@@ -130,6 +133,7 @@ pub(super) struct World {
     queue: BTreeMap<(Ms, u64), SimEvent>,
     events_scheduled: u64,
     pub(super) cluster: Cluster,
+    pub(super) levels: LevelPlan,
     pub(super) leader_term: Option<LeaderTerm>,
     pub(super) term: u64,
     /// The time at which the last proposal will be committed.
@@ -151,16 +155,7 @@ pub(super) struct World {
     pub(super) check_every: u64,
     /// Whether the healing phase has begun, in which no faults are injected.
     pub(super) healing: bool,
-    /// Whether the clients submit workflows instead of plain jobs.
-    pub(super) has_workflows: bool,
-    /// Whether the clients submit gated, debounced and calendar jobs.
-    pub(super) has_gates: bool,
-    pub(super) start_checker: StartChecker,
-    /// Whether jobs write checkpoints, receive signals and run at most once.
-    pub(super) has_checkpoints: bool,
-    pub(super) checkpoint_checker: CheckpointChecker,
-    /// The jobs that wait for the reply to a checkpoint call, by the number of the call.
-    pub(super) calling_jobs: BTreeMap<u64, RunningJob>,
+    pub(super) workload: Workload,
 }
 
 impl World {
@@ -169,6 +164,12 @@ impl World {
         // The start is an ordinary day, the last seconds of 2030, or just before a DST transition in Berlin
         // or Lord Howe.
         let epoch = *rng.pick(&[1_900_000_000_000, 1_924_991_970_000, 1_900_630_760_000, 1_901_199_500_000]);
+        let kind = match seed {
+            checkpoints::FIRST_SEED.. => WorkloadKind::Checkpoints,
+            gates::FIRST_SEED.. => WorkloadKind::Gates,
+            super::workflows::FIRST_SEED.. => WorkloadKind::Workflows,
+            _ => WorkloadKind::Plain,
+        };
         let mut world = World {
             rng,
             now: 0,
@@ -177,6 +178,7 @@ impl World {
             queue: BTreeMap::new(),
             events_scheduled: 0,
             cluster: Cluster::new(),
+            levels: LevelPlan::of(seed, kind.required_level()),
             leader_term: None,
             term: 0,
             commit_at: 0,
@@ -192,12 +194,7 @@ impl World {
             pagination: PaginationCheck::default(),
             check_every,
             healing: false,
-            has_workflows: (super::workflows::FIRST_SEED..gates::FIRST_SEED).contains(&seed),
-            has_gates: (gates::FIRST_SEED..checkpoints::FIRST_SEED).contains(&seed),
-            start_checker: StartChecker::default(),
-            has_checkpoints: seed >= checkpoints::FIRST_SEED,
-            checkpoint_checker: CheckpointChecker::default(),
-            calling_jobs: BTreeMap::new(),
+            workload: Workload::new(kind),
         };
         world.populate();
         world.after(1, SimEvent::Elect);
@@ -229,8 +226,9 @@ impl World {
         self.epoch + Millis::new(self.now)
     }
 
-    pub(super) fn present(&self) -> Now {
-        Now { instant: self.beginning + Duration::from_millis(self.now), ms: self.now }
+    /// Returns the time on the leader's monotonic clock.
+    pub(super) fn monotonic(&self) -> Instant {
+        self.beginning + Duration::from_millis(self.now)
     }
 
     pub(super) fn after(&mut self, delay: Ms, event: SimEvent) {
@@ -265,23 +263,17 @@ impl World {
             SimEvent::Commit { term } => self.commit(term),
             SimEvent::Apply { node, up_to } => self.apply(node, up_to)?,
             SimEvent::AppliedResult { term, index } => {
-                let now = self.present();
+                let now = self.monotonic();
                 if let Some(leader_term) =
                     self.leader_term.as_mut().filter(|leader_term| leader_term.term == term)
                 {
-                    let applied = self.cluster.applied(index).clone();
-                    leader_term.applied(
-                        now,
-                        &self.cluster.replicas[leader_term.node].machine,
-                        index,
-                        applied,
-                    );
+                    leader_term.applied(now, self.cluster.applied(index));
                 }
             }
             SimEvent::ToLeader { stream, message } => self.deliver_to_leader(stream, message),
             SimEvent::Detached { stream } => {
                 self.links.remove(&stream);
-                let now = self.present();
+                let now = self.monotonic();
                 self.leader_term.iter_mut().for_each(|leader_term| leader_term.detached(now, stream));
             }
             SimEvent::TrackerWake { tracker } => {
@@ -313,15 +305,15 @@ impl World {
             SimEvent::Thaw { tracker } => self.thaw(tracker)?,
             SimEvent::LeaderWake { term } => self.leader_wake(term),
             SimEvent::Planned { term, plans } => {
-                let twice = self.rng.percent(2) && !self.healing;
+                let (now, twice) = (self.monotonic(), self.rng.percent(2) && !self.healing);
                 if let Some(leader_term) =
                     self.leader_term.as_mut().filter(|leader_term| leader_term.term == term)
                 {
                     if twice && !plans.is_empty() {
                         self.history.count_event(RareEvent::PlansTwice);
-                        leader_term.planned(plans.clone());
+                        leader_term.handle(now, ToLeader::Planned(plans.clone()));
                     }
-                    leader_term.planned(plans);
+                    leader_term.handle(now, ToLeader::Planned(plans));
                 }
             }
             SimEvent::Elect => self.elect()?,

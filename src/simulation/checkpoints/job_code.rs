@@ -16,7 +16,7 @@ use super::SIGNALS;
 use crate::history::CheckFailure;
 use crate::rng::Rng;
 use crate::tracker::Ms;
-use crate::world::{SimEvent, World};
+use crate::workload::{Environment, JobEvent};
 
 const CURSOR: &str = "cursor";
 
@@ -33,53 +33,54 @@ pub(crate) struct RunningJob {
     sets_mark: bool,
 }
 
-impl World {
+impl dyn Environment + '_ {
     pub(crate) fn begin_job_code(&mut self, tracker: usize, push: &Push) -> Result<(), CheckFailure> {
         let Push { run, execution, .. } = *push;
         let mut calls = calls_of(push);
         if push.spec.extension.at_most_once {
-            self.checkpoint_checker.protected_work_began(run)?;
+            self.workload().checkpoint_checker.protected_work_began(run)?;
             calls.retain(|(_, call)| {
                 matches!(call, CheckpointOperation::Result(_) | CheckpointOperation::Cursor { .. })
             });
-        } else if self.rng.percent(10) {
-            let snooze = CheckpointOperation::Snooze(Millis::new(self.rng.between(0, 500)));
-            calls.insert(self.rng.below(calls.len()), (String::new(), snooze));
+        } else if self.rng().percent(10) {
+            let snooze = CheckpointOperation::Snooze(Millis::new(self.rng().between(0, 500)));
+            calls.insert(self.rng().below(calls.len()), (String::new(), snooze));
         }
         // An SDK never repeats a finished call, but the cluster must return the stored value if one does.
         calls.retain(|(name, _)| {
-            let stored = self.checkpoint_checker.checkpoint(run, name).filter(|_| name != CURSOR);
-            stored.is_none_or(|row| row.wait_state() == Some(WaitState::Pending)) || self.rng.percent(15)
+            let stored = self.workload().checkpoint_checker.checkpoint(run, name).filter(|_| name != CURSOR);
+            stored.is_none_or(|row| row.wait_state() == Some(WaitState::Pending)) || self.rng().percent(15)
         });
         let sets_mark = matches!(calls.back(), Some((_, CheckpointOperation::AtMostOnce)));
-        let start = self.trackers[tracker].start;
+        let start = self.tracker(tracker).start;
         self.continue_job_code(RunningJob { tracker, start, run, execution, calls, sets_mark })
     }
 
     pub(crate) fn continue_job_code(&mut self, mut job: RunningJob) -> Result<(), CheckFailure> {
-        let process = &self.trackers[job.tracker];
+        let process = self.tracker(job.tracker);
         if process.start != job.start || !process.is_running(job.execution) {
             return Ok(());
         }
         let Some((name, mut operation)) = job.calls.pop_front() else {
             if job.sets_mark {
-                self.checkpoint_checker.protected_work_began(job.run)?;
+                self.workload().checkpoint_checker.protected_work_began(job.run)?;
             }
-            let work = self.rng.between(2, 2_000);
-            self.after(work, job.end());
+            let work = self.rng().between(2, 2_000);
+            self.schedule_job_event(work, job.tracker, job.end());
             return Ok(());
         };
         match &mut operation {
             CheckpointOperation::Cursor { sequence, .. } => {
-                let stored = self.checkpoint_checker.checkpoint(job.run, CURSOR).map(|row| &row.kind);
+                let stored =
+                    self.workload().checkpoint_checker.checkpoint(job.run, CURSOR).map(|row| &row.kind);
                 if let Some(CheckpointKind::Cursor { sequence: stored }) = stored {
                     *sequence = stored + 1;
                 }
             }
             // This signal races with the call, the parking or the timeout.
-            CheckpointOperation::Receive { signal, timeout } if self.rng.percent(50) => {
-                let around: Ms = if self.rng.percent(50) { 0 } else { timeout.get().min(2_000) };
-                let delay = (around + self.rng.between(0, 40)).saturating_sub(10);
+            CheckpointOperation::Receive { signal, timeout } if self.rng().percent(50) => {
+                let around: Ms = if self.rng().percent(50) { 0 } else { timeout.get().min(2_000) };
+                let delay = (around + self.rng().between(0, 40)).saturating_sub(10);
                 self.signal_after(delay, job.run, signal);
             }
             _ => {}
@@ -92,47 +93,36 @@ impl World {
             operation,
             progress: None,
         });
-        if !self.healing && self.rng.percent(copy_percent) {
-            let delay = self.rng.between(3, 300);
+        if !self.is_healing() && self.rng().percent(copy_percent) {
+            let delay = self.rng().between(3, 300);
             self.schedule_call(delay, command.clone(), false);
         }
         let call = self.schedule_call(2, command, true);
-        self.calling_jobs.insert(call, job);
+        self.workload().calling_jobs.insert(call, job);
         Ok(())
     }
 
     pub(crate) fn handle_checkpoint_reply(&mut self, call: u64, reply: &Reply) {
-        let Some(job) = self.calling_jobs.remove(&call) else { return };
+        let Some(job) = self.workload().calling_jobs.remove(&call) else { return };
+        let tracker = job.tracker;
         let event = match reply {
             Reply::Checkpointed(reply) if reply.park => job.end(),
-            Reply::Checkpointed(_) if self.rng.percent(95) => {
-                SimEvent::JobContinues { tracker: job.tracker, job }
-            }
+            Reply::Checkpointed(_) if self.rng().percent(95) => JobEvent::Continues(job),
             _ => job.exception(),
         };
-        let delay = self.rng.between(1, 60);
-        self.after(delay, event);
+        let delay = self.rng().between(1, 60);
+        self.schedule_job_event(delay, tracker, event);
     }
 }
 
 impl RunningJob {
     /// Ends the execution with a random result.
-    fn end(&self) -> SimEvent {
-        SimEvent::Ended {
-            tracker: self.tracker,
-            start: self.start,
-            execution: self.execution,
-            interrupted: false,
-        }
+    fn end(&self) -> JobEvent {
+        JobEvent::Ends { start: self.start, execution: self.execution, interrupted: false }
     }
 
-    fn exception(&self) -> SimEvent {
-        SimEvent::Ended {
-            tracker: self.tracker,
-            start: self.start,
-            execution: self.execution,
-            interrupted: true,
-        }
+    fn exception(&self) -> JobEvent {
+        JobEvent::Ends { start: self.start, execution: self.execution, interrupted: true }
     }
 }
 

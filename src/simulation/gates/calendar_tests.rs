@@ -10,11 +10,12 @@ use raftsman_domain::{
 };
 use raftsman_state_machine::schema::calendar::SetCalendar;
 use raftsman_state_machine::schema::command::{Plan, RaiseLevel, RequestKey, Submit};
-use raftsman_state_machine::schema::level::GATES;
+use raftsman_state_machine::schema::level::{GATES, NEWEST};
 use raftsman_state_machine::schema::reply::SubmitReply;
-use raftsman_state_machine::{Command, LogEntry, Reply, StateMachine};
+use raftsman_state_machine::schema::row::FinalState;
+use raftsman_state_machine::{Command, LogEntry, Reply, RunState, StateMachine};
 
-use crate::replica::Disk;
+use crate::replica::open_machine;
 
 struct Script {
     machine: StateMachine,
@@ -70,13 +71,26 @@ fn shifted(expression: &str, shift: i32) -> JobSpec {
     spec
 }
 
-/// Runs the job from the 10th to the 19th with the first holidays, and changes them at noon of the given days. Returns the
-/// day and the hour at which each run was created.
+/// The day and the hour at which each run was created, apart from the skipped ones, which are only counted.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Runs {
+    starts: Vec<(i8, u8)>,
+    skipped: usize,
+}
+
+/// Returns the starts of a job that skips nothing. They must be the same at every feature level with calendars.
 fn starts(spec: JobSpec, holidays: &[i8], changes: &[(i8, &[i8])]) -> Vec<(i8, u8)> {
-    raftsman_state_machine::use_small_thresholds();
-    let machine = StateMachine::open(Arc::new(Disk::default())).unwrap();
-    let (mut it, mut starts) = (Script { machine, now: time(10, 0) }, Vec::new());
-    it.run(Command::RaiseLevel(RaiseLevel { to: GATES }));
+    let [oldest, newest] = [GATES, NEWEST].map(|level| runs(level, spec.clone(), holidays, changes));
+    assert_eq!(oldest, newest);
+    assert_eq!(newest.skipped, 0);
+    newest.starts
+}
+
+/// Runs the job from the 10th to the 19th with the first holidays, and changes them at noon of the given days.
+fn runs(level: u32, spec: JobSpec, holidays: &[i8], changes: &[(i8, &[i8])]) -> Runs {
+    let mut it = Script { machine: open_machine(Arc::default()), now: time(10, 0) };
+    let (mut runs, mut number) = (Runs::default(), 0);
+    it.run(Command::RaiseLevel(RaiseLevel { to: level }));
     it.set_holidays(holidays);
     let submit = Submit { request: RequestKey::None, jobs: vec![Arc::new(spec)], rejected: Vec::new() };
     let Reply::Submitted(replies) = it.run(Command::Submit(submit)) else { panic!("not a submit's reply") };
@@ -89,11 +103,17 @@ fn starts(spec: JobSpec, holidays: &[i8], changes: &[(i8, &[i8])]) -> Vec<(i8, u
             it.plan_and_tick();
         }
         it.plan_and_tick();
-        while it.machine.tables().run(RunId { job, number: starts.len() as u64 }).unwrap().is_some() {
-            starts.push((day, hour));
+        while let Some(run) = it.machine.tables().run(RunId { job, number }).unwrap() {
+            match run.state {
+                RunState::Ended(row) if matches!(row.final_state, FinalState::Skipped { .. }) => {
+                    runs.skipped += 1
+                }
+                RunState::Active(_) | RunState::Ended(_) => runs.starts.push((day, hour)),
+            }
+            number += 1;
         }
     }
-    starts
+    runs
 }
 
 #[test]
@@ -109,7 +129,15 @@ fn pending_occurrence_that_moves_into_the_past_runs_once_at_once() {
     assert_eq!(starts(monthly(), &[], &[(14, &[15])]), [(14, 12)]);
     assert_eq!(starts(monthly(), &[], &[(14, &[15]), (14, &[15, 20]), (14, &[])]), [(14, 12)]);
     assert_eq!(starts(shifted("0 0 9 12 * ?", 1), &[12, 13, 14], &[(14, &[])]), [(14, 12)]);
-    assert_eq!(starts(JobSpec { misfire: MisfirePolicy::Skip, ..monthly() }, &[], &[(14, &[15])]), []);
+}
+
+#[test]
+fn occurrence_that_moves_into_the_past_and_misfires_is_recorded_as_skipped() {
+    let spec = JobSpec { misfire: MisfirePolicy::Skip, ..shifted("0 0 9 15 * ?", -1) };
+    // Below feature level 13, the occurrence leaves no record.
+    for (level, skipped) in [(NEWEST, 1), (GATES, 0)] {
+        assert_eq!(runs(level, spec.clone(), &[], &[(14, &[15])]), Runs { starts: Vec::new(), skipped });
+    }
 }
 
 #[test]

@@ -1,8 +1,9 @@
-//! The gated, debounced and calendar jobs of the state machine simulation, and the changes of their gates and calendar.
+//! The gated, debounced and calendar jobs of both simulations, and the changes of their gates and calendar.
 //!
-//! They have a range of seeds of their own, so that the other seeds keep their histories. `starts` checks the gates and
+//! `starts` checks the gates and
 //! the debouncing after every entry, and `guarantees` checks the occurrences of calendar jobs at the end.
 
+#[cfg(test)]
 mod calendar_tests;
 mod starts;
 
@@ -17,17 +18,17 @@ use raftsman_domain::{
 };
 use raftsman_state_machine::Command;
 use raftsman_state_machine::schema::calendar::SetCalendar;
-use raftsman_state_machine::schema::command::{RaiseLevel, RequestKey, Submit};
+use raftsman_state_machine::schema::command::{RequestKey, Submit};
 use raftsman_state_machine::schema::gate::{ChangeGate, GateChange};
-use raftsman_state_machine::schema::level::GATES;
 
 use super::jobs;
 use super::rng::Rng;
-use super::world::World;
+use super::workload::Environment;
 
 pub(super) use starts::StartChecker;
 
-/// The seeds from this one on simulate gates, debouncing and calendars.
+/// In the state machine simulation, the seeds from this one on run gates, debouncing and calendars.
+#[cfg(test)]
 pub(super) const FIRST_SEED: u64 = 1 << 33;
 const KEYS: [&str; 3] = ["", "acme", "globex"];
 /// The gates that an operator sets. Their names describe their limits.
@@ -36,29 +37,25 @@ const HALTING: &str = "ordered";
 /// The gate that only jobs declare.
 const DECLARED: &str = "declared";
 
-impl World {
+impl dyn Environment + '_ {
     /// Completes the setup, or else submits jobs and sometimes changes a gate or the calendar.
     pub(super) fn submit_gated(&mut self, size: u64) {
-        if self.cluster.replicas.iter().all(|replica| replica.machine.feature_level() < GATES) {
-            self.schedule_call(1, Command::RaiseLevel(RaiseLevel { to: GATES }), false);
-            return;
-        }
         if !self.create_missing_references() {
             return;
         }
         let now = self.true_time();
-        match self.rng.between(0, 99) {
+        match self.rng().between(0, 99) {
             0..=9 => self.submit_debounced(),
             10..=12 => {
-                let spec = calendar_job(&mut self.rng, now);
+                let spec = calendar_job(self.rng(), now);
                 self.submit_after(2, vec![spec]);
             }
             _ => {
-                let specs = (0..size).map(|_| gated_job(&mut self.rng, now)).collect();
+                let specs = (0..size).map(|_| gated_job(self.rng(), now)).collect();
                 self.submit_after(2, specs);
             }
         }
-        match self.rng.between(0, 99) {
+        match self.rng().between(0, 99) {
             0..=19 => self.change_random_gate(),
             20..=24 => self.release_keys(),
             25..=30 => self.edit_calendar(),
@@ -68,7 +65,7 @@ impl World {
 
     /// Reopens everything that would otherwise stay closed. Other limits remain, so the runs drain through them.
     pub(super) fn reopen_gates(&mut self) {
-        for (gate, change) in self.start_checker.resumptions() {
+        for (gate, change) in self.workload().start_checker.resumptions() {
             self.change_gate(gate, change);
         }
         self.release_keys();
@@ -78,13 +75,13 @@ impl World {
     fn create_missing_references(&mut self) -> bool {
         let mut is_complete = true;
         for gate in jobs::GROUPS.iter().flat_map(|group| SET_GATES.map(|name| gate_id(group, name))) {
-            if !self.start_checker.has_gate(&gate) {
-                let limits = limits(&mut self.rng, gate.1.as_str());
+            if !self.workload().start_checker.has_gate(&gate) {
+                let limits = limits(self.rng(), gate.1.as_str());
                 self.change_gate(gate, GateChange::Set { limits, expected_revision: None });
                 is_complete = false;
             }
         }
-        if self.history.calendars.is_empty() {
+        if self.history().calendars.is_empty() {
             self.edit_calendar();
             is_complete = false;
         }
@@ -99,22 +96,22 @@ impl World {
 
     /// Submits a burst whose gaps are mostly shorter than the delay, and which often outlasts the maximum wait.
     fn submit_debounced(&mut self) {
-        let task = TaskId::new(format!("d{}", self.rng.below(4))).expect("a short name");
+        let task = TaskId::new(format!("d{}", self.rng().below(4))).expect("a short name");
         let (group, name) = gate_id(jobs::GROUPS[0], SET_GATES[0]);
         let mut spec = JobSpec::new(group, task, jobs::kind(jobs::KINDS[0]));
         spec.on_conflict = OnConflict::Replace;
         spec.extension.debounce = Some(Debounce { delay: Millis::new(300), max_wait: Millis::new(700) });
         spec.extension.gate = Some(Box::new(JobGate::new(name, key(KEYS[1]))));
         let mut delay = 0;
-        for _ in 0..self.rng.between(2, 8) {
-            delay += self.rng.between(1, 350);
-            let payload = self.rng.next().to_string().into();
+        for _ in 0..self.rng().between(2, 8) {
+            delay += self.rng().between(1, 350);
+            let payload = self.rng().next().to_string().into();
             self.submit_after(delay, vec![JobSpec { payload, ..spec.clone() }]);
         }
     }
 
     fn change_random_gate(&mut self) {
-        let rng = &mut self.rng;
+        let rng = self.rng();
         let (group, name) = (*rng.pick(&jobs::GROUPS), *rng.pick(&SET_GATES));
         let change = if rng.percent(50) {
             let mut limits = limits(rng, name);
@@ -152,7 +149,7 @@ impl World {
             jiff::Timestamp::from_millisecond(now).expect("a time near 2030").to_zoned(TimeZone::UTC).date();
         let day = |offset: i32| {
             let date = Day::new(today + offset.days()).expect("a date near 2030");
-            (date, CalendarDay { working: self.rng.percent(60), name: String::new() })
+            (date, CalendarDay { working: self.rng().percent(60), name: String::new() })
         };
         let calendar = WorkCalendar { days: (-1..=1).map(day).collect(), ..WorkCalendar::default() };
         let set = SetCalendar {

@@ -20,7 +20,7 @@ use raftsman_domain::{
     Action, CalendarName, ClientId, ExecutionId, Identity, JobId, JobSpec, Kind, Millis, NodeGroup, Parent,
     RequestId, RunId, SessionId, Timestamp, WorkCalendar,
 };
-use raftsman_state_machine::schema::command::{OfflineReason, ReclaimReason, RequestKey};
+use raftsman_state_machine::schema::command::{DispatchOnly, OfflineReason, ReclaimReason, RequestKey};
 use raftsman_state_machine::{Applied, Command, LogEntry, Reply};
 
 use super::coverage::{EventCounts, RareEvent};
@@ -213,7 +213,10 @@ impl History {
                 }
                 Ok(())
             }
-            (Command::Dispatch(dispatch), Reply::Dispatched(dispatched)) => {
+            (
+                Command::Dispatch(dispatch) | Command::DispatchOnly(DispatchOnly { dispatch, .. }),
+                Reply::Dispatched(dispatched),
+            ) => {
                 if dispatched.pushes.is_empty() {
                     self.count_event(RareEvent::IdleDispatches);
                 }

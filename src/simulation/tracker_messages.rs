@@ -1,0 +1,68 @@
+//! Converts between the messages of the simulated TaskTracker and those of the real leader.
+
+use raftsman_jobtracker::session_messages::{self as real, ExecutionResult, LogLines};
+use raftsman_state_machine::schema::command::Completion;
+
+use super::tracker::{FromTracker, Hello, ToTracker};
+
+pub(super) fn convert_hello(hello: Hello, stream_number: u64) -> real::Hello {
+    let Hello { node_group, identity, start, capacity, kinds, running, unacked, draining } = hello;
+    real::Hello {
+        node_group,
+        identity,
+        start,
+        capacity,
+        kinds,
+        running,
+        unacknowledged: unacked,
+        draining,
+        labels: Default::default(),
+        stream_number,
+    }
+}
+
+/// Converts a message other than the hello to the leader's message type.
+pub(super) fn to_leader_message(message: FromTracker) -> real::FromTracker {
+    match message {
+        FromTracker::Hello(_) | FromTracker::Left => real::FromTracker::Left,
+        FromTracker::Completed(results) => {
+            let result = |result: Completion| ExecutionResult {
+                execution: result.execution,
+                run: Some(result.run),
+                outcome: result.outcome,
+                resent: result.resent,
+                took: None,
+            };
+            real::FromTracker::Completed {
+                results: results.into_iter().map(result).collect(),
+                has_room: false,
+            }
+        }
+        FromTracker::Returned(executions, began) => real::FromTracker::Returned { executions, began },
+        FromTracker::Heartbeat { sequence, running } => real::FromTracker::Heartbeat { sequence, running },
+        FromTracker::Unknown(executions) => real::FromTracker::Unknown(executions),
+        FromTracker::BizLogs(of) => real::FromTracker::BizLogs(
+            of.into_iter()
+                .map(|of| LogLines { execution: of.execution, first: of.first, lines: of.lines })
+                .collect(),
+        ),
+        // The model stops accepting pushes only when it shuts down.
+        FromTracker::Accepting(false) => real::FromTracker::Stopping,
+        FromTracker::Accepting(true) => real::FromTracker::Accepting(true),
+    }
+}
+
+pub(super) fn to_tracker_message(message: real::ToTracker) -> Option<ToTracker> {
+    Some(match message {
+        real::ToTracker::Welcome { term, .. } => ToTracker::Welcome { term },
+        real::ToTracker::Rejected(_) => ToTracker::Rejected,
+        real::ToTracker::Push { term, pushes } => ToTracker::Push { term, pushes },
+        real::ToTracker::HeartbeatAck(sequence) => ToTracker::HeartbeatAck(sequence),
+        real::ToTracker::CompletedAck(responses) => ToTracker::CompletedAck(responses),
+        real::ToTracker::BizLogsAck(_) | real::ToTracker::SamplesAck(_) => return None,
+        // No operator drains or resizes a TaskTracker in the simulations.
+        real::ToTracker::Drain { .. } | real::ToTracker::Resize(_) => return None,
+        real::ToTracker::Terminate { execution, .. } => ToTracker::Terminate(execution),
+        real::ToTracker::Ask(executions) => ToTracker::Ask(executions),
+    })
+}
