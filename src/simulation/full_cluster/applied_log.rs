@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use raftsman_domain::Timestamp;
-use raftsman_state_machine::{Applied, Command, LogEntry, Reply};
+use raftsman_state_machine::{Command, LogEntry, Reply, StateMachine};
 use raftsman_storage::AppliedEntry;
 
 use super::super::history::{CheckFailure, History};
+use super::super::replica::open_machine;
+use super::super::workload::Workload;
 
 #[derive(Debug)]
 struct LogRecord {
@@ -18,14 +20,21 @@ struct LogRecord {
     digest: u64,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct AppliedLog {
     records: BTreeMap<u64, LogRecord>,
     /// All entries before this index have been passed to the history checker.
     checked: u64,
+    /// A replica without faults that has applied exactly those entries. The checks of a workload read the tables after
+    /// every entry, whereas a JobTracker applies several at once.
+    pub(super) machine: StateMachine,
 }
 
 impl AppliedLog {
+    pub(super) fn new() -> AppliedLog {
+        AppliedLog { records: BTreeMap::new(), checked: 0, machine: open_machine(Arc::default()) }
+    }
+
     /// Records that a host applied an entry.
     ///
     /// # Errors
@@ -69,14 +78,24 @@ impl AppliedLog {
     /// Returns the first violated guarantee.
     pub(super) fn feed_history(
         &mut self,
+        workload: &mut Workload,
         history: &mut History,
         true_time: Timestamp,
     ) -> Result<(), CheckFailure> {
         while let Some(record) = self.records.get(&self.checked) {
             if let Some(entry) = &record.entry {
                 history.true_time = true_time;
-                let replies = record.replies.to_vec();
-                history.entry(entry, &Applied { index: self.checked, replies, ..Applied::default() })?;
+                let applied =
+                    self.machine.apply(self.checked, entry).expect("a disk in memory does not fail");
+                if applied.replies[..] != record.replies[..] || self.machine.digest() != record.digest {
+                    return Err(format!(
+                        "A1: a replica without faults has another result for entry {}",
+                        self.checked
+                    ));
+                }
+                workload.check_entry((entry, &applied), &self.machine, history)?;
+            } else if self.checked > 0 {
+                self.machine.skip(self.checked);
             }
             self.checked += 1;
         }

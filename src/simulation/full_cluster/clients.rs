@@ -18,6 +18,7 @@ use super::super::coverage::RareEvent;
 use super::super::history::CheckFailure;
 use super::super::jobs;
 use super::super::tracker::Ms;
+use super::super::workload::{Environment as _, WorkloadKind};
 use super::world::{SimEvent, World};
 
 #[derive(Debug)]
@@ -84,9 +85,16 @@ impl World {
     }
 
     pub(super) fn schedule_call(&mut self, command: Command, has_key: bool) {
-        let call = self.clients.add(Call::new(command, has_key));
         let delay = self.rng.between(1, 5);
+        self.call_after(delay, command, has_key);
+    }
+
+    pub(super) fn call_after(&mut self, delay: Ms, command: Command, has_key: bool) -> u64 {
+        // A checkpoint call is safe to repeat, but no key tells its copies apart in the log.
+        let has_key = has_key && !matches!(command, Command::Checkpoint(_));
+        let call = self.clients.add(Call::new(command, has_key));
         self.after(delay, SimEvent::Call { call });
+        call
     }
 
     /// Sends the call to a random JobTracker. If that one is down, the call is retried later.
@@ -206,6 +214,10 @@ impl World {
         self.clients.open.remove(&number);
         let call = self.clients.all.get_mut(&number).expect("the call exists");
         let response = committed.reply.original();
+        if matches!(call.command, Command::Checkpoint(_)) {
+            self.requests().handle_checkpoint_reply(number, response);
+            return Ok(());
+        }
         if let Some(first) = call.reply.replace(response.clone())
             && first != *response
         {
@@ -237,7 +249,9 @@ impl World {
         let call = self.clients.all.get_mut(&number).expect("the call exists");
         call.maybe_applied = true;
         self.history.count_event(RareEvent::UnknownOutcomes);
-        if call.retries && call.has_key && (self.healing || self.rng.percent(90)) {
+        if self.workload.calling_jobs.contains_key(&number)
+            || call.retries && call.has_key && (self.healing || self.rng.percent(90))
+        {
             let pause = self.rng.between(5, 1_500);
             self.after(pause, SimEvent::Call { call: number });
         } else {
@@ -257,7 +271,9 @@ impl World {
                 call.command
             ));
         }
-        if call.retries && (self.healing || self.rng.percent(80)) {
+        if self.workload.calling_jobs.contains_key(&number)
+            || call.retries && (self.healing || self.rng.percent(80))
+        {
             let pause = self.rng.between(20, 600);
             self.after(pause, SimEvent::Call { call: number });
         } else {
@@ -296,7 +312,7 @@ impl World {
         }
     }
 
-    fn key(&mut self) -> (RequestKey, bool) {
+    pub(super) fn key(&mut self) -> (RequestKey, bool) {
         if self.rng.percent(10) {
             return (RequestKey::None, false);
         }
@@ -319,6 +335,12 @@ impl World {
         let command = match self.rng.between(0, 99) {
             0..=59 => {
                 let size = if self.rng.percent(15) { self.rng.between(2, 8) } else { 1 };
+                match self.workload.kind {
+                    WorkloadKind::Workflows => return self.requests().submit_workflow(),
+                    WorkloadKind::Gates => return self.requests().submit_gated(size),
+                    WorkloadKind::Checkpoints => return self.requests().submit_resumable(),
+                    WorkloadKind::Plain => {}
+                }
                 let now = self.true_time();
                 let jobs = jobs::batch(&mut self.rng, now, size);
                 if self.rng.percent(20) {
@@ -334,6 +356,7 @@ impl World {
                 }
                 Command::Terminate(Terminate { request, run: *self.rng.pick(&runs), reason: String::new() })
             }
+            _ if self.workload.kind == WorkloadKind::Checkpoints => return self.requests().retry_resumable(),
             _ => {
                 if self.clients.known.is_empty() {
                     return;

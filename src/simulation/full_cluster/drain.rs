@@ -6,9 +6,9 @@ use raftsman_state_machine::StateMachine;
 use raftsman_state_machine::schema::command::JobRef;
 use raftsman_storage::simulated_disk::DiskBehavior;
 
-use super::super::guarantees;
 use super::super::history::CheckFailure;
 use super::super::tracker::Ms;
+use super::super::workload::Environment as _;
 use super::world::{SimEvent, World};
 
 /// The time within which a healed cluster must have a working leader.
@@ -32,7 +32,7 @@ impl World {
             if self.now > limit {
                 return Err(format!("V1: the cluster did not drain: {}", self.describe_remaining_work()));
             }
-            self.cancel_periodic_jobs();
+            self.finish_remaining_jobs();
             self.run_until(self.now + 500)?;
         }
         self.converge()?;
@@ -42,7 +42,7 @@ impl World {
         }
         let up = self.hosts[0].up.as_ref().ok_or("n1 is down")?;
         let machine = up.state.machine().clone();
-        guarantees::check(&mut self.history, &machine.read())
+        self.workload.check_end(&machine.read(), &mut self.history)
     }
 
     fn heal(&mut self) -> Result<(), CheckFailure> {
@@ -106,10 +106,14 @@ impl World {
     fn is_drained(&self) -> bool {
         let no_active_runs = self.read_leader(|machine| {
             let indexes = machine.tables().indexes();
-            indexes.executing() == 0 && indexes.waiting() == 0 && indexes.ready_groups().next().is_none()
+            indexes.executing() == 0
+                && indexes.waiting() == 0
+                && indexes.ready_groups().next().is_none()
+                && indexes.workflows().parents().is_empty()
         });
         let trackers_idle = self.trackers.iter().all(|tracker| tracker.alive && tracker.is_idle());
         no_active_runs == Some(true)
+            && self.feature_level() == self.options.levels.last()
             && trackers_idle
             && self.clients.open.is_empty()
             && self.periodic_jobs().is_empty()
@@ -138,8 +142,9 @@ impl World {
             .unwrap_or_default()
     }
 
-    fn cancel_periodic_jobs(&mut self) {
+    fn finish_remaining_jobs(&mut self) {
         if self.clients.open.is_empty() {
+            self.requests().release_waiting_work();
             self.periodic_jobs().into_iter().for_each(|job| self.cancel(JobRef::Id(job)));
         }
     }

@@ -12,6 +12,7 @@ mod batch;
 mod clients;
 mod command_line;
 mod drain;
+mod environment;
 mod faults;
 mod host;
 mod liveness;
@@ -24,6 +25,7 @@ mod scenario;
 mod single_seed;
 mod trace;
 mod trackers;
+mod upgrade;
 mod world;
 
 pub use command_line::main;

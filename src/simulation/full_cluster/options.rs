@@ -12,8 +12,10 @@ use raftsman_raft::RaftConfig;
 use raftsman_storage::FlushPolicy;
 use raftsman_storage::simulated_disk::{Crash, DiskBehavior, HANGS};
 
+use super::super::level_plan::LevelPlan;
 use super::super::rng::Rng;
 use super::super::tracker::{Ms, RECLAIM_AFTER, Timers};
+use super::super::workload::WorkloadKind;
 use super::net::NetworkPath;
 use super::scenario::{Scenario, ScenarioKind, delayed_disk};
 
@@ -29,6 +31,8 @@ pub(super) enum Mode {
 
 #[derive(Clone, Debug)]
 pub(super) struct Options {
+    pub(super) workload: WorkloadKind,
+    pub(super) levels: LevelPlan,
     /// The number of JobTrackers.
     pub(super) hosts: usize,
     /// The duration of the fault phase.
@@ -102,6 +106,10 @@ pub(super) enum FaultTarget {
     Host(usize),
 }
 
+const WORKLOADS: [WorkloadKind; 4] =
+    [WorkloadKind::Plain, WorkloadKind::Workflows, WorkloadKind::Gates, WorkloadKind::Checkpoints];
+/// A request of the other workloads causes far more work than a plain job, and all of it must drain in time.
+const FEATURE_REQUEST_INTERVAL_MIN: Ms = 120;
 const FAULT_KINDS: usize = 19;
 /// One safety seed in this many also has partial failures. They are drawn last and affect no regression seed,
 /// so those seeds keep their schedules.
@@ -145,7 +153,14 @@ impl Options {
             faults.extend(draw_partial_failures(rng, fault_phase, hosts));
         }
         let path = NetworkPath { delay, ..NetworkPath::GOOD };
+        let workload = *rng.pick(&WORKLOADS);
+        let request_interval = match workload {
+            WorkloadKind::Plain => request_interval,
+            _ => FEATURE_REQUEST_INTERVAL_MIN.max(request_interval),
+        };
         Options {
+            workload,
+            levels: LevelPlan::of(seed, workload.required_level()),
             hosts,
             fault_phase,
             trackers,
@@ -177,6 +192,7 @@ impl Options {
             ScenarioKind::SlowDisks => FlushPolicy::default().seal_bytes,
         };
         Options {
+            workload: WorkloadKind::Plain,
             hosts,
             fault_phase: faults.first().map_or(500, |fault| fault.at + fault.duration),
             trackers: 1,
@@ -315,8 +331,9 @@ impl fmt::Display for Options {
             &self.raft;
         match &self.scenario {
             Some(scenario) => write!(f, "{}, ", scenario.kind.name())?,
-            None => write!(f, "request/{}ms, ", self.request_interval)?,
+            None => write!(f, "{:?}, request/{}ms, ", self.workload, self.request_interval)?,
         }
+        write!(f, "level {} to {}, ", self.levels.first, self.levels.last())?;
         write!(
             f,
             "faults {} in {}s, JobTrackers {}, TaskTrackers {}, work {}ms, delay {:?}ms, election {election_timeout_min}, snapshot/{snapshot_entries} keep \

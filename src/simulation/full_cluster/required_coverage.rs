@@ -44,6 +44,21 @@ const REQUIRED_EVENTS: &[(&str, u64)] = &[
     ("split networks", 10),
     ("wiped hosts that are voters again", 10),
     ("wrong clocks", 10),
+    ("clusters at the newest level", 45),
+    ("clusters at a released level", 10),
+    ("clusters whose level was raised partway", 10),
+    ("executions of children", 500),
+    ("executions of children for the items of an earlier step", 5),
+    ("executions of children of retries that kept earlier successes", 5),
+    ("workflows that succeeded", 30),
+    ("starts that took the last permit of a key", 100),
+    ("starts that took the last token of a rate", 20),
+    ("starts in ordered keys that had other runs", 50),
+    ("executions with checkpoints of runs that had been reclaimed", 5),
+    ("manual retries that kept checkpoints or signals", 10),
+    ("signals that ended a wait", 50),
+    ("lost executions of jobs with the at-most-once option", 10),
+    ("executions that were lost after the at-most-once mark", 10),
 ];
 
 /// The same for the liveness mode.

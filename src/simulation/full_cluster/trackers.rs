@@ -8,10 +8,8 @@ use std::collections::VecDeque;
 
 use raftsman_domain::{Action, ExecutionId, Millis, Outcome};
 use raftsman_jobtracker::leader::{LeaderHandle, ToLeader, weight_of};
-use raftsman_jobtracker::session_messages::{
-    self, ExecutionResult, FromTracker as Said, LogLines, OUTBOX_MESSAGES_MAX, Outbox, ToTracker as Tells,
-};
-use raftsman_state_machine::schema::command::{Completion, ReclaimReason};
+use raftsman_jobtracker::session_messages::{OUTBOX_MESSAGES_MAX, Outbox, ToTracker as Tells};
+use raftsman_state_machine::schema::command::ReclaimReason;
 use raftsman_state_machine::schema::reply::Push;
 use tokio::sync::mpsc;
 
@@ -19,8 +17,10 @@ use super::super::coverage::RareEvent;
 use super::super::history::{CheckFailure, ExecutionEnd};
 use super::super::jobs;
 use super::super::tracker::{
-    FromTracker, Hello, Ms, RECLAIM_AFTER, STOP_GRACE, Stopping, ToTracker, Tracker, TrackerAction,
+    FromTracker, Ms, RECLAIM_AFTER, STOP_GRACE, Stopping, ToTracker, Tracker, TrackerAction,
 };
+use super::super::tracker_messages::{convert_hello, to_leader_message, to_tracker_message};
+use super::super::workload::Environment as _;
 use super::world::{SimEvent, World};
 
 /// The time after which a silent connection is considered dead.
@@ -268,7 +268,7 @@ impl World {
         if self.rng.percent(3) && !self.healing {
             self.ignores_stop.insert(execution);
         }
-        self.after(long, SimEvent::Ended { tracker, start, execution, interrupted: false });
+        self.requests().start_job(tracker, push, long)?;
         if let Some(timeout) = push.spec.run_timeout {
             self.after(timeout.get(), SimEvent::TimedOut { tracker, start, execution });
         }
@@ -402,61 +402,4 @@ impl World {
         }
         Ok(())
     }
-}
-
-fn convert_hello(hello: Hello, stream_number: u64) -> session_messages::Hello {
-    let Hello { node_group, identity, start, capacity, kinds, running, unacked, draining } = hello;
-    session_messages::Hello {
-        node_group,
-        identity,
-        start,
-        capacity,
-        kinds,
-        running,
-        unacknowledged: unacked,
-        draining,
-        labels: Default::default(),
-        stream_number,
-    }
-}
-
-/// Converts a message other than the hello to the leader's message type.
-fn to_leader_message(message: FromTracker) -> Said {
-    match message {
-        FromTracker::Hello(_) | FromTracker::Left => Said::Left,
-        FromTracker::Completed(results) => {
-            let result = |result: Completion| ExecutionResult {
-                execution: result.execution,
-                run: Some(result.run),
-                outcome: result.outcome,
-                resent: result.resent,
-                took: None,
-            };
-            Said::Completed { results: results.into_iter().map(result).collect(), has_room: false }
-        }
-        FromTracker::Returned(executions, began) => Said::Returned { executions, began },
-        FromTracker::Heartbeat { sequence, running } => Said::Heartbeat { sequence, running },
-        FromTracker::Unknown(executions) => Said::Unknown(executions),
-        FromTracker::BizLogs(of) => Said::BizLogs(
-            of.into_iter()
-                .map(|of| LogLines { execution: of.execution, first: of.first, lines: of.lines })
-                .collect(),
-        ),
-        FromTracker::Accepting(accepting) => Said::Accepting(accepting),
-    }
-}
-
-fn to_tracker_message(message: Tells) -> Option<ToTracker> {
-    Some(match message {
-        Tells::Welcome { term, .. } => ToTracker::Welcome { term },
-        Tells::Rejected(_) => ToTracker::Rejected,
-        Tells::Push { term, pushes } => ToTracker::Push { term, pushes },
-        Tells::HeartbeatAck(sequence) => ToTracker::HeartbeatAck(sequence),
-        Tells::CompletedAck(responses) => ToTracker::CompletedAck(responses),
-        Tells::BizLogsAck(_) | Tells::SamplesAck(_) => return None,
-        // No operator drains or resizes a TaskTracker in this simulation.
-        Tells::Drain { .. } | Tells::Resize(_) => return None,
-        Tells::Terminate { execution, .. } => ToTracker::Terminate(execution),
-        Tells::Ask(executions) => ToTracker::Ask(executions),
-    })
 }

@@ -14,11 +14,13 @@ use raftsman_state_machine::schema::command::JobRef;
 use raftsman_storage::Node;
 use tempfile::TempDir;
 
+use super::super::checkpoints::RunningJob;
 use super::super::coverage::RareEvent;
 use super::super::history::{CheckFailure, History};
 use super::super::jobs;
 use super::super::rng::Rng;
 use super::super::tracker::{Ms, Tracker};
+use super::super::workload::{Environment as _, Workload};
 use super::applied_log::AppliedLog;
 use super::clients::Clients;
 use super::host::{Host, HostConfig};
@@ -41,6 +43,7 @@ const SETTLES_WITHIN: Ms = 6_000;
 
 #[derive(Debug)]
 pub(super) enum SimEvent {
+    RaiseLevel,
     SendRequest,
     Call { call: u64 },
     CancelAt { job: JobRef },
@@ -49,6 +52,7 @@ pub(super) enum SimEvent {
     Lost { tracker: usize, stream: u64 },
     Detached { stream: u64 },
     Ended { tracker: usize, start: u64, execution: ExecutionId, interrupted: bool },
+    JobContinues { tracker: usize, job: RunningJob },
     TimedOut { tracker: usize, start: u64, execution: ExecutionId },
     TrackerDies { tracker: usize, start: u64 },
     Restart { tracker: usize },
@@ -76,6 +80,7 @@ pub(super) struct World {
     pub(super) hosts: Vec<Host>,
     pub(super) applied_log: AppliedLog,
     pub(super) history: History,
+    pub(super) workload: Workload,
     pub(super) clients: Clients,
     /// The host that led each term.
     pub(super) terms: BTreeMap<u64, usize>,
@@ -123,6 +128,7 @@ impl World {
         };
         let hosts: Vec<Host> = (0..options.hosts).map(|number| host(number, &mut rng)).collect();
         let mut world = World {
+            workload: Workload::new(options.workload),
             options,
             rng,
             now: 0,
@@ -133,7 +139,7 @@ impl World {
             trace,
             net,
             hosts,
-            applied_log: AppliedLog::default(),
+            applied_log: AppliedLog::new(),
             history: History::default(),
             clients: Clients::default(),
             terms: BTreeMap::new(),
@@ -232,6 +238,7 @@ impl World {
                 panic!("cannot initialise the cluster: {error}");
             }
         });
+        self.after(50, SimEvent::RaiseLevel);
         if self.options.scenario.is_none() {
             self.after(500, SimEvent::SendRequest);
         }
@@ -305,7 +312,7 @@ impl World {
         }
         *self.covered.entry("replayed entries that were not compared").or_default() += missed;
         let true_time = self.true_time() + Millis::new(SKEW);
-        self.applied_log.feed_history(&mut self.history, true_time)
+        self.applied_log.feed_history(&mut self.workload, &mut self.history, true_time)
     }
 
     /// Checks that no node withdraws a vote, even across a restart.
@@ -366,11 +373,14 @@ impl World {
 
     pub(super) fn handle_event(&mut self, event: SimEvent) -> Result<(), CheckFailure> {
         match event {
+            SimEvent::RaiseLevel => self.raise_level(),
             SimEvent::SendRequest => {
                 if !self.healing {
                     let pause = self.rng.between(1, 2 * self.options.request_interval);
                     self.after(pause, SimEvent::SendRequest);
-                    self.send_random_request();
+                    if self.feature_level() >= self.options.levels.first {
+                        self.send_random_request();
+                    }
                 }
             }
             SimEvent::Call { call } => self.call(call),
@@ -385,6 +395,7 @@ impl World {
             }
             SimEvent::ToTracker { tracker, .. }
             | SimEvent::Lost { tracker, .. }
+            | SimEvent::JobContinues { tracker, .. }
             | SimEvent::Ended { tracker, .. }
                 if self.is_frozen(tracker) =>
             {
@@ -399,6 +410,7 @@ impl World {
             SimEvent::Ended { tracker, start, execution, interrupted } => {
                 self.ended(tracker, start, execution, interrupted)?;
             }
+            SimEvent::JobContinues { job, .. } => self.requests().continue_job_code(job)?,
             SimEvent::TimedOut { tracker, start, execution } => {
                 if self.trackers[tracker].start == start && !self.is_frozen(tracker) {
                     let terminate = super::super::tracker::ToTracker::Terminate(execution);
