@@ -10,6 +10,7 @@ cd "$(dirname "$0")/../.."
 
 PATCHES=jepsen-style-tests/planted
 PAGE=docs/internals/planted-bugs.md
+GUARANTEES=docs/reference/guarantees.md
 TARGET=${CARGO_TARGET_DIR:-$PWD/target}
 PROFILE=${PROFILE:-dev}
 OUTPUT=runs/planted
@@ -22,11 +23,14 @@ read_headers() {
     suite=$(header Suite)
     mapfile -t commands < <(header Command)
     mapfile -t patterns < <(header Expect)
-    case $suite in
-        unit | world | sdk) seeds=(0) ;; # These tests choose their own seeds.
-        simulation) seeds=({0..49}) ;;
-        process) seeds=(1 2) ;;
-        *) fail "$patch names the unknown suite '$suite'; $PAGE lists the suites" ;;
+    [[ $suite =~ ^(unit|world|sdk|simulation|process)$ ]] || fail "$patch names the unknown suite '$suite'; $PAGE lists the suites"
+}
+
+seeds_of() {
+    case $1 in
+        jst*) seq 1 2 ;;
+        raftsman-simulation*) seq 0 49 ;;
+        *) echo 0 ;; # These tests choose their own seeds.
     esac
 }
 
@@ -38,18 +42,18 @@ check_patch() {
         [[ $command != "cargo test "* ]] || grep -rqF --include='*.rs' "fn ${command##* }()" src ||
             fail "the test ${command##* } does not exist in src; correct the 'Command:' line of $patch"
     done
-    [[ $suite == unit ]] || entry="| $entry | $(header Guarantee) | $(header LTS) | $suite | $(header Checker) | $(head -n 1 "$patch") |"
+    [[ -z $(header Guarantee) ]] || entry="| $entry | $(header Guarantee) | $(header LTS) | $suite | $(header Checker) | $(head -n 1 "$patch") |"
     grep -qF -- "$entry" "$PAGE" || fail "$PAGE does not list $patch; add: $entry"
 }
 
 # Builds the program of command $1. Binaries are moved out of the target directory, so that nobody runs a planted bug by accident.
 build() {
-    case $suite in
-        process)
+    case $1 in
+        jst*)
             cargo build --profile "$PROFILE" --bin raftsman --bin jst &&
                 mv "$TARGET/${PROFILE/#dev/debug}"/{raftsman,jst} "$binaries"
             ;;
-        simulation) make simulation-binary && mv "$TARGET/simulation/release/raftsman-simulation" "$binaries" ;;
+        raftsman-simulation*) make simulation-binary && mv "$TARGET/simulation/release/raftsman-simulation" "$binaries" ;;
         *) run "${1%% -- *} --no-run" ;;
     esac
 }
@@ -58,12 +62,12 @@ build() {
 run() {
     local words
     read -ra words <<< "$1"
-    case $suite in
-        process)
+    case $1 in
+        jst*)
             rm -rf "${OUTPUT:?}/$3"
             words+=(--seed "$2" --binary "$binaries/raftsman" --dir "$OUTPUT/$3")
             ;;
-        simulation) words+=(--seed "$2") ;;
+        raftsman-simulation*) words+=(--seed "$2") ;;
         *) words=(cargo test --profile "$PROFILE" "${words[@]:2}") ;;
     esac
     [[ ${words[0]} == cargo ]] || words[0]=$binaries/${words[0]}
@@ -74,7 +78,7 @@ run() {
 detects() {
     local seed
     build "$1" > "$log" 2>&1 || return 1
-    for seed in "${seeds[@]}"; do
+    for seed in $(seeds_of "$1"); do
         if ! run "$1" "$seed" "$name-$seed" > "$log" 2>&1 && grep -m 1 -E -- "$2" "$log"; then
             return 0
         fi
@@ -120,7 +124,9 @@ for patch in "${patches[@]}"; do
     fi
 done
 if $check_only; then
-    for guarantee in {1..9}; do
+    guarantees=$(sed -nE 's/^([0-9]+)\. \*\*.*/\1/p' "$GUARANTEES")
+    [[ -n $guarantees ]] || fail "$GUARANTEES has no numbered guarantees"
+    for guarantee in $guarantees; do
         grep -qx "Guarantee: $guarantee" "$PATCHES"/*.patch || fail "no patch violates guarantee $guarantee; add one"
     done
     while read -r name; do
@@ -147,7 +153,7 @@ for patch in "${patches[@]}"; do
     for index in "${!commands[@]}"; do
         command=${commands[index]}
         log=$OUTPUT/$name.$index.log
-        if [[ -n ${SOUND:-} ]] && ! { build "$command" && run "$command" "${seeds[0]}" "$name-sound"; } > "$log" 2>&1; then
+        if [[ -n ${SOUND:-} ]] && ! { build "$command" && run "$command" "$(seeds_of "$command" | sed -n 1p)" "$name-sound"; } > "$log" 2>&1; then
             report_failure "NOT SOUND: '$command' fails without the bug"
             continue
         fi
