@@ -1,7 +1,7 @@
 # Raftsman's build and test commands. Run `make` to list them. Each target is a few plain commands that also work in a shell.
 #
-# `make dev`, `make test` and plain cargo share one unoptimised build. `make build` and the cluster tests use the `release` profile.
-# Installed binaries and benchmarks use `dist`, which is the slowest to build and the fastest to run.
+# `make dev`, `make test` and plain cargo share one unoptimised build. `make build`, `make install` and the cluster tests use the
+# `release` profile. Release files and benchmarks use `dist`, which is the slowest to build and the fastest to run.
 
 export CARGO_TARGET_DIR ?= $(CURDIR)/target
 # Tools that `make lint` needs and that the Rust toolchain does not include.
@@ -19,8 +19,8 @@ RAFTSMAN := "$(CARGO_TARGET_DIR)/release/raftsman"
 SIMULATION := "$(CARGO_TARGET_DIR)/simulation/release/raftsman-simulation"
 # Binaries with failpoints are stored apart from the shipped ones.
 FAULT_BINARIES = "$(CARGO_TARGET_DIR)/failpoints"
-# The seed of randomized runs. By default it is derived from the commit.
-SEED ?= $(shell printf '%d' "0x$$(git rev-parse --short=6 HEAD 2>/dev/null || echo 1)")
+# The seed of real cluster tests and of HTTP fuzzing. It is fixed, so that a failure is caused by the commit.
+SEED ?= 7
 
 # The commit that the binary reports. Only src/main.rs reads it, so a new commit does not recompile the library.
 ifndef RAFTSMAN_COMMIT
@@ -32,7 +32,8 @@ unexport MAKEFLAGS
 
 .PHONY: help
 .PHONY: dev demo build test lint fix install setup
-.PHONY: proto package release
+.PHONY: proto docs package release
+.PHONY: test-all test-image advisories
 .PHONY: test-slow test-combinations test-upgrade-all test-console test-sdk test-celery test-celery-upstream test-examples test-upgrade test-package test-containers test-monitoring test-git long
 .PHONY: jepsen jepsen-long simulation liveness test-damage failpoints planted soak fuzz fuzz-http
 .PHONY: bench
@@ -80,11 +81,11 @@ fix: setup proto ## format, apply clippy's fixes, and update generated code and 
 	UPDATE_EXPECT=1 cargo test
 
 # It checks the prerequisites before it builds, and installs no system packages.
-install: ## build the fully optimised binary and install it (PREFIX=/usr/local)
+install: ## build the binary of `make build` and install it (PREFIX=/usr/local)
 	packaging/install.sh --check "$(DESTDIR)$(PREFIX)"
 	scripts/build/setup.sh --check
-	$(BUILD_PRODUCT) --profile dist
-	packaging/install.sh $(DIST) "$(DESTDIR)$(PREFIX)"
+	$(BUILD_PRODUCT) --release
+	packaging/install.sh $(RAFTSMAN) "$(DESTDIR)$(PREFIX)"
 
 setup: ## install missing system packages, and fetch or build RocksDB once for plain cargo
 	scripts/build/setup.sh
@@ -94,6 +95,9 @@ setup: ## install missing system packages, and fetch or build RocksDB once for p
 proto: ## regenerate the Rust code from the protos
 	$(GENERATOR)
 
+docs: ## build the manual as a searchable site in target/site
+	scripts/docs/build.sh
+
 package: $(if $(RELEASE),build,dist) ## build a Debian package and an archive (RELEASE=1: from the binary of `make build`)
 	$(if $(RELEASE),LEVEL=1) packaging/build.sh $(PACKAGED) "$(CARGO_TARGET_DIR)/package"
 
@@ -101,6 +105,12 @@ release: $(if $(RELEASE),build,dist) ## build those, the SDK packages and a whee
 	$(if $(RELEASE),LEVEL=1) packaging/release.sh $(PACKAGED) "$(CARGO_TARGET_DIR)/package"
 
 ##@ More tests (times exclude the build)
+
+# The parts run one at a time, and a failure does not stop the later ones.
+LONG_CHECKS := test-slow test-upgrade-all test-sdk test-celery test-examples test-console test-package test-containers test-image \
+	test-monitoring fuzz-http test-damage jepsen-clusters failpoints
+test-all: build ## run the checks that do not fit into .ci/run; needs root
+	$(MAKE) --keep-going -o build $(LONG_CHECKS) RELEASE=1 RUNS=20
 
 test-slow: test-runner ## run the Rust tests that `make test` skips because they are slow (ONLY=, JOBS=2)
 	"$(DEBUG)/run-tests" --slow --jobs $(or $(JOBS),2) $(ONLY) -- --tests
@@ -111,9 +121,9 @@ test-combinations: setup ## run the generated tests of feature combinations on m
 test-console: $(if $(BINARY),,build) ## test the console in a browser; up to 10 min (BINARY=, PARTS="common-tasks pages")
 	scripts/test/test-console.sh $(or $(BINARY),$(RAFTSMAN)) $(PARTS)
 
-test-sdk: $(if $(BINARY),,build) setup ## run the conformance tests on every packaged SDK; 15 min (BINARY=, SDK="go rust")
+test-sdk: $(if $(BINARY),,build) setup ## run the conformance tests on every packaged SDK; 15 min (BINARY=, SDK="go rust", QUICK=1)
 	tests/released/binary.sh 11ab109 > /dev/null
-	scripts/test/test-sdk.sh $(or $(BINARY),$(RAFTSMAN)) $(SDK)
+	scripts/test/test-sdk.sh $(if $(QUICK),--quick) $(or $(BINARY),$(RAFTSMAN)) $(SDK)
 
 test-celery: $(if $(BINARY),,build) ## take workers of each supported Celery version through all scenarios; 15 min (BINARY=)
 	RAFTSMAN_BINARY="$$(realpath $(or $(BINARY),$(RAFTSMAN)))" sdk/python/celery_tests/check.sh --full
@@ -124,12 +134,12 @@ test-celery-upstream: $(if $(BINARY),,build) ## download Celery's integration te
 test-examples: $(if $(BINARY),,build) ## take the Django and Spring Boot examples through faults on PostgreSQL; 2 min (BINARY=, EXAMPLE=django)
 	scripts/test/test-examples.sh $(or $(BINARY),$(RAFTSMAN)) $(EXAMPLE)
 
-test-upgrade: build jst ## check data, SDKs, protocol and rolling upgrades against the releases; 4 min, needs root (PARTS="fixtures rust")
+test-upgrade: $(if $(BINARY),,build) jst ## check data, SDKs, protocol and a rolling upgrade against the newest release; needs root (BINARY=, PARTS="fixtures rust")
 	scripts/test/setup-faults.sh
-	tests/released/test-upgrade.sh $(RAFTSMAN) "$(DEBUG)/jst" $(PARTS)
+	tests/released/test-upgrade.sh $(or $(BINARY),$(RAFTSMAN)) "$(DEBUG)/jst" $(PARTS)
 
 test-upgrade-all: PARTS := all
-test-upgrade-all: test-upgrade ## run `make test-upgrade` and the rolling upgrades from the older releases; needs root
+test-upgrade-all: test-upgrade ## run `make test-upgrade` against all releases; needs root
 
 test-package: release ## run a job from the wheel, and three nodes from the package in a minimal Debian; 3 min, needs root (RELEASE=1)
 	packaging/test-release.sh "$(CARGO_TARGET_DIR)/package"
@@ -138,12 +148,18 @@ test-package: release ## run a job from the wheel, and three nodes from the pack
 test-containers: $(if $(BINARY),,build) ## check the Dockerfile, compose files and Helm chart; 2 min (BINARY=)
 	scripts/test/test-containers.sh $(or $(BINARY),$(RAFTSMAN))
 
+test-image: $(if $(BINARY),,build) ## build the Dockerfile with buildah and run a job in the image; needs root (BINARY=)
+	scripts/test/test-image.sh $(or $(BINARY),$(RAFTSMAN))
+
 test-monitoring: $(if $(BINARY),,build) ## check the alert rules and dashboard against Prometheus; 1 min (BINARY=)
 	scripts/test/test-monitoring.sh $(or $(BINARY),$(RAFTSMAN))
 
 test-git: setup ## use the last commit as a git dependency and with `cargo install --git`; compiles both
 	scripts/test/test-git-install.sh sdk
 	scripts/test/test-git-install.sh binary
+
+advisories: ## check the lock files for known vulnerabilities; needs GitHub (RAFTSMAN_ADVISORY_DB=)
+	scripts/lint/lint-dependencies.sh advisories
 
 long: setup ## run the randomized and crash tests for much longer than `make test` (SEEDS=, CYCLES=)
 	RAFTSMAN_SEEDS=$(or $(SEEDS),5000) $(STATIC) cargo test --release $(foreach crate,calendar dispatch simulation state-machine,-p raftsman-$(crate)) \
@@ -152,24 +168,22 @@ long: setup ## run the randomized and crash tests for much longer than `make tes
 
 ##@ Fault injection and fuzzing
 
-# The simulation uses the same seeds for every commit, so a failure is caused by the commit. `make simulation FROM=` tries new
-# seeds. SEED selects the real cluster runs and failpoints.
-SIMULATION_SECONDS := 70
-CLUSTER_SECONDS := 270
-jepsen: jepsen-simulated jepsen-clusters ## run the simulation, real clusters under faults and failpoints; 8 min, needs root (SEED=)
+# The simulation uses the same seeds for every commit. `make simulation FROM=` tries new ones.
+SIMULATION_SEEDS := 60
+CLUSTER_RUNS := 2
+jepsen: jepsen-simulated jepsen-clusters ## run the simulation, and real clusters under faults; 6 min, needs root (SEED=, BINARY=)
 
 # Each half needs about one core, so `make -j2 jepsen` runs them side by side. This one uses virtual time and can yield the CPU.
 jepsen-simulated: simulation-binary
 	nice -n 19 $(SIMULATION) --liveness --seeds 0..48
-	nice -n 19 $(SIMULATION) --regressions jepsen-style-tests/seeds/regressions.txt --seconds $(SIMULATION_SECONDS) --at-least 40 --from 0 --minimise
+	nice -n 19 $(SIMULATION) --regressions jepsen-style-tests/seeds/regressions.txt --seeds 0..$(SIMULATION_SEEDS) --minimise
 
-jepsen-clusters: build fault-binaries
+jepsen-clusters: $(if $(BINARY),,build) jst
 	scripts/test/setup-faults.sh
-	@echo "seed $(SEED)"
-	$(FAULT_BINARIES)/jst ci --seconds $(CLUSTER_SECONDS) --seed $(SEED) --binary $(RAFTSMAN) --hurt-binary $(FAULT_BINARIES)/raftsman
+	"$(DEBUG)/jst" ci --runs $(CLUSTER_RUNS) --seed $(SEED) --binary $(or $(BINARY),$(RAFTSMAN))
 
-jepsen-long: SIMULATION_SECONDS := 600
-jepsen-long: CLUSTER_SECONDS := 1200
+jepsen-long: SIMULATION_SEEDS := 500
+jepsen-long: CLUSTER_RUNS := 20
 jepsen-long: jepsen ## run `make jepsen` with more seeds and workloads; 30 min, needs root (SEED=)
 
 simulation: simulation-binary ## simulate whole clusters on virtual time, each seed twice (FROM=, TO= or SECONDS=)
@@ -196,7 +210,7 @@ fuzz: setup ## fuzz every parser of untrusted input, guided by coverage (SECONDS
 	$(STATIC) scripts/test/fuzz.sh $(or $(SECONDS),15) $(TARGETS)
 
 fuzz-http: build ## fuzz the HTTP API from its OpenAPI document; 3 min (SECONDS=, SEED=)
-	scripts/test/fuzz-http.sh $(RAFTSMAN) $(SECONDS)
+	SEED=$(SEED) scripts/test/fuzz-http.sh $(RAFTSMAN) $(SECONDS)
 
 ##@ Benchmarks (see benches/README.md)
 
@@ -225,10 +239,10 @@ fault-binaries: setup
 	mkdir -p $(FAULT_BINARIES)
 	cp "$(DEBUG)/raftsman" "$(DEBUG)/jst" $(FAULT_BINARIES)
 
-# It has its own target directory, because its RUSTFLAGS would invalidate everything in the shared one. The simulation is
-# CPU-bound, so it does not follow the lower optimisation level of CI.
+# It has its own target directory, because its RUSTFLAGS would invalidate everything in the shared one. It is incremental, because
+# each planted bug needs a rebuild.
 simulation-binary:
-	CARGO_TARGET_DIR="$(CARGO_TARGET_DIR)/simulation" RUSTFLAGS="--cfg tokio_unstable" CARGO_PROFILE_RELEASE_OPT_LEVEL=2 \
+	CARGO_TARGET_DIR="$(CARGO_TARGET_DIR)/simulation" RUSTFLAGS="--cfg tokio_unstable" CARGO_PROFILE_RELEASE_OPT_LEVEL=2 CARGO_INCREMENTAL=1 \
 		cargo build --release -p raftsman-simulation --features simulation
 
 # The former name of `fault-binaries`.

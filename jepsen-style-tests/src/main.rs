@@ -47,7 +47,7 @@ enum Command {
     Workflows(commands::workflows::WorkflowsArgs),
     /// Repeat test runs with consecutive seeds, and append a summary row to a table.
     Soak(commands::soak::SoakArgs),
-    /// Run a seeded sample of cluster tests and failpoints. Exits with 0 if nothing failed.
+    /// Run a seeded sample of cluster tests. Exits with 0 if nothing failed.
     Ci(commands::ci::CiArgs),
     /// Trigger a panic at every failpoint and check the resulting histories.
     Failpoints(commands::failpoints::FailpointsArgs),

@@ -81,11 +81,6 @@ impl FailpointsSummary {
 }
 
 impl FailpointsArgs {
-    /// Returns the arguments for a seeded sample of failpoints.
-    pub(crate) fn some(some: usize, seed: u64, time: u64, dir: PathBuf) -> FailpointsArgs {
-        FailpointsArgs { names: Vec::new(), some: Some(some), seed, time, binary: None, dir }
-    }
-
     /// Tests all selected failpoints.
     ///
     /// # Errors
