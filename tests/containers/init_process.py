@@ -49,9 +49,8 @@ def check(raftsman: str, folder: Path) -> None:
 
 if __name__ == "__main__":
     exit_on_signals()
-    if can_create_namespace():
-        with TemporaryDirectory(prefix="raftsman-init-") as work:
-            check(sys.argv[1], Path(work))
-        print("init process: ok")
-    else:
-        print("SKIPPED the init process: this user cannot create a PID namespace")
+    if not can_create_namespace():
+        sys.exit("this user cannot create a PID namespace; run the test as root")
+    with TemporaryDirectory(prefix="raftsman-init-") as work:
+        check(sys.argv[1], Path(work))
+    print("init process: ok")
