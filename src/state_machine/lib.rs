@@ -22,6 +22,9 @@
 
 mod apply;
 pub(crate) mod collections;
+#[cfg(any(test, feature = "test-support"))]
+#[doc(hidden)]
+pub mod fixture;
 #[cfg(feature = "test-support")]
 #[doc(hidden)]
 pub mod fuzz;

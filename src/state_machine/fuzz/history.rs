@@ -2,6 +2,8 @@
 //!
 //! There are two targets. `log` decodes the input as log entries, so it can reach every decodable command.
 //! `history` uses the input to choose commands that refer to existing ids, so that the commands interact.
+//!
+//! Both run at the newest feature level, unless the last byte of the input selects another one.
 
 mod job_sets;
 
@@ -13,7 +15,8 @@ use raftsman_domain::{
     SessionId, TaskId, Timestamp,
 };
 
-use super::{Source, apply, new_state_machine};
+use super::Source;
+use crate::fixture::Fixture;
 use crate::schema::alarm::{AlarmReading, AlarmTransition};
 use crate::schema::codec;
 use crate::schema::command::{
@@ -24,6 +27,7 @@ use crate::schema::command::{
     RetryTarget, Return, SetAlarms, SetLimits, SetSlots, SilenceAlarm, SkippedRange, Stats, Submit,
     Terminate, TrackerOffline, TrackerOnline, TrackerSample, Undrain, Update,
 };
+use crate::schema::level::NEWEST;
 use crate::schema::limits::{CAPACITY_MAX, FIELDS, Limits};
 use crate::schema::reply::{OperationReply, SubmitReply};
 use crate::schema::stats::{Histogram, TrackerStats};
@@ -39,7 +43,7 @@ const COMMANDS_MAX: usize = 4;
 /// rows.
 pub fn log(data: &[u8]) -> usize {
     let mut source = Source::new(data);
-    let mut machine = new_state_machine();
+    let mut fixture = fixture_for(data);
     for index in 1..=ENTRIES_MAX {
         if source.is_empty() {
             break;
@@ -47,18 +51,17 @@ pub fn log(data: &[u8]) -> usize {
         let length = u16::from_le_bytes([source.byte(), source.byte()]);
         let bytes = Bytes::copy_from_slice(source.slice(length.into()));
         let Ok(mut entry) = codec::decode_entry(bytes) else { continue };
-        // Replicas trust this command, because only the leader's own search creates it.
-        entry.commands.retain(|command| !matches!(command, Command::Purge(_)));
-        apply(&mut machine, index, &entry);
+        entry.commands.retain(is_proposable);
+        fixture.apply_at(index, entry);
     }
-    machine.active_bytes()
+    fixture.machine.active_bytes()
 }
 
 /// Applies commands that the input chooses. A second state machine applies the encoded and decoded entries
 /// and must reach the same state. Returns the size of the resulting rows.
 pub fn history(data: &[u8]) -> usize {
     let mut source = Source::new(data);
-    let (mut machine, mut replica) = (new_state_machine(), new_state_machine());
+    let (mut fixture, mut replica) = (fixture_for(data), fixture_for(data).checked_at_the_end());
     let (mut known_ids, mut at, mut index) = (KnownIds::default(), 1_000_000, 0);
     while !source.is_empty() && index < ENTRIES_MAX {
         index += 1;
@@ -67,14 +70,32 @@ pub fn history(data: &[u8]) -> usize {
         let more = source.up_to(COMMANDS_MAX - 1, |source| known_ids.command(source, at));
         let commands = std::iter::once(first).chain(more).collect();
         let entry = LogEntry { at: Timestamp::from_millis(at), commands };
-        let replies = apply(&mut machine, index, &entry);
-        replies.iter().for_each(|reply| known_ids.record_ids(reply));
         let stored = codec::decode_entry(codec::encode_entry(&entry))
             .expect("an entry that was just encoded can be decoded");
-        replica.apply(index, &stored).expect("an in-memory state machine has no I/O errors");
-        assert_eq!(machine.digest(), replica.digest(), "after {index}, {entry:?}");
+        fixture.apply(entry).replies.iter().for_each(|reply| known_ids.record_ids(reply));
+        replica.apply(stored);
+        assert_eq!(fixture.machine.digest(), replica.machine.digest(), "after {:?}", fixture.log.last());
     }
-    machine.active_bytes()
+    fixture.machine.active_bytes()
+}
+
+/// A last byte of `128 + n` selects level `n`. The byte is not consumed, so it does not shift the other choices.
+fn fixture_for(data: &[u8]) -> Fixture {
+    crate::use_small_thresholds();
+    match data.last().map(|byte| u32::from(byte.saturating_sub(128))) {
+        Some(level @ 1..NEWEST) => Fixture::at_level(level),
+        _ => Fixture::new(),
+    }
+}
+
+fn is_proposable(command: &Command) -> bool {
+    match command {
+        // Replicas trust this command, because only the leader's own search creates it.
+        Command::Purge(_) => false,
+        // An unsupported level stops a replica on purpose.
+        Command::RaiseLevel(raise) => raise.to <= NEWEST,
+        _ => true,
+    }
 }
 
 fn next_time(source: &mut Source<'_>, at: u64) -> u64 {

@@ -13,7 +13,6 @@ use ::bytes::Bytes;
 
 use super::schema::codec;
 use super::schema::key::Key;
-use super::{EmptyBaseStore, LogEntry, StateMachine};
 
 pub(crate) use self::bytes::Source;
 pub use self::history::{history, log};
@@ -55,20 +54,4 @@ fn check_round_trip<T: PartialEq + Debug, E: Debug>(
     let Ok(value) = decode(Bytes::copy_from_slice(data)) else { return };
     let again = decode(encode(&value)).expect("a value that was just encoded can be decoded");
     assert!(again == value, "{value:?} was decoded as {again:?} after a round trip");
-}
-
-/// Returns an empty in-memory state machine.
-fn new_state_machine() -> StateMachine {
-    crate::use_small_thresholds();
-    StateMachine::open(std::sync::Arc::new(EmptyBaseStore))
-        .expect("an in-memory state machine has no I/O errors")
-}
-
-/// Applies an entry and checks all invariants.
-fn apply(machine: &mut StateMachine, index: u64, entry: &LogEntry) -> Vec<super::Reply> {
-    let applied = machine.apply(index, entry).expect("an in-memory state machine has no I/O errors");
-    assert_eq!(applied.replies.len(), entry.commands.len(), "each command must get exactly one reply");
-    let violations = machine.check().expect("an in-memory state machine has no I/O errors");
-    assert!(violations.is_empty(), "after {index}, {entry:?}: {violations:?}");
-    applied.replies
 }

@@ -25,21 +25,31 @@ show alarms
     | backlog_age stock 3.0 raised 2500 seen 2500 value 1 of 1
     | backlog_age trade 12.0 raised 5000 seen 5000 value 1 of 1
     | dead_run trade 3.1 raised 2500 seen 2500 value 2 of 1
-# A silence hushes the end of what it covers: one subject, or all of a rule.
+# A silence does not hide the recovery of an alarm that was raised before it.
 at 6000 silence backlog_age stock until=7000 + silence dead_run * until=7000 -> ok, ok
 at 6100 recover backlog_age stock + recover dead_run trade + recover backlog_age trade -> ok, ok, ok
 at 6200 silence dead_run * -> ok
 at 6300 silence dead_run trade until=6300 -> ok
 show alarms
-    | backlog_age stock 3.0 raised 2500 seen 2500 value 1 of 1 recovered 6100 hushed
+    | backlog_age stock 3.0 raised 2500 seen 2500 value 1 of 1 recovered 6100
     | backlog_age trade 12.0 raised 5000 seen 5000 value 1 of 1 recovered 6100
-    | dead_run trade 3.1 raised 2500 seen 2500 value 2 of 1 recovered 6100 hushed
+    | dead_run trade 3.1 raised 2500 seen 2500 value 2 of 1 recovered 6100
     | silence backlog_age stock 6000 until 7000 by somebody
 # What recovered is forgotten after a week, a silence when it is over.
 at 604806100 expire -> ok
 show alarms
-    | backlog_age stock 3.0 raised 2500 seen 2500 value 1 of 1 recovered 6100 hushed
+    | backlog_age stock 3.0 raised 2500 seen 2500 value 1 of 1 recovered 6100
     | backlog_age trade 12.0 raised 5000 seen 5000 value 1 of 1 recovered 6100
-    | dead_run trade 3.1 raised 2500 seen 2500 value 2 of 1 recovered 6100 hushed
+    | dead_run trade 3.1 raised 2500 seen 2500 value 2 of 1 recovered 6100
 at 604806101 expire -> ok
 show alarms
+# It hides the recovery of an alarm that was raised during it, for one subject or for all subjects of a rule.
+at 700000000 silence backlog_age stock until=700001000 + silence dead_run * until=700001000 -> ok, ok
+at 700000100 raise backlog_age stock + raise dead_run trade + raise backlog_age trade -> ok, ok, ok
+at 700000200 recover backlog_age stock + recover dead_run trade + recover backlog_age trade -> ok, ok, ok
+show alarms
+    | backlog_age stock 20.0 raised 700000100 seen 700000100 value 1 of 1 recovered 700000200 hushed
+    | backlog_age trade 20.2 raised 700000100 seen 700000100 value 1 of 1 recovered 700000200
+    | dead_run trade 20.1 raised 700000100 seen 700000100 value 1 of 1 recovered 700000200 hushed
+    | silence backlog_age stock 700000000 until 700001000 by somebody
+    | silence dead_run * 700000000 until 700001000 by somebody

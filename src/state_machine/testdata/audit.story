@@ -1,5 +1,5 @@
 # Each act that changed something is written down with whoever wanted it.
-at 0 level 4 -> switched
+at 0 tick -> ok
 at 0 submit t1 trade every=1000 + submit t2 trade at=5000000 -> accepted 2.0, accepted 2.1
 at 0 suspend 2.0 why=load by=ann -> SUSPENDED 2.0, ready trade, 2.0/0 skipped Suspended 1 to 0
 at 0 suspend 2.0 why=load by=bob -> ALREADY_SUSPENDED 2.0

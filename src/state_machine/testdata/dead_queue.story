@@ -1,5 +1,5 @@
 # A retried run leaves the dead queue. Only the retry of a named run repeats it.
-at 1000 level 7 + online w1 trade 4 -> switched, session 1.0
+at 1000 online w1 trade 4 -> session 1.0
 at 1000 submit a trade , b trade , c trade , d trade + dispatch w1 4 -> accepted 2.0, accepted 2.1, accepted 2.2, accepted 2.3, push 2.4 of 2.0/0 due 1000, push 2.5 of 2.1/0 due 1000, push 2.6 of 2.2/0 due 1000, push 2.7 of 2.3/0 due 1000, ready trade
 at 1100 complete 2.4 exception , 2.5 exception , 2.6 exception , 2.7 exception -> accepted, accepted, accepted, accepted, 2.0/0 dead, 2.1/0 dead, 2.2/0 dead, 2.3/0 dead
 show queue dead
@@ -13,8 +13,8 @@ at 1400 retry 2.0/0 + cancel 2.0 -> retried as 2.0/2, CANCELLED 2.0, ready trade
 show job 2.0
     | a rev 1 has ended
     | 2.0/0 due 1000 rev 1 dead at 1100 executions 1 retries 0 reclaims 0 [2.4 EXECUTE_EXCEPTION] {retried_by: Some(2)}
-    | 2.0/1 due 1200 rev 1 succeeded at 1300 executions 1 retries 0 reclaims 0 [4.1 EXECUTE_SUCCESS] {planned: Some(Timestamp(1000))} by hand
-    | 2.0/2 due 1400 rev 1 cancelled at 1400 error "cancelled" {planned: Some(Timestamp(1000))} by hand
+    | 2.0/1 due 1200 rev 1 succeeded at 1300 executions 1 retries 0 reclaims 0 [4.1 EXECUTE_SUCCESS] {planned: Some(Timestamp(1000)), first_number: Some(0)} by hand
+    | 2.0/2 due 1400 rev 1 cancelled at 1400 error "cancelled" {planned: Some(Timestamp(1000)), first_number: Some(0)} by hand
 # A dismissed run leaves it too, and stays in the history.
 at 1500 dismiss trade/b by=ann why=obsolete -> DISMISSED 2.1/0
 at 1500 dismiss 2.1/0 -> refused: run 2.1/0 was already dismissed

@@ -1,5 +1,5 @@
 # Successful runs do not evict an unresolved dead run, and neither does finished_kept.
-at 1000 level 7 + online w1 trade 8 -> switched, session 1.0
+at 1000 online w1 trade 8 -> session 1.0
 at 1000 limits runs=1 kept=5000 dead=60000 deadruns=3 -> ok
 at 1000 submit a trade , b trade , c trade , d trade + dispatch w1 8 -> accepted 3.0, accepted 3.1, accepted 3.2, accepted 3.3, push 3.4 of 3.0/0 due 1000, push 3.5 of 3.1/0 due 1000, push 3.6 of 3.2/0 due 1000, push 3.7 of 3.3/0 due 1000, ready trade
 at 1100 complete 3.4 exception , 3.5 exception , 3.6 exception , 3.7 exception -> accepted, accepted, accepted, accepted, 3.0/0 dead, 3.1/0 dead, 3.2/0 dead, 3.3/0 dead
@@ -26,4 +26,4 @@ show queue dead
     | [3.3/0]
 at 61101 expire + expire -> ok, ok, more to expire
 show rows
-    | Group 1, LogAge 1, NodeEvent 1, Tracker 1
+    | Alarm 1, Group 1, NodeEvent 1, Tracker 1

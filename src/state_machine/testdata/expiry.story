@@ -13,7 +13,7 @@ show rows
     | Finished 1, Group 1, History 2, Job 2, JobLog 1, LogAge 1, NodeEvent 1, TaskKey 2, Tracker 1
 at 1700 expire -> ok
 show rows
-    | Group 1, LogAge 1, NodeEvent 1, Tracker 1
+    | Group 1, NodeEvent 1, Tracker 1
 # By number a group; what is forgotten is not found.
 at 2000 limits kept=999999999 runs=2 -> ok
 at 2000 submit a trade , b trade , c trade , d other + dispatch w1 9 -> accepted 11.0, accepted 11.1, accepted 11.2, accepted 11.3, push 11.4 of 11.0/0 due 2000, push 11.5 of 11.1/0 due 2000, push 11.6 of 11.2/0 due 2000, ready trade, ready other
@@ -25,7 +25,7 @@ at 2000 cancel 11.0 -> NOT_FOUND
 at 2000 cancel 11.1 -> ALREADY_FINISHED 11.1 succeeded
 at 2000 retry 11.0/0 -> refused: run 11.0/0 is unknown or expired
 show group trade
-    | Group(GroupRow { submitted: 6, dispatched: 6, succeeded: 6, failed: 0, dead: 0, cancelled: 0, skipped: 0, retried: 0, reclaimed: 0, stale: 1, exe_success: 6, exe_failed: 0, exe_later: 0, exe_exception: 0, log_lines_dropped: 0, retained: 2, extension: {} })
+    | Group(GroupRow { submitted: 6, dispatched: 6, succeeded: 6, failed: 0, dead: 0, cancelled: 0, skipped: 0, retried: 0, reclaimed: 0, stale: 1, exe_success: 6, exe_failed: 0, exe_later: 0, exe_exception: 0, log_lines_dropped: 0, retained: 2, extension: {finished_bytes: 608} })
 # A job that lives is not forgotten with its runs; when it has ended, it is.
 at 3000 limits runs=0 -> ok
 at 3000 submit r trade every=1000 -> accepted 18.0

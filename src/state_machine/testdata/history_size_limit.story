@@ -1,5 +1,5 @@
 # A new cluster starts with a size limit. A run counts its job's payload, its result and a fixed amount.
-at 1000 level 11 + online w1 trade 8 + online w2 payroll 8 -> switched, session 1.0, session 1.2
+at 1000 online w1 trade 8 + online w2 payroll 8 -> session 1.0, session 1.2
 show bytes
     | 0 of 4294967296
 at 1000 submit pay payroll + dispatch w2 8 -> accepted 2.0, push 2.1 of 2.0/0 due 1000, ready payroll

@@ -1,5 +1,5 @@
 # Retries keep the planned time, and those of a job that forbids overlap run one at a time.
-at 1000 level 7 + online w1 trade 4 -> switched, session 1.0
+at 1000 online w1 trade 4 -> session 1.0
 at 1000 submit daily trade every=10000 count=3 + tick + dispatch w1 4 -> accepted 2.0, ok, push 2.1 of 2.0/0 due 1000, ready trade
 at 1100 complete 2.1 exception -> accepted, 2.0/0 dead
 at 11000 tick + dispatch w1 4 -> ok, push 4.0 of 2.0/1 due 11000, ready trade

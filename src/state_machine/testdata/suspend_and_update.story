@@ -46,9 +46,9 @@ at 20100 complete 20.0 success -> accepted, 19.0/0 succeeded
 at 20200 update trade/m1 group=stock -> UPDATED 19.0 rev 2
 at 20300 delete stock/m1 -> DELETED 19.0, 19.0 ends, more to expire
 show group trade
-    | Group(GroupRow { submitted: 6, dispatched: 6, succeeded: 2, failed: 0, dead: 0, cancelled: 0, skipped: 5, retried: 1, reclaimed: 0, stale: 0, exe_success: 2, exe_failed: 0, exe_later: 1, exe_exception: 0, log_lines_dropped: 0, retained: 4, extension: {} })
+    | Group(GroupRow { submitted: 6, dispatched: 6, succeeded: 2, failed: 0, dead: 0, cancelled: 0, skipped: 5, retried: 1, reclaimed: 0, stale: 0, exe_success: 2, exe_failed: 0, exe_later: 1, exe_exception: 0, log_lines_dropped: 0, retained: 4, extension: {finished_bytes: 992} })
 at 20400 expire -> ok
 show group trade
-    | Group(GroupRow { submitted: 6, dispatched: 6, succeeded: 2, failed: 0, dead: 0, cancelled: 0, skipped: 5, retried: 1, reclaimed: 0, stale: 0, exe_success: 2, exe_failed: 0, exe_later: 1, exe_exception: 0, log_lines_dropped: 0, retained: 3, extension: {} })
+    | Group(GroupRow { submitted: 6, dispatched: 6, succeeded: 2, failed: 0, dead: 0, cancelled: 0, skipped: 5, retried: 1, reclaimed: 0, stale: 0, exe_success: 2, exe_failed: 0, exe_later: 1, exe_exception: 0, log_lines_dropped: 0, retained: 3, extension: {finished_bytes: 816} })
 show rows
-    | Active 3, Finished 4, Group 1, History 3, Job 5, JobLog 16, LogAge 17, NodeEvent 1, TaskKey 5, Tracker 1
+    | Active 3, Finished 4, Group 2, History 3, Job 5, JobLog 16, LogAge 17, NodeEvent 1, Revision 5, TaskKey 5, Tracker 1

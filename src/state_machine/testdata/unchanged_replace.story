@@ -1,5 +1,5 @@
 # Registering an unchanged periodic job again changes nothing: neither its due run, nor its retry, nor its interval.
-at 1000 level 7 + online w1 trade 4 -> switched, session 1.0
+at 1000 online w1 trade 4 -> session 1.0
 at 1000 submit hourly trade every=3600000 first=2000 retries=1 secret=a trace=1 caller=ann -> accepted 2.0
 at 2000 tick -> ok, ready trade
 at 2100 submit hourly trade every=3600000 first=2000 retries=1 secret=a trace=2 caller=bob replace + dispatch w1 1 -> unchanged 2.0 rev 1, push 4.0 of 2.0/0 due 2000

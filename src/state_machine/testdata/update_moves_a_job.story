@@ -23,7 +23,7 @@ at 2000 online w3 third 1 -> session 13.0
 at 2000 dispatch w2 1 -> push 14.0 of 3.0/0 due 1000 attempt 2 retries 1 reclaims 0
 at 2100 complete 14.0 success -> accepted, 3.0/0 succeeded
 show group stock
-    | Group(GroupRow { submitted: 1, dispatched: 3, succeeded: 1, failed: 0, dead: 0, cancelled: 0, skipped: 0, retried: 1, reclaimed: 0, stale: 0, exe_success: 1, exe_failed: 0, exe_later: 1, exe_exception: 0, log_lines_dropped: 0, retained: 1, extension: {} })
+    | Group(GroupRow { submitted: 1, dispatched: 3, succeeded: 1, failed: 0, dead: 0, cancelled: 0, skipped: 0, retried: 1, reclaimed: 0, stale: 0, exe_success: 1, exe_failed: 0, exe_later: 1, exe_exception: 0, log_lines_dropped: 0, retained: 1, extension: {finished_bytes: 352} })
 show group third
 at 2200 cancel third/t1 -> ALREADY_FINISHED 3.0 succeeded
 

@@ -82,8 +82,8 @@ at 100004 offline w1 left + online w2 stock 9 -> ok, session 36.1
 at 100005 dispatch w2 9 -> push 37.0 of 32.0/1 due 100003
 at 100006 complete 37.0 success -> accepted, feedback mall, 32.0/1 succeeded
 at 100006 offline w2 left -> ok
-at 100006 limits kept=1000 -> ok
-at 102000 expire -> ok
+at 100006 limits kept=1000 dead=1000 -> ok
+at 102000 expire + expire -> ok, ok, more to expire
 at 102000 delete-group trade + delete-group stock -> ok, ok
 show feedback shop
     | FeedbackGroupRow { created: 9, pending: 1, dead: 0, acknowledged: 4, dropped: 1, expired: 1, discarded: 2, failed: 11 }
@@ -93,7 +93,7 @@ show feedback mall
     | 32.0/1 stock/v1 due 100003 succeeded at 100006 execution 37.0 pending from 100006 tries 0
 at 102001 heard shop 32.0/0 + heard mall 32.0/1 -> ok, ok
 show rows
-    | FeedbackGroup 2, LogAge 4, NodeEvent 4
+    | Alarm 3, FeedbackGroup 2, LogAge 5, NodeEvent 4
 # An update names others for what does not execute and for retries, or nobody.
 at 110000 online w1 trade 9 -> session 44.0
 at 110000 submit x1 trade feedback=shop retries=1 , x2 trade feedback=shop , x3 trade + dispatch w1 1 -> accepted 45.0, accepted 45.1, accepted 45.2, push 45.3 of 45.0/0 due 110000, ready trade

@@ -74,13 +74,13 @@ show job 25.0
     | 25.0/0 due 9000 rev 1 failed at 9050 executions 1 retries 1 reclaims 0 [25.1 EXECUTE_EXCEPTION] error "a newer revision of the job came"
 # Returned after it was replaced.
 at 9300 submit t4 trade payload=three replace -> replaced 25.0 rev 3
-at 9300 return 28.0 -> ok, 25.0/1 failed, ready trade
+at 9300 return 28.0 -> ok, 25.0/1 skipped Superseded 1 to 9050, ready trade
 at 9300 dispatch w1 9 -> push 31.0 of 25.0/2 due 9300 payload three
 show job 25.0
     | t4 rev 3 lives
     | 25.0/2 due 9300 rev 3 executing 31.0 on w1 1.0 executions 1 retries 0 reclaims 0
     | 25.0/0 due 9000 rev 1 failed at 9050 executions 1 retries 1 reclaims 0 [25.1 EXECUTE_EXCEPTION] error "a newer revision of the job came"
-    | 25.0/1 due 9050 rev 2 failed at 9300 error "a newer revision of the job came"
+    | 25.0/1 due 9050 rev 2 skipped Superseded 1 to 9050 at 9300 error "a newer revision of the job came"
 # Ended: a new job.
 at 9400 complete 31.0 success -> accepted, 25.0/2 succeeded
 at 9400 submit t4 trade reject -> accepted 33.0, ready trade

@@ -3,11 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
+use std::ops::Range;
 
 use raftsman_domain::{AlarmId, AlarmRule, AlarmSubject, Millis, Timestamp};
 
 use crate::schema::alarm::AlarmTransition;
 use crate::schema::command::{AlarmChange, AlarmDelivery, AlarmState, SilenceAlarm};
+use crate::schema::level::HEALTH;
 use crate::schema::row::Row;
 use crate::{Key, StateMachine};
 
@@ -16,7 +18,7 @@ const WEEK: Millis = Millis::from_secs(7 * 24 * 3600);
 #[derive(Debug, Default)]
 pub(super) struct Alarms {
     alarms: BTreeMap<(AlarmRule, AlarmSubject), Alarm>,
-    silences: BTreeMap<(AlarmRule, Option<AlarmSubject>), Timestamp>,
+    silences: BTreeMap<(AlarmRule, Option<AlarmSubject>), Range<Timestamp>>,
 }
 
 #[derive(Debug)]
@@ -34,7 +36,7 @@ struct Alarm {
 
 impl Alarms {
     /// Applies an alarm change. Returns whether it consumed `id`.
-    pub(super) fn change(&mut self, now: Timestamp, id: AlarmId, change: &AlarmChange) -> bool {
+    pub(super) fn change(&mut self, level: u32, now: Timestamp, id: AlarmId, change: &AlarmChange) -> bool {
         let key = (change.rule, change.subject.clone());
         let existing = self.alarms.get_mut(&key).filter(|alarm| alarm.recovered.is_none());
         match (&change.to, existing) {
@@ -59,7 +61,9 @@ impl Alarms {
             }
             (AlarmState::Recovered, Some(existing)) => {
                 let covers = |subject: Option<AlarmSubject>| {
-                    self.silences.get(&(change.rule, subject)).is_some_and(|until| *until > now)
+                    self.silences.get(&(change.rule, subject)).is_some_and(|silence| {
+                        silence.end > now && (level < HEALTH || silence.start <= existing.since)
+                    })
                 };
                 existing.silenced = covers(None) || covers(Some(change.subject.clone()));
                 existing.recovered = Some(now);
@@ -81,17 +85,19 @@ impl Alarms {
         targets.insert(notification.target.to_string());
     }
 
-    pub(super) fn silence(&mut self, now: Timestamp, silence: &SilenceAlarm) {
+    pub(super) fn silence(&mut self, level: u32, now: Timestamp, silence: &SilenceAlarm) {
         let key = (silence.rule, silence.subject.clone());
+        let extended = self.silences.get(&key).filter(|old| old.end > now && level >= HEALTH);
+        let start = extended.map_or(now, |old| old.start);
         match silence.until {
-            Some(until) if until > now => self.silences.insert(key, until),
+            Some(until) if until > now => self.silences.insert(key, start..until),
             Some(_) | None => self.silences.remove(&key),
         };
     }
 
     pub(super) fn expire(&mut self, now: Timestamp) {
         self.alarms.retain(|_, alarm| alarm.recovered.is_none_or(|recovered| recovered >= now - WEEK));
-        self.silences.retain(|_, until| *until > now);
+        self.silences.retain(|_, silence| silence.end > now);
     }
 
     pub(super) fn id_of(&self, rule: AlarmRule, subject: &AlarmSubject) -> Option<AlarmId> {
@@ -106,7 +112,7 @@ impl Alarms {
             writeln!(text, "{rule} {subject} {id} {since} {value} {recovered:?} {silenced} {only_raised:?} {notified_recovered:?}")
                 .unwrap();
         }
-        for ((rule, subject), until) in &self.silences {
+        for ((rule, subject), Range { end: until, .. }) in &self.silences {
             writeln!(text, "silence {rule} {subject:?} {until}").unwrap();
         }
         text

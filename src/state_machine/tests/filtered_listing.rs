@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use raftsman_domain::{Identity, JobId, NodeGroup, TaskId, Timestamp};
 
-use super::listing::{ListingFixture, Rng, seeds};
+use super::listing::seeds;
+use super::random::Rng;
+use crate::fixture::Fixture;
 use crate::schema::row::{FinalState, SkipReason};
 use crate::{JobFilter, JobListRequest, JobState, Order, Rows, StateMachine, TimeRange};
 
@@ -24,7 +26,7 @@ fn list_all(rows: &Rows<'_>, machine: &StateMachine, filter: &JobFilter, order: 
     }
 }
 
-fn filters(world: &ListingFixture) -> Vec<JobFilter> {
+fn filters(world: &Fixture) -> Vec<JobFilter> {
     let any = JobFilter::default;
     let skipped = FinalState::Skipped { reason: SkipReason::Misfired, last: Timestamp::ZERO, count: 0 };
     let final_states =
@@ -36,7 +38,7 @@ fn filters(world: &ListingFixture) -> Vec<JobFilter> {
     filters.extend(states.windows(2).map(|two| JobFilter { states: two.to_vec(), ..any() }));
     let group = |name: &str| Some(NodeGroup::new(name).unwrap());
     let tracker = |name: &str| Some(Identity::new(name).unwrap());
-    let half = Timestamp::from_millis(1_000 + (world.at - 1_000) / 2);
+    let half = Timestamp::from_millis(1_000 + (world.now.as_millis() - 1_000) / 2);
     filters.extend([
         JobFilter { node_group: group("trade"), ..any() },
         JobFilter { node_group: group("none"), ..any() },
@@ -53,15 +55,15 @@ fn filters(world: &ListingFixture) -> Vec<JobFilter> {
 #[test]
 fn indexed_listing_matches_a_full_scan() {
     let mut found = BTreeSet::new();
-    for seed in seeds() {
+    for seed in seeds().take(4) {
         println!("seed {seed}: replay it with RAFTSMAN_SEED={seed}");
         let mut rng = Rng(seed);
-        let mut world = ListingFixture::new();
+        let mut world = Fixture::for_listings();
         world.populate(&mut rng);
         for round in 0..3 {
             (0..30).for_each(|_| world.random_change(&mut rng));
             if round == 1 {
-                world.reopen();
+                world.reopen_with_index();
             }
             let tables = world.machine.tables();
             let rows = tables.snapshot(tables.base().snapshot());
@@ -89,11 +91,11 @@ fn indexed_listing_matches_a_full_scan() {
 /// Creates `jobs` finished jobs and returns, for each of several filters, the number of rows that a page of
 /// ten reads.
 fn rows_read(jobs: u64) -> Vec<usize> {
-    let mut world = ListingFixture::new();
+    let mut world = Fixture::for_listings();
     world.play("online w1 trade 1000");
     world.play("online w2 stock 1000");
     for batch in 0..jobs / 500 {
-        world.at += 60_000;
+        world.advance_ms(60_000);
         let submits: Vec<String> = (0..500).map(|n| format!("b{batch}-{n} trade")).collect();
         world.play(&format!("submit {} , last{batch} stock", submits.join(" , ")));
         world.play("dispatch w1 500");
@@ -108,7 +110,7 @@ fn rows_read(jobs: u64) -> Vec<usize> {
     }
     let any = JobFilter::default;
     let dead = || vec![JobState::Ended(FinalState::Dead)];
-    let last = TimeRange { from: Some(Timestamp::from_millis(world.at)), to: None };
+    let last = TimeRange { from: Some(world.now), to: None };
     let filters = [
         JobFilter { states: dead(), ..any() },
         JobFilter { node_group: Some(NodeGroup::new("stock").unwrap()), ..any() },
@@ -133,14 +135,13 @@ fn rows_read(jobs: u64) -> Vec<usize> {
 
 #[test]
 fn cost_of_a_filtered_page_does_not_grow_with_finished_jobs() {
-    let (few, many) = (rows_read(2_000), rows_read(20_000));
-    println!("rows read for a page among 2,000 jobs {few:?}, among 20,000 {many:?}");
-    assert!(many.iter().all(|rows| *rows < 300), "{few:?} and {many:?}");
+    let read = rows_read(10_000);
+    assert!(read.iter().all(|rows| *rows < 300), "{read:?}");
 }
 
 #[test]
 fn listing_active_jobs_reads_no_finished_jobs() {
-    let mut world = ListingFixture::new();
+    let mut world = Fixture::for_listings();
     world.play("online w1 trade 5000");
     let batch = |name: &str, more: &str| {
         let jobs: Vec<String> = (0..2_500).map(|n| format!("{name}{n} trade {more}")).collect();

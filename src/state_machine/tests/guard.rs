@@ -4,22 +4,19 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, JobPatch, JobSpec, Kind, NodeGroup, OnConflict, Scope, TaskId, Timestamp};
 
-use super::memory_base::MemoryBase;
-use crate::schema::command::{Cancel, Guarded, JobRef, RequestKey, Submit, Update};
+use crate::fixture::Fixture;
+use crate::schema::command::{Guarded, RequestKey, Submit};
 use crate::schema::guard::Guard;
 use crate::schema::reply::{CancelReply, Rejection, SubmitReply};
 use crate::schema::{codec, level};
-use crate::{Command, LogEntry, Reply, StateMachine};
+use crate::tests::helpers::{cancel, update};
+use crate::{Command, LogEntry, Reply};
 
 fn submit(kind: &str, on_conflict: OnConflict) -> Command {
     let job =
         JobSpec::new(NodeGroup::new("trade").unwrap(), TaskId::new("t").unwrap(), Kind::new(kind).unwrap());
     let jobs = vec![Arc::new(JobSpec { on_conflict, ..job })];
     Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() })
-}
-
-fn cancel(job: JobId) -> Command {
-    Command::Cancel(Cancel { request: RequestKey::None, job: JobRef::Id(job), reason: String::new() })
 }
 
 /// Wraps a command as if it came from a token that is limited to the kind `own` in the group `trade`.
@@ -30,44 +27,35 @@ fn guarded(operation: Command) -> Command {
 }
 
 /// Applies the commands as one entry, and returns the last reply.
-fn apply(machine: &mut StateMachine, commands: Vec<Command>) -> Reply {
+fn apply(it: &mut Fixture, commands: Vec<Command>) -> Reply {
     let entry = LogEntry { at: Timestamp::from_millis(1), commands };
     assert_eq!(codec::decode_entry(codec::encode_entry(&entry)).as_ref(), Ok(&entry));
-    machine.apply(machine.applied_index() + 1, &entry).unwrap().replies.pop().unwrap()
+    it.apply(entry).replies.pop().unwrap()
 }
 
-fn machine_with_a_job(kind: &str) -> (StateMachine, JobId) {
-    let mut machine = StateMachine::open(Arc::new(MemoryBase::default())).unwrap();
-    let Reply::Submitted(results) = apply(&mut machine, vec![submit(kind, OnConflict::Ignore)]) else {
-        panic!()
-    };
+fn fixture_with_a_job(kind: &str) -> (Fixture, JobId) {
+    let mut it = Fixture::new();
+    let Reply::Submitted(results) = apply(&mut it, vec![submit(kind, OnConflict::Ignore)]) else { panic!() };
     let [SubmitReply::Accepted(job)] = results[..] else { panic!("{results:?}") };
-    (machine, job)
+    (it, job)
 }
 
 #[test]
 fn job_that_just_moved_to_another_group_is_out_of_scope() {
-    let (mut machine, job) = machine_with_a_job("own");
+    let (mut it, job) = fixture_with_a_job("own");
     let patch = JobPatch { node_group: Some(NodeGroup::new("payroll").unwrap()), ..JobPatch::default() };
-    let moves = Command::Update(Update {
-        request: RequestKey::None,
-        job: JobRef::Id(job),
-        expected_revision: 0,
-        patch: Some(Box::new(patch)),
-        reason: String::new(),
-    });
-    let reply = apply(&mut machine, vec![moves, guarded(cancel(job))]);
+    let reply = apply(&mut it, vec![update(job, patch), guarded(cancel(job))]);
     assert_eq!(reply, Reply::Rejected(Rejection::NoJobInScope(job.to_string())));
-    assert_eq!(apply(&mut machine, vec![cancel(job)]), Reply::Cancelled(CancelReply::Cancelled(job)));
+    assert_eq!(apply(&mut it, vec![cancel(job)]), Reply::Cancelled(CancelReply::Cancelled(job)));
 }
 
 #[test]
 fn a_task_id_is_protected_while_a_job_of_another_kind_holds_it() {
-    let (mut machine, job) = machine_with_a_job("own");
+    let (mut it, job) = fixture_with_a_job("own");
     let replace = || guarded(submit("own", OnConflict::Replace));
-    let reply = apply(&mut machine, vec![submit("sh", OnConflict::Replace), replace()]);
+    let reply = apply(&mut it, vec![submit("sh", OnConflict::Replace), replace()]);
     assert!(matches!(reply, Reply::Rejected(Rejection::OutOfScope(_))), "{reply:?}");
-    let reply = apply(&mut machine, vec![cancel(job), replace()]);
+    let reply = apply(&mut it, vec![cancel(job), replace()]);
     assert!(matches!(reply, Reply::Submitted(_)), "{reply:?}");
 }
 

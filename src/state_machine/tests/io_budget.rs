@@ -2,53 +2,45 @@
 //! cores.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
-use super::memory_base::MemoryBase;
-use super::script::{self, Names};
+use crate::Key;
+use crate::fixture::Fixture;
 use crate::schema::limits::CLIENT_WINDOW;
-use crate::{EmptyBaseStore, Key, StateMachine};
 
 /// The maximum number of keys that belong to one job. Keys that a group or a client session shares are
 /// counted separately.
 const KEYS_MAX: usize = 6;
 
 /// Applies a script line and returns the keys that it wrote, excluding the meta row.
-fn written_keys(machine: &mut StateMachine, line: &str, names: &Names) -> BTreeSet<Key> {
-    let entry = script::entry(line, names, machine.tables().meta().limits);
-    let index = machine.applied_index() + 1;
-    machine.apply(index, &entry).unwrap();
-    let buffer = machine.seal();
+fn written_keys(it: &mut Fixture, line: &str) -> BTreeSet<Key> {
+    it.play(line);
+    let buffer = it.flush();
     let keys = buffer.iter().flat_map(|buffer| buffer.encoded());
     keys.map(|(key, _)| Key::from_bytes(&key).unwrap()).filter(|key| *key != Key::Meta).collect()
 }
 
 /// Returns a state machine in a steady state: a session with a full window, a TaskTracker, and a group that
 /// has had jobs.
-fn steady_state_machine(names: &mut Names) -> StateMachine {
-    let mut machine = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
-    written_keys(&mut machine, "at 60000 open c1", names);
-    written_keys(&mut machine, "at 60000 online w1 trade 9", names);
-    names.clients.insert("c1".into(), "1.0".parse().unwrap());
-    names.sessions.insert("w1".into(), "2.0".parse().unwrap());
+fn steady_state() -> Fixture {
+    let mut it = Fixture::new().checked_at_the_end();
+    it.play("at 60000 open c1 + online w1 trade 9");
     for sequence in 1..=CLIENT_WINDOW {
-        written_keys(&mut machine, &format!("at 60000 cancel trade/x req=c1:{sequence}"), names);
+        it.play(&format!("cancel trade/x req=c1:{sequence}"));
     }
-    written_keys(&mut machine, "at 60000 submit warm trade", names);
-    written_keys(&mut machine, "at 60000 cancel trade/warm", names);
-    machine
+    it.play("submit warm trade + cancel trade/warm");
+    it.flush();
+    it
 }
 
 #[test]
 fn a_one_shot_job_touches_at_most_six_keys_of_its_own() {
-    let mut names = Names::default();
-    let mut machine = steady_state_machine(&mut names);
+    let mut it = steady_state();
     let mut puts = BTreeMap::<Key, usize>::new();
     let mut simulate = |line: &str| {
-        for key in written_keys(&mut machine, line, &names) {
+        for key in written_keys(&mut it, line) {
             *puts.entry(key).or_default() += 1;
         }
-        machine.applied_index()
+        it.machine.applied_index()
     };
     let job = simulate(&format!("at 60001 submit t1 trade req=c1:{}", CLIENT_WINDOW + 1));
     let dispatched = simulate("at 60002 dispatch w1 1");
@@ -70,12 +62,11 @@ fn a_one_shot_job_touches_at_most_six_keys_of_its_own() {
 
 #[test]
 fn batch_submit_writes_shared_keys_once() {
-    let mut names = Names::default();
-    let mut machine = steady_state_machine(&mut names);
+    let mut it = steady_state();
     let jobs: Vec<String> = (0..100).map(|n| format!("t{n} trade")).collect();
     let request = format!("req=c1:{}", CLIENT_WINDOW + 1);
     let line = format!("at 60001 submit {} {request}", jobs.join(" , "));
-    let keys = written_keys(&mut machine, &line, &names);
+    let keys = written_keys(&mut it, &line);
     println!("{} keys for the submit of 100 jobs", keys.len());
     // Each job writes its row, its task key and its run. The new response, the evicted response, the session
     // and the group are written once.
@@ -84,15 +75,12 @@ fn batch_submit_writes_shared_keys_once() {
 
 #[test]
 fn run_that_ends_within_one_write_buffer_never_reaches_the_disk() {
-    let mut names = Names::default();
-    let mut machine = steady_state_machine(&mut names);
+    let mut it = steady_state();
     let mut simulate = |sealed: bool| {
         let mut keys = BTreeMap::new();
         let mut play = |line: &str| {
-            let entry = script::entry(line, &names, machine.tables().meta().limits);
-            let index = machine.applied_index() + 1;
-            machine.apply(index, &entry).unwrap();
-            let buffer = (sealed || line.contains("complete")).then(|| machine.seal()).flatten();
+            let index = it.play(line).index;
+            let buffer = (sealed || line.contains("complete")).then(|| it.flush()).flatten();
             keys.extend(buffer.iter().flat_map(|buffer| buffer.encoded()));
             index
         };
@@ -111,19 +99,11 @@ fn run_that_ends_within_one_write_buffer_never_reaches_the_disk() {
 
 #[test]
 fn task_id_above_the_highest_stored_one_needs_no_lookup() {
-    let base = Arc::new(MemoryBase::default());
-    let mut machine = StateMachine::open(Arc::clone(&base) as _).unwrap();
+    let mut it = Fixture::new();
     let mut is_looked_up = |task: &str, group: &str| {
-        let entry = script::entry(
-            &format!("at 1000 submit {task} {group}"),
-            &Names::default(),
-            machine.tables().meta().limits,
-        );
-        machine.apply(machine.applied_index() + 1, &entry).unwrap();
-        let buffer = machine.seal().unwrap();
-        base.write(&buffer);
-        machine.flushed(&buffer);
-        base.take_lookups().iter().any(|key| matches!(key, Key::TaskKey(..)))
+        it.play(&format!("at 1000 submit {task} {group}"));
+        it.flush();
+        it.base.take_lookups().iter().any(|key| matches!(key, Key::TaskKey(..)))
     };
     let lookups = ["t5", "t6", "t4", "t6", "t7"].map(|task| is_looked_up(task, "trade"));
     assert_eq!(lookups, [false, false, true, true, false]);
@@ -132,18 +112,13 @@ fn task_id_above_the_highest_stored_one_needs_no_lookup() {
 
 #[test]
 fn flushed_run_is_looked_up_only_once() {
-    let base = Arc::new(MemoryBase::default());
-    let (mut machine, mut names) = (StateMachine::open(Arc::clone(&base) as _).unwrap(), Names::default());
+    let mut it = Fixture::new();
     let mut play = |line: &str| {
-        let entry = script::entry(line, &names, machine.tables().meta().limits);
-        let applied = machine.apply(machine.applied_index() + 1, &entry).unwrap();
-        names.remember(&entry, &applied);
+        it.play(line);
         if line.contains("submit") {
-            let buffer = machine.seal().unwrap();
-            base.write(&buffer);
-            machine.flushed(&buffer);
+            it.flush();
         }
-        let lookups = base.take_lookups().into_iter();
+        let lookups = it.base.take_lookups().into_iter();
         lookups.filter(|key| matches!(key, Key::Job(_) | Key::Active(_))).collect::<Vec<_>>()
     };
     play("at 1000 online w1 trade 9");

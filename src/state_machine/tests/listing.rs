@@ -3,16 +3,15 @@
 //! `RAFTSMAN_SEED=7` replays one seed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use raftsman_domain::{Identity, JobId, NodeGroup, Position, RunId, TaskId, Timestamp};
 
-use super::memory_base::MemoryBase;
-use super::script::{self, Names};
+use super::random::Rng;
+use crate::fixture::Fixture;
 use crate::schema::row::{FinalState, NodeEvent};
 use crate::{
     Cursor, JobFilter, JobListRequest, JobState, ListCursor, ListEntry, LogCursor, LogEvent, LogFilter,
-    LogLine, LogScope, LogView, NodeEventFilter, Order, Queue, RunState, StateMachine, TimeRange,
+    LogLine, LogScope, LogView, NodeEventFilter, Order, Queue, RunState, TimeRange,
 };
 
 const SEEDS: u64 = 12;
@@ -27,57 +26,16 @@ const QUEUES: [Queue; 8] = [
     Queue::Dead,
 ];
 
-/// splitmix64 (Steele, Lea and Flood, 2014).
-pub(super) struct Rng(pub(super) u64);
-
-impl Rng {
-    fn below(&mut self, n: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let x = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (x ^ (x >> 31)) % n
-    }
-
-    fn choose<T: Copy>(&mut self, from: &[T]) -> T {
-        from[self.below(from.len() as u64) as usize]
-    }
-}
-
-/// A state machine on an in-memory base store, driven by lines of the scenario script language.
-pub(super) struct ListingFixture {
-    pub(super) machine: StateMachine,
-    pub(super) base: Arc<MemoryBase>,
-    names: Names,
-    pub(super) at: u64,
-}
-
-impl ListingFixture {
-    pub(super) fn new() -> ListingFixture {
-        let base = Arc::new(MemoryBase::default());
-        let machine = StateMachine::open(Arc::clone(&base) as _).unwrap();
-        ListingFixture { machine, base, names: Names::default(), at: 1_000 }
-    }
-
-    pub(super) fn play(&mut self, line: &str) {
-        let limits = self.machine.tables().meta().limits;
-        let entry = script::entry(&format!("at {} {line}", self.at), &self.names, limits);
-        let index = self.machine.applied_index() + 1;
-        let applied = self.machine.apply(index, &entry).unwrap();
-        self.names.remember(&entry, &applied);
-    }
-
-    /// Flushes the write buffer, so that listings read from both the base store and later write buffers.
-    pub(super) fn flush(&mut self) {
-        if let Some(buffer) = self.machine.seal() {
-            self.base.write(&buffer);
-            self.machine.flushed(&buffer);
-        }
+impl Fixture {
+    pub(super) fn for_listings() -> Fixture {
+        let mut it = Fixture::new().checked_at_the_end();
+        it.now = Timestamp::from_millis(1_000);
+        it
     }
 
     /// Reopens the state machine from the base store and rebuilds the secondary index.
-    pub(super) fn reopen(&mut self) {
-        self.flush();
-        self.machine = StateMachine::open(Arc::clone(&self.base) as _).unwrap();
+    pub(super) fn reopen_with_index(&mut self) {
+        self.reopen();
         let tables = self.machine.tables();
         tables.secondary_index().build(&**tables.base(), &|| true).unwrap();
     }
@@ -88,17 +46,17 @@ impl ListingFixture {
             self.play(&format!("online {identity} {group} 40"));
         }
         for n in 0..60 {
-            self.submit(rng, n);
+            self.submit_random(rng, n);
             (0..rng.below(4)).for_each(|_| self.random_change(rng));
         }
         self.flush();
     }
 
-    fn submit(&mut self, rng: &mut Rng, n: u64) {
+    fn submit_random(&mut self, rng: &mut Rng, n: u64) {
         let group = rng.choose(&["trade", "trade", "stock"]);
         let schedule = match rng.below(6) {
-            0 => format!("at={}", self.at + rng.below(9_000)),
-            1 => format!("every=700 count=3 first={} norely", self.at + rng.below(900)),
+            0 => format!("at={}", self.now.as_millis() + rng.below(9_000)),
+            1 => format!("every=700 count=3 first={} norely", self.now.as_millis() + rng.below(900)),
             2 => "cron".into(),
             _ => String::new(),
         };
@@ -111,10 +69,10 @@ impl ListingFixture {
 
     /// Applies a random change.
     pub(super) fn random_change(&mut self, rng: &mut Rng) {
-        self.at += rng.below(40);
+        self.advance_ms(rng.below(40));
         match rng.below(10) {
-            0 | 1 => self.play("tick"),
-            2 | 3 => self.play(&format!("dispatch {} {}", rng.choose(&["w1", "w2"]), 1 + rng.below(3))),
+            0 | 1 => _ = self.play("tick"),
+            2 | 3 => _ = self.play(&format!("dispatch {} {}", rng.choose(&["w1", "w2"]), 1 + rng.below(3))),
             4..=6 => {
                 let runs: Vec<_> = self.machine.tables().indexes().executing_after(None).collect();
                 if !runs.is_empty() {
@@ -125,9 +83,9 @@ impl ListingFixture {
             }
             7 => {
                 let n = 1_000 + rng.below(1_000_000);
-                self.submit(rng, n);
+                self.submit_random(rng, n);
             }
-            8 => self.play(&format!("cancel trade/t{}", rng.below(60))),
+            8 => _ = self.play(&format!("cancel trade/t{}", rng.below(60))),
             _ => {
                 self.flush();
                 self.play(&format!("online w3 trade 1 start={}", rng.below(1_000)));
@@ -149,7 +107,7 @@ impl ListingFixture {
         (page.rows, page.next)
     }
 
-    fn all(&self, queue: Queue, filter: &JobFilter) -> Vec<ListEntry> {
+    fn all_pages(&self, queue: Queue, filter: &JobFilter) -> Vec<ListEntry> {
         let mut all = Vec::new();
         let mut cursor = None;
         loop {
@@ -215,10 +173,10 @@ pub(super) fn seeds() -> std::ops::RangeInclusive<u64> {
 /// missed or duplicated.
 fn pages_under_change(seed: u64, queue: Queue) -> (usize, usize, usize) {
     let mut rng = Rng(seed);
-    let mut fixture = ListingFixture::new();
+    let mut fixture = Fixture::for_listings();
     fixture.populate(&mut rng);
     let filter = JobFilter::default();
-    let before: BTreeSet<_> = fixture.all(queue, &filter).iter().map(describe_entry).collect();
+    let before: BTreeSet<_> = fixture.all_pages(queue, &filter).iter().map(describe_entry).collect();
     let (mut seen, mut cursor) = (BTreeMap::<_, usize>::new(), None::<ListCursor>);
     loop {
         let limit = 1 + rng.below(5) as usize;
@@ -231,7 +189,7 @@ fn pages_under_change(seed: u64, queue: Queue) -> (usize, usize, usize) {
         }
         (0..rng.below(4)).for_each(|_| fixture.random_change(&mut rng));
     }
-    let after: BTreeSet<_> = fixture.all(queue, &filter).iter().map(describe_entry).collect();
+    let after: BTreeSet<_> = fixture.all_pages(queue, &filter).iter().map(describe_entry).collect();
     let unchanged: Vec<_> = before.intersection(&after).collect();
     let times = |row| seen.get(row).copied().unwrap_or_default();
     let missed = unchanged.iter().filter(|row| times(**row) == 0).count();
@@ -264,7 +222,7 @@ fn log_search_misses_no_run_and_returns_unchanged_lines_once() {
         println!("seed {seed}: replay it with RAFTSMAN_SEED={seed}");
         for order in [Order::Oldest, Order::Newest] {
             let mut rng = Rng(seed);
-            let mut fixture = ListingFixture::new();
+            let mut fixture = Fixture::for_listings();
             fixture.populate(&mut rng);
             let before = fixture.whole_log(order);
             let mut seen = Vec::new();
@@ -301,7 +259,7 @@ fn log_search_misses_no_run_and_returns_unchanged_lines_once() {
 fn log_search_returns_the_same_lines_in_both_orders() {
     for seed in seeds() {
         let mut rng = Rng(seed);
-        let mut fixture = ListingFixture::new();
+        let mut fixture = Fixture::for_listings();
         fixture.populate(&mut rng);
         let (oldest, newest) = (fixture.whole_log(Order::Oldest), fixture.whole_log(Order::Newest));
         let set = |lines: &[LogLine]| -> BTreeSet<String> {
@@ -327,14 +285,14 @@ fn labels(entries: &[ListEntry]) -> Vec<String> {
 
 #[test]
 fn each_queue_has_its_order_and_its_rows() {
-    let mut fixture = ListingFixture::new();
+    let mut fixture = Fixture::for_listings();
     fixture.play("online w1 trade 9");
     fixture.play("submit low trade priority=200 , high trade priority=1 kind=b , mid trade , other stock");
     fixture.play(
         "submit soon trade at=5000 , later trade at=9000 , cron trade cron , rep trade every=1000 first=7000",
     );
     let filter = JobFilter::default();
-    let list = |fixture: &ListingFixture, queue| labels(&fixture.all(queue, &filter));
+    let list = |fixture: &Fixture, queue| labels(&fixture.all_pages(queue, &filter));
     assert_eq!(list(&fixture, Queue::Ready), ["other 2.3/0", "high 2.1/0", "mid 2.2/0", "low 2.0/0"]);
     assert_eq!(list(&fixture, Queue::Waiting), ["soon 3.0/0", "rep 3.3", "later 3.1/0"]);
     assert_eq!(list(&fixture, Queue::Cron), ["cron 3.2"]);
@@ -343,9 +301,9 @@ fn each_queue_has_its_order_and_its_rows() {
     fixture.play("dispatch w1 3");
     assert_eq!(list(&fixture, Queue::Executing), ["high 2.1/0", "mid 2.2/0", "low 2.0/0"]);
     assert_eq!(list(&fixture, Queue::Ready), ["other 2.3/0"]);
-    fixture.at = 2_000;
+    fixture.now = Timestamp::from_millis(2_000);
     fixture.play("complete 4.1 success");
-    fixture.at = 3_000;
+    fixture.now = Timestamp::from_millis(3_000);
     fixture.play("complete 4.0 exception , 4.2 failed");
     assert_eq!(list(&fixture, Queue::Finished), ["high 2.1/0", "low 2.0/0", "mid 2.2/0"]);
     assert_eq!(list(&fixture, Queue::Dead), ["high 2.1/0"]);
@@ -353,11 +311,11 @@ fn each_queue_has_its_order_and_its_rows() {
 
 #[test]
 fn filters_narrow_a_list_down() {
-    let mut fixture = ListingFixture::new();
+    let mut fixture = Fixture::for_listings();
     fixture.play("online w1 trade 9");
     fixture
         .play("submit ship-1 trade priority=1 , ship-2 trade kind=b , bill-1 stock , bill-2 trade at=5000");
-    fixture.at = 2_000;
+    fixture.now = Timestamp::from_millis(2_000);
     fixture.play("dispatch w1 9");
     let name = |text: &str| Some(NodeGroup::new(text).unwrap());
     let at = |from, to| TimeRange {
@@ -399,37 +357,37 @@ fn filters_narrow_a_list_down() {
         (Queue::Jobs, JobFilter { ended: at(0, 9_000), ..any() }, &[]),
     ];
     for (queue, filter, expected) in cases {
-        assert_eq!(labels(&fixture.all(queue, &filter)), expected, "{queue:?} {filter:?}");
+        assert_eq!(labels(&fixture.all_pages(queue, &filter)), expected, "{queue:?} {filter:?}");
     }
-    fixture.at = 3_000;
+    fixture.now = Timestamp::from_millis(3_000);
     fixture.play("complete 3.0 success , 3.1 exception");
     let dead = JobFilter { states: vec![JobState::Ended(FinalState::Dead)], ..any() };
-    assert_eq!(labels(&fixture.all(Queue::Finished, &dead)), ["ship-2 2.1/0"]);
+    assert_eq!(labels(&fixture.all_pages(Queue::Finished, &dead)), ["ship-2 2.1/0"]);
     let ended = JobFilter { ended: at(3_000, 3_001), ..any() };
-    assert_eq!(labels(&fixture.all(Queue::Finished, &ended)), ["ship-2 2.1/0", "ship-1 2.0/0"]);
-    assert_eq!(labels(&fixture.all(Queue::Jobs, &ended)), ["ship-1 2.0/0", "ship-2 2.1/0"]);
+    assert_eq!(labels(&fixture.all_pages(Queue::Finished, &ended)), ["ship-2 2.1/0", "ship-1 2.0/0"]);
+    assert_eq!(labels(&fixture.all_pages(Queue::Jobs, &ended)), ["ship-1 2.0/0", "ship-2 2.1/0"]);
 }
 
 #[test]
 fn run_waiting_for_a_retry_is_found_by_its_last_tasktracker() {
-    let mut fixture = ListingFixture::new();
+    let mut fixture = Fixture::for_listings();
     fixture.play("online w1 trade 9");
     fixture.play("submit again trade retries=3");
     fixture.play("dispatch w1 1");
     fixture.play("complete 3.0 exception");
     let of_w1 = JobFilter { tracker: Some(Identity::new("w1").unwrap()), ..JobFilter::default() };
     for _ in 0..2 {
-        assert_eq!(labels(&fixture.all(Queue::Waiting, &of_w1)), ["again 2.0/0"]);
-        assert_eq!(labels(&fixture.all(Queue::Jobs, &of_w1)), ["again 2.0/0"]);
+        assert_eq!(labels(&fixture.all_pages(Queue::Waiting, &of_w1)), ["again 2.0/0"]);
+        assert_eq!(labels(&fixture.all_pages(Queue::Jobs, &of_w1)), ["again 2.0/0"]);
         fixture.flush();
     }
 }
 
 #[test]
 fn the_history_of_nodes_is_listed_by_group_identity_event_and_time() {
-    let mut fixture = ListingFixture::new();
+    let mut fixture = Fixture::for_listings();
     for n in 0..5 {
-        fixture.at = 1_000 * (n + 1);
+        fixture.now = Timestamp::from_millis(1_000 * (n + 1));
         fixture.play(&format!("online w1 trade 4 start={n}"));
         fixture.play(&format!("online w2 stock 4 start={n}"));
     }
@@ -464,7 +422,7 @@ fn the_history_of_nodes_is_listed_by_group_identity_event_and_time() {
 }
 
 /// Reads the feed one line at a time, which tests resuming in the middle of a log entry.
-fn read_feed(fixture: &ListingFixture, cursor: &mut Cursor) -> String {
+fn read_feed(fixture: &Fixture, cursor: &mut Cursor) -> String {
     let mut lines = String::new();
     loop {
         let batch = fixture.machine.feed().read(*cursor, fixture.machine.applied_index(), 1);
@@ -479,7 +437,7 @@ fn read_feed(fixture: &ListingFixture, cursor: &mut Cursor) -> String {
 
 #[test]
 fn feed_reports_the_end_of_each_execution_in_a_batch() {
-    let mut fixture = ListingFixture::new();
+    let mut fixture = Fixture::for_listings();
     fixture.play("online w1 trade 9");
     fixture.play("submit a trade , b trade , c trade + dispatch w1 3");
     let mut cursor = fixture.machine.feed().from_now(fixture.machine.applied_index());
@@ -497,7 +455,7 @@ fn feed_reports_the_end_of_each_execution_in_a_batch() {
 
 #[test]
 fn feed_delivers_each_line_once_in_order_and_reports_gaps() {
-    let mut fixture = ListingFixture::new();
+    let mut fixture = Fixture::for_listings();
     fixture.play("online w1 trade 9");
     let mut cursor = fixture.machine.feed().from_now(fixture.machine.applied_index());
     fixture.play("submit a trade retries=1 delay=5 + dispatch w1 1");
@@ -531,7 +489,7 @@ fn feed_delivers_each_line_once_in_order_and_reports_gaps() {
 
 #[test]
 fn group_log_is_complete_despite_interleaved_lines_of_other_groups() {
-    let mut fixture = ListingFixture::new();
+    let mut fixture = Fixture::for_listings();
     fixture.play("online w1 trade 9");
     fixture.play("online w2 stock 9");
     fixture.play("submit a trade , b stock , c trade");

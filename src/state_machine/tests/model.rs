@@ -441,7 +441,7 @@ impl Model {
             Command::SetAlarms(set) => {
                 for one in &set.changes {
                     let id = AlarmId(Position::new(self.index, self.ordinal));
-                    self.ordinal += u32::from(self.alarms.change(self.now, id, one));
+                    self.ordinal += u32::from(self.alarms.change(self.level, self.now, id, one));
                 }
                 Reply::Done
             }
@@ -450,7 +450,7 @@ impl Model {
                 Reply::Done
             }
             Command::SilenceAlarm(silence) => {
-                self.alarms.silence(self.now, silence);
+                self.alarms.silence(self.level, self.now, silence);
                 Reply::Done
             }
             Command::SetToken(set) => Reply::Changed(match set {

@@ -3,13 +3,12 @@
 //! `docs/guides/jobs.md` has a summary for users, which is checked here too.
 
 use std::fmt::Write as _;
-use std::sync::Arc;
 
 use raftsman_domain::JobId;
 
-use super::script::{self, Names};
+use crate::JobState;
+use crate::fixture::Fixture;
 use crate::schema::reply::{CancelReply, OperationReply, Rejection, Reply, SubmitReply, UpdateReply};
-use crate::{EmptyBaseStore, JobState, StateMachine};
 
 /// The name of a state, and the script lines that put job `trade/t` into it. The job's id is 3.0 if the job
 /// exists.
@@ -93,33 +92,15 @@ const DOCUMENTED_OPERATIONS: &[(&str, &str)] = &[
     ("delete", "delete"),
 ];
 
-struct Harness {
-    machine: StateMachine,
-    names: Names,
-}
-
-impl Harness {
-    fn in_state(state: &State) -> Harness {
-        let mut harness = Harness {
-            machine: StateMachine::open(Arc::new(EmptyBaseStore)).unwrap(),
-            names: Names::default(),
-        };
-        harness.names.sessions.insert("w1".into(), "1.0".parse().unwrap());
-        ONLINE.iter().for_each(|line| drop(harness.play(line)));
-        state.1.iter().for_each(|line| drop(harness.play(&format!("at 1000 {line}"))));
-        harness
-    }
-
-    fn play(&mut self, line: &str) -> Reply {
-        let entry = script::entry(line, &self.names, self.machine.tables().meta().limits);
-        let applied = self.machine.apply(self.machine.applied_index() + 1, &entry).unwrap();
-        let violations = self.machine.check().unwrap();
-        assert!(violations.is_empty(), "{line}: {violations:?}");
-        applied.replies.into_iter().next().unwrap()
+impl Fixture {
+    fn in_state(state: &State) -> Fixture {
+        let mut it = Fixture::new().checked_at_the_end();
+        ONLINE.iter().chain(state.1).for_each(|line| drop(it.play(line)));
+        it
     }
 
     /// Returns the state of the job that holds the task key, or held it last.
-    fn state(&self) -> String {
+    fn job_state(&self) -> String {
         let tables = self.machine.tables();
         let job: Option<JobId> = tables.find_job(&"trade".parse().unwrap(), &"t".parse().unwrap()).unwrap();
         match job.and_then(|job| tables.job_view(job).unwrap()) {
@@ -194,10 +175,10 @@ fn write_table(page: &mut String, states: &[State]) {
     for state in states {
         write!(page, "| {} |", state.0).unwrap();
         for (_, operation) in OPERATIONS {
-            let mut harness = Harness::in_state(state);
-            let before = harness.state();
-            let result = result_name(&harness.play(&format!("at 1000 {operation}")));
-            match harness.state() {
+            let mut it = Fixture::in_state(state);
+            let before = it.job_state();
+            let result = result_name(&it.play(operation).replies[0]);
+            match it.job_state() {
                 after if after == before => write!(page, " {result} |").unwrap(),
                 after => write!(page, " {result}: {after} |").unwrap(),
             }
@@ -210,7 +191,7 @@ fn write_table(page: &mut String, states: &[State]) {
 fn result_in_state(states: &[State], state: &str, operation: &str) -> &'static str {
     let state = states.iter().find(|one| one.0 == state).expect("the state name is listed");
     let (_, line) = OPERATIONS.iter().find(|one| one.0 == operation).expect("the operation name is listed");
-    result_name(&Harness::in_state(state).play(&format!("at 1000 {line}")))
+    result_name(&Fixture::in_state(state).play(line).replies[0])
 }
 
 /// Formats a cell of the documented table. It has a single result if both job types agree, or if the periodic

@@ -5,86 +5,59 @@ mod batches;
 mod job_details;
 mod trees;
 
-use std::ops::Bound;
-use std::sync::Arc;
+use raftsman_domain::{ExecutionId, RunId, Timestamp};
 
-use raftsman_domain::{ExecutionId, JobId, RunId, Timestamp};
-
-use super::memory_base::MemoryBase;
 use super::random::Rng;
-use super::script::{self, Names};
+use crate::fixture::Fixture;
 use crate::schema::command::Purge;
+use crate::schema::level::{NEWEST, PURGE};
 use crate::schema::limits::EXPIRE_MAX;
-use crate::schema::row::Row;
-use crate::{Command, Effect, Key, LogEntry, Reply, StateMachine};
+use crate::{Command, Effect, Key, LogEntry, Reply};
 
 const JOBS: usize = 300;
 const RETAINED: usize = 50;
 
-struct Replica {
-    machine: StateMachine,
-    base: Arc<MemoryBase>,
-}
-
-impl Replica {
-    fn new() -> Replica {
-        let base = Arc::new(MemoryBase::default());
-        Replica { machine: StateMachine::open(Arc::clone(&base) as _).unwrap(), base }
-    }
-
-    fn apply(&mut self, entry: &LogEntry) -> Vec<Effect> {
-        self.machine.apply(self.machine.applied_index() + 1, entry).unwrap().effects
-    }
-
-    fn flush(&mut self) {
-        if let Some(buffer) = self.machine.seal() {
-            self.base.write(&buffer);
-            self.machine.flushed(&buffer);
-        }
-    }
-
-    fn rows(&self) -> Vec<(Key, Row)> {
-        let violations: Vec<String> = self.machine.check().unwrap().iter().map(ToString::to_string).collect();
-        assert!(violations.is_empty(), "{violations:#?}");
-        let rows = self.machine.tables().scan(Bound::Included(&Key::Job(JobId::default())), &Key::end());
-        rows.map(Result::unwrap).collect()
-    }
-}
-
 struct Cluster {
     /// Still has all changes since the search in its write buffers.
-    leader: Replica,
+    leader: Fixture,
     /// Flushes after every entry, so it must verify the plan by reading the rows.
-    verifier: Replica,
+    verifier: Fixture,
     /// Applies `Expire` where the others apply `Purge`.
-    baseline: Replica,
-    names: Names,
+    baseline: Fixture,
 }
 
 impl Cluster {
-    /// Creates more dead jobs than the limit retains, and flushes them. Job 4.N has the task id `task(N)` and
-    /// the execution 5.N.
+    /// The first entry only sets the time, so the next one has the index 2.
+    fn at_level(level: u32) -> Cluster {
+        let [leader, verifier, baseline] = [(); 3].map(|()| Fixture::at_level(level).checked_at_the_end());
+        let mut cluster = Cluster { leader, verifier, baseline };
+        cluster.play("at 1 tick");
+        cluster
+    }
+
     fn with_old_jobs(task: impl Fn(usize) -> String) -> Cluster {
-        let (leader, verifier, baseline) = (Replica::new(), Replica::new(), Replica::new());
-        let mut cluster = Cluster { leader, verifier, baseline, names: Names::default() };
-        cluster.play("level 6");
+        Cluster::with_old_jobs_at(NEWEST, task)
+    }
+
+    /// Creates more finished jobs than the limit retains, and flushes them. Job 4.N has the task id `task(N)` and
+    /// the execution 5.N.
+    fn with_old_jobs_at(level: u32, task: impl Fn(usize) -> String) -> Cluster {
+        let mut cluster = Cluster::at_level(level);
         cluster.play(&format!("limits runs={RETAINED}"));
         cluster.play(&format!("online w1 trade {JOBS}"));
-        cluster.names.sessions.insert("w1".into(), "3.0".parse().unwrap());
-        let jobs: Vec<String> = (0..JOBS).map(|n| format!("{} trade retries=0", task(n))).collect();
+        let jobs: Vec<String> = (0..JOBS).map(|n| format!("{} trade", task(n))).collect();
         cluster.play(&format!("submit {}", jobs.join(" , ")));
         cluster.play(&format!("dispatch w1 {JOBS}"));
-        let ends: Vec<String> = (0..JOBS).map(|n| format!("complete 5.{n} exception")).collect();
+        let ends: Vec<String> = (0..JOBS).map(|n| format!("complete 5.{n} success")).collect();
         ends.chunks(7).for_each(|ends| cluster.play(&ends.join(" + ")));
         cluster.leader.flush();
         cluster
     }
 
     fn play(&mut self, line: &str) {
-        let entry =
-            script::entry(&format!("at 1 {line}"), &self.names, self.leader.machine.tables().meta().limits);
+        let entry = self.leader.parse(line);
         for replica in [&mut self.leader, &mut self.verifier, &mut self.baseline] {
-            replica.apply(&entry);
+            replica.apply(entry.clone());
         }
         self.verifier.flush();
     }
@@ -98,19 +71,22 @@ impl Cluster {
 
     /// Applies the plan on all replicas. Returns whether the plan was used.
     fn apply_plan(&mut self, plan: Purge) -> bool {
-        let entry = |command| LogEntry { at: Timestamp::from_millis(1), commands: vec![command] };
-        let purge = entry(Command::Purge(plan));
-        let effects = self.leader.apply(&purge);
-        assert_eq!(self.verifier.apply(&purge), effects);
+        let purge = LogEntry { at: self.leader.now, commands: vec![Command::Purge(plan)] };
+        let effects = self.leader.apply(purge.clone()).effects;
+        assert_eq!(self.verifier.apply(purge.clone()).effects, effects);
         assert_eq!(self.verifier.machine.digest(), self.leader.machine.digest());
-        self.baseline.apply(&entry(Command::Expire));
+        self.baseline.run(Command::Expire);
         !effects.contains(&Effect::PurgeHintUnusable)
     }
 
     fn assert_matches_baseline(&mut self, context: &str) {
         self.play("expire");
-        assert!(self.leader.rows() == self.baseline.rows(), "{context}");
-        assert!(self.verifier.rows() == self.baseline.rows(), "{context}");
+        // A planned purge leaves the retention records of purged log lines, which expire by their age.
+        let rows = |it: &Fixture| {
+            Vec::from_iter(it.rows().into_iter().filter(|(key, _)| !matches!(key, Key::LogAge(..))))
+        };
+        let expected = rows(&self.baseline);
+        assert!(rows(&self.leader) == expected && rows(&self.verifier) == expected, "{context}");
     }
 }
 
@@ -160,14 +136,14 @@ fn ascending_task_ids_form_one_range_per_client() {
 
 /// Commands that are applied after the search, and whether the plan remains usable if task ids ascend.
 const INTERVENING_COMMANDS: [(&str, bool); 9] = [
-    ("retry 4.100", false),
+    ("retry 4.100/0", false),
     ("delete 4.100", false),
     ("delete 4.100 + expire", false),
     ("complete 9.9 success of=4.100/0", false),
     ("submit t100 trade", false),
     ("submit t100a trade", false),
     ("limits runs=51", false),
-    ("retry 4.290", true),
+    ("retry 4.290/0", true),
     ("submit t290 trade", true),
 ];
 
@@ -241,7 +217,7 @@ fn unusable_plan_purges_no_more_log_lines_than_expire() {
 fn flush_during_a_search_invalidates_it() {
     let mut cluster = Cluster::with_old_jobs(ascending);
     let read = cluster.leader.machine.tables().expired_runs().unwrap().read().unwrap().unwrap();
-    cluster.play("retry 4.100");
+    cluster.play("retry 4.100/0");
     assert!(!read.is_stale(cluster.leader.machine.tables()));
     cluster.leader.flush();
     assert!(read.is_stale(cluster.leader.machine.tables()));
@@ -259,15 +235,13 @@ struct Workload {
 
 impl Workload {
     fn play(&mut self, line: &str) {
-        let limits = self.cluster.leader.machine.tables().meta().limits;
-        self.apply(&script::entry(&format!("at 1 {line}"), &self.cluster.names, limits));
+        self.apply(&self.cluster.leader.parse(line));
     }
 
     fn apply(&mut self, entry: &LogEntry) -> Vec<Effect> {
         let Cluster { leader, verifier, .. } = &mut self.cluster;
-        let index = leader.machine.applied_index() + 1;
-        let applied = leader.machine.apply(index, entry).unwrap();
-        assert_eq!(verifier.machine.apply(index, entry).unwrap(), applied);
+        let applied = leader.apply(entry.clone());
+        assert_eq!(verifier.apply(entry.clone()), applied);
         assert_eq!(verifier.machine.digest(), leader.machine.digest(), "after {entry:?}");
         verifier.flush();
         if self.rng.one_in(12) {
@@ -284,7 +258,7 @@ impl Workload {
     fn step(&mut self) {
         let old = self.ended.len().saturating_sub(self.rng.below(2 * RETAINED as u64) as usize + 1);
         let line = match (self.rng.below(24), self.ended.get(old)) {
-            (0, Some(run)) => format!("retry {}", run.job),
+            (0, Some(run)) => format!("retry {run}"),
             (1, Some(run)) if self.rng.one_in(3) => format!("delete {}", run.job),
             (2, Some(run)) => format!("complete 1.1 success of={run}"),
             (3..=12, _) if !self.running.is_empty() => {
@@ -302,7 +276,7 @@ impl Workload {
     fn end(&mut self) -> String {
         let (execution, run) = self.running.remove(self.rng.below(self.running.len().min(4) as u64) as usize);
         self.ended.push(run);
-        format!("{execution} exception")
+        format!("{execution} success")
     }
 
     fn job(&mut self) -> String {
@@ -317,13 +291,11 @@ impl Workload {
 #[ignore = "slow"]
 fn trusting_and_verifying_replicas_purge_the_same_rows() {
     let (mut used, mut discarded) = (0, 0);
-    for seed in 0..4 {
-        let cluster = Cluster::with_old_jobs(ascending);
+    for (seed, level) in (0..).zip([NEWEST, NEWEST, NEWEST, PURGE]) {
+        let cluster = Cluster::with_old_jobs_at(level, ascending);
         let mut workload =
             Workload { cluster, rng: Rng(seed), submitted: 0, running: Vec::new(), ended: Vec::new() };
         workload.play("online w2 stock 100");
-        let session = format!("{}.0", workload.cluster.leader.machine.applied_index());
-        workload.cluster.names.sessions.insert("w2".into(), session.parse().unwrap());
         for round in 0..80 {
             let some_steps =
                 |workload: &mut Workload, most| (0..workload.rng.below(most)).for_each(|_| workload.step());
@@ -341,6 +313,7 @@ fn trusting_and_verifying_replicas_purge_the_same_rows() {
             let effects = workload.apply(&LogEntry { at: Timestamp::from_millis(1), commands });
             *(if effects.contains(&Effect::PurgeHintUnusable) { &mut discarded } else { &mut used }) += count;
             if round % 4 == 3 {
+                workload.cluster.leader.check();
                 assert!(
                     workload.cluster.leader.rows() == workload.cluster.verifier.rows(),
                     "seed {seed}, round {round}"

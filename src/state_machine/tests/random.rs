@@ -21,19 +21,20 @@ use std::sync::Arc;
 use raftsman_domain::{ExecutionId, NodeGroup, RunId, Timestamp};
 
 use self::views::{differing_lines, rows, view_of_machine, view_of_model};
-use super::counters;
 use super::formats::released;
-use super::memory_base::MemoryBase;
 use super::model::Model;
+use super::{counters, restore};
+use crate::fixture::{Fixture, MemoryBase};
 use crate::retention::purge_search::{ExpiredRuns, PurgeCandidates};
 use crate::schema::command::{Command, LogEntry, Purge, RaiseLevel};
-use crate::schema::level::{EXTENSIONS, FIRST, JOB_SETS, PURGE};
+use crate::schema::level::{CHECKPOINTS, EXTENSIONS, FIRST, HISTORY_BYTES, JOB_SETS, NEWEST, PURGE};
 use crate::schema::reply::Reply;
-use crate::{Effect, EmptyBaseStore, StateMachine, WriteBuffer};
+use crate::{Effect, StateMachine, WriteBuffer};
 
 const SEEDS: u64 = 32;
 /// The seeds from this one on reach all rare cases, whereas the lowest seeds do not.
 const SEED_FIRST: u64 = 33;
+const RELEASED_LEVELS: [u32; 4] = [FIRST, PURGE, HISTORY_BYTES, CHECKPOINTS];
 const STEPS: usize = 550;
 /// The number of `Expire` commands per entry. The model has no work limit, so the state machine needs several
 /// to keep up.
@@ -109,17 +110,54 @@ const REQUIRED_CASES: &[(&str, u64)] = &[
 #[test]
 #[ignore = "slow"]
 fn machine_model_and_disk_agree_on_random_commands() {
-    run_seeds(|seed| if seed.is_multiple_of(2) { PURGE } else { FIRST }, REQUIRED_CASES);
+    run_seeds(|_| Setup::newest(Mix::Basic), REQUIRED_CASES);
+}
+
+/// Half of the seeds are upgraded to the newest level halfway.
+#[test]
+#[ignore = "slow"]
+fn machine_model_and_disk_agree_at_released_levels_and_across_upgrades() {
+    let setup = |seed: u64| {
+        let level = RELEASED_LEVELS[(seed / 2) as usize % RELEASED_LEVELS.len()];
+        let final_level = if seed.is_multiple_of(2) { NEWEST } else { level };
+        // The model does not know how resolved runs and applied definitions of the older levels are recognized.
+        let mix = if level < final_level && level < CHECKPOINTS { Mix::Basic } else { Mix::ScheduleSets };
+        Setup { level, final_level, mix }
+    };
+    run_seeds(setup, &[("range deletes", 20), ("purge plan used", 5)]);
 }
 
 /// A sample of the slow tests for the quick suite.
 #[test]
 fn machine_model_and_disk_agree_on_one_seed() {
-    run_seed(SEED_FIRST, crate::schema::level::JOB_SETS);
+    run_seed(SEED_FIRST, Setup::newest(Mix::ScheduleSets));
 }
 
-/// Runs each seed at its feature level, and checks that the required rare cases were reached.
-fn run_seeds(level_of: fn(u64) -> u32, required: &[(&str, u64)]) {
+#[derive(Clone, Copy)]
+struct Setup {
+    level: u32,
+    /// The feature level of the second half of the steps.
+    final_level: u32,
+    mix: Mix,
+}
+
+impl Setup {
+    fn newest(mix: Mix) -> Setup {
+        Setup { level: NEWEST, final_level: NEWEST, mix }
+    }
+}
+
+/// The commands to generate, as far as the feature level allows them. Each mix includes those before it.
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+enum Mix {
+    Basic,
+    Retries,
+    JobSets,
+    ScheduleSets,
+}
+
+/// Runs the seeds, and checks that the required rare cases were reached.
+fn run_seeds(setup_of: fn(u64) -> Setup, required: &[(&str, u64)]) {
     let number = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     let seeds = match number("RAFTSMAN_SEED") {
         Some(seed) => seed..=seed,
@@ -129,9 +167,9 @@ fn run_seeds(level_of: fn(u64) -> u32, required: &[(&str, u64)]) {
     let mut coverage = BTreeMap::<&str, u64>::new();
     for seed in seeds {
         println!("seed {seed}: replay it with RAFTSMAN_SEED={seed}");
-        let simulation = run_seed(seed, level_of(seed));
+        let simulation = run_seed(seed, setup_of(seed));
         if let Some(to) = std::env::var_os("RAFTSMAN_RECORD") {
-            std::fs::write(to, released::record(&simulation.log)).unwrap();
+            std::fs::write(to, released::record(&simulation.memory.log)).unwrap();
         }
         simulation
             .model
@@ -150,11 +188,12 @@ fn run_seeds(level_of: fn(u64) -> u32, required: &[(&str, u64)]) {
     );
 }
 
-fn run_seed(seed: u64, level: u32) -> Simulation {
-    let mut simulation = Simulation::new(seed, level);
+fn run_seed(seed: u64, setup: Setup) -> Simulation {
+    let mut simulation = Simulation::new(seed, setup);
     (0..STEPS).for_each(|_| simulation.step());
     simulation.compare();
     simulation.compare_with_first_level();
+    restore::check(&mut simulation.memory, "random commands");
     simulation
 }
 
@@ -181,14 +220,15 @@ impl Rng {
         if from.is_empty() { None } else { Some(from[self.below(from.len() as u64) as usize].clone()) }
     }
 
-    fn choose<T: Copy>(&mut self, from: &[T]) -> T {
+    pub(super) fn choose<T: Copy>(&mut self, from: &[T]) -> T {
         from[self.below(from.len() as u64) as usize]
     }
 }
 
 struct Simulation {
     rng: Rng,
-    /// The feature level from the first entry on.
+    setup: Setup,
+    /// The current feature level.
     level: u32,
     /// A separate generator, because alarms are independent of all other state.
     alarm_rng: Rng,
@@ -201,10 +241,9 @@ struct Simulation {
     read: Option<PurgeCandidates>,
     purge_plan: Option<Purge>,
     at: u64,
-    memory: StateMachine,
+    memory: Fixture,
     model: Model,
     disk: FlushingReplica,
-    log: Vec<(u64, LogEntry)>,
     /// Every execution that was ever dispatched, with its run.
     executions: Vec<(ExecutionId, RunId)>,
 }
@@ -217,12 +256,13 @@ struct FlushingReplica {
 }
 
 impl Simulation {
-    fn new(seed: u64, level: u32) -> Simulation {
+    fn new(seed: u64, setup: Setup) -> Simulation {
         let base = Arc::new(MemoryBase::default());
         let machine = StateMachine::open(Arc::clone(&base) as _).unwrap();
         Simulation {
             rng: Rng(seed),
-            level,
+            setup,
+            level: FIRST,
             alarm_rng: Rng(!seed),
             dedup_rng: Rng(seed.rotate_left(32)),
             search_rng: Rng(seed.rotate_left(16)),
@@ -230,18 +270,20 @@ impl Simulation {
             read: None,
             purge_plan: None,
             at: 1_000_000,
-            memory: StateMachine::open(Arc::new(EmptyBaseStore)).unwrap(),
+            memory: Fixture::for_replay(),
             model: Model::default(),
             disk: FlushingReplica { machine, base, sealed: VecDeque::new() },
-            log: Vec::new(),
             executions: Vec::new(),
         }
     }
 
     fn step(&mut self) {
         self.advance_time();
-        let is_retry = self.level >= EXTENSIONS && self.rng.one_in(3);
-        let mut commands = if self.level >= JOB_SETS && self.rng.one_in(5) {
+        let previous_level = self.level;
+        self.level =
+            if self.memory.log.len() < STEPS / 2 { self.setup.level } else { self.setup.final_level };
+        let is_retry = self.setup.mix >= Mix::Retries && self.level >= EXTENSIONS && self.rng.one_in(3);
+        let mut commands = if self.setup.mix >= Mix::JobSets && self.level >= JOB_SETS && self.rng.one_in(5) {
             self.job_set_commands()
         } else if is_retry {
             self.retry_commands()
@@ -258,23 +300,22 @@ impl Simulation {
         if let Some(plan) = plan {
             commands.insert(commands.len() - EXPIRES, Command::Purge(plan));
         }
-        if self.log.is_empty() && self.level > FIRST {
+        if self.level > previous_level {
             commands.insert(0, Command::RaiseLevel(RaiseLevel { to: self.level }));
         }
         let entry = LogEntry { at: Timestamp::from_millis(self.at), commands };
-        let index = self.memory.applied_index() + 1 + self.rng.below(2);
-        let applied = self.memory.apply(index, &entry).unwrap();
+        let index = self.memory.machine.applied_index() + 1 + self.rng.below(2);
+        let applied = self.memory.apply_at(index, entry.clone());
         let replies: Vec<Reply> = applied.replies.iter().map(job_sets::without_explanations).collect();
         let expected = self.model.apply(index, &entry);
         assert_eq!(replies, expected, "machine and model, after {index}: {entry:#?}");
         assert_eq!(self.disk.machine.apply(index, &entry).unwrap(), applied, "on disk, after {entry:?}");
-        assert_eq!(self.disk.machine.digest(), self.memory.digest(), "after {entry:?}");
+        assert_eq!(self.disk.machine.digest(), self.memory.machine.digest(), "after {entry:?}");
         for reply in &replies {
             if let Reply::Dispatched(dispatched) = reply {
                 self.executions.extend(dispatched.pushes.iter().map(|push| (push.execution, push.run)));
             }
         }
-        self.log.push((index, entry));
         self.flush_or_crash();
         if has_plan {
             let is_used = !applied.effects.contains(&Effect::PurgeHintUnusable);
@@ -350,27 +391,35 @@ impl Simulation {
         (self.oldest, self.read) = (None, None);
         disk.machine = StateMachine::open(Arc::clone(&disk.base) as _).unwrap();
         let durable = disk.machine.applied_index();
-        let lost: Vec<_> = self.log.iter().filter(|(index, _)| *index > durable).collect();
+        let lost: Vec<_> = self.memory.log.iter().filter(|(index, _)| *index > durable).collect();
         let replayed = lost.len() as u64;
         lost.into_iter().for_each(|(index, entry)| drop(disk.machine.apply(*index, entry).unwrap()));
-        assert_eq!(disk.machine.digest(), self.memory.digest(), "opened at {durable} and replayed");
+        assert_eq!(disk.machine.digest(), self.memory.machine.digest(), "opened at {durable} and replayed");
         self.count_case("opened from disk", 1);
         self.count_case("replayed entries", replayed);
     }
 
-    fn compare(&self) {
-        for machine in [&self.memory, &self.disk.machine] {
-            let violations: Vec<String> = machine.check().unwrap().iter().map(ToString::to_string).collect();
-            assert!(violations.is_empty(), "{violations:#?}, after {:#?}", self.log.last());
-        }
-        assert_eq!(rows(&self.disk.machine), rows(&self.memory));
+    fn compare(&mut self) {
+        self.memory.check();
+        assert_eq!(self.disk.machine.check().unwrap(), [], "on disk, after {:#?}", self.memory.log.last());
+        assert_eq!(rows(&self.disk.machine), self.memory.rows());
         self.compare_members();
-        let (machine, model) = (view_of_machine(&self.memory), view_of_model(&self.model));
+        let (machine, model) = (view_of_machine(&self.memory.machine), view_of_model(&self.model));
         let differ = differing_lines(&machine, &model);
-        assert!(differ.is_empty(), "machine and model differ:\n{differ}after {:#?}", self.log.last());
-        let (counted, shown) = (counters::of_machine(&self.memory), counters::of_model(&self.model));
-        assert_eq!(counted, shown, "the counters differ from the model's runs after {:#?}", self.log.last());
-        assert_eq!(counters::series_of(&self.memory), self.model.series, "after {:#?}", self.log.last());
+        assert!(differ.is_empty(), "machine and model differ:\n{differ}after {:#?}", self.memory.log.last());
+        let (counted, shown) = (counters::of_machine(&self.memory.machine), counters::of_model(&self.model));
+        assert_eq!(
+            counted,
+            shown,
+            "the counters differ from the model's runs after {:#?}",
+            self.memory.log.last()
+        );
+        assert_eq!(
+            counters::series_of(&self.memory.machine),
+            self.model.series,
+            "after {:#?}",
+            self.memory.log.last()
+        );
     }
 
     /// Checks that range deletes leave the same rows as the individual deletes of feature level 1.
@@ -378,15 +427,15 @@ impl Simulation {
         if self.level != PURGE {
             return;
         }
-        let mut first = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
-        for (index, entry) in &self.log {
+        let mut first = Fixture::for_replay();
+        for (index, entry) in &self.memory.log {
             let commands = entry
                 .commands
                 .iter()
                 .filter(|command| !matches!(command, Command::RaiseLevel(_) | Command::Purge(_)));
-            first.apply(*index, &LogEntry { at: entry.at, commands: commands.cloned().collect() }).unwrap();
+            first.apply_at(*index, LogEntry { at: entry.at, commands: commands.cloned().collect() });
         }
-        assert_eq!(rows(&self.memory), rows(&first));
+        assert_eq!(self.memory.rows(), first.rows());
     }
 }
 

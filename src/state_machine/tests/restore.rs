@@ -6,33 +6,21 @@ use std::sync::Arc;
 use bytes::{Buf, Bytes};
 use raftsman_domain::{Millis, Position, Timestamp};
 
-use super::memory_base::MemoryBase;
-use super::scenario_runner;
-use super::scenarios::SCRIPTS;
+use super::scenario_runner::Scenario;
+use crate::fixture::Fixture;
 use crate::schema::audit::{AuditEvent, Note, NoteKind};
 use crate::schema::codec;
+use crate::schema::level::NEWEST;
 use crate::schema::row::Row;
 use crate::{IdFloor, Inventory, InventoryBuilder, Key, LogEntry, MissedPolicy, Restore, StateMachine};
 
 /// The time between the last entry and the restore, in which many runs become due.
 const DOWNTIME: Millis = Millis::from_secs(7);
 
-fn flush_to_new_base(machine: &mut StateMachine) -> Arc<MemoryBase> {
-    let base = Arc::new(MemoryBase::default());
-    if let Some(buffer) = machine.seal() {
-        base.write(&buffer);
-        machine.flushed(&buffer);
-    }
-    base
-}
-
-/// Applies a log to a new state machine, and restores the resulting state.
-fn restored(log: &[(u64, LogEntry)], missed: MissedPolicy) -> (StateMachine, Timestamp) {
-    let mut old = StateMachine::open(Arc::new(MemoryBase::default())).unwrap();
-    for (index, entry) in log {
-        old.apply(*index, entry).unwrap();
-    }
-    let mut machine = StateMachine::open(flush_to_new_base(&mut old)).unwrap();
+/// Restores the current state of the fixture into another state machine.
+fn restored(old: &mut Fixture, missed: MissedPolicy) -> (StateMachine, Timestamp) {
+    old.reopen();
+    let mut machine = StateMachine::open(Arc::clone(&old.base) as _).unwrap();
     let now = machine.now() + DOWNTIME;
     // One scenario ends in the year 9999, for which no ids are left.
     machine.raise_ids(now.min(REFERENCE_TIME).into()).unwrap();
@@ -41,10 +29,10 @@ fn restored(log: &[(u64, LogEntry)], missed: MissedPolicy) -> (StateMachine, Tim
     (machine, now)
 }
 
-pub(super) fn check(log: &[(u64, LogEntry)], name: &str) {
+pub(super) fn check(old: &mut Fixture, name: &str) {
     for missed in [MissedPolicy::Skip, MissedPolicy::RunLate, MissedPolicy::Hold] {
-        let (machine, now) = restored(log, missed);
-        assert_eq!(machine.check().unwrap(), [], "{name}, {missed:?}, after {} entries", log.len());
+        let (machine, now) = restored(old, missed);
+        assert_eq!(machine.check().unwrap(), [], "{name}, {missed:?}, after {} entries", old.log.len());
         let indexes = machine.tables().indexes();
         assert_eq!(indexes.executing(), 0, "{name}");
         if missed != MissedPolicy::RunLate {
@@ -54,45 +42,39 @@ pub(super) fn check(log: &[(u64, LogEntry)], name: &str) {
     }
 }
 
+/// Every scenario and the differential test check the same at the newest level.
 #[test]
 fn restore_keeps_invariants_and_runs_nothing_overdue() {
-    for (name, script) in SCRIPTS {
-        check(&scenario_runner::log_of(script), name);
-    }
     let mut rest = Bytes::from_static(include_bytes!("../testdata/released_1.log"));
-    let mut log = Vec::new();
+    let mut it = Fixture::for_replay();
     while rest.has_remaining() {
         let index = rest.get_u64_le();
         let length = rest.get_u32_le() as usize;
-        log.push((index, codec::decode_entry(rest.split_to(length)).unwrap()));
+        it.apply_at(index, codec::decode_entry(rest.split_to(length)).unwrap());
         rest.advance(8);
-        if log.len() % 25 == 0 {
-            check(&log, "random commands");
+        if it.log.len().is_multiple_of(25) {
+            check(&mut it, "random commands");
         }
     }
-    assert!(log.len() > 200, "the released log has only {} entries", log.len());
+    assert!(it.log.len() > 200, "the released log has only {} entries", it.log.len());
 }
 
 #[test]
 fn restore_leaves_future_runs_unchanged() {
-    let log = scenario_runner::log_of(
-        "at 1 submit t1 trade at=9000000 , t2 trade payload=x at=9000000 , t3 trade at=8000000",
-    );
-    let mut old = StateMachine::open(Arc::new(MemoryBase::default())).unwrap();
-    log.iter().for_each(|(index, entry)| drop(old.apply(*index, entry).unwrap()));
-    let (new, _) = restored(&log, MissedPolicy::Skip);
-    assert_eq!(inventory(&new), inventory(&old));
+    let mut old = Fixture::new();
+    old.play("at 1 submit t1 trade at=9000000 , t2 trade payload=x at=9000000 , t3 trade at=8000000");
+    let (new, _) = restored(&mut old, MissedPolicy::Skip);
+    assert_eq!(inventory(&new), inventory(&old.machine));
     assert_eq!(inventory(&new).queues["trade"].waiting, 3);
 }
 
 #[test]
 fn audit_record_of_a_restore_is_readable_at_the_level_of_the_snapshot() {
-    for (level, kind) in [(3, None), (11, Some(NoteKind::NodeAdded)), (12, Some(NoteKind::SnapshotRestored))]
+    for (level, kind) in
+        [(3, None), (11, Some(NoteKind::NodeAdded)), (NEWEST, Some(NoteKind::SnapshotRestored))]
     {
-        let (mut machine, now) = restored(
-            &scenario_runner::log_of(&format!("at 1 level {level} + submit t1 trade")),
-            MissedPolicy::Skip,
-        );
+        let (mut machine, now) =
+            restored(&mut Scenario::at_level(level, "at 1 submit t1 trade").fixture, MissedPolicy::Skip);
         let note = |kind| Note { kind, node: "n1".into(), detail: "restored".into() };
         machine.record_origin(now, note(NoteKind::SnapshotRestored)).unwrap();
         assert_eq!(machine.check().unwrap(), []);
@@ -105,7 +87,7 @@ fn audit_record_of_a_restore_is_readable_at_the_level_of_the_snapshot() {
 #[test]
 fn occurrences_that_a_restore_skipped_differ_from_those_of_a_suspension() {
     let script = "at 1000 submit r trade every=1000 count=99\nat 1500 suspend trade/r\nat 4500 resume trade/r\nat 5000 tick";
-    let (machine, _) = restored(&scenario_runner::log_of(script), MissedPolicy::Skip);
+    let (machine, _) = restored(&mut Scenario::at_level(NEWEST, script).fixture, MissedPolicy::Skip);
     let (tables, mut by_restore) = (machine.tables(), Vec::new());
     for row in tables.scan(Bound::Excluded(&Key::Meta), &Key::end()) {
         if let (Key::History(run), Row::History(row)) = row.unwrap() {
@@ -124,9 +106,10 @@ fn after(seconds: u64) -> Timestamp {
 
 /// Returns the state of a cluster that applied entry `index` at time `at`.
 fn snapshot_at(index: u64, at: Timestamp) -> StateMachine {
-    let mut machine = StateMachine::open(Arc::new(MemoryBase::default())).unwrap();
-    machine.apply(index, &LogEntry { at, commands: Vec::new() }).unwrap();
-    machine
+    let mut it = Fixture::new();
+    it.apply_at(index, LogEntry { at, commands: Vec::new() });
+    it.reopen();
+    StateMachine::open(Arc::clone(&it.base) as _).unwrap()
 }
 
 #[test]

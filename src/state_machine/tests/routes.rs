@@ -6,56 +6,32 @@ use std::sync::Arc;
 use bytes::Bytes;
 use raftsman_domain::workflow::{SHARD_INDEX_PARAM, SHARD_TOTAL_PARAM};
 use raftsman_domain::{
-    Action, Children, FanOut, Identity, JobSpec, Kind, Labels, Millis, NodeGroup, Outcome, Route, RunId,
-    SessionId, TaskId, Timestamp,
+    Action, Children, FanOut, Identity, JobSpec, Kind, Labels, Millis, Outcome, Route, RunId, TaskId,
 };
 
+use crate::fixture::Fixture;
 use crate::schema::command::{
-    Complete, Completion, DeleteGroup, Dispatch, Drain, OfflineReason, RaiseLevel, RequestKey, Submit,
-    TrackerOffline, TrackerOnline, TrackerOnlineWith,
+    Complete, Completion, DeleteGroup, Dispatch, Drain, OfflineReason, RequestKey, Submit, TrackerOffline,
+    TrackerOnline, TrackerOnlineWith,
 };
-use crate::schema::level::WORKFLOWS;
 use crate::schema::reply::{Push, SubmitReply};
 use crate::schema::row::{FinalState, HistoryRow, Row};
-use crate::{Command, EmptyBaseStore, Indexes, Key, LogEntry, Reply, StateMachine};
+use crate::tests::helpers::group;
+use crate::{Command, Indexes, Key, Reply};
 
 const MINUTE: Millis = Millis::from_secs(60);
 
-struct Fixture {
-    machine: StateMachine,
-    now: Timestamp,
-    sessions: BTreeMap<String, SessionId>,
-    starts: u64,
-}
-
 impl Fixture {
-    fn new() -> Fixture {
-        let machine = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
-        let mut it =
-            Fixture { machine, now: Timestamp::from_millis(1_000_000), sessions: BTreeMap::new(), starts: 0 };
-        it.run(Command::RaiseLevel(RaiseLevel { to: WORKFLOWS }));
-        it
-    }
-
-    fn run(&mut self, command: Command) -> Reply {
-        let entry = LogEntry { at: self.now, commands: vec![command] };
-        let mut applied = self.machine.apply(self.machine.applied_index() + 1, &entry).unwrap();
-        let violations = self.machine.check().unwrap();
-        assert!(violations.is_empty(), "after {entry:?}: {violations:?}");
-        applied.replies.pop().unwrap()
-    }
-
     fn indexes(&self) -> &Indexes {
         self.machine.tables().indexes()
     }
 
     /// Starts a new process with this identity.
-    fn start(&mut self, name: &str, labels: Labels) {
-        self.starts += 1;
+    fn start_tracker(&mut self, name: &str, labels: Labels) {
         let online = TrackerOnline {
             node_group: group(),
             identity: identity(name),
-            incarnation: self.starts,
+            incarnation: self.machine.applied_index(),
             capacity: 256,
             kinds: Vec::new(),
             held_executions: Vec::new(),
@@ -65,17 +41,16 @@ impl Fixture {
         } else {
             Command::TrackerOnlineWith(TrackerOnlineWith { online, labels })
         });
-        let Reply::Online(session) = reply else { panic!("{reply:?}") };
-        self.sessions.insert(name.to_owned(), session);
+        assert!(matches!(reply, Reply::Online(_)), "{reply:?}");
     }
 
-    fn stop(&mut self, name: &str) {
-        let session = self.sessions.remove(name).unwrap();
+    fn stop_tracker(&mut self, name: &str) {
+        let session = self.names.sessions.remove(name).unwrap();
         self.run(Command::TrackerOffline(TrackerOffline { session, reason: OfflineReason::Silent }));
     }
 
     /// Returns the run of the first job.
-    fn submit(&mut self, specs: impl IntoIterator<Item = JobSpec>) -> RunId {
+    fn submit_batch(&mut self, specs: impl IntoIterator<Item = JobSpec>) -> RunId {
         let jobs = specs.into_iter().map(Arc::new).collect();
         let reply =
             self.run(Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() }));
@@ -84,13 +59,13 @@ impl Fixture {
         RunId { job, number: 0 }
     }
 
-    fn dispatch(&mut self, name: &str, runs_max: u32) -> Vec<Push> {
-        let reply = self.run(Command::Dispatch(Dispatch { session: self.sessions[name], runs_max }));
+    fn dispatch_to(&mut self, name: &str, runs_max: u32) -> Vec<Push> {
+        let reply = self.run(Command::Dispatch(Dispatch { session: self.names.sessions[name], runs_max }));
         let Reply::Dispatched(dispatched) = reply else { panic!("{reply:?}") };
         dispatched.pushes
     }
 
-    fn succeed(&mut self, pushes: &[Push]) {
+    fn succeed_all(&mut self, pushes: &[Push]) {
         let outcome = Outcome {
             action: Action::ExecuteSuccess,
             result: Bytes::new(),
@@ -108,8 +83,8 @@ impl Fixture {
 
     /// Executes everything that the TaskTracker may take.
     fn work(&mut self, name: &str) -> Vec<Push> {
-        let pushes = self.dispatch(name, 256);
-        self.succeed(&pushes);
+        let pushes = self.dispatch_to(name, 256);
+        self.succeed_all(&pushes);
         pushes
     }
 
@@ -118,7 +93,7 @@ impl Fixture {
         self.run(Command::Tick);
     }
 
-    fn ended(&self, run: RunId) -> Option<Arc<HistoryRow>> {
+    fn history(&self, run: RunId) -> Option<Arc<HistoryRow>> {
         let row = self.machine.tables().get(&Key::History(run)).unwrap();
         if let Some(Row::History(history)) = row { Some(history) } else { None }
     }
@@ -131,23 +106,19 @@ impl Fixture {
 
     /// Executes one job for each of 60 sticky keys, and returns the TaskTracker that took each key.
     fn owners_of_keys(&mut self) -> BTreeMap<String, String> {
-        let first = self.submit((0..60).map(|n| routed(&format!("key{n}"), Some(format!("key{n}")))));
+        let first = self.submit_batch((0..60).map(|n| routed(&format!("key{n}"), Some(format!("key{n}")))));
         let live = self.machine.tables().active_run(first).unwrap().unwrap();
         let predicted = self.indexes().sticky_owner(&live).unwrap().to_string();
-        for (name, session) in &self.sessions {
+        for (name, session) in &self.names.sessions {
             assert_eq!(self.indexes().may_execute(*session, &live), *name == predicted, "{name}");
         }
         let mut owners: BTreeMap<String, String> = BTreeMap::new();
-        for name in self.sessions.clone().into_keys() {
+        for name in self.names.sessions.clone().into_keys() {
             owners.extend(self.work(&name).iter().map(|push| (push.spec.task_id.to_string(), name.clone())));
         }
         assert_eq!((owners.len(), &owners["key0"]), (60, &predicted));
         owners
     }
-}
-
-fn group() -> NodeGroup {
-    NodeGroup::new("trade").unwrap()
 }
 
 fn identity(name: &str) -> Identity {
@@ -182,29 +153,29 @@ fn tasks(pushes: &[Push]) -> Vec<&str> {
 #[test]
 fn routed_and_plain_runs_share_one_order_and_labels_must_be_equal() {
     let mut it = Fixture::new();
-    it.start("a100", gpu("a100"));
-    it.start("h100", gpu("h100"));
-    it.submit([
+    it.start_tracker("a100", gpu("a100"));
+    it.start_tracker("h100", gpu("h100"));
+    it.submit_batch([
         routed("first", None),
         job("second"),
         routed("third", Some("key".into())),
         job("fourth"),
         job("fifth"),
     ]);
-    assert_eq!(tasks(&it.dispatch("a100", 2)), ["first", "second"]);
-    assert_eq!(tasks(&it.dispatch("h100", 1)), ["fourth"]);
-    assert_eq!(tasks(&it.dispatch("a100", 9)), ["third", "fifth"]);
+    assert_eq!(tasks(&it.dispatch_to("a100", 2)), ["first", "second"]);
+    assert_eq!(tasks(&it.dispatch_to("h100", 1)), ["fourth"]);
+    assert_eq!(tasks(&it.dispatch_to("a100", 9)), ["third", "fifth"]);
 }
 
 #[test]
 fn labels_go_with_a_plain_hello_and_with_the_group() {
     let mut it = Fixture::new();
     let labels = |it: &Fixture| it.indexes().tracker_labels(&group(), &identity("w")).cloned();
-    it.start("w", gpu("a100"));
-    it.start("w", Labels::new());
+    it.start_tracker("w", gpu("a100"));
+    it.start_tracker("w", Labels::new());
     assert_eq!(labels(&it), None);
-    it.start("w", gpu("h100"));
-    it.stop("w");
+    it.start_tracker("w", gpu("h100"));
+    it.stop_tracker("w");
     assert_eq!(labels(&it), Some(gpu("h100")));
     assert_eq!(it.run(Command::DeleteGroup(DeleteGroup { node_group: group() })), Reply::Done);
     assert_eq!(labels(&it), None);
@@ -213,92 +184,92 @@ fn labels_go_with_a_plain_hello_and_with_the_group() {
 #[test]
 fn unfinished_shards_move_with_the_same_index_and_total() {
     let mut it = Fixture::new();
-    it.start("dies", Labels::new());
-    it.start("stays", Labels::new());
-    let root = it.submit([fanned_out(FanOut::of(Children::Shards(4)))]);
-    let pushes = it.dispatch("dies", 3);
+    it.start_tracker("dies", Labels::new());
+    it.start_tracker("stays", Labels::new());
+    let root = it.submit_batch([fanned_out(FanOut::of(Children::Shards(4)))]);
+    let pushes = it.dispatch_to("dies", 3);
     assert_eq!(it.indexes().group(&group()).executing, 4, "three shards and their parent");
-    it.succeed(&pushes[..1]);
-    it.stop("dies");
+    it.succeed_all(&pushes[..1]);
+    it.stop_tracker("dies");
     let shard = |push: &Push| {
         format!("{}/{}", push.spec.params[SHARD_INDEX_PARAM], push.spec.params[SHARD_TOTAL_PARAM])
     };
     assert_eq!(it.work("stays").iter().map(shard).collect::<Vec<_>>(), ["1/4", "2/4", "3/4"]);
-    assert_eq!(it.ended(root).unwrap().final_state, FinalState::Succeeded);
+    assert_eq!(it.history(root).unwrap().final_state, FinalState::Succeeded);
 }
 
 #[test]
 fn broadcast_survives_a_restart_and_reports_the_tasktracker_that_disappeared() {
     let mut it = Fixture::new();
     for name in ["w1", "w2", "w3", "restarts", "disappears"] {
-        it.start(name, Labels::new());
+        it.start_tracker(name, Labels::new());
     }
-    let root = it.submit([fanned_out(FanOut::of(Children::Broadcast))]);
+    let root = it.submit_batch([fanned_out(FanOut::of(Children::Broadcast))]);
     for name in ["restarts", "disappears"] {
-        assert_eq!(it.dispatch(name, 9).len(), 1);
-        it.stop(name);
+        assert_eq!(it.dispatch_to(name, 9).len(), 1);
+        it.stop_tracker(name);
     }
     let deadline = it.now + MINUTE;
     it.tick_after(Millis::new(59_999));
-    it.start("restarts", Labels::new());
+    it.start_tracker("restarts", Labels::new());
     for name in ["w1", "w2", "w3", "restarts"] {
         assert_eq!(it.work(name).len(), 1, "{name}");
     }
     let lost = it.only_ready_run();
     assert_eq!(it.indexes().next_due(), Some(deadline));
     it.tick_after(Millis::new(1));
-    let lost = it.ended(lost).unwrap();
+    let lost = it.history(lost).unwrap();
     assert_eq!(lost.final_state, FinalState::Dead);
     assert!(lost.error.contains("TaskTracker disappears, which has been offline"), "{}", lost.error);
-    assert_ne!(it.ended(root).unwrap().final_state, FinalState::Succeeded);
+    assert_ne!(it.history(root).unwrap().final_state, FinalState::Succeeded);
     assert_eq!(it.indexes().next_due(), None);
 }
 
 #[test]
 fn rolling_broadcast_does_not_wait_again_for_a_tasktracker_that_was_drained_long_ago() {
     let mut it = Fixture::new();
-    it.start("w1", Labels::new());
-    it.start("w2", Labels::new());
-    let root = it.submit([fanned_out(FanOut { parallel: 1, ..FanOut::of(Children::Broadcast) })]);
+    it.start_tracker("w1", Labels::new());
+    it.start_tracker("w2", Labels::new());
+    let root = it.submit_batch([fanned_out(FanOut { parallel: 1, ..FanOut::of(Children::Broadcast) })]);
     let (by, reason) = (String::new(), String::new());
     it.run(Command::Drain(Drain { node_group: group(), identity: identity("w2"), by, reason, leave: false }));
     it.tick_after(MINUTE);
     assert_eq!(it.work("w1").len(), 1);
     let second = it.only_ready_run();
     it.tick_after(Millis::ZERO);
-    assert!(it.ended(second).unwrap().error.contains("TaskTracker w2, which has been drained"));
-    assert!(it.ended(root).is_some());
+    assert!(it.history(second).unwrap().error.contains("TaskTracker w2, which has been drained"));
+    assert!(it.history(root).is_some());
 }
 
 #[test]
 fn broadcast_ends_if_a_tasktracker_returns_without_its_labels() {
     let mut it = Fixture::new();
-    it.start("w1", gpu("a100"));
-    it.start("unlabelled", Labels::new());
+    it.start_tracker("w1", gpu("a100"));
+    it.start_tracker("unlabelled", Labels::new());
     let mut spec = routed("all", None);
     spec.extension.sharding = Some(Box::new(FanOut::of(Children::Broadcast)));
-    it.submit([spec]);
+    it.submit_batch([spec]);
     let child = it.only_ready_run();
-    it.start("w1", Labels::new());
-    assert_eq!(it.dispatch("w1", 9).len(), 0);
+    it.start_tracker("w1", Labels::new());
+    assert_eq!(it.dispatch_to("w1", 9).len(), 0);
     it.tick_after(MINUTE);
-    assert!(it.ended(child).unwrap().error.contains("has not matched the run's kind and labels"));
+    assert!(it.history(child).unwrap().error.contains("has not matched the run's kind and labels"));
 }
 
 #[test]
 fn only_the_keys_of_a_leaving_tasktracker_move_and_only_to_matching_ones() {
     let mut it = Fixture::new();
     for name in ["w1", "w2", "w3"] {
-        it.start(name, gpu("a100"));
+        it.start_tracker(name, gpu("a100"));
     }
-    it.start("other", gpu("h100"));
+    it.start_tracker("other", gpu("h100"));
     let names = |owners: &BTreeMap<String, String>| owners.values().cloned().collect::<BTreeSet<_>>();
     let before = it.owners_of_keys();
     assert_eq!(Vec::from_iter(names(&before)), ["w1", "w2", "w3"]);
-    it.stop("w2");
+    it.stop_tracker("w2");
     let after = it.owners_of_keys();
     assert_eq!(Vec::from_iter(names(&after)), ["w1", "w3"]);
     assert!(before.iter().all(|(key, owner)| owner == "w2" || after[key] == *owner), "{before:?} {after:?}");
-    it.start("w2", gpu("a100"));
+    it.start_tracker("w2", gpu("a100"));
     assert_eq!(it.owners_of_keys(), before, "the keys return after a restart");
 }

@@ -7,15 +7,11 @@ use super::scenario_runner::play;
 
 macro_rules! stories {
     ($($name:ident)*) => {
-        /// The name and script of every scenario, for tests that need many logs.
-        pub(super) const SCRIPTS: &[(&str, &str)] =
-            &[$((stringify!($name), include_str!(concat!("../testdata/", stringify!($name), ".story")))),*];
-
         $(
             #[test]
             fn $name() {
                 let path = concat!("../testdata/", stringify!($name), ".story");
-                play(&expect_file![path], include_str!(concat!("../testdata/", stringify!($name), ".story")));
+                play(&expect_file![path]);
             }
         )*
     };

@@ -12,11 +12,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use raftsman_domain::{
     Action, Actor, AlarmRule, AlarmSeverity, AlarmSubject, AlarmTarget, Backoff, BizLogLevel, BizLogLine,
-    ClientId, CronSchedule, DstRule, ExecutionId, Identity, JobId, JobPatch, JobSpec, Kind, Millis,
-    MisfirePolicy, NodeGroup, OnConflict, Outcome, Principal, RepeatSchedule, RequestId, Role, RunId,
-    Schedule, SchedulePatch, Scope, SecretParams, SessionId, TaskId, Timestamp, TokenId, TraceContext,
+    CronSchedule, DstRule, Identity, JobId, JobPatch, JobSpec, Kind, Millis, MisfirePolicy, NodeGroup,
+    OnConflict, Outcome, Principal, RepeatSchedule, RequestId, Role, Schedule, SchedulePatch, Scope,
+    SecretParams, SessionId, TaskId, Timestamp, TokenId, TraceContext,
 };
 
+use crate::fixture::{Fixture, Names};
 use crate::schema::alarm::{AlarmReading, AlarmTransition};
 use crate::schema::audit::{Note, NoteKind};
 use crate::schema::command::{
@@ -29,49 +30,37 @@ use crate::schema::command::{
     Undrain, Update,
 };
 use crate::schema::limits::Limits;
-use crate::schema::reply::Reply;
 use crate::schema::stats::{Histogram, JobTrackerStats, ProcessStats, TrackerStats};
 use crate::schema::token::{NewToken, SetToken};
 use crate::{Applied, Command, LogEntry};
 
-/// The names that the scenario has defined so far.
-#[derive(Debug, Default)]
-pub(super) struct Names {
-    pub(super) sessions: BTreeMap<String, SessionId>,
-    pub(super) clients: BTreeMap<String, ClientId>,
-    /// The run of each execution, for completions that do not specify it.
-    pub(super) runs: BTreeMap<ExecutionId, RunId>,
-}
-
-impl Names {
-    /// Records the names that an entry defined, for use in later lines.
-    pub(super) fn remember(&mut self, entry: &LogEntry, applied: &Applied) {
-        let name = |caller: &Identity| caller.as_str().to_owned();
-        for (command, reply) in entry.commands.iter().zip(&applied.replies) {
-            match (command, reply) {
-                (Command::TrackerOnline(online), Reply::Online(session)) => {
-                    self.sessions.insert(name(&online.identity), *session);
-                }
-                (Command::ClientOpen(open), Reply::ClientOpened(client)) => {
-                    self.clients.insert(name(&open.identity), *client);
-                }
-                (Command::Dispatch(_), Reply::Dispatched(dispatched)) => {
-                    let runs = dispatched.pushes.iter().map(|push| (push.execution, push.run));
-                    self.runs.extend(runs);
-                }
-                _ => {}
-            }
-        }
+impl Fixture {
+    /// Applies a script line.
+    pub(super) fn play(&mut self, line: &str) -> Applied {
+        self.apply(self.parse(line))
     }
-}
 
-/// Parses a line such as `at 1000 submit t1 trade + dispatch w1 4` into one log entry.
-pub(super) fn entry(line: &str, names: &Names, limits: Limits) -> LogEntry {
-    let rest = line.strip_prefix("at ").unwrap_or_else(|| panic!("{line:?} does not begin with `at`"));
-    let (at, commands) = rest.split_once(' ').unwrap_or_else(|| panic!("{line:?} has no command"));
-    let commands =
-        commands.split(" + ").map(|command| CommandParser::new(command, names).command(limits)).collect();
-    LogEntry { at: Timestamp::from_millis(parse(at)), commands }
+    /// Parses a line such as `at 1000 submit t1 trade + dispatch w1 4` into one log entry. Without `at`, the entry
+    /// has the fixture's time.
+    pub(super) fn parse(&self, line: &str) -> LogEntry {
+        let (at, commands) = match line.strip_prefix("at ").and_then(|rest| rest.split_once(' ')) {
+            Some((at, commands)) => (Timestamp::from_millis(parse(at)), commands),
+            None => (self.now, line),
+        };
+        let limits = self.limits();
+        let command = |text| CommandParser::new(text, &self.names).command(limits);
+        LogEntry { at, commands: commands.split(" + ").map(command).collect() }
+    }
+
+    /// Returns the limits that the next command finds. Those of a new cluster depend on its level.
+    fn limits(&self) -> Limits {
+        if self.log.is_empty() {
+            let mut created = Fixture::at_level(self.first_level);
+            created.entry(Vec::new());
+            return created.limits();
+        }
+        self.machine.tables().meta().limits
+    }
 }
 
 fn parse<T: FromStr<Err: Debug>>(text: &str) -> T {

@@ -13,7 +13,7 @@ use crate::checker::values::{Id, RunRef, WallTime};
 
 /// The scenarios that the model does not support. It cannot compare the payloads of repeated requests,
 /// because the log export omits them. It has no job updates, paused groups, drained TaskTrackers or alarms,
-/// because no workload uses them. It also has no job log, audit log, node history or feedback queue.
+/// because no workload uses them. It also has no job log, audit log, node history, sizes or feedback queue.
 /// `checker/feedback.rs` checks feedback separately.
 const UNSUPPORTED: &[&str] = &[
     "a_millisecond_after_an_hour.story",
@@ -26,6 +26,8 @@ const UNSUPPORTED: &[&str] = &[
     "e5_a_group_in_use_is_not_deleted.story",
     "expiry.story",
     "feature_level.story",
+    "history_size_after_an_upgrade.story",
+    "history_size_limit.story",
     "job_log.story",
     "job_log_retention.story",
     "node_history.story",
@@ -50,14 +52,12 @@ fn model_reproduces_the_state_machine_scenarios() {
     names.sort();
     for path in names.iter().filter(|path| path.extension().is_some_and(|end| end == "story")) {
         let name = path.file_name().unwrap().to_str().unwrap();
-        let script = std::fs::read_to_string(path).unwrap();
-        // Scenarios at these feature levels are about job sets, revisions, alarms, workflows, routes and sizes, which
-        // the model does not have.
-        if UNSUPPORTED.contains(&name)
-            || [8, 9, 11].iter().any(|level| script.contains(&format!(" level {level}")))
-        {
+        if UNSUPPORTED.contains(&name) {
             continue;
         }
+        // The model runs at the first feature level here. A scenario whose replies differ at that level has a copy.
+        let copy = dir.join("up_to_level_6").join(name);
+        let script = std::fs::read_to_string(if copy.exists() { &copy } else { path }).unwrap();
         let mut scenario = ScenarioRunner { name, ..ScenarioRunner::default() };
         script.lines().for_each(|line| scenario.line(line));
         replies += scenario.replies;

@@ -4,8 +4,6 @@
 //! depends on stored jobs runs in the state machine, directly before the command that it guards.
 
 mod detours;
-#[cfg(test)]
-mod tests;
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Chooses the commands of feature level 8, and the command that enables them.
+//! Chooses the commands for job sets, overrides and targets, and the upgrade to the newest feature level.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use super::{KnownIds, Source, group, job, task};
 use crate::Command;
 use crate::schema::command::{JobOperation, RaiseLevel, TriggerWith};
 use crate::schema::job_set::{ApplyJobs, JobDefinition, PruneJobs};
-use crate::schema::level::JOB_SETS;
+use crate::schema::level::NEWEST;
 use crate::schema::target::{SetTarget, TargetFormat, TargetRoute, TargetRow, WriteOnly};
 
 /// The name of a param that is secret in some jobs and overridden in some runs.
@@ -20,7 +20,7 @@ impl KnownIds {
         let set = JobSet::new(source.pick(&["a", "a", "b"])).expect("the job set name is valid");
         let (request, reason) = (self.request(source), String::new());
         match source.byte() % 8 {
-            0 | 1 => Command::RaiseLevel(RaiseLevel { to: JOB_SETS }),
+            0 | 1 => Command::RaiseLevel(RaiseLevel { to: NEWEST }),
             2..=4 => {
                 let (take_over, jobs) = (source.flag(), source.up_to(3, |source| definition(source, at)));
                 Command::ApplyJobs(ApplyJobs { request, set, take_over, reason, jobs })

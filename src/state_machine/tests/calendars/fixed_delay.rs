@@ -6,12 +6,12 @@ use raftsman_domain::{
 };
 
 use crate::Command;
+use crate::fixture::Fixture;
 use crate::restore::{MissedPolicy, Restore};
-use crate::schema::level::CHECKPOINTS;
 use crate::schema::reply::Push;
 use crate::schema::row::{FinalState, SkipReason};
-use crate::tests::manual_runs::{at_level, update};
-use crate::tests::workflows::{Fixture, job, operation, plain_job, step};
+use crate::tests::helpers::{operation, plain_job};
+use crate::tests::workflows::{job, step};
 
 const MINUTELY: RepeatSchedule = RepeatSchedule { interval: Millis::from_secs(60), count: None, first: None };
 
@@ -38,7 +38,7 @@ fn every(seconds: u64) -> JobSpec {
 impl Poller {
     fn new(spec: JobSpec) -> Poller {
         assert_eq!(spec.check(), Ok(()));
-        let mut it = at_level(CHECKPOINTS);
+        let mut it = Fixture::with_tracker();
         let job = it.submit(spec).job;
         Poller { it, job }
     }
@@ -85,7 +85,7 @@ impl Poller {
     }
 
     fn update(&mut self, spec: &JobSpec) {
-        update(&mut self.it, self.job, JobPatch::restoring(spec));
+        self.it.update(self.job, JobPatch::restoring(spec));
     }
 
     #[track_caller]

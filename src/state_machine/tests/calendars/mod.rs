@@ -11,12 +11,12 @@ use raftsman_domain::{
     RunId, Schedule, Timestamp, WorkCalendar,
 };
 
-use super::workflows::{Fixture, cancel, operation, plain_job};
+use crate::fixture::Fixture;
 use crate::schema::calendar::SetCalendar;
-use crate::schema::command::{JobPlan, JobRef, Plan, RaiseLevel, RequestKey, Submit, Update};
+use crate::schema::command::{JobPlan, JobRef, Plan, RequestKey, Submit, Update};
 use crate::schema::extension::PlanExtension;
-use crate::schema::level::GATES;
 use crate::schema::reply::Rejection;
+use crate::tests::helpers::{cancel, operation, plain_job};
 use crate::{Command, Reply};
 
 fn at(secs: u64) -> Timestamp {
@@ -24,8 +24,7 @@ fn at(secs: u64) -> Timestamp {
 }
 
 fn fixture() -> Fixture {
-    let mut it = Fixture::new();
-    it.run(Command::RaiseLevel(RaiseLevel { to: GATES }));
+    let mut it = Fixture::with_tracker();
     assert_eq!(it.run(set(Some(0), None)), Reply::Changed(true));
     it
 }
@@ -217,9 +216,8 @@ fn restore_works_after_every_entry_of_a_change() {
     it.run(set(Some(1), None));
     it.run(plan(job, 2, 1002, &[], Some(Timestamp::MAX)));
     it.wait(70);
-    let log: Vec<_> = (1..).zip(it.log).collect();
-    for length in 1..=log.len() {
-        super::restore::check(&log[..length], "calendars");
+    for length in 1..=it.log.len() {
+        super::restore::check(&mut Fixture::replay(&it.log[..length]), "calendars");
     }
 }
 

@@ -11,7 +11,7 @@ use crate::schema::command::{JobRef, RequestKey, Submit, Update};
 use crate::schema::level::HEALTH;
 use crate::schema::row::Row;
 use crate::schema::workflow::{ChildExtension, ChildRow, Decision, Verdict, WorkflowExtension, WorkflowRow};
-use crate::tests::workflows::plain_job;
+use crate::tests::helpers::plain_job;
 
 fn decision(verdict: Verdict) -> Decision {
     Decision { verdict, by: "ann".into(), reason: "why".into(), at: Timestamp::from_millis(7) }

@@ -6,19 +6,20 @@ use bytes::Bytes;
 use expect_test::expect_file;
 use raftsman_domain::{Action, Millis, Timestamp};
 
+use crate::fixture::Fixture;
 use crate::schema::checkpoint::{CheckpointOperation as Operation, Signal, WriteCheckpoint};
 use crate::schema::codec::{
     decode_command, decode_reply, decode_row, encode_command, encode_reply, encode_row,
 };
-use crate::schema::command::{JobRef, RaiseLevel, RequestKey, Retry, RetryTarget};
-use crate::schema::level::CHECKPOINTS;
-use crate::tests::workflows::{Fixture, job, step};
+use crate::schema::command::{JobRef, RequestKey, Retry, RetryTarget};
+use crate::schema::level::{CHECKPOINTS, WORKFLOWS};
+use crate::tests::workflows::{job, step};
 use crate::{Command, Key};
 
 #[test]
 fn golden_bytes_are_unchanged() {
-    let mut it = Fixture::new();
-    it.run(Command::RaiseLevel(RaiseLevel { to: CHECKPOINTS }));
+    let mut it = Fixture::with_tracker_at(WORKFLOWS);
+    it.raise_level(CHECKPOINTS);
     let run = it.submit(job(vec![step("a", &[]), step("b", &[])]));
     let pushes = it.dispatch();
     let operations = [

@@ -5,17 +5,19 @@ use std::sync::Arc;
 use expect_test::expect;
 use raftsman_domain::{Position, Timestamp};
 
+use crate::fixture::Fixture;
 use crate::lifecycle::start::{StartingPoint, new_periodic_row};
 use crate::schema::codec::{decode_row, encode_row};
+use crate::schema::level::WORKFLOWS;
 use crate::schema::row::{Recurrence, Row};
-use crate::tests::workflows::{Fixture, cancel, plain_job};
+use crate::tests::helpers::{cancel, plain_job};
 
 #[test]
 fn rows_have_their_released_bytes() {
     let (spec, recurrence) = (plain_job("a"), Recurrence::Stopped { restart: false });
     let mut periodic = new_periodic_row(Timestamp::ZERO, &spec, recurrence, StartingPoint::new_job());
     periodic.extension.unshifted_until = Some(Timestamp::from_millis(7));
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker_at(WORKFLOWS);
     let run = it.submit(spec);
     it.run(cancel(run.job));
     let mut history = Arc::unwrap_or_clone(it.ended(run));

@@ -1,15 +1,14 @@
 //! Golden bytes of the formats that feature level 7 added for retries, dismissals and replacements.
 
 use std::fmt::Write as _;
-use std::sync::Arc;
 
 use expect_test::expect_file;
 
+use super::released_scenarios::released_script;
+use crate::fixture::Fixture;
 use crate::schema::codec::{decode_command, decode_row, encode_command, encode_reply, encode_row};
 use crate::schema::level::EXTENSIONS;
-use crate::tests::scenario_runner;
-use crate::tests::scenarios::SCRIPTS;
-use crate::{EmptyBaseStore, Key, StateMachine};
+use crate::tests::scenario_runner::Scenario;
 
 const SCENARIOS: [&str; 4] = ["dead_queue", "dead_run_retention", "queued_retries", "unchanged_replace"];
 /// Each entry is a fragment of `Debug` output that identifies a field or variant that must have a sample.
@@ -37,17 +36,18 @@ const SHAPES: [&str; 17] = [
 #[test]
 fn the_first_sample_of_each_shape_has_its_released_bytes() {
     let mut samples: Vec<(String, Vec<u8>)> = Vec::new();
-    for (_, script) in SCRIPTS.iter().filter(|(name, _)| SCENARIOS.contains(name)) {
-        let mut machine = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
-        for (index, entry) in scenario_runner::log_of(script) {
-            let replies = machine.apply(index, &entry).unwrap().replies;
+    for name in SCENARIOS {
+        let mut it = Fixture::for_replay();
+        for (index, entry) in
+            Scenario::at_level(EXTENSIONS, &released_script(name, EXTENSIONS)).fixture.log.clone()
+        {
+            let replies = it.apply_at(index, entry.clone()).replies;
             for command in entry.commands.into_iter().filter(|command| command.level() == EXTENSIONS) {
                 assert_eq!(decode_command(encode_command(&command)).as_ref(), Ok(&command));
                 samples.push((format!("{command:?}"), encode_command(&command).into()));
             }
             samples.extend(replies.iter().map(|reply| (format!("{reply:?}"), encode_reply(reply).into())));
-            for row in machine.tables().scan(std::ops::Bound::Excluded(&Key::Meta), &Key::end()) {
-                let (key, row) = row.unwrap();
+            for (key, row) in it.rows() {
                 assert_eq!(decode_row(encode_row(&row)).as_ref(), Ok(&row));
                 samples
                     .push((format!("{key:?} {row:?}"), [key.to_bytes(), encode_row(&row).into()].concat()));

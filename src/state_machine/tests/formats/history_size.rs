@@ -1,15 +1,14 @@
 //! The bytes and digests of feature level 11. Once released, they must never change.
 
-use std::sync::Arc;
-
 use expect_test::expect;
 
+use super::released_scenarios::released_script;
 use crate::schema::codec::{decode_row, encode_row};
 use crate::schema::extension::GroupExtension;
+use crate::schema::level::HISTORY_BYTES;
 use crate::schema::limits::Limits;
 use crate::schema::row::{GroupRow, MetaRow, Row};
-use crate::tests::scenario_runner;
-use crate::{EmptyBaseStore, StateMachine};
+use crate::tests::scenario_runner::Scenario;
 
 #[test]
 fn rows_have_their_released_bytes() {
@@ -36,9 +35,6 @@ fn rows_have_their_released_bytes() {
 
 #[test]
 fn purging_by_size_has_its_released_digest() {
-    let mut machine = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
-    for (index, entry) in scenario_runner::log_of(include_str!("../../testdata/history_size_limit.story")) {
-        machine.apply(index, &entry).unwrap();
-    }
-    expect!["640b48ee9104535c"].assert_eq(&format!("{:x}", machine.digest()));
+    let it = Scenario::at_level(HISTORY_BYTES, &released_script("history_size_limit", HISTORY_BYTES)).fixture;
+    expect!["640b48ee9104535c"].assert_eq(&format!("{:x}", it.machine.digest()));
 }

@@ -13,6 +13,7 @@ mod job_files;
 mod job_sets;
 mod on_demand;
 pub(super) mod released;
+mod released_scenarios;
 mod step_options;
 mod step_signals;
 mod tracker_stopping;

@@ -2,16 +2,16 @@
 
 use expect_test::expect;
 
+use crate::Key;
+use crate::fixture::Fixture;
 use crate::schema::codec::{decode_row, encode_row};
-use crate::schema::command::RaiseLevel;
-use crate::schema::level::COMPOSITION;
-use crate::tests::workflows::{Fixture, plain_job};
-use crate::{Command, Key};
+use crate::schema::level::{COMPOSITION, WORKFLOWS};
+use crate::tests::helpers::plain_job;
 
 #[test]
 fn on_demand_job_has_its_released_bytes() {
-    let mut it = Fixture::new();
-    it.run(Command::RaiseLevel(RaiseLevel { to: COMPOSITION }));
+    let mut it = Fixture::with_tracker_at(WORKFLOWS);
+    it.raise_level(COMPOSITION);
     let job = it.submit(plain_job("deploy").into_on_demand()).job;
     let hex = |key: Key| {
         let row = it.machine.tables().get(&key).unwrap().unwrap();

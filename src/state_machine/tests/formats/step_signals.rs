@@ -10,7 +10,8 @@ use crate::Command;
 use crate::schema::codec::{decode_command, encode_command};
 use crate::schema::command::{JobRef, RequestKey, Submit, Update};
 use crate::schema::level::CHECKPOINTS;
-use crate::tests::workflows::{job, plain_job, step};
+use crate::tests::helpers::plain_job;
+use crate::tests::workflows::{job, step};
 
 fn submit(spec: JobSpec) -> Command {
     Command::Submit(Submit { request: RequestKey::None, jobs: vec![Arc::new(spec)], rejected: Vec::new() })

@@ -4,17 +4,18 @@
 use expect_test::expect;
 use raftsman_domain::{Actor, Millis, Principal, Step, When};
 
+use crate::fixture::Fixture;
 use crate::schema::codec::{decode_command, decode_row, encode_command, encode_row};
-use crate::schema::command::{Audited, RaiseLevel, RequestKey, Terminate};
-use crate::schema::level::COMPOSITION;
+use crate::schema::command::{Audited, RequestKey, Terminate};
+use crate::schema::level::{COMPOSITION, WORKFLOWS};
 use crate::schema::row::Row;
-use crate::tests::workflows::{Fixture, job, step, workflow};
+use crate::tests::workflows::{job, step, workflow};
 use crate::{Command, Key};
 
 #[test]
 fn a_stopped_workflow_has_its_released_bytes() {
-    let mut it = Fixture::new();
-    it.run(Command::RaiseLevel(RaiseLevel { to: COMPOSITION }));
+    let mut it = Fixture::with_tracker_at(WORKFLOWS);
+    it.raise_level(COMPOSITION);
     let cleanup = Step {
         when: When::Always,
         approval: true,

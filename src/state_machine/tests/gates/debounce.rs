@@ -2,8 +2,9 @@
 
 use raftsman_domain::{Action, Debounce, GateLimits, JobSpec, Millis, OnConflict};
 
+use crate::fixture::Fixture;
 use crate::schema::reply::Push;
-use crate::tests::workflows::{Fixture, plain_job};
+use crate::tests::helpers::plain_job;
 
 fn event(number: u32) -> JobSpec {
     let mut spec =

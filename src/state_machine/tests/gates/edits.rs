@@ -9,21 +9,20 @@ use raftsman_domain::{
 
 use super::{gated, ordered, tasks};
 use crate::Command;
-use crate::schema::command::{JobOperation, RaiseLevel, Return, TriggerWith, Update};
-use crate::schema::level::{BACKUPS, COMPOSITION};
+use crate::fixture::Fixture;
+use crate::schema::command::{JobOperation, Return, TriggerWith, Update};
+use crate::schema::level::{BACKUPS, NEWEST};
 use crate::schema::row::{FinalState, SkipReason};
-use crate::tests::workflows::{Fixture, operation};
+use crate::tests::helpers::operation;
 
-const LEVELS: [u32; 2] = [BACKUPS, COMPOSITION];
+const LEVELS: [u32; 2] = [BACKUPS, NEWEST];
 
 fn halting() -> GateLimits {
     GateLimits { halt_on_failure: true, ..ordered() }
 }
 
-fn at_level(to: u32) -> Fixture {
-    let mut it = Fixture::with_gate(halting());
-    it.run(Command::RaiseLevel(RaiseLevel { to }));
-    it
+fn at_level(level: u32) -> Fixture {
+    Fixture::with_gate_at(level, halting())
 }
 
 fn save(payload: &'static str) -> JobSpec {
@@ -48,8 +47,8 @@ fn order_of_starts(it: &mut Fixture) -> String {
 fn debounced_run_has_the_place_of_its_latest_submit() {
     for (level, saves_again, expected) in [
         (BACKUPS, false, "a-delete a-save"),
-        (COMPOSITION, false, "a-save a-delete"),
-        (COMPOSITION, true, "a-delete a-save"),
+        (NEWEST, false, "a-save a-delete"),
+        (NEWEST, true, "a-delete a-save"),
     ] {
         let mut it = at_level(level);
         it.submit(save("1"));
@@ -64,7 +63,7 @@ fn debounced_run_has_the_place_of_its_latest_submit() {
 
 #[test]
 fn submit_during_an_execution_keeps_its_place_across_an_upgrade() {
-    for (to, expected) in [(BACKUPS, "a-delete a-save"), (COMPOSITION, "a-save a-delete")] {
+    for (to, expected) in [(BACKUPS, "a-delete a-save"), (NEWEST, "a-save a-delete")] {
         let mut it = at_level(BACKUPS);
         it.submit(save("1"));
         it.wait(5);
@@ -72,7 +71,7 @@ fn submit_during_an_execution_keeps_its_place_across_an_upgrade() {
         it.submit(save("2"));
         it.submit(gated("a-delete"));
         it.wait(1);
-        it.run(Command::RaiseLevel(RaiseLevel { to }));
+        it.raise_level(to);
         it.complete(&push, Action::ExecuteSuccess);
         assert_eq!(order_of_starts(&mut it), expected);
     }
@@ -80,7 +79,7 @@ fn submit_during_an_execution_keeps_its_place_across_an_upgrade() {
 
 #[test]
 fn debounced_submit_replaces_the_input_of_a_trigger() {
-    for (level, expected) in [(BACKUPS, "manual"), (COMPOSITION, "2")] {
+    for (level, expected) in [(BACKUPS, "manual"), (NEWEST, "2")] {
         let mut it = at_level(level);
         let operation = operation(it.submit(save("1")).job);
         let overrides = Arc::new(RunOverrides { payload: Some("manual".into()), ..RunOverrides::default() });
@@ -100,7 +99,7 @@ fn superseded_run_that_never_started_is_skipped() {
         it.submit(save("2"));
         it.run(Command::Return(Return { executions, started: false }));
         let skipped = FinalState::Skipped { reason: SkipReason::Superseded, last: it.now, count: 1 };
-        assert_eq!(it.final_state(run), if level == COMPOSITION { skipped } else { FinalState::Failed });
+        assert_eq!(it.final_state(run), if level == NEWEST { skipped } else { FinalState::Failed });
         assert_eq!(order_of_starts(&mut it), "a-save");
     }
 }
@@ -112,9 +111,8 @@ fn submit_and_update_do_not_turn_off_halting() {
         spec.extension.gate.as_mut().unwrap().limits = Some(limits);
         spec
     };
-    for (to, is_update) in [(BACKUPS, false), (COMPOSITION, false), (COMPOSITION, true)] {
-        let mut it = Fixture::new();
-        it.run(Command::RaiseLevel(RaiseLevel { to }));
+    for (to, is_update) in [(BACKUPS, false), (NEWEST, false), (NEWEST, true)] {
+        let mut it = Fixture::with_tracker_at(to);
         it.submit(declaring("a", halting()));
         let limits = GateLimits { total_concurrency: Some(9), ..ordered() };
         if is_update {
@@ -127,10 +125,7 @@ fn submit_and_update_do_not_turn_off_halting() {
         }
         it.submit(declaring("c", limits));
         let row = it.gate().unwrap().row().unwrap();
-        assert_eq!(
-            (row.limits, row.revision),
-            (GateLimits { halt_on_failure: to == COMPOSITION, ..limits }, 2)
-        );
+        assert_eq!((row.limits, row.revision), (GateLimits { halt_on_failure: to == NEWEST, ..limits }, 2));
     }
 }
 
@@ -138,9 +133,9 @@ fn submit_and_update_do_not_turn_off_halting() {
 fn suspension_that_ends_the_retries_of_a_run_does_not_halt_its_key() {
     for (level, action, suspends_first, halts) in [
         (BACKUPS, Action::ExecuteLater, false, true),
-        (COMPOSITION, Action::ExecuteLater, false, false),
-        (COMPOSITION, Action::ExecuteLater, true, false),
-        (COMPOSITION, Action::ExecuteFailed, true, true),
+        (NEWEST, Action::ExecuteLater, false, false),
+        (NEWEST, Action::ExecuteLater, true, false),
+        (NEWEST, Action::ExecuteFailed, true, true),
     ] {
         let mut it = at_level(level);
         let hourly = RepeatSchedule { interval: Millis::from_secs(3600), count: None, first: None };

@@ -5,9 +5,10 @@ use raftsman_domain::{
 };
 
 use super::{GATE, gated, key, ordered, per_key, tasks};
+use crate::fixture::Fixture;
 use crate::schema::gate::GateChange;
 use crate::schema::reply::{Rejection, SubmitReply};
-use crate::tests::workflows::{Fixture, cancel, group, plain_job};
+use crate::tests::helpers::{cancel, group, plain_job};
 use crate::{Command, Effect, GateCause, KeyStatus, LogEntry, Reply, TopKeysSearch};
 
 fn rate(text: &str, burst: u32) -> Option<Rate> {
@@ -130,7 +131,13 @@ fn the_leader_asks_only_for_runs_that_can_start() {
     let mut it = Fixture::with_gate(GateLimits { total_concurrency: Some(4), ..per_key(2) });
     it.submit_all(&["a1", "a2", "a3", "b1"]);
     let demand = |it: &Fixture| -> usize {
-        it.machine.tables().indexes().gated_demand(&group(), &[it.session], 64).iter().map(|it| it.runs).sum()
+        it.machine
+            .tables()
+            .indexes()
+            .gated_demand(&group(), &[it.session()], 64)
+            .iter()
+            .map(|it| it.runs)
+            .sum()
     };
     assert_eq!(demand(&it), 3);
     assert_eq!(it.dispatch().len(), 3);

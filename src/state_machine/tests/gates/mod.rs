@@ -12,11 +12,12 @@ use std::sync::Arc;
 
 use raftsman_domain::{GateHold, GateKey, GateLimits, JobGate, JobSpec, KeyLimits, RunId};
 
-use super::workflows::{Fixture, group, plain_job};
-use crate::schema::command::{Dispatch, RaiseLevel, RequestKey, Submit};
+use crate::fixture::Fixture;
+use crate::schema::command::{Dispatch, RequestKey, Submit};
 use crate::schema::gate::{ChangeGate, GateChange};
-use crate::schema::level::GATES;
+use crate::schema::level::NEWEST;
 use crate::schema::reply::{Push, SubmitReply};
+use crate::tests::helpers::{group, plain_job};
 use crate::{Command, GateCause, GateState, Reply};
 
 const GATE: &str = "g";
@@ -24,8 +25,11 @@ const GATE: &str = "g";
 /// The tests below use one gate, named [`GATE`].
 impl Fixture {
     fn with_gate(limits: GateLimits) -> Fixture {
-        let mut it = Fixture::new();
-        it.run(Command::RaiseLevel(RaiseLevel { to: GATES }));
+        Fixture::with_gate_at(NEWEST, limits)
+    }
+
+    fn with_gate_at(level: u32, limits: GateLimits) -> Fixture {
+        let mut it = Fixture::with_tracker_at(level);
         assert_eq!(it.set_limits(limits), Reply::Changed(true));
         it
     }
@@ -60,7 +64,7 @@ impl Fixture {
     }
 
     fn dispatch_up_to(&mut self, runs_max: u32) -> Vec<Push> {
-        let dispatch = Command::Dispatch(Dispatch { session: self.session, runs_max });
+        let dispatch = Command::Dispatch(Dispatch { session: self.session(), runs_max });
         let Reply::Dispatched(dispatched) = self.entry(vec![Command::Tick, dispatch]).remove(1) else {
             panic!("the dispatch was rejected")
         };

@@ -3,9 +3,10 @@
 use raftsman_domain::{Action, GateLimits, JobSpec, Millis, OnConflict, RepeatSchedule, RunId, Schedule};
 
 use super::{gated, key, ordered};
+use crate::fixture::Fixture;
 use crate::schema::gate::GateChange;
 use crate::schema::workflow::StepChoices;
-use crate::tests::workflows::{Fixture, cancel, operation};
+use crate::tests::helpers::{cancel, operation};
 use crate::{Command, GateCause, Reply};
 
 fn halting() -> GateLimits {

@@ -7,11 +7,11 @@ use raftsman_domain::{Action, GateHold, GateLimits, JobSpec, Millis, Rate, RunId
 
 use super::{gated, key, ordered, per_key};
 use crate::Command;
-use crate::schema::command::{Dispatch, RaiseLevel, RequestKey, Retry, RetryTarget};
+use crate::fixture::Fixture;
+use crate::schema::command::{Dispatch, RequestKey, Retry, RetryTarget};
 use crate::schema::gate::GateChange;
-use crate::schema::level::NEWEST;
 use crate::schema::reply::{Push, Reply};
-use crate::tests::workflows::{Fixture, cancel, operation, terminate};
+use crate::tests::helpers::{cancel, operation, terminate};
 
 const KEYS: [&str; 3] = ["a", "b", "c"];
 const RATE: Rate = Rate { count: 3, period: Millis::new(1000), burst: Some(2) };
@@ -57,7 +57,7 @@ impl Scenario {
                 }
             }
             (14, _) => self.it.lose_tracker(),
-            (15, _) => drop(self.it.reopen()),
+            (15, _) => self.it.reopen(),
             _ => self.it.now = self.it.now + Millis::new([100, 400, 31_000][choice % 3]),
         }
     }
@@ -148,7 +148,7 @@ fn start_order(limits: GateLimits, waves: &[Vec<usize>], runs_max: u32) -> Vec<S
             }
             it.submit(spec);
         }
-        let dispatch = Command::Dispatch(Dispatch { session: it.session, runs_max });
+        let dispatch = Command::Dispatch(Dispatch { session: it.session(), runs_max });
         let replies = it.entry([vec![Command::Tick], vec![dispatch; (12 / runs_max) as usize]].concat());
         let pushes = replies.into_iter().flat_map(|reply| match reply {
             Reply::Dispatched(dispatched) => dispatched.pushes,
@@ -186,8 +186,7 @@ proptest! {
         limits in limits(),
         operations in prop::collection::vec((0..19_u8, 0..1000_usize), 40..90),
     ) {
-        let mut it = Fixture::with_gate(limits);
-        it.run(Command::RaiseLevel(RaiseLevel { to: NEWEST }));
+        let it = Fixture::with_gate(limits);
         let mut scenario = Scenario { it, limits, runs: BTreeMap::new(), executing: Vec::new(), starts: Vec::new() };
         operations.into_iter().for_each(|(code, choice)| scenario.perform(code, choice));
         scenario.drain();

@@ -3,7 +3,9 @@
 use raftsman_domain::{GateLimits, Rate};
 
 use super::{ordered, per_key};
-use crate::tests::workflows::{Fixture, group, job, plain_job, step};
+use crate::fixture::Fixture;
+use crate::tests::helpers::{group, plain_job};
+use crate::tests::workflows::{job, step};
 
 impl Fixture {
     /// Returns the executing and the startable runs.
@@ -44,7 +46,7 @@ fn new_limits_apply_to_keys_that_never_started_a_run() {
 
 #[test]
 fn a_workflow_needs_no_slot_and_an_unknown_group_has_no_count() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     assert_eq!(it.usable_slots(), (0, 0));
     it.submit(job(vec![step("first", &[]), step("next", &["first"])]));
     it.submit(plain_job("plain"));

@@ -4,10 +4,12 @@ use raftsman_domain::{Action, Children, GateHold, GateLimits, Item, JobSpec, Spa
 
 use super::{at_gate, ordered, per_key};
 use crate::Command;
+use crate::fixture::Fixture;
 use crate::schema::reply::{Rejection, SubmitReply};
 use crate::schema::row::FinalState;
 use crate::schema::workflow::Emit;
-use crate::tests::workflows::{Fixture, fan_out, job, plain_job, step, workflow};
+use crate::tests::helpers::plain_job;
+use crate::tests::workflows::{fan_out, job, step, workflow};
 
 fn gated_workflow(task: &str, steps: Vec<Step>) -> JobSpec {
     let mut spec = JobSpec { task_id: task.parse().unwrap(), ..job(steps) };

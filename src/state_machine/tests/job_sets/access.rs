@@ -4,13 +4,15 @@ use raftsman_domain::{Actor, AlarmTarget, JobSpec, Kind, Principal, Role, Scope,
 
 use super::overrides::trigger_with;
 use super::targets::set_target;
-use super::{Fixture, apply, apply_keeping_secret, cron, definitions, group, prune, set, with_secret};
+use super::{apply, apply_keeping_secret, cron, definitions, group, prune, set, with_secret};
+use crate::fixture::Fixture;
 use crate::schema::audit::{AuditEvent, JobAuditEvent};
 use crate::schema::command::{Audited, Guarded};
 use crate::schema::guard::Guard;
 use crate::schema::job_set::ApplyJobs;
 use crate::schema::reply::Rejection;
 use crate::schema::row::Row;
+use crate::tests::helpers::cancel;
 use crate::{Command, Reply};
 
 pub(super) fn actor(name: &str) -> Actor {
@@ -55,7 +57,7 @@ fn a_request_may_name_only_groups_and_kinds_within_the_scope() {
 
 #[test]
 fn a_job_of_another_kind_is_neither_taken_over_nor_pruned_nor_triggered() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let job = it.create(&of_kind("other"));
     let take_over =
         Command::ApplyJobs(ApplyJobs { set: set("mine"), take_over: true, ..definitions(&[&cron()]) });
@@ -67,9 +69,9 @@ fn a_job_of_another_kind_is_neither_taken_over_nor_pruned_nor_triggered() {
 
 #[test]
 fn a_member_that_was_moved_out_of_the_scope_is_neither_moved_back_nor_pruned() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     assert!(!is_denied(&mut it, guard(&[]), apply(&[&cron()])));
-    let job = it.apply(&cron()).job.unwrap();
+    let job = it.apply_job(&cron()).job.unwrap();
     it.move_away(job);
     assert!(is_denied(&mut it, guard(&[]), apply(&[&cron()])));
     assert!(is_denied(&mut it, guard(&[]), prune("files")));
@@ -77,23 +79,23 @@ fn a_member_that_was_moved_out_of_the_scope_is_neither_moved_back_nor_pruned() {
 
 #[test]
 fn a_script_is_neither_revised_nor_overridden_and_keeps_its_secrets() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let job = it.create(&with_secret(&of_kind("sh"), "value"));
     assert!(is_denied(&mut it, guard(&[]), apply(&[&cron()])));
     assert!(is_denied(&mut it, guard(&[]), trigger_with(job, "day")));
-    it.cancel(job);
+    it.run(cancel(job));
     assert!(is_denied(&mut it, guard(&[]), apply_keeping_secret(&cron())));
 }
 
 #[test]
 fn only_commands_that_change_something_are_audited() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let twice = |it: &mut Fixture, command: Command| {
         it.run(audited("ann", command.clone()));
         it.run(audited("ann", command));
     };
     twice(&mut it, apply(&[&cron()]));
-    let job = it.apply(&cron()).job.unwrap();
+    let job = it.apply_job(&cron()).job.unwrap();
     it.run(audited("ann", trigger_with(job, "day")));
     twice(&mut it, prune("files"));
     it.run(audited("ann", set_target("ops", true)));

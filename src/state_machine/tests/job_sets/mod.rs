@@ -1,4 +1,4 @@
-//! Tests of feature level 8, and the fixture that they share. It checks the invariants after every command.
+//! Tests of job sets, revisions, overrides and targets, and the helpers that they share.
 
 mod access;
 mod applying;
@@ -9,67 +9,28 @@ mod schedule_sets;
 mod targets;
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use raftsman_domain::{
-    Action, CronSchedule, DstRule, Identity, JobId, JobPatch, JobSet, JobSpec, Kind, Millis, NodeGroup,
-    Outcome, RepeatSchedule, Schedule, SecretParams, SessionId, TaskId, Timestamp,
+    Action, CronSchedule, DstRule, JobId, JobPatch, JobSet, JobSpec, Kind, Millis, NodeGroup, Outcome,
+    RepeatSchedule, Schedule, SecretParams, TaskId, Timestamp,
 };
 
+use crate::fixture::Fixture;
 use crate::query::job_set::StoredJob;
-use crate::schema::command::{
-    Cancel, Complete, Completion, Dispatch, JobOperation, JobRef, RaiseLevel, RequestKey, Submit,
-    TrackerOnline, Update,
-};
+use crate::schema::command::{Complete, Completion, RequestKey, Submit};
 use crate::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome, JobDefinition, PruneJobs};
-use crate::schema::level::JOB_SETS;
-use crate::schema::reply::{Push, SubmitReply, UpdateReply};
-use crate::schema::row::{JobRow, Row};
+use crate::schema::reply::{Push, SubmitReply};
+use crate::schema::row::JobRow;
 use crate::schema::target::{TargetFormat, TargetRoute, TargetRow, WriteOnly};
-use crate::{Command, EmptyBaseStore, Key, LogEntry, Reply, StateMachine};
+use crate::{Command, Key, Reply};
 
 const START_MS: u64 = 1_000_000;
 const MINUTE_MS: u64 = 60_000;
 const YEAR_MS: u64 = 365 * 24 * 60 * MINUTE_MS;
 
-/// A state machine with one TaskTracker in the node group `trade`.
-struct Fixture {
-    machine: StateMachine,
-    now_ms: u64,
-    session: SessionId,
-}
-
 impl Fixture {
-    fn new() -> Fixture {
-        Fixture::at_level(JOB_SETS)
-    }
-
-    fn at_level(level: u32) -> Fixture {
-        let machine = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
-        let mut it = Fixture { machine, now_ms: START_MS, session: SessionId::default() };
-        it.run(Command::RaiseLevel(RaiseLevel { to: level }));
-        let reply = it.run(Command::TrackerOnline(TrackerOnline {
-            node_group: group("trade"),
-            identity: Identity::new("w").unwrap(),
-            incarnation: 1,
-            capacity: 8,
-            kinds: Vec::new(),
-            held_executions: Vec::new(),
-        }));
-        let Reply::Online(session) = reply else { panic!("{reply:?}") };
-        Fixture { session, ..it }
-    }
-
-    fn run(&mut self, command: Command) -> Reply {
-        let entry = LogEntry { at: Timestamp::from_millis(self.now_ms), commands: vec![command] };
-        let mut applied = self.machine.apply(self.machine.applied_index() + 1, &entry).unwrap();
-        let violations = self.machine.check().unwrap();
-        assert!(violations.is_empty(), "after {entry:?}: {violations:?}");
-        applied.replies.pop().unwrap()
-    }
-
     /// Runs a command that must write nothing.
     fn run_without_writes(&mut self, command: Command) -> Reply {
         let digest = self.machine.digest();
@@ -78,7 +39,7 @@ impl Fixture {
         reply
     }
 
-    fn apply(&mut self, spec: &JobSpec) -> AppliedJob {
+    fn apply_job(&mut self, spec: &JobSpec) -> AppliedJob {
         only_result(self.run(apply(&[spec])))
     }
 
@@ -87,12 +48,12 @@ impl Fixture {
     }
 
     fn create(&mut self, spec: &JobSpec) -> JobId {
-        let result = self.apply(spec);
+        let result = self.apply_job(spec);
         assert_eq!(result.outcome, ApplyOutcome::Created);
         result.job.unwrap()
     }
 
-    fn submit(&mut self, spec: &JobSpec) -> JobId {
+    fn submit_new(&mut self, spec: &JobSpec) -> JobId {
         let reply = self.run(submit(spec));
         let Reply::Submitted(results) = &reply else { panic!("{reply:?}") };
         let [SubmitReply::Accepted(job)] = results[..] else { panic!("{reply:?}") };
@@ -103,40 +64,12 @@ impl Fixture {
         assert_eq!(self.run(prune("files")), Reply::Pruned(vec![true]));
     }
 
-    fn update(&mut self, job: JobId, patch: JobPatch) {
-        let reply = self.run(update(job, patch));
-        assert!(matches!(reply, Reply::Updated(UpdateReply::Updated(..))), "{reply:?}");
-    }
-
     fn move_away(&mut self, job: JobId) {
         self.update(job, JobPatch { node_group: Some(group("stock")), ..JobPatch::default() });
     }
 
-    fn cancel(&mut self, job: JobId) {
-        self.run(Command::Cancel(Cancel {
-            request: RequestKey::None,
-            job: JobRef::Id(job),
-            reason: String::new(),
-        }));
-    }
-
-    /// Starts every run that is due.
-    fn dispatch(&mut self) -> Vec<Push> {
-        self.run(Command::Tick);
-        let reply = self.run(Command::Dispatch(Dispatch { session: self.session, runs_max: 8 }));
-        let Reply::Dispatched(dispatched) = reply else { panic!("{reply:?}") };
-        dispatched.pushes
-    }
-
-    /// Starts the only run that is due.
-    fn start(&mut self) -> Push {
-        let mut pushes = self.dispatch();
-        assert_eq!(pushes.len(), 1, "{pushes:?}");
-        pushes.remove(0)
-    }
-
     /// Ends an execution. A retry is due after one second.
-    fn complete(&mut self, push: &Push, action: Action) {
+    fn end_execution(&mut self, push: &Push, action: Action) {
         let retry_after = Some(Millis::from_secs(1));
         let outcome = Outcome { action, result: Bytes::new(), error: String::new(), retry_after };
         let results = vec![Completion { execution: push.execution, run: push.run, outcome, resent: false }];
@@ -144,14 +77,14 @@ impl Fixture {
     }
 
     fn succeed(&mut self) -> Push {
-        let push = self.start();
-        self.complete(&push, Action::ExecuteSuccess);
+        let push = self.only_push();
+        self.end_execution(&push, Action::ExecuteSuccess);
         push
     }
 
     /// Lets retention remove a job that has ended.
     fn purge(&mut self, job: JobId) {
-        self.now_ms += YEAR_MS;
+        self.advance_ms(YEAR_MS);
         self.run(Command::Expire);
         self.run(Command::Expire);
         assert_eq!(self.machine.tables().job_row(job).unwrap(), None);
@@ -163,11 +96,6 @@ impl Fixture {
 
     fn is_active(&self, job: JobId) -> bool {
         StoredJob::read(self.machine.tables(), job).unwrap().is_some_and(|job| job.is_active())
-    }
-
-    fn rows(&self) -> Vec<(Key, Row)> {
-        let (from, to) = (Key::Job(JobId::default()), Key::end());
-        self.machine.tables().scan(Bound::Included(&from), &to).map(Result::unwrap).collect()
     }
 
     fn members(&self) -> usize {
@@ -259,28 +187,8 @@ fn submit(spec: &JobSpec) -> Command {
     })
 }
 
-fn update(job: JobId, patch: JobPatch) -> Command {
-    let (job, patch) = (JobRef::Id(job), Some(Box::new(patch)));
-    Command::Update(Update {
-        request: RequestKey::None,
-        job,
-        expected_revision: 0,
-        patch,
-        reason: "by hand".into(),
-    })
-}
-
 fn priority(priority: i32) -> JobPatch {
     JobPatch { priority: Some(priority), ..JobPatch::default() }
-}
-
-fn on(job: JobId) -> JobOperation {
-    JobOperation {
-        request: RequestKey::None,
-        job: JobRef::Id(job),
-        expected_revision: 0,
-        reason: String::new(),
-    }
 }
 
 fn results(reply: Reply) -> Vec<AppliedJob> {

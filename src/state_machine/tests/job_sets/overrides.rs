@@ -5,15 +5,17 @@ use std::sync::Arc;
 
 use raftsman_domain::{Action, JobId, JobSpec, RunOverrides, limits};
 
-use super::{Fixture, MINUTE_MS, START_MS, cron, group, on, trigger_at, with_secret};
+use super::{MINUTE_MS, START_MS, cron, group, trigger_at, with_secret};
+use crate::fixture::Fixture;
 use crate::schema::command::{RequestKey, Retry, RetryTarget, TriggerWith};
 use crate::schema::reply::Rejection;
+use crate::tests::helpers::operation;
 use crate::{Command, Reply};
 
 pub(super) fn trigger_with(job: JobId, param: &str) -> Command {
     let params = BTreeMap::from([(param.to_owned(), "monday".to_owned())]);
     let overrides = Arc::new(RunOverrides { payload: Some("once".into()), content_type: None, params });
-    Command::TriggerWith(TriggerWith { operation: on(job), overrides })
+    Command::TriggerWith(TriggerWith { operation: operation(job), overrides })
 }
 
 fn is_invalid(reply: &Reply) -> bool {
@@ -22,7 +24,7 @@ fn is_invalid(reply: &Reply) -> bool {
 
 #[test]
 fn overrides_reach_every_attempt_the_feedback_and_a_manual_retry_but_no_other_run() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let params =
         |day: &str| BTreeMap::from([("day".to_owned(), day.to_owned()), ("zone".into(), "eu".into())]);
     let spec = JobSpec {
@@ -32,29 +34,29 @@ fn overrides_reach_every_attempt_the_feedback_and_a_manual_retry_but_no_other_ru
         ..cron()
     };
     let overridden = JobSpec { params: params("monday"), payload: "once".into(), ..spec.clone() };
-    let job = it.submit(&spec);
+    let job = it.submit_new(&spec);
     it.run(trigger_with(job, "day"));
-    let first = it.start();
+    let first = it.only_push();
     assert_eq!(*first.spec, overridden);
-    it.complete(&first, Action::ExecuteLater);
-    it.now_ms += 1000;
+    it.end_execution(&first, Action::ExecuteLater);
+    it.advance_ms(1000);
     assert_eq!(*it.succeed().spec, overridden);
     let feedback = it.machine.tables().feedback_row(&group("app"), first.run).unwrap().unwrap();
     assert_eq!(feedback.params, overridden.params);
     let target = RetryTarget::Run(first.run);
     it.run(Command::Retry(Retry { request: RequestKey::None, target, reason: String::new() }));
     assert_eq!(*it.succeed().spec, overridden);
-    it.run(Command::Trigger(on(job)));
+    it.run(Command::Trigger(operation(job)));
     assert_eq!(*it.succeed().spec, spec);
 }
 
 /// A new leader rebuilds the push of an execution from the tables.
 #[test]
 fn a_resent_push_has_the_overrides() {
-    let mut it = Fixture::new();
-    let job = it.submit(&cron());
+    let mut it = Fixture::with_tracker();
+    let job = it.submit_new(&cron());
     it.run(trigger_with(job, "day"));
-    let push = it.start();
+    let push = it.only_push();
     let tables = it.machine.tables();
     let active = tables.active_run(push.run).unwrap().unwrap();
     assert_eq!(tables.spec_of(push.run, &active).unwrap(), Some(push.spec));
@@ -62,19 +64,19 @@ fn a_resent_push_has_the_overrides() {
 
 #[test]
 fn the_run_of_a_one_shot_job_takes_overrides_only_while_it_waits() {
-    let mut it = Fixture::new();
-    let job = it.submit(&trigger_at(START_MS + MINUTE_MS));
+    let mut it = Fixture::with_tracker();
+    let job = it.submit_new(&trigger_at(START_MS + MINUTE_MS));
     it.run(trigger_with(job, "day"));
     assert!(is_invalid(&it.run_without_writes(trigger_with(job, "week"))));
-    assert_eq!(it.start().spec.params["day"], "monday");
+    assert_eq!(it.only_push().spec.params["day"], "monday");
     assert!(is_invalid(&it.run_without_writes(trigger_with(job, "week"))));
 }
 
 #[test]
 fn overrides_may_neither_name_a_secret_nor_exceed_the_limits() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let params = (1..limits::PARAMS_MAX).map(|number| (number.to_string(), String::new())).collect();
-    let job = it.submit(&with_secret(&JobSpec { params, ..cron() }, "value"));
+    let job = it.submit_new(&with_secret(&JobSpec { params, ..cron() }, "value"));
     for (param, problem) in [("key", "secret"), ("day", "entries")] {
         let reply = it.run_without_writes(trigger_with(job, param));
         let Reply::Rejected(Rejection::InvalidOverrides(text)) = reply else { panic!("{reply:?}") };

@@ -3,9 +3,10 @@
 use raftsman_domain::{JobId, JobSpec, OnConflict};
 
 use super::access::{actor, audited};
-use super::{Fixture, apply, cron, on, priority, set, submit, update, with_priority, with_secret};
-use crate::schema::command::RaiseLevel;
-use crate::schema::level::{EXTENSIONS, JOB_SETS};
+use super::{apply, cron, priority, set, submit, with_priority, with_secret};
+use crate::fixture::Fixture;
+use crate::schema::level::{EXTENSIONS, NEWEST};
+use crate::tests::helpers::{operation, update};
 use crate::{Command, Key};
 
 fn retained(it: &Fixture, job: JobId) -> Vec<u32> {
@@ -18,7 +19,7 @@ fn retained(it: &Fixture, job: JobId) -> Vec<u32> {
 
 #[test]
 fn each_kind_of_change_records_its_caller_and_the_previous_specification() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let job = it.create(&cron());
     it.run(audited("ann", update(job, priority(1))));
     let mut replacement = JobSpec { on_conflict: OnConflict::Replace, ..with_priority(&cron(), 2) };
@@ -43,9 +44,9 @@ fn each_kind_of_change_records_its_caller_and_the_previous_specification() {
 
 #[test]
 fn a_rotated_secret_is_named_but_not_retained() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let job = it.create(&with_secret(&cron(), "old"));
-    it.apply(&with_secret(&cron(), "new"));
+    it.apply_job(&with_secret(&cron(), "new"));
     let row = it.machine.tables().revision(job, 2).unwrap().unwrap();
     assert_eq!(row.changed_secrets, ["key"]);
     assert_eq!(row.previous.secret_params.reveal()["key"], "");
@@ -53,23 +54,23 @@ fn a_rotated_secret_is_named_but_not_retained() {
 
 #[test]
 fn the_last_twenty_changes_are_retained_until_the_job_is_deleted() {
-    let mut it = Fixture::new();
-    let job = it.submit(&cron());
+    let mut it = Fixture::with_tracker();
+    let job = it.submit_new(&cron());
     (1..=25).for_each(|value| it.update(job, priority(value)));
     assert_eq!(retained(&it, job), (7..=26).collect::<Vec<u32>>());
-    it.run(Command::Delete(on(job)));
+    it.run(Command::Delete(operation(job)));
     assert!(retained(&it, job).is_empty());
 }
 
 #[test]
 fn nothing_new_is_written_before_the_feature_level_is_raised() {
-    let mut it = Fixture::at_level(EXTENSIONS);
-    let job = it.submit(&cron());
+    let mut it = Fixture::with_tracker_at(EXTENSIONS);
+    let job = it.submit_new(&cron());
     it.update(job, priority(1));
     it.run(submit(&JobSpec { on_conflict: OnConflict::Replace, ..cron() }));
     it.run_without_writes(apply(&[&cron()]));
     assert!(retained(&it, job).is_empty());
-    it.run(Command::RaiseLevel(RaiseLevel { to: JOB_SETS }));
+    it.raise_level(NEWEST);
     it.update(job, priority(2));
     assert_eq!(retained(&it, job), [4]);
 }

@@ -2,12 +2,13 @@
 
 use raftsman_domain::{Action, JobId, JobSpec, Millis, OnConflict, RepeatSchedule, Schedule, Scope};
 
-use super::{Fixture, MINUTE_MS, cron, every_minute, on, priority, prune, real_time, set, submit};
+use super::{MINUTE_MS, cron, every_minute, priority, prune, real_time, set, submit};
+use crate::fixture::Fixture;
 use crate::query::schedule_set::Declared;
-use crate::schema::command::RaiseLevel;
 use crate::schema::job_set::ApplyOutcome;
-use crate::schema::level::SCHEDULE_SETS;
+use crate::schema::level::{NEWEST, SCHEDULE_SETS};
 use crate::schema::schedule_set::{ChangeScheduleSet, Declarer, MembershipChange, ScheduleRef};
+use crate::tests::helpers::{cancel, operation};
 use crate::{Command, Reply};
 
 const WAIT: Millis = Millis::from_secs(600);
@@ -17,8 +18,8 @@ const PRUNE: MembershipChange = MembershipChange::Prune { undeclared_for: WAIT }
 impl Fixture {
     /// Returns a state machine with one member of the set `shop`.
     fn with_declared(spec: &JobSpec) -> (Fixture, JobId) {
-        let mut it = Fixture::at_level(SCHEDULE_SETS);
-        let job = it.submit(spec);
+        let mut it = Fixture::with_tracker();
+        let job = it.submit_new(spec);
         assert!(it.changes("shop", JOIN, job));
         (it, job)
     }
@@ -47,10 +48,10 @@ fn registered(spec: JobSpec) -> JobSpec {
 #[test]
 fn pruning_lets_the_last_run_finish_and_retention_removes_the_membership() {
     let (mut it, job) = Fixture::with_declared(&every_minute());
-    let push = it.start();
+    let push = it.only_push();
     assert!(it.changes("shop", PRUNE, job) && it.is_missing() && it.is_active(job));
-    it.complete(&push, Action::ExecuteException);
-    it.now_ms += 5 * MINUTE_MS;
+    it.end_execution(&push, Action::ExecuteException);
+    it.advance_ms(5 * MINUTE_MS);
     assert_eq!(it.succeed().run, push.run);
     assert!(!it.is_active(job));
     it.purge(job);
@@ -60,7 +61,7 @@ fn pruning_lets_the_last_run_finish_and_retention_removes_the_membership() {
 #[test]
 fn schedule_can_return_while_its_last_run_executes() {
     let (mut it, job) = Fixture::with_declared(&every_minute());
-    it.start();
+    it.only_push();
     assert!(it.changes("shop", PRUNE, job));
     it.run(submit(&registered(every_minute())));
     assert!(!it.is_missing() && it.changes("shop", JOIN, job));
@@ -69,27 +70,27 @@ fn schedule_can_return_while_its_last_run_executes() {
 #[test]
 fn suspension_survives_pruning_and_a_rollback() {
     let (mut it, job) = Fixture::with_declared(&every_minute());
-    it.run(Command::Suspend(on(job)));
+    it.run(Command::Suspend(operation(job)));
     assert!(it.changes("shop", PRUNE, job));
-    let restored = it.submit(&registered(every_minute()));
+    let restored = it.submit_new(&registered(every_minute()));
     assert!(it.job(restored).suspended.is_some() && it.dispatch().is_empty());
-    it.cancel(restored);
-    let next = it.submit(&registered(every_minute()));
+    it.run(cancel(restored));
+    let next = it.submit_new(&registered(every_minute()));
     assert_eq!(it.job(next).suspended, None);
 }
 
 #[test]
 fn cancelled_or_finished_schedule_is_neither_pruned_nor_missing() {
     let (mut it, job) = Fixture::with_declared(&cron());
-    it.cancel(job);
+    it.run(cancel(job));
     assert!(!it.changes("shop", PRUNE, job) && !it.is_missing());
-    let successor = it.submit(&cron());
+    let successor = it.submit_new(&cron());
     assert!(!it.changes("shop", PRUNE, successor), "a later job with the key was never declared");
 
     let twice = RepeatSchedule { interval: Millis::new(MINUTE_MS), count: Some(2), first: None };
     let (mut it, job) = Fixture::with_declared(&JobSpec { schedule: Schedule::Repeat(twice), ..real_time() });
     it.succeed();
-    it.now_ms += MINUTE_MS;
+    it.advance_ms(MINUTE_MS);
     assert!(!it.changes("shop", PRUNE, job) && !it.is_missing());
 }
 
@@ -117,26 +118,26 @@ fn only_the_owner_prunes_or_transfers_a_schedule() {
 fn job_files_and_applications_do_not_prune_each_other() {
     let (mut it, job) = Fixture::with_declared(&cron());
     assert_eq!(it.run_without_writes(prune("shop")), Reply::Pruned(vec![false]));
-    assert_eq!(it.apply(&cron()).outcome, ApplyOutcome::Unchanged);
+    assert_eq!(it.apply_job(&cron()).outcome, ApplyOutcome::Unchanged);
     for name in ["shop", "files"] {
         assert!(!it.changes(name, JOIN, job) && !it.changes(name, PRUNE, job));
     }
     it.move_away(job);
     assert!(!it.changes("shop", JOIN, job));
-    it.apply(&cron());
+    it.apply_job(&cron());
     it.prune();
     assert!(it.is_missing(), "a schedule that moves from files into code is registered again");
 }
 
 #[test]
 fn nothing_changes_below_the_feature_level() {
-    let mut it = Fixture::at_level(SCHEDULE_SETS - 1);
+    let mut it = Fixture::with_tracker_at(SCHEDULE_SETS - 1);
     let job = it.create(&cron());
-    it.run(Command::Suspend(on(job)));
+    it.run(Command::Suspend(operation(job)));
     it.prune();
-    let job = it.submit(&registered(cron()));
+    let job = it.submit_new(&registered(cron()));
     assert_eq!(it.job(job).suspended, None);
     assert_eq!(it.run_without_writes(it.membership_command("shop", JOIN, job)), Reply::Done);
-    it.run(Command::RaiseLevel(RaiseLevel { to: SCHEDULE_SETS }));
+    it.raise_level(NEWEST);
     assert!(it.changes("shop", JOIN, job));
 }

@@ -2,10 +2,11 @@
 
 use raftsman_domain::{AlarmRule, AlarmSeverity, AlarmSubject, AlarmTarget};
 
-use super::{Fixture, webhook};
+use super::webhook;
+use crate::fixture::Fixture;
 use crate::schema::alarm::{AlarmReading, AlarmTransition};
 use crate::schema::command::{AlarmChange, AlarmDelivery, AlarmState, AlarmsNotified, SetAlarms};
-use crate::schema::level::{EXTENSIONS, JOB_SETS};
+use crate::schema::level::{EXTENSIONS, NEWEST};
 use crate::schema::reply::Rejection;
 use crate::schema::row::Row;
 use crate::schema::target::{SetTarget, TARGETS_MAX};
@@ -17,7 +18,7 @@ pub(super) fn set_target(name: &str, exists: bool) -> Command {
 
 #[test]
 fn at_the_limit_targets_can_be_replaced_and_deleted_but_not_added() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     for number in 0..TARGETS_MAX {
         assert_eq!(it.run(set_target(&format!("t{number}"), true)), Reply::Changed(false));
     }
@@ -29,8 +30,8 @@ fn at_the_limit_targets_can_be_replaced_and_deleted_but_not_added() {
 
 #[test]
 fn an_alarm_records_the_notifications_of_stored_targets_from_level_8_on() {
-    for (level, recorded) in [(EXTENSIONS, 32), (JOB_SETS, 132)] {
-        let mut it = Fixture::at_level(level);
+    for (level, recorded) in [(EXTENSIONS, 32), (NEWEST, 132)] {
+        let mut it = Fixture::with_tracker_at(level);
         let (rule, subject) = (AlarmRule::DeadRun, AlarmSubject::new("trade").unwrap());
         let reading =
             AlarmReading { severity: AlarmSeverity::Warning, value: 1, threshold: 1, text: String::new() };

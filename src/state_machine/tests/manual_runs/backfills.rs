@@ -4,18 +4,18 @@ use std::sync::Arc;
 
 use raftsman_domain::{Action, Children, FanOut, JobId, JobPatch, Millis, RunId, Timestamp};
 
-use super::{at_level, every_minute, update};
+use super::every_minute;
+use crate::fixture::Fixture;
 use crate::query::backfills::{backfill_job, description};
-use crate::schema::command::{RaiseLevel, RequestKey, Retry, RetryTarget};
-use crate::schema::level::{COMPOSITION, HISTORY_BYTES};
+use crate::schema::command::{RequestKey, Retry, RetryTarget};
+use crate::schema::level::{COMPOSITION, HISTORY_BYTES, NEWEST};
 use crate::schema::reply::Rejection;
 use crate::schema::workflow::StepChoices;
-use crate::tests::workflows::Fixture;
 use crate::{Command, Reply};
 
 /// Returns a job whose first three runs are dead, and their scheduled times.
 fn with_dead_runs(level: u32) -> (Fixture, JobId, [Timestamp; 3]) {
-    let mut it = at_level(level);
+    let mut it = Fixture::with_tracker_at(level);
     let job = it.submit(every_minute("report")).job;
     let times = [0, 60, 60].map(|seconds| {
         it.wait(seconds);
@@ -52,7 +52,7 @@ fn bulk_retry(it: &mut Fixture, run: RunId) -> Reply {
 
 #[test]
 fn repaired_runs_and_backfills_leave_the_dead_queue() {
-    let (mut it, job, times) = with_dead_runs(COMPOSITION);
+    let (mut it, job, times) = with_dead_runs(NEWEST);
     let first = backfill(&mut it, job, &times);
     execute(&mut it, Action::ExecuteSuccess);
     let repaired = RunId { job, number: 0 };
@@ -75,20 +75,20 @@ fn backfill_from_before_the_upgrade_repairs_all_its_times() {
     let run = backfill(&mut it, job, &times);
     execute(&mut it, Action::ExecuteSuccess);
     assert_eq!(dismissed(&it, job), [false; 3]);
-    it.run(Command::RaiseLevel(RaiseLevel { to: COMPOSITION }));
+    it.raise_level(NEWEST);
     assert_eq!(it.finish(run).len(), 2);
     assert_eq!(dismissed(&it, job), [true; 3]);
 }
 
 #[test]
 fn retry_repeats_the_failed_times_with_the_newest_revision() {
-    for (level, payload) in [(COMPOSITION - 1, ""), (COMPOSITION, "fixed")] {
+    for (level, payload) in [(COMPOSITION - 1, ""), (NEWEST, "fixed")] {
         let (mut it, job, times) = with_dead_runs(HISTORY_BYTES);
         let run = backfill(&mut it, job, &times[..2]);
         execute(&mut it, Action::ExecuteSuccess);
         execute(&mut it, Action::ExecuteException);
-        update(&mut it, job, JobPatch { payload: Some("fixed".into()), ..JobPatch::default() });
-        it.run(Command::RaiseLevel(RaiseLevel { to: level }));
+        it.update(job, JobPatch { payload: Some("fixed".into()), ..JobPatch::default() });
+        it.raise_level(level);
         let retry = it.retry(run, StepChoices::default());
         let payloads: Vec<_> = it.finish(retry).iter().map(|push| push.spec.payload.clone()).collect();
         assert_eq!(payloads, [payload]);
@@ -97,9 +97,9 @@ fn retry_repeats_the_failed_times_with_the_newest_revision() {
 
 #[test]
 fn backfill_does_not_follow_its_job_into_another_scope() {
-    let (mut it, job, times) = with_dead_runs(COMPOSITION);
+    let (mut it, job, times) = with_dead_runs(NEWEST);
     let run = backfill(&mut it, job, &times[..2]);
-    update(&mut it, job, JobPatch { kind: Some("other".parse().unwrap()), ..JobPatch::default() });
+    it.update(job, JobPatch { kind: Some("other".parse().unwrap()), ..JobPatch::default() });
     execute(&mut it, Action::ExecuteSuccess);
     execute(&mut it, Action::ExecuteException);
     assert_eq!(dismissed(&it, job), [false; 3]);
@@ -112,7 +112,7 @@ fn backfill_does_not_follow_its_job_into_another_scope() {
 
 #[test]
 fn active_runs_and_backfills_cover_their_times_even_after_a_move() {
-    let (mut it, job, times) = with_dead_runs(COMPOSITION);
+    let (mut it, job, times) = with_dead_runs(NEWEST);
     let covered = |it: &Fixture| {
         let (tables, range) = (it.machine.tables(), Timestamp::ZERO..Timestamp::MAX);
         let row = tables.job_row(job).unwrap().unwrap();
@@ -124,6 +124,6 @@ fn active_runs_and_backfills_cover_their_times_even_after_a_move() {
     execute(&mut it, Action::ExecuteException);
     execute(&mut it, Action::ExecuteSuccess);
     it.wait(60);
-    update(&mut it, job, JobPatch { node_group: Some("other".parse().unwrap()), ..JobPatch::default() });
+    it.update(job, JobPatch { node_group: Some("other".parse().unwrap()), ..JobPatch::default() });
     assert_eq!(covered(&it), (vec![times[1]], vec![times[2], it.now]));
 }

@@ -7,14 +7,15 @@ use raftsman_domain::{
     RunId, RunOverrides,
 };
 
-use super::{at_level, every_minute, update};
+use super::every_minute;
+use crate::fixture::Fixture;
 use crate::restore::{MissedPolicy, Restore};
 use crate::schema::command::TriggerWith;
-use crate::schema::level::COMPOSITION;
 use crate::schema::reply::{OperationReply, Push, Rejection};
 use crate::schema::row::{FinalState, SkipReason};
 use crate::schema::workflow::StepChoices;
-use crate::tests::workflows::{Fixture, cancel, job, operation, plain_job, step, terminate};
+use crate::tests::helpers::{cancel, operation, plain_job, terminate};
+use crate::tests::workflows::{job, step};
 use crate::{Command, Reply};
 
 fn deploy() -> JobSpec {
@@ -23,7 +24,7 @@ fn deploy() -> JobSpec {
 
 fn stored(spec: JobSpec) -> (Fixture, JobId) {
     assert_eq!(spec.check(), Ok(()));
-    let mut it = at_level(COMPOSITION);
+    let mut it = Fixture::with_tracker();
     let job = it.submit(spec).job;
     (it, job)
 }
@@ -101,7 +102,7 @@ fn one_waiting_run_can_be_terminated_or_miss_its_deadline() {
     let (mut it, job) = stored(JobSpec { start_deadline: Some(Millis::from_secs(10)), ..deploy() });
     let [withdrawn, late] = ["a", "b"].map(|env| trigger(&mut it, job, env));
     it.run(terminate(withdrawn));
-    update(&mut it, job, JobPatch { priority: Some(1), ..JobPatch::default() });
+    it.update(job, JobPatch { priority: Some(1), ..JobPatch::default() });
     it.wait(11);
     trigger(&mut it, job, "c");
     assert_eq!(environments(&it.dispatch()), ["c"]);
@@ -120,7 +121,7 @@ fn param_selects_the_gate_key_of_each_run() {
         let reply = it.run(Command::Trigger(operation(job)));
         assert!(matches!(reply, Reply::Rejected(Rejection::InvalidOverrides(_))), "{reply:?}");
         let [first, second, _] = ["a", "a", "b"].map(|env| trigger(&mut it, job, env));
-        update(&mut it, job, JobPatch { priority: Some(1), ..JobPatch::default() });
+        it.update(job, JobPatch { priority: Some(1), ..JobPatch::default() });
         let pushes = it.dispatch();
         assert_eq!(environments(&pushes), ["a", "b"]);
         it.complete(&pushes[0], Action::ExecuteException);

@@ -88,7 +88,7 @@ impl Model {
             retries: run.retries,
             reclaims: run.reclaims,
             has_checkpoints: false,
-            checkpoint_scope: None,
+            checkpoint_scope: run.retry.scope.map(|first| first.to_string()),
         })
     }
 

@@ -4,7 +4,7 @@ use raftsman_domain::{JobId, JobSpec, RunId, Schedule, Timestamp};
 
 use super::{Model, Recurrence, State, Upcoming};
 use crate::schema::command::RunRef;
-use crate::schema::level::EXTENSIONS;
+use crate::schema::level::{CHECKPOINTS, EXTENSIONS};
 use crate::schema::reply::{OperationReply, Rejection, Reply};
 use crate::schema::row::FinalState;
 
@@ -17,6 +17,8 @@ pub(in crate::tests) struct RetryState {
     pub(in crate::tests) dismissed: bool,
     /// Whether the run is exempt from the limits for finished runs.
     pub(super) is_protected: bool,
+    /// The first run of the chain of retries that share their checkpoints.
+    pub(super) scope: Option<RunId>,
     resolves: Option<u64>,
     is_withdrawn: bool,
 }
@@ -63,12 +65,15 @@ impl Model {
         let job = &self.jobs[&id.job];
         let is_queued = planned.is_some() && job.spec.rely_on_previous_cycle && job.active_runs() > 0;
         let new = self.create_manual_run(id.job)?;
+        let continues = self.level >= CHECKPOINTS && planned.is_some();
         let original = self.run_mut(id).expect("the original run exists");
+        let has_work_left = !matches!(original.state, State::Ended(FinalState::Succeeded, _));
+        let scope = (continues && has_work_left).then(|| original.retry.scope.unwrap_or(id));
         original.retry.retried_by = Some(new.number);
         let overrides = original.overrides.clone().filter(|_| planned.is_some());
         let run = self.run_mut(new).expect("the run was created above");
         run.overrides = overrides;
-        run.retry = RetryState { planned, resolves, ..RetryState::default() };
+        run.retry = RetryState { planned, scope, resolves, ..RetryState::default() };
         if is_queued {
             run.state = QUEUED;
             self.coverage("retry queued");

@@ -1,18 +1,16 @@
-//! Tests the purges of feature level 11: by size, and of runs that have log lines.
+//! Tests purges by size, and purges of runs that have log lines.
 
-use super::{Cluster, JOBS, RETAINED, Replica, ascending, scattered};
+use super::{Cluster, JOBS, RETAINED, ascending, scattered};
 use crate::Key;
+use crate::fixture::Fixture;
+use crate::schema::level::NEWEST;
 use crate::schema::limits::EXPIRE_LINES_MAX;
-use crate::tests::script::Names;
 
 /// Runs jobs that succeed. Job 4.N has the task id `task(N)` and writes `lines(N)` lines.
 fn cluster(limits: &str, task: fn(usize) -> String, lines: impl Fn(usize) -> usize) -> Cluster {
-    let (leader, verifier, baseline) = (Replica::new(), Replica::new(), Replica::new());
-    let mut cluster = Cluster { leader, verifier, baseline, names: Names::default() };
-    cluster.play("level 11");
+    let mut cluster = Cluster::at_level(NEWEST);
     cluster.play(&format!("limits {limits}"));
     cluster.play(&format!("online w1 trade {JOBS}"));
-    cluster.names.sessions.insert("w1".into(), "3.0".parse().unwrap());
     let jobs: Vec<String> = (0..JOBS).map(|n| format!("{} trade", task(n))).collect();
     cluster.play(&format!("submit {}", jobs.join(" , ")));
     cluster.play(&format!("dispatch w1 {JOBS}"));
@@ -23,7 +21,7 @@ fn cluster(limits: &str, task: fn(usize) -> String, lines: impl Fn(usize) -> usi
     cluster
 }
 
-fn count(replica: &Replica, is_counted: fn(&Key) -> bool) -> usize {
+fn count(replica: &Fixture, is_counted: fn(&Key) -> bool) -> usize {
     replica.rows().iter().filter(|(key, _)| is_counted(key)).count()
 }
 

@@ -1,50 +1,34 @@
 //! Tests that revisions, run summaries and pruned set members are removed with their job on every path, and that a
 //! restore keeps them.
 
-use std::sync::Arc;
-
 use raftsman_domain::Timestamp;
 
-use super::{Cluster, Replica, ascending};
+use super::{Cluster, ascending};
+use crate::fixture::Fixture;
 use crate::schema::command::RequestKey;
 use crate::schema::job_set::{ApplyJobs, JobDefinition, PruneJobs};
+use crate::schema::level::NEWEST;
 use crate::schema::row::Row;
 use crate::schema::target::{SetTarget, TargetFormat, TargetRoute, TargetRow, WriteOnly};
-use crate::tests::script::{self, Names};
-use crate::{Command, Key, LogEntry, MissedPolicy, Reply, Restore, StateMachine};
+use crate::{Command, Key, MissedPolicy, Reply, Restore};
 
 /// Returns the rows of the tables that feature level 8 added.
-fn details(replica: &Replica) -> Vec<(Key, Row)> {
+fn details(replica: &Fixture) -> Vec<(Key, Row)> {
     let first = Key::set_members().0;
     replica.rows().into_iter().filter(|(key, _)| *key >= first).collect()
 }
 
-fn detail_keys(replica: &Replica) -> Vec<String> {
+fn detail_keys(replica: &Fixture) -> Vec<String> {
     details(replica).iter().map(|(key, _)| format!("{key:?}")).collect()
-}
-
-fn parse(replica: &Replica, line: &str) -> LogEntry {
-    let mut names = Names::default();
-    names.sessions.insert("w1".into(), "2.0".parse().unwrap());
-    script::entry(line, &names, replica.machine.tables().meta().limits)
-}
-
-fn play(replica: &mut Replica, line: &str) -> Vec<Reply> {
-    let entry = parse(replica, line);
-    replica.machine.apply(replica.machine.applied_index() + 1, &entry).unwrap().replies
-}
-
-fn apply(replica: &mut Replica, command: Command) {
-    replica.apply(&LogEntry { at: replica.machine.now(), commands: vec![command] });
 }
 
 /// Returns a replica with two periodic jobs of a set that have run, were updated and have ended. Job 3.0 is still a member,
 /// and job 3.1 was pruned.
-fn with_ended_members() -> Replica {
-    let mut replica = Replica::new();
-    play(&mut replica, "at 1000 level 8");
-    play(&mut replica, "at 1000 online w1 trade 9");
-    let entry = parse(&replica, "at 1000 submit kept trade every=60000 , pruned trade every=60000");
+fn with_ended_members() -> Fixture {
+    let mut replica = Fixture::new();
+    replica.play("at 1000 tick");
+    replica.play("online w1 trade 9");
+    let entry = replica.parse("at 1000 submit kept trade every=60000 , pruned trade every=60000");
     let Command::Submit(submit) = &entry.commands[0] else { panic!("{entry:?}") };
     let definition = |spec| JobDefinition::new(spec, Vec::new());
     let jobs = ApplyJobs {
@@ -54,20 +38,20 @@ fn with_ended_members() -> Replica {
         reason: String::new(),
         jobs: submit.jobs.iter().cloned().map(definition).collect(),
     };
-    apply(&mut replica, Command::ApplyJobs(jobs));
-    let replies = play(&mut replica, "at 1000 tick + dispatch w1 9");
+    replica.run(Command::ApplyJobs(jobs));
+    let replies = replica.play("at 1000 tick + dispatch w1 9").replies;
     let Reply::Dispatched(dispatched) = &replies[1] else { panic!("{replies:?}") };
     for push in &dispatched.pushes {
-        play(&mut replica, &format!("at 1001 complete {} success of={}", push.execution, push.run));
+        replica.play(&format!("at 1001 complete {} success of={}", push.execution, push.run));
     }
-    play(&mut replica, "at 1002 update 3.0 priority=5 + update 3.1 priority=5 + cancel 3.0");
+    replica.play("at 1002 update 3.0 priority=5 + update 3.1 priority=5 + cancel 3.0");
     let prune = PruneJobs {
         request: RequestKey::None,
         set: "billing".parse().unwrap(),
         reason: String::new(),
         tasks: vec![("trade".parse().unwrap(), "pruned".parse().unwrap())],
     };
-    apply(&mut replica, Command::PruneJobs(prune));
+    replica.run(Command::PruneJobs(prune));
     let expected = [
         "SetMember(trade, kept)",
         "SetMember(trade, pruned)",
@@ -85,8 +69,8 @@ fn purging_or_deleting_jobs_leaves_only_the_members_of_sets() {
     for removal in ["at 9000 limits kept=1", "at 9000 delete 3.0 + delete 3.1"] {
         let mut replica = with_ended_members();
         replica.flush();
-        play(&mut replica, removal);
-        play(&mut replica, "at 9001 expire + expire");
+        replica.play(removal);
+        replica.play("at 9001 expire + expire");
         assert!(!replica.rows().iter().any(|(key, _)| matches!(key, Key::Job(_))), "{removal}");
         assert_eq!(detail_keys(&replica), ["SetMember(trade, kept)"], "{removal}");
     }
@@ -95,12 +79,9 @@ fn purging_or_deleting_jobs_leaves_only_the_members_of_sets() {
 #[test]
 fn range_deletes_and_planned_purges_remove_the_revisions_of_a_job_between_simple_jobs() {
     const JOBS: usize = 40;
-    let (leader, verifier, baseline) = (Replica::new(), Replica::new(), Replica::new());
-    let mut cluster = Cluster { leader, verifier, baseline, names: Names::default() };
-    cluster.play("level 8");
+    let mut cluster = Cluster::at_level(NEWEST);
     cluster.play("limits runs=2");
     cluster.play(&format!("online w1 trade {JOBS}"));
-    cluster.names.sessions.insert("w1".into(), "3.0".parse().unwrap());
     let jobs: Vec<String> = (0..JOBS).map(|n| format!("{} trade", ascending(n))).collect();
     cluster.play(&format!("submit {}", jobs.join(" , ")));
     cluster.play("update 4.10 priority=5");
@@ -129,12 +110,12 @@ fn restore_keeps_sets_revisions_summaries_and_targets() {
         route: TargetRoute::default(),
     };
     let set = SetTarget { name: "ops".parse().unwrap(), target: Some(Box::new(target.clone())) };
-    apply(&mut replica, Command::SetTarget(set));
+    replica.run(Command::SetTarget(set));
     let before = details(&replica);
-    replica.flush();
-    replica.machine = StateMachine::open(Arc::clone(&replica.base) as _).unwrap();
+    replica.reopen();
     let mut restore = Restore::new(Timestamp::from_millis(9000), MissedPolicy::Skip);
     while restore.step(&mut replica.machine).unwrap() {}
+    replica.check();
     assert_eq!(details(&replica), before);
     assert_eq!(replica.machine.tables().targets().unwrap(), [("ops".parse().unwrap(), target)]);
 }

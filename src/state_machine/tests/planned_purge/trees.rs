@@ -5,30 +5,20 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use raftsman_domain::{JobSpec, Labels, Millis, Step, Timestamp, Workflow};
+use raftsman_domain::{JobSpec, Labels, Millis, Step, Workflow};
 
-use super::{Cluster, Replica};
+use super::Cluster;
+use crate::fixture::Fixture;
 use crate::schema::command::{RequestKey, Submit, TrackerOnlineWith};
 use crate::schema::key::tag;
+use crate::schema::level::NEWEST;
 use crate::schema::row::Row;
-use crate::tests::script::{self, Names};
-use crate::{Command, Effect, Key, LogEntry, StateMachine};
+use crate::{Command, Effect, Key};
 
-fn entry(command: Command) -> LogEntry {
-    LogEntry { at: Timestamp::from_millis(1), commands: vec![command] }
-}
-
-/// Counts the rows of a table without checking the invariants.
-fn count(replica: &Replica, table: u8) -> usize {
+/// Counts the rows of a table.
+fn count(replica: &Fixture, table: u8) -> usize {
     let rows = replica.machine.tables().scan(Bound::Excluded(&Key::Meta), &Key::end());
     rows.map(Result::unwrap).filter(|(key, _)| key.tag() == table).count()
-}
-
-fn at_level_9() -> Cluster {
-    let (leader, verifier, baseline) = (Replica::new(), Replica::new(), Replica::new());
-    let mut cluster = Cluster { leader, verifier, baseline, names: Names::default() };
-    cluster.play("level 9");
-    cluster
 }
 
 /// Runs workflows to their end. Their steps execute nothing, so they need no TaskTracker.
@@ -42,9 +32,9 @@ fn run_workflows(cluster: &mut Cluster, name: &str, workflows: usize, steps: usi
         Arc::new(spec)
     };
     let jobs = (0..workflows).map(job).collect();
-    let submit = entry(Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() }));
+    let submit = Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() });
     for replica in [&mut cluster.leader, &mut cluster.verifier, &mut cluster.baseline] {
-        replica.apply(&submit);
+        replica.run(submit.clone());
     }
     let has_ended = (0..100).any(|_| {
         cluster.play("tick");
@@ -54,7 +44,7 @@ fn run_workflows(cluster: &mut Cluster, name: &str, workflows: usize, steps: usi
 }
 
 /// Asserts that exactly this many trees remain, and that a retained run owns each of them.
-fn assert_trees(replica: &Replica, expected: usize) {
+fn assert_trees(replica: &Fixture, expected: usize) {
     let (mut runs, mut owned, mut stored) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
     for row in replica.rows() {
         match row {
@@ -75,7 +65,7 @@ fn assert_trees(replica: &Replica, expected: usize) {
 
 #[test]
 fn individual_range_and_planned_purges_remove_the_trees_of_their_runs() {
-    let mut cluster = at_level_9();
+    let mut cluster = Cluster::at_level(NEWEST);
     run_workflows(&mut cluster, "small", 6, 1);
     run_workflows(&mut cluster, "large", 1, 40);
     run_workflows(&mut cluster, "kept", 1, 1);
@@ -99,7 +89,7 @@ fn individual_range_and_planned_purges_remove_the_trees_of_their_runs() {
 
 #[test]
 fn deleting_a_workflow_removes_its_tree() {
-    let mut cluster = at_level_9();
+    let mut cluster = Cluster::at_level(NEWEST);
     run_workflows(&mut cluster, "t", 2, 1);
     cluster.play("delete 2.0");
     cluster.assert_matches_baseline("a deleted workflow");
@@ -108,35 +98,31 @@ fn deleting_a_workflow_removes_its_tree() {
 
 #[test]
 fn one_expire_removes_a_bounded_number_of_trees() {
-    let mut cluster = at_level_9();
+    let mut cluster = Cluster::at_level(NEWEST);
     run_workflows(&mut cluster, "t", 40, 9);
     run_workflows(&mut cluster, "kept", 1, 1);
     cluster.play("limits runs=2");
-    let (replica, expire) = (&mut cluster.verifier, entry(Command::Expire));
-    assert!(replica.apply(&expire).contains(&Effect::MoreToExpire));
+    let replica = &mut cluster.verifier;
+    assert!(replica.play("expire").effects.contains(&Effect::MoreToExpire));
     assert!((1..40).contains(&count(replica, tag::UNUSED_TREE)));
     replica.flush();
-    assert!(!replica.apply(&expire).contains(&Effect::MoreToExpire));
+    assert!(!replica.play("expire").effects.contains(&Effect::MoreToExpire));
     assert_trees(replica, 1);
 }
 
 #[test]
 fn labels_survive_a_restart_and_expire_with_their_tasktracker() {
-    let mut replica = at_level_9().leader;
-    let (mut names, limits) = (Names::default(), replica.machine.tables().meta().limits);
-    names.sessions.insert("w1".into(), "2.0".parse().unwrap());
-    let parse = |line: &str| script::entry(line, &names, limits);
-    let Command::TrackerOnline(online) = parse("at 1 online w1 trade 1").commands.remove(0) else {
+    let mut replica = Fixture::new();
+    let Command::TrackerOnline(online) = replica.parse("at 1 online w1 trade 1").commands.remove(0) else {
         panic!("the line registers a TaskTracker");
     };
     let (group, identity) = (online.node_group.clone(), online.identity.clone());
     let labels = Labels::from([("zone".to_owned(), "eu".to_owned())]);
-    replica.apply(&entry(Command::TrackerOnlineWith(TrackerOnlineWith { online, labels: labels.clone() })));
-    replica.flush();
-    replica.machine = StateMachine::open(Arc::clone(&replica.base) as _).unwrap();
+    replica.run(Command::TrackerOnlineWith(TrackerOnlineWith { online, labels: labels.clone() }));
+    replica.reopen();
     assert_eq!(replica.machine.tables().indexes().tracker_labels(&group, &identity), Some(&labels));
-    replica.apply(&parse("at 1 offline w1 left"));
-    let at = Timestamp::from_millis(1) + limits.offline_kept + Millis::from_secs(1);
-    replica.apply(&LogEntry { at, commands: vec![Command::Expire] });
+    replica.play("offline w1 left");
+    replica.now = replica.now + replica.machine.tables().meta().limits.offline_kept + Millis::from_secs(1);
+    replica.run(Command::Expire);
     assert_eq!((count(&replica, tag::TRACKER), count(&replica, tag::TRACKER_LABELS)), (0, 0));
 }

@@ -64,7 +64,7 @@ impl Simulation {
                 RequestKey::Id { id: RequestId::new(id).unwrap(), fingerprint: self.fingerprint() }
             }
             (1..=3, Some(client)) => {
-                let high = self.log.len() as u64;
+                let high = self.memory.log.len() as u64;
                 let sequence = match self.rng.below(20) {
                     0 => high + 3000,
                     1..=6 => self.rng.below(high + 1),

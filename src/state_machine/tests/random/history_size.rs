@@ -1,18 +1,8 @@
-//! Runs the differential test at the level of the batch purge, and replays its logs under a size limit.
+//! Replays logs of the differential test under a size limit.
 
-use std::sync::Arc;
-
-use super::{Rng, STEPS, Simulation, rows, run_seeds};
+use super::{Mix, Rng, STEPS, Setup, Simulation};
+use crate::fixture::Fixture;
 use crate::schema::command::{Command, LogEntry};
-use crate::schema::level::BATCH_PURGE;
-use crate::tests::memory_base::MemoryBase;
-use crate::{EmptyBaseStore, StateMachine};
-
-#[test]
-#[ignore = "slow"]
-fn machine_model_and_disk_agree_on_batch_purges() {
-    run_seeds(|_| BATCH_PURGE, &[("range deletes", 20), ("purge plan used", 5)]);
-}
 
 /// The model does not know sizes, so this test relies on the invariants and on the limit itself.
 #[test]
@@ -21,12 +11,10 @@ fn cleanup_enforces_the_size_limit_identically_on_all_replicas() {
     const BYTES_MAX: u64 = 2_000;
     let mut exceeded = 0;
     for seed in 0..4 {
-        let (mut simulation, mut rng) = (Simulation::new(seed, BATCH_PURGE), Rng(seed));
+        let (mut simulation, mut rng) = (Simulation::new(seed, Setup::newest(Mix::JobSets)), Rng(seed));
         (0..STEPS).for_each(|_| simulation.step());
-        let base = Arc::new(MemoryBase::default());
-        let mut memory = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
-        let mut disk = StateMachine::open(Arc::clone(&base) as _).unwrap();
-        for (index, LogEntry { at, mut commands }) in simulation.log {
+        let (mut memory, mut disk) = (Fixture::for_replay(), Fixture::for_replay());
+        for (index, LogEntry { at, mut commands }) in simulation.memory.log.clone() {
             for command in &mut commands {
                 if let Command::SetLimits(set) = command {
                     set.limits.extension.finished_bytes_max = BYTES_MAX;
@@ -34,19 +22,18 @@ fn cleanup_enforces_the_size_limit_identically_on_all_replicas() {
             }
             let (ends_with_cleanup, entry) =
                 (commands.last() == Some(&Command::Expire), LogEntry { at, commands });
-            exceeded += u32::from(ends_with_cleanup && memory.tables().excess_history_bytes() > 0);
-            assert_eq!(memory.apply(index, &entry).unwrap(), disk.apply(index, &entry).unwrap());
-            assert_eq!(memory.digest(), disk.digest(), "seed {seed}, after {entry:?}");
+            exceeded += u32::from(ends_with_cleanup && memory.machine.tables().excess_history_bytes() > 0);
+            assert_eq!(memory.apply_at(index, entry.clone()), disk.apply_at(index, entry.clone()));
+            assert_eq!(memory.machine.digest(), disk.machine.digest(), "seed {seed}, after {entry:?}");
             if ends_with_cleanup {
-                assert_eq!(memory.tables().excess_history_bytes(), 0, "seed {seed}, after {entry:?}");
-                assert!(memory.check().unwrap().is_empty(), "seed {seed}: {:?}", memory.check());
+                assert_eq!(memory.machine.tables().excess_history_bytes(), 0, "seed {seed}, after {entry:?}");
+                memory.check();
             }
-            if let Some(buffer) = rng.one_in(8).then(|| disk.seal()).flatten() {
-                base.write(&buffer);
-                disk = StateMachine::open(Arc::clone(&base) as _).unwrap();
+            if rng.one_in(8) {
+                disk.reopen();
             }
         }
-        assert_eq!(rows(&memory), rows(&disk));
+        assert_eq!(memory.rows(), disk.rows());
     }
     assert!(exceeded >= 10, "the limit was exceeded before only {exceeded} cleanups");
 }

@@ -1,14 +1,14 @@
-//! Runs the differential test at feature level 8, with job sets, overrides and targets.
+//! Runs the differential test with job sets, overrides and targets.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use raftsman_domain::{AlarmTarget, JobSet, JobSpec, Millis, OnConflict, RunOverrides};
 
-use super::{Simulation, rows, run_seeds};
+use super::{Mix, Setup, Simulation, run_seeds};
 use crate::schema::command::{Command, JobOperation, JobRef, RequestKey, Submit, TriggerWith};
 use crate::schema::job_set::{ApplyJobs, ApplyOutcome, ApplyRefusal, JobDefinition, PruneJobs};
-use crate::schema::level::{COMPOSITION, JOB_SETS, SCHEDULE_SETS};
+use crate::schema::level::SCHEDULE_SETS;
 use crate::schema::reply::Rejection;
 use crate::schema::row::Row;
 use crate::schema::schedule_set::{ChangeScheduleSet, Declarer, MembershipChange, ScheduleRef};
@@ -29,7 +29,7 @@ const REQUIRED_CASES: &[(&str, u64)] = &[
 #[test]
 #[ignore = "slow"]
 fn machine_model_and_disk_agree_on_job_sets() {
-    run_seeds(|seed| if seed.is_multiple_of(2) { JOB_SETS } else { COMPOSITION }, REQUIRED_CASES);
+    run_seeds(|_| Setup::newest(Mix::JobSets), REQUIRED_CASES);
 }
 
 #[test]
@@ -40,15 +40,17 @@ fn machine_model_and_disk_agree_on_schedule_sets() {
         ("schedule transferred", 3),
         ("schedule pruned", 10),
         ("restored suspended", 1),
+        ("held run pruned", 1),
     ];
-    run_seeds(|_| SCHEDULE_SETS, &required);
+    run_seeds(|_| Setup::newest(Mix::ScheduleSets), &required);
 }
 
 impl Simulation {
     /// The commands have no request key, so that their replies are never replayed with an explanation.
     pub(super) fn job_set_commands(&mut self) -> Vec<Command> {
         let set = JobSet::new(self.rng.choose(&["a", "a", "a", "a", "b"])).unwrap();
-        if self.level >= SCHEDULE_SETS
+        if self.setup.mix == Mix::ScheduleSets
+            && self.level >= SCHEDULE_SETS
             && !self.rng.one_in(4)
             && let Some(commands) = self.schedule_set_commands(&set)
         {
@@ -137,7 +139,7 @@ impl Simulation {
     }
 
     pub(super) fn compare_members(&self) {
-        let stored = rows(&self.memory).into_iter().filter_map(|row| match row {
+        let stored = self.memory.rows().into_iter().filter_map(|row| match row {
             (Key::SetMember(group, task), Row::SetMember(it)) => Some((
                 (group, task),
                 it.set.clone(),
@@ -151,7 +153,12 @@ impl Simulation {
         let expected = members.map(|(key, it)| {
             (key.clone(), it.set.clone(), it.declared_by.clone(), it.job, it.definition.is_some())
         });
-        assert_eq!(stored.collect::<Vec<_>>(), expected.collect::<Vec<_>>(), "after {:#?}", self.log.last());
+        assert_eq!(
+            stored.collect::<Vec<_>>(),
+            expected.collect::<Vec<_>>(),
+            "after {:#?}",
+            self.memory.log.last()
+        );
     }
 }
 

@@ -1,15 +1,13 @@
-//! Runs the differential test at feature level 7, with many retries, dismissals and unchanged
-//! replacements.
+//! Runs the differential test with many retries, dismissals and unchanged replacements.
 
 use std::sync::Arc;
 
 use raftsman_domain::{JobSpec, Millis, OnConflict, RunId};
 
-use super::{EXPIRES, Simulation, run_seeds};
+use super::{EXPIRES, Mix, Setup, Simulation, run_seeds};
 use crate::schema::command::{
     Command, Dismiss, Reclaim, ReclaimReason, Retry, RetryTarget, RunRef, SetLimits, Submit,
 };
-use crate::schema::level::EXTENSIONS;
 use crate::schema::row::FinalState;
 use crate::tests::model::State;
 
@@ -29,7 +27,7 @@ const REQUIRED_CASES: &[(&str, u64)] = &[
 #[test]
 #[ignore = "slow"]
 fn machine_model_and_disk_agree_on_retries_and_dead_runs() {
-    run_seeds(|_| EXTENSIONS, REQUIRED_CASES);
+    run_seeds(|_| Setup::newest(Mix::Retries), REQUIRED_CASES);
 }
 
 impl Simulation {

@@ -12,7 +12,7 @@ impl Simulation {
     /// Generates the plans that the leader's calendar would compute for jobs that need one. Some are made
     /// invalid on purpose.
     pub(super) fn plan(&mut self) -> Command {
-        let needs: Vec<JobId> = self.memory.tables().indexes().needs_plan().collect();
+        let needs: Vec<JobId> = self.memory.machine.tables().indexes().needs_plan().collect();
         let jobs = (0..=self.rng.below(3)).filter_map(|_| {
             let job = self.rng.pick(&needs)?;
             let mut plan = self.job_plan(job)?;

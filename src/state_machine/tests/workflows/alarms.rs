@@ -2,23 +2,18 @@
 
 use raftsman_domain::{Action, Children, JobSpec, Millis};
 
-use super::{Fixture, fan_out, group, job, step};
-use crate::schema::command::RaiseLevel;
-use crate::schema::level::HEALTH;
+use super::{fan_out, job, step};
+use crate::fixture::Fixture;
+use crate::schema::level::{HEALTH, NEWEST};
 use crate::schema::row::{FinalState, Row};
 use crate::schema::workflow::StepChoices;
-use crate::{Command, Key, Reply};
-
-fn at_level(to: u32) -> Fixture {
-    let mut it = Fixture::new();
-    it.run(Command::RaiseLevel(RaiseLevel { to }));
-    it
-}
+use crate::tests::helpers::group;
+use crate::{Key, Reply};
 
 #[test]
 fn timeout_names_the_interrupted_step_and_leads_to_its_child() {
-    for (level, detail) in [(HEALTH - 1, ""), (HEALTH, "; step hangs had not ended")] {
-        let mut it = at_level(level);
+    for (level, detail) in [(HEALTH - 1, ""), (NEWEST, "; step hangs had not ended")] {
+        let mut it = Fixture::with_tracker_at(level);
         let steps = vec![step("hangs", &[]), step("later", &["hangs"])];
         let root = it.submit(JobSpec { run_timeout: Some(Millis::from_secs(10)), ..job(steps) });
         it.wait(10);
@@ -34,8 +29,8 @@ fn timeout_names_the_interrupted_step_and_leads_to_its_child() {
 
 #[test]
 fn only_failures_within_the_tolerance_are_counted_as_tolerated() {
-    for (level, expected) in [(HEALTH - 1, 0), (HEALTH, 2)] {
-        let mut it = at_level(level);
+    for (level, expected) in [(HEALTH - 1, 0), (NEWEST, 2)] {
+        let mut it = Fixture::with_tracker_at(level);
         let mut shards = fan_out("shard", Children::Shards(3));
         shards.fan_out.tolerate = 2;
         let root = it.submit(job(vec![shards]));
@@ -49,7 +44,7 @@ fn only_failures_within_the_tolerance_are_counted_as_tolerated() {
 
 #[test]
 fn retry_that_would_execute_nothing_is_rejected_instead_of_counting_as_a_success() {
-    let mut it = at_level(HEALTH);
+    let mut it = Fixture::with_tracker();
     let root = it.submit(job(vec![fan_out("shard", Children::Shards(2))]));
     it.finish(root);
     assert_eq!(it.final_state(root), FinalState::Succeeded);

@@ -7,26 +7,22 @@ use raftsman_domain::{
     SpawnTarget, Step,
 };
 
-use super::data_flow::{upgraded, wrapped};
+use super::data_flow::wrapped;
 use super::operations::{new_payload, review};
-use super::{Fixture, cancel, job, name, nested, operation, step, steps_of, terminate, workflow};
+use super::{job, name, nested, step, steps_of, workflow};
+use crate::fixture::Fixture;
 use crate::schema::command::{
-    Audited, JobOperation, RaiseLevel, RequestKey, Retry, RetryTarget, Terminate, TriggerWith, Update,
+    Audited, JobOperation, RequestKey, Retry, RetryTarget, Terminate, TriggerWith, Update,
 };
 use crate::schema::level::HEALTH;
 use crate::schema::reply::Rejection;
 use crate::schema::row::FinalState;
 use crate::schema::token::{NewToken, SetToken};
 use crate::schema::workflow::{Decision, RetrySteps, StepChoices, Verdict};
+use crate::tests::helpers::{cancel, operation, terminate};
 use crate::{Command, Reply};
 
 const APPROVERS: &str = "(ann, eve@example.com)";
-
-fn fixture() -> Fixture {
-    let mut it = Fixture::new();
-    it.run(Command::RaiseLevel(RaiseLevel { to: HEALTH }));
-    it
-}
 
 fn restricted() -> Step {
     Step { approvers: vec!["ann".into(), "eve@example.com".into()], ..review() }
@@ -100,7 +96,7 @@ impl Fixture {
 
 #[test]
 fn only_an_approver_decides_or_changes_the_child() {
-    let mut it = fixture();
+    let mut it = Fixture::with_tracker();
     let root = it.submit(job(vec![restricted(), step("pay", &["review"])]));
     let child = it.first_child(root, 0);
     let releases = [Command::Resume(operation(child)), Command::Trigger(operation(child))];
@@ -112,7 +108,7 @@ fn only_an_approver_decides_or_changes_the_child() {
 
 #[test]
 fn approved_work_can_be_cancelled_but_not_changed_by_others() {
-    let mut it = fixture();
+    let mut it = Fixture::with_tracker();
     let root = it.submit(job(vec![Step { kind: Some("pay".parse().unwrap()), ..restricted() }]));
     let child = it.first_child(root, 0);
     it.run(by("ann", Command::Resume(operation(child))));
@@ -125,7 +121,7 @@ fn approved_work_can_be_cancelled_but_not_changed_by_others() {
 #[test]
 fn only_an_approver_changes_work_that_depends_on_the_approval() {
     for (review_depth, pay_depth) in [(0, 0), (0, 2), (1, 0)] {
-        let mut it = fixture();
+        let mut it = Fixture::with_tracker();
         let pay = Step { after: vec![name("build")], ..wrapped(step("pay", &[]), pay_depth) };
         let root = it.submit(job(vec![wrapped(restricted(), review_depth), step("build", &["review"]), pay]));
         let approval = it.descendants(root, 0, review_depth)[review_depth];
@@ -146,7 +142,7 @@ fn only_an_approver_changes_work_that_depends_on_the_approval() {
 
 #[test]
 fn only_an_approver_changes_the_steps_that_approved_work_returns() {
-    let mut it = fixture();
+    let mut it = Fixture::with_tracker();
     let may_spawn = vec![SpawnTarget { kind: "pay".parse().unwrap(), node_group: None }];
     let root = it.submit(job(vec![Step { kind: Some("plan".parse().unwrap()), may_spawn, ..restricted() }]));
     it.run(by("ann", Command::Resume(operation(it.first_child(root, 0)))));
@@ -160,7 +156,7 @@ fn only_an_approver_changes_the_steps_that_approved_work_returns() {
 
 #[test]
 fn others_may_change_work_that_does_not_depend_on_the_approval() {
-    let mut it = fixture();
+    let mut it = Fixture::with_tracker();
     let root = it.submit(job(vec![restricted(), step("lint", &[])]));
     let reply = it.run(by("bob", update(it.first_child(root, 1), new_payload())));
     assert!(matches!(reply, Reply::Updated(_)), "{reply:?}");
@@ -168,7 +164,7 @@ fn others_may_change_work_that_does_not_depend_on_the_approval() {
 
 #[test]
 fn a_person_matches_by_the_verified_email_address() {
-    let mut it = fixture();
+    let mut it = Fixture::with_tracker();
     let root = it.submit(job(vec![restricted()]));
     let resume = Command::Resume(operation(it.first_child(root, 0)));
     // An API token has its creator's name in the same field, which must not count.
@@ -191,7 +187,7 @@ fn a_person_matches_by_the_verified_email_address() {
 #[test]
 fn others_may_stop_the_workflow_but_not_a_group_around_the_approval() {
     for (depth, delay) in [(1, None), (2, None), (1, Some(Millis::from_secs(60)))] {
-        let mut it = fixture();
+        let mut it = Fixture::with_tracker();
         let group = Step { optional: true, delay, ..wrapped(restricted(), depth) };
         let root = it.submit(job(vec![group, step("pay", &["review"])]));
         detours(it.first_child(root, 0)).iter().for_each(|command| it.expect_refusal(command));
@@ -204,7 +200,7 @@ fn others_may_stop_the_workflow_but_not_a_group_around_the_approval() {
 #[test]
 fn approvers_of_returned_steps_protect_their_ancestors() {
     for depth in 0..2 {
-        let mut it = fixture();
+        let mut it = Fixture::with_tracker();
         let may_spawn = vec![SpawnTarget { kind: "pay".parse().unwrap(), node_group: None }];
         let root = it.submit(job(vec![wrapped(Step { may_spawn, ..step("plan", &[]) }, depth)]));
         let push = it.start("plan");
@@ -220,7 +216,7 @@ fn approvers_of_returned_steps_protect_their_ancestors() {
 #[test]
 fn only_an_approver_skips_the_approval_and_is_recorded() {
     for depth in 0..2 {
-        let mut it = fixture();
+        let mut it = Fixture::with_tracker();
         let root = it.submit(job(vec![wrapped(restricted(), depth), step("pay", &["review"])]));
         it.run(cancel(root.job));
         it.finish(root);
@@ -235,7 +231,7 @@ fn only_an_approver_skips_the_approval_and_is_recorded() {
 
 #[test]
 fn skipping_the_source_of_its_items_would_skip_the_approval() {
-    let mut it = fixture();
+    let mut it = Fixture::with_tracker();
     let fan_out = FanOut::of(Children::ItemsFrom(name("list")));
     let root = it.submit(job(vec![step("list", &[]), Step { fan_out, ..restricted() }]));
     it.finish_failing(root, "list");
@@ -244,7 +240,7 @@ fn skipping_the_source_of_its_items_would_skip_the_approval() {
 
 #[test]
 fn others_may_retry_approved_work_but_not_repeat_its_success() {
-    let mut it = fixture();
+    let mut it = Fixture::with_tracker();
     let root = it.submit(job(vec![restricted(), step("pay", &["review"])]));
     it.run(by("ann", Command::Resume(operation(it.first_child(root, 0)))));
     it.finish_failing(root, "pay");
@@ -257,7 +253,7 @@ fn others_may_retry_approved_work_but_not_repeat_its_success() {
 
 #[test]
 fn others_may_not_repeat_the_successful_part_of_a_failed_group() {
-    let mut it = fixture();
+    let mut it = Fixture::with_tracker();
     let ship = nested("ship", Children::One, vec![step("publish", &[]), step("verify", &["publish"])]);
     let root = it.submit(job(vec![restricted(), Step { after: vec![name("review")], ..ship }]));
     it.run(by("ann", Command::Resume(operation(it.first_child(root, 0)))));
@@ -276,7 +272,7 @@ fn every_decision_is_recorded_and_outlives_the_child() {
         (Command::Delete, Verdict::Rejected),
     ];
     for (command, verdict) in commands {
-        let mut it = fixture();
+        let mut it = Fixture::with_tracker();
         let root = it.submit(job(vec![review()]));
         let child = it.first_child(root, 0);
         it.run(by("bob", command(JobOperation { reason: "checked".into(), ..operation(child) })));
@@ -290,7 +286,7 @@ fn every_decision_is_recorded_and_outlives_the_child() {
 
 #[test]
 fn no_decision_is_recorded_before_the_upgrade() {
-    let mut it = upgraded(Fixture::new());
+    let mut it = Fixture::with_tracker_at(HEALTH - 1);
     let root = it.submit(job(vec![review()]));
     it.run(by("bob", Command::Resume(operation(it.first_child(root, 0)))));
     assert_eq!((it.final_state(root), it.decision(root)), (FinalState::Succeeded, None));

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use raftsman_domain::workflow::{Comparison, Condition, Operand};
 use raftsman_domain::{Children, OnFailure, Step, When, Workflow};
 
-use super::data_flow::{assert_dead, each, inputs, produce, reading, succeed_with, upgraded, wrapped};
-use super::{Fixture, fan_out, job, job_of, name, nested, step, step_when, steps_of, workflow};
+use super::data_flow::{assert_dead, each, inputs, produce, reading, succeed_with, wrapped};
+use super::{fan_out, job, job_of, name, nested, step, step_when, steps_of, workflow};
+use crate::fixture::Fixture;
 use crate::schema::row::FinalState;
 use crate::schema::workflow::StepChoices;
 use crate::schema::workflow::StepState::{ConditionUnmet, Failed, FailureIgnored, NotNeeded, Succeeded};
@@ -34,7 +35,7 @@ fn condition_reads_a_field_of_a_result() {
         ("done", "a", "1", Failed, "is not JSON"),
     ];
     for (number, (result, field, value, state, reason)) in cases.into_iter().enumerate() {
-        let mut it = upgraded(Fixture::new());
+        let mut it = Fixture::with_tracker();
         let operand = Operand::Result { step: name("check"), field: field.into() };
         let root = it.submit(job(vec![
             wrapped(step("check", &[]), number % 2),
@@ -50,7 +51,7 @@ fn condition_reads_a_field_of_a_result() {
 #[test]
 fn skip_spreads_along_data_but_not_along_after() {
     for depth in 0..3 {
-        let mut it = upgraded(Fixture::new());
+        let mut it = Fixture::with_tracker();
         let source = wrapped(in_production(step("a", &[])), depth);
         let root = it.submit(job(vec![
             source,
@@ -73,7 +74,7 @@ fn retry_keeps_a_skip_until_its_param_changes() {
         vec![first, step("b", &["a"]), step("c", &["b"])]
     };
     for (env, expected) in [("test", &["c"][..]), ("prod", &["a", "b", "c"])] {
-        let mut it = upgraded(Fixture::new());
+        let mut it = Fixture::with_tracker();
         let root = it.submit(job(steps("staging")));
         it.replace_steps(root.job, workflow(steps(env)));
         it.finish_failing(root, "c");
@@ -84,7 +85,7 @@ fn retry_keeps_a_skip_until_its_param_changes() {
 
 #[test]
 fn optional_failure_does_not_stop_the_workflow() {
-    let mut it = upgraded(Fixture::new());
+    let mut it = Fixture::with_tracker();
     let mut lint = Step { optional: true, ..fan_out("a", Children::Shards(2)) };
     lint.fan_out.parallel = 1;
     let steps = vec![lint, step("b", &["a"]), step_when(When::Failure, "page", &["a"])];
@@ -99,7 +100,7 @@ fn step_fails_without_the_data_of_an_optional_step() {
     for (depth, reader) in
         [(0, reading("b", "a")), (1, reading("b", "a")), (0, each("b", "a")), (1, each("b", "a"))]
     {
-        let mut it = upgraded(Fixture::new());
+        let mut it = Fixture::with_tracker();
         let root = it.submit(job(vec![wrapped(Step { optional: true, ..step("a", &[]) }, depth), reader]));
         it.finish_failing(root, "a");
         assert_dead(&it, root, "is optional and failed; retry with `--rerun a`");
@@ -111,7 +112,7 @@ fn step_fails_without_the_data_of_an_optional_step() {
 
 #[test]
 fn advice_names_the_top_level_step() {
-    let mut it = upgraded(Fixture::new());
+    let mut it = Fixture::with_tracker();
     let inner = vec![Step { optional: true, ..step("a", &[]) }, reading("b", "a")];
     let root = it.submit(job(vec![nested("top", Children::One, vec![nested("g", Children::One, inner)])]));
     it.finish_failing(root, "a");
@@ -124,7 +125,7 @@ fn result_is_that_of_the_branch_that_was_taken() {
         |side| only_if(Operand::Result { step: name("toss"), field: String::new() }, side, step(side, &[]));
     for (toss, result) in [("heads", "heads"), ("tails", "tails"), ("edge", "")] {
         let steps = vec![step("toss", &[]), branch("heads"), branch("tails")];
-        let mut it = upgraded(Fixture::new());
+        let mut it = Fixture::with_tracker();
         let root = it.submit(job(vec![nested("coin", Children::One, steps), reading("use", "coin")]));
         succeed_with(&mut it, "toss", toss);
         let payload = it.finish(root).pop().map(|push| push.spec.payload.clone());
@@ -135,7 +136,7 @@ fn result_is_that_of_the_branch_that_was_taken() {
 
 #[test]
 fn fan_out_in_the_first_branch_keeps_its_results() {
-    let mut it = upgraded(Fixture::new());
+    let mut it = Fixture::with_tracker();
     let branches = vec![fan_out("a", Children::Shards(2)), in_production(step("b", &[]))];
     it.submit(job(vec![nested("g", Children::One, branches), step("total", &["g"])]));
     produce(&mut it, 0);

@@ -2,10 +2,12 @@
 
 use raftsman_domain::{Action, Children, JobSpec, Millis, OnConflict, RunId, Step, Timestamp, When};
 
-use super::{Fixture, cancel, dispatch, fan_out, job, nested, operation, pushes, step, step_when, steps_of};
+use super::{fan_out, job, nested, step, step_when, steps_of};
+use crate::fixture::Fixture;
 use crate::schema::reply::OperationReply;
 use crate::schema::row::FinalState;
 use crate::schema::workflow::StepChoices;
+use crate::tests::helpers::{cancel, dispatch, operation, pushes};
 use crate::{Command, MissedPolicy, Reply, Restore};
 
 /// A tree of three levels with 120 leaves, which takes several entries to create.
@@ -16,17 +18,17 @@ fn large_tree() -> JobSpec {
 
 #[test]
 fn nothing_is_dispatched_after_the_cancel_of_a_tree_that_is_still_growing() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let root = it.submit(large_tree());
     assert_eq!(it.machine.tables().indexes().next_due(), Some(Timestamp::ZERO), "work must be left over");
-    assert!(pushes(it.entry(vec![cancel(root.job), dispatch(it.session)]).remove(1)).is_empty());
+    assert!(pushes(it.entry(vec![cancel(root.job), dispatch(it.session())]).remove(1)).is_empty());
     assert!(it.finish(root).is_empty());
     assert_eq!(it.final_state(root), FinalState::Cancelled);
 }
 
 #[test]
 fn a_suspended_tree_starts_nothing_and_loses_nothing() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let root = it.submit(large_tree());
     let started = it.dispatch();
     let suspend = Command::Suspend(operation(root.job));
@@ -47,7 +49,7 @@ fn a_suspended_tree_starts_nothing_and_loses_nothing() {
 
 #[test]
 fn a_replacement_starts_after_the_running_workflow_has_ended() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let root = it.submit(job(vec![step("a", &[]), step("b", &["a"])]));
     it.submit(JobSpec { on_conflict: OnConflict::Replace, ..job(vec![step("new", &[])]) });
     assert_eq!(steps_of(&it.finish(root)), ["a", "b"]);
@@ -56,7 +58,7 @@ fn a_replacement_starts_after_the_running_workflow_has_ended() {
 
 /// Restores a workflow whose second step is executing in a nested workflow.
 fn restored(missed: MissedPolicy) -> (Fixture, RunId) {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let inner = nested("inner", Children::One, vec![step("a", &[]), step("b", &["a"])]);
     let root = it.submit(job(vec![inner, step_when(When::Failure, "page", &["inner"])]));
     let push = it.start("a");
@@ -76,13 +78,13 @@ fn restore(it: &mut Fixture, missed: MissedPolicy) {
 #[test]
 fn a_restore_keeps_a_sleeping_tree_until_its_timer_is_overdue() {
     for (downtime, final_state) in [(99, FinalState::Succeeded), (100, FinalState::Dead)] {
-        let mut it = Fixture::new();
+        let mut it = Fixture::with_tracker();
         let sleeping = Step { delay: Some(Millis::from_secs(100)), ..step("a", &[]) };
         let root = it.submit(job(vec![nested("inner", Children::One, vec![sleeping])]));
         assert!(it.dispatch().is_empty());
         it.now = it.now + Millis::from_secs(downtime);
         restore(&mut it, MissedPolicy::Skip);
-        it.session = it.connect("w");
+        it.connect("w");
         assert!(it.dispatch().is_empty());
         it.wait(1);
         it.finish(root);
@@ -93,7 +95,7 @@ fn a_restore_keeps_a_sleeping_tree_until_its_timer_is_overdue() {
 #[test]
 fn a_tree_that_is_suspended_or_held_survives_a_restore_and_waits_for_a_resume() {
     for missed in [MissedPolicy::Skip, MissedPolicy::Hold] {
-        let mut it = Fixture::new();
+        let mut it = Fixture::with_tracker();
         let root = it.submit(large_tree());
         assert!(!it.dispatch().is_empty());
         if missed == MissedPolicy::Skip {
@@ -102,7 +104,7 @@ fn a_tree_that_is_suspended_or_held_survives_a_restore_and_waits_for_a_resume() 
         restore(&mut it, missed);
         let is_held = it.machine.tables().job_row(root.job).unwrap().unwrap().is_held();
         assert_eq!(is_held, missed == MissedPolicy::Hold);
-        it.session = it.connect("w");
+        it.connect("w");
         assert!((0..5).all(|_| it.dispatch().is_empty()));
         it.run(Command::Resume(operation(root.job)));
         assert_eq!(it.finish(root).len(), 121);
@@ -113,7 +115,7 @@ fn a_tree_that_is_suspended_or_held_survives_a_restore_and_waits_for_a_resume() 
 #[test]
 fn a_restore_that_runs_late_continues_the_tree() {
     let (mut it, root) = restored(MissedPolicy::RunLate);
-    it.session = it.connect("w");
+    it.connect("w");
     assert_eq!(steps_of(&it.finish(root)), ["b"]);
     assert_eq!(it.final_state(root), FinalState::Succeeded);
 }
@@ -122,7 +124,7 @@ fn a_restore_that_runs_late_continues_the_tree() {
 fn a_restore_that_skips_ends_the_tree_without_handlers_and_allows_a_retry() {
     let (mut it, root) = restored(MissedPolicy::Skip);
     assert_eq!(it.final_state(root), FinalState::Dead);
-    it.session = it.connect("w");
+    it.connect("w");
     assert!(it.dispatch().is_empty());
     let retry = it.retry(root, StepChoices::default());
     assert_eq!(steps_of(&it.finish(retry)), ["b"]);

@@ -4,11 +4,13 @@ use raftsman_domain::workflow::{Operand, SHARD_INDEX_PARAM};
 use raftsman_domain::{Children, Step};
 
 use super::conditions::{in_production, only_if};
-use super::data_flow::{upgraded, wrapped};
+use super::data_flow::wrapped;
 use super::operations::{approve, assert_rejected, new_payload, review, update};
-use super::{Fixture, cancel, job, name, nested, step, steps_of, workflow};
+use super::{job, name, nested, step, steps_of, workflow};
+use crate::fixture::Fixture;
 use crate::schema::workflow::StepChoices;
 use crate::schema::workflow::StepState::{Pending, Running};
+use crate::tests::helpers::cancel;
 
 fn with_production_params(step: Step) -> Step {
     Step { params: [("env".to_owned(), "prod".to_owned())].into(), ..step }
@@ -23,7 +25,7 @@ fn enabled_approval_is_requested_at_any_depth() {
     for depth in 0..3 {
         let conditional = wrapped(in_production(review()), depth);
         for enabled in [with_production_params(conditional.clone()), wrapped(review(), depth)] {
-            let mut it = upgraded(Fixture::new());
+            let mut it = Fixture::with_tracker();
             let root = it.submit(job(vec![conditional.clone(), step("pay", &["review"])]));
             it.finish_failing(root, "pay");
             it.replace_steps(root.job, workflow(vec![enabled, step("pay", &["review"])]));
@@ -41,7 +43,7 @@ fn operator_chooses_if_an_enabled_step_would_repeat_its_group() {
     for (choices, executions) in
         [(skipping("g"), 1), (StepChoices { rerun: vec![name("g")], skip: Vec::new() }, 4)]
     {
-        let mut it = upgraded(Fixture::new());
+        let mut it = Fixture::with_tracker();
         let root = it.submit(job(vec![group.clone(), step("pay", &["g"])]));
         it.finish_failing(root, "pay");
         update(&mut it, root, new_payload());
@@ -60,7 +62,7 @@ fn operator_chooses_if_an_enabled_step_would_repeat_its_group() {
 #[test]
 fn skipping_an_approval_does_not_cover_later_changes() {
     for depth in 0..2 {
-        let mut it = upgraded(Fixture::new());
+        let mut it = Fixture::with_tracker();
         let root = it.submit(job(vec![wrapped(review(), depth), step("pay", &["review"])]));
         it.run(cancel(it.first_child(root, 0)));
         let run = it.retry(root, skipping("review"));
@@ -74,7 +76,7 @@ fn skipping_an_approval_does_not_cover_later_changes() {
 #[test]
 fn approval_of_a_step_with_work_covers_the_steps_after_it() {
     for depth in 0..2 {
-        let mut it = upgraded(Fixture::new());
+        let mut it = Fixture::with_tracker();
         let quote = Step { approval: true, ..wrapped(step("quote", &[]), depth) };
         let root = it.submit(job(vec![quote, step("pay", &["quote"])]));
         approve(&mut it, root);
@@ -93,7 +95,7 @@ fn retry_reports_a_corrected_step_that_it_does_not_repeat() {
             let flat = vec![first, step("same", &[]), step("pay", &["a"])];
             if is_nested { vec![nested("a", Children::One, flat)] } else { flat }
         };
-        let mut it = upgraded(Fixture::new());
+        let mut it = Fixture::with_tracker();
         let root = it.submit(job(steps(step("a", &[]))));
         it.finish_failing(root, "pay");
         it.wait(1);
@@ -113,7 +115,7 @@ fn retry_reports_a_corrected_step_that_it_does_not_repeat() {
 
 #[test]
 fn retry_of_another_branch_does_not_renew_an_approval() {
-    let mut it = upgraded(Fixture::new());
+    let mut it = Fixture::with_tracker();
     let root = it.submit(job(vec![review(), step("pay", &["review"]), step("other", &[])]));
     approve(&mut it, root);
     it.finish_failing(root, "other");

@@ -4,11 +4,13 @@ use std::sync::Arc;
 
 use raftsman_domain::{Children, Identity, Item, Labels, Position, RunId};
 
-use super::{Fixture, fan_out, group, job, step};
+use super::{fan_out, job, step};
 use crate::Key;
+use crate::fixture::Fixture;
 use crate::schema::row::{ActiveRun, ActiveState, Row};
 use crate::schema::workflow::{StepState, TreeId, TreePart, WorkflowRow};
 use crate::tables::write_set::Write;
+use crate::tests::helpers::group;
 
 fn overwrite(it: &mut Fixture, key: Key, new: Option<Row>) {
     let (old, index) = (it.get(&key), it.machine.applied_index());
@@ -17,7 +19,7 @@ fn overwrite(it: &mut Fixture, key: Key, new: Option<Row>) {
 
 /// Corrupts a workflow whose broadcast is executing. The closure gets the root and the child.
 fn assert_detected(text: &str, corrupt: impl FnOnce(&mut Fixture, RunId, RunId)) {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let root = it.submit(job(vec![fan_out("a", Children::Broadcast), step("b", &["a"])]));
     let child = it.start("a").run;
     corrupt(&mut it, root, child);

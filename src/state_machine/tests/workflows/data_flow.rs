@@ -3,20 +3,15 @@
 use raftsman_domain::limits::RESULT_BYTES_MAX;
 use raftsman_domain::{Action, Children, RunId, SecretParams, SpawnTarget, Step, When};
 
-use super::{
-    Fixture, completion, fails_if, fan_out, group, job, name, nested, place, step, steps_of, workflow,
-};
-use crate::schema::command::{Complete, RaiseLevel};
-use crate::schema::level::COMPOSITION;
+use super::{fails_if, fan_out, job, name, nested, place, step, steps_of, workflow};
+use crate::fixture::Fixture;
+use crate::schema::command::Complete;
+use crate::schema::level::{HISTORY_BYTES, NEWEST};
 use crate::schema::reply::{Push, Rejection};
 use crate::schema::row::FinalState;
 use crate::schema::workflow::StepChoices;
+use crate::tests::helpers::{completion, group};
 use crate::{Command, Reply};
-
-pub(super) fn upgraded(mut it: Fixture) -> Fixture {
-    it.run(Command::RaiseLevel(RaiseLevel { to: COMPOSITION }));
-    it
-}
 
 pub(super) fn succeed_with(it: &mut Fixture, step: &str, result: &str) {
     let mut done = completion(&it.start(step), Action::ExecuteSuccess);
@@ -64,7 +59,7 @@ pub(super) fn inputs(it: &Fixture, push: &Push) -> Vec<bytes::Bytes> {
 
 #[test]
 fn group_passes_on_the_items_that_it_does_not_consume() {
-    let mut it = upgraded(Fixture::new());
+    let mut it = Fixture::with_tracker();
     let inner = vec![step("folders", &[]), each("files", "folders"), step("logout", &["files"])];
     let root = it.submit(job(vec![wrapped(nested("find", Children::One, inner), 1), each("load", "find")]));
     for count in [3, 2, 0] {
@@ -75,7 +70,7 @@ fn group_passes_on_the_items_that_it_does_not_consume() {
 
 #[test]
 fn producer_that_returns_steps_passes_on_its_items_and_theirs() {
-    let mut it = upgraded(Fixture::new());
+    let mut it = Fixture::with_tracker();
     let may_spawn = vec![SpawnTarget { kind: "more".parse().unwrap(), node_group: None }];
     let root = it.submit(job(vec![Step { may_spawn, ..step("find", &[]) }, each("load", "find")]));
     let push = it.start("find");
@@ -88,11 +83,13 @@ fn producer_that_returns_steps_passes_on_its_items_and_theirs() {
 #[test]
 fn items_of_a_group_that_ended_before_the_upgrade_arrive() {
     for is_upgraded in [false, true] {
-        let mut it = Fixture::new();
+        let mut it = Fixture::with_tracker_at(HISTORY_BYTES);
         let load = Step { after: vec![name("wait")], ..each("load", "find") };
         let root = it.submit(job(vec![wrapped(step("find", &[]), 1), step("wait", &["find"]), load]));
         produce(&mut it, 3);
-        let mut it = if is_upgraded { upgraded(it) } else { it };
+        if is_upgraded {
+            it.raise_level(NEWEST);
+        }
         produce(&mut it, 0);
         assert_eq!(it.finish(root).len(), if is_upgraded { 3 } else { 0 });
     }
@@ -100,7 +97,7 @@ fn items_of_a_group_that_ended_before_the_upgrade_arrive() {
 
 #[test]
 fn traversal_survives_restarts_and_a_retry() {
-    let mut it = upgraded(Fixture::new());
+    let mut it = Fixture::with_tracker();
     let find = nested("find", Children::Shards(60), vec![step("list", &[])]);
     let root = it.submit(job(vec![find, each("load", "find")]));
     let (mut loaded, mut stored_cursors) = (0, 0);
@@ -131,7 +128,7 @@ fn traversal_survives_restarts_and_a_retry() {
 #[test]
 fn inputs_enter_and_leave_groups() {
     for (source_depth, reader_depth) in [(0, 2), (2, 0), (1, 1)] {
-        let mut it = upgraded(Fixture::new());
+        let mut it = Fixture::with_tracker();
         let total = Step { after: vec![name("count")], ..wrapped(step("total", &[]), reader_depth) };
         it.submit(job(vec![wrapped(fan_out("count", Children::Shards(3)), source_depth), total]));
         produce(&mut it, 0);
@@ -144,7 +141,7 @@ fn inputs_enter_and_leave_groups() {
 fn truncated_result_does_not_become_a_payload() {
     let half = "7".repeat(RESULT_BYTES_MAX / 2 - 20);
     for depth in 0..2 {
-        let mut it = upgraded(Fixture::new());
+        let mut it = Fixture::with_tracker();
         let root = it.submit(job(vec![wrapped(step("ids", &[]), depth), reading("load", "ids")]));
         succeed_with(&mut it, "ids", &format!("{half}[... 4980 bytes cut ...]{half}"));
         assert_dead(&it, root, "ids, which was truncated");
@@ -155,7 +152,7 @@ fn truncated_result_does_not_become_a_payload() {
 fn step_without_a_single_result_gives_no_payload() {
     let shards = wrapped(fan_out("a", Children::Shards(2)), 1);
     for (source, reason) in [(shards, "a/a, which is a fan-out"), (Step::new(name("a")), "only waits")] {
-        let mut it = upgraded(Fixture::new());
+        let mut it = Fixture::with_tracker();
         let root = it.submit(job(vec![source, reading("b", "a")]));
         it.finish(root);
         assert_dead(&it, root, reason);
@@ -165,7 +162,7 @@ fn step_without_a_single_result_gives_no_payload() {
 #[test]
 fn only_a_handler_runs_without_the_data_of_a_failed_step() {
     for reader in [reading("b", "a"), each("b", "a")] {
-        let mut it = upgraded(Fixture::new());
+        let mut it = Fixture::with_tracker();
         let root = it.submit(job(vec![
             step("a", &[]),
             reader,
@@ -181,11 +178,11 @@ fn only_a_handler_runs_without_the_data_of_a_failed_step() {
 fn retry_gives_an_added_step_no_empty_results() {
     let count = || fan_out("count", Children::Shards(3));
     for depth in 0..2 {
-        let mut it = Fixture::new();
+        let mut it = Fixture::with_tracker_at(HISTORY_BYTES);
         let root = it.submit(job(vec![wrapped(count(), depth)]));
         it.replace_steps(root.job, workflow(vec![wrapped(count(), depth), step("total", &["count"])]));
         it.finish_with(root, |push| fails_if(place(push).index == 2));
-        let mut it = upgraded(it);
+        it.raise_level(NEWEST);
         let reply = it.try_retry(root, StepChoices::default());
         assert!(
             matches!(&reply, Reply::Rejected(Rejection::Workflow(text)) if text.contains("--rerun count")),
@@ -196,7 +193,7 @@ fn retry_gives_an_added_step_no_empty_results() {
         let push = it.start("total");
         assert_eq!(inputs(&it, &push), ["count"; 3]);
     }
-    let mut it = upgraded(Fixture::new());
+    let mut it = Fixture::with_tracker();
     let root = it.submit(job(vec![wrapped(count(), 1)]));
     it.replace_steps(
         root.job,
@@ -222,7 +219,7 @@ fn step_receives_only_the_secrets_that_it_names() {
     ]);
     spec.secret_params =
         SecretParams::new(["a", "b"].map(|name| (name.to_owned(), "secret".to_owned())).into());
-    let mut it = upgraded(Fixture::new());
+    let mut it = Fixture::with_tracker();
     let root = it.submit(spec);
     let received: Vec<String> = it
         .finish(root)
@@ -235,7 +232,7 @@ fn step_receives_only_the_secrets_that_it_names() {
 
 #[test]
 fn children_of_one_run_take_one_place_in_the_backlog() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker_at(HISTORY_BYTES);
     let shards = || fan_out("a", Children::Shards(5));
     let root = it.submit(job(vec![shards(), nested("b", Children::Shards(2), vec![shards()])]));
     it.submit(super::plain_job("other"));
@@ -248,7 +245,7 @@ fn children_of_one_run_take_one_place_in_the_backlog() {
 #[test]
 fn fan_out_of_groups_does_not_hide_a_failed_optional_producer() {
     for (outer, inner) in [(0, 0), (1, 0), (0, 1)] {
-        let mut it = upgraded(Fixture::new());
+        let mut it = Fixture::with_tracker();
         let list = wrapped(Step { optional: true, ..step("list", &[]) }, inner);
         let find = wrapped(nested("find", Children::Shards(2), vec![list]), outer);
         let root = it.submit(job(vec![find, each("load", "find"), step("total", &["find"])]));
@@ -259,7 +256,7 @@ fn fan_out_of_groups_does_not_hide_a_failed_optional_producer() {
         let push = it.start("total");
         let (rows, link) =
             (it.machine.tables(), it.active(push.run).unwrap().extension.child.clone().unwrap());
-        let scope = rows.input_scope(&link, COMPOSITION, None).unwrap().unwrap();
+        let scope = rows.input_scope(&link, NEWEST, None).unwrap().unwrap();
         let page = rows.inputs(&scope, None, (0, 0), 100).unwrap();
         assert_eq!(
             page.rows.iter().map(|(_, child)| child.row.has_succeeded()).collect::<Vec<_>>(),
@@ -273,7 +270,7 @@ fn fan_out_of_groups_does_not_hide_a_failed_optional_producer() {
 #[test]
 fn optional_failure_in_a_group_is_an_error_only_without_items() {
     for (count, state) in [(0, FinalState::Dead), (1, FinalState::Succeeded)] {
-        let mut it = upgraded(Fixture::new());
+        let mut it = Fixture::with_tracker();
         let inner = vec![wrapped(Step { optional: true, ..step("a", &[]) }, 1), step("b", &["a"])];
         let root = it.submit(job(vec![nested("find", Children::One, inner), each("load", "find")]));
         let push = it.start("a");

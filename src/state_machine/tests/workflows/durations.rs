@@ -2,15 +2,15 @@
 
 use raftsman_domain::{Action, Children, FanOut, JobSpec, Millis, SpawnTarget};
 
-use super::{Fixture, job, operation, plain_job, step, workflow};
+use super::{job, step, workflow};
 use crate::Command;
-use crate::schema::command::RaiseLevel;
-use crate::schema::level::{HEALTH, SCHEDULE_SETS};
+use crate::fixture::Fixture;
+use crate::schema::level::{NEWEST, SCHEDULE_SETS};
+use crate::tests::helpers::{operation, plain_job};
 
 /// Runs the job once. Each execution takes two seconds, and one that may return a step does so.
 fn duration_of(spec: JobSpec, level: u32) -> Option<Millis> {
-    let mut it = Fixture::new();
-    it.run(Command::RaiseLevel(RaiseLevel { to: level }));
+    let mut it = Fixture::with_tracker_at(level);
     let id = it.submit(spec.into_on_demand()).job;
     it.run(Command::Trigger(operation(id)));
     while let Some(push) = it.dispatch().pop() {
@@ -30,7 +30,7 @@ fn a_run_with_steps_lasts_until_its_last_step_ends() {
     spawning.extension.may_spawn = vec![SpawnTarget { kind: "next".parse().unwrap(), node_group: None }];
     let chain = job(vec![step("first", &[]), step("next", &["first"])]);
     for (spec, before_upgrade) in [(chain, None), (sharded, None), (spawning, Some(Millis::from_secs(2)))] {
-        assert_eq!(duration_of(spec.clone(), HEALTH), Some(Millis::from_secs(4)));
+        assert_eq!(duration_of(spec.clone(), NEWEST), Some(Millis::from_secs(4)));
         assert_eq!(duration_of(spec, SCHEDULE_SETS), before_upgrade);
     }
 }

@@ -4,15 +4,17 @@ use std::sync::Arc;
 
 use raftsman_domain::{Action, Children, Kind, SpawnTarget, Timestamp};
 
-use super::{Fixture, cancel, fan_out, job, name, nested, place, plain_job, step, steps_of, workflow};
+use super::{fan_out, job, name, nested, place, step, steps_of, workflow};
 use crate::Reply;
+use crate::fixture::Fixture;
 use crate::schema::reply::Rejection;
 use crate::schema::row::FinalState;
 use crate::schema::workflow::StepChoices;
+use crate::tests::helpers::{cancel, plain_job};
 
 #[test]
 fn only_the_items_of_the_successful_execution_become_children() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let root = it.submit(job(vec![step("split", &[]), fan_out("map", Children::ItemsFrom(name("split")))]));
     let lost = it.start("split");
     assert_eq!(it.emit(&lost, 0..5, None), Reply::Emitted(5));
@@ -29,7 +31,7 @@ fn only_the_items_of_the_successful_execution_become_children() {
 
 #[test]
 fn steps_over_no_items_succeed() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let root = it.submit(job(vec![
         step("split", &[]),
         fan_out("one", Children::ItemsFrom(name("split"))),
@@ -42,7 +44,7 @@ fn steps_over_no_items_succeed() {
 
 #[test]
 fn a_step_after_shards_runs_once_after_the_last_of_them() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let root = it.submit(job(vec![fan_out("shard", Children::Shards(8)), step("join", &["shard"])]));
     let shards = it.dispatch();
     assert_eq!(shards.len(), 8);
@@ -57,7 +59,7 @@ fn a_step_after_shards_runs_once_after_the_last_of_them() {
 
 #[test]
 fn returned_steps_continue_the_run_if_the_job_may_spawn_them() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let steps = workflow(vec![fan_out("resize", Children::EachItem)]);
     let mut spec = plain_job("album");
     let forbidden = it.submit(spec.clone());
@@ -82,7 +84,7 @@ fn returned_steps_continue_the_run_if_the_job_may_spawn_them() {
 
 #[test]
 fn a_backfill_runs_each_time_once_although_it_is_cancelled_and_resumed() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let times: Vec<Timestamp> = (1..=30).map(|day| Timestamp::from_millis(day * 1000)).collect();
     let mut days = nested("days", Children::PlannedTimes(Arc::new(times.clone())), vec![step("close", &[])]);
     days.fan_out.parallel = 4;

@@ -4,22 +4,22 @@ use std::sync::Arc;
 
 use raftsman_domain::{Action, Millis, OnFailure, RepeatSchedule, RunId, Schedule, Step, When, Workflow};
 
-use super::{
-    Fixture, cancel, completion, dispatch, job, job_of, name, operation, pushes, step, step_when, steps_of,
-    terminate, workflow,
-};
+use super::{job, job_of, name, step, step_when, steps_of, workflow};
+use crate::fixture::Fixture;
 use crate::schema::command::Complete;
+use crate::schema::level::NEWEST;
 use crate::schema::row::FinalState;
 use crate::schema::workflow::StepState::{Blocked, Cancelled, Failed, NotNeeded, Succeeded};
+use crate::tests::helpers::{cancel, completion, dispatch, operation, pushes, terminate};
 use crate::{Command, Key};
 
 #[test]
 fn a_result_and_the_dispatch_of_the_next_step_share_one_entry() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let root = it.submit(job(vec![step("a", &[]), Step { payload_from: Some(name("a")), ..step("b", &[]) }]));
     let results = vec![completion(&it.start("a"), Action::ExecuteSuccess)];
     let next =
-        pushes(it.entry(vec![Command::Complete(Complete { results }), dispatch(it.session)]).remove(1));
+        pushes(it.entry(vec![Command::Complete(Complete { results }), dispatch(it.session())]).remove(1));
     assert_eq!(steps_of(&next), ["b"]);
     assert_eq!(next[0].spec.payload, "a");
     it.complete(&next[0], Action::ExecuteSuccess);
@@ -29,7 +29,7 @@ fn a_result_and_the_dispatch_of_the_next_step_share_one_entry() {
 
 #[test]
 fn a_join_runs_once_with_the_result_of_an_expired_child() {
-    let mut it = Fixture::with_short_retention();
+    let mut it = Fixture::with_short_retention(NEWEST);
     let root = it.submit(job(vec![step("early", &[]), step("slow", &[]), step("join", &["early", "slow"])]));
     let started = it.dispatch();
     it.complete(&started[0], Action::ExecuteSuccess);
@@ -44,7 +44,7 @@ fn a_join_runs_once_with_the_result_of_an_expired_child() {
 #[test]
 fn every_ending_of_a_child_ends_the_workflow_and_is_named() {
     fn check(cause: &str, end: impl FnOnce(&mut Fixture, RunId)) {
-        let mut it = Fixture::new();
+        let mut it = Fixture::with_tracker();
         let root =
             it.submit(job(vec![Step { start_deadline: Some(Millis::from_secs(5)), ..step("a", &[]) }]));
         let child = RunId { job: it.first_child(root, 0), number: 0 };
@@ -84,7 +84,7 @@ fn branches() -> Vec<Step> {
 
 #[test]
 fn a_failure_stops_only_its_branch_and_cleanup_does_not_hide_it() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let root = it.submit(job(branches()));
     it.finish_failing(root, "bad");
     assert_eq!(it.states(root), [Failed, Succeeded, Blocked, Succeeded, Succeeded, Succeeded]);
@@ -96,7 +96,7 @@ fn a_failure_stops_only_its_branch_and_cleanup_does_not_hide_it() {
 
 #[test]
 fn stopping_on_failure_cancels_the_other_branches_and_runs_the_handlers() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let root = it.submit(job_of(Arc::new(Workflow { steps: branches(), on_failure: OnFailure::Stop })));
     let started = it.dispatch();
     it.complete(&started[0], Action::ExecuteFailed);
@@ -108,7 +108,7 @@ fn stopping_on_failure_cancels_the_other_branches_and_runs_the_handlers() {
 
 #[test]
 fn a_timeout_cancels_the_steps_and_runs_the_handlers() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let mut spec = job(vec![step("a", &[]), step_when(When::Failure, "page", &["a"])]);
     spec.run_timeout = Some(Millis::from_secs(10));
     let root = it.submit(spec);
@@ -120,7 +120,7 @@ fn a_timeout_cancels_the_steps_and_runs_the_handlers() {
 
 #[test]
 fn an_approval_waits_without_a_slot() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let root = it.submit(job(vec![Step { approval: true, ..Step::new(name("ask")) }, step("b", &["ask"])]));
     // Resuming the workflow must not grant the approval.
     it.run(Command::Suspend(operation(root.job)));
@@ -132,7 +132,7 @@ fn an_approval_waits_without_a_slot() {
 
 #[test]
 fn an_update_of_a_periodic_workflow_changes_only_later_runs() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let mut spec = job(vec![step("a", &[]), step("old", &["a"])]);
     spec.schedule =
         Schedule::Repeat(RepeatSchedule { interval: Millis::from_secs(60), count: None, first: None });

@@ -1,4 +1,4 @@
-//! Tests of stopping, approving, replacing and correcting workflows at feature level 13.
+//! Tests of stopping, approving, replacing and correcting workflows.
 
 use std::sync::Arc;
 
@@ -8,34 +8,25 @@ use raftsman_domain::{
 
 use super::conditions::in_production;
 use super::data_flow::assert_dead;
-use super::{
-    Fixture, fails_if, fan_out, group, job, name, nested, operation, place, step, step_when, steps_of,
-    workflow,
-};
-use crate::schema::command::{
-    JobOperation, PauseQueue, RaiseLevel, RequestKey, ResumeQueue, Terminate, Update,
-};
+use super::{fails_if, fan_out, job, name, nested, place, step, step_when, steps_of, workflow};
+use crate::fixture::Fixture;
+use crate::schema::command::{JobOperation, PauseQueue, RequestKey, ResumeQueue, Terminate, Update};
 use crate::schema::job_set::{ApplyJobs, JobDefinition, PruneJobs};
-use crate::schema::level::{COMPOSITION, HISTORY_BYTES};
+use crate::schema::level::{COMPOSITION, HISTORY_BYTES, NEWEST};
 use crate::schema::reply::{Rejection, UpdateReply};
 use crate::schema::row::FinalState;
 use crate::schema::workflow::StepChoices;
+use crate::tests::helpers::{group, operation};
 use crate::{Command, Reply};
 
 const TEN_SECONDS: Option<Millis> = Some(Millis::from_secs(10));
 
-fn at_level(to: u32) -> Fixture {
-    let mut it = Fixture::new();
-    it.run(Command::RaiseLevel(RaiseLevel { to }));
-    it
-}
-
-/// Starts the job twice: at level 13, and before an upgrade to it.
+/// Starts the job twice: at the newest level, and before an upgrade to it.
 fn started(spec: &JobSpec) -> [(Fixture, RunId); 2] {
-    [COMPOSITION, HISTORY_BYTES].map(|level| {
-        let mut it = at_level(level);
+    [NEWEST, HISTORY_BYTES].map(|level| {
+        let mut it = Fixture::with_tracker_at(level);
         let root = it.submit(spec.clone());
-        it.run(Command::RaiseLevel(RaiseLevel { to: COMPOSITION }));
+        it.raise_level(NEWEST);
         (it, root)
     })
 }
@@ -169,7 +160,7 @@ fn a_replaced_workflow_retries_only_its_cleanup() {
 
 #[test]
 fn a_pruned_workflow_can_be_resumed() {
-    let mut it = at_level(COMPOSITION);
+    let mut it = Fixture::with_tracker();
     let schedule =
         Schedule::Repeat(RepeatSchedule { interval: Millis::from_secs(60), count: None, first: None });
     let spec = Arc::new(JobSpec { schedule, ..job(vec![step("a", &[])]) });
@@ -205,7 +196,7 @@ fn the_retry_of_a_successful_run_repeats_tolerated_failures() {
 
 /// Returns an approved workflow that has failed in this step.
 fn dead_in(failing: &str) -> (Fixture, RunId) {
-    let mut it = at_level(COMPOSITION);
+    let mut it = Fixture::with_tracker();
     let root = it.submit(job(vec![review(), step("pay", &["review"]), step("mail", &["pay"])]));
     approve(&mut it, root);
     it.finish_failing(root, failing);
@@ -245,7 +236,7 @@ fn removing_the_failed_step_does_not_repeat_the_successful_ones() {
     let mut shards = fan_out("shard", Children::Shards(3));
     shards.fan_out.tolerate = 1;
     let steps = vec![shards, step("pay", &["shard"]), step("mail", &["pay"])];
-    let mut it = at_level(COMPOSITION);
+    let mut it = Fixture::with_tracker();
     let root = it.submit(job(steps.clone()));
     it.finish_with(root, |push| fails_if(place(push).index == 2 || place(push).step == name("mail")));
     it.replace_steps(root.job, workflow(steps[..2].to_vec()));
@@ -260,8 +251,8 @@ fn a_kept_step_is_not_resumed_with_the_children_of_another_revision() {
         load.fan_out.tolerate = 1;
         vec![step("list", &[]), load, step("mail", &["load"])]
     };
-    for level in [COMPOSITION, HISTORY_BYTES] {
-        let mut it = at_level(level);
+    for level in [NEWEST, HISTORY_BYTES] {
+        let mut it = Fixture::with_tracker_at(level);
         let root = it.submit(job(steps(Children::Shards(3))));
         let list = it.start("list");
         it.emit(&list, 0..2, None);
@@ -270,7 +261,7 @@ fn a_kept_step_is_not_resumed_with_the_children_of_another_revision() {
         it.finish_with(root, |push| fails_if(place(push).index == 2 || place(push).step == name("mail")));
         let kept = it.retry(root, StepChoices::default());
         assert_eq!(steps_of(&it.finish(kept)), ["mail"]);
-        it.run(Command::RaiseLevel(RaiseLevel { to: COMPOSITION }));
+        it.raise_level(NEWEST);
         it.reopen();
         let mut retry = it.retry(kept, StepChoices::default());
         if level < COMPOSITION {
@@ -283,7 +274,7 @@ fn a_kept_step_is_not_resumed_with_the_children_of_another_revision() {
 
 #[test]
 fn a_step_that_a_correction_enables_needs_a_new_approval() {
-    let mut it = at_level(COMPOSITION);
+    let mut it = Fixture::with_tracker();
     let root = it.submit(job(vec![review(), in_production(step("pay", &["review"])), step("mail", &[])]));
     approve(&mut it, root);
     it.finish_failing(root, "mail");

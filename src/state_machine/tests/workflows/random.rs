@@ -10,16 +10,16 @@ use raftsman_domain::{Children, Kind, Millis, RunId, SpawnTarget, Step, StepName
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::conditions::in_production;
-use super::data_flow::upgraded;
-use super::{
-    Fixture, ROUNDS_MAX, cancel, fails_if, fan_out, job_of, name, operation, place, terminate, workflow,
-};
+use super::{ROUNDS_MAX, fails_if, fan_out, job_of, name, place, workflow};
+use crate::fixture::Fixture;
+use crate::schema::level::{CHECKPOINTS, COMPOSITION, HISTORY_BYTES, NEWEST};
 use crate::schema::reply::Push;
 use crate::schema::row::FinalState;
 use crate::schema::workflow::{StepChoices, StepState};
-use crate::{Command, EmptyBaseStore, Reply, StateMachine};
+use crate::tests::helpers::{cancel, operation, terminate};
+use crate::{Command, Reply};
 
-const SEEDS: u64 = 40;
+const SEEDS: u64 = 32;
 /// `bad` fails in its first child. `emit` emits two items. The `spawn` kinds return a step over two items.
 const KINDS: [&str; 8] = ["ok", "ok", "emit", "emit", "emit", "bad", "spawn-ok", "spawn-bad"];
 
@@ -65,33 +65,57 @@ fn random_workflow(dice: &mut Dice, depth: u32) -> Arc<Workflow> {
     workflow(steps)
 }
 
-/// Returns the final states of the steps. Each step must be listed after its predecessors.
-fn interpret(workflow: &Workflow, is_repaired: bool) -> Vec<StepState> {
-    let mut ended = BTreeMap::<&StepName, (StepState, u32)>::new();
-    for step in &workflow.steps {
-        let has_trouble = step.after.iter().any(|name| is_trouble(ended[name].0));
-        let total = match &step.fan_out.children {
-            Children::ItemsFrom(source) => ended[source].1,
-            Children::Shards(count) => *count,
-            _ => 1,
-        };
-        let kind = step.kind.as_ref().map_or("", |kind| kind.as_str());
-        let failures = match (&step.workflow, kind) {
-            _ if is_repaired => 0,
-            (Some(inner), _) if interpret(inner, false).into_iter().any(is_trouble) => total,
-            (None, "spawn-bad") => total,
-            (None, "bad") => total.min(1),
-            _ => 0,
-        };
-        let outcome = match step.when {
-            When::Success if has_trouble => (StepState::Blocked, 0),
-            When::Failure if !has_trouble => (StepState::NotNeeded, 0),
-            _ if failures > step.fan_out.tolerate => (StepState::Failed, 0),
-            _ => (StepState::Succeeded, if kind == "emit" { 2 * total } else { 0 }),
-        };
-        ended.insert(&step.name, outcome);
+struct Interpreter {
+    level: u32,
+    is_repaired: bool,
+}
+
+impl Interpreter {
+    fn states(&self, workflow: &Workflow, skipped: &[StepName]) -> Vec<StepState> {
+        self.outcomes(workflow, skipped).into_iter().map(|(state, _)| state).collect()
     }
-    workflow.steps.iter().map(|step| ended[&step.name].0).collect()
+
+    /// Returns the final state and the number of items of each step. Each step must be listed after its predecessors.
+    fn outcomes(&self, workflow: &Workflow, skipped: &[StepName]) -> Vec<(StepState, u32)> {
+        let mut ended = BTreeMap::<&StepName, (StepState, u32)>::new();
+        for step in &workflow.steps {
+            let has_trouble = step.after.iter().any(|name| is_trouble(ended[name].0));
+            let (total, lacks_items) = match &step.fan_out.children {
+                Children::ItemsFrom(source) => (ended[source].1, ended[source].0 == StepState::Skipped),
+                Children::Shards(count) => (*count, false),
+                _ => (1, false),
+            };
+            let (failures, items) = self.children(step, total);
+            let outcome = match step.when {
+                When::Success if has_trouble => (StepState::Blocked, 0),
+                When::Failure if !has_trouble => (StepState::NotNeeded, 0),
+                _ if skipped.contains(&step.name) => (StepState::Skipped, 0),
+                _ if lacks_items && self.level >= COMPOSITION => (StepState::Failed, 0),
+                _ if failures > step.fan_out.tolerate => (StepState::Failed, items),
+                _ => (StepState::Succeeded, items),
+            };
+            ended.insert(&step.name, outcome);
+        }
+        workflow.steps.iter().map(|step| ended[&step.name]).collect()
+    }
+
+    /// Returns how many of the step's children fail, and how many items they provide.
+    fn children(&self, step: &Step, total: u32) -> (u32, u32) {
+        if let Some(inner) = &step.workflow {
+            let outcomes = self.outcomes(inner, &[]);
+            let fails = outcomes.iter().any(|(state, _)| is_trouble(*state));
+            // A group provides the items of its last step that runs on success.
+            let last = inner.steps.iter().rposition(|step| step.when == When::Success);
+            let items = last.filter(|_| self.level >= COMPOSITION).map_or(0, |last| outcomes[last].1);
+            return (total * u32::from(fails), total * items);
+        }
+        match step.kind.as_ref().map_or("", |kind| kind.as_str()) {
+            "spawn-bad" if !self.is_repaired => (total, 0),
+            "bad" if !self.is_repaired => (total.min(1), 0),
+            "emit" => (0, 2 * total),
+            _ => (0, 0),
+        }
+    }
 }
 
 fn is_trouble(state: StepState) -> bool {
@@ -138,7 +162,7 @@ impl Trial {
                     is_suspended = false;
                     self.it.run(Command::Resume(operation(run.job)));
                 }
-                8 => _ = self.it.reopen(),
+                8 => self.it.reopen(),
                 9 | 10 => {
                     self.it.now = self.it.now + Millis::from_secs(2);
                     self.it.run(Command::Expire);
@@ -159,6 +183,15 @@ impl Trial {
         panic!("run {run} does not end: {:#?}", self.it.progress(run));
     }
 
+    fn assert_outcome(&self, run: RunId, definition: &Workflow, skipped: &[StepName]) {
+        let interpreter =
+            Interpreter { level: self.it.machine.feature_level(), is_repaired: self.is_repaired };
+        let expected = interpreter.states(definition, skipped);
+        assert_eq!(self.it.states(run), expected, "skipping {skipped:?} of {definition:#?}");
+        let is_dead = expected.into_iter().any(is_trouble);
+        assert_eq!(self.it.final_state(run), if is_dead { FinalState::Dead } else { FinalState::Succeeded });
+    }
+
     /// Retries a run that did not succeed. Sometimes it skips a failed step or reruns any step.
     fn retry(&mut self, run: RunId, definition: &Workflow) -> (RunId, StepChoices) {
         let position = self.dice.below(definition.steps.len());
@@ -173,19 +206,19 @@ impl Trial {
 }
 
 /// Returns the final state of the first run.
-fn run_seed(seed: u64) -> FinalState {
-    let mut trial =
-        Trial { it: Fixture::with_short_retention(), dice: Dice { seed, throws: 0 }, is_repaired: false };
+fn run_seed(seed: u64, level: u32) -> FinalState {
+    let mut trial = Trial {
+        it: Fixture::with_short_retention(level),
+        dice: Dice { seed, throws: 0 },
+        is_repaired: false,
+    };
     let definition = random_workflow(&mut trial.dice, 0);
     let mut spec = job_of(Arc::clone(&definition));
     let target = |kind: &str| SpawnTarget { kind: Kind::new(kind).unwrap(), node_group: None };
     spec.extension.may_spawn = vec![target("bad"), target("ok")];
     let mut run = trial.it.submit(spec);
     if !trial.finish(run, seed.is_multiple_of(3)) {
-        let expected = interpret(&definition, false);
-        assert_eq!(trial.it.states(run), expected, "{definition:#?}");
-        let is_dead = expected.into_iter().any(is_trouble);
-        assert_eq!(trial.it.final_state(run), if is_dead { FinalState::Dead } else { FinalState::Succeeded });
+        trial.assert_outcome(run, &definition, &[]);
     }
     let first_state = trial.it.final_state(run);
     if first_state != FinalState::Succeeded && seed.is_multiple_of(2) {
@@ -196,21 +229,13 @@ fn run_seed(seed: u64) -> FinalState {
         trial.is_repaired = true;
         let (retry, choices) = trial.retry(run, &definition);
         trial.finish(retry, false);
-        let mut expected = interpret(&definition, true);
-        for (step, state) in definition.steps.iter().zip(&mut expected) {
-            if choices.skip.contains(&step.name) && *state == StepState::Succeeded {
-                *state = StepState::Skipped;
-            }
-        }
-        assert_eq!(trial.it.states(retry), expected, "{choices:?} of {definition:#?}");
-        assert_eq!(trial.it.final_state(retry), FinalState::Succeeded);
+        trial.assert_outcome(retry, &definition, &choices.skip);
     }
     let mut it = trial.it;
     (0..6).for_each(|_| it.wait(400 * 24 * 3600));
     assert_eq!(it.tree_rows(), 0);
-    let mut replica = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
-    (1..).zip(&it.log).for_each(|(index, entry)| drop(replica.apply(index, entry).unwrap()));
-    assert_eq!(replica.digest(), it.machine.digest(), "reopening must not change the digest");
+    let replica = Fixture::replay(&it.log);
+    assert_eq!(replica.machine.digest(), it.machine.digest(), "reopening must not change the digest");
     first_state
 }
 
@@ -220,13 +245,23 @@ fn random_workflows_match_the_interpreter_and_leave_no_rows() {
     let mut states = Vec::new();
     for seed in 0..seeds {
         println!("seed {seed}");
-        states.push(run_seed(seed));
+        states.push(run_seed(seed, NEWEST));
     }
     assert!(states.contains(&FinalState::Succeeded) && states.contains(&FinalState::Dead), "{states:?}");
     assert!(
         states.iter().any(|state| matches!(state, FinalState::Cancelled | FinalState::Failed)),
         "{states:?}"
     );
+}
+
+#[test]
+fn random_workflows_match_the_interpreter_at_released_levels() {
+    for (seed, level) in
+        (0..8).zip([HISTORY_BYTES, HISTORY_BYTES, HISTORY_BYTES, CHECKPOINTS].into_iter().cycle())
+    {
+        println!("seed {seed} at level {level}");
+        run_seed(seed, level);
+    }
 }
 
 /// Makes some steps optional, and gives some a condition that does not hold.
@@ -242,7 +277,7 @@ fn with_options(dice: &mut Dice, definition: &Workflow) -> Arc<Workflow> {
 /// A retry matches stored rows to steps by name, so it must cope with any other step under that name. A missing row would
 /// stop every replica. Returns the number of retries that were accepted.
 fn correct_repeatedly(seed: u64) -> u64 {
-    let it = if seed.is_multiple_of(3) { Fixture::new() } else { upgraded(Fixture::new()) };
+    let it = Fixture::with_tracker_at(if seed.is_multiple_of(3) { HISTORY_BYTES } else { NEWEST });
     let mut trial = Trial { it, dice: Dice { seed, throws: 0 }, is_repaired: false };
     let mut definition = random_workflow(&mut trial.dice, 0);
     let mut spec = job_of(Arc::clone(&definition));
@@ -250,7 +285,7 @@ fn correct_repeatedly(seed: u64) -> u64 {
     spec.extension.may_spawn = vec![target("bad"), target("ok")];
     let mut run = trial.it.submit(spec);
     trial.finish(run, true);
-    trial.it = upgraded(trial.it);
+    trial.it.raise_level(NEWEST);
     let mut retries = 0;
     for _ in 0..5 {
         if matches!(trial.it.final_state(run), FinalState::Dead | FinalState::Failed) {

@@ -4,19 +4,16 @@ use std::ops::Bound;
 
 use raftsman_domain::{Action, BizLogLevel, BizLogLine, Children, JobSpec, OnConflict, RunId};
 
-use super::{Fixture, fan_out, job, nested, operation, step};
+use super::{fan_out, job, nested, step};
+use crate::fixture::Fixture;
 use crate::lifecycle::workflow::failed_children::PER_TREE_MAX;
-use crate::schema::command::{BizLog, Dismiss, ExecutionLines, RaiseLevel, RequestKey, RunRef};
-use crate::schema::level::{BATCH_PURGE, COMPOSITION};
+use crate::schema::command::{BizLog, Dismiss, ExecutionLines, RequestKey, RunRef};
+use crate::schema::level::{BATCH_PURGE, NEWEST};
 use crate::schema::limits::EXPIRE_MAX;
 use crate::schema::row::FinalState;
 use crate::schema::workflow::StepChoices;
-use crate::{Command, JobFilter, JobListRequest, JobState, Key, Order, Queue};
-
-fn at_level(mut it: Fixture, to: u32) -> Fixture {
-    it.run(Command::RaiseLevel(RaiseLevel { to }));
-    it
-}
+use crate::tests::helpers::operation;
+use crate::{Command, JobFilter, JobListRequest, JobState, Key, Order, Queue, Reply};
 
 /// Lets each ready child write a line and fail, two seconds apart. Returns their runs.
 fn fail_children(it: &mut Fixture, action: Action) -> Vec<RunId> {
@@ -65,7 +62,7 @@ fn log_of_a_failed_child_lasts_as_long_as_its_root_is_dead() {
         |it, _| it.wait(31 * 24 * 3600),
     ];
     for resolve in resolutions {
-        let mut it = at_level(Fixture::with_short_retention(), COMPOSITION);
+        let mut it = Fixture::with_short_retention(NEWEST);
         let run =
             it.submit(job(vec![nested("group", Children::One, vec![fan_out("load", Children::Shards(5))])]));
         let children = fail_children(&mut it, Action::ExecuteFailed);
@@ -82,8 +79,8 @@ fn log_of_a_failed_child_lasts_as_long_as_its_root_is_dead() {
 
 #[test]
 fn tree_retains_only_its_latest_failures() {
-    for (level, retained) in [(BATCH_PURGE, 0), (COMPOSITION, PER_TREE_MAX as usize)] {
-        let mut it = at_level(Fixture::with_short_retention(), level);
+    for (level, retained) in [(BATCH_PURGE, 0), (NEWEST, PER_TREE_MAX as usize)] {
+        let mut it = Fixture::with_short_retention(level);
         it.submit(job((0..20).map(|number| step(&format!("s{number}"), &[])).collect()));
         let children = fail_children(&mut it, Action::ExecuteFailed);
         assert_eq!(with_logs(&it, &children), children[20 - retained..]);
@@ -95,7 +92,7 @@ fn retained_child_is_listed_by_its_state_but_not_in_the_dead_queue() {
     for (action, state) in
         [(Action::ExecuteFailed, FinalState::Failed), (Action::ExecuteException, FinalState::Dead)]
     {
-        let mut it = at_level(Fixture::new(), COMPOSITION);
+        let mut it = Fixture::with_tracker();
         let root = it.submit(job(vec![step("load", &[])])).job;
         let child = fail_children(&mut it, action)[0].job;
         let list = |queue, states| {
@@ -117,12 +114,12 @@ fn retained_child_is_listed_by_its_state_but_not_in_the_dead_queue() {
 
 #[test]
 fn deletion_removes_the_children_of_all_attempts_and_depths() {
-    for (level, left) in [(BATCH_PURGE, 5), (COMPOSITION, 0)] {
-        let mut it = at_level(Fixture::new(), BATCH_PURGE);
+    for (level, left) in [(BATCH_PURGE, 5), (NEWEST, 0)] {
+        let mut it = Fixture::with_tracker_at(BATCH_PURGE);
         let run =
             it.submit(job(vec![step("first", &[]), nested("group", Children::One, vec![step("load", &[])])]));
         it.finish_failing(run, "load");
-        let mut it = at_level(it, level);
+        it.raise_level(level);
         let retry = it.retry(run, StepChoices::default());
         it.finish(retry);
         it.run(Command::Delete(operation(run.job)));
@@ -134,7 +131,7 @@ fn deletion_removes_the_children_of_all_attempts_and_depths() {
 
 #[test]
 fn large_workflow_is_deleted_in_batches() {
-    let mut it = at_level(Fixture::new(), COMPOSITION);
+    let mut it = Fixture::with_tracker();
     let run = it.submit(job(vec![fan_out("export", Children::Shards(400))]));
     it.finish(run);
     it.entry(vec![Command::Delete(operation(run.job)), Command::Expire]);
@@ -151,7 +148,7 @@ fn large_workflow_is_deleted_in_batches() {
 
 #[test]
 fn child_that_ends_together_with_its_replaced_root_is_not_retained() {
-    let mut it = at_level(Fixture::with_short_retention(), COMPOSITION);
+    let mut it = Fixture::with_short_retention(NEWEST);
     let mut load = step("load", &[]);
     load.retry.retries_max = 1;
     it.submit(job(vec![load]));
@@ -159,4 +156,24 @@ fn child_that_ends_together_with_its_replaced_root_is_not_retained() {
     it.submit(JobSpec { on_conflict: OnConflict::Replace, ..job(vec![step("new", &[])]) });
     (0..2).for_each(|_| it.wait(2));
     assert_eq!(with_logs(&it, &children), []);
+}
+
+#[test]
+fn child_that_went_with_its_workflow_can_be_deleted_within_the_request_window() {
+    use crate::schema::reply::OperationReply::{Deleted, NotFound};
+
+    for (level, is_remembered) in [(crate::schema::level::CHECKPOINTS, false), (NEWEST, true)] {
+        let mut it = Fixture::with_tracker_at(level);
+        let run = it.submit(job(vec![step("load", &[])]));
+        let child = it.finish(run)[0].run.job;
+        it.run(Command::Delete(operation(run.job)));
+        (0..2).for_each(|_| it.wait(0));
+        assert_eq!(count_jobs(&it), 0);
+        it.reopen();
+        let expected = if is_remembered { Deleted(child) } else { NotFound };
+        assert_eq!(it.run(Command::Delete(operation(child))), Reply::Operation(expected));
+        assert_eq!(it.run(Command::Delete(operation(run.job))), Reply::Operation(NotFound));
+        it.wait(25 * 60 * 60);
+        assert_eq!(it.run(Command::Delete(operation(child))), Reply::Operation(NotFound));
+    }
 }

@@ -7,19 +7,19 @@ use raftsman_domain::{
     SpawnTarget, Workflow,
 };
 
-use super::{
-    Fixture, fails_if, fan_out, job, job_of, name, nested, place, plain_job, step, steps_of, workflow,
-};
+use super::{fails_if, fan_out, job, job_of, name, nested, place, step, steps_of, workflow};
+use crate::fixture::Fixture;
 use crate::schema::command::{JobRef, RequestKey, Update};
 use crate::schema::reply::{Rejection, UpdateReply};
 use crate::schema::row::FinalState;
 use crate::schema::workflow::StepChoices;
 use crate::schema::workflow::StepState::{Skipped, Succeeded};
+use crate::tests::helpers::plain_job;
 use crate::{Command, Reply};
 
 #[test]
 fn a_retry_runs_only_the_failed_children_and_later_steps() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let planned = it.now;
     let root = it.submit(job(vec![fan_out("map", Children::Shards(200)), step("reduce", &["map"])]));
     it.finish_with(root, |push| fails_if([0, 77, 199].contains(&place(push).index)));
@@ -35,7 +35,7 @@ fn a_retry_runs_only_the_failed_children_and_later_steps() {
 
 #[test]
 fn nested_workflows_resume_and_only_the_newest_run_can_be_retried() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let inner = vec![step("a", &[]), step("b", &["a"])];
     let root = it.submit(job(vec![nested("outer", Children::One, inner)]));
     it.finish_failing(root, "b");
@@ -51,7 +51,7 @@ fn nested_workflows_resume_and_only_the_newest_run_can_be_retried() {
 
 #[test]
 fn an_operator_can_skip_a_failed_step_and_rerun_a_successful_one() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let root = it.submit(job(vec![step("a", &[]), step("b", &["a"]), step("c", &["b"])]));
     it.finish_failing(root, "b");
     let skipping = it.retry(root, StepChoices { rerun: Vec::new(), skip: vec![name("b")] });
@@ -68,7 +68,7 @@ fn a_lower_tolerance_in_a_newer_revision_does_not_stop_the_retry() {
         map.fan_out.tolerate = tolerate;
         Arc::new(Workflow { steps: vec![map, step("last", &["map"])], on_failure: OnFailure::Stop })
     };
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let schedule =
         Schedule::Repeat(RepeatSchedule { interval: Millis::from_secs(60), count: None, first: None });
     let root = it.submit(JobSpec { schedule, ..job_of(steps(1)) });
@@ -82,7 +82,7 @@ fn a_lower_tolerance_in_a_newer_revision_does_not_stop_the_retry() {
 
 #[test]
 fn a_retry_of_returned_steps_is_rejected_once_may_spawn_is_narrowed() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let root = fail_in_returned_steps(&mut it, plain_job("album"));
     set_may_spawn(&mut it, root, "other");
     let reply = it.try_retry(root, StepChoices::default());
@@ -99,7 +99,7 @@ fn a_retry_of_returned_steps_is_rejected_once_may_spawn_is_narrowed() {
 
 #[test]
 fn a_child_does_not_continue_returned_steps_once_may_spawn_is_narrowed() {
-    let mut it = Fixture::new();
+    let mut it = Fixture::with_tracker();
     let root = fail_in_returned_steps(&mut it, job(vec![step("album", &[])]));
     set_may_spawn(&mut it, root, "other");
     let retry = it.retry(root, StepChoices::default());

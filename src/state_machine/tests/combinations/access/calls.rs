@@ -20,7 +20,7 @@ use crate::schema::job_set::{ApplyJobs, JobDefinition, PruneJobs};
 use crate::schema::level::CHECKPOINTS;
 use crate::schema::schedule_set::{ChangeScheduleSet, MembershipChange, ScheduleRef};
 use crate::schema::workflow::{RetrySteps, StepChoices};
-use crate::tests::workflows::{cancel, operation, terminate};
+use crate::tests::helpers::{cancel, operation, terminate};
 use crate::{Command, Order};
 
 impl World {
@@ -28,7 +28,7 @@ impl World {
     pub(super) fn random_call(&mut self) -> Option<(Command, String)> {
         let root = if self.dice.one_in(3) { self.dice.pick(&self.roots) } else { self.roots[0] };
         let active: Vec<RunId> = self.active_runs().into_iter().map(|(run, _)| run).collect();
-        let newest = self.machine.tables().runs(root, Order::Newest, None, 1).unwrap().rows.pop();
+        let newest = self.fixture.machine.tables().runs(root, Order::Newest, None, 1).unwrap().rows.pop();
         let newest = newest.map_or(RunId { job: root, number: 0 }, |run| run.id);
         let (run, likely) = if active.contains(&newest) {
             (
@@ -46,7 +46,7 @@ impl World {
             RetryTarget::LastDead(JobRef::Id(job)),
         ]);
         let mut details = run.to_string();
-        let uses_checkpoints = self.dice.seed % 2 == 1 && self.machine.feature_level() >= CHECKPOINTS;
+        let uses_checkpoints = self.dice.seed % 2 == 1 && self.fixture.machine.feature_level() >= CHECKPOINTS;
         let command = match kind {
             Kind::Submit => {
                 let jobs = vec![Arc::new(self.submission(root)?)];
@@ -58,9 +58,9 @@ impl World {
                 let scope = self.token.guard().scope;
                 let is_outside = |job: &JobId| self.spec(*job).is_some_and(|spec| !scope.has_job(&spec));
                 let job = active.iter().map(|run| run.job).find(is_outside).unwrap_or(job);
-                let row = self.machine.tables().job_row(job).unwrap()?;
+                let row = self.fixture.machine.tables().job_row(job).unwrap()?;
                 let (node_group, task_id) = (row.spec.node_group.clone(), row.spec.task_id.clone());
-                let change = match self.machine.tables().set_member(&node_group, &task_id).unwrap() {
+                let change = match self.fixture.machine.tables().set_member(&node_group, &task_id).unwrap() {
                     Some(_) => MembershipChange::Prune { undeclared_for: Millis::from_secs(1) },
                     None => MembershipChange::Join { prune_after: Millis::from_secs(1) },
                 };
@@ -134,7 +134,8 @@ impl World {
         };
         let fan_out = FanOut::of(Children::PlannedTimes(Arc::new(vec![Timestamp::ZERO])));
         let mut backfill = backfill_job(&source, TaskId::new("other").unwrap(), fan_out);
-        backfill.extension.description = backfills::description(root, &(Timestamp::ZERO..self.machine.now()));
+        backfill.extension.description =
+            backfills::description(root, &(Timestamp::ZERO..self.fixture.machine.now()));
         Some(backfill)
     }
 

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::schema::level::{COMPOSITION, HISTORY_BYTES, NEWEST};
+use crate::schema::level::{HISTORY_BYTES, NEWEST};
 use world::World;
 
 const CASES: u64 = 200;
@@ -76,7 +76,7 @@ fn run_case(seed: u64, checks: Checks) -> World {
     let mut world = World::new(Dice { seed, throws: 0 }, checks);
     for round in 0..ROUNDS {
         if checks == Checks::DuringUpgrade && round == ROUNDS / 2 {
-            world.raise_level(COMPOSITION);
+            world.fixture.raise_level(NEWEST);
         }
         world.token_acts();
         world.admin_acts();

@@ -15,21 +15,22 @@ use super::definitions::{
     APPROVAL, CHECK, Generator, MARK, NEEDS, Revisions, SECRET, SPAWN, Token, group, step, workflow,
 };
 use super::{Checks, Dice, Fault};
+use crate::fixture::Fixture;
 use crate::schema::checkpoint::{CheckpointOperation, CheckpointReply, WriteCheckpoint};
-use crate::schema::command::{Complete, Completion, Dispatch, Guarded, RaiseLevel, TrackerOnline};
+use crate::schema::command::{Complete, Completion, Dispatch, Guarded, TrackerOnline};
 use crate::schema::job_set::JobDefinition;
 use crate::schema::level::{CHECKPOINTS, COMPOSITION};
 use crate::schema::reply::{Push, Rejection, UpdateReply};
 use crate::schema::row::{ActiveRun, Row};
 use crate::schema::workflow::Emit;
-use crate::tests::workflows::{cancel, operation};
-use crate::{Command, EmptyBaseStore, Key, LogEntry, Reply, StateMachine};
+use crate::tests::helpers::{cancel, operation};
+use crate::{Command, Key, Reply};
 
 const SLOTS: u32 = 16;
 pub(super) const SIGNAL: &str = "input";
 
 pub(super) struct World {
-    pub(super) machine: StateMachine,
+    pub(super) fixture: Fixture,
     pub(super) dice: Dice,
     pub(super) token: Token,
     pub(super) revisions: Revisions,
@@ -57,7 +58,7 @@ impl World {
         let first = Arc::new(if is_open { &revisions.open } else { &revisions.restricted }.clone());
         first.check().unwrap();
         let mut world = World {
-            machine: StateMachine::open(Arc::new(EmptyBaseStore)).unwrap(),
+            fixture: Fixture::at_level(checks.first_level()).checked_at_the_end(),
             story: vec![format!(
                 "{checks:?}, {token:?}, open at first: {is_open}, {}",
                 describe(&revisions.restricted)
@@ -76,20 +77,15 @@ impl World {
             passed_checks: 0,
             deployments: 0,
         };
-        world.raise_level(checks.first_level());
         world.sessions = ["own", "side", "prod"].map(|name| world.connect(name)).into();
         world.run(apply(JobDefinition::new(first, Vec::new())));
         world.note_new_roots();
         world
     }
 
-    pub(super) fn raise_level(&mut self, to: u32) {
-        self.run(Command::RaiseLevel(RaiseLevel { to }));
-    }
-
     pub(super) fn token_acts(&mut self) {
         let Some((command, details)) = self.random_call() else { return };
-        if command.level() > self.machine.feature_level() {
+        if command.level() > self.fixture.machine.feature_level() {
             return;
         }
         let (kind, pending, target) = (command.kind(), self.pending_approvals(), command.target_job());
@@ -118,8 +114,9 @@ impl World {
         }
         if guard.depends_on_state(&command) {
             let checks_early =
-                self.checks == Checks::DuringUpgrade && self.machine.feature_level() < COMPOSITION;
-            if checks_early && guard.check_before_upgrade(self.machine.tables(), &command).unwrap().is_some()
+                self.checks == Checks::DuringUpgrade && self.fixture.machine.feature_level() < COMPOSITION;
+            if checks_early
+                && guard.check_before_upgrade(self.fixture.machine.tables(), &command).unwrap().is_some()
             {
                 return None;
             }
@@ -178,7 +175,7 @@ impl World {
 
     /// Every execution looks for a signal, and then uses it in place of its payload.
     fn with_signal(&mut self, push: &Push) -> Push {
-        if self.machine.feature_level() < CHECKPOINTS {
+        if self.fixture.machine.feature_level() < CHECKPOINTS {
             return push.clone();
         }
         let operation = CheckpointOperation::Receive { signal: SIGNAL.into(), timeout: Millis::ZERO };
@@ -251,7 +248,7 @@ impl World {
     fn pending_approvals(&self) -> Vec<(JobId, JobId)> {
         let pending = |(run, live): (RunId, Arc<ActiveRun>)| {
             let root = live.extension.child.as_ref()?.root.job;
-            let job = self.machine.tables().job_row(run.job).unwrap()?;
+            let job = self.fixture.machine.tables().job_row(run.job).unwrap()?;
             let waits = job.suspended.is_some() && !live.despite_suspend;
             (waits && job.spec.params.contains_key(CHECK)).then_some((run.job, root))
         };
@@ -261,7 +258,7 @@ impl World {
     pub(super) fn active_runs(&self) -> Vec<(RunId, Arc<ActiveRun>)> {
         let last = JobId(ExecutionId::from_u64(u64::MAX).0);
         let (from, to) = (Key::Active(RunId::default()), Key::Active(RunId::of_whole(last)));
-        let rows = self.machine.tables().scan(Bound::Included(&from), &to).map(Result::unwrap);
+        let rows = self.fixture.machine.tables().scan(Bound::Included(&from), &to).map(Result::unwrap);
         rows.filter_map(|row| {
             if let (Key::Active(run), Row::Active(live)) = row { Some((run, live)) } else { None }
         })
@@ -269,12 +266,13 @@ impl World {
     }
 
     pub(super) fn spec(&self, job: JobId) -> Option<Arc<JobSpec>> {
-        self.machine.tables().job_row(job).unwrap().map(|row| Arc::clone(&row.spec))
+        self.fixture.machine.tables().job_row(job).unwrap().map(|row| Arc::clone(&row.spec))
     }
 
     fn note_new_roots(&mut self) {
         for task in ["flow", "other"] {
-            let job = self.machine.tables().find_job(&group("own"), &TaskId::new(task).unwrap()).unwrap();
+            let job =
+                self.fixture.machine.tables().find_job(&group("own"), &TaskId::new(task).unwrap()).unwrap();
             let new = job.filter(|job| !self.roots.contains(job));
             self.roots.extend(new);
         }
@@ -299,7 +297,7 @@ impl World {
     }
 
     fn entry(&mut self, commands: Vec<Command>) -> Vec<Reply> {
-        let entry = LogEntry { at: self.machine.now() + Millis::new(1), commands };
-        self.machine.apply(self.machine.applied_index() + 1, &entry).unwrap().replies
+        self.fixture.advance_ms(1);
+        self.fixture.entry(commands)
     }
 }

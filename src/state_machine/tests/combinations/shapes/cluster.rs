@@ -6,20 +6,21 @@ use std::sync::Arc;
 use bytes::Bytes;
 use raftsman_domain::{
     Action, BizLogLevel, BizLogLine, ContentType, Item, JobSpec, Kind, Labels, Millis, NodeGroup, Outcome,
-    RunId, RunOverrides, SessionId, StepName, TaskId, Timestamp, TraceContext, Workflow,
+    RunId, RunOverrides, StepName, TaskId, Timestamp, TraceContext, Workflow,
 };
 
+use crate::fixture::Fixture;
 use crate::query::lookup::LogEvent;
 use crate::schema::checkpoint::{CheckpointOperation, WriteCheckpoint};
 use crate::schema::command::{
-    BizLog, Complete, Completion, Dispatch, ExecutionLines, RaiseLevel, Reclaim, ReclaimReason, RequestKey,
-    Submit, TrackerOnline, TrackerOnlineWith, TriggerWith,
+    BizLog, Complete, Completion, Dispatch, ExecutionLines, Reclaim, ReclaimReason, RequestKey, Submit,
+    TrackerOnline, TrackerOnlineWith, TriggerWith,
 };
 use crate::schema::reply::{OperationReply, Push, SubmitReply};
 use crate::schema::row::{FinalState, Row};
 use crate::schema::workflow::{Emit, StepRow};
-use crate::tests::workflows::{group, operation};
-use crate::{Command, EmptyBaseStore, Key, LogEntry, Reply, StateMachine};
+use crate::tests::helpers::{group, operation};
+use crate::{Command, Key, Reply};
 
 /// The time at which every job is submitted.
 pub(super) const START: Timestamp = Timestamp::from_millis(86_400_000);
@@ -100,9 +101,7 @@ pub(super) struct Feedback {
 }
 
 pub(super) struct Cluster {
-    machine: StateMachine,
-    session: SessionId,
-    now: Timestamp,
+    fixture: Fixture,
     /// The TaskTracker has no free slot before this time.
     pub(super) busy_until: Timestamp,
     /// An operator's commands, sorted by time.
@@ -119,9 +118,8 @@ pub(super) fn client_group() -> NodeGroup {
 
 impl Cluster {
     pub(super) fn at_level(level: u32) -> Cluster {
-        let machine = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
-        let session = SessionId::default();
-        let mut cluster = Cluster { machine, session, now: START, busy_until: START, operations: Vec::new() };
+        let mut fixture = Fixture::at_level(level).checked_at_the_end();
+        fixture.now = START;
         let online = TrackerOnline {
             node_group: group(),
             identity: "w".parse().unwrap(),
@@ -131,9 +129,8 @@ impl Cluster {
             held_executions: Vec::new(),
         };
         let online = Command::TrackerOnlineWith(TrackerOnlineWith { online, labels: offered_labels() });
-        let reply = cluster.apply(vec![Command::RaiseLevel(RaiseLevel { to: level }), online]);
-        let Reply::Online(session) = reply else { panic!("{reply:?}") };
-        Cluster { session, ..cluster }
+        fixture.run(online);
+        Cluster { fixture, busy_until: START, operations: Vec::new() }
     }
 
     pub(super) fn submit(&mut self, job: JobSpec) -> RunId {
@@ -164,7 +161,7 @@ impl Cluster {
     pub(super) fn finish(&mut self, root: RunId, programs: &Programs) -> Result<View, String> {
         let (mut running, mut seen) = (Vec::<(Timestamp, Push)>::new(), Vec::new());
         for _ in 0..ENTRIES_MAX {
-            let now = self.now;
+            let now = self.fixture.now;
             let mut commands: Vec<Command> =
                 self.operations.extract_if(.., |(at, _)| *at <= now).map(|(_, command)| command).collect();
             for (_, push) in running.extract_if(.., |(end, push)| *end <= now || self.is_stopped(push)) {
@@ -185,48 +182,47 @@ impl Cluster {
                 running
                     .push((now + push.spec.run_timeout.map_or(duration, |limit| limit.min(duration)), push));
             }
-            if let Some(Row::History(row)) = self.machine.tables().get(&Key::History(root)).unwrap() {
+            if let Some(Row::History(row)) = self.fixture.machine.tables().get(&Key::History(root)).unwrap() {
                 let end = End { at: row.ended, state: row.final_state, result: row.result.clone() };
                 return Ok(self.view(root, end, seen));
             }
             let ends = running.iter().map(|(end, push)| if self.is_stopped(push) { now } else { *end });
             let others = [
-                self.machine.tables().indexes().next_due(),
+                self.fixture.machine.tables().indexes().next_due(),
                 self.operations.first().map(|(at, _)| *at),
                 Some(self.busy_until).filter(|until| *until > now),
             ];
             let Some(next) = ends.chain(others.into_iter().flatten()).min() else { break };
-            self.now = now.max(next);
+            self.fixture.now = now.max(next);
         }
         Err("the run does not end".into())
     }
 
     /// Returns a step of a workflow that has ended.
     pub(super) fn step_row(&self, run: RunId, name: &str) -> StepRow {
-        let tables = self.machine.tables();
+        let tables = self.fixture.machine.tables();
         let workflow = tables.workflow(tables.tree_owned_by(run).unwrap().unwrap()).unwrap().unwrap();
         workflow.step(&name.parse().unwrap()).unwrap().clone()
     }
 
     /// Returns the reply to the last command.
     fn apply(&mut self, commands: Vec<Command>) -> Reply {
-        let entry = LogEntry { at: self.now, commands };
-        self.machine.apply(self.machine.applied_index() + 1, &entry).unwrap().replies.pop().unwrap()
+        self.fixture.entry(commands).pop().unwrap()
     }
 
     fn dispatch_after(&mut self, mut commands: Vec<Command>) -> Vec<Push> {
-        let runs_max = if self.now < self.busy_until { 0 } else { SLOTS };
-        if self.machine.tables().indexes().next_due().is_some_and(|due| due <= self.now) {
+        let runs_max = if self.fixture.now < self.busy_until { 0 } else { SLOTS };
+        if self.fixture.machine.tables().indexes().next_due().is_some_and(|due| due <= self.fixture.now) {
             commands.push(Command::Tick);
         }
-        commands.push(Command::Dispatch(Dispatch { session: self.session, runs_max }));
+        commands.push(Command::Dispatch(Dispatch { session: self.fixture.session(), runs_max }));
         let reply = self.apply(commands);
         let Reply::Dispatched(dispatched) = reply else { panic!("{reply:?}") };
         dispatched.pushes
     }
 
     fn is_stopped(&self, push: &Push) -> bool {
-        self.machine.tables().active_run(push.run).unwrap().unwrap().stop.is_some()
+        self.fixture.machine.tables().active_run(push.run).unwrap().unwrap().stop.is_some()
     }
 
     /// Returns the commands with which an execution ends.
@@ -248,7 +244,8 @@ impl Cluster {
             }
             None => (Action::ExecuteSuccess, ""),
         };
-        let lines = vec![BizLogLine { at: self.now, level: BizLogLevel::Info, text: "working".into() }];
+        let lines =
+            vec![BizLogLine { at: self.fixture.now, level: BizLogLevel::Info, text: "working".into() }];
         let mut commands =
             vec![Command::BizLog(BizLog { lines: vec![ExecutionLines { execution, first: 1, lines }] })];
         if program.items > 0 || program.steps.is_some() {
@@ -283,7 +280,7 @@ impl Cluster {
         let route = spec.extension.route.as_deref().cloned().unwrap_or_default();
         Ok(Execution {
             kind: spec.kind.clone(),
-            started: self.now,
+            started: self.fixture.now,
             task_id: spec.task_id.clone(),
             payload: spec.payload.clone(),
             content_type: spec.content_type.clone(),
@@ -308,12 +305,12 @@ impl Cluster {
 
     /// Reads small pages, so that the cursors are tested too.
     fn inputs(&self, run: RunId) -> Result<Vec<Input>, String> {
-        let (tables, mut inputs) = (self.machine.tables(), Vec::new());
+        let (tables, mut inputs) = (self.fixture.machine.tables(), Vec::new());
         let Some(link) = tables.active_run(run).unwrap().unwrap().extension.child.clone() else {
             return Ok(inputs);
         };
         let scope = tables
-            .input_scope(&link, self.machine.feature_level(), None)
+            .input_scope(&link, self.fixture.machine.feature_level(), None)
             .unwrap()
             .ok_or("a child has no step")?;
         let mut cursor = Some((0, 0));
@@ -330,7 +327,7 @@ impl Cluster {
     }
 
     fn view(&self, root: RunId, end: End, seen: Vec<(Push, Execution)>) -> View {
-        let tables = self.machine.tables();
+        let tables = self.fixture.machine.tables();
         let mut feedback = BTreeMap::new();
         for run in seen.iter().map(|(push, _)| push.run).chain([root]) {
             let Some(row) = tables.feedback_row(&client_group(), run).unwrap() else { continue };

@@ -240,7 +240,7 @@ fn avoid_failures_before_cleanup(case: &mut Case) {
 #[test]
 fn manual_shows_the_intended_differences() {
     const HEADER: &str = "| Shapes | Difference |\n|---|---|\n";
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/guides/workflows.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/workflows.md");
     let page = std::fs::read_to_string(path).unwrap();
     let (introduction, _) = page.split_once(HEADER).expect("the page ends with the table");
     let row = |difference: &Difference| {

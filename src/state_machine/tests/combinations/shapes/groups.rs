@@ -20,10 +20,11 @@ use super::differences::{self, Rule, Shape};
 use super::{Dice, Reached, first_difference};
 use crate::Command;
 use crate::schema::command::{RequestKey, Terminate};
-use crate::schema::level::COMPOSITION;
+use crate::schema::level::{COMPOSITION, NEWEST};
 use crate::schema::row::FinalState;
 use crate::schema::workflow::{StepRow, StepState};
-use crate::tests::workflows::{cancel, operation, plain_job, step};
+use crate::tests::helpers::{cancel, operation, plain_job};
+use crate::tests::workflows::step;
 
 pub(super) const EXIT: &str = "exit";
 const CLEANUP: &str = "cleanup";
@@ -352,6 +353,6 @@ fn failed_cleanup_in_a_group_does_not_hide_that_its_data_is_cut_or_missing() {
         let programs = steps.iter().map(|step| step.kind.clone().unwrap()).zip(programs).collect();
         let (steps, on_failure) = (steps.clone(), OnFailure::Continue);
         let case = Case { steps, part: 0..2, on_failure, programs, depth: 1, interruption: None };
-        compare(case, COMPOSITION, &mut Reached::new()).unwrap();
+        compare(case, NEWEST, &mut Reached::new()).unwrap();
     }
 }

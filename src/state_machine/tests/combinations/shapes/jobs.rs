@@ -17,7 +17,8 @@ use crate::query::backfills::backfill_job;
 use crate::schema::checkpoint::CheckpointOperation;
 use crate::schema::level::CHECKPOINTS;
 use crate::schema::row::FinalState;
-use crate::tests::workflows::{cancel, group, operation, step, workflow};
+use crate::tests::helpers::{cancel, group, operation};
+use crate::tests::workflows::{step, workflow};
 
 pub(super) const SITUATIONS: [&str; 8] = [
     "a retry",

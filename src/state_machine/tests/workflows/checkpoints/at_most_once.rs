@@ -3,11 +3,13 @@
 use raftsman_domain::{Action, JobSpec, Millis, RetryPolicy, RunId, Step};
 
 use super::{Operation, assert_rejected, every_minute, signal_step, wait};
+use crate::fixture::Fixture;
 use crate::lifecycle::run_summary::RunResult;
 use crate::schema::reply::Push;
 use crate::schema::row::{FinalState, HistoryRow};
 use crate::schema::workflow::StepChoices;
-use crate::tests::workflows::{Fixture, job, operation, plain_job, step};
+use crate::tests::helpers::{operation, plain_job};
+use crate::tests::workflows::{job, step};
 use crate::{Command, MissedPolicy};
 
 fn with_option(mut job: JobSpec) -> JobSpec {
@@ -65,7 +67,7 @@ fn push_that_was_never_started_is_dispatched_again() {
 
 #[test]
 fn restore_starts_no_overdue_at_most_once_work() {
-    let mut it = Fixture::with_checkpoints();
+    let mut it = Fixture::with_tracker();
     let plain = it.submit(plain_job("plain"));
     let single = it.submit(with_option(plain_job("single")));
     let workflow = it.submit(job(vec![step("a", &[]), Step { at_most_once: true, ..step("pay", &["a"]) }]));
@@ -86,7 +88,7 @@ fn restore_starts_no_overdue_at_most_once_work() {
 #[test]
 fn restore_holds_at_most_once_work_behind_a_signal_that_may_be_sent_again() {
     for missed in [MissedPolicy::Skip, MissedPolicy::Hold, MissedPolicy::RunLate] {
-        let mut it = Fixture::with_checkpoints();
+        let mut it = Fixture::with_tracker();
         let run = it.submit(job(vec![signal_step("w"), Step { at_most_once: true, ..step("pay", &["w"]) }]));
         it.restore_after(1, missed);
         it.signal(run, "go", "");

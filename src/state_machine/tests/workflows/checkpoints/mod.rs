@@ -1,4 +1,4 @@
-//! Tests of checkpoints, waits, signals and at-most-once runs. They are stored in trees, and use the fixture of workflows.
+//! Tests of checkpoints, waits, signals and at-most-once runs. They are stored in trees, and use the helpers of workflows.
 
 mod at_most_once;
 mod random;
@@ -9,35 +9,23 @@ mod waits;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use raftsman_domain::{Action, JobId, JobPatch, JobSpec, Millis, RepeatSchedule, RunId, Schedule, Step};
+use raftsman_domain::{Action, JobId, JobSpec, Millis, RepeatSchedule, RunId, Schedule, Step};
 
-use super::{Fixture, name, plain_job};
+use super::name;
+use crate::fixture::Fixture;
 use crate::schema::checkpoint::{CheckpointOperation as Operation, CheckpointRow, Signal, WriteCheckpoint};
-use crate::schema::command::{JobRef, RaiseLevel, RequestKey, Retry, RetryTarget, Return, Update};
-use crate::schema::level::CHECKPOINTS;
+use crate::schema::command::{JobRef, RequestKey, Retry, RetryTarget, Return};
 use crate::schema::reply::Push;
+use crate::tests::helpers::plain_job;
 use crate::{Command, MissedPolicy, Reply, Restore};
 
 impl Fixture {
-    fn with_checkpoints() -> Fixture {
-        let mut it = Fixture::new();
-        it.run(Command::RaiseLevel(RaiseLevel { to: CHECKPOINTS }));
-        it
-    }
-
     /// Submits the job and starts its first execution.
     fn executing(job: JobSpec) -> (Fixture, RunId, Push) {
-        let mut it = Fixture::with_checkpoints();
+        let mut it = Fixture::with_tracker();
         let run = it.submit(job);
         let push = it.only_push();
         (it, run, push)
-    }
-
-    #[track_caller]
-    fn only_push(&mut self) -> Push {
-        let mut pushes = self.dispatch();
-        assert_eq!(pushes.len(), 1);
-        pushes.remove(0)
     }
 
     fn try_write(&mut self, push: &Push, name: &str, operation: Operation) -> Reply {
@@ -74,17 +62,6 @@ impl Fixture {
         self.run(Command::Return(Return { executions: vec![push.execution], started }));
     }
 
-    fn update(&mut self, job: JobId, patch: JobPatch) {
-        let (request, job, patch) = (RequestKey::None, JobRef::Id(job), Some(Box::new(patch)));
-        self.run(Command::Update(Update {
-            request,
-            job,
-            expected_revision: 0,
-            patch,
-            reason: String::new(),
-        }));
-    }
-
     fn retry_from_start(&mut self, run: RunId) -> Reply {
         let retry = Retry { request: RequestKey::None, target: RetryTarget::Run(run), reason: String::new() };
         self.run(Command::RetryFromStart(retry))
@@ -94,7 +71,7 @@ impl Fixture {
         self.now = self.now + Millis::from_secs(seconds);
         let mut restore = Restore::new(self.now, missed);
         while restore.step(&mut self.machine).unwrap() {}
-        self.session = self.connect("w");
+        self.connect("w");
     }
 }
 

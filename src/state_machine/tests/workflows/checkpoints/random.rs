@@ -8,12 +8,12 @@ use raftsman_domain::{Action, Children, JobId, JobPatch, JobSpec, Millis, OnConf
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{Operation, cursor, every_minute, receive, signal, signal_step, wait};
+use crate::fixture::Fixture;
 use crate::schema::checkpoint::WaitState;
 use crate::schema::reply::Push;
 use crate::schema::workflow::StepChoices;
-use crate::tests::workflows::{
-    Fixture, cancel, fan_out, job, nested, operation, plain_job, step, terminate, workflow,
-};
+use crate::tests::helpers::{cancel, operation, plain_job, terminate, update};
+use crate::tests::workflows::{fan_out, job, nested, step, workflow};
 use crate::{Command, MissedPolicy, Order, Reply};
 
 const CASES: u64 = 20;
@@ -113,14 +113,14 @@ impl Case {
             11..=13 => _ = self.it.run(Command::Trigger(operation(job))),
             14..=19 => _ = self.it.try_retry(run, StepChoices::default()),
             20 => _ = self.it.retry_from_start(run),
-            21 | 22 => self.it.update(job, patch),
+            21 | 22 => _ = self.it.run(update(job, patch)),
             23 => {
                 patch.retries_max = Some(0);
                 patch.extension.workflow = Some((self.below(2) == 0).then(|| workflow(vec![step("a", &[])])));
-                self.it.update(job, patch);
+                self.it.run(update(job, patch));
             }
             24 | 25 => self.it.lose_tracker(),
-            26 => _ = self.it.reopen(),
+            26 => self.it.reopen(),
             27 => {
                 let missed = [MissedPolicy::Skip, MissedPolicy::Hold, MissedPolicy::RunLate][self.below(3)];
                 self.it.restore_after(20, missed);
@@ -149,7 +149,7 @@ fn random_operations_keep_checkpoints_deliver_signals_once_and_leave_no_rows() {
     for seed in 0..cases {
         println!("seed {seed}");
         let mut case = Case {
-            it: Fixture::with_checkpoints(),
+            it: Fixture::with_tracker(),
             seed,
             throws: 0,
             jobs: Vec::new(),

@@ -3,10 +3,12 @@
 use raftsman_domain::{Action, Children, JobSpec, Millis, OnConflict, Schedule, Step, When};
 
 use super::{assert_rejected, every_minute, receive, signal, signal_step};
+use crate::fixture::Fixture;
 use crate::schema::checkpoint::WaitState;
 use crate::schema::row::FinalState;
 use crate::schema::workflow::StepChoices;
-use crate::tests::workflows::{Fixture, cancel, fan_out, job, name, nested, operation, plain_job, step};
+use crate::tests::helpers::{cancel, operation, plain_job};
+use crate::tests::workflows::{fan_out, job, name, nested, step};
 use crate::{Command, Reply};
 
 #[test]
@@ -48,7 +50,7 @@ fn time_of_the_signal_decides_its_race_with_the_timeout_for_good() {
 
 #[test]
 fn sender_is_rejected_by_a_full_inbox_and_without_exactly_one_active_run() {
-    let mut it = Fixture::with_checkpoints();
+    let mut it = Fixture::with_tracker();
     let run = it.submit(every_minute());
     it.wait(0);
     let to_job = || signal(run.job, None, "go", "".into());
@@ -84,7 +86,7 @@ fn signal_becomes_the_result_of_its_step_at_any_depth() {
 
 #[test]
 fn signal_step_times_out_and_waits_again_in_a_retry() {
-    let mut it = Fixture::with_checkpoints();
+    let mut it = Fixture::with_tracker();
     let run = it.submit(job(vec![signal_step("w")]));
     it.wait(60);
     assert!(it.ended(run).error.contains("signal \"go\" did not arrive"));
@@ -96,7 +98,7 @@ fn signal_step_times_out_and_waits_again_in_a_retry() {
 
 #[test]
 fn signal_wakes_one_child_of_a_fan_out() {
-    let mut it = Fixture::with_checkpoints();
+    let mut it = Fixture::with_tracker();
     let run = it.submit(job(vec![fan_out("a", Children::Shards(3))]));
     let pushes = it.dispatch();
     pushes.iter().for_each(|push| it.park(push, "go", receive()));
@@ -118,7 +120,7 @@ fn replacement_ends_the_waits_of_a_workflow() {
 #[test]
 fn cleanup_step_of_a_replaced_workflow_still_gets_its_signal() {
     let cleanup = Step { when: When::Always, after: vec![name("w")], ..signal_step("cleanup") };
-    let mut it = Fixture::with_checkpoints();
+    let mut it = Fixture::with_tracker();
     let run = it.submit(job(vec![signal_step("w"), cleanup]));
     it.submit(JobSpec { on_conflict: OnConflict::Replace, ..plain_job("flow") });
     assert_rejected(&it.run(signal(run.job, None, "other", "".into())), "was replaced");
@@ -128,7 +130,7 @@ fn cleanup_step_of_a_replaced_workflow_still_gets_its_signal() {
 
 #[test]
 fn retry_of_a_workflow_that_never_started_keeps_its_signals() {
-    let mut it = Fixture::with_checkpoints();
+    let mut it = Fixture::with_tracker();
     let schedule = Schedule::TriggerTime(it.now + Millis::from_secs(60));
     let run = it.submit(JobSpec { schedule, ..job(vec![signal_step("w")]) });
     it.signal(run, "go", "early");

@@ -5,9 +5,11 @@ use raftsman_domain::{Action, JobPatch, JobSpec};
 
 use super::{Operation, assert_rejected, cursor, receive, result, wait, write};
 use crate::Reply;
+use crate::fixture::Fixture;
 use crate::schema::row::FinalState;
 use crate::schema::workflow::StepChoices;
-use crate::tests::workflows::{Fixture, cancel, group, job, name, plain_job, step};
+use crate::tests::helpers::{cancel, group, plain_job};
+use crate::tests::workflows::{job, name, step};
 
 #[test]
 fn result_survives_a_lost_worker_which_is_then_fenced() {
@@ -38,7 +40,7 @@ fn only_reclaims_since_the_last_changed_checkpoint_count() {
         it.write(&push, "line", cursor(line, line));
         it.lose_tracker();
         push = it.only_push();
-        assert!(!it.machine.tables().indexes().has_suspect(it.session));
+        assert!(!it.machine.tables().indexes().has_suspect(it.session()));
     }
     for repeat in 1..=reclaims_max {
         it.write(&push, "line", cursor(2 * reclaims_max, 2 * reclaims_max + repeat));

@@ -4,8 +4,9 @@ use raftsman_domain::{Action, GateHold, GateLimits, JobGate, Millis};
 
 use super::{Operation, assert_rejected, every_minute, receive, result, wait};
 use crate::Command;
+use crate::fixture::Fixture;
 use crate::schema::row::FinalState;
-use crate::tests::workflows::{Fixture, cancel, operation, plain_job, terminate};
+use crate::tests::helpers::{cancel, operation, plain_job, terminate};
 
 #[test]
 fn snoozing_uses_no_retry_and_stores_no_checkpoint() {

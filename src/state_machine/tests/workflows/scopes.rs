@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use raftsman_domain::{
-    Children, FanOut, JobId, JobPatch, JobSpec, Kind, NodeGroup, OnConflict, Parent, RunId, Scope,
-    SpawnTarget, Step, StepName, TaskId, Timestamp, Workflow,
+    Children, FanOut, JobPatch, JobSpec, Kind, NodeGroup, OnConflict, Scope, SpawnTarget, Step, StepName,
+    TaskId, Timestamp, Workflow,
 };
 
+use crate::Command;
+use crate::fixture::Fixture;
 use crate::query::backfills;
-use crate::schema::command::{JobOperation, JobRef, RaiseLevel, RequestKey, Submit, TriggerWith, Update};
+use crate::schema::command::{RequestKey, Submit, TriggerWith};
 use crate::schema::guard::Guard;
-use crate::schema::level::{COMPOSITION, WORKFLOWS};
-use crate::schema::reply::SubmitReply;
-use crate::{Command, EmptyBaseStore, LogEntry, Reply, StateMachine};
+use crate::tests::helpers::{operation, update};
 
 /// The guard of a token for the node group `own` that may not run the script kind `sh`.
 fn guard() -> Guard {
@@ -43,50 +43,10 @@ fn submit(job: JobSpec) -> Command {
     Command::Submit(Submit { request: RequestKey::None, jobs: vec![Arc::new(job)], rejected: Vec::new() })
 }
 
-fn update(job: JobId, patch: JobPatch) -> Command {
-    let (job, patch) = (JobRef::Id(job), Some(Box::new(patch)));
-    Command::Update(Update {
-        request: RequestKey::None,
-        job,
-        expected_revision: 0,
-        patch,
-        reason: String::new(),
-    })
-}
-
-fn operation(job: JobId) -> JobOperation {
-    JobOperation {
-        request: RequestKey::None,
-        job: JobRef::Id(job),
-        expected_revision: 0,
-        reason: String::new(),
-    }
-}
-
-struct Fixture(StateMachine);
-
 impl Fixture {
-    fn new() -> Fixture {
-        let mut fixture = Fixture(StateMachine::open(Arc::new(EmptyBaseStore)).unwrap());
-        fixture.run(Command::RaiseLevel(RaiseLevel { to: WORKFLOWS }));
-        fixture
-    }
-
-    fn run(&mut self, command: Command) -> Reply {
-        let entry = LogEntry { at: Timestamp::from_millis(1), commands: vec![command] };
-        let index = self.0.applied_index() + 1;
-        self.0.apply(index, &entry).unwrap().replies.pop().unwrap()
-    }
-
-    fn submit(&mut self, job: JobSpec) -> JobId {
-        let reply = self.run(submit(job));
-        let Reply::Submitted(results) = &reply else { panic!("{reply:?}") };
-        let [SubmitReply::Accepted(job)] = results[..] else { panic!("{reply:?}") };
-        job
-    }
-
     fn denies(&self, command: &Command) -> bool {
-        guard().depends_on_state(command) && guard().check_state(self.0.tables(), command).unwrap().is_some()
+        guard().depends_on_state(command)
+            && guard().check_state(self.machine.tables(), command).unwrap().is_some()
     }
 }
 
@@ -111,7 +71,7 @@ fn submit_is_checked_against_every_step_and_spawn_target() {
 fn input_of_a_script_step_cannot_be_changed() {
     for (kind, expected) in [("k", false), ("sh", true)] {
         let mut fixture = Fixture::new();
-        let id = fixture.submit(workflow(step(kind, "")));
+        let id = fixture.submit(workflow(step(kind, ""))).job;
         for command in [
             update(id, JobPatch { payload: Some("echo".into()), ..JobPatch::default() }),
             Command::TriggerWith(TriggerWith { operation: operation(id), overrides: Arc::default() }),
@@ -125,7 +85,7 @@ fn input_of_a_script_step_cannot_be_changed() {
 #[test]
 fn update_is_checked_against_the_new_steps() {
     let mut fixture = Fixture::new();
-    let id = fixture.submit(job("own"));
+    let id = fixture.submit(job("own")).job;
     for (step, expected) in [(step("k", ""), false), (step("sh", ""), true), (step("k", "other"), true)] {
         assert_eq!(fixture.denies(&update(id, JobPatch::restoring(&workflow(step)))), expected);
     }
@@ -135,11 +95,9 @@ fn update_is_checked_against_the_new_steps() {
 fn acting_on_a_child_requires_access_to_its_root() {
     for (root_group, expected) in [("own", false), ("other", true)] {
         let mut fixture = Fixture::new();
-        let root = RunId { job: fixture.submit(job(root_group)), number: 0 };
-        let mut child = JobSpec { task_id: TaskId::new("child").unwrap(), ..job("own") };
-        child.extension.parent =
-            Some(Box::new(Parent { root, run: root, step: StepName::new("a").unwrap(), index: 0 }));
-        let child = fixture.submit(child);
+        let root =
+            fixture.submit(JobSpec { node_group: root_group.parse().unwrap(), ..workflow(step("k", "own")) });
+        let child = fixture.first_child(root, 0);
         assert_eq!(fixture.denies(&Command::Resume(operation(child))), expected);
     }
 }
@@ -148,12 +106,11 @@ fn acting_on_a_child_requires_access_to_its_root() {
 fn backfill_cannot_be_pointed_at_a_job_with_a_foreign_approval() {
     for (group, expected) in [("own", false), ("other", true)] {
         let mut fixture = Fixture::new();
-        fixture.run(Command::RaiseLevel(RaiseLevel { to: COMPOSITION }));
-        let source = fixture.submit(workflow(Step { approval: true, ..step("", group) }));
+        let source = fixture.submit(workflow(Step { approval: true, ..step("", group) })).job;
         let times = FanOut::of(Children::PlannedTimes(Arc::new(vec![Timestamp::ZERO])));
         let mut backfill = backfills::backfill_job(&job("own"), TaskId::new("copy").unwrap(), times);
         backfill.extension.description = backfills::description(source, &(Timestamp::ZERO..Timestamp::ZERO));
-        let backfill = fixture.submit(backfill);
+        let backfill = fixture.submit(backfill).job;
         assert_eq!(fixture.denies(&Command::Trigger(operation(backfill))), expected);
     }
 }
