@@ -173,14 +173,14 @@ mod tests {
     use raftsman_domain::{
         Kind, Millis, NodeGroup, RepeatSchedule, Step, StepName, TaskId, TraceContext, Workflow,
     };
-    use raftsman_state_machine::schema::command::{RaiseLevel, RequestKey, Submit};
-    use raftsman_state_machine::schema::level::WORKFLOWS;
-    use raftsman_state_machine::{Command, Effect, EmptyBaseStore, LogEntry, StateMachine};
+    use raftsman_state_machine::fixture::Fixture;
+    use raftsman_state_machine::schema::command::{RequestKey, Submit};
+    use raftsman_state_machine::{Command, Effect, LogEntry};
 
     use super::*;
 
     /// Runs a traced workflow whose only step waits for a second. Returns the runs that ended: the child and the root.
-    fn run_workflow(schedule: Schedule) -> (StateMachine, [RunId; 2]) {
+    fn run_workflow(schedule: Schedule) -> (Fixture, [RunId; 2]) {
         let (group, task) = (NodeGroup::new("trade").unwrap(), TaskId::new("flow").unwrap());
         let mut spec = JobSpec { schedule, ..JobSpec::new(group, task, Kind::new("workflow").unwrap()) };
         let traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01".into();
@@ -188,12 +188,13 @@ mod tests {
         let wait = Step { delay: Some(Millis::from_secs(1)), ..Step::new(StepName::new("wait").unwrap()) };
         spec.extension.workflow = Some(Arc::new(Workflow { steps: vec![wait], ..Workflow::default() }));
         let submit = Submit { request: RequestKey::None, jobs: vec![Arc::new(spec)], rejected: Vec::new() };
-        let commands = [Command::RaiseLevel(RaiseLevel { to: WORKFLOWS }), Command::Submit(submit)];
-        let mut machine = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
+        let mut fixture = Fixture::new();
         let mut ended = Vec::new();
-        for (second, command) in (1..).zip(commands.into_iter().chain(vec![Command::Tick; 4])) {
+        for (second, command) in
+            (2..).zip([Command::Submit(submit)].into_iter().chain(vec![Command::Tick; 4]))
+        {
             let entry = LogEntry { at: Timestamp::from_millis(second * 1000), commands: vec![command] };
-            for effect in machine.apply(machine.applied_index() + 1, &entry).unwrap().effects {
+            for effect in fixture.apply(entry).effects {
                 if let Effect::Finished(run) = effect
                     && !run.is_whole()
                 {
@@ -201,7 +202,7 @@ mod tests {
                 }
             }
         }
-        (machine, ended.try_into().unwrap())
+        (fixture, ended.try_into().unwrap())
     }
 
     #[test]
@@ -210,8 +211,8 @@ mod tests {
         let hourly =
             Schedule::Repeat(RepeatSchedule { interval: Millis::from_secs(3600), count: None, first });
         for (schedule, joins_submit) in [(Schedule::RealTime, true), (hourly, false)] {
-            let (machine, runs) = run_workflow(schedule);
-            let [child, root] = runs.map(|run| spans(machine.tables(), run).unwrap().remove(0));
+            let (fixture, runs) = run_workflow(schedule);
+            let [child, root] = runs.map(|run| spans(fixture.machine.tables(), run).unwrap().remove(0));
             assert_eq!((&child.trace_id, &child.parent_span_id), (&root.trace_id, &root.span_id));
             assert_eq!(root.trace_id.starts_with(&[0x4b, 0xf9, 0x2f]), joins_submit);
             assert_eq!(root.links.is_empty(), joins_submit);
@@ -220,8 +221,8 @@ mod tests {
 
     #[test]
     fn end_of_a_workflow_is_found_from_its_last_child() {
-        let (machine, [child, root]) = run_workflow(Schedule::RealTime);
-        assert_eq!(with_ended_ancestors(machine.tables(), &[child]).unwrap(), [root, child]);
+        let (fixture, [child, root]) = run_workflow(Schedule::RealTime);
+        assert_eq!(with_ended_ancestors(fixture.machine.tables(), &[child]).unwrap(), [root, child]);
     }
 
     #[test]

@@ -22,7 +22,8 @@ use openraft::storage::{IOFlushed, RaftLogStorage, RaftStateMachine};
 use openraft::type_config::TypeConfigExt;
 use parking_lot::Mutex;
 use raftsman_domain::{JobSpec, Kind, NodeGroup, OnConflict, TaskId, Timestamp};
-use raftsman_state_machine::schema::command::{Cancel, JobRef, RequestKey, Submit};
+use raftsman_state_machine::schema::command::{Cancel, JobRef, RaiseLevel, RequestKey, Submit};
+use raftsman_state_machine::schema::level::NEWEST;
 use raftsman_state_machine::{Command, LogEntry};
 
 use super::engine::Engines;
@@ -106,7 +107,8 @@ fn commands(index: u64) -> LogEntry {
         5..10 => Command::Tick,
         _ => submit(vec![spec(random.u64(0..300), random_bytes(random, 600))]),
     };
-    let commands = (0..random.usize(1..5)).map(|_| command(&mut random)).collect();
+    let raise = (index == 1).then_some(Command::RaiseLevel(RaiseLevel { to: NEWEST }));
+    let commands = raise.into_iter().chain((0..random.usize(1..5)).map(|_| command(&mut random))).collect();
     LogEntry { at: Timestamp::from_millis(1_000_000 + index), commands }
 }
 

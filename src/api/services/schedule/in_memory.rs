@@ -34,6 +34,8 @@ pub struct InMemoryCluster {
 }
 
 impl InMemoryCluster {
+    pub const NEWEST_LEVEL: u32 = raftsman_state_machine::schema::level::NEWEST;
+
     pub fn new(now: Timestamp) -> InMemoryCluster {
         InMemoryCluster {
             machine: StateMachine::open(Arc::new(EmptyBaseStore)).expect(READABLE),

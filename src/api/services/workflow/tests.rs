@@ -9,25 +9,21 @@ use raftsman_domain::{
     Workflow,
 };
 use raftsman_protocol::pb;
+use raftsman_state_machine::fixture::Fixture;
 use raftsman_state_machine::query::backfills;
 use raftsman_state_machine::query::steps::ChildOutcome;
 use raftsman_state_machine::schema::command::{
-    Cancel, Complete, Completion, Dispatch, Drain, JobOperation, JobRef, RaiseLevel, RequestKey, Submit,
-    TrackerOnline,
+    Cancel, Complete, Completion, Dispatch, Drain, JobOperation, JobRef, RequestKey, Submit, TrackerOnline,
 };
-use raftsman_state_machine::schema::level::{GATES, WORKFLOWS};
 use raftsman_state_machine::schema::reply::SubmitReply;
-use raftsman_state_machine::{
-    Command, EmptyBaseStore, JobFilter, JobListRequest, LogEntry, Order, Queue, Reply, StateMachine,
-};
+use raftsman_state_machine::{Command, JobFilter, JobListRequest, Order, Queue, Reply};
 
 use super::explainer::Explainer;
 use super::subject::{Subject, Target, oldest_children};
 use super::{execution, steps};
 
-struct Fixture {
-    machine: StateMachine,
-    now: Timestamp,
+struct Harness {
+    fixture: Fixture,
 }
 
 fn group() -> NodeGroup {
@@ -53,22 +49,14 @@ fn workflow(task: &str, steps: Vec<Step>) -> JobSpec {
     spec
 }
 
-impl Fixture {
-    fn new() -> Fixture {
-        let machine = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
-        let mut fixture = Fixture { machine, now: Timestamp::from_millis(1_000_000) };
-        fixture.apply(Command::RaiseLevel(RaiseLevel { to: WORKFLOWS }));
-        fixture
-    }
-
-    fn apply(&mut self, command: Command) -> Reply {
-        let entry = LogEntry { at: self.now, commands: vec![command] };
-        self.machine.apply(self.machine.applied_index() + 1, &entry).unwrap().replies.pop().unwrap()
+impl Harness {
+    fn new() -> Harness {
+        Harness { fixture: Fixture::new() }
     }
 
     fn submit(&mut self, spec: JobSpec) -> RunId {
         let submit = Submit { request: RequestKey::None, jobs: vec![Arc::new(spec)], rejected: Vec::new() };
-        let Reply::Submitted(replies) = self.apply(Command::Submit(submit)) else {
+        let Reply::Submitted(replies) = self.fixture.run(Command::Submit(submit)) else {
             panic!("the submit failed")
         };
         let [SubmitReply::Accepted(job)] = replies[..] else { panic!("{replies:?}") };
@@ -77,7 +65,7 @@ impl Fixture {
 
     fn suspend(&mut self, job: JobId, reason: &str) {
         let (job, reason) = (JobRef::Id(job), reason.to_owned());
-        self.apply(Command::Suspend(JobOperation {
+        self.fixture.run(Command::Suspend(JobOperation {
             request: RequestKey::None,
             job,
             expected_revision: 0,
@@ -91,7 +79,7 @@ impl Fixture {
 
     fn connect_as(&mut self, identity: &str, capacity: u32, kind: &str) {
         let (identity, kinds) = (Identity::new(identity).unwrap(), vec![Kind::new(kind).unwrap()]);
-        self.apply(Command::TrackerOnline(TrackerOnline {
+        self.fixture.run(Command::TrackerOnline(TrackerOnline {
             node_group: group(),
             identity,
             incarnation: 1,
@@ -102,8 +90,8 @@ impl Fixture {
     }
 
     fn dispatch(&mut self) {
-        let (session, _) = self.machine.tables().indexes().sessions().next().unwrap();
-        self.apply(Command::Dispatch(Dispatch { session, runs_max: 100 }));
+        let (session, _) = self.fixture.machine.tables().indexes().sessions().next().unwrap();
+        self.fixture.run(Command::Dispatch(Dispatch { session, runs_max: 100 }));
     }
 
     /// Dispatches the ready runs and ends them with `action`.
@@ -111,15 +99,15 @@ impl Fixture {
         self.dispatch();
         let outcome =
             Outcome { action, result: Bytes::from_static(b"7"), error: String::new(), retry_after: None };
-        let executions = self.machine.tables().indexes().executing_after(None);
+        let executions = self.fixture.machine.tables().indexes().executing_after(None);
         let results = executions
             .map(|(execution, run)| Completion { execution, run, outcome: outcome.clone(), resent: false })
             .collect();
-        self.apply(Command::Complete(Complete { results }));
+        self.fixture.run(Command::Complete(Complete { results }));
     }
 
     fn read<T>(&self, run: RunId, read: impl FnOnce(&Explainer<'_>, &Subject) -> T) -> T {
-        let tables = self.machine.tables();
+        let tables = self.fixture.machine.tables();
         let mut subject = Target::Run(run).find(tables, &Scope::default()).unwrap().unwrap();
         subject.children = oldest_children(tables, run);
         let (load, indexes) =
@@ -153,7 +141,7 @@ impl Fixture {
         let mut request = JobListRequest { queue, filter, order, after: None, limit: 1 };
         let mut jobs = Vec::new();
         loop {
-            let page = self.machine.tables().list(&request).unwrap();
+            let page = self.fixture.machine.tables().list(&request).unwrap();
             jobs.extend(page.rows.iter().map(|entry| entry.view.id));
             request.after = page.next;
             if request.after.is_none() {
@@ -165,86 +153,86 @@ impl Fixture {
 
 #[test]
 fn plain_run_is_explained_from_its_submit_to_its_late_start() {
-    let mut fixture = Fixture::new();
-    let later = fixture.now + Millis::from_secs(3600);
-    let delayed = fixture.submit(JobSpec { schedule: Schedule::TriggerTime(later), ..job("delayed") });
-    assert_eq!(fixture.codes(delayed), ["not_due"]);
-    fixture.suspend(delayed.job, "stocktaking");
-    let causes = fixture.causes(delayed);
+    let mut it = Harness::new();
+    let later = it.fixture.now + Millis::from_secs(3600);
+    let delayed = it.submit(JobSpec { schedule: Schedule::TriggerTime(later), ..job("delayed") });
+    assert_eq!(it.codes(delayed), ["not_due"]);
+    it.suspend(delayed.job, "stocktaking");
+    let causes = it.causes(delayed);
     assert!(causes[0].description.ends_with(": stocktaking"), "{causes:?}");
     assert!(causes[0].remedy.contains(&format!("raftsman job resume {}", delayed.job)), "{causes:?}");
 
-    let (first, second) = (fixture.submit(job("first")), fixture.submit(job("second")));
-    assert_eq!(fixture.codes(first), ["no_tasktracker"]);
-    fixture.now = fixture.now + Millis::from_secs(60);
-    fixture.connect(1, "work");
-    fixture.dispatch();
-    assert_eq!(fixture.codes(second), ["slots_busy"]);
-    let late = &fixture.causes(first)[0];
+    let (first, second) = (it.submit(job("first")), it.submit(job("second")));
+    assert_eq!(it.codes(first), ["no_tasktracker"]);
+    it.fixture.now = it.fixture.now + Millis::from_secs(60);
+    it.connect(1, "work");
+    it.dispatch();
+    assert_eq!(it.codes(second), ["slots_busy"]);
+    let late = &it.causes(first)[0];
     assert!(
         late.description.contains("60s after") && late.description.contains("w1 came online"),
         "{late:?}"
     );
 
-    let other = fixture.submit(JobSpec { kind: Kind::new("other").unwrap(), ..job("other") });
-    assert_eq!(fixture.codes(other), ["kind_not_accepted"]);
+    let other = it.submit(JobSpec { kind: Kind::new("other").unwrap(), ..job("other") });
+    assert_eq!(it.codes(other), ["kind_not_accepted"]);
     let mut labelled = job("labelled");
     labelled.extension.route =
         Route { labels: [("gpu".into(), "a100".into())].into(), ..Route::default() }.unless_empty();
-    let labelled = fixture.submit(labelled);
-    assert!(fixture.causes(labelled)[0].remedy.contains("--label gpu=a100"));
+    let labelled = it.submit(labelled);
+    assert!(it.causes(labelled)[0].remedy.contains("--label gpu=a100"));
 }
 
 #[test]
 fn steps_name_what_they_wait_for() {
-    let mut fixture = Fixture::new();
+    let mut it = Harness::new();
     let mut wide = step("wide", 3, &[]);
     wide.fan_out.parallel = 2;
     let approval = Step { approval: true, ..step("ok", 1, &[]) };
-    let run = fixture.submit(workflow("flow", vec![step("last", 1, &["wide", "ok"]), wide, approval]));
-    assert_eq!(fixture.codes(run), ["no_tasktracker", "parallel_limit", "awaiting_approval", "predecessors"]);
-    let steps = fixture.steps(run);
+    let run = it.submit(workflow("flow", vec![step("last", 1, &["wide", "ok"]), wide, approval]));
+    assert_eq!(it.codes(run), ["no_tasktracker", "parallel_limit", "awaiting_approval", "predecessors"]);
+    let steps = it.steps(run);
     assert_eq!(steps[0].why, "it waits for steps wide, ok");
     assert_eq!((steps[1].total, steps[1].active, steps[1].awaiting_approval), (3, 2, false));
     assert!(steps[2].awaiting_approval);
 
-    fixture.suspend(run.job, "");
-    assert_eq!(fixture.codes(run)[..2], ["suspended", "ancestor_suspended"]);
-    let unknown = fixture.read(run, |explainer, subject| explainer.explain(subject, "nope").unwrap());
+    it.suspend(run.job, "");
+    assert_eq!(it.codes(run)[..2], ["suspended", "ancestor_suspended"]);
+    let unknown = it.read(run, |explainer, subject| explainer.explain(subject, "nope").unwrap());
     assert!(unknown.unwrap_err().problem.ends_with("its steps are last, wide, ok"));
 }
 
 #[test]
 fn broadcast_names_the_tasktracker_that_a_child_waits_for() {
-    let mut fixture = Fixture::new();
-    fixture.connect(8, "work");
-    fixture.connect_as("w2", 8, "work");
+    let mut it = Harness::new();
+    it.connect(8, "work");
+    it.connect_as("w2", 8, "work");
     let everywhere = Step { fan_out: FanOut::of(Children::Broadcast), ..step("flush", 1, &[]) };
-    let run = fixture.submit(workflow("flow", vec![everywhere]));
+    let run = it.submit(workflow("flow", vec![everywhere]));
     // The first child is executing on w1, so it has nothing to explain.
-    fixture.dispatch();
-    fixture.apply(Command::Drain(Drain {
+    it.dispatch();
+    it.fixture.run(Command::Drain(Drain {
         node_group: group(),
         identity: Identity::new("w2").unwrap(),
         by: String::new(),
         reason: String::new(),
         leave: false,
     }));
-    let causes = fixture.causes(run);
+    let causes = it.causes(run);
     assert_eq!(causes[0].description, "child 1: it can run only on TaskTracker w2, which is drained");
     assert!(causes[0].remedy.contains("undrain w2 -g trade"), "{causes:?}");
 }
 
 #[test]
 fn failed_step_is_explained_before_the_steps_that_it_blocks() {
-    let mut fixture = Fixture::new();
-    fixture.connect(8, "work");
-    let run = fixture.submit(workflow("flow", vec![step("b", 1, &["a"]), step("a", 2, &[])]));
-    fixture.execute(Action::ExecuteFailed);
-    assert_eq!(fixture.codes(run)[1..], ["step_failed", "step_blocked"]);
-    let tables = fixture.machine.tables();
+    let mut it = Harness::new();
+    it.connect(8, "work");
+    let run = it.submit(workflow("flow", vec![step("b", 1, &["a"]), step("a", 2, &[])]));
+    it.execute(Action::ExecuteFailed);
+    assert_eq!(it.codes(run)[1..], ["step_failed", "step_blocked"]);
+    let tables = it.fixture.machine.tables();
     let steps =
-        fixture.read(run, |_, subject| tables.steps_of(&subject.job, subject.run.as_ref()).unwrap().unwrap());
+        it.read(run, |_, subject| tables.steps_of(&subject.job, subject.run.as_ref()).unwrap().unwrap());
     let (id, row) = steps.progress.unwrap();
     let count = |outcome| tables.step_children((id, &row.steps[1]), Some(outcome), 0, 10).unwrap().rows.len();
     assert_eq!([ChildOutcome::Active, ChildOutcome::Succeeded, ChildOutcome::Failed].map(count), [0, 0, 2]);
@@ -252,17 +240,17 @@ fn failed_step_is_explained_before_the_steps_that_it_blocks() {
 
 #[test]
 fn steps_of_a_cancelled_workflow_name_the_cancel() {
-    let mut fixture = Fixture::new();
+    let mut it = Harness::new();
     let mut wide = step("wide", 5, &[]);
     wide.fan_out.parallel = 2;
     let after = |name, when| Step { when, ..step(name, 1, &["wide"]) };
     let steps =
         vec![wide, after("next", When::Success), after("page", When::Failure), after("tidy", When::Always)];
-    let run = fixture.submit(workflow("flow", steps));
+    let run = it.submit(workflow("flow", steps));
     let (request, job) = (RequestKey::None, JobRef::Id(run.job));
-    fixture.apply(Command::Cancel(Cancel { request, job, reason: String::new() }));
-    fixture.apply(Command::Tick);
-    let reasons: Vec<String> = fixture.steps(run).into_iter().map(|step| step.why).collect();
+    it.fixture.run(Command::Cancel(Cancel { request, job, reason: String::new() }));
+    it.fixture.run(Command::Tick);
+    let reasons: Vec<String> = it.steps(run).into_iter().map(|step| step.why).collect();
     assert_eq!(
         reasons,
         [
@@ -276,16 +264,16 @@ fn steps_of_a_cancelled_workflow_name_the_cancel() {
 
 #[test]
 fn inputs_are_paged_by_step_and_index() {
-    let mut fixture = Fixture::new();
-    fixture.connect(8, "work");
+    let mut it = Harness::new();
+    it.connect(8, "work");
     let steps =
         vec![step("a", 3, &[]), step("unrelated", 1, &[]), step("b", 1, &[]), step("sum", 1, &["b", "a"])];
-    let run = fixture.submit(workflow("flow", steps));
-    fixture.execute(Action::ExecuteSuccess);
-    let tables = fixture.machine.tables();
+    let run = it.submit(workflow("flow", steps));
+    it.execute(Action::ExecuteSuccess);
+    let tables = it.fixture.machine.tables();
     let sum = tables.active_run(oldest_children(tables, run)[0]).unwrap().unwrap();
     let link = sum.extension.child.as_deref().unwrap();
-    let scope = tables.input_scope(link, fixture.machine.feature_level(), None).unwrap().unwrap();
+    let scope = tables.input_scope(link, it.fixture.machine.feature_level(), None).unwrap().unwrap();
     for limit in 1..=5 {
         let (mut inputs, mut next) = (Vec::new(), Some((0, 0)));
         while let Some(first) = next {
@@ -303,55 +291,55 @@ fn inputs_are_paged_by_step_and_index() {
 
 #[test]
 fn parents_are_in_the_executing_queue_and_hold_their_task_id() {
-    let mut fixture = Fixture::new();
-    fixture.connect(8, "work");
-    let roots = ["one", "two"].map(|task| fixture.submit(workflow(task, vec![step("a", 1, &[])])));
-    fixture.dispatch();
-    let mut oldest = fixture.list(Queue::Executing, JobFilter::default(), Order::Oldest);
+    let mut it = Harness::new();
+    it.connect(8, "work");
+    let roots = ["one", "two"].map(|task| it.submit(workflow(task, vec![step("a", 1, &[])])));
+    it.dispatch();
+    let mut oldest = it.list(Queue::Executing, JobFilter::default(), Order::Oldest);
     assert_eq!((oldest.len(), oldest[0], oldest[1]), (4, roots[0].job, roots[1].job));
     oldest.reverse();
-    assert_eq!(fixture.list(Queue::Executing, JobFilter::default(), Order::Newest), oldest);
+    assert_eq!(it.list(Queue::Executing, JobFilter::default(), Order::Newest), oldest);
     let by_task = JobFilter { task_id: Some(TaskId::new("one").unwrap()), ..JobFilter::default() };
-    assert_eq!(fixture.list(Queue::Executing, by_task, Order::Oldest), [roots[0].job]);
-    let tables = fixture.machine.tables();
+    assert_eq!(it.list(Queue::Executing, by_task, Order::Oldest), [roots[0].job]);
+    let tables = it.fixture.machine.tables();
     assert_eq!(tables.groups(&tables.counts_snapshot()).unwrap()[0].live.executing, 4);
 }
 
 #[test]
 fn top_level_listing_omits_children_and_never_counts_them() {
-    let mut fixture = Fixture::new();
+    let mut it = Harness::new();
     let top_level = || JobFilter { top_level_only: true, ..JobFilter::default() };
-    let total = |fixture: &Fixture, queue| {
+    let total = |it: &Harness, queue| {
         let request = JobListRequest { queue, filter: top_level(), limit: 1, ..JobListRequest::default() };
-        fixture.machine.tables().list_snapshot(&request).total
+        it.fixture.machine.tables().list_snapshot(&request).total
     };
-    fixture.connect(8, "work");
-    let plain = fixture.submit(job("plain")).job;
-    assert_eq!(total(&fixture, Queue::Ready), Some(1));
+    it.connect(8, "work");
+    let plain = it.submit(job("plain")).job;
+    assert_eq!(total(&it, Queue::Ready), Some(1));
 
-    let root = fixture.submit(workflow("flow", vec![step("a", 3, &[])])).job;
-    assert_eq!(fixture.list(Queue::Jobs, JobFilter::default(), Order::Oldest).len(), 5);
-    assert_eq!(fixture.list(Queue::Jobs, top_level(), Order::Oldest), [plain, root]);
-    assert_eq!(fixture.list(Queue::Jobs, top_level(), Order::Newest), [root, plain]);
-    assert_eq!(fixture.list(Queue::Ready, top_level(), Order::Oldest), [plain]);
-    assert_eq!(total(&fixture, Queue::Ready), None);
+    let root = it.submit(workflow("flow", vec![step("a", 3, &[])])).job;
+    assert_eq!(it.list(Queue::Jobs, JobFilter::default(), Order::Oldest).len(), 5);
+    assert_eq!(it.list(Queue::Jobs, top_level(), Order::Oldest), [plain, root]);
+    assert_eq!(it.list(Queue::Jobs, top_level(), Order::Newest), [root, plain]);
+    assert_eq!(it.list(Queue::Ready, top_level(), Order::Oldest), [plain]);
+    assert_eq!(total(&it, Queue::Ready), None);
 
-    fixture.execute(Action::ExecuteSuccess);
-    let mut finished = fixture.list(Queue::Finished, top_level(), Order::Newest);
+    it.execute(Action::ExecuteSuccess);
+    let mut finished = it.list(Queue::Finished, top_level(), Order::Newest);
     finished.sort();
     assert_eq!(finished, [plain, root]);
-    assert_eq!(total(&fixture, Queue::Finished), None);
+    assert_eq!(total(&it, Queue::Finished), None);
 }
 
 #[test]
 fn child_is_told_why_its_workflow_was_cancelled() {
-    let mut fixture = Fixture::new();
-    fixture.connect(8, "work");
-    let run = fixture.submit(workflow("flow", vec![step("a", 1, &[])]));
-    fixture.dispatch();
+    let mut it = Harness::new();
+    it.connect(8, "work");
+    let run = it.submit(workflow("flow", vec![step("a", 1, &[])]));
+    it.dispatch();
     let reason = "wrong day".to_owned();
-    fixture.apply(Command::Cancel(Cancel { request: RequestKey::None, job: JobRef::Id(run.job), reason }));
-    let tables = fixture.machine.tables();
+    it.fixture.run(Command::Cancel(Cancel { request: RequestKey::None, job: JobRef::Id(run.job), reason }));
+    let tables = it.fixture.machine.tables();
     let (execution, child) = tables.indexes().executing_after(None).next().unwrap();
     assert_eq!(
         tables.stop_reason(child, execution).unwrap(),
@@ -361,11 +349,11 @@ fn child_is_told_why_its_workflow_was_cancelled() {
 
 #[test]
 fn child_is_visible_only_to_a_scope_that_has_its_root() {
-    let mut fixture = Fixture::new();
+    let mut it = Harness::new();
     let other = NodeGroup::new("other").unwrap();
     let run =
-        fixture.submit(workflow("flow", vec![Step { node_group: Some(other.clone()), ..step("a", 1, &[]) }]));
-    let tables = fixture.machine.tables();
+        it.submit(workflow("flow", vec![Step { node_group: Some(other.clone()), ..step("a", 1, &[]) }]));
+    let tables = it.fixture.machine.tables();
     let child = Target::Run(oldest_children(tables, run)[0]);
     let is_visible =
         |group| child.find(tables, &Scope { groups: vec![group], kinds: Vec::new() }).unwrap().is_some();
@@ -382,16 +370,16 @@ fn backfill_runs_copies_of_the_job_at_its_scheduled_times() {
     };
     original.extension.route = Route { sticky_key: Some("k".into()), ..Route::default() }.unless_empty();
     let times = [1_000, 2_000].map(Timestamp::from_millis);
-    let mut fixture = Fixture::new();
+    let mut it = Harness::new();
     let task_until = |end| {
-        fixture.machine.tables().backfill_task_id((JobId::default(), &original), &(times[0]..end)).unwrap()
+        it.fixture.machine.tables().backfill_task_id((JobId::default(), &original), &(times[0]..end)).unwrap()
     };
     assert_ne!(task_until(times[1]), task_until(Timestamp::MAX));
     let fan_out = FanOut::of(Children::PlannedTimes(Arc::new(times.to_vec())));
     let spec = backfills::backfill_job(&original, task_until(Timestamp::MAX), fan_out);
     assert_eq!(spec.check(), Ok(()));
-    let run = fixture.submit(spec);
-    let tables = fixture.machine.tables();
+    let run = it.submit(spec);
+    let tables = it.fixture.machine.tables();
     let children = oldest_children(tables, run);
     let planned: Vec<_> =
         children.iter().map(|run| tables.active_run(*run).unwrap().unwrap().planned()).collect();
@@ -407,34 +395,34 @@ fn backfill_runs_copies_of_the_job_at_its_scheduled_times() {
 
 #[test]
 fn successful_times_of_all_earlier_backfills_of_a_range_are_found() {
-    let mut fixture = Fixture::new();
-    fixture.connect(8, "work");
+    let mut it = Harness::new();
+    it.connect(8, "work");
     let (id, original) = (JobId::from_u64(7), job("nightly"));
     let times = [1_000, 2_000, 3_000].map(Timestamp::from_millis);
     let range = times[0]..Timestamp::from_millis(4_000);
     let task_id =
-        |fixture: &Fixture| fixture.machine.tables().backfill_task_id((id, &original), &range).unwrap();
-    let found = |fixture: &Fixture, id: JobId, from: Timestamp| {
-        let times = fixture.machine.tables().covered_times((id, &original), &(from..range.end));
+        |it: &Harness| it.fixture.machine.tables().backfill_task_id((id, &original), &range).unwrap();
+    let found = |it: &Harness, id: JobId, from: Timestamp| {
+        let times = it.fixture.machine.tables().covered_times((id, &original), &(from..range.end));
         Vec::from_iter(times.unwrap().unwrap().succeeded)
     };
     // In each backfill, the first time succeeds and the others fail.
     for first in 0..2 {
         let children = Children::PlannedTimes(Arc::new(times[first..].to_vec()));
-        let task = task_id(&fixture);
+        let task = task_id(&it);
         let mut spec =
             backfills::backfill_job(&original, task.clone(), FanOut { children, parallel: 1, tolerate: 0 });
         spec.extension.description = backfills::description(id, &range);
-        fixture.submit(spec);
-        fixture.execute(Action::ExecuteSuccess);
-        assert_eq!(task_id(&fixture), task, "the backfill is still active");
-        fixture.execute(Action::ExecuteFailed);
-        fixture.execute(Action::ExecuteFailed);
-        assert_ne!(task_id(&fixture), task);
-        assert_eq!(found(&fixture, id, times[0]), times[..=first]);
+        it.submit(spec);
+        it.execute(Action::ExecuteSuccess);
+        assert_eq!(task_id(&it), task, "the backfill is still active");
+        it.execute(Action::ExecuteFailed);
+        it.execute(Action::ExecuteFailed);
+        assert_ne!(task_id(&it), task);
+        assert_eq!(found(&it, id, times[0]), times[..=first]);
     }
-    assert_eq!(found(&fixture, id, times[1]), [times[1]]);
-    assert!(found(&fixture, JobId::from_u64(8), times[0]).is_empty());
+    assert_eq!(found(&it, id, times[1]), [times[1]]);
+    assert!(found(&it, JobId::from_u64(8), times[0]).is_empty());
 }
 
 #[test]
@@ -453,8 +441,7 @@ fn oversized_emit_is_rejected_before_it_is_proposed() {
 
 #[test]
 fn gate_is_explained_only_while_a_tasktracker_could_take_the_run() {
-    let mut fixture = Fixture::new();
-    fixture.apply(Command::RaiseLevel(RaiseLevel { to: GATES }));
+    let mut it = Harness::new();
     let gated = |task: &str| {
         let gate = JobGate::new(GateName::new("exports").unwrap(), GateKey::new("acme").unwrap());
         let limits = Some(GateLimits { concurrency: Some(1), ..GateLimits::default() });
@@ -462,11 +449,11 @@ fn gate_is_explained_only_while_a_tasktracker_could_take_the_run() {
         spec.extension.gate = Some(Box::new(JobGate { limits, ..gate }));
         spec
     };
-    let (first, second) = (fixture.submit(gated("first")), fixture.submit(gated("second")));
-    assert_eq!(fixture.codes(second), ["no_tasktracker"]);
-    fixture.connect(4, "work");
-    fixture.dispatch();
-    let cause = &fixture.causes(second)[0];
+    let (first, second) = (it.submit(gated("first")), it.submit(gated("second")));
+    assert_eq!(it.codes(second), ["no_tasktracker"]);
+    it.connect(4, "work");
+    it.dispatch();
+    let cause = &it.causes(second)[0];
     assert_eq!((cause.code.as_str(), &cause.related_run_id), ("gate_concurrency", &first.to_string()));
     assert!(cause.description.starts_with(r#"key "acme" of gate exports"#), "{cause:?}");
     assert!(cause.remedy.contains("gate set exports -g trade --key acme --concurrency"), "{cause:?}");
@@ -474,10 +461,9 @@ fn gate_is_explained_only_while_a_tasktracker_could_take_the_run() {
 
 #[test]
 fn debounced_run_is_explained() {
-    let mut fixture = Fixture::new();
-    fixture.apply(Command::RaiseLevel(RaiseLevel { to: GATES }));
+    let mut it = Harness::new();
     let mut spec = job("reindex");
     spec.extension.debounce = Some(Debounce::new(Millis::from_secs(5), None));
-    let run = fixture.submit(spec);
-    assert_eq!(fixture.codes(run), ["debounced"]);
+    let run = it.submit(spec);
+    assert_eq!(it.codes(run), ["debounced"]);
 }

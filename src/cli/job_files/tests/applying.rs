@@ -3,8 +3,8 @@
 use raftsman_domain::{JobId, JobPatch};
 use raftsman_protocol::pb;
 
-use super::super::plan::{BATCH_JOBS_MAX, COMPOSITION_LEVEL, SetFlags};
-use super::in_memory::{DAY, MONTH, RELEASED_LEVEL, TestCluster};
+use super::super::plan::{BATCH_JOBS_MAX, SetFlags};
+use super::in_memory::{DAY, MONTH, NEWEST_LEVEL, RELEASED_LEVEL, TestCluster};
 use super::read;
 
 const DAILY: &str = "cron: {expression: '@daily'}";
@@ -45,7 +45,7 @@ impl TestCluster {
 }
 
 fn cluster() -> TestCluster {
-    TestCluster::at_level(COMPOSITION_LEVEL)
+    TestCluster::at_level(NEWEST_LEVEL)
 }
 
 fn declaring(name: &str, limit: i32) -> String {
@@ -57,14 +57,14 @@ fn declaring(name: &str, limit: i32) -> String {
 #[test]
 fn tuning_repeats_no_job_even_in_the_first_apply_after_an_upgrade() {
     for (level, wait) in
-        [RELEASED_LEVEL, COMPOSITION_LEVEL].into_iter().flat_map(|level| [(level, DAY), (level, MONTH)])
+        [RELEASED_LEVEL, NEWEST_LEVEL].into_iter().flat_map(|level| [(level, DAY), (level, MONTH)])
     {
         let it = TestCluster::at_level(level);
         it.expect("", "jobs: [{task_id: a, run_timeout: 1h}]", "1 created");
         it.state().work("g");
         it.state().wait(wait);
         assert_eq!(it.state().jobs().is_empty(), wait == MONTH);
-        it.state().raise_level(COMPOSITION_LEVEL);
+        it.state().raise_level(NEWEST_LEVEL);
         let is_unknown = (level, wait) == (RELEASED_LEVEL, MONTH);
         it.fork().expect(
             "",

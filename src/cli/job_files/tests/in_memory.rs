@@ -17,6 +17,7 @@ use crate::common::failure::Failure;
 
 /// The last released level without renames, declared suspensions and hashes of a job's work.
 pub(super) const RELEASED_LEVEL: u32 = 11;
+pub(super) const NEWEST_LEVEL: u32 = InMemoryCluster::NEWEST_LEVEL;
 pub(super) const DAY: Millis = Millis::from_secs(86_400);
 /// Longer than retention keeps an ended job.
 pub(super) const MONTH: Millis = Millis::from_secs(31 * 86_400);

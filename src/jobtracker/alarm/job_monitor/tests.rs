@@ -6,11 +6,13 @@ use std::time::Duration;
 use raftsman_domain::{
     Action, Children, FanOut, JobSpec, Millis, Outcome, RepeatSchedule, Schedule, Timestamp,
 };
+use raftsman_state_machine::fixture::Fixture;
 use raftsman_state_machine::schema::command::{
-    Cancel, Complete, Completion, Dispatch, JobRef, OfflineReason, PauseQueue, RaiseLevel, RequestKey,
-    ResumeQueue, Submit, TrackerOffline, TrackerOnline,
+    Cancel, Complete, Completion, Dispatch, JobRef, OfflineReason, PauseQueue, RequestKey, ResumeQueue,
+    Submit, TrackerOffline, TrackerOnline,
 };
-use raftsman_state_machine::{Command, EmptyBaseStore, LogEntry, StateMachine};
+use raftsman_state_machine::schema::level::NEWEST;
+use raftsman_state_machine::{Command, LogEntry};
 
 use super::*;
 use crate::alarm::offline::OfflineMonitor;
@@ -22,14 +24,20 @@ const NOTHING: [&str; 0] = [];
 
 /// A leader with one TaskTracker, whose alarms recover without delay. Times are in seconds.
 struct Harness {
-    machine: StateMachine,
+    fixture: Fixture,
     monitor: OfflineMonitor,
 }
 
 impl Harness {
-    fn new(level: u32) -> Harness {
-        let machine = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
-        let mut harness = Harness { machine, monitor: OfflineMonitor::default() };
+    fn new() -> Harness {
+        Harness::at_level(NEWEST)
+    }
+
+    fn at_level(level: u32) -> Harness {
+        let mut harness = Harness {
+            fixture: Fixture::at_level(level).checked_at_the_end(),
+            monitor: OfflineMonitor::default(),
+        };
         harness.monitor.options.recover_after = Duration::ZERO;
         let online = TrackerOnline {
             node_group: "trade".parse().unwrap(),
@@ -40,13 +48,12 @@ impl Harness {
             held_executions: Vec::new(),
         };
         harness.apply(0, Command::TrackerOnline(online));
-        harness.apply(0, Command::RaiseLevel(RaiseLevel { to: level }));
         harness
     }
 
     fn apply(&mut self, second: u64, command: Command) {
         let entry = LogEntry { at: Timestamp::from_millis(second * 1000), commands: vec![command] };
-        self.machine.apply(self.machine.applied_index() + 1, &entry).unwrap();
+        self.fixture.apply(entry);
     }
 
     fn submit(&mut self, spec: JobSpec) {
@@ -62,7 +69,7 @@ impl Harness {
     fn end_runs(&mut self, second: u64, action: Action) {
         let outcome =
             Outcome { action, result: bytes::Bytes::new(), error: String::new(), retry_after: None };
-        let executing = self.machine.tables().indexes().executing_after(None);
+        let executing = self.fixture.machine.tables().indexes().executing_after(None);
         let results = executing
             .map(|(execution, run)| Completion { execution, run, outcome: outcome.clone(), resent: false })
             .collect();
@@ -71,7 +78,7 @@ impl Harness {
 
     /// Evaluates once, applies the changes and describes them.
     fn evaluate(&mut self, second: u64) -> Vec<String> {
-        let command = self.monitor.evaluate(&self.machine, Timestamp::from_millis(second * 1000));
+        let command = self.monitor.evaluate(&self.fixture.machine, Timestamp::from_millis(second * 1000));
         let Some(Command::SetJobAlarms(set)) = command else { return Vec::new() };
         let describe = |(change, _): &JobChange| match change.to {
             AlarmState::Raised(_) => format!("raise {} {}", change.rule, change.subject),
@@ -102,8 +109,8 @@ fn stale_after_100_seconds(task: &str) -> JobSpec {
 
 #[test]
 fn hung_run_is_slow_only_if_it_makes_its_job_skip_occurrences() {
-    for (level, expected) in [(7, &NOTHING[..]), (8, &["raise job_slow trade/often"][..])] {
-        let mut harness = Harness::new(level);
+    for (level, expected) in [(7, &NOTHING[..]), (NEWEST, &["raise job_slow trade/often"][..])] {
+        let mut harness = Harness::at_level(level);
         harness.submit(repeating("often", 10, None));
         harness.submit(repeating("hourly", 3600, None));
         harness.submit(one_shot("once"));
@@ -116,7 +123,7 @@ fn hung_run_is_slow_only_if_it_makes_its_job_skip_occurrences() {
 
 #[test]
 fn own_limit_raises_job_slow_until_the_run_ends() {
-    let mut harness = Harness::new(8);
+    let mut harness = Harness::new();
     let mut spec = one_shot("once");
     spec.extension.notify.running_longer_than = Some(Millis::from_secs(5));
     harness.submit(spec);
@@ -130,7 +137,7 @@ fn own_limit_raises_job_slow_until_the_run_ends() {
 
 #[test]
 fn job_is_stale_counted_from_its_last_success_unless_its_group_is_paused() {
-    let mut harness = Harness::new(8);
+    let mut harness = Harness::new();
     harness.submit(stale_after_100_seconds("sync"));
     harness.start_runs(0);
     assert_eq!(harness.evaluate(100), NOTHING);
@@ -148,7 +155,7 @@ fn job_is_stale_counted_from_its_last_success_unless_its_group_is_paused() {
 
 #[test]
 fn sweep_reaches_a_job_beyond_the_first_page() {
-    let mut harness = Harness::new(8);
+    let mut harness = Harness::new();
     (0..PAGE_ROWS_MAX).for_each(|n| harness.submit(repeating(&format!("t{n}"), 3600, None)));
     harness.submit(stale_after_100_seconds("last"));
     assert_eq!(harness.evaluate(101), NOTHING);
@@ -157,7 +164,7 @@ fn sweep_reaches_a_job_beyond_the_first_page() {
 
 #[test]
 fn failure_alarms_end_with_a_cancel_or_after_the_quiet_period() {
-    let mut harness = Harness::new(8);
+    let mut harness = Harness::new();
     harness.submit(repeating("broken", 3600, None));
     harness.submit(repeating("cancelled", 3600, None));
     harness.submit(repeating("ended", 3600, Some(1)));
@@ -170,14 +177,14 @@ fn failure_alarms_end_with_a_cancel_or_after_the_quiet_period() {
     assert_eq!(harness.evaluate(4), ["recover job_failed"]);
     assert_eq!(harness.evaluate(600), NOTHING);
     assert_eq!(harness.evaluate(601), ["recover job_failed", "recover run_failures"]);
-    let mut rows = view::job_rows(harness.machine.tables()).unwrap();
+    let mut rows = view::job_rows(harness.fixture.machine.tables()).unwrap();
     rows.retain(|_, row| row.is_raised());
     assert_eq!(rows.keys().map(|key| key.1.as_str()).collect::<Vec<_>>(), ["trade/broken"]);
 }
 
 #[test]
 fn workflow_is_slow_although_it_has_no_execution() {
-    let mut harness = Harness::new(9);
+    let mut harness = Harness::new();
     let mut spec = one_shot("sharded");
     spec.extension.sharding = Some(Box::new(FanOut::of(Children::Shards(2))));
     spec.extension.notify.running_longer_than = Some(Millis::from_secs(5));
@@ -191,7 +198,7 @@ fn workflow_is_slow_although_it_has_no_execution() {
 
 #[test]
 fn dead_child_does_not_count_as_a_dead_run() {
-    let mut harness = Harness::new(9);
+    let mut harness = Harness::new();
     let mut spec = one_shot("everywhere");
     spec.extension.sharding = Some(Box::new(FanOut { tolerate: 1, ..FanOut::of(Children::Broadcast) }));
     let group = spec.node_group.clone();
@@ -199,8 +206,8 @@ fn dead_child_does_not_count_as_a_dead_run() {
     let offline = TrackerOffline { session: "1.0".parse().unwrap(), reason: OfflineReason::Left };
     harness.apply(0, Command::TrackerOffline(offline));
     harness.apply(60, Command::Tick);
-    let mut counts = readings::finished(harness.machine.tables()).unwrap();
+    let mut counts = readings::finished(harness.fixture.machine.tables()).unwrap();
     assert_eq!(counts[&group].dead, 1);
-    readings::exclude_dead_children(&harness.machine, Timestamp::ZERO, &mut counts);
+    readings::exclude_dead_children(&harness.fixture.machine, Timestamp::ZERO, &mut counts);
     assert_eq!(counts[&group].dead, 0);
 }

@@ -16,7 +16,7 @@ use super::super::plan::{COMPOSITION_LEVEL, SetFlags};
 use super::super::read::{JobFiles, read_sources};
 use super::super::source::Source;
 use super::super::tree::{Budget, EXPANSION_BYTES_MAX};
-use super::in_memory::{DAY, MONTH, RELEASED_LEVEL, TestCluster, refusals};
+use super::in_memory::{DAY, MONTH, NEWEST_LEVEL, RELEASED_LEVEL, TestCluster, refusals};
 use files::{Files, GATES, pick};
 
 const SEEDS: u64 = 64;
@@ -40,7 +40,7 @@ const REQUIRED: &[&str] = &[
     "outdated declaration exported",
 ];
 
-/// Rare cases in which a suspension meets the end of a schedule.
+/// Rare cases in which a suspension meets the end of a schedule. The seeds generate them only at level 15.
 const REGRESSIONS: [u64; 2] = [1099, 1451];
 
 #[test]
@@ -48,7 +48,7 @@ fn apply_converges() {
     let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     let seeds =
         number("RAFTSMAN_SEED").map_or(0..number("RAFTSMAN_SEEDS").unwrap_or(SEEDS), |seed| seed..seed + 1);
-    let (mut faults, reached) = run(seeds.clone(), pb::Job::CHECKPOINTS_LEVEL);
+    let (mut faults, reached) = run(seeds.clone(), NEWEST_LEVEL);
     faults.extend(run(REGRESSIONS.into_iter(), pb::Job::HEALTH_LEVEL).0);
     assert!(faults.is_empty(), "{}", Vec::from_iter(faults.into_values()).join("\n\n"));
     let missing: Vec<_> = REQUIRED.iter().filter(|state| !reached.contains(**state)).collect();

@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
 use raftsman_domain::{AlarmId, AlarmRule, AlarmSeverity, Clock as _, Millis, SystemClock};
+use raftsman_state_machine::fixture::Fixture;
 use raftsman_state_machine::schema::alarm::AlarmReading;
-use raftsman_state_machine::schema::command::{AlarmChange, AlarmState, RaiseLevel, SetAlarms, SilenceAlarm};
+use raftsman_state_machine::schema::command::{AlarmChange, AlarmState, SetAlarms, SilenceAlarm};
 use raftsman_state_machine::schema::job_alarm::SetJobAlarms;
-use raftsman_state_machine::schema::level::HEALTH;
 use raftsman_state_machine::schema::target::{TargetFormat, TargetRoute, TargetRow, WriteOnly};
-use raftsman_state_machine::{Command, EmptyBaseStore, LogEntry, StateMachine};
+use raftsman_state_machine::{Command, LogEntry};
 
 use super::super::notification::tests::{job_failure, source};
 use super::super::schedule::Schedule;
@@ -43,7 +43,7 @@ fn every_failure_and_recovery_reaches_every_target_in_order() {
 
 struct World {
     rng: fastrand::Rng,
-    machine: StateMachine,
+    fixture: Fixture,
     now: Timestamp,
     started: Instant,
     alarms: [Alarm; 2],
@@ -86,18 +86,16 @@ impl World {
                 received: Vec::new(),
             }
         };
-        let mut world = World {
+        World {
             rng: fastrand::Rng::with_seed(seed),
-            machine: StateMachine::open(Arc::new(EmptyBaseStore)).unwrap(),
+            fixture: Fixture::new().checked_at_the_end(),
             now: Timestamp::from_millis(1),
             started: SystemClock.monotonic(),
             alarms: Default::default(),
             receivers: ["chat", "pager"].map(receiver),
             cleanup: None,
             cases: BTreeSet::new(),
-        };
-        world.apply(Command::RaiseLevel(RaiseLevel { to: HEALTH }));
-        world
+        }
     }
 
     fn step(&mut self) {
@@ -150,7 +148,9 @@ impl World {
         let alarm = &mut self.alarms[one];
         alarm.is_raised ^= true;
         if alarm.is_raised {
-            let Some(Row::Alarm(row)) = self.machine.tables().get(&key).unwrap() else { panic!("no alarm") };
+            let Some(Row::Alarm(row)) = self.fixture.machine.tables().get(&key).unwrap() else {
+                panic!("no alarm")
+            };
             alarm.occasions.push((row.id, alarm.is_silenced));
         }
     }
@@ -218,7 +218,7 @@ impl World {
     }
 
     fn check(&mut self) {
-        assert!(self.machine.check().unwrap().is_empty());
+        self.fixture.check();
         assert!(self.queue().0.is_empty(), "{:#?}", self.queue());
         for receiver in &self.receivers {
             for (rule, alarm) in RULES.into_iter().zip(&self.alarms) {
@@ -229,12 +229,12 @@ impl World {
     }
 
     fn queue(&self) -> Queue {
-        Queue::read(self.machine.tables(), &AlarmOptions::default(), self.now).unwrap()
+        Queue::read(self.fixture.machine.tables(), &AlarmOptions::default(), self.now).unwrap()
     }
 
     fn apply(&mut self, command: Command) {
         let entry = LogEntry { at: self.now, commands: vec![command] };
-        self.machine.apply(self.machine.applied_index() + 1, &entry).unwrap();
+        self.fixture.apply(entry);
     }
 }
 

@@ -6,7 +6,7 @@ use raftsman_domain::{
 use raftsman_state_machine::schema::calendar::SetCalendar;
 use raftsman_state_machine::schema::command::JobOperation;
 use raftsman_state_machine::schema::gate::{ChangeGate, GateChange};
-use raftsman_state_machine::schema::level::{HEALTH, SCHEDULE_SETS};
+use raftsman_state_machine::schema::level::{NEWEST, SCHEDULE_SETS};
 
 use super::*;
 
@@ -14,7 +14,7 @@ const DAY: u64 = 24 * 3600;
 
 impl Harness {
     fn text(&self) -> String {
-        String::from_iter(self.monitor.raised(&self.machine).into_iter().map(|(_, text)| text))
+        String::from_iter(self.monitor.raised(&self.fixture.machine).into_iter().map(|(_, text)| text))
     }
 
     fn change_gate(&mut self, second: u64, change: GateChange) {
@@ -50,7 +50,7 @@ fn approval(name: &str) -> Step {
 
 #[test]
 fn a_thousand_jobs_behind_one_gate_share_an_alarm_that_outlasts_its_first_job() {
-    let mut harness = Harness::new(HEALTH);
+    let mut harness = Harness::new();
     let limits = GateLimits { concurrency: Some(1), ..GateLimits::default() };
     harness.change_gate(0, GateChange::Set { limits, expected_revision: None });
     harness.submit(gated(one_shot("holder")));
@@ -61,8 +61,9 @@ fn a_thousand_jobs_behind_one_gate_share_an_alarm_that_outlasts_its_first_job() 
     (0..5).for_each(|_| harness.apply(40, Command::Tick));
     assert_eq!(harness.evaluate(61), ["raise job_blocked trade/gate_concurrency/db"]);
     assert!(harness.text().starts_with("job t0 in node group trade, one of 1000 runs"), "{}", harness.text());
-    let id =
-        |harness: &Harness| view::job_rows(harness.machine.tables()).unwrap().values().next().unwrap().id;
+    let id = |harness: &Harness| {
+        view::job_rows(harness.fixture.machine.tables()).unwrap().values().next().unwrap().id
+    };
     let (first_id, job) = (id(&harness), JobRef::Key("trade".parse().unwrap(), "t0".parse().unwrap()));
     harness.apply(62, Command::Cancel(Cancel { request: RequestKey::None, job, reason: String::new() }));
     harness.evaluate(122);
@@ -77,7 +78,7 @@ fn run_that_is_not_finished_by_its_deadline_is_late_whether_it_waits_or_executes
         (repeating("report", DAY, None), false),
         (repeating("report", DAY, None), true),
     ] {
-        let (mut harness, mut spec) = (Harness::new(HEALTH), spec);
+        let (mut harness, mut spec) = (Harness::new(), spec);
         spec.extension.finish_within = Some(Millis::from_secs(50));
         harness.submit(spec);
         harness.apply(0, Command::Tick);
@@ -105,7 +106,7 @@ fn dropped_occurrence_is_reported_until_a_run_starts() {
     });
     (misfire.misfire, misfire.misfire_after) = (raftsman_domain::MisfirePolicy::Skip, Millis::from_secs(5));
     for (spec, why) in [(deadline, "start deadline"), (misfire, "overdue")] {
-        let mut harness = Harness::new(HEALTH);
+        let mut harness = Harness::new();
         harness.submit(spec);
         harness.apply(0, Command::Tick);
         harness.apply(20, Command::Tick);
@@ -122,7 +123,7 @@ fn dropped_occurrence_is_reported_until_a_run_starts() {
 #[test]
 fn failed_step_is_reported_while_another_branch_waits_unless_it_is_optional() {
     for (optional, expected) in [(false, &["raise step_failed trade/close"][..]), (true, &NOTHING)] {
-        let mut harness = Harness::new(HEALTH);
+        let mut harness = Harness::new();
         harness.submit(with_steps(
             one_shot("close"),
             vec![Step { optional, ..work("archive") }, approval("sign-off")],
@@ -142,16 +143,16 @@ fn failed_step_is_reported_while_another_branch_waits_unless_it_is_optional() {
 #[test]
 fn job_slow_names_the_running_step_and_stands_in_for_the_new_rules_before_an_upgrade() {
     for (level, step, expected, text) in [
-        (HEALTH, work("settle"), "raise job_slow trade/close", "step settle is running"),
+        (NEWEST, work("settle"), "raise job_slow trade/close", "step settle is running"),
         (
-            HEALTH,
+            NEWEST,
             approval("sign-off"),
             "raise approval_pending trade/4.2/0/sign-off",
-            "job approve 3.0/0 sign-off`",
+            "job approve 2.0/0 sign-off`",
         ),
         (SCHEDULE_SETS, approval("sign-off"), "raise job_slow trade/close", "later occurrences are skipped"),
     ] {
-        let mut harness = Harness::new(level);
+        let mut harness = Harness::at_level(level);
         harness.submit(with_steps(repeating("close", 10, None), vec![step]));
         harness.start_runs(0);
         harness.apply(10, Command::Tick);
@@ -162,7 +163,7 @@ fn job_slow_names_the_running_step_and_stands_in_for_the_new_rules_before_an_upg
 
 #[test]
 fn job_is_not_stale_before_its_start_time_or_because_of_days_off() {
-    let mut harness = Harness::new(HEALTH);
+    let mut harness = Harness::new();
     let calendar =
         WorkCalendar { weekend: WorkCalendar::WEEKEND_DEFAULT, days: BTreeMap::new(), covered_until: None };
     let (name, calendar) = ("office".parse().unwrap(), Some(Arc::new(calendar)));
@@ -186,7 +187,7 @@ fn job_is_not_stale_before_its_start_time_or_because_of_days_off() {
 
 #[test]
 fn run_that_finishes_late_between_two_evaluations_is_reported() {
-    let (mut harness, mut spec) = (Harness::new(HEALTH), repeating("report", DAY, None));
+    let (mut harness, mut spec) = (Harness::new(), repeating("report", DAY, None));
     spec.extension.finish_within = Some(Millis::from_secs(5));
     harness.submit(spec);
     harness.start_runs(0);
@@ -196,15 +197,15 @@ fn run_that_finishes_late_between_two_evaluations_is_reported() {
 
 #[test]
 fn one_shot_jobs_that_miss_their_start_deadline_share_an_alarm() {
-    for (level, is_reported) in [(SCHEDULE_SETS, false), (HEALTH, true)] {
-        let mut harness = Harness::new(level);
+    for (level, is_reported) in [(SCHEDULE_SETS, false), (NEWEST, true)] {
+        let mut harness = Harness::at_level(level);
         for task in ["a", "b"] {
             harness.submit(JobSpec { start_deadline: Some(Millis::from_secs(5)), ..one_shot(task) });
         }
         harness.apply(6, Command::Tick);
         assert_eq!(harness.evaluate(7), NOTHING);
         assert_eq!(
-            harness.text().contains("the latest of 2: run 4.0/0 was skipped"),
+            harness.text().contains("the latest of 2: run 3.0/0 was skipped"),
             is_reported,
             "{}",
             harness.text()
@@ -215,7 +216,7 @@ fn one_shot_jobs_that_miss_their_start_deadline_share_an_alarm() {
 
 #[test]
 fn few_halted_keys_have_their_own_alarms_and_further_ones_share_a_summary() {
-    let mut harness = Harness::new(HEALTH);
+    let mut harness = Harness::new();
     let limits =
         GateLimits { ordered: true, halt_on_failure: true, hold: GateHold::Run, ..GateLimits::default() };
     harness.change_gate(0, GateChange::Set { limits, expected_revision: None });
@@ -245,7 +246,7 @@ fn few_halted_keys_have_their_own_alarms_and_further_ones_share_a_summary() {
 
 #[test]
 fn flood_of_approvals_does_not_delay_the_alarms_of_other_rules() {
-    let (mut harness, mut late) = (Harness::new(HEALTH), one_shot("late"));
+    let (mut harness, mut late) = (Harness::new(), one_shot("late"));
     (0..300).for_each(|n| harness.submit(with_steps(one_shot(&format!("t{n}")), vec![approval("sign-off")])));
     late.extension.finish_within = Some(Millis::from_secs(1));
     harness.submit(late);
@@ -257,7 +258,7 @@ fn owner_is_notified_of_a_missing_tasktracker() {
     for (owner, expected) in
         [(None, &NOTHING[..]), (Some("pay"), &["raise job_blocked other/no_tasktracker@pay"])]
     {
-        let (mut harness, mut spec) = (Harness::new(HEALTH), one_shot("report"));
+        let (mut harness, mut spec) = (Harness::new(), one_shot("report"));
         (spec.node_group, spec.extension.owner) =
             ("other".parse().unwrap(), owner.map(|name| name.parse().unwrap()));
         harness.submit(spec);
@@ -269,11 +270,11 @@ fn owner_is_notified_of_a_missing_tasktracker() {
 #[test]
 fn schedule_behind_a_run_that_does_not_execute_gets_a_command_that_fits_that_run() {
     for (suspends, overlaps, command) in [
-        (true, false, "job resume 4.0`"),
-        (false, false, "job cancel 4.0`"),
-        (false, true, "job cancel 4.0`"),
+        (true, false, "job resume 3.0`"),
+        (false, false, "job cancel 3.0`"),
+        (false, true, "job cancel 3.0`"),
     ] {
-        let mut harness = Harness::new(HEALTH);
+        let mut harness = Harness::new();
         let limits = GateLimits { ordered: true, hold: GateHold::Run, ..GateLimits::default() };
         harness.change_gate(0, GateChange::Set { limits, expected_revision: None });
         let mut ahead = gated(one_shot("ahead"));
