@@ -12,4 +12,5 @@ MYPYPATH=sdk/python/src "$tools/mypy" --strict --cache-dir "$tools/../mypy" --no
 MYPYPATH=tests:sdk/python/src "$tools/mypy" --strict --cache-dir "$tools/../mypy" --no-error-summary benches/checkpoints
 check tests/released/*.py
 check scripts/docs/collect.py
+MYPYPATH=sdk/python/src "$tools/mypy" --strict --cache-dir "$tools/../mypy" --no-error-summary tests/released/values
 echo "mypy: ok"

@@ -17,6 +17,7 @@ fi
 git ls-files -z -- '*.sh' .ci/run ':!tests/released/*/*' | xargs -0 shellcheck
 echo "shellcheck: ok"
 ruff check --quiet --exclude 'tests/released/*/*' .
+ruff check --quiet tests/released/values
 echo "ruff: ok"
 scripts/lint/lint-python.sh
 
