@@ -8,8 +8,9 @@ use super::{fan_out, job, nested, step};
 use crate::fixture::Fixture;
 use crate::lifecycle::workflow::failed_children::PER_TREE_MAX;
 use crate::schema::command::{BizLog, Dismiss, ExecutionLines, RequestKey, RunRef};
-use crate::schema::level::{BATCH_PURGE, NEWEST};
+use crate::schema::level::{BATCH_PURGE, CHECKPOINTS, NEWEST};
 use crate::schema::limits::EXPIRE_MAX;
+use crate::schema::reply::OperationReply::{Deleted, NotFound};
 use crate::schema::row::FinalState;
 use crate::schema::workflow::StepChoices;
 use crate::tests::helpers::operation;
@@ -160,9 +161,7 @@ fn child_that_ends_together_with_its_replaced_root_is_not_retained() {
 
 #[test]
 fn child_that_went_with_its_workflow_can_be_deleted_within_the_request_window() {
-    use crate::schema::reply::OperationReply::{Deleted, NotFound};
-
-    for (level, is_remembered) in [(crate::schema::level::CHECKPOINTS, false), (NEWEST, true)] {
+    for (level, is_remembered) in [(CHECKPOINTS, false), (NEWEST, true)] {
         let mut it = Fixture::with_tracker_at(level);
         let run = it.submit(job(vec![step("load", &[])]));
         let child = it.finish(run)[0].run.job;
