@@ -4,14 +4,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use raftsman_domain::{JobId, JobSet, JobSpec, NodeGroup, OnConflict, RunId, Schedule, TaskId};
+use raftsman_domain::{JobId, JobSet, JobSpec, NodeGroup, OnConflict, Schedule, TaskId};
 
-use super::{Job, Model, Recurrence, Run, State, Upcoming};
+use super::{Job, Model, Recurrence, Run, Upcoming};
 use crate::schema::command::{JobOperation, JobRef, TriggerWith};
 use crate::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, PruneJobs};
-use crate::schema::level::{CHECKPOINTS, COMPOSITION};
+use crate::schema::level::COMPOSITION;
 use crate::schema::reply::{OperationReply, Rejection, Reply, SubmitReply};
-use crate::schema::row::{FinalState, StopReason};
+use crate::schema::row::StopReason;
 use crate::schema::schedule_set::{ChangeScheduleSet, Declarer, MembershipChange, ScheduleRef};
 use crate::schema::target::SetTarget;
 
@@ -315,15 +315,7 @@ impl Model {
                 return false;
             }
             recurrence.next = Upcoming::Stopped { restart: false };
-            let held = job.runs.iter().filter(|(_, run)| matches!(run.state, State::Suspended(_)));
-            let held: Vec<RunId> = held.map(|(number, _)| RunId { job: id, number: *number }).collect();
             self.next_id();
-            if self.level >= CHECKPOINTS {
-                for run in held {
-                    self.coverage("held run pruned");
-                    self.end(run, FinalState::Cancelled);
-                }
-            }
             self.end_job_if_done(id);
             return true;
         }

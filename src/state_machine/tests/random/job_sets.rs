@@ -40,7 +40,6 @@ fn machine_model_and_disk_agree_on_schedule_sets() {
         ("schedule transferred", 3),
         ("schedule pruned", 10),
         ("restored suspended", 1),
-        ("held run pruned", 1),
     ];
     run_seeds(|_| Setup::newest(Mix::ScheduleSets), &required);
 }

@@ -196,8 +196,13 @@ impl Trial {
     fn retry(&mut self, run: RunId, definition: &Workflow) -> (RunId, StepChoices) {
         let position = self.dice.below(definition.steps.len());
         let chosen = vec![definition.steps[position].name.clone()];
+        // A cleanup step keeps the items that it got in an earlier run, and the interpreter knows no earlier runs.
+        let feeds_cleanup = definition
+            .steps
+            .iter()
+            .any(|step| step.when != When::Success && step.items_from() == chosen.first());
         let choices = match self.it.states(run)[position] {
-            StepState::Failed => StepChoices { rerun: Vec::new(), skip: chosen },
+            StepState::Failed if !feeds_cleanup => StepChoices { rerun: Vec::new(), skip: chosen },
             StepState::Succeeded => StepChoices { rerun: chosen, skip: Vec::new() },
             _ => StepChoices::default(),
         };
