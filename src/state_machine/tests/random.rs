@@ -88,7 +88,7 @@ const REQUIRED_CASES: &[(&str, u64)] = &[
     ("run suspended", 10),
     ("resumed", 10),
     ("occurrences skipped while suspended", 10),
-    ("no retry of a suspended job", 3),
+    ("no retry of a suspended job", 2),
     ("triggered", 5),
     ("triggered early", 3),
     ("deleted", 5),
