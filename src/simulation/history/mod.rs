@@ -21,6 +21,7 @@ use raftsman_domain::{
     RequestId, RunId, SessionId, Timestamp, WorkCalendar,
 };
 use raftsman_state_machine::schema::command::{DispatchOnly, OfflineReason, ReclaimReason, RequestKey};
+use raftsman_state_machine::schema::level::COMPOSITION;
 use raftsman_state_machine::{Applied, Command, LogEntry, Reply};
 
 use super::coverage::{EventCounts, RareEvent};
@@ -111,6 +112,8 @@ pub(super) struct History {
     outputs: BTreeMap<ExecutionId, outputs::Output>,
     /// The execution that emitted each item, by the item's payload.
     producers: BTreeMap<Bytes, ExecutionId>,
+    /// The entry that raised the feature level to one at which returned steps pass on their items.
+    composition_since: Option<u64>,
     /// The workflows in which a retry was asked to repeat steps.
     reruns: BTreeSet<JobId>,
     /// The cancelled jobs, with the sequence number of the cancel.
@@ -254,6 +257,10 @@ impl History {
             }
             (Command::SetCalendar(set), Reply::Changed(true)) => {
                 self.calendar_changed(set);
+                Ok(())
+            }
+            (Command::RaiseLevel(raise), _) if raise.to >= COMPOSITION => {
+                self.composition_since.get_or_insert(self.index);
                 Ok(())
             }
             (Command::Tick, _) => {
