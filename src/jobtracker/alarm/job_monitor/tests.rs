@@ -11,7 +11,7 @@ use raftsman_state_machine::schema::command::{
     Cancel, Complete, Completion, Dispatch, JobRef, OfflineReason, PauseQueue, RequestKey, ResumeQueue,
     Submit, TrackerOffline, TrackerOnline,
 };
-use raftsman_state_machine::schema::level::NEWEST;
+use raftsman_state_machine::schema::level::{NEWEST, WORKFLOWS};
 use raftsman_state_machine::{Command, LogEntry};
 
 use super::*;
@@ -198,16 +198,19 @@ fn workflow_is_slow_although_it_has_no_execution() {
 
 #[test]
 fn dead_child_does_not_count_as_a_dead_run() {
-    let mut harness = Harness::new();
-    let mut spec = one_shot("everywhere");
-    spec.extension.sharding = Some(Box::new(FanOut { tolerate: 1, ..FanOut::of(Children::Broadcast) }));
-    let group = spec.node_group.clone();
-    harness.submit(spec);
-    let offline = TrackerOffline { session: "1.0".parse().unwrap(), reason: OfflineReason::Left };
-    harness.apply(0, Command::TrackerOffline(offline));
-    harness.apply(60, Command::Tick);
-    let mut counts = readings::finished(harness.fixture.machine.tables()).unwrap();
-    assert_eq!(counts[&group].dead, 1);
-    readings::exclude_dead_children(&harness.fixture.machine, Timestamp::ZERO, &mut counts);
-    assert_eq!(counts[&group].dead, 0);
+    // Newer levels count tolerated failures apart. A failure that is not tolerated also ends the root.
+    for (level, tolerate, counted, roots) in [(WORKFLOWS, 1, 1, 0), (NEWEST, 1, 0, 0), (NEWEST, 0, 2, 1)] {
+        let mut harness = Harness::at_level(level);
+        let mut spec = one_shot("everywhere");
+        spec.extension.sharding = Some(Box::new(FanOut { tolerate, ..FanOut::of(Children::Broadcast) }));
+        let group = spec.node_group.clone();
+        harness.submit(spec);
+        let offline = TrackerOffline { session: "1.0".parse().unwrap(), reason: OfflineReason::Left };
+        harness.apply(0, Command::TrackerOffline(offline));
+        harness.apply(60, Command::Tick);
+        let mut counts = readings::finished(harness.fixture.machine.tables()).unwrap();
+        assert_eq!(counts[&group].dead, counted);
+        readings::exclude_dead_children(&harness.fixture.machine, Timestamp::ZERO, &mut counts);
+        assert_eq!(counts[&group].dead, roots);
+    }
 }

@@ -130,7 +130,7 @@ fn failed_step_is_reported_while_another_branch_waits_unless_it_is_optional() {
         ));
         harness.start_runs(0);
         harness.end_runs(1, Action::ExecuteFailed);
-        assert_eq!(harness.evaluate(2), ["raise approval_pending trade/3.4/0/sign-off"]);
+        assert_eq!(harness.evaluate(2), ["raise approval_pending trade/2.4/0/sign-off"]);
         assert_eq!(harness.evaluate(61), NOTHING);
         let raised = harness.evaluate(62);
         assert_eq!(
@@ -147,7 +147,7 @@ fn job_slow_names_the_running_step_and_stands_in_for_the_new_rules_before_an_upg
         (
             NEWEST,
             approval("sign-off"),
-            "raise approval_pending trade/4.2/0/sign-off",
+            "raise approval_pending trade/3.2/0/sign-off",
             "job approve 2.0/0 sign-off`",
         ),
         (SCHEDULE_SETS, approval("sign-off"), "raise job_slow trade/close", "later occurrences are skipped"),
