@@ -76,6 +76,8 @@ impl CiArgs {
     fn sampled_requests(&self) -> impl Iterator<Item = RunRequest> {
         let mut workloads = Workload::ALL.to_vec();
         Rng::with_seed(self.seed).shuffle(&mut workloads);
+        // A flood runs without faults, so a small sample leaves it out.
+        workloads.sort_by_key(|workload| workload.floods());
         let mut deck = NemesisDeck::of(self.seed, Nemesis::for_shipped_binary());
         let seeds = (0..).map(|number| self.seed.wrapping_add(number));
         workloads.into_iter().cycle().zip(seeds).take(self.runs).map(move |(workload, seed)| RunRequest {
