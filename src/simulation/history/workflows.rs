@@ -111,7 +111,7 @@ impl History {
         for (run, _) in self.children.iter().filter(|(_, place)| place.run == parent && place.step == *step) {
             if self.published(*run).has_steps {
                 let children = self.children.iter().filter(|(_, place)| place.run == *run);
-                returned += children.map(|(child, _)| count(child)).sum::<u32>();
+                returned += count(run) + children.map(|(child, _)| count(child)).sum::<u32>();
             } else {
                 own += count(run);
             }
