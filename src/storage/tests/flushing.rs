@@ -2,6 +2,7 @@
 //! callbacks.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use openraft::storage::RaftStateMachine;
 use raftsman_test_kit::wait;
@@ -21,7 +22,9 @@ fn restart_reverts_to_last_flush_and_replay_restores_state() {
     let dir = tempfile::tempdir().unwrap();
     let log = Arc::new(FlushedIndex::everything());
     runtime().block_on(async {
-        let state = open(dir.path(), &log, options(FlushPolicy::default()));
+        // On a slow host, the default age would flush the later entries too.
+        let on_request = FlushPolicy { seal_age: Duration::from_secs(3600), ..FlushPolicy::default() };
+        let state = open(dir.path(), &log, options(on_request));
         apply(&state, (0..200).map(entry)).await.unwrap();
         state.flush().await.unwrap();
         assert_eq!(state.durable_index(), Some(199));
