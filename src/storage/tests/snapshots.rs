@@ -115,15 +115,16 @@ fn install_discards_old_buffers_and_indexes_and_calls_on_applied() {
         let (log, mut options) = (Arc::new(FlushedIndex::default()), options(EAGER));
         options.on_applied = recorder.on_applied();
         let target =
-            StateStore::open(target_dir.path(), rocks(), log, Arc::new(DurableIndex::default()), options)
-                .unwrap();
-        apply(&target, (0..20).map(entry)).await.unwrap();
+            StateStore::open(target_dir.path(), rocks(), Arc::clone(&log), Arc::default(), options).unwrap();
+        apply(&target, (0..5).map(entry)).await.unwrap();
         target.machine().write().seal();
         install(&target, send(&snapshot, &target).unwrap()).await;
         assert_eq!(recorder.all().last().unwrap(), "499");
         assert_eq!(target.machine().read().sealed_buffers(), 0);
         assert_eq!(target.machine().read().digest(), source.machine().read().digest());
         assert_eq!(target.durable_index(), Some(499));
+        // These entries can fill all write buffers, so applying them may wait for the log.
+        log.raise(519);
         apply(&target, (500..520).map(entry)).await.unwrap();
         apply(&source, (500..520).map(entry)).await.unwrap();
         assert_eq!(target.machine().read().digest(), source.machine().read().digest());
