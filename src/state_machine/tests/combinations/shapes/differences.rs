@@ -135,7 +135,7 @@ static DIFFERENCES: &[Difference] = &[
     },
     Difference {
         shapes: &[Shape::Group],
-        text: "The items of a group are those of all its steps, except for the items that the group consumes itself. Without any, the failure of an optional step in it counts as missing data.",
+        text: "The items of a group are those of all its steps, except for the items that the group consumes itself. A job that returns steps passes on its own items first. Without any, the failure of an optional step in it counts as missing data.",
         rule: Rule::BothWorkflows(drop_unconsumed_items),
     },
     Difference {
