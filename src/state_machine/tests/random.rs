@@ -31,7 +31,7 @@ use crate::schema::level::{CHECKPOINTS, EXTENSIONS, FIRST, HISTORY_BYTES, JOB_SE
 use crate::schema::reply::Reply;
 use crate::{Effect, StateMachine, WriteBuffer};
 
-const SEEDS: u64 = 32;
+const SEEDS: u64 = 34;
 /// The seeds from this one on reach all rare cases, whereas the lowest seeds do not.
 const SEED_FIRST: u64 = 33;
 const RELEASED_LEVELS: [u32; 4] = [FIRST, PURGE, HISTORY_BYTES, CHECKPOINTS];
@@ -88,7 +88,7 @@ const REQUIRED_CASES: &[(&str, u64)] = &[
     ("run suspended", 10),
     ("resumed", 10),
     ("occurrences skipped while suspended", 10),
-    ("no retry of a suspended job", 2),
+    ("no retry of a suspended job", 3),
     ("triggered", 5),
     ("triggered early", 3),
     ("deleted", 5),
