@@ -10,6 +10,7 @@ export RAFTSMAN_TOOLS ?= $(HOME)/.cache/raftsman/tools
 STATIC := scripts/build/with-static-rocksdb.sh
 # Selecting the package leaves out the features that only tests need.
 BUILD_PRODUCT := $(STATIC) cargo build -p raftsman --features server
+BUILD_RELEASE := $(BUILD_PRODUCT) --release --config scripts/build/quick-build.toml
 DEBUG := $(CARGO_TARGET_DIR)/debug
 DIST := "$(CARGO_TARGET_DIR)/dist/raftsman"
 PACKAGED = $(if $(RELEASE),$(RAFTSMAN),$(DIST))
@@ -56,7 +57,7 @@ demo: setup ## run three JobTrackers and two TaskTrackers, kill the leader, and 
 
 build: ## build an optimised, self-contained binary in target/release
 	scripts/build/setup.sh --no-libraries
-	$(BUILD_PRODUCT) --release
+	$(BUILD_RELEASE)
 
 test: test-runner ## run the quick tests, which need no root (ONLY=part of a test name)
 	"$(DEBUG)/run-tests" $(ONLY) -- --tests
@@ -84,7 +85,7 @@ fix: setup proto ## format, apply clippy's fixes, and update generated code and 
 install: ## build the binary of `make build` and install it (PREFIX=/usr/local)
 	packaging/install.sh --check "$(DESTDIR)$(PREFIX)"
 	scripts/build/setup.sh --check
-	$(BUILD_PRODUCT) --release
+	$(BUILD_RELEASE)
 	packaging/install.sh $(RAFTSMAN) "$(DESTDIR)$(PREFIX)"
 
 setup: ## install missing system packages, and fetch or build RocksDB once for plain cargo
