@@ -45,6 +45,7 @@ run_cargo() {
         # For `cargo bench`, the package `raftsman` would bring its dev-dependencies, and the server would be compiled again.
         local product=()
         [ "$1" = bench ] || product=(-p raftsman)
+        [ "$profile" != release ] || product+=(--config scripts/build/quick-build.toml)
         scripts/build/with-static-rocksdb.sh cargo "$1" --profile "$profile" "${product[@]}" -p raftsman-benches --features raftsman-benches/jemalloc "${@:2}"
     fi
 }
