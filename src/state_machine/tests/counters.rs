@@ -37,7 +37,7 @@ pub(super) fn of_machine(machine: &StateMachine) -> BTreeMap<NodeGroup, Counters
         }
         other => panic!("expected a group row, found {other:?}"),
     };
-    rows.map(|row| counters(row.unwrap())).collect()
+    rows.map(|row| counters(row.unwrap())).filter(|(_, counters)| !counters.is_empty()).collect()
 }
 
 /// Derives the same counters from the model's retained and purged runs.
@@ -54,7 +54,8 @@ pub(super) fn of_model(model: &Model) -> BTreeMap<NodeGroup, Counters> {
     for job in model.jobs.values() {
         job.runs.values().for_each(|run| add(by_group.entry(run.group.clone()).or_default(), run));
     }
-    by_group.into_iter().map(|(group, counters)| (group, nonzero(counters.into_iter()))).collect()
+    let groups = by_group.into_iter().map(|(group, counters)| (group, nonzero(counters.into_iter())));
+    groups.filter(|(_, counters)| !counters.is_empty()).collect()
 }
 
 fn add(counters: &mut Counters, run: &Run) {
