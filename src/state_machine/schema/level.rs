@@ -78,13 +78,31 @@ pub const NEWEST: u32 = 17;
 pub enum Rule {
     /// Deleting a child succeeds if it was deleted with its workflow within the request window.
     DeletedChildrenAreRemembered,
+    /// A retry keeps a successful step although an edit has put new work before it, and asks about a step that may be renamed.
+    GraphEditsRepeatNoStep,
+    /// Work that a job set applies during the run of a one-shot job gets a run of its own afterwards.
+    AppliedWorkFollowsActiveRun,
+    /// A first time in the past determines the times of a repeat job, instead of counting as now.
+    PastFirstTimeAnchorsSchedule,
+    /// A retry is rejected if it would run a scheduled time both in a backfill and outside it.
+    RetriesYieldToBackfills,
+    /// A trigger is rejected if it spells the param of a condition, gate key or secret differently.
+    TriggersCannotImitateParams,
+    /// A broadcast of nested steps leaves out the TaskTrackers that accept none of their kinds.
+    NestedBroadcastsMatchKinds,
 }
 
 impl Rule {
     /// Whether a cluster at this feature level follows the rule.
     pub const fn applies_at(self, level: u32) -> bool {
         let first_level = match self {
-            Rule::DeletedChildrenAreRemembered => 17,
+            Rule::DeletedChildrenAreRemembered
+            | Rule::GraphEditsRepeatNoStep
+            | Rule::AppliedWorkFollowsActiveRun
+            | Rule::PastFirstTimeAnchorsSchedule
+            | Rule::RetriesYieldToBackfills
+            | Rule::TriggersCannotImitateParams
+            | Rule::NestedBroadcastsMatchKinds => 17,
         };
         level >= first_level
     }
