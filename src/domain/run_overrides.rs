@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::workflow::Operand;
 use super::{ContentType, JobSpec};
 
 /// The input of one run, where it differs from the job's.
@@ -24,6 +25,29 @@ impl RunOverrides {
     pub fn bytes(&self) -> usize {
         let params: usize = self.params.iter().map(|(name, value)| name.len() + value.len()).sum();
         self.payload.as_ref().map_or(0, Bytes::len) + params
+    }
+
+    /// Returns a param and the name of a condition's param, gate key or secret, if they differ only in ASCII letter case or
+    /// punctuation. Both would have the same environment variable in a script.
+    pub fn imitated_param<'a>(&'a self, job: &'a JobSpec) -> Option<(&'a str, &'a str)> {
+        let steps = job.extension.workflow.iter().flat_map(|workflow| workflow.all_steps());
+        let conditions = steps.filter_map(|step| {
+            if let Operand::Param(name) = &step.only_if.as_ref()?.operand {
+                Some(name.as_str())
+            } else {
+                None
+            }
+        });
+        let secrets = job.secret_params.reveal().keys().map(String::as_str);
+        let known: Vec<&str> = conditions.chain(job.gate_key_param()).chain(secrets).collect();
+        // Names in other scripts all have the same simple variable, so they count only against an ASCII name.
+        let is_alike = |given: &str, known: &str| {
+            let fold = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_uppercase() } else { '_' };
+            given.eq_ignore_ascii_case(known)
+                || known.is_ascii() && given.chars().map(fold).eq(known.chars().map(fold))
+        };
+        let mut given = self.params.keys().map(String::as_str).filter(|name| !known.contains(name));
+        given.find_map(|given| Some((given, *known.iter().find(|known| is_alike(given, known))?)))
     }
 
     /// Returns the specification that the run executes.

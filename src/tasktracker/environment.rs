@@ -3,8 +3,9 @@
 //! A param's variable name is its name in upper case, with `_` for every character that is not a letter or
 //! digit. If two names collide, the last in byte order wins. Params with such characters therefore get a
 //! second variable that encodes each of them as a hex code point. `RAFTSMAN_PARAMS` also holds all params
-//! under their original names as one JSON object.
+//! under their original names as one JSON object. A job fails if a param would be left without a variable of its own.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use super::JobContext;
@@ -33,6 +34,22 @@ pub(super) fn environment(context: &JobContext) -> Vec<(String, String)> {
         value.retain(|c| c != '\0');
     });
     variables
+}
+
+/// Returns an error if two params with different values share a variable that is the only unambiguous one for either.
+pub(super) fn check_params(context: &JobContext) -> Result<(), String> {
+    let params = context.params();
+    let owners: BTreeMap<String, _> = params.iter().map(|param| (escaped_name(param.0), param)).collect();
+    for (name, value) in params {
+        for variable in [escaped_name(name), simple_name(name)] {
+            if let Some((other, _)) = owners.get(&variable).filter(|(_, owned)| *owned != value) {
+                return Err(format!(
+                    "params {name:?} and {other:?} have different values, but both become {variable}; use one spelling"
+                ));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Returns the simple variable name: `order-id` becomes `RAFTSMAN_PARAM_ORDER_ID`.
@@ -99,6 +116,17 @@ mod tests {
             variables["RAFTSMAN_PARAMS"],
             r#"{"order-id":"1","order.id":"2","plain":"5","数量":"4","订单":"3"}"#
         );
+    }
+
+    #[test]
+    fn params_may_not_compete_for_a_variable() {
+        let check = |a, b, value| check_params(&context_with(&[(a, "1"), (b, value)]).0);
+        for (a, b) in [("env", "ENV"), ("dry_run", "dry-run"), ("dry-run", "DRY-RUN")] {
+            let error = check(a, b, "2").unwrap_err();
+            assert!(error.contains(&format!("{a:?}")) && error.contains(&format!("{b:?}")), "{error}");
+            assert_eq!(check(a, b, "1"), Ok(()));
+        }
+        assert_eq!(check("order-id", "order.id", "2").and(check("订单", "数量", "2")), Ok(()));
     }
 
     #[test]

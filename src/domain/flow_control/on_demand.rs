@@ -62,7 +62,7 @@ impl JobSpec {
             .map_err(|error| format!("param {name} is the job's gate key, but it {}", error.problem))
     }
 
-    fn gate_key_param(&self) -> Option<&str> {
+    pub(crate) fn gate_key_param(&self) -> Option<&str> {
         self.extension
             .gate
             .as_ref()

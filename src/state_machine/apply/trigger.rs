@@ -19,7 +19,7 @@ use crate::lifecycle::{manual_retry, manual_run};
 use crate::schema::command::JobOperation;
 use crate::schema::effect::Effect;
 use crate::schema::extension::ActiveRunExtension;
-use crate::schema::level::EXTENSIONS;
+use crate::schema::level::{EXTENSIONS, Rule};
 use crate::schema::reply::{OperationReply, Rejection, Reply};
 use crate::schema::row::{
     ActiveRun, ActiveState, FinalState, JobRow, LoggedOperation, Recurrence, Requester, StoredReply,
@@ -67,7 +67,7 @@ fn trigger_on_demand(
             "on-demand job {id} was cancelled or pruned; submit or apply it again before you trigger it"
         ))));
     }
-    let problem = overrides.and_then(|overrides| overrides_problem(&job.spec, overrides));
+    let problem = overrides.and_then(|overrides| overrides_problem(change, &job.spec, overrides));
     if let Some(problem) = problem.or_else(|| job.spec.gate_key_from_param(overrides.map(Arc::as_ref)).err())
     {
         return Ok(StoredReply::Rejected(Rejection::InvalidOverrides(problem)));
@@ -84,7 +84,7 @@ fn trigger_with(
     overrides: &Arc<RunOverrides>,
 ) -> Result<StoredReply, BaseError> {
     let rejected = |problem| Ok(StoredReply::Rejected(Rejection::InvalidOverrides(problem)));
-    if let Some(problem) = overrides_problem(&job.spec, overrides) {
+    if let Some(problem) = overrides_problem(change, &job.spec, overrides) {
         return rejected(problem);
     }
     if change.periodic(id)?.is_none()
@@ -114,9 +114,17 @@ fn trigger_with(
 }
 
 /// Returns the reason why the job cannot run with these overrides.
-fn overrides_problem(job: &JobSpec, overrides: &RunOverrides) -> Option<String> {
+fn overrides_problem(change: &Change<'_>, job: &JobSpec, overrides: &RunOverrides) -> Option<String> {
     if let Some(name) = overrides.params.keys().find(|name| job.secret_params.reveal().contains_key(*name)) {
         return Some(format!("param {name} is a secret param of the job; update the job to change it"));
+    }
+    if Rule::TriggersCannotImitateParams.applies_at(change.feature_level())
+        && let Some((given, known)) = overrides.imitated_param(job)
+    {
+        return Some(format!(
+            "a script would read param {given} as {known}, but the job's condition, gate key or secret of that name would \
+             not; spell it {known}, or choose another name"
+        ));
     }
     let errors = overrides.applied_to(job).check().err()?;
     let problems: Vec<String> = errors.iter().map(ToString::to_string).collect();

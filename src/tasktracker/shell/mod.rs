@@ -34,7 +34,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use bytes::Bytes;
 
-use super::environment::environment;
+use super::environment::{check_params, environment};
 use super::workflow::parse_json_steps;
 use super::{JobContext, JobError, JobResult, RawRun, RawRunner, StepParser};
 use checkpoints::CheckpointServer;
@@ -182,6 +182,7 @@ impl ShellRunner {
     }
 
     async fn run(&self, context: JobContext, payload: Bytes) -> JobResult<Bytes> {
+        check_params(&context).map_err(JobError::fail)?;
         let (program, input) = match &self.script {
             Script::Command(command) => (Program::command(command), payload),
             Script::Payload => (Program::payload(&payload)?, Bytes::new()),

@@ -8,6 +8,7 @@ use raftsman_domain::{Action, JobId, JobSpec, RunOverrides, limits};
 use super::{MINUTE_MS, START_MS, cron, group, trigger_at, with_secret};
 use crate::fixture::Fixture;
 use crate::schema::command::{RequestKey, Retry, RetryTarget, TriggerWith};
+use crate::schema::level::{CHECKPOINTS, NEWEST};
 use crate::schema::reply::Rejection;
 use crate::tests::helpers::operation;
 use crate::{Command, Reply};
@@ -81,5 +82,17 @@ fn overrides_may_neither_name_a_secret_nor_exceed_the_limits() {
         let reply = it.run_without_writes(trigger_with(job, param));
         let Reply::Rejected(Rejection::InvalidOverrides(text)) = reply else { panic!("{reply:?}") };
         assert!(text.contains(problem), "{text}");
+    }
+}
+
+#[test]
+fn a_trigger_cannot_imitate_a_secret_but_may_respell_another_param() {
+    for (level, param, is_rejected) in
+        [(NEWEST, "KEY", true), (NEWEST, "DAY", false), (CHECKPOINTS, "KEY", false)]
+    {
+        let mut it = Fixture::with_tracker_at(level);
+        let params = BTreeMap::from([("day".to_owned(), "today".to_owned())]);
+        let job = it.create(&JobSpec { params, ..with_secret(&cron(), "value") });
+        assert_eq!(is_invalid(&it.run(trigger_with(job, param))), is_rejected, "{param} at level {level}");
     }
 }
