@@ -1,11 +1,14 @@
 //! Decides which TaskTrackers may execute a run.
 
+use std::collections::BTreeSet;
+
 use raftsman_domain::{Identity, JobSpec, Labels, NodeGroup, RunId};
 
 use crate::index::pins::PIN_GRACE;
 use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::workflow::control;
 use crate::schema::effect::Effect;
+use crate::schema::level::Rule;
 use crate::schema::row::{ActiveRun, ActiveState, FinalState};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
@@ -19,6 +22,24 @@ pub(crate) fn eligible_trackers(change: &Change<'_>, spec: &JobSpec) -> Result<V
     let kind = (!spec.is_workflow()).then_some(&spec.kind);
     let matching = change.indexes().matching_trackers(&spec.node_group, kind, labels).into_iter();
     Ok(matching.filter(|identity| pin.is_none_or(|pin| pin == *identity)).cloned().collect())
+}
+
+/// Removes the TaskTrackers that accept none of the kinds that the workflow executes in its own node group.
+pub(crate) fn retain_accepting_steps(change: &Change<'_>, workflow: &JobSpec, trackers: &mut Vec<Identity>) {
+    let group = &workflow.node_group;
+    let (mut kinds, mut pending) = (BTreeSet::new(), Vec::from_iter(&workflow.extension.workflow));
+    while let Some(nested) = pending.pop() {
+        for step in nested.steps.iter().filter(|step| step.node_group.as_ref().is_none_or(|own| own == group))
+        {
+            kinds.extend(&step.kind);
+            pending.extend(&step.workflow);
+        }
+    }
+    if Rule::NestedBroadcastsMatchKinds.applies_at(change.feature_level()) && !kinds.is_empty() {
+        let accepting = |kind| change.indexes().matching_trackers(group, Some(kind), &Labels::new());
+        let accepting: BTreeSet<&Identity> = kinds.into_iter().flat_map(accepting).collect();
+        trackers.retain(|identity| accepting.contains(identity));
+    }
 }
 
 /// Tells the leader that a change to a TaskTracker may have moved sticky keys to others that have free slots.

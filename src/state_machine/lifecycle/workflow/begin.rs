@@ -5,7 +5,7 @@ use std::sync::Arc;
 use raftsman_domain::workflow::limits::DEPTH_MAX;
 use raftsman_domain::{Millis, RunId, Workflow};
 
-use super::{approvers, control, decision, enabled_steps, output, retry, signal_step};
+use super::{approvers, control, decision, enabled_steps, graph_edits, output, retry, signal_step};
 use crate::lifecycle::checkpoints::{inheritance, waits};
 use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::gates;
@@ -39,14 +39,21 @@ pub(super) fn from_ready(
     let mut choices = StepChoices::default();
     if let Some(resumption) = live.extension.resumption.clone() {
         let owner = RunId { number: resumption.from, ..run };
-        // An update can follow the retry command, so the approvals are checked again.
-        choices = match super::reapproval::choices(change, owner, &spec, &resumption.steps)? {
-            Ok(choices) => choices,
-            Err(error) => {
-                let cancelled = RunEnd::without_result(FinalState::Cancelled, error);
-                return end::end_run(change, run, live, cancelled).map(|()| 0);
+        // An update can follow the retry command, so the names and approvals are checked again.
+        let renamed = match change.tree_owned_by(owner)?.zip(spec.definition()) {
+            Some((id, definition)) => {
+                graph_edits::rename_error(change, id, &definition, Some(&resumption.steps))?
             }
+            None => None,
         };
+        choices =
+            match renamed.map_or(super::reapproval::choices(change, owner, &spec, &resumption.steps)?, Err) {
+                Ok(choices) => choices,
+                Err(error) => {
+                    let cancelled = RunEnd::without_result(FinalState::Cancelled, error);
+                    return end::end_run(change, run, live, cancelled).map(|()| 0);
+                }
+            };
         let Some(id) = change.take_tree_from(owner)? else {
             let error = format!("the steps of run {owner} have expired, or another retry has continued them");
             return end::end_run(change, run, live, RunEnd::without_result(FinalState::Cancelled, error))
@@ -66,6 +73,9 @@ pub(super) fn from_ready(
     if error.is_none() && !spec.is_workflow() && live.extension.workflow.is_some() {
         error = retry::returned_steps_error(&definition, &spec);
     }
+    if let Some(id) = live.extension.workflow.filter(|_| error.is_none() && live.extension.child.is_some()) {
+        error = graph_edits::rename_error(change, id, &definition, None)?;
+    }
     if let Some(error) = error {
         return end::end_run(change, run, live, RunEnd::without_result(FinalState::Dead, error)).map(|()| 0);
     }
@@ -73,8 +83,8 @@ pub(super) fn from_ready(
         Some(id) => {
             let overridden = live.extension.overrides.as_ref().map(|overrides| overrides.applied_to(&spec));
             let job = overridden.as_ref().unwrap_or(&spec);
-            choices.rerun.extend(enabled_steps::newly_enabled(&definition, &*change.workflow(id)?, job));
-            let mut row = retry::resumed_row(change, (run, id), &definition, &choices)?;
+            let enabled = enabled_steps::newly_enabled(&definition, &*change.workflow(id)?, job);
+            let mut row = retry::resumed_row(change, (run, id), &definition, (&choices, &enabled))?;
             if let Some((skip, resumption)) =
                 live.extension.skip_decision.take().zip(live.extension.resumption.as_ref())
             {

@@ -17,6 +17,7 @@ pub(crate) mod decision;
 mod enabled_steps;
 pub(crate) mod ending;
 pub(crate) mod failed_children;
+mod graph_edits;
 pub(crate) mod halt;
 mod items;
 pub(crate) mod output;

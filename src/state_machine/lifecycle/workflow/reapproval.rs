@@ -43,9 +43,7 @@ pub(super) fn choices(
     let overridden = overrides.map(|overrides| overrides.applied_to(spec));
     let (job, mut children_left) = (overridden.as_ref().unwrap_or(spec), CHILDREN_MAX);
     // An approval also releases the skipped steps that the new params enable.
-    let mut expected = given.clone();
-    expected.rerun.extend(newly_enabled(&definition, &row, job));
-    let carries = carries(change, &definition, (&old, &row), &expected);
+    let carries = carries(change, &definition, (&old, &row), (given, &newly_enabled(&definition, &row, job)));
     for (position, step) in definition.steps.iter().enumerate() {
         let name = &step.name;
         let Some(before) = old.position(name).filter(|_| carries[position] != Carry::Reset) else { continue };

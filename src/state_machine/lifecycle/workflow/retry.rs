@@ -1,12 +1,12 @@
-//! Resumes a workflow in a manual retry. Only the children that did not succeed run again, and every step after them is
-//! evaluated afresh. Steps are matched by name, so the retry can use a newer revision.
+//! Resumes a workflow in a manual retry. Only the children that did not succeed run again, and every step that followed
+//! them is evaluated afresh. Steps are matched by name, so the retry can use a newer revision.
 
 use std::sync::Arc;
 
 use raftsman_domain::{JobSpec, RunId, Step, StepName, Workflow};
 
-use super::{approvers, reapproval};
-use crate::schema::level::COMPOSITION;
+use super::{approvers, graph_edits, reapproval};
+use crate::schema::level::{COMPOSITION, Rule};
 use crate::schema::reply::Rejection;
 use crate::schema::row::{FinalState, HistoryRow};
 use crate::schema::workflow::{Resumption, StepChoices, StepRow, StepState, WorkflowId, WorkflowRow};
@@ -58,6 +58,9 @@ pub(crate) fn plan(
     {
         return Ok(Err(rejection));
     }
+    if let Some(problem) = graph_edits::rename_error(change, id, &definition, Some(steps))? {
+        return rejected(problem);
+    }
     let effective = match reapproval::choices(change, owner, spec, steps)? {
         Ok(effective) => effective,
         Err(problem) => return rejected(problem),
@@ -65,7 +68,7 @@ pub(crate) fn plan(
     let has_succeeded =
         change.feature_level() >= COMPOSITION && original.final_state == FinalState::Succeeded;
     if has_succeeded && *steps == StepChoices::default() {
-        let carries = carries(change, &definition, (&old_definition, &row), steps);
+        let carries = carries(change, &definition, (&old_definition, &row), (steps, &[]));
         if carries.iter().all(|carry| *carry == Carry::Keep) {
             return rejected(format!(
                 "all children of run {run} have succeeded, so a retry would execute nothing; name the steps to \
@@ -73,7 +76,7 @@ pub(crate) fn plan(
             ));
         }
     }
-    let carries = carries(change, &definition, (&old_definition, &row), &effective);
+    let carries = carries(change, &definition, (&old_definition, &row), (&effective, &[]));
     if (has_succeeded || !steps.rerun.is_empty())
         && let Some(rejection) =
             approvers::check_rerun(change, spec, (&definition, &carries), (&old_definition, &row))
@@ -129,14 +132,14 @@ pub(super) fn resumed_row(
     change: &mut Change<'_>,
     (run, id): (RunId, WorkflowId),
     definition: &Workflow,
-    choices: &StepChoices,
+    (choices, enabled): (&StepChoices, &[StepName]),
 ) -> Result<WorkflowRow, BaseError> {
     let (old, old_definition) = (change.workflow(id)?, change.definition(id)?);
-    let carries = carries(change, definition, (&old_definition, &old), choices);
+    let carries = carries(change, definition, (&old_definition, &old), (choices, enabled));
     let mut row =
         WorkflowRow { run, started: change.now(), steps: Vec::new(), halt: None, ..WorkflowRow::clone(&old) };
     row.extension.outdated_slots.clear();
-    for (step, carry) in definition.steps.iter().zip(carries) {
+    for (step, carry) in definition.steps.iter().zip(carries.iter().copied()) {
         let mut new = match (old.step(&step.name), carry) {
             (Some(old), Carry::Keep) => old.clone(),
             (Some(old), Carry::Resume) => StepRow {
@@ -156,7 +159,8 @@ pub(super) fn resumed_row(
         };
         if change.feature_level() >= COMPOSITION
             && carry == Carry::Keep
-            && !has_same_children(step, (&old_definition, &old))
+            && (!has_same_children(step, (&old_definition, &old))
+                || gets_new_items(step, definition, &carries))
         {
             row.extension.outdated_slots.push(new.slot);
         }
@@ -175,14 +179,18 @@ pub(super) fn resumed_row(
     Ok(row)
 }
 
-/// Decides for each step of `definition` what it carries over.
+/// Decides for each step of `definition` what it carries over. `enabled` names the skipped steps whose condition now holds.
 pub(super) fn carries(
     change: &Change<'_>,
     definition: &Workflow,
     old: (&Workflow, &WorkflowRow),
-    choices: &StepChoices,
+    (choices, enabled): (&StepChoices, &[StepName]),
 ) -> Vec<Carry> {
-    let mut carries: Vec<Carry> = definition.steps.iter().map(|step| own_carry(step, old, choices)).collect();
+    let carry =
+        |step: &Step| if enabled.contains(&step.name) { Carry::Reset } else { own_carry(step, old, choices) };
+    let mut carries: Vec<Carry> = definition.steps.iter().map(carry).collect();
+    let has_failed = |step: &Step| old.1.step(&step.name).is_some_and(|row| row.state.is_failure());
+    let mut replaced: Vec<bool> = definition.steps.iter().map(has_failed).collect();
     // Repeating a tolerated failure also repeats the steps after it, so only the retry of a successful run does that.
     if change.feature_level() >= COMPOSITION
         && old.1.halt.is_none()
@@ -190,20 +198,36 @@ pub(super) fn carries(
         && carries.iter().all(|carry| *carry == Carry::Keep)
     {
         carries = definition.steps.iter().map(|step| carry_after_success(step, old, choices)).collect();
+        replaced = carries.iter().map(|carry| *carry != Carry::Keep).collect();
     }
     let predecessors: Vec<Vec<usize>> = definition
         .steps
         .iter()
         .map(|step| step.predecessors().filter_map(|name| definition.position(name)).collect())
         .collect();
-    // Every step that follows one that runs again starts from nothing.
-    while let Some(position) = (0..carries.len()).find(|position| {
-        carries[*position] != Carry::Reset
-            && predecessors[*position].iter().any(|before| carries[*before] != Carry::Keep)
-    }) {
+    let protected = if Rule::GraphEditsRepeatNoStep.applies_at(change.feature_level()) {
+        graph_edits::protected_steps((definition, &predecessors), old, &choices.rerun, replaced)
+    } else {
+        vec![false; carries.len()]
+    };
+    // Any other step that follows one that runs starts from nothing.
+    while let Some(position) =
+        (0..carries.len()).find(|position| match (carries[*position], protected[*position]) {
+            (Carry::Reset, _) | (Carry::Keep, true) => false,
+            (Carry::Resume, true) => gets_new_items(&definition.steps[*position], definition, &carries),
+            (_, false) => predecessors[*position].iter().any(|before| carries[*before] != Carry::Keep),
+        })
+    {
         carries[position] = Carry::Reset;
     }
     carries
+}
+
+/// Whether the source of the step's items runs again, so that its stored children no longer match them.
+fn gets_new_items(step: &Step, definition: &Workflow, carries: &[Carry]) -> bool {
+    step.items_from()
+        .and_then(|source| definition.position(source))
+        .is_some_and(|at| carries[at] != Carry::Keep)
 }
 
 /// Whether the stored children of a step are those that it now describes, so that it can continue with them.

@@ -10,7 +10,7 @@ use super::advance::halt_on_failure;
 use super::budget::Budget;
 use super::control::Control;
 use super::data_flow::NotStarted;
-use super::tree_full_error;
+use super::{graph_edits, tree_full_error};
 use crate::lifecycle::{gates, revision, routing};
 use crate::schema::level;
 use crate::schema::row::ActiveRun;
@@ -102,9 +102,15 @@ impl Progress<'_> {
         if self.control == Control::Hold && !is_moot || !states().all(StepState::has_ended) {
             return Ok(false);
         }
+        let ancestors = graph_edits::open_ancestors(change, self.definition, &self.row, step);
+        if !ancestors.iter().all(|state| state.has_ended()) {
+            return Ok(false);
+        }
         let state = match step.when {
             When::Failure if !states().any(StepState::is_failure) => StepState::NotNeeded,
-            When::Success if !states().all(StepState::is_success) => StepState::Blocked,
+            When::Success if !states().chain(ancestors.iter().copied()).all(StepState::is_success) => {
+                StepState::Blocked
+            }
             _ if self.is_stopped(position) => StepState::Blocked,
             _ if self.row.steps[position].skip => StepState::Skipped,
             _ => return self.start_with_data(change, position, budget),
@@ -192,6 +198,10 @@ impl Progress<'_> {
             Children::AutoShards => eligible(change)?.len().max(1),
             Children::Broadcast => {
                 pins = eligible(change)?;
+                if step.workflow.is_some() {
+                    let group = step.child_spec(&*self.parent_spec(change)?, change.now());
+                    routing::retain_accepting_steps(change, &group, &mut pins);
+                }
                 if pins.is_empty() {
                     let error =
                         "no TaskTracker that is online and undrained accepts the broadcast's kind and labels";

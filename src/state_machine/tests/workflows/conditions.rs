@@ -73,7 +73,7 @@ fn retry_keeps_a_skip_until_its_param_changes() {
             Step { params: [("env".to_owned(), env.to_owned())].into(), ..in_production(step("a", &[])) };
         vec![first, step("b", &["a"]), step("c", &["b"])]
     };
-    for (env, expected) in [("test", &["c"][..]), ("prod", &["a", "b", "c"])] {
+    for (env, expected) in [("test", &["c"][..]), ("prod", &["a", "c"])] {
         let mut it = Fixture::with_tracker();
         let root = it.submit(job(steps("staging")));
         it.replace_steps(root.job, workflow(steps(env)));

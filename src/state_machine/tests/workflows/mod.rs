@@ -11,6 +11,7 @@ mod corruption;
 mod data_flow;
 mod durations;
 mod fan_out;
+mod graph_edits;
 mod graphs;
 mod operations;
 mod random;

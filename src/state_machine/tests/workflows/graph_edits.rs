@@ -1,0 +1,157 @@
+//! Tests that editing the graph between retries repeats no successful step.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use raftsman_domain::{Children, Step, When};
+
+use super::{fails_if, job, name, nested, place, step, step_when, steps_of, workflow};
+use crate::Reply;
+use crate::fixture::Fixture;
+use crate::schema::level::{CHECKPOINTS, NEWEST};
+use crate::schema::reply::Rejection;
+use crate::schema::row::FinalState;
+use crate::schema::workflow::StepChoices;
+use crate::tests::random::Rng;
+
+fn payout(first: &str) -> Vec<Step> {
+    vec![step(first, &[]), step("mail", &[first])]
+}
+
+#[test]
+fn later_steps_wait_for_a_step_that_was_added_before_a_kept_one() {
+    let mut it = Fixture::with_tracker();
+    let first = it.submit(job(payout("pay")));
+    it.finish_failing(first, "mail");
+    let refund = step_when(When::Failure, "refund", &["pay"]);
+    it.replace_steps(
+        first.job,
+        workflow(vec![step("check", &[]), step("pay", &["check"]), step("mail", &["pay"]), refund]),
+    );
+    let second = it.retry(first, StepChoices::default());
+    assert_eq!(steps_of(&it.finish_failing(second, "check")), ["check"]);
+    let third = it.retry(second, StepChoices::default());
+    assert_eq!(steps_of(&it.finish(third)), ["check", "mail"]);
+    assert_eq!(it.final_state(third), FinalState::Succeeded);
+}
+
+#[test]
+fn a_renamed_step_needs_a_choice() {
+    let skip = StepChoices { skip: vec![name("transfer")], rerun: Vec::new() };
+    let rerun = StepChoices { rerun: vec![name("transfer")], skip: Vec::new() };
+    for (choices, expected) in [(skip, vec!["mail"]), (rerun, vec!["transfer", "mail"])] {
+        let mut it = Fixture::with_tracker();
+        let run = it.submit(job(payout("pay")));
+        it.finish_failing(run, "mail");
+        it.replace_steps(run.job, workflow(payout("transfer")));
+        let reply = it.try_retry(run, StepChoices::default());
+        assert!(
+            matches!(&reply, Reply::Rejected(Rejection::Workflow(text)) if text.contains("--skip transfer")),
+            "{reply:?}"
+        );
+        let retry = it.retry(run, choices);
+        assert_eq!(steps_of(&it.finish(retry)), expected);
+    }
+}
+
+#[test]
+fn a_renamed_nested_step_fails_its_group_and_loses_no_progress() {
+    let group = |first| vec![nested("group", Children::One, payout(first))];
+    let mut it = Fixture::with_tracker();
+    let first = it.submit(job(group("pay")));
+    it.finish_failing(first, "mail");
+    it.replace_steps(first.job, workflow(group("transfer")));
+    let second = it.retry(first, StepChoices::default());
+    assert!(it.finish(second).is_empty());
+    assert!(it.ended(second).error.contains("restore step pay"), "{}", it.ended(second).error);
+    it.replace_steps(first.job, workflow(group("pay")));
+    let third = it.retry(second, StepChoices::default());
+    assert_eq!(steps_of(&it.finish(third)), ["mail"]);
+}
+
+/// `RAFTSMAN_SEEDS` sets the number of histories.
+#[test]
+fn every_child_succeeds_once_and_in_order_under_generated_edits() {
+    let seeds = std::env::var("RAFTSMAN_SEEDS").map_or(100, |seeds| seeds.parse().unwrap());
+    for seed in 0..seeds {
+        assert_eq!(run_history(NEWEST, seed), Ok(()), "seed {seed}");
+    }
+    let repeats = |seed| run_history(CHECKPOINTS, seed).is_err_and(|fault| fault.contains("repeated"));
+    assert!((0..20).any(repeats), "the histories must find the repeats of the released level");
+}
+
+/// Adds steps and rewires the graph before each retry, and judges the executions by a ledger of successes.
+fn run_history(level: u32, seed: u64) -> Result<(), String> {
+    let (mut rng, mut it) = (Rng(seed), Fixture::with_tracker_at(level).checked_at_the_end());
+    let is_nested = rng.one_in(3);
+    let wrap = |steps: &[Step]| {
+        if is_nested { vec![nested("group", Children::One, steps.to_vec())] } else { steps.to_vec() }
+    };
+    let mut steps = vec![step("last", &[])];
+    (0..3).for_each(|_| edit(&mut steps, &mut rng));
+    let mut run = it.submit(job(wrap(&steps)));
+    let mut ledger = BTreeMap::<String, BTreeSet<u32>>::new();
+    let is_done = |ledger: &BTreeMap<String, BTreeSet<u32>>, step: &Step| {
+        ledger.get(step.name.as_str()).map_or(0, BTreeSet::len) == if step.has_one_child() { 1 } else { 2 }
+    };
+    for round in 0.. {
+        while it.active(run).is_some() {
+            let (pushes, before) = (it.dispatch(), ledger.clone());
+            assert!(it.log.len() < 2000, "run {run} of seed {seed} does not end");
+            for push in pushes {
+                let (name, index) = (place(&push).step.to_string(), place(&push).index);
+                if let Some(open) = ancestors(&steps, &name).into_iter().find(|step| !is_done(&before, step))
+                {
+                    return Err(format!("{name} started before {}", open.name));
+                }
+                let fails = round < 4 && rng.one_in(3);
+                if !fails && !ledger.entry(name.clone()).or_default().insert(index) {
+                    return Err(format!("child {index} of {name} was repeated"));
+                }
+                it.advance_ms(rng.below(2));
+                it.complete(&push, fails_if(fails));
+            }
+        }
+        if it.final_state(run) == FinalState::Succeeded {
+            break;
+        }
+        edit(&mut steps, &mut rng);
+        it.replace_steps(run.job, workflow(wrap(&steps)));
+        let mut choices = StepChoices::default();
+        if !is_nested && rng.one_in(4) {
+            let named = &steps[rng.below(steps.len() as u64) as usize];
+            ledger.retain(|name, _| name != named.name.as_str() && !ancestors(&steps, name).contains(&named));
+            choices.rerun.push(named.name.clone());
+        }
+        run = it.retry(run, choices);
+    }
+    steps
+        .iter()
+        .find(|step| !is_done(&ledger, step))
+        .map_or(Ok(()), |step| Err(format!("{} never succeeded", step.name)))
+}
+
+/// Inserts a step, and gives some steps other predecessors among those that are listed before them.
+fn edit(steps: &mut Vec<Step>, rng: &mut Rng) {
+    let mut new = step(&format!("s{}", steps.len()), &[]);
+    if rng.one_in(3) {
+        new.fan_out.children = Children::Shards(2);
+    }
+    steps.insert(rng.below(steps.len() as u64) as usize, new);
+    for position in 0..steps.len() {
+        // A fan-out stores its results only if a step follows it.
+        let is_last = position + 1 == steps.len();
+        if is_last || rng.one_in(2) {
+            steps[position].after = steps[..position]
+                .iter()
+                .filter(|_| is_last || rng.one_in(2))
+                .map(|step| step.name.clone())
+                .collect();
+        }
+    }
+}
+
+fn ancestors<'a>(steps: &'a [Step], name: &str) -> Vec<&'a Step> {
+    let after = &steps.iter().find(|step| step.name.as_str() == name).unwrap().after;
+    let direct = steps.iter().filter(|step| after.contains(&step.name));
+    direct.flat_map(|step| ancestors(steps, step.name.as_str()).into_iter().chain([step])).collect()
+}
