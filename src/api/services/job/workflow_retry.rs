@@ -65,9 +65,9 @@ pub(crate) fn workflow_target(
     let has_progress = run.workflow().is_some() || run.store().is_some() || ended.extension.resumes.is_some();
     let is_resumable =
         has_progress && matches!(ended.final_state, FinalState::Cancelled | FinalState::Failed);
-    if names_steps {
-        let dead = if is_resumable { None } else { rows.last_unresolved_run(id)? };
-        return Ok(Some(dead.map_or(RetryTarget::Run(run.id), RetryTarget::Unresolved)));
+    if !is_resumable && !names_steps {
+        return Ok(None);
     }
-    Ok(is_resumable.then_some(RetryTarget::Unresolved(run.id)))
+    let newest = if is_resumable { RetryTarget::Unresolved(run.id) } else { RetryTarget::Run(run.id) };
+    Ok(Some(rows.last_unresolved_run(id)?.map_or(newest, RetryTarget::Unresolved)))
 }

@@ -13,7 +13,8 @@ use raftsman_state_machine::fixture::Fixture;
 use raftsman_state_machine::query::backfills;
 use raftsman_state_machine::query::steps::ChildOutcome;
 use raftsman_state_machine::schema::command::{
-    Cancel, Complete, Completion, Dispatch, Drain, JobOperation, JobRef, RequestKey, Submit, TrackerOnline,
+    Cancel, Complete, Completion, Dispatch, Drain, JobOperation, JobRef, RequestKey, RetryTarget, Submit,
+    Terminate, TrackerOnline,
 };
 use raftsman_state_machine::schema::reply::SubmitReply;
 use raftsman_state_machine::{Command, JobFilter, JobListRequest, Order, Queue, Reply};
@@ -21,6 +22,7 @@ use raftsman_state_machine::{Command, JobFilter, JobListRequest, Order, Queue, R
 use super::explainer::Explainer;
 use super::subject::{Subject, Target, oldest_children};
 use super::{execution, steps};
+use crate::services::job::workflow_retry::workflow_target;
 
 struct Harness {
     fixture: Fixture,
@@ -466,4 +468,43 @@ fn debounced_run_is_explained() {
     spec.extension.debounce = Some(Debounce::new(Millis::from_secs(5), None));
     let run = it.submit(spec);
     assert_eq!(it.codes(run), ["debounced"]);
+}
+
+#[test]
+fn a_job_stands_for_its_dead_run_and_not_for_a_later_terminated_one() {
+    let mut it = Harness::new();
+    it.connect(4, "work");
+    let mut spec =
+        JobSpec { schedule: Schedule::NEVER_DUE, ..workflow("deploy", vec![step("ship", 1, &[])]) };
+    spec.extension.on_demand = true;
+    let dead = it.submit(spec);
+    let (request, job, reason) = (RequestKey::None, JobRef::Id(dead.job), String::new());
+    let trigger = JobOperation { request, job: job.clone(), expected_revision: 0, reason };
+    it.fixture.run(Command::Trigger(trigger.clone()));
+    it.execute(Action::ExecuteFailed);
+    it.fixture.run(Command::Trigger(trigger));
+    let run = RunId { number: 1, ..dead };
+    it.fixture.run(Command::Terminate(Terminate { request: RequestKey::None, run, reason: String::new() }));
+    for names_steps in [false, true] {
+        let target = workflow_target(it.fixture.machine.tables(), &job, &Scope::default(), names_steps);
+        assert_eq!(target.unwrap(), Some(RetryTarget::Unresolved(dead)));
+    }
+}
+
+#[test]
+fn a_nested_broadcast_leaves_out_tasktrackers_that_accept_none_of_its_kinds() {
+    let mut it = Harness::new();
+    it.connect_as("web", 4, "work");
+    it.connect_as("mailer", 4, "mail");
+    let nested = Some(Arc::new(Workflow { steps: vec![step("restart", 1, &[])], ..Workflow::default() }));
+    let hosts = Step {
+        kind: None,
+        workflow: nested,
+        fan_out: FanOut::of(Children::Broadcast),
+        ..step("hosts", 1, &[])
+    };
+    let run = it.submit(workflow("deploy", vec![hosts]));
+    it.execute(Action::ExecuteSuccess);
+    assert_eq!(it.fixture.machine.tables().active_run(run).unwrap(), None);
+    assert_eq!(it.fixture.machine.tables().last_dead_run(run.job).unwrap(), None);
 }
