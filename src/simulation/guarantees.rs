@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use raftsman_calendar::PreparedCron;
 use raftsman_domain::{Action, JobId, JobType, Millis, MisfirePolicy, NodeGroup, RunId, Schedule, Timestamp};
+use raftsman_state_machine::schema::level::Rule;
 use raftsman_state_machine::schema::row::{
     AttemptEnd, FinalState, GroupRow, HistoryRow, JobRow, Row, SkipReason,
 };
@@ -384,7 +385,14 @@ fn check_occurrences(
             rare.push((RareEvent::CronOccurrences, expected.len() as u64));
         }
         Schedule::Repeat(repeat) => {
-            let first = repeat.first.unwrap_or(revision.from).max(revision.from);
+            let mut first = repeat.first.unwrap_or(revision.from).max(revision.from);
+            let late = repeat.first.map_or(0, |given| first.since(given).get());
+            if late > 0 && Rule::PastFirstTimeAnchorsSchedule.applies_at(revision.level) {
+                first = first - Millis::new(late % repeat.interval.get());
+                if late > 60_000 || revision.keeps_first_time {
+                    first = first + repeat.interval;
+                }
+            }
             let count = repeat.count.unwrap_or(u64::MAX);
             let grid = |number: u64| first + Millis::new(repeat.interval.get().saturating_mul(number));
             let all: u64 = recorded.iter().map(|(_, _, count)| count).sum();

@@ -5,6 +5,8 @@
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
+use super::command::Spec;
+
 /// The longest time range that is evaluated.
 const SECONDS_MAX: i64 = 8 * 24 * 3600;
 
@@ -55,6 +57,24 @@ pub(super) fn never_fires(expression: &str) -> bool {
         let has_day = |month: usize| (1..=LONGEST[month - 1]).any(|day| fields.days[day]);
         !(1..=12).any(|month| fields.months[month] && has_day(month))
     })
+}
+
+/// Returns the first occurrence of a repeat job that is submitted at `now`, in the place of the revision `previous`.
+///
+/// Below feature level 17, a first time in the past means now. From then on it fixes the multiples of the interval, of which
+/// the last one still runs if the first time is new and at most a minute old.
+pub(super) fn first_occurrence(spec: &Spec, previous: Option<&Spec>, now: i64, is_level_17: bool) -> i64 {
+    let first = spec.first.map_or(now, |first| first.0);
+    if first >= now || !is_level_17 {
+        return first.max(now);
+    }
+    let every = spec.interval_ms.map_or(1, |every| every.0.max(1));
+    let last = now - (now - first) % every;
+    if now - first <= 60_000 && previous.is_none_or(|old| old.first != spec.first) {
+        last
+    } else {
+        last + every
+    }
 }
 
 /// Returns the occurrences of a fixed interval from `first` up to `until`, limited to `count` if it is set.

@@ -12,7 +12,7 @@ use std::iter::Peekable;
 use serde_json::Value;
 
 use super::analysis::Analysis;
-use super::calendar::{cron_occurrences, interval_occurrences, never_fires};
+use super::calendar::{cron_occurrences, first_occurrence, interval_occurrences, never_fires};
 use super::command::{JobType, SkippedRange, Spec};
 use super::finding::Finding;
 use super::operation::{OperationResult, RunHistoryPage};
@@ -28,6 +28,8 @@ struct RevisionPeriod<'a> {
     id: Id,
     number: u64,
     spec: &'a Spec,
+    previous: Option<&'a Spec>,
+    from_index: u64,
     from: i64,
     /// The time at which the next revision or a cancel ends the period, or the end of the log.
     to: i64,
@@ -114,7 +116,8 @@ fn term_start(analysis: &Analysis<'_>, index: u64) -> i64 {
 pub(super) fn evaluate_repeat(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     for period in periods(analysis, JobType::Repeat) {
-        let first = period.spec.first.map_or(period.from, |first| first.0.max(period.from));
+        let is_level_17 = analysis.trace.level_17_from.is_some_and(|index| index <= period.from_index);
+        let first = first_occurrence(period.spec, period.previous, period.from, is_level_17);
         let every = period.spec.interval_ms.map_or(0, |duration| duration.0);
         let occurrences = interval_occurrences(first, every, period.spec.repeats(), period.to);
         let required = required(analysis, &mut finding, &period, &occurrences, None);
@@ -168,6 +171,8 @@ fn periods<'a>(analysis: &'a Analysis<'_>, job_type: JobType) -> Vec<RevisionPer
                 id: *id,
                 number,
                 spec,
+                previous: job.revisions[..i].last().map(|(_, _, spec)| &**spec),
+                from_index: *index,
                 from: *from,
                 to,
                 to_index,

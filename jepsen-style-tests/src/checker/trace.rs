@@ -26,6 +26,8 @@ pub(crate) struct Trace {
     pub(crate) trackers: BTreeMap<Id, Session>,
     /// The log index and cluster time of each tick.
     pub(crate) ticks: Vec<(u64, i64)>,
+    /// The index of the entry that raised the feature level to 17 or higher.
+    pub(crate) level_17_from: Option<u64>,
     /// The number of commands whose reply is unknown.
     pub(crate) unknown_replies: usize,
     executing: BTreeMap<Id, usize>,
@@ -212,6 +214,11 @@ impl Trace {
                         job.plans.push((index, plan.clone()));
                     }
                 }
+            }
+            (Command::RaiseLevel(raise), _)
+                if raise.get("to").and_then(serde_json::Value::as_u64) >= Some(17) =>
+            {
+                self.level_17_from.get_or_insert(index);
             }
             (Command::Tick {}, _) => self.ticks.push((index, now)),
             (

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use raftsman_domain::{ExecutionId, JobId, JobType, RunId};
+use raftsman_domain::{ExecutionId, JobId, JobType, RunId, Schedule};
 use raftsman_state_machine::Reply;
 use raftsman_state_machine::schema::command::{JobRef, RetryTarget, Submit};
 use raftsman_state_machine::schema::reply::{CancelReply, Rejection, SubmitReply};
@@ -16,8 +16,15 @@ impl History {
             return Err(format!("a submit returned {reply:?}"));
         };
         for (spec, response) in submit.jobs.iter().zip(responses) {
-            let from = self.now;
-            let revision = |number| Revision { number, spec: Arc::clone(spec), from, until: None };
+            let (from, level) = (self.now, self.level);
+            let revision = |number| Revision {
+                number,
+                spec: Arc::clone(spec),
+                from,
+                until: None,
+                level,
+                keeps_first_time: false,
+            };
             match response {
                 SubmitReply::Accepted(job) => {
                     if self.jobs.insert(*job, vec![revision(1)]).is_some() {
@@ -38,7 +45,7 @@ impl History {
         Ok(())
     }
 
-    fn replaced(&mut self, job: JobId, revision: Revision) -> Result<(), CheckFailure> {
+    fn replaced(&mut self, job: JobId, mut revision: Revision) -> Result<(), CheckFailure> {
         self.count_event(RareEvent::Replaced);
         if self.executing_of(job).next().is_some() {
             self.count_event(RareEvent::ReplacedWhileExecuting);
@@ -52,6 +59,7 @@ impl History {
             return Err(format!("job {job} was replaced and never accepted"));
         };
         if let Some(last) = revisions.last_mut() {
+            revision.keeps_first_time = matches!((&last.spec.schedule, &revision.spec.schedule), (Schedule::Repeat(old), Schedule::Repeat(new)) if old.first == new.first);
             last.until = last.until.or(Some(settled_until));
             if revision.number != last.number + 1 {
                 return Err(format!("revision {} of job {job} follows {}", revision.number, last.number));

@@ -56,6 +56,10 @@ pub(super) struct Revision {
     pub(super) spec: Arc<JobSpec>,
     /// The cluster time at which the revision was submitted.
     pub(super) from: Timestamp,
+    /// The feature level at that time.
+    pub(super) level: u32,
+    /// Whether the previous revision was a repeat job with the same first time.
+    pub(super) keeps_first_time: bool,
     /// When a cancel or a newer revision ended it. Occurrences that were due before then must have final
     /// states.
     pub(super) until: Option<Timestamp>,
@@ -112,6 +116,8 @@ pub(super) struct History {
     outputs: BTreeMap<ExecutionId, outputs::Output>,
     /// The execution that emitted each item, by the item's payload.
     producers: BTreeMap<Bytes, ExecutionId>,
+    /// The feature level, or 0 below `COMPOSITION`.
+    level: u32,
     /// The entry that raised the feature level to one at which returned steps pass on their items.
     composition_since: Option<u64>,
     /// The workflows in which a retry was asked to repeat steps.
@@ -260,6 +266,7 @@ impl History {
                 Ok(())
             }
             (Command::RaiseLevel(raise), _) if raise.to >= COMPOSITION => {
+                self.level = self.level.max(raise.to);
                 self.composition_since.get_or_insert(self.index);
                 Ok(())
             }

@@ -133,7 +133,7 @@ fn execute(
         (Step::Restart(id), Some(old)) => {
             record(change, command, (id, old.as_ref()), spec)?;
             update::revise(change, id, old, spec)?;
-            restart_schedule(change, id)?;
+            restart_schedule(change, id, &old.spec)?;
             (ApplyOutcome::Updated, id)
         }
         (Step::Create, _) | (_, None) => (ApplyOutcome::Created, create(change)?),
@@ -198,7 +198,7 @@ fn reason(command: &ApplyJobs) -> String {
 }
 
 /// Starts the schedule of a pruned job again. It reuses the periodic row that counts the job's remaining runs.
-fn restart_schedule(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
+fn restart_schedule(change: &mut Change<'_>, id: JobId, previous: &JobSpec) -> Result<(), BaseError> {
     let (Some(job), Some(row)) = (change.job(id)?, change.periodic(id)?) else { return Ok(()) };
     let (now, revision) = (change.now(), job.revision);
     change.put_job(id, JobRow { schedule_revision: revision, schedule_since: now, ..JobRow::clone(&job) })?;
@@ -210,7 +210,7 @@ fn restart_schedule(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError>
         suspended: row.suspended,
     };
     if job.spec.is_periodic() {
-        return start::start_schedule(change, id, &job.spec, from);
+        return start::start_schedule_after(change, id, (&job.spec, Some(previous)), from);
     }
     let recurrence = Recurrence::Stopped { restart: true };
     change.put_periodic(id, start::new_periodic_row(now, &job.spec, recurrence, from))

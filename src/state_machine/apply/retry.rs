@@ -11,7 +11,7 @@ use crate::Resolution;
 use crate::apply::common::{idempotency, job_lookup};
 use crate::lifecycle::active::is_active;
 use crate::lifecycle::checkpoints::inheritance;
-use crate::lifecycle::{manual_retry, manual_run, workflow};
+use crate::lifecycle::{applied_work, backfill, manual_retry, manual_run, workflow};
 use crate::schema::command::{Retry, RetryTarget};
 use crate::schema::extension::ActiveRunExtension;
 use crate::schema::level::{CHECKPOINTS, EXTENSIONS};
@@ -54,6 +54,9 @@ fn retry_unless_resolved(change: &mut Change<'_>, run: RunId, request: Request<'
     match change.rows_before().resolution(run)? {
         Some(Resolution::Retried) => Ok(Err(Rejection::AlreadyRetried(run))),
         Some(Resolution::Dismissed) => Ok(Err(Rejection::AlreadyDismissed(run))),
+        None if applied_work::has_succeeded_since(change, run, &job)? => {
+            Ok(Err(Rejection::AlreadyRetried(run)))
+        }
         None => retry_run(change, run, request),
     }
 }
@@ -65,6 +68,9 @@ fn retry_run(change: &mut Change<'_>, run: RunId, (retry, steps): Request<'_>) -
     let (Some(original), Some(job)) = (change.history_row(run)?, change.job(run.job)?) else {
         return Ok(Err(Rejection::UnknownRun(run)));
     };
+    if let Some(problem) = backfill::retry_conflict(change, (run, &original), &job)? {
+        return Ok(Err(Rejection::Workflow(problem)));
+    }
     let continues = steps.filter(|steps| continues_checkpoints(change, &original, &job.spec, steps));
     let plan = continues.map(|steps| inheritance::plan(change, (run, &original), &steps.rerun));
     let inherited = match plan.transpose()?.transpose() {

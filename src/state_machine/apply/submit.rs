@@ -301,7 +301,7 @@ pub(super) fn replace(
         let recurrence = Recurrence::Stopped { restart: true };
         change.put_periodic(job, start::new_periodic_row(change.now(), spec, recurrence, from))?;
     } else {
-        start::start_schedule(change, job, spec, from)?;
+        start::start_schedule_after(change, job, (spec, Some(&old.spec)), from)?;
     }
     let continues = occurrences::continues_plan(change, &old.spec, spec);
     let is_shifted = continues && spec.extension.shift != 0;

@@ -19,7 +19,9 @@ use raftsman_domain::{
 use crate::apply::common::{idempotency, job_lookup};
 use crate::lifecycle::active::{self, is_active};
 use crate::lifecycle::workflow::correction;
-use crate::lifecycle::{end, fixed_delay, gates, occurrences, revision, revision_history, start, suspension};
+use crate::lifecycle::{
+    end, first_time, fixed_delay, gates, occurrences, revision, revision_history, start, suspension,
+};
 use crate::schema::command::Update;
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;
@@ -295,11 +297,12 @@ fn revised_periodic_row(
     }
     row.extension = start::periodic_extension(change, id, new);
     let starts = (old.extension.start, new.extension.start);
+    let anchored = first_time::next_occurrence(change, new, Some(old));
     match (&new.schedule, &old.schedule) {
         _ if has_same_grid(old, new) => {}
         _ if occurrences::continues_plan(change, old, new) => row.continue_from(old_row, (old, new), now),
         (Schedule::Repeat(new), Schedule::Repeat(old)) => {
-            row.recurrence = revised_interval(old_row, (old, new), starts, now)
+            row.recurrence = revised_interval(old_row, (old, new), starts, (anchored, now))
         }
         _ => {
             row.recurrence = Recurrence::Planned { ahead: VecDeque::new(), ended: false, stalled: false };
@@ -311,7 +314,7 @@ fn revised_periodic_row(
 }
 
 /// Returns the recurrence of a repeat job after an update. A new interval counts from the last occurrence,
-/// and a new first time counts from that time. The next occurrence is never in the past. The new count
+/// and a new first time counts from that time. Only `anchored` can put the next one in the past. The new count
 /// includes the occurrences that are already settled, unless the old schedule was endless and therefore did
 /// not count them. Without a first time, a new start anchors the grid. After a fixed delay, the new interval counts from
 /// the end of the last run.
@@ -319,7 +322,7 @@ fn revised_interval(
     row: &PeriodicRow,
     (old, new): (&RepeatSchedule, &RepeatSchedule),
     (old_start, start): (Option<Timestamp>, Option<Timestamp>),
-    now: Timestamp,
+    (anchored, now): (Option<Timestamp>, Timestamp),
 ) -> Recurrence {
     let (next, left) = match row.recurrence {
         Recurrence::Grid { next, remaining, .. } => (next, remaining),
@@ -338,7 +341,15 @@ fn revised_interval(
         first if first != old.first || was_held_back => first.unwrap_or(now),
         _ => counted_from.map_or(next, |from| from + new.interval),
     };
-    let next = if next.max(now) > row.settled { next.max(now) } else { row.settled + new.interval };
+    let next = match anchored {
+        Some(anchored) if new.first != old.first || was_held_back => {
+            new.advance_to(anchored, row.settled + Millis::new(1))
+        }
+        // A stored job keeps its own times, which an earlier update or release may have moved.
+        Some(_) if next < now && new.interval == old.interval => new.advance_to(next, now),
+        _ if next.max(now) > row.settled => next.max(now),
+        _ => row.settled + new.interval,
+    };
     let next = start.map_or(next, |start| new.advance_to(next, start));
     let remaining = match (new.count, old.count, left) {
         (Some(new), Some(old), Some(left)) => Some(new.saturating_sub(old.saturating_sub(left))),

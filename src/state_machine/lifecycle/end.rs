@@ -5,7 +5,10 @@ use bytes::Bytes;
 use raftsman_domain::{Action, JobId, RunId};
 
 use super::checkpoints::{inheritance, waits};
-use super::{dead_queue, feedback, gates, history_size, job_alarms, manual_retry, revision, start, workflow};
+use super::{
+    applied_work, dead_queue, feedback, gates, history_size, job_alarms, manual_retry, revision, start,
+    workflow,
+};
 use crate::lifecycle::workflow::failed_children;
 use crate::schema::effect::Effect;
 use crate::schema::extension::{ActiveRunExtension, HistoryExtension};
@@ -56,6 +59,11 @@ pub(crate) fn end_run(
     let gate = gates::on_run_ended(change, (run, &live), final_state)?;
     let steps_started =
         live.parent_state().filter(|_| change.feature_level() >= HEALTH).map(|state| state.since);
+    let newest = change.job(run.job)?;
+    let pending = match newest.as_deref() {
+        Some(job) if applied_work::is_pending(change, (run.job, job), &live, final_state)? => Some(job),
+        Some(_) | None => None,
+    };
     let history = HistoryRow {
         revision: live.revision,
         schedule_revision: live.schedule_revision,
@@ -81,7 +89,6 @@ pub(crate) fn end_run(
         feedback::write(change, client_group, run, &history)?;
     }
     workflow::ending::on_run_ended(change, run, &live.extension, &history)?;
-    let newest = change.job(run.job)?;
     // The alarm of the root names the step that failed.
     if let Some(job) = newest.as_ref().filter(|_| change.feature_level() >= JOB_SETS && !is_child) {
         job_alarms::on_run_ended(change, run, &job.spec, &history, live.stop)?;
@@ -122,6 +129,10 @@ pub(crate) fn end_run(
     }
     if live.periodic {
         periodic_run_ended(change, run.job)
+    } else if let Some(job) = pending {
+        // The new run is not a second occurrence of the old schedule.
+        let job = JobRow { schedule_revision: job.revision, ..job.clone() };
+        start_pending_revision(change, run.job, &job, job.next_number)
     } else {
         end_job(change, run.job, newest.as_deref())
     }

@@ -7,7 +7,7 @@ use raftsman_domain::extension::Sparse;
 use raftsman_domain::{CronSchedule, JobId, JobSpec, JobType, Millis, RunId, Schedule, Timestamp};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::lifecycle::{end, gates, suspension};
+use crate::lifecycle::{end, first_time, gates, suspension};
 use crate::schema::effect::Effect;
 use crate::schema::extension::{ActiveRunExtension, PeriodicExtension};
 use crate::schema::row::{ActiveRun, ActiveState, JobRow, PeriodicRow, Recurrence};
@@ -54,7 +54,18 @@ pub(crate) fn start_schedule(
     spec: &JobSpec,
     from: StartingPoint,
 ) -> Result<(), BaseError> {
+    start_schedule_after(change, id, (spec, None), from)
+}
+
+/// Like [`start_schedule`], for a job that may have had the revision `previous`.
+pub(crate) fn start_schedule_after(
+    change: &mut Change<'_>,
+    id: JobId,
+    (spec, previous): (&JobSpec, Option<&JobSpec>),
+    from: StartingPoint,
+) -> Result<(), BaseError> {
     let now = change.now();
+    let anchored = first_time::next_occurrence(change, spec, previous);
     let recurrence = match &spec.schedule {
         Schedule::RealTime | Schedule::TriggerTime(_) => {
             let due = spec.one_shot_due(now).unwrap_or(now);
@@ -67,11 +78,12 @@ pub(crate) fn start_schedule(
             Recurrence::Planned { ahead: VecDeque::new(), ended: false, stalled: false }
         }
         Schedule::Repeat(repeat) => {
-            let next = repeat.first_time(spec.extension.start, now);
+            let next = anchored.unwrap_or_else(|| repeat.first_time(spec.extension.start, now));
             Recurrence::Grid { next, interval: repeat.interval, remaining: repeat.count }
         }
     };
     let row = PeriodicRow {
+        settled: anchored.map_or(now, |next| next.min(now)),
         extension: periodic_extension(change, id, spec),
         ..new_periodic_row(now, spec, recurrence, from)
     };

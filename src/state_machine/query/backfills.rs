@@ -182,7 +182,7 @@ impl Rows<'_> {
     }
 
     /// Reads the times in `range` that one backfill covers. Returns the work that it took.
-    fn read_coverage(
+    pub(crate) fn read_coverage(
         &self,
         (backfill, job): (JobId, &JobRow),
         range: &Range<Timestamp>,

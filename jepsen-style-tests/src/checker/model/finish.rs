@@ -193,7 +193,7 @@ impl Model {
         }
         if std::mem::take(&mut job.restart) {
             job.periodic = false;
-            self.start_schedule(id).expect("the one-shot job was validated when it was submitted");
+            self.start_schedule(id, None).expect("the one-shot job was validated when it was submitted");
         } else if job.recurrence.is_over() {
             (job.is_active, job.periodic, job.suspended, job.skipping) = (false, false, false, None);
             self.periodic.remove(&id);

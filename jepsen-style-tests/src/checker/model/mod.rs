@@ -52,6 +52,8 @@ pub(crate) struct Model {
     is_level_8: bool,
     /// The feature level is 13 or higher: a superseded run that is returned before it started is skipped.
     is_level_13: bool,
+    /// The feature level is 17 or higher: a first time in the past fixes the times of a repeat job.
+    is_level_17: bool,
     ids: IdAllocator,
 }
 
@@ -341,6 +343,7 @@ impl Model {
                 self.is_level_7 |= level >= 7;
                 self.is_level_8 |= level >= 8;
                 self.is_level_13 |= level >= 13;
+                self.is_level_17 |= level >= 17;
                 recorded.cloned().unwrap_or(Reply::Switched(true))
             }
             // No job of these workloads has a gate or a calendar. `jst workflows` checks them.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use super::super::calendar::first_occurrence;
 use super::recurrence::{LIVE_MAX, Recurrence};
 use super::{Job, Model, QUEUED, Run, SettledRange, SkipReason, State, Stop, Tracker, Unsupported};
 use crate::checker::command::{JobType, OnConflict, Spec};
@@ -55,7 +56,7 @@ impl Model {
             settled: Vec::new(),
         };
         self.jobs.insert(id, job);
-        self.start_schedule(id)?;
+        self.start_schedule(id, None)?;
         Ok(SubmitResult::Accepted(id))
     }
 
@@ -66,7 +67,7 @@ impl Model {
     }
 
     /// Creates the run of a one-shot job, or the recurrence of a recurring job.
-    pub(super) fn start_schedule(&mut self, id: Id) -> Result<(), Unsupported> {
+    pub(super) fn start_schedule(&mut self, id: Id, previous: Option<&Spec>) -> Result<(), Unsupported> {
         let now = self.now;
         let job = self.jobs.get_mut(&id).expect("the job exists");
         match job.spec.job_type {
@@ -84,8 +85,7 @@ impl Model {
             }
             JobType::Repeat => {
                 let every = job.spec.interval_ms.ok_or("a repeat job without an interval")?.0;
-                // A first time in the past means now, as it does for a trigger time.
-                let next = job.spec.first.map_or(now, |first| first.0.max(now));
+                let next = first_occurrence(&job.spec, previous, now, self.is_level_17);
                 job.recurrence = Recurrence::Interval { next, every, left: job.spec.repeats() };
                 job.periodic = true;
                 self.periodic.insert(id);
@@ -148,7 +148,7 @@ impl Model {
     fn replace(&mut self, id: Id, spec: &Spec) -> Result<SubmitResult, Unsupported> {
         let job = self.jobs.get_mut(&id).expect("the job that holds the key exists");
         job.revision += 1;
-        job.spec = Rc::new(spec.clone());
+        let previous = std::mem::replace(&mut job.spec, Rc::new(spec.clone()));
         job.recurrence = Recurrence::None;
         job.restart = false;
         job.cancelled = false;
@@ -173,7 +173,7 @@ impl Model {
         if job.live > 0 && !spec.is_periodic() {
             (job.restart, job.periodic) = (true, true);
         } else {
-            self.start_schedule(id)?;
+            self.start_schedule(id, Some(&previous))?;
         }
         Ok(SubmitResult::Replaced { job: id, revision })
     }

@@ -5,7 +5,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use raftsman_domain::workflow::limits::{BACKFILL_TIMES_MAX, PARALLEL_MAX};
-use raftsman_domain::{Children, FanOut, FieldError, JobId, JobType, Millis, Timestamp, WorkCalendar};
+use raftsman_domain::{
+    Children, FanOut, FieldError, JobId, JobType, Millis, RepeatSchedule, Schedule, Timestamp, WorkCalendar,
+};
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::{Reason, RpcError, pb, read_timestamp};
 use raftsman_state_machine::query::backfills::{self, CoveredTimes, backfill_job};
@@ -38,9 +40,10 @@ impl Source {
         let periodic = rows.periodic_row(id)?;
         let calendar =
             job.spec.extension.calendar.as_ref().map(|name| rows.calendar(name)).transpose()?.flatten();
-        // The time of the submit determines the grid of a job that was never changed.
+        // The time of the submit determines the grid of a job that was never changed, unless its first time had passed.
+        let started_late = matches!(job.spec.schedule, Schedule::Repeat(RepeatSchedule { first: Some(first), .. }) if first < job.created);
         let position = match periodic.as_ref().map(|row| &row.recurrence) {
-            _ if job.revision == 1 || job.spec.job_type() != JobType::Repeat => None,
+            _ if job.revision == 1 && !started_late || job.spec.job_type() != JobType::Repeat => None,
             Some(Recurrence::Grid { next, remaining, .. }) => Some((*next, remaining.unwrap_or(0))),
             Some(_) | None => rows.last_scheduled_time(id)?.map(|last| (last, 1)),
         };

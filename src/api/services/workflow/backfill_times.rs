@@ -76,7 +76,13 @@ fn repeat_bounds(
     let end = after(anchor, remaining);
     // A job with a count has no times before its first one, which precedes the update that set the count.
     let has_counted_from_first = end == after(first, count);
-    (anchor, if has_counted_from_first { first } else { earliest.max(origin.created) }..end)
+    // An occurrence just before the job's creation has run if the first time had only just passed.
+    let created = if repeat.first.is_some() {
+        origin.created.min(end - Millis::new(count.saturating_mul(repeat.interval.get())))
+    } else {
+        origin.created
+    };
+    (anchor, if has_counted_from_first { first } else { earliest.max(created) }..end)
 }
 
 /// Returns the times in `range` that are a whole number of intervals before or after `anchor`.

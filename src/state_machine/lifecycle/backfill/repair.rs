@@ -113,7 +113,10 @@ fn dismiss_earlier_backfills(
 }
 
 /// Returns the periodic job whose dead runs the backfill may dismiss.
-fn source_of(change: &Change<'_>, backfill: JobId) -> Result<Option<(JobId, Arc<JobRow>)>, BaseError> {
+pub(super) fn source_of(
+    change: &Change<'_>,
+    backfill: JobId,
+) -> Result<Option<(JobId, Arc<JobRow>)>, BaseError> {
     let Some(backfill) = change.job(backfill)? else { return Ok(None) };
     let Some(id) = named_source(&backfill.spec) else { return Ok(None) };
     Ok(change.job(id)?.filter(|job| shares_scope(&backfill.spec, &job.spec)).map(|job| (id, job)))

@@ -2,6 +2,7 @@
 
 mod access;
 mod applying;
+mod during_a_run;
 mod overrides;
 mod pruning;
 mod revisions;

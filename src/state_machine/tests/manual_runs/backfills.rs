@@ -8,7 +8,7 @@ use super::every_minute;
 use crate::fixture::Fixture;
 use crate::query::backfills::{backfill_job, description};
 use crate::schema::command::{RequestKey, Retry, RetryTarget};
-use crate::schema::level::{COMPOSITION, HISTORY_BYTES, NEWEST};
+use crate::schema::level::{CHECKPOINTS, COMPOSITION, HISTORY_BYTES, NEWEST};
 use crate::schema::reply::Rejection;
 use crate::schema::workflow::StepChoices;
 use crate::{Command, Reply};
@@ -126,4 +126,35 @@ fn active_runs_and_backfills_cover_their_times_even_after_a_move() {
     it.wait(60);
     it.update(job, JobPatch { node_group: Some("other".parse().unwrap()), ..JobPatch::default() });
     assert_eq!(covered(&it), (vec![times[1]], vec![times[2], it.now]));
+}
+
+#[test]
+fn retries_and_backfills_in_any_order_run_a_time_once() {
+    let successes = |level, order: usize| {
+        let (mut it, job, times) = with_dead_runs(level);
+        let (run, first) = (RunId { job, number: 0 }, backfill(&mut it, job, &times[..2]));
+        (0..2).for_each(|_| execute(&mut it, Action::ExecuteException));
+        let mut ledger = Vec::new();
+        let mut finish = |it: &mut Fixture| {
+            while let pushes @ [_, ..] = &it.dispatch()[..] {
+                ledger.extend(pushes.iter().map(|push| push.planned));
+                pushes.iter().for_each(|push| it.complete(push, Action::ExecuteSuccess));
+            }
+        };
+        it.wait(1);
+        match order / 2 {
+            0 => drop(bulk_retry(&mut it, run)),
+            1 => drop(bulk_retry(&mut it, first)),
+            _ => _ = backfill(&mut it, job, &times[..1]),
+        }
+        if order % 2 == 1 {
+            finish(&mut it);
+        }
+        bulk_retry(&mut it, run);
+        bulk_retry(&mut it, first);
+        finish(&mut it);
+        ledger.iter().filter(|time| **time == times[0]).count()
+    };
+    assert_eq!([0, 1, 2, 3, 4, 5].map(|order| successes(NEWEST, order)), [1; 6]);
+    assert_eq!([0, 1, 2, 3, 4, 5].map(|order| successes(CHECKPOINTS, order)), [2, 2, 2, 1, 3, 2]);
 }

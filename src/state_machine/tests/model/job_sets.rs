@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use raftsman_domain::{JobId, JobSet, JobSpec, NodeGroup, OnConflict, Schedule, TaskId};
+use raftsman_domain::{JobId, JobSet, JobSpec, NodeGroup, OnConflict, RunId, Schedule, TaskId};
 
 use super::{Job, Model, Recurrence, Run, Upcoming};
 use crate::schema::command::{JobOperation, JobRef, TriggerWith};
 use crate::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, PruneJobs};
-use crate::schema::level::COMPOSITION;
+use crate::schema::level::{COMPOSITION, Rule};
 use crate::schema::reply::{OperationReply, Rejection, Reply, SubmitReply};
 use crate::schema::row::StopReason;
 use crate::schema::schedule_set::{ChangeScheduleSet, Declarer, MembershipChange, ScheduleRef};
@@ -177,7 +177,7 @@ impl Model {
             job.schedule_revision = job.revision;
             job.recurrence = Some(Recurrence::new(self.now, Upcoming::Stopped { restart: true }));
             if spec.is_periodic() {
-                self.start(id);
+                self.start_after(id, Some(&old));
             }
         } else if next.job_type() != old.job_type() {
             self.keys.remove(&key_of(&old));
@@ -219,6 +219,19 @@ impl Model {
         }
         let JobSpec { node_group, task_id, kind, payload, params, schedule, .. } = spec;
         JobSpec { payload, params, schedule, ..JobSpec::new(node_group, task_id, kind) }
+    }
+
+    /// Whether the job's file declares other work than its only run has executed.
+    pub(super) fn has_missed_applied_work(&self, id: RunId) -> bool {
+        let Some((job, run)) = self.jobs.get(&id.job).zip(self.run(id)) else { return false };
+        let executed = JobSpec { node_group: job.spec.node_group.clone(), ..self.essence(&run.spec) };
+        let member = self.members.get(&key_of(&job.spec)).filter(|it| it.set.is_some() && it.job == id.job);
+        let declared = member.and_then(|it| it.definition.as_ref());
+        Rule::AppliedWorkFollowsActiveRun.applies_at(self.level)
+            && job.recurrence.is_none()
+            && !run.manual
+            && run.stop != Some(StopReason::Cancel)
+            && declared.is_some_and(|work| *work == self.essence(&job.spec) && *work != executed)
     }
 
     /// Returns the definition as the next revision of the job.

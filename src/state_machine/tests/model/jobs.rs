@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use raftsman_domain::{JobId, JobSpec, OnConflict, RunId, Schedule, Timestamp};
+use raftsman_domain::{JobId, JobSpec, Millis, OnConflict, RunId, Schedule, Timestamp};
 
 use super::{Job, Model, Recurrence, Run, State, Upcoming};
 use crate::schema::command::JobRef;
-use crate::schema::level::{COMPOSITION, SCHEDULE_SETS};
+use crate::schema::level::{COMPOSITION, Rule, SCHEDULE_SETS};
 use crate::schema::reply::{CancelReply, SubmitReply};
 use crate::schema::row::{FinalState, SkipReason, StopReason};
 
@@ -98,7 +98,8 @@ impl Model {
         }
         ended.into_iter().for_each(|run| self.create_feedback(run));
         let job = self.jobs.get_mut(&id).expect("the holder of a task key exists");
-        (job.spec, job.revision) = (Arc::clone(spec), job.revision + 1);
+        let previous = std::mem::replace(&mut job.spec, Arc::clone(spec));
+        job.revision += 1;
         job.schedule_revision = job.revision;
         let revision = job.revision;
         let one_shot = matches!(spec.schedule, Schedule::RealTime | Schedule::TriggerTime(_));
@@ -106,7 +107,7 @@ impl Model {
             job.recurrence = Some(Recurrence::new(now, Upcoming::Stopped { restart: true }));
             self.coverage("replaced while executing");
         } else {
-            self.start(id);
+            self.start_after(id, Some(&previous));
         }
         if self.is_extended() {
             // The line in the job log consumes an id.
@@ -117,7 +118,24 @@ impl Model {
 
     /// Starts the schedule of the newest revision.
     pub(super) fn start(&mut self, id: JobId) {
-        let now = self.now;
+        self.start_after(id, None);
+    }
+
+    /// Returns the next occurrence of a repeat job whose first time has passed.
+    pub(super) fn anchored(&self, spec: &JobSpec, previous: Option<&JobSpec>) -> Option<Timestamp> {
+        let Schedule::Repeat(new) = &spec.schedule else { return None };
+        let first = new
+            .first
+            .filter(|first| *first < self.now && Rule::PastFirstTimeAnchorsSchedule.applies_at(self.level))?;
+        let late = self.now.since(first).get();
+        let last = self.now - Millis::new(late % new.interval.get());
+        let is_known = previous
+            .is_some_and(|old| matches!(&old.schedule, Schedule::Repeat(old) if old.first == new.first));
+        Some(if is_known || late > 60_000 { last + new.interval } else { last })
+    }
+
+    pub(super) fn start_after(&mut self, id: JobId, previous: Option<&JobSpec>) {
+        let (now, anchored) = (self.now, self.anchored(&self.jobs[&id].spec, previous));
         let job = self.jobs.get_mut(&id).expect("the job exists");
         let next = match &job.spec.schedule {
             Schedule::RealTime => return self.create_run(id, now, false),
@@ -127,11 +145,11 @@ impl Model {
             }
             Schedule::Cron(_) => Upcoming::Planned { ahead: Vec::new(), ended: false },
             Schedule::Repeat(it) => {
-                let next = it.first.unwrap_or(now).max(now);
+                let next = anchored.unwrap_or(it.first.unwrap_or(now).max(now));
                 Upcoming::Interval { next, interval: it.interval, remaining: it.count }
             }
         };
-        job.recurrence = Some(Recurrence::new(now, next));
+        job.recurrence = Some(Recurrence::new(anchored.unwrap_or(now).min(now), next));
     }
 
     /// Creates a run of the newest revision.
@@ -192,6 +210,11 @@ impl Model {
             (live.state, live.retry.is_protected) = (State::Ended(final_state, now), is_protected);
         }
         self.create_feedback(run);
+        if final_state != FinalState::Cancelled && self.has_missed_applied_work(run) {
+            let job = self.jobs.get_mut(&run.job).expect("the job of a run exists");
+            job.schedule_revision = job.revision;
+            self.start(run.job);
+        }
         self.end_job_if_done(run.job);
     }
 

@@ -4,7 +4,7 @@ use raftsman_domain::{JobId, JobSpec, RunId, Schedule, Timestamp};
 
 use super::{Model, Recurrence, State, Upcoming};
 use crate::schema::command::RunRef;
-use crate::schema::level::{CHECKPOINTS, EXTENSIONS};
+use crate::schema::level::{CHECKPOINTS, EXTENSIONS, Rule};
 use crate::schema::reply::{OperationReply, Rejection, Reply};
 use crate::schema::row::FinalState;
 
@@ -54,7 +54,18 @@ impl Model {
     }
 
     pub(super) fn retry_unresolved(&mut self, id: RunId) -> Reply {
-        let Some(rejection) = self.resolved(id) else { return self.retry(id) };
+        let is_outdone = self.run(id).is_some_and(|run| !run.is_active()) && {
+            let job = &self.jobs[&id.job];
+            let last = job.runs.get(&(job.next_number - 1)).filter(|run| run.revision == job.revision);
+            Rule::AppliedWorkFollowsActiveRun.applies_at(self.level)
+                && !job.spec.is_periodic()
+                && id.number + 1 < job.next_number
+                && last.is_some_and(|run| matches!(run.state, State::Ended(FinalState::Succeeded, _)))
+        };
+        let Some(rejection) = self.resolved(id).or(is_outdone.then_some(Rejection::AlreadyRetried(id)))
+        else {
+            return self.retry(id);
+        };
         self.coverage("resolved run skipped");
         Reply::Rejected(rejection)
     }

@@ -81,6 +81,7 @@ impl Model {
     }
 
     pub(super) fn revise(&mut self, id: JobId, new: Arc<JobSpec>) {
+        let anchored = self.anchored(&new, Some(&self.jobs[&id].spec));
         let now = self.now;
         let job = self.jobs.get_mut(&id).expect("the job is active");
         let old = std::mem::replace(&mut job.spec, Arc::clone(&new));
@@ -128,7 +129,7 @@ impl Model {
             if rescheduled && !matches!(recurrence.next, Upcoming::Stopped { .. }) {
                 let is_interval = matches!(recurrence.next, Upcoming::Interval { .. });
                 let settled = if is_interval { recurrence.settled } else { now };
-                *recurrence = Recurrence::new(settled, recurrence.rescheduled(&old, &new, now));
+                *recurrence = Recurrence::new(settled, recurrence.rescheduled(&old, &new, anchored, now));
                 reached.push("rescheduled");
             }
         }
@@ -177,14 +178,25 @@ impl Job {
 impl Recurrence {
     /// Returns the upcoming occurrences under a new schedule of the same type. All due occurrences must be
     /// settled.
-    fn rescheduled(&self, old: &JobSpec, new: &JobSpec, now: Timestamp) -> Upcoming {
+    fn rescheduled(
+        &self,
+        old: &JobSpec,
+        new: &JobSpec,
+        anchored: Option<Timestamp>,
+        now: Timestamp,
+    ) -> Upcoming {
         let (Schedule::Repeat(old), Schedule::Repeat(new)) = (&old.schedule, &new.schedule) else {
             return Upcoming::Planned { ahead: Vec::new(), ended: false };
         };
         let Upcoming::Interval { next, remaining, .. } = self.next else {
             unreachable!("a repeat job has an interval recurrence")
         };
-        let next = self.next_interval_occurrence(next, old, new, now);
+        let next = match anchored {
+            Some(at) if new.first != old.first && at <= self.settled => at + new.interval,
+            Some(at) if new.first != old.first => at,
+            Some(_) if new.interval == old.interval && next < now => new.advance_to(next, now),
+            _ => self.next_interval_occurrence(next, old, new, now),
+        };
         let done = old.count.zip(remaining).map_or(0, |(count, remaining)| count.saturating_sub(remaining));
         Upcoming::Interval {
             next,

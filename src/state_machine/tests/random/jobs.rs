@@ -35,7 +35,7 @@ impl Simulation {
             _ => Schedule::Repeat(RepeatSchedule {
                 interval: Millis::new(300 + rng.below(3000)),
                 count: rng.one_in(2).then(|| 1 + rng.below(6)),
-                first: rng.one_in(3).then(|| at + Millis::new(rng.below(9000))),
+                first: rng.one_in(3).then(|| at + Millis::new(rng.below(12_000)) - Millis::new(3000)),
             }),
         };
         spec.priority = rng.choose(&[1, 100, 100, 200]);

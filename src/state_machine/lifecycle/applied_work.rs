@@ -1,0 +1,48 @@
+//! Finds work that was applied to a one-shot job too late for its run.
+//!
+//! The decision waits until the run ends. Until then, another attempt can still adopt the new work, and a later apply can
+//! withdraw it.
+
+use raftsman_domain::{JobId, RunId};
+
+use crate::query::job_set::work_hash;
+use crate::schema::level::Rule;
+use crate::schema::row::{ActiveRun, FinalState, JobRow, StopReason};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
+
+/// Whether the job's set declares other work than the ending run has done. The run must still hold its revisions.
+#[inline]
+pub(super) fn is_pending(
+    change: &Change<'_>,
+    (id, job): (JobId, &JobRow),
+    live: &ActiveRun,
+    final_state: FinalState,
+) -> Result<bool, BaseError> {
+    let used = live.extension.input_revision.unwrap_or(live.revision);
+    if used == job.revision
+        || live.periodic
+        || live.manual
+        || final_state == FinalState::Cancelled
+        || live.stop == Some(StopReason::Cancel)
+        || !Rule::AppliedWorkFollowsActiveRun.applies_at(change.feature_level())
+    {
+        return Ok(false);
+    }
+    let member = change.set_member(&job.spec.node_group, &job.spec.task_id)?;
+    let declared = member.filter(|row| row.set.is_some() && row.job == id).and_then(|row| row.extension.work);
+    let newest = work_hash(&job.spec);
+    Ok(declared == Some(newest) && work_hash(&*change.spec_of(id, used)?) != newest)
+}
+
+/// Whether a one-shot job has succeeded since this run. A retry uses the newest revision, so it would repeat that success.
+pub(crate) fn has_succeeded_since(change: &Change<'_>, run: RunId, job: &JobRow) -> Result<bool, BaseError> {
+    let last = RunId { number: job.next_number.saturating_sub(1), ..run };
+    Ok(Rule::AppliedWorkFollowsActiveRun.applies_at(change.feature_level())
+        && !job.spec.is_periodic()
+        && last > run
+        && change.history_row(run)?.is_some()
+        && change
+            .history_row(last)?
+            .is_some_and(|row| row.final_state == FinalState::Succeeded && row.revision == job.revision))
+}

@@ -1,0 +1,116 @@
+//! Keeps a retry from running a scheduled time that another run or backfill has taken over.
+
+use std::ops::Range;
+
+use raftsman_domain::{JobId, JobSpec, Millis, RunId, Timestamp};
+
+use super::repair::source_of;
+use crate::query::backfills::{CoveredTimes, named_source, shares_scope};
+use crate::schema::key::Key;
+use crate::schema::level::Rule;
+use crate::schema::row::{FinalState, HistoryRow, JobRow, Row};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
+
+/// The backfills of a job that one retry examines.
+const BACKFILLS_MAX: usize = 1024;
+/// The newest finished runs of a job that the retry of its backfill examines.
+const RUNS_MAX: usize = 4096;
+/// No further backfill is examined once this many rows have been read.
+const ROWS_MAX: usize = 100_000;
+
+/// Returns the reason why the unsuccessful run of a periodic job or of a backfill must not be retried.
+pub(crate) fn retry_conflict(
+    change: &Change<'_>,
+    (run, original): (RunId, &HistoryRow),
+    job: &JobRow,
+) -> Result<Option<String>, BaseError> {
+    // A run with its own input stands for other work than a backfill does.
+    if !Rule::RetriesYieldToBackfills.applies_at(change.feature_level())
+        || original.final_state == FinalState::Succeeded
+        || original.extension.overrides.is_some()
+    {
+        return Ok(None);
+    }
+    if !job.spec.is_periodic() {
+        return backfill_conflict(change, (run.job, job), original);
+    }
+    let time = original.planned();
+    let found =
+        covered_by_backfills(change, (run.job, &job.spec), &(time..time + Millis::new(1)), Timestamp::MAX)?;
+    Ok(found.first().map(|(_, backfill)| {
+        format!(
+            "backfill {backfill} already covers the scheduled time {time}, so a retry would run it twice; let the backfill \
+             finish, or stop it with `raftsman job cancel {backfill}` and then retry run {run}"
+        )
+    }))
+}
+
+fn backfill_conflict(
+    change: &Change<'_>,
+    (id, backfill): (JobId, &JobRow),
+    original: &HistoryRow,
+) -> Result<Option<String>, BaseError> {
+    let rows = change.rows_before();
+    let Some(((source, job), steps)) = source_of(change, id)?.zip(original.extension.workflow) else {
+        return Ok(None);
+    };
+    let Some(children) = rows.backfill_children(steps)? else { return Ok(None) };
+    let Some((first, last)) = children.times.first().zip(children.times.last()) else { return Ok(None) };
+    let range = *first..*last + Millis::new(1);
+    // The backfill was asked to repeat what had succeeded before it, so only later work counts.
+    let mut covered = covered_by_backfills(change, (source, &job.spec), &range, backfill.created)?;
+    covered.retain(|(_, other)| *other != id);
+    covered.extend(covered_by_runs(change, source, backfill.created)?.into_iter().map(|time| (time, source)));
+    for (time, other) in covered {
+        if children.times.binary_search(&time).is_ok() && !children.has_completed(rows, time)? {
+            return Ok(Some(format!(
+                "job {other} has taken over the scheduled time {time}, so a retry of backfill {id} would run it twice; run \
+                 the remaining times with `raftsman job backfill {source} --from {} --to {} --missing`",
+                range.start, range.end
+            )));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the times that a backfill is working on or, if it was created after `since`, has completed.
+fn covered_by_backfills(
+    change: &Change<'_>,
+    (id, spec): (JobId, &JobSpec),
+    range: &Range<Timestamp>,
+    since: Timestamp,
+) -> Result<Vec<(Timestamp, JobId)>, BaseError> {
+    let (rows, mut found, mut read) = (change.rows_before(), Vec::new(), 0);
+    for backfill in rows.backfill_candidates((id, spec), BACKFILLS_MAX)? {
+        let Some(job) = change.job(backfill)? else { continue };
+        if named_source(&job.spec) != Some(id) || !shares_scope(&job.spec, spec) {
+            continue;
+        }
+        let mut times = CoveredTimes::default();
+        read += rows.read_coverage((backfill, &job), range, &mut times)?;
+        let succeeded = times.succeeded.into_iter().filter(|_| job.created > since);
+        found.extend(times.in_progress.into_iter().chain(succeeded).map(|time| (time, backfill)));
+        if read > ROWS_MAX {
+            break;
+        }
+    }
+    Ok(found)
+}
+
+/// Returns the times of the job's own runs that are active, or have succeeded after `since`.
+fn covered_by_runs(change: &Change<'_>, job: JobId, since: Timestamp) -> Result<Vec<Timestamp>, BaseError> {
+    let active = change.active_runs(job)?.into_iter().filter(|(_, live)| live.extension.overrides.is_none());
+    let mut times: Vec<Timestamp> = active.map(|(_, live)| live.planned()).collect();
+    let (from, to) = (Key::History(RunId { job, number: 0 }), Key::History(RunId::of_whole(job)));
+    for row in change.rows_before().scan_back(&from, &to).take(RUNS_MAX) {
+        if let (_, Row::History(row)) = row?
+            && row.final_state == FinalState::Succeeded
+            && row.ended > since
+            && row.extension.overrides.is_none()
+        {
+            times.push(row.planned());
+        }
+    }
+    Ok(times)
+}

@@ -1,0 +1,67 @@
+//! Work that is applied while a one-shot job executes runs exactly once.
+
+use raftsman_domain::{Action, JobSpec};
+
+use super::{real_time, with_priority};
+use crate::fixture::Fixture;
+use crate::schema::command::{RequestKey, Retry, RetryTarget};
+use crate::schema::job_set::ApplyOutcome;
+use crate::schema::level::{CHECKPOINTS, NEWEST};
+use crate::schema::reply::Rejection;
+use crate::tests::helpers::cancel;
+use crate::{Command, Reply};
+
+fn version(payload: &'static str) -> JobSpec {
+    JobSpec { payload: payload.into(), ..real_time() }
+}
+
+#[test]
+fn the_last_applied_work_runs_once_however_the_execution_ends() {
+    for (level, applied, action, expected) in [
+        (CHECKPOINTS, vec![version("42")], Action::ExecuteSuccess, None),
+        (NEWEST, vec![version("42")], Action::ExecuteSuccess, Some("42")),
+        (NEWEST, vec![version("42")], Action::ExecuteFailed, Some("42")),
+        (NEWEST, vec![version("42")], Action::ExecuteException, Some("42")),
+        (NEWEST, vec![version("42"), version("43")], Action::ExecuteSuccess, Some("43")),
+        (NEWEST, vec![version("42"), version("41")], Action::ExecuteSuccess, None),
+        (NEWEST, vec![with_priority(&version("41"), 7)], Action::ExecuteSuccess, None),
+    ] {
+        let mut it = Fixture::with_tracker_at(level);
+        let job = it.create(&version("41"));
+        let push = it.only_push();
+        applied.iter().for_each(|spec| assert_eq!(it.apply_job(spec).outcome, ApplyOutcome::Updated));
+        assert!(it.dispatch().is_empty());
+        it.end_execution(&push, action);
+        it.wait(1);
+        if let Some(payload) = expected {
+            assert_eq!(it.succeed().spec.payload, payload);
+        }
+        assert!(!it.is_active(job), "{applied:?}, {action:?}");
+        assert_eq!(it.apply_job(applied.last().unwrap()).outcome, ApplyOutcome::Ended);
+    }
+}
+
+#[test]
+fn a_cancel_withdraws_the_applied_work() {
+    let mut it = Fixture::with_tracker();
+    let job = it.create(&version("41"));
+    let push = it.only_push();
+    it.apply_job(&version("42"));
+    it.run(cancel(job));
+    it.end_execution(&push, Action::ExecuteSuccess);
+    assert!(!it.is_active(job));
+}
+
+#[test]
+fn a_bulk_retry_of_the_earlier_run_does_not_repeat_the_applied_work() {
+    let mut it = Fixture::with_tracker();
+    it.create(&version("41"));
+    let (push, mut next) = (it.only_push(), version("42"));
+    next.retry.retries_max = 0;
+    it.apply_job(&next);
+    it.end_execution(&push, Action::ExecuteException);
+    it.succeed();
+    let retry =
+        Retry { request: RequestKey::None, target: RetryTarget::Unresolved(push.run), reason: String::new() };
+    assert_eq!(it.run(Command::Retry(retry)), Reply::Rejected(Rejection::AlreadyRetried(push.run)));
+}
