@@ -7,6 +7,7 @@ import builtins
 import enum
 import functools
 import sys
+from collections import deque
 from dataclasses import dataclass
 from datetime import date, timedelta
 from decimal import Decimal
@@ -334,3 +335,27 @@ def test_an_exception_group_is_retried_if_all_its_exceptions_are_listed() -> Non
     group = vars(builtins)["ExceptionGroup"]
     assert raising(group("", [OSError(), group("", [KeyError()])])).outcome == "EXECUTE_EXCEPTION"
     assert raising(group("", [OSError(), ValueError()])).outcome == "EXECUTE_FAILED"
+
+
+@dataclass
+class Batch:
+    items: deque[int]
+
+
+class Parcel(TypedDict):
+    grams: int
+
+
+def test_unfit_items_are_tolerated_if_the_parameter_is_named_like_a_field() -> None:
+    def count(items: Batch) -> int:
+        return len(items.items)
+
+    assert run(count, {"items": ["a"]}).result() == 1
+
+
+def test_an_unfit_typed_dict_gets_one_warning(caplog: pytest.LogCaptureFixture) -> None:
+    def weigh(parcel: Parcel) -> str:
+        return str(parcel["grams"])
+
+    assert [run(weigh, {"grams": grams}).result() for grams in (19.99, 0.5)] == ["19.99", "0.5"]
+    assert caplog.text.count("does not fit Parcel") == 1

@@ -262,9 +262,11 @@ class Decoder:
                     members[field.name] = self._field(value[field.name], field, path)
                 elif field.is_required:
                     raise ValueError(f"{_join(path, field.name)} is missing")
-            except ValueError:
+            except ValueError as error:
                 if self._rejects_missing_fields:
                     raise
+                text = "a value does not fit %s: %s; set reject_missing_fields to fail such jobs"
+                self._fit.warn((class_of(target), text, name_of(target), str(error)))
                 self._fit.coerced += 1
         self._fit.matched += matched
         self._fit.unmatched += len(value) - matched

@@ -127,7 +127,13 @@ class JobSignature:
             if has_default or (parameter.default is None and job.payload == b"null"):
                 return {parameter.name: parameter.default}
             if self._names_parameters(job):
-                return self._decode_arguments(job, reject_missing_fields)
+                try:
+                    return self._decode_arguments(job, reject_missing_fields)
+                except ValueError as error:
+                    try:
+                        return {parameter.name: _serialization.read(*source, reject_missing_fields=reject_missing_fields)}
+                    except UnreadableValue:
+                        raise error from None
             value = _serialization.read(*source, reject_missing_fields=reject_missing_fields)
         if len(self._named) > 1 and isinstance(value, (str, bytes)) and self._names_parameters(job):
             text = "%s gets its whole payload as %s; to send arguments, use bind or the content type %s"
