@@ -11,7 +11,8 @@ use crate::Resolution;
 use crate::apply::common::{idempotency, job_lookup};
 use crate::lifecycle::active::is_active;
 use crate::lifecycle::checkpoints::inheritance;
-use crate::lifecycle::{applied_work, backfill, manual_retry, manual_run, workflow};
+use crate::lifecycle::revision::applied_work;
+use crate::lifecycle::{backfill, manual_retry, manual_run, workflow};
 use crate::schema::command::{Retry, RetryTarget};
 use crate::schema::extension::ActiveRunExtension;
 use crate::schema::level::{CHECKPOINTS, EXTENSIONS};
@@ -68,7 +69,9 @@ fn retry_run(change: &mut Change<'_>, run: RunId, (retry, steps): Request<'_>) -
     let (Some(original), Some(job)) = (change.history_row(run)?, change.job(run.job)?) else {
         return Ok(Err(Rejection::UnknownRun(run)));
     };
-    if let Some(problem) = backfill::retry_conflict(change, (run, &original), &job)? {
+    if let Some(problem) =
+        backfill::retry_conflict(change, (run, &original), &job, matches!(retry.target, RetryTarget::Run(_)))?
+    {
         return Ok(Err(Rejection::Workflow(problem)));
     }
     let continues = steps.filter(|steps| continues_checkpoints(change, &original, &job.spec, steps));

@@ -18,10 +18,9 @@ use raftsman_domain::{
 
 use crate::apply::common::{idempotency, job_lookup};
 use crate::lifecycle::active::{self, is_active};
+use crate::lifecycle::start::first_time;
 use crate::lifecycle::workflow::correction;
-use crate::lifecycle::{
-    end, first_time, fixed_delay, gates, occurrences, revision, revision_history, start, suspension,
-};
+use crate::lifecycle::{end, fixed_delay, gates, occurrences, revision, revision_history, start, suspension};
 use crate::schema::command::Update;
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;
@@ -341,12 +340,13 @@ fn revised_interval(
         first if first != old.first || was_held_back => first.unwrap_or(now),
         _ => counted_from.map_or(next, |from| from + new.interval),
     };
+    let cannot_continue = new.interval != old.interval && (counted_from.is_none() || next < now);
     let next = match anchored {
-        Some(anchored) if new.first != old.first || was_held_back => {
+        Some(anchored) if new.first != old.first || was_held_back || cannot_continue => {
             new.advance_to(anchored, row.settled + Millis::new(1))
         }
         // A stored job keeps its own times, which an earlier update or release may have moved.
-        Some(_) if next < now && new.interval == old.interval => new.advance_to(next, now),
+        Some(_) if next < now => new.advance_to(next, now),
         _ if next.max(now) > row.settled => next.max(now),
         _ => row.settled + new.interval,
     };

@@ -5,10 +5,8 @@ use bytes::Bytes;
 use raftsman_domain::{Action, JobId, RunId};
 
 use super::checkpoints::{inheritance, waits};
-use super::{
-    applied_work, dead_queue, feedback, gates, history_size, job_alarms, manual_retry, revision, start,
-    workflow,
-};
+use super::revision::applied_work;
+use super::{dead_queue, feedback, gates, history_size, job_alarms, manual_retry, revision, start, workflow};
 use crate::lifecycle::workflow::failed_children;
 use crate::schema::effect::Effect;
 use crate::schema::extension::{ActiveRunExtension, HistoryExtension};

@@ -3,14 +3,12 @@
 
 pub(super) mod active;
 pub(super) mod alarm_queue;
-pub(super) mod applied_work;
 pub(super) mod backfill;
 pub(super) mod checkpoints;
 pub(super) mod dead_queue;
 pub(super) mod due;
 pub(super) mod end;
 pub(super) mod feedback;
-pub(super) mod first_time;
 pub(super) mod fixed_delay;
 pub(super) mod gates;
 mod history_size;

@@ -2,6 +2,8 @@
 //! dispatched. A run that has not been dispatched yet, or that is retried, uses the newest revision. If it has
 //! checkpoints, it keeps the input from which they were computed.
 
+pub(crate) mod applied_work;
+
 use std::sync::Arc;
 
 use raftsman_domain::{JobId, JobSpec, RunId};

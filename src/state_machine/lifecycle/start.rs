@@ -1,5 +1,7 @@
 //! Starts a job's schedule by creating the run of a one-shot job or the recurrence of a periodic job.
 
+pub(crate) mod first_time;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -7,7 +9,7 @@ use raftsman_domain::extension::Sparse;
 use raftsman_domain::{CronSchedule, JobId, JobSpec, JobType, Millis, RunId, Schedule, Timestamp};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::lifecycle::{end, first_time, gates, suspension};
+use crate::lifecycle::{end, gates, suspension};
 use crate::schema::effect::Effect;
 use crate::schema::extension::{ActiveRunExtension, PeriodicExtension};
 use crate::schema::row::{ActiveRun, ActiveState, JobRow, PeriodicRow, Recurrence};

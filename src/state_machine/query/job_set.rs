@@ -2,6 +2,7 @@
 //! docs/decisions/schedules.md explains.
 
 mod gates;
+mod late_work;
 mod work_hash;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +25,7 @@ use crate::tables::digest::Digest;
 use crate::tables::row_reader::Rows;
 
 pub(crate) use gates::pending_gates;
+pub use late_work::LateWork;
 pub(crate) use work_hash::work_hash;
 
 /// What applying one definition would do.

@@ -8,7 +8,7 @@ use raftsman_calendar::check_schedule;
 use raftsman_domain::limits::PARAMS_MAX;
 use raftsman_domain::{FieldError, JobId, JobSet, JobSpec, NodeGroup, SecretParams, TaskId, Timestamp};
 use raftsman_protocol::{RpcError, parse_job, pb};
-use raftsman_state_machine::query::job_set::{JobPlan, Planner as JobPlanner};
+use raftsman_state_machine::query::job_set::{JobPlan, LateWork, Planner as JobPlanner};
 use raftsman_state_machine::query::references;
 use raftsman_state_machine::schema::command::{RequestKey, Submit};
 use raftsman_state_machine::schema::guard::Guard;
@@ -305,7 +305,7 @@ impl Planner<'_> {
     }
 }
 
-/// Describes the parts of a definition that have no effect.
+/// Describes the parts of a definition that have no effect, or none yet.
 fn warnings(
     planner: &JobPlanner<'_, '_>,
     definition: &JobDefinition,
@@ -327,6 +327,17 @@ fn warnings(
             .is_some_and(|row| row.set.as_ref() == Some(planner.set))
     {
         warnings.push(format!("renamed_from is ignored, because both task ids have been applied; prune {old}, which is a separate job"));
+    }
+    if let Some(job) = plan.result.job.filter(|_| plan.result.outcome == ApplyOutcome::Updated)
+        && let Some((run, late)) = planner.rows.late_work(job, &plan.desired)?
+    {
+        let consequence = match late {
+            LateWork::RunsAfterwards => "the new work runs from its start afterwards",
+            LateWork::NeedsRequest => {
+                "the change takes effect only if you retry or trigger the job afterwards"
+            }
+        };
+        warnings.push(format!("run {run} has already started with the old definition; {consequence}"));
     }
     Ok(warnings)
 }

@@ -41,11 +41,18 @@ impl Source {
         let calendar =
             job.spec.extension.calendar.as_ref().map(|name| rows.calendar(name)).transpose()?.flatten();
         // The time of the submit determines the grid of a job that was never changed, unless its first time had passed.
-        let started_late = matches!(job.spec.schedule, Schedule::Repeat(RepeatSchedule { first: Some(first), .. }) if first < job.created);
+        let late_start = match &job.spec.schedule {
+            Schedule::Repeat(repeat @ RepeatSchedule { first: Some(first), .. })
+                if *first < job.schedule_since =>
+            {
+                Some((repeat.advance_to(*first, job.schedule_since), repeat.count.unwrap_or(0)))
+            }
+            _ => None,
+        };
         let position = match periodic.as_ref().map(|row| &row.recurrence) {
-            _ if job.revision == 1 && !started_late || job.spec.job_type() != JobType::Repeat => None,
+            _ if job.revision == 1 && late_start.is_none() || job.spec.job_type() != JobType::Repeat => None,
             Some(Recurrence::Grid { next, remaining, .. }) => Some((*next, remaining.unwrap_or(0))),
-            Some(_) | None => rows.last_scheduled_time(id)?.map(|last| (last, 1)),
+            Some(_) | None => rows.last_scheduled_time(id)?.map(|last| (last, 1)).or(late_start),
         };
         let origin = Origin { created: job.created, since: job.schedule_since, position };
         Ok(Source { id, job, periodic, calendar: calendar.map(|row| Arc::clone(&row.calendar)), origin })

@@ -19,11 +19,13 @@ const RUNS_MAX: usize = 4096;
 /// No further backfill is examined once this many rows have been read.
 const ROWS_MAX: usize = 100_000;
 
-/// Returns the reason why the unsuccessful run of a periodic job or of a backfill must not be retried.
+/// Returns the reason why the unsuccessful run of a periodic job or of a backfill must not be retried. A request that `names_run`
+/// may repeat a time that a backfill has completed.
 pub(crate) fn retry_conflict(
     change: &Change<'_>,
     (run, original): (RunId, &HistoryRow),
     job: &JobRow,
+    names_run: bool,
 ) -> Result<Option<String>, BaseError> {
     // A run with its own input stands for other work than a backfill does.
     if !Rule::RetriesYieldToBackfills.applies_at(change.feature_level())
@@ -35,13 +37,12 @@ pub(crate) fn retry_conflict(
     if !job.spec.is_periodic() {
         return backfill_conflict(change, (run.job, job), original);
     }
-    let time = original.planned();
-    let found =
-        covered_by_backfills(change, (run.job, &job.spec), &(time..time + Millis::new(1)), Timestamp::MAX)?;
+    let (time, since) = (original.planned(), if names_run { Timestamp::MAX } else { Timestamp::ZERO });
+    let found = covered_by_backfills(change, (run.job, &job.spec), &(time..time + Millis::new(1)), since)?;
     Ok(found.first().map(|(_, backfill)| {
         format!(
-            "backfill {backfill} already covers the scheduled time {time}, so a retry would run it twice; let the backfill \
-             finish, or stop it with `raftsman job cancel {backfill}` and then retry run {run}"
+            "backfill {backfill} already covers the scheduled time {time}, so a retry would run it twice; to retry anyway, stop \
+             the backfill with `raftsman job cancel {backfill}` unless it has ended, and then use `raftsman job retry {run}`"
         )
     }))
 }

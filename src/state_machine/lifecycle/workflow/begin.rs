@@ -42,7 +42,7 @@ pub(super) fn from_ready(
         // An update can follow the retry command, so the names and approvals are checked again.
         let renamed = match change.tree_owned_by(owner)?.zip(spec.definition()) {
             Some((id, definition)) => {
-                graph_edits::rename_error(change, id, &definition, Some(&resumption.steps))?
+                graph_edits::missing_choice(change, id, &definition, Some(&resumption.steps))?
             }
             None => None,
         };
@@ -74,7 +74,7 @@ pub(super) fn from_ready(
         error = retry::returned_steps_error(&definition, &spec);
     }
     if let Some(id) = live.extension.workflow.filter(|_| error.is_none() && live.extension.child.is_some()) {
-        error = graph_edits::rename_error(change, id, &definition, None)?;
+        error = graph_edits::missing_choice(change, id, &definition, None)?;
     }
     if let Some(error) = error {
         return end::end_run(change, run, live, RunEnd::without_result(FinalState::Dead, error)).map(|()| 0);

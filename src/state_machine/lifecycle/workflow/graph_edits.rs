@@ -27,7 +27,7 @@ pub(super) fn protected_steps(
         // Cleanup follows the new steps too, and an earlier approval did not cover them.
         step.when == When::Success
             && !(step.approval && step.only_waits())
-            && old.1.step(&step.name).is_some_and(|row| row.created > 0)
+            && old.1.step(&step.name).is_some_and(|row| row.created > 0 || row.state == StepState::Skipped)
             && !named[position]
             && !predecessors[position]
                 .iter()
@@ -37,7 +37,7 @@ pub(super) fn protected_steps(
 }
 
 /// Also marks every step that follows a marked one through edges for which `passes` holds.
-fn spread(
+pub(super) fn spread(
     mut marked: Vec<bool>,
     predecessors: &[Vec<usize>],
     passes: impl Fn(usize, usize) -> bool,
@@ -104,9 +104,9 @@ pub(super) fn open_ancestors(
     open
 }
 
-/// Asks for a choice if a step with successful work has vanished and a new one has appeared, because it may have been
-/// renamed. `choices` is `None` for nested steps, which a retry cannot name.
-pub(super) fn rename_error(
+/// Asks for a choice if the edit may repeat successful work under another name, in another group or with other items.
+/// `choices` is `None` for nested steps, which a retry cannot name.
+pub(super) fn missing_choice(
     change: &Change<'_>,
     id: WorkflowId,
     definition: &Workflow,
@@ -116,24 +116,62 @@ pub(super) fn rename_error(
         return Ok(None);
     }
     let (old, progress) = (change.definition(id)?, change.workflow(id)?);
-    let has_vanished = |(step, row): &(&Step, &StepRow)| {
-        let has_done_work = row.succeeded > 0 || step.workflow.is_some() && row.created > 0;
-        !step.only_waits() && has_done_work && definition.position(&step.name).is_none()
+    if *old == *definition {
+        return Ok(None);
+    }
+    let none = StepChoices::default();
+    let StepChoices { rerun, skip } = choices.unwrap_or(&none);
+    let may_have_succeeded = |(step, row): &(&Step, &StepRow)| {
+        !step.only_waits() && (row.succeeded > 0 || step.workflow.is_some() && row.created > 0)
     };
-    let is_undecided = |step: &&Step| {
-        let is_named =
-            choices.is_some_and(|it| it.rerun.contains(&step.name) || it.skip.contains(&step.name));
-        !step.only_waits() && old.position(&step.name).is_none() && !is_named
+    let done: Vec<&Step> =
+        old.steps.iter().zip(&progress.steps).filter(may_have_succeeded).map(|(step, _)| step).collect();
+    let vanished = done.iter().find(|step| definition.position(&step.name).is_none());
+    let departed: Vec<&StepName> =
+        done.iter().flat_map(|step| names_missing_from(definition, step)).collect();
+    let problem = |step: &Step| {
+        let name = &step.name;
+        if let Some(gone) = vanished.filter(|_| old.position(name).is_none()) {
+            return Some(format!(
+                "the new step {name} may repeat the work of step {}, which the job no longer has",
+                gone.name
+            ));
+        }
+        if let Some(moved) = names_missing_from(&old, step).into_iter().find(|name| departed.contains(name)) {
+            return Some(format!("step {moved} has moved into or out of a group, so it would run again"));
+        }
+        let source = step.items_from().filter(|source| !rerun.contains(source))?;
+        let has_new_source = done
+            .iter()
+            .any(|earlier| earlier.name == *name && earlier.items_from().is_some_and(|old| old != source));
+        (has_new_source && progress.step(name)?.state.is_failure())
+            .then(|| format!("step {name} now takes its items from step {source}, so its successful children would run again"))
     };
-    let vanished = old.steps.iter().zip(&progress.steps).find(has_vanished);
-    Ok(vanished.zip(definition.steps.iter().find(is_undecided)).map(|((gone, _), new)| {
-        let (gone, new) = (&gone.name, &new.name);
-        let alternative = match choices {
-            Some(_) => format!(
-                "retry with `--skip {new}` if its work is done, or with `--rerun {new}` to run it and repeat all later steps"
-            ),
-            None => "name the top-level step with `--rerun` to repeat all of it".to_owned(),
-        };
-        format!("the new step {new} may repeat the work of step {gone}, which the job no longer has; restore step {gone}, or {alternative}")
+    let mut undecided = definition
+        .steps
+        .iter()
+        .filter(|step| !step.only_waits() && !rerun.contains(&step.name) && !skip.contains(&step.name));
+    Ok(undecided.find_map(|step| {
+        let (problem, name) = (problem(step)?, &step.name);
+        let has_succeeded = progress.step(name).is_some_and(|row| row.state == StepState::Succeeded);
+        match choices {
+            // A successful group is kept as a whole.
+            _ if has_succeeded => None,
+            Some(_) => Some(format!(
+                "{problem}; undo that edit, or retry with `--skip {name}` if all of its work is done, or with `--rerun {name}` to \
+                 run it and repeat all later steps"
+            )),
+            None => Some(format!("{problem}; undo that edit, or name the top-level step with `--rerun` to repeat all of it")),
+        }
     }))
+}
+
+/// Returns the names of a step and its nested steps, except for those that `other` has in its step of the same name.
+fn names_missing_from<'a>(other: &Workflow, step: &'a Step) -> Vec<&'a StepName> {
+    fn names(step: &Step) -> Vec<&StepName> {
+        let nested = step.workflow.iter().flat_map(|nested| nested.all_steps());
+        nested.chain([step]).filter(|step| !step.only_waits()).map(|step| &step.name).collect()
+    }
+    let present = other.position(&step.name).map(|at| names(&other.steps[at])).unwrap_or_default();
+    names(step).into_iter().filter(|name| !present.contains(name)).collect()
 }

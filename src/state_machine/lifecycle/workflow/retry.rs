@@ -58,7 +58,7 @@ pub(crate) fn plan(
     {
         return Ok(Err(rejection));
     }
-    if let Some(problem) = graph_edits::rename_error(change, id, &definition, Some(steps))? {
+    if let Some(problem) = graph_edits::missing_choice(change, id, &definition, Some(steps))? {
         return rejected(problem);
     }
     let effective = match reapproval::choices(change, owner, spec, steps)? {
@@ -210,15 +210,18 @@ pub(super) fn carries(
     } else {
         vec![false; carries.len()]
     };
-    // Any other step that follows one that runs starts from nothing.
-    while let Some(position) =
-        (0..carries.len()).find(|position| match (carries[*position], protected[*position]) {
-            (Carry::Reset, _) | (Carry::Keep, true) => false,
-            (Carry::Resume, true) => gets_new_items(&definition.steps[*position], definition, &carries),
-            (_, false) => predecessors[*position].iter().any(|before| carries[*before] != Carry::Keep),
-        })
-    {
-        carries[position] = Carry::Reset;
+    // Any other step after one that runs starts from nothing, even if a protected step lies between them.
+    let runs = carries.iter().map(|carry| *carry != Carry::Keep).collect();
+    let affected = graph_edits::spread(runs, &predecessors, |_, _| true);
+    for (position, edges) in predecessors.iter().enumerate() {
+        if !protected[position] && edges.iter().any(|before| affected[*before]) {
+            carries[position] = Carry::Reset;
+        }
+    }
+    for (position, step) in definition.steps.iter().enumerate() {
+        if carries[position] == Carry::Resume && gets_new_items(step, definition, &carries) {
+            carries[position] = Carry::Reset;
+        }
     }
     carries
 }

@@ -62,3 +62,12 @@ fn an_update_moves_the_job_to_the_new_multiples() {
     it.update(job, JobPatch { schedule: Some(schedule), ..JobPatch::default() });
     assert_eq!(execute(&mut it, &[50, 50, 50]), [1030, 1130]);
 }
+
+#[test]
+fn a_shorter_interval_applies_before_the_first_run() {
+    let mut it = Fixture::with_tracker();
+    let job = it.submit(every_100_seconds(790)).job;
+    let schedule = SchedulePatch::Repeat { interval: Some(Millis::from_secs(20)), count: None, first: None };
+    it.update(job, JobPatch { schedule: Some(schedule), ..JobPatch::default() });
+    assert_eq!(execute(&mut it, &[20, 20]), [1010, 1030]);
+}

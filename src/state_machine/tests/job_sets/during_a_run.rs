@@ -1,14 +1,16 @@
 //! Work that is applied while a one-shot job executes runs exactly once.
 
-use raftsman_domain::{Action, JobSpec};
+use raftsman_domain::{Action, JobSpec, RunId};
 
 use super::{real_time, with_priority};
 use crate::fixture::Fixture;
+use crate::query::job_set::LateWork;
 use crate::schema::command::{RequestKey, Retry, RetryTarget};
 use crate::schema::job_set::ApplyOutcome;
 use crate::schema::level::{CHECKPOINTS, NEWEST};
 use crate::schema::reply::Rejection;
 use crate::tests::helpers::cancel;
+use crate::tests::workflows::{step, workflow};
 use crate::{Command, Reply};
 
 fn version(payload: &'static str) -> JobSpec {
@@ -64,4 +66,24 @@ fn a_bulk_retry_of_the_earlier_run_does_not_repeat_the_applied_work() {
     let retry =
         Retry { request: RequestKey::None, target: RetryTarget::Unresolved(push.run), reason: String::new() };
     assert_eq!(it.run(Command::Retry(retry)), Reply::Rejected(Rejection::AlreadyRetried(push.run)));
+}
+
+#[test]
+fn a_workflow_runs_again_for_new_input_but_not_for_edited_steps() {
+    let payout = |payload, last| {
+        let mut spec = JobSpec { retry: Default::default(), ..version(payload) };
+        spec.extension.workflow = Some(workflow(vec![step("pay", &[]), step(last, &["pay"])]));
+        spec
+    };
+    for (new, expected) in
+        [(payout("41", "print"), LateWork::NeedsRequest), (payout("42", "mail"), LateWork::RunsAfterwards)]
+    {
+        let mut it = Fixture::with_tracker();
+        let run = RunId { job: it.create(&payout("41", "mail")), number: 0 };
+        it.succeed();
+        assert_eq!(it.machine.tables().late_work(run.job, &new).unwrap(), Some((run, expected)));
+        it.apply_job(&new);
+        it.finish(run);
+        assert_eq!(it.is_active(run.job), expected == LateWork::RunsAfterwards);
+    }
 }

@@ -158,3 +158,14 @@ fn retries_and_backfills_in_any_order_run_a_time_once() {
     assert_eq!([0, 1, 2, 3, 4, 5].map(|order| successes(NEWEST, order)), [1; 6]);
     assert_eq!([0, 1, 2, 3, 4, 5].map(|order| successes(CHECKPOINTS, order)), [2, 2, 2, 1, 3, 2]);
 }
+
+#[test]
+fn only_a_retry_that_names_the_run_repeats_a_backfilled_time() {
+    let mut it = Fixture::with_tracker();
+    let (run, time) = (it.submit(every_minute("report")), it.now);
+    execute(&mut it, Action::ExecuteFailed);
+    let repair = backfill(&mut it, run.job, &[time]);
+    it.finish(repair);
+    assert!(matches!(bulk_retry(&mut it, run), Reply::Rejected(Rejection::Workflow(_))));
+    it.retry(run, StepChoices::default());
+}

@@ -194,6 +194,12 @@ impl Recurrence {
         let next = match anchored {
             Some(at) if new.first != old.first && at <= self.settled => at + new.interval,
             Some(at) if new.first != old.first => at,
+            Some(at)
+                if new.interval != old.interval
+                    && (next != self.settled + old.interval || self.settled + new.interval < now) =>
+            {
+                at
+            }
             Some(_) if new.interval == old.interval && next < now => new.advance_to(next, now),
             _ => self.next_interval_occurrence(next, old, new, now),
         };

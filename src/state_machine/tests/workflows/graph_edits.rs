@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raftsman_domain::{Children, Step, When};
+use raftsman_domain::{Action, Children, Step, When};
 
-use super::{fails_if, job, name, nested, place, step, step_when, steps_of, workflow};
+use super::{fails_if, fan_out, job, name, nested, place, step, step_when, steps_of, workflow};
 use crate::Reply;
 use crate::fixture::Fixture;
 use crate::schema::level::{CHECKPOINTS, NEWEST};
@@ -62,10 +62,60 @@ fn a_renamed_nested_step_fails_its_group_and_loses_no_progress() {
     it.replace_steps(first.job, workflow(group("transfer")));
     let second = it.retry(first, StepChoices::default());
     assert!(it.finish(second).is_empty());
-    assert!(it.ended(second).error.contains("restore step pay"), "{}", it.ended(second).error);
+    assert!(it.ended(second).error.contains("work of step pay"), "{}", it.ended(second).error);
     it.replace_steps(first.job, workflow(group("pay")));
     let third = it.retry(second, StepChoices::default());
     assert_eq!(steps_of(&it.finish(third)), ["mail"]);
+}
+
+#[test]
+fn cleanup_behind_a_kept_step_follows_a_new_step() {
+    let steps = |after| {
+        vec![step("build", after), step_when(When::Always, "unlock", &["build"]), step("ship", &["unlock"])]
+    };
+    let mut it = Fixture::with_tracker();
+    let run = it.submit(job(steps(&[])));
+    it.finish_failing(run, "ship");
+    it.replace_steps(run.job, workflow([vec![step("lock", &[])], steps(&["lock"])].concat()));
+    it.retry(run, StepChoices::default());
+    for expected in ["lock", "unlock", "ship"] {
+        let push = it.start(expected);
+        it.complete(&push, Action::ExecuteSuccess);
+    }
+}
+
+#[test]
+fn a_step_that_moves_into_or_out_of_a_group_needs_a_choice() {
+    let inside = vec![nested("group", Children::One, payout("pay"))];
+    let outside = vec![step("pay", &[]), nested("group", Children::One, vec![step("mail", &[])])];
+    for (old, new) in [(inside.clone(), outside.clone()), (outside, inside)] {
+        let mut it = Fixture::with_tracker();
+        let run = it.submit(job(old));
+        it.finish_failing(run, "mail");
+        it.replace_steps(run.job, workflow(new));
+        let reply = it.try_retry(run, StepChoices::default());
+        assert!(
+            matches!(&reply, Reply::Rejected(Rejection::Workflow(text)) if text.contains("pay has moved")),
+            "{reply:?}"
+        );
+    }
+}
+
+#[test]
+fn a_new_source_for_a_partly_successful_fan_out_needs_a_choice() {
+    let pay = |source| fan_out("pay", Children::ItemsFrom(name(source)));
+    let mut it = Fixture::with_tracker();
+    let run = it.submit(job(vec![step("list", &[]), pay("list")]));
+    let push = it.start("list");
+    it.emit(&push, 0..2, None);
+    it.complete(&push, Action::ExecuteSuccess);
+    it.finish_with(run, |push| fails_if(place(push).index == 1));
+    it.replace_steps(run.job, workflow(vec![step("list", &[]), step("filter", &["list"]), pay("filter")]));
+    let reply = it.try_retry(run, StepChoices::default());
+    assert!(
+        matches!(&reply, Reply::Rejected(Rejection::Workflow(text)) if text.contains("--rerun pay")),
+        "{reply:?}"
+    );
 }
 
 /// `RAFTSMAN_SEEDS` sets the number of histories.

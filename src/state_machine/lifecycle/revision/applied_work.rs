@@ -5,7 +5,7 @@
 
 use raftsman_domain::{JobId, RunId};
 
-use crate::query::job_set::work_hash;
+use crate::query::job_set::{LateWork, work_hash};
 use crate::schema::level::Rule;
 use crate::schema::row::{ActiveRun, FinalState, JobRow, StopReason};
 use crate::tables::base_store::BaseError;
@@ -13,7 +13,7 @@ use crate::tables::transaction::Change;
 
 /// Whether the job's set declares other work than the ending run has done. The run must still hold its revisions.
 #[inline]
-pub(super) fn is_pending(
+pub(crate) fn is_pending(
     change: &Change<'_>,
     (id, job): (JobId, &JobRow),
     live: &ActiveRun,
@@ -31,8 +31,8 @@ pub(super) fn is_pending(
     }
     let member = change.set_member(&job.spec.node_group, &job.spec.task_id)?;
     let declared = member.filter(|row| row.set.is_some() && row.job == id).and_then(|row| row.extension.work);
-    let newest = work_hash(&job.spec);
-    Ok(declared == Some(newest) && work_hash(&*change.spec_of(id, used)?) != newest)
+    let late = LateWork::between(change.feature_level(), &*change.spec_of(id, used)?, &job.spec);
+    Ok(declared == Some(work_hash(&job.spec)) && late == Some(LateWork::RunsAfterwards))
 }
 
 /// Whether a one-shot job has succeeded since this run. A retry uses the newest revision, so it would repeat that success.
