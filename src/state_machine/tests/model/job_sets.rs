@@ -186,6 +186,8 @@ impl Model {
         } else {
             self.settle_before_update(id, &next);
             if !self.jobs[&id].active {
+                // This job has run under the key since any earlier one was pruned while suspended.
+                self.members.remove(&key_of(&next));
                 return match self.essence(&old) == self.essence(&next) {
                     true => (ApplyOutcome::Ended, id),
                     false => (ApplyOutcome::Created, self.create(&next)),
