@@ -27,13 +27,32 @@ pub(super) fn protected_steps(
         // Cleanup follows the new steps too, and an earlier approval did not cover them.
         step.when == When::Success
             && !(step.approval && step.only_waits())
-            && old.1.step(&step.name).is_some_and(|row| row.created > 0 || row.state == StepState::Skipped)
+            && old.1.step(&step.name).is_some_and(|row| has_progress(step, row))
             && !named[position]
             && !predecessors[position]
                 .iter()
                 .any(|before| replaced[*before] && has_followed(*before, position))
     };
     steps.iter().enumerate().map(is_protected).collect()
+}
+
+/// Whether starting the step from nothing would lose successful work, checkpoints or an operator's decision.
+fn has_progress(step: &Step, row: &StepRow) -> bool {
+    match row.state {
+        StepState::Skipped => true,
+        StepState::FailureIgnored => may_have_succeeded(step, row),
+        _ => row.created > 0,
+    }
+}
+
+/// A group that has started counts even if it failed, because some of its steps may have succeeded.
+fn may_have_succeeded(step: &Step, row: &StepRow) -> bool {
+    row.succeeded > 0 || step.workflow.is_some() && row.created > 0
+}
+
+/// Whether the step executes something other than cleanup, which a retry may repeat.
+fn is_work(step: &Step) -> bool {
+    step.when == When::Success && !step.only_waits()
 }
 
 /// Also marks every step that follows a marked one through edges for which `passes` holds.
@@ -121,11 +140,9 @@ pub(super) fn missing_choice(
     }
     let none = StepChoices::default();
     let StepChoices { rerun, skip } = choices.unwrap_or(&none);
-    let may_have_succeeded = |(step, row): &(&Step, &StepRow)| {
-        !step.only_waits() && (row.succeeded > 0 || step.workflow.is_some() && row.created > 0)
-    };
+    let is_done = |(step, row): &(&Step, &StepRow)| is_work(step) && may_have_succeeded(step, row);
     let done: Vec<&Step> =
-        old.steps.iter().zip(&progress.steps).filter(may_have_succeeded).map(|(step, _)| step).collect();
+        old.steps.iter().zip(&progress.steps).filter(is_done).map(|(step, _)| step).collect();
     let vanished = done.iter().find(|step| definition.position(&step.name).is_none());
     let departed: Vec<&StepName> =
         done.iter().flat_map(|step| names_missing_from(definition, step)).collect();
@@ -170,7 +187,7 @@ pub(super) fn missing_choice(
 fn names_missing_from<'a>(other: &Workflow, step: &'a Step) -> Vec<&'a StepName> {
     fn names(step: &Step) -> Vec<&StepName> {
         let nested = step.workflow.iter().flat_map(|nested| nested.all_steps());
-        nested.chain([step]).filter(|step| !step.only_waits()).map(|step| &step.name).collect()
+        nested.chain([step]).filter(|step| is_work(step)).map(|step| &step.name).collect()
     }
     let present = other.position(&step.name).map(|at| names(&other.steps[at])).unwrap_or_default();
     names(step).into_iter().filter(|name| !present.contains(name)).collect()

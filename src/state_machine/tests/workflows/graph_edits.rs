@@ -118,6 +118,23 @@ fn a_new_source_for_a_partly_successful_fan_out_needs_a_choice() {
     );
 }
 
+#[test]
+fn a_failed_optional_step_and_a_renamed_cleanup_step_run_again() {
+    let steps = |after, cleanup| {
+        vec![
+            Step { optional: true, ..step("warm", after) },
+            step("ship", &["warm"]),
+            step_when(When::Always, cleanup, &["ship"]),
+        ]
+    };
+    let mut it = Fixture::with_tracker();
+    let run = it.submit(job(steps(&[], "clean")));
+    it.finish_with(run, |push| fails_if(place(push).step.as_str() != "clean"));
+    it.replace_steps(run.job, workflow([vec![step("mount", &[])], steps(&["mount"], "tidy")].concat()));
+    let retry = it.retry(run, StepChoices::default());
+    assert_eq!(steps_of(&it.finish(retry)), ["mount", "warm", "ship", "tidy"]);
+}
+
 /// `RAFTSMAN_SEEDS` sets the number of histories.
 #[test]
 fn every_child_succeeds_once_and_in_order_under_generated_edits() {
