@@ -15,7 +15,7 @@ let started
 const three = () => (started ??= processes())
 const allUp = (node) => until('all are up', async () => (await node.call('GET', '/v1/cluster')).nodes.every((one) => one.health === 'UP'))
 
-test('an act on many goes on though the leader dies and the page is loaded again, and is done once to each', { timeout: 120_000 }, async () => {
+test('an act on many goes on though the leader dies and the page is loaded again, and is done once to each', { timeout: 300_000 }, async () => {
   const nodes = await three()
   const leader = await leaderOf(nodes[0])
   const first = nodes.find((node) => node.name === leader)
@@ -41,6 +41,10 @@ test('an act on many goes on though the leader dies and the page is loaded again
     await agree('Cancel job')
     await killed
     await page.goto('/groups')
+    // Each wait covers a tenth of the work, so that the test fails if progress stops and not if the host is slow.
+    for (let done = MANY / 10; done <= MANY; done += MANY / 10) {
+      await until(`${done} jobs are cancelled`, async () => (await mine.call('GET', '/v1/jobs/counts?node_group=many')).total.cancelled >= done)
+    }
     await sees('Cancel job: 10,000 of 10,000 done', page.getByRole('region', { name: 'Progress' }))
     const { total } = await mine.call('GET', '/v1/jobs/counts?node_group=many')
     assert.deepEqual([total.cancelled, total.waiting], [MANY, 1])
