@@ -88,6 +88,18 @@ pub enum Rule {
     RetriesYieldToBackfills,
     /// A trigger is rejected if it spells the param of a condition, gate key or secret differently.
     TriggersCannotImitateParams,
+    /// A replacement that leaves the work of a schedule unchanged keeps its active run and its fixed delay.
+    TuningKeepsActiveRun,
+    /// A step that starts after only the secrets of its job have changed gets the new secrets.
+    StepsGetRotatedSecrets,
+    /// A step that runs after a blocked step gets the state of that step.
+    BlockedStepsAreInputs,
+    /// Shards and broadcasts do not start after the start deadline of their job.
+    ShardsObeyStartDeadline,
+    /// A job file does not undo a suspension that an operator made after the file's own.
+    ManualSuspensionOutlastsFile,
+    /// Raising the count of a finished repeat job adds only the missing runs.
+    RaisedCountContinues,
     /// A broadcast of nested steps leaves out the TaskTrackers that accept none of their kinds.
     NestedBroadcastsMatchKinds,
 }
@@ -95,15 +107,7 @@ pub enum Rule {
 impl Rule {
     /// Whether a cluster at this feature level follows the rule.
     pub const fn applies_at(self, level: u32) -> bool {
-        let first_level = match self {
-            Rule::DeletedChildrenAreRemembered
-            | Rule::GraphEditsRepeatNoStep
-            | Rule::AppliedWorkFollowsActiveRun
-            | Rule::PastFirstTimeAnchorsSchedule
-            | Rule::RetriesYieldToBackfills
-            | Rule::TriggersCannotImitateParams
-            | Rule::NestedBroadcastsMatchKinds => 17,
-        };
-        level >= first_level
+        // All rules so far belong to one level.
+        level >= 17
     }
 }
