@@ -299,8 +299,8 @@ async fn job_is_pushed_run_and_acknowledged_before_a_drain() {
     );
     session.ack(5).await;
     tracker.shutdown.take().unwrap().send(()).unwrap();
-    assert_eq!(session.next().await, Some(ToCluster::Leave(pb::Leave { done: false })));
-    assert_eq!(session.next().await, Some(ToCluster::Leave(pb::Leave { done: true })));
+    assert!(matches!(session.next().await, Some(ToCluster::Leave(pb::Leave { done: false, .. }))));
+    assert!(matches!(session.next().await, Some(ToCluster::Leave(pb::Leave { done: true, .. }))));
     assert_eq!(session.next().await, None);
     tracker.ended().await.expect("a drain is no error");
 }
