@@ -338,10 +338,16 @@ fn check_counters(expected: &Groups, gone: &Groups, machine: &StateMachine) -> R
     Ok(())
 }
 
+/// A run that outlasts a replacement ends with a later revision than the one that scheduled it.
+fn is_occurrence_of(row: &HistoryRow, revision: &Revision) -> bool {
+    !row.manual
+        && revision.number == if revision.spec.is_periodic() { row.schedule_revision } else { row.revision }
+}
+
 /// Returns the recorded occurrences of one revision in order, as `(first, last, count)`. A skipped range is
 /// one element.
 fn recorded_occurrences(revision: &Revision, runs: &Runs) -> Vec<(Timestamp, Timestamp, u64)> {
-    let of_revision = runs.values().filter(|row| row.revision == revision.number && !row.manual);
+    let of_revision = runs.values().filter(|row| is_occurrence_of(row, revision));
     of_revision
         .map(|row| match row.final_state {
             FinalState::Skipped { last, count, .. } => (row.due, last, count),
@@ -454,7 +460,7 @@ fn check_misfires(ticks: &[Timestamp], revision: &Revision, runs: &Runs) -> Resu
         return Ok(());
     }
     let mut ran_late: BTreeMap<Timestamp, u32> = BTreeMap::new();
-    for row in runs.values().filter(|row| row.revision == revision.number && !row.manual) {
+    for row in runs.values().filter(|row| is_occurrence_of(row, revision)) {
         let first = ticks.get(ticks.partition_point(|tick| *tick < row.due));
         let missed = first.filter(|tick| tick.since(row.due) > revision.spec.misfire_after);
         if let (Some(tick), false) = (missed, matches!(row.final_state, FinalState::Skipped { .. })) {

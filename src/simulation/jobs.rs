@@ -47,6 +47,10 @@ pub(super) fn spec(rng: &mut Rng, now: Timestamp) -> JobSpec {
     spec.on_conflict = *rng.pick(&[OnConflict::Ignore, OnConflict::Replace, OnConflict::Reject]);
     spec.submit_node_group = wants_feedback.then(client_group);
     spec.need_feedback = wants_feedback;
+    // A replacement with the same work and times acts as an update, which the history does not model.
+    if spec.is_periodic() {
+        spec.params.insert("submission".into(), format!("{now} {:?}", spec.retry));
+    }
     spec
 }
 

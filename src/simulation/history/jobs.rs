@@ -5,6 +5,7 @@ use std::sync::Arc;
 use raftsman_domain::{ExecutionId, JobId, JobType, RunId, Schedule};
 use raftsman_state_machine::Reply;
 use raftsman_state_machine::schema::command::{JobRef, RetryTarget, Submit};
+use raftsman_state_machine::schema::level::Rule;
 use raftsman_state_machine::schema::reply::{CancelReply, Rejection, SubmitReply};
 
 use super::{CheckFailure, ExecutionEnd, History, Revision};
@@ -50,8 +51,14 @@ impl History {
         if self.executing_of(job).next().is_some() {
             self.count_event(RareEvent::ReplacedWhileExecuting);
         }
-        // Running executions of the old revision continue but get no further attempt.
-        let executing: Vec<RunId> = self.executing_of(job).collect();
+        // Running executions of the old revision continue but get no further attempt, unless only the times change.
+        let keeps_runs = self.jobs.get(&job).and_then(|revisions| revisions.last()).is_some_and(|last| {
+            Rule::TuningKeepsActiveRun.applies_at(self.level)
+                && last.spec.is_periodic()
+                && revision.spec.is_periodic()
+                && (&last.spec.kind, &last.spec.params) == (&revision.spec.kind, &revision.spec.params)
+        });
+        let executing: Vec<RunId> = self.executing_of(job).filter(|_| !keeps_runs).collect();
         self.no_more_attempts.extend(executing);
         self.cancelled.remove(&job);
         let settled_until = self.processed_until(job);

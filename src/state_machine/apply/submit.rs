@@ -9,6 +9,8 @@ use crate::apply::common::{audit_records, idempotency};
 use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::workflow::replacement;
 use crate::lifecycle::{active, gates, occurrences, revision, revision_history, start, suspension};
+use crate::query::job_set::continuing;
+use crate::query::work_changes::keeps_started_runs;
 use crate::schema::command::{RequestKey, Submit};
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;
@@ -192,8 +194,8 @@ fn replace_or_accept(
     Ok(SubmitReply::Replaced(job, old.revision + 1))
 }
 
-/// Whether a periodic job would be unchanged, except for its metadata, priority and run timeout. Such a replacement acts as
-/// an update, so that it neither restarts the schedule nor drops a run.
+/// Whether a periodic job would keep its work and its times. Such a replacement acts as an update, so that it neither
+/// restarts the schedule nor drops a run. Below level 17, only the metadata, priority and run timeout may differ.
 fn only_tunes_schedule(change: &Change<'_>, id: JobId, new: &JobSpec) -> Result<bool, BaseError> {
     if change.feature_level() < COMPOSITION || !new.is_periodic() {
         return Ok(false);
@@ -205,6 +207,11 @@ fn only_tunes_schedule(change: &Change<'_>, id: JobId, new: &JobSpec) -> Result<
         spec
     };
     let is_scheduled = !matches!(row.recurrence, Recurrence::Stopped { .. });
+    if keeps_started_runs(change.feature_level(), &job.spec, new) {
+        return Ok(
+            is_scheduled && update::has_same_times(&job.spec, &continuing(new, &job.spec, change.now()))
+        );
+    }
     Ok(is_scheduled && untuned(new).is_equivalent_to(&untuned(&job.spec), change.now()))
 }
 
@@ -264,7 +271,7 @@ fn postpone(
 }
 
 /// Replaces a job with its next revision. Waiting runs are superseded, and executing runs are allowed to
-/// finish.
+/// finish. If only the times of a schedule change, the runs that have started continue as after an update.
 pub(super) fn replace(
     change: &mut Change<'_>,
     job: JobId,
@@ -273,27 +280,22 @@ pub(super) fn replace(
 ) -> Result<(), BaseError> {
     let old_row = change.periodic(job)?;
     let number = old_row.as_ref().map_or(old.next_number, |row| row.next_number);
-    let executing = supersede(change, job, old)?;
-    change.delete(Key::Periodic(job))?;
-    let revision = old.revision + 1;
-    let starts_now = executing == 0 && !spec.is_periodic();
-    let next_number = number + u64::from(starts_now);
-    let updated = change.now();
+    let (revision, updated) = (old.revision + 1, change.now());
     // A suspended job stays suspended. Only `Resume` reactivates it.
     let suspended = old.suspended;
-    change.put_job(
-        job,
-        JobRow {
-            revision,
-            updated,
-            next_number,
-            suspended,
-            schedule_revision: revision,
-            schedule_since: updated,
-            spec: Arc::clone(spec),
-            ..old.clone()
-        },
-    )?;
+    let new = JobRow {
+        revision,
+        updated,
+        suspended,
+        schedule_revision: revision,
+        schedule_since: updated,
+        spec: Arc::clone(spec),
+        ..old.clone()
+    };
+    let executing = supersede(change, job, (old, &new))?;
+    change.delete(Key::Periodic(job))?;
+    let starts_now = executing == 0 && !spec.is_periodic();
+    change.put_job(job, JobRow { next_number: number + u64::from(starts_now), ..new })?;
     let (schedule_revision, active_runs, suspended) = (revision, executing, suspended.is_some());
     let from = start::StartingPoint { revision, schedule_revision, number, active_runs, suspended };
     if executing > 0 && !spec.is_periodic() {
@@ -319,14 +321,20 @@ pub(super) fn replace(
 }
 
 /// Ends the runs that are not executing and marks the executing ones as superseded. Returns the number of
-/// executing runs.
-fn supersede(change: &mut Change<'_>, job: JobId, old: &JobRow) -> Result<u32, BaseError> {
+/// runs that stay active, including those that [`keeps_started_runs`] exempts.
+fn supersede(change: &mut Change<'_>, job: JobId, (old, new): (&JobRow, &JobRow)) -> Result<u32, BaseError> {
     // The job must not end while it is being replaced. Without the periodic row, ending a run does not end
     // the job.
     change.delete(Key::Periodic(job))?;
+    let keeps_started = keeps_started_runs(change.feature_level(), &old.spec, &new.spec);
     let mut executing = 0;
     for (run, live) in change.active_runs(job)? {
-        if live.is_in_flight() {
+        if keeps_started && live.executions > 0 {
+            executing += 1;
+            let live = ActiveRun { periodic: true, ..ActiveRun::clone(&live) };
+            change.put_active(run, live.clone())?;
+            update::continue_run(change, (run, &live), (old, new))?;
+        } else if live.is_in_flight() {
             executing += 1;
             revision::retain_spec(change, job, old, &live)?;
             let live = ActiveRun { superseded: true, periodic: true, ..ActiveRun::clone(&live) };

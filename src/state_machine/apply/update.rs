@@ -160,7 +160,7 @@ fn skip_expired_runs(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError
 }
 
 /// Whether both revisions have the same occurrences and delay them equally.
-fn has_same_times(old: &JobSpec, new: &JobSpec) -> bool {
+pub(super) fn has_same_times(old: &JobSpec, new: &JobSpec) -> bool {
     let (a, b) = (&old.extension, &new.extension);
     old.schedule == new.schedule
         && (&a.calendar, a.shift, a.start, a.end, a.spread, a.fixed_delay)
@@ -200,15 +200,7 @@ pub(super) fn revise(
     };
     move_task_key(change, id, &old.spec, spec)?;
     for (run, live) in change.active_runs(id)? {
-        match live.state {
-            ActiveState::Executing { .. } | ActiveState::Parent(_) => {
-                revision::retain_spec(change, id, old, &live)?
-            }
-            ActiveState::Waiting { .. } | ActiveState::Ready { .. } | ActiveState::Suspended { .. } => {
-                let follows_schedule = is_rescheduled && live.executions == 0 && !live.manual;
-                revise_run(change, run, ActiveRun::clone(&live), (&new, follows_schedule))?;
-            }
-        }
+        continue_run(change, (run, &live), (old, &new))?;
     }
     let schedule_revision = new.schedule_revision;
     change.put_job(id, new)?;
@@ -223,6 +215,19 @@ pub(super) fn revise(
         }
         None => Ok(()),
     }
+}
+
+/// Prepares an active run for the revision `new`, which must not be stored yet.
+pub(super) fn continue_run(
+    change: &mut Change<'_>,
+    (run, live): (RunId, &ActiveRun),
+    (old, new): (&JobRow, &JobRow),
+) -> Result<(), BaseError> {
+    if live.is_in_flight() {
+        return revision::retain_spec(change, run.job, old, live);
+    }
+    let follows_schedule = new.spec.schedule != old.spec.schedule && live.executions == 0 && !live.manual;
+    revise_run(change, run, live.clone(), (new, follows_schedule))
 }
 
 /// Gives the job its key in the new node group, if the group changes.

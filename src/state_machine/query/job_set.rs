@@ -498,7 +498,7 @@ fn with_stored_secrets(definition: &JobDefinition, stored: Option<&JobSpec>) -> 
 
 /// Returns `spec` with the fields that [`JobSpec::is_equivalent_to`] ignores taken from the stored job. Keeping a
 /// first time that has passed keeps a repeat job on its grid.
-fn continuing(spec: &JobSpec, stored: &JobSpec, now: Timestamp) -> JobSpec {
+pub(crate) fn continuing(spec: &JobSpec, stored: &JobSpec, now: Timestamp) -> JobSpec {
     let mut spec = spec.clone();
     spec.trace.clone_from(&stored.trace);
     spec.submitted_by.clone_from(&stored.submitted_by);

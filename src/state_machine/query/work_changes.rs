@@ -6,6 +6,7 @@ use std::sync::Arc;
 use raftsman_domain::{FanOut, JobSpec, RetryPolicy, RunId, Step, StepName, Timestamp, Workflow};
 
 use super::lookup::{RunState, RunView};
+use crate::schema::level::Rule;
 use crate::schema::workflow::{StepState, WorkflowId};
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
@@ -22,6 +23,13 @@ pub fn changed_work(old: &JobSpec, new: &JobSpec) -> Vec<&'static str> {
         ("steps", steps(old) == steps(new)),
     ];
     parts.into_iter().filter(|(_, is_same)| !is_same).map(|(name, _)| name).collect()
+}
+
+/// Whether the runs that have started continue when a submit replaces the schedule `old` with `new`.
+pub fn keeps_started_runs(level: u32, old: &JobSpec, new: &JobSpec) -> bool {
+    Rule::TuningKeepsActiveRun.applies_at(level)
+        && [old, new].iter().all(|spec| spec.is_periodic() && !spec.is_on_demand())
+        && changed_work(old, new).is_empty()
 }
 
 impl Rows<'_> {

@@ -31,10 +31,10 @@ show job 2.1
 at 5500 complete 4.1 exception -> accepted, 2.1/0 failed
 at 6000 tick + dispatch w1 9 -> ok, push 14.0 of 2.1/2 due 6000, ready trade, needs plan 2.1
 # Cron becomes another cron: the look-ahead is dropped, a plan of the old revision is refused.
-at 6100 submit b trade cron replace norely -> replaced 2.1 rev 3, needs plan 2.1
+at 6100 submit b trade cron replace norely payload=new -> replaced 2.1 rev 3, needs plan 2.1
 at 6100 plan 2.1 rev=2 after=8000 instants=9000 -> refused: the plan of job 2.1 is outdated
 at 6100 plan 2.1 rev=3 after=6100 instants=6500,7500,8500,9500 -> ok
-at 6500 tick + dispatch w1 9 -> ok, push 18.0 of 2.1/3 due 6500, ready trade, needs plan 2.1
+at 6500 tick + dispatch w1 9 -> ok, push 18.0 of 2.1/3 due 6500 payload new, ready trade, needs plan 2.1
 show job 2.1
     | b rev 3 lives
     | settled 6500 live 2 planned [7500, 8500, 9500]
@@ -65,13 +65,13 @@ at 10000 submit c trade every=1000 norely retries=1 delay=9000 -> accepted 22.0
 at 10000 tick + dispatch w1 1 -> ok, push 23.0 of 22.0/0 due 10000, ready trade
 at 10000 complete 23.0 exception -> accepted
 at 11000 tick -> ok, ready trade
-at 11000 submit c trade every=2000 count=1 replace -> replaced 22.0 rev 2, 22.0/0 failed, 22.0/1 skipped Superseded 1 to 11000
+at 11000 submit c trade every=2000 count=1 replace payload=new -> replaced 22.0 rev 2, 22.0/0 failed, 22.0/1 skipped Superseded 1 to 11000
 show job 22.0
     | c rev 2 lives
     | settled 11000 live 0 next 11000 every 2s remaining Some(1)
     | 22.0/0 due 10000 rev 1 failed at 11000 executions 1 retries 1 reclaims 0 [23.0 EXECUTE_EXCEPTION] error "a newer revision of the job came"
     | 22.0/1 due 11000 rev 1 skipped Superseded 1 to 11000 at 11000 error "a newer revision of the job came"
-at 12000 tick + dispatch w1 9 -> ok, push 27.0 of 22.0/2 due 11000, ready trade
+at 12000 tick + dispatch w1 9 -> ok, push 27.0 of 22.0/2 due 11000 payload new, ready trade
 show job 22.0
     | c rev 2 lives
     | settled 11000 live 1 next 13000 every 2s remaining Some(0)

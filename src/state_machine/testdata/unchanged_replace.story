@@ -11,7 +11,7 @@ show job 2.0
     | 2.0/0 due 2000 rev 1 waiting until 32200 executions 1 retries 1 reclaims 0
 show audit
 # Another secret is a change. It is recorded like an update.
-at 2400 submit hourly trade every=3600000 retries=1 secret=b caller=bob replace -> replaced 2.0 rev 2, 2.0/0 failed
+at 2400 submit hourly trade every=3600000 retries=1 secret=b caller=bob replace -> replaced 2.0 rev 2
 show joblog 2.0
     | 7.0 updated to rev 2: replaced by a submit
 show audit
@@ -21,5 +21,5 @@ at 3000 submit later trade every=1000 first=90000 -> accepted 8.0
 at 3000 submit later trade every=1000 replace -> replaced 8.0 rev 2
 # A one-shot job is always replaced, and so is a job that is being cancelled.
 at 4000 submit once trade at=9000 + submit once trade at=9000 replace -> accepted 10.0, replaced 10.0 rev 2, 10.0/0 skipped Superseded 1 to 9000
-at 4000 tick + dispatch w1 4 + cancel trade/later -> ok, push 11.0 of 2.0/1 due 2400, push 11.1 of 8.0/0 due 3000, CANCEL_REQUESTED 8.0, ready trade, terminate 11.1 on 1.0
+at 4000 tick + dispatch w1 4 + cancel trade/later -> ok, push 11.0 of 8.0/0 due 3000, CANCEL_REQUESTED 8.0, ready trade, terminate 11.0 on 1.0
 at 4000 submit later trade every=1000 replace -> replaced 8.0 rev 3

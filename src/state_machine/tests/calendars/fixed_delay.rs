@@ -268,3 +268,11 @@ fn fixed_delay_needs_an_interval_and_excludes_a_spread() {
     let fields = specs.map(|spec| spec.check().unwrap_err().remove(0).field);
     assert_eq!(fields, ["spread", "repeat.fixed_delay", "repeat.fixed_delay"]);
 }
+
+#[test]
+fn replacement_with_other_retries_keeps_the_delay() {
+    let mut poller = Poller::after_first_run(every(60));
+    let retry = RetryPolicy { retries_max: 7, ..RetryPolicy::default() };
+    poller.it.submit(JobSpec { on_conflict: OnConflict::Replace, retry, ..every(60) });
+    assert_eq!(poller.next(), Some(70));
+}

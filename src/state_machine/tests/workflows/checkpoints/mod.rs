@@ -1,6 +1,7 @@
 //! Tests of checkpoints, waits, signals and at-most-once runs. They are stored in trees, and use the helpers of workflows.
 
 mod at_most_once;
+mod deploys;
 mod random;
 mod signals;
 mod values;
