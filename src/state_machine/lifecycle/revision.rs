@@ -3,6 +3,7 @@
 //! checkpoints, it keeps the input from which they were computed.
 
 pub(crate) mod applied_work;
+mod rotated_secrets;
 
 use std::sync::Arc;
 
@@ -66,6 +67,7 @@ pub(crate) fn effective_spec(
     if let Some(revision) = live.extension.input_revision {
         spec = Arc::new(spec.with_input_of(&*change.spec_of(run.job, revision)?));
     }
+    let spec = change.rows_before().with_rotated_secrets(live, spec)?;
     Ok(match &live.extension.overrides {
         Some(overrides) => Arc::new(overrides.applied_to(&spec)),
         None => spec,

@@ -220,6 +220,7 @@ impl Rows<'_> {
             };
             spec = Arc::new(spec.with_input_of(&kept.spec));
         }
+        let spec = self.with_rotated_secrets(active, spec)?;
         Ok(Some(match &active.extension.overrides {
             Some(overrides) => Arc::new(overrides.applied_to(&spec)),
             None => spec,

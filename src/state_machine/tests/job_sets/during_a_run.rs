@@ -1,8 +1,8 @@
 //! Work that is applied while a one-shot job executes runs exactly once.
 
-use raftsman_domain::{Action, JobSpec, RunId};
+use raftsman_domain::{Action, JobSpec, RunId, Step};
 
-use super::{real_time, with_priority};
+use super::{real_time, with_priority, with_secret};
 use crate::fixture::Fixture;
 use crate::query::job_set::LateWork;
 use crate::schema::command::{RequestKey, Retry, RetryTarget};
@@ -85,5 +85,28 @@ fn a_workflow_runs_again_for_new_input_but_not_for_edited_steps() {
         it.apply_job(&new);
         it.finish(run);
         assert_eq!(it.is_active(run.job), expected == LateWork::RunsAfterwards);
+    }
+}
+
+#[test]
+fn nested_steps_get_each_rotated_secret_unless_the_work_has_changed() {
+    let release = |payload, secret| {
+        let steps =
+            vec![step("a", &[]), step("b", &["a"]), Step { secrets: Some(Vec::new()), ..step("c", &["b"]) }];
+        let group = Step { kind: None, workflow: Some(workflow(steps)), ..step("group", &[]) };
+        let mut spec = JobSpec { retry: Default::default(), ..with_secret(&version(payload), secret) };
+        spec.extension.workflow = Some(workflow(vec![group]));
+        spec
+    };
+    for (level, payload, expected) in
+        [(NEWEST, "41", ["2", "3", ""]), (NEWEST, "42", ["1", "1", ""]), (CHECKPOINTS, "41", ["1", "1", ""])]
+    {
+        let mut it = Fixture::with_tracker_at(level);
+        it.create(&release("41", "1"));
+        let seen = ["2", "3", "4"].map(|secret| {
+            it.apply_job(&release(payload, secret));
+            it.succeed().spec.secret_params.reveal().get("key").cloned().unwrap_or_default()
+        });
+        assert_eq!(seen, expected);
     }
 }
