@@ -3,14 +3,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use raftsman_domain::{RunId, Step, StepName, Workflow};
+use bytes::Bytes;
+use raftsman_domain::{JobId, RunId, Step, StepName, Workflow};
 
 use super::lookup::Page;
 use super::step_output::ResultStep;
 use super::steps::{ChildView, PAGE_BYTES, StepsView};
 use crate::schema::level;
 use crate::schema::row::FinalState;
-use crate::schema::workflow::{ChildLink, StepRow, StepState, WorkflowId, WorkflowRow};
+use crate::schema::workflow::{
+    ChildEnd, ChildExtension, ChildLink, ChildRow, StepRow, StepState, WorkflowId, WorkflowRow,
+};
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
 
@@ -25,6 +28,7 @@ pub struct InputScope {
     progress: Arc<WorkflowRow>,
     position: usize,
     crosses_groups: bool,
+    shows_blocked_steps: bool,
 }
 
 impl InputScope {
@@ -40,6 +44,32 @@ impl InputScope {
     /// Whether the step has the named predecessor or, without a name, any predecessor.
     pub fn has_predecessor(&self, only: Option<&StepName>) -> bool {
         self.step().predecessors().any(|name| only.is_none_or(|only| only == name))
+    }
+
+    /// Returns a further input for a step that did not succeed, if none of its children shows that.
+    fn placeholder(&self, step: &StepRow) -> Option<ChildView> {
+        if !self.shows_blocked_steps || !step.state.is_failure() || step.failed > 0 {
+            return None;
+        }
+        let (final_state, error) = match (step.state, self.progress.first_failed_step()) {
+            (StepState::Failed, _) => (FinalState::Failed, step.error.clone()),
+            (_, Some(failed)) => {
+                (FinalState::Cancelled, format!("the step was blocked after step {} failed", failed.name))
+            }
+            (_, None) => {
+                (FinalState::Cancelled, "the step was blocked, because its workflow was stopped".to_owned())
+            }
+        };
+        let at = step.ended?;
+        let end = Some(ChildEnd { at, final_state, result: Bytes::new(), error, items: None, node: None });
+        let row = ChildRow {
+            job: JobId::default(),
+            key: String::new(),
+            created: at,
+            end,
+            extension: ChildExtension::default(),
+        };
+        Some(ChildView { index: step.created, row: Arc::new(row), active: None })
     }
 }
 
@@ -61,7 +91,8 @@ impl Rows<'_> {
         };
         // The pages of one list can come from different JobTrackers, so all of them change the rules together.
         let crosses_groups = feature_level >= level::COMPOSITION;
-        let own = InputScope { id, definition, progress, position, crosses_groups };
+        let shows_blocked_steps = level::Rule::BlockedStepsAreInputs.applies_at(feature_level);
+        let own = InputScope { id, definition, progress, position, crosses_groups, shows_blocked_steps };
         if crosses_groups
             && !own.has_predecessor(only)
             && let Some(outer) =
@@ -92,10 +123,16 @@ impl Rows<'_> {
                 continue;
             }
             let from = if source == first.0 { first.1 } else { 0 };
-            let (id, row) = self.input_step(scope, source)?;
+            let placeholder = scope.placeholder(step);
+            let (id, row) = if placeholder.is_some() {
+                (scope.id, step.clone())
+            } else {
+                self.input_step(scope, source)?
+            };
             let children = self.step_children((id, &row), None, from, limit - page.rows.len())?;
-            for mut child in children.rows {
-                if bytes >= PAGE_BYTES {
+            for mut child in children.rows.into_iter().chain(placeholder.filter(|_| children.next.is_none()))
+            {
+                if bytes >= PAGE_BYTES || page.rows.len() >= limit {
                     page.next = Some((source, child.index));
                     return Ok(page);
                 }

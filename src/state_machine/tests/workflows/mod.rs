@@ -18,6 +18,7 @@ mod random;
 mod retention;
 mod retries;
 mod scopes;
+mod unstarted;
 
 use std::sync::Arc;
 
