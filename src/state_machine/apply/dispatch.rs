@@ -14,6 +14,7 @@ use raftsman_domain::{ExecutionId, Identity, RunId};
 
 use crate::index::active::{Indexes, ReadyGroup, ReadyRank};
 use crate::lifecycle::checkpoints::waits;
+use crate::lifecycle::start::shard_deadline;
 use crate::lifecycle::workflow::control;
 use crate::lifecycle::{end, gates, revision};
 use crate::schema::command::{Dispatch, RunClass};
@@ -151,6 +152,7 @@ fn start_execution(
     waits::clear(change, run, &mut live)?;
     let execution = ExecutionId(change.new_id());
     gates::on_start(change, &live, execution.0)?;
+    shard_deadline::on_dispatch(change, &live)?;
     let start_by = live.may_start_by();
     live.executions += 1;
     live.state = ActiveState::Executing {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use raftsman_domain::{Identity, JobSpec, Labels, NodeGroup, RunId};
+use raftsman_domain::{Identity, JobSpec, Labels, NodeGroup, RunId, When};
 
 use crate::index::pins::PIN_GRACE;
 use crate::lifecycle::end::{self, RunEnd};
@@ -24,21 +24,32 @@ pub(crate) fn eligible_trackers(change: &Change<'_>, spec: &JobSpec) -> Result<V
     Ok(matching.filter(|identity| pin.is_none_or(|pin| pin == *identity)).cloned().collect())
 }
 
-/// Removes the TaskTrackers that accept none of the kinds that the workflow executes in its own node group.
+/// Removes the TaskTrackers that cannot complete the workflow's steps in its own node group. They must accept the kind of
+/// every step that is certain to be needed, and at least one kind.
 pub(crate) fn retain_accepting_steps(change: &Change<'_>, workflow: &JobSpec, trackers: &mut Vec<Identity>) {
     let group = &workflow.node_group;
-    let (mut kinds, mut pending) = (BTreeSet::new(), Vec::from_iter(&workflow.extension.workflow));
-    while let Some(nested) = pending.pop() {
+    let (mut kinds, mut required) = (BTreeSet::new(), BTreeSet::new());
+    let mut pending: Vec<_> = workflow.extension.workflow.iter().map(|steps| (steps, true)).collect();
+    while let Some((nested, is_certain)) = pending.pop() {
+        // A step is skipped together with the source of its payload.
+        let has_conditions = nested.all_steps().iter().any(|step| step.only_if.is_some());
         for step in nested.steps.iter().filter(|step| step.node_group.as_ref().is_none_or(|own| own == group))
         {
+            let may_be_skipped = step.only_if.is_some()
+                || step.items_from().is_some()
+                || has_conditions && step.payload_from.is_some();
+            let is_needed = is_certain && step.when != When::Failure && !step.optional && !may_be_skipped;
             kinds.extend(&step.kind);
-            pending.extend(&step.workflow);
+            required.extend(step.kind.as_ref().filter(|_| is_needed));
+            pending.extend(step.workflow.as_ref().map(|steps| (steps, is_needed)));
         }
     }
     if Rule::NestedBroadcastsMatchKinds.applies_at(change.feature_level()) && !kinds.is_empty() {
         let accepting = |kind| change.indexes().matching_trackers(group, Some(kind), &Labels::new());
-        let accepting: BTreeSet<&Identity> = kinds.into_iter().flat_map(accepting).collect();
-        trackers.retain(|identity| accepting.contains(identity));
+        let any: BTreeSet<&Identity> = kinds.into_iter().flat_map(accepting).collect();
+        for allowed in required.into_iter().map(accepting).map(BTreeSet::from_iter).chain([any]) {
+            trackers.retain(|identity| allowed.contains(identity));
+        }
     }
 }
 

@@ -92,6 +92,8 @@ extension! {
         [tag 4, level 15] skip_decisions: BTreeMap<u32, Decision> = BTreeMap::new(),
         /// For the steps whose descendants returned steps with approvers, by slot: the names that all those lists have.
         [tag 5, level 15] returned_approvers: BTreeMap<u32, Vec<String>> = BTreeMap::new(),
+        /// The start deadline of a sharded or broadcast run, until its first child is dispatched.
+        [tag 10, level 17] start_by: Option<Timestamp> = None,
     }
 }
 

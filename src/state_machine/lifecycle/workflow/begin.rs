@@ -9,6 +9,7 @@ use super::{approvers, control, decision, enabled_steps, graph_edits, output, re
 use crate::lifecycle::checkpoints::{inheritance, waits};
 use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::gates;
+use crate::lifecycle::start::shard_deadline;
 use crate::schema::checkpoint::StoreId;
 use crate::schema::row::{ActiveRun, ActiveState, FinalState};
 use crate::schema::workflow::{
@@ -79,7 +80,7 @@ pub(super) fn from_ready(
     if let Some(error) = error {
         return end::end_run(change, run, live, RunEnd::without_result(FinalState::Dead, error)).map(|()| 0);
     }
-    let (id, row) = match live.extension.workflow {
+    let (id, mut row) = match live.extension.workflow {
         Some(id) => {
             let overridden = live.extension.overrides.as_ref().map(|overrides| overrides.applied_to(&spec));
             let job = overridden.as_ref().unwrap_or(&spec);
@@ -98,6 +99,7 @@ pub(super) fn from_ready(
             (WorkflowId { tree, node }, new_row(change, run, &definition, None))
         }
     };
+    row.extension.start_by = shard_deadline::of_children(change, &spec, &live);
     if live.extension.gate.is_some() {
         let start = change.new_id();
         gates::on_start(change, &live, start)?;

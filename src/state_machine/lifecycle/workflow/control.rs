@@ -8,6 +8,7 @@ use raftsman_domain::{RunId, Step};
 use super::budget::{Budget, RUN_ROWS};
 use super::{approval, halt, replacement};
 use crate::lifecycle::end::{self, RunEnd};
+use crate::lifecycle::start::shard_deadline;
 use crate::lifecycle::{stop, suspension};
 use crate::schema::level::COMPOSITION;
 use crate::schema::row::{ActiveRun, ActiveState, FinalState};
@@ -126,7 +127,7 @@ pub(super) fn propagate(
 
 /// Updates a child whose step is neither cancelled nor halted.
 fn revisit(change: &mut Change<'_>, run: RunId, live: &ActiveRun, control: Control) -> Result<(), BaseError> {
-    let upgraded = approval::upgraded(change, run, live)?;
+    let upgraded = approval::upgraded(change, run, live)?.or(shard_deadline::lifted(change, run, live)?);
     if let Some(live) = &upgraded {
         change.put_active(run, live.clone())?;
     }

@@ -1,11 +1,15 @@
 //! Tests of steps and children that must not start, and of what later steps learn about them.
 
-use raftsman_domain::{Action, When};
+use raftsman_domain::{Action, Children, FanOut, JobSpec, Millis, When};
 
-use super::{job, step, step_when};
+use super::{job, nested, step, step_when};
+use crate::Command;
 use crate::fixture::Fixture;
+use crate::schema::command::{Dispatch, TrackerOnline};
 use crate::schema::level::{CHECKPOINTS, NEWEST};
 use crate::schema::row::FinalState;
+use crate::schema::workflow::StepChoices;
+use crate::tests::helpers::{group, plain_job, pushes};
 
 #[test]
 fn each_blocked_predecessor_is_an_input() {
@@ -36,5 +40,51 @@ fn each_blocked_predecessor_is_an_input() {
             cursor = page.next;
         }
         assert_eq!(names, expected);
+    }
+}
+
+fn three_shards_with_a_deadline() -> JobSpec {
+    let mut spec = JobSpec { start_deadline: Some(Millis::from_secs(5)), ..plain_job("sharded") };
+    spec.extension.sharding = Some(Box::new(FanOut { parallel: 2, ..FanOut::of(Children::Shards(3)) }));
+    spec
+}
+
+#[test]
+fn shards_that_missed_the_start_deadline_run_only_in_a_retry() {
+    let mut it = Fixture::with_tracker();
+    let run = it.submit(three_shards_with_a_deadline());
+    it.wait(6);
+    assert!(it.finish(run).is_empty());
+    let retry = it.retry(run, StepChoices::default());
+    it.wait(6);
+    assert_eq!(it.finish(retry).len(), 3);
+}
+
+#[test]
+fn all_shards_run_if_one_has_met_the_start_deadline() {
+    let mut it = Fixture::with_tracker();
+    let run = it.submit(three_shards_with_a_deadline());
+    let first = pushes(it.run(Command::Dispatch(Dispatch { session: it.session(), runs_max: 1 })));
+    it.wait(6);
+    it.complete(&first[0], Action::ExecuteSuccess);
+    assert_eq!(it.finish(run).len(), 2);
+}
+
+#[test]
+fn a_nested_broadcast_leaves_out_trackers_that_lack_a_needed_kind() {
+    for (kinds, total) in [(vec!["stop", "start"], 2), (vec!["stop"], 1), (vec!["mail"], 1)] {
+        let mut it = Fixture::with_tracker();
+        it.run(Command::TrackerOnline(TrackerOnline {
+            node_group: group(),
+            identity: "other".parse().unwrap(),
+            incarnation: 1,
+            capacity: 1,
+            kinds: kinds.iter().map(|kind| kind.parse().unwrap()).collect(),
+            held_executions: Vec::new(),
+        }));
+        let steps =
+            vec![step("stop", &[]), step("start", &["stop"]), step_when(When::Failure, "mail", &["start"])];
+        let run = it.submit(job(vec![nested("hosts", Children::Broadcast, steps)]));
+        assert_eq!(it.progress(run).steps[0].total, Some(total), "{kinds:?}");
     }
 }

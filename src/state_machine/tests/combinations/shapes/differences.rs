@@ -62,8 +62,8 @@ static DIFFERENCES: &[Difference] = &[
         rule: Rule::View(|view, _| view.end.result = Bytes::new()),
     },
     Difference {
-        shapes: &[Shape::Shard, Shape::Broadcast, Shape::Backfill],
-        text: "`start_deadline` does not limit how long the children wait for a TaskTracker. The deadline of a step does.",
+        shapes: &[Shape::Backfill],
+        text: "The job's `start_deadline` is ignored. That of its steps applies.",
         rule: Rule::Job(|job| job.start_deadline = None),
     },
     Difference {
