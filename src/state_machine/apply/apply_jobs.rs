@@ -4,13 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use raftsman_domain::{JobId, JobSpec, TaskId};
+use raftsman_domain::{JobId, JobSpec, Millis, Schedule, TaskId};
 
 use super::common::idempotency;
 use super::{change_gate, resume, submit, suspend, update};
 use crate::lifecycle::active::is_active;
-use crate::lifecycle::{revision_history, start};
-use crate::query::job_set::{Decision, Planner, Step, has_same_work, pending_gates};
+use crate::lifecycle::{end, revision_history, start};
+use crate::query::job_set::{Decision, JobPlan, Planner, Step, has_same_work, pending_gates};
 use crate::schema::command::{JobOperation, JobRef, RequestKey};
 use crate::schema::job_set::{
     AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, JobDefinition, SetMemberRow,
@@ -88,14 +88,12 @@ fn execute(
             plan.stored = change.job(id)?;
         }
     }
-    let create = |change: &mut Change<'_>| match definition.extension.suspended || plan.suspends == Some(true)
-    {
-        true => submit::create_suspended(change, spec, Requester::of(&command.request, &reason(command))),
-        false => submit::create_job(change, spec),
-    };
+    let create = |change: &mut Change<'_>| create_job(change, command, definition, &plan);
     let (outcome, id) = match (step, &plan.stored) {
         (Step::Keep(member), _) => match plan.result.job {
-            Some(id) if plan.renamed_from.is_some() || plan.suspends.is_some() => (plan.result.outcome, id),
+            Some(id) if plan.renamed_from.is_some() || plan.suspends.is_some() => {
+                (plan.result.outcome.clone(), id)
+            }
             _ => {
                 if plan.needs_write {
                     change.put_set_member(&spec.node_group, &spec.task_id, member)?;
@@ -160,6 +158,37 @@ fn execute(
     change.put_set_member(&spec.node_group, &spec.task_id, member)?;
     let suspended = job.is_some_and(|job| job.suspended.is_some());
     Ok(AppliedJob { outcome, job: Some(id), revision, suspended, joined: plan.result.joined })
+}
+
+/// Creates the job of a definition. If it continues an ended job, it has only the missing occurrences.
+fn create_job(
+    change: &mut Change<'_>,
+    command: &ApplyJobs,
+    definition: &JobDefinition,
+    plan: &JobPlan,
+) -> Result<JobId, BaseError> {
+    let spec = &plan.desired;
+    let id = match definition.extension.suspended || plan.suspends == Some(true) {
+        true => submit::create_suspended(change, spec, Requester::of(&command.request, &reason(command)))?,
+        false => submit::create_job(change, spec)?,
+    };
+    if let (Some(used), Schedule::Repeat(repeat)) = (plan.used_count, &spec.schedule)
+        && let Some(mut row) = change.periodic(id)?.map(Arc::unwrap_or_clone)
+        && let Recurrence::Grid { next, remaining: Some(remaining), .. } = &mut row.recurrence
+    {
+        *remaining = remaining.saturating_sub(used);
+        if let Some(earlier) = &plan.stored {
+            let ended = earlier.end_marker.as_ref().map_or(change.now(), |(_, at)| *at);
+            let has_fixed_times =
+                repeat.first.or(spec.extension.start).is_some() && !spec.extension.fixed_delay;
+            *next = match has_fixed_times {
+                true => repeat.advance_to(*next, ended + Millis::new(1)),
+                false => (*next).max(ended + repeat.interval),
+            };
+        }
+        end::store_or_end_recurrence(change, id, row)?;
+    }
+    Ok(id)
 }
 
 /// Gives an active or ended job another task id. That is a revision of its own, which changes nothing else.

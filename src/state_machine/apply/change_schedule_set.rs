@@ -53,6 +53,7 @@ fn change_member(
     let extension = MemberExtension {
         work: Some(work_hash(&job.spec)),
         declared_suspended: false,
+        count: None,
         pruned_while_suspended: declared_by.is_none() && job.suspended.is_some(),
         declared_by,
     };

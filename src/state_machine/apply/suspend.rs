@@ -12,7 +12,7 @@ use crate::lifecycle::active::is_active;
 use crate::lifecycle::workflow::control;
 use crate::lifecycle::{occurrences, suspension};
 use crate::schema::command::JobOperation;
-use crate::schema::level::COMPOSITION;
+use crate::schema::level::{COMPOSITION, Rule};
 use crate::schema::reply::{OperationReply, Reply};
 use crate::schema::row::{ActiveRun, JobRow, LoggedOperation, PeriodicRow, Requester, StoredReply};
 use crate::tables::base_store::BaseError;
@@ -42,6 +42,7 @@ fn suspend(change: &mut Change<'_>, id: JobId, command: &JobOperation) -> Result
     let suspended = Some(change.now());
     change.put_job(id, JobRow { suspended, ..JobRow::clone(&job) })?;
     change.log_job(id, LoggedOperation::Suspended, Requester::of(&command.request, &command.reason))?;
+    forget_declared_suspension(change, id, &job)?;
     stop_planning(change, id)?;
     for (run, live) in change.active_runs(id)? {
         let live = ActiveRun { despite_suspend: false, ..ActiveRun::clone(&live) };
@@ -52,6 +53,21 @@ fn suspend(change: &mut Change<'_>, id: JobId, command: &JobOperation) -> Result
         }
     }
     Ok(if is_active(change, id)? { OperationReply::Suspended(id) } else { OperationReply::Ended(id) })
+}
+
+/// A suspension that the job's file declared earlier has ended, so the file may not undo this one. An apply that suspends the
+/// job records its declaration afterwards.
+fn forget_declared_suspension(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result<(), BaseError> {
+    let (group, task) = (&job.spec.node_group, &job.spec.task_id);
+    if Rule::ManualSuspensionOutlastsFile.applies_at(change.feature_level())
+        && let Some(mut member) = change.set_member(group, task)?
+        && member.job == id
+        && member.extension.declared_suspended
+    {
+        member.extension.declared_suspended = false;
+        change.put_set_member(group, task, *member)?;
+    }
+    Ok(())
 }
 
 /// Discards the look-ahead of a cron job. The leader plans it again when the job is resumed.

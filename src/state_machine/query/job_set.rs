@@ -3,6 +3,7 @@
 
 mod gates;
 mod late_work;
+mod used_count;
 mod work_hash;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +19,7 @@ use crate::schema::job_set::{
     AppliedJob, ApplyOutcome, ApplyRefusal, JobDefinition, MemberExtension, SetMemberRow,
 };
 use crate::schema::key::Key;
-use crate::schema::level::COMPOSITION;
+use crate::schema::level::{COMPOSITION, Rule};
 use crate::schema::row::{ActiveRun, JobRow, OldSpecRow, PeriodicRow, Recurrence, Row, StopReason};
 use crate::tables::base_store::BaseError;
 use crate::tables::digest::Digest;
@@ -46,6 +47,8 @@ pub struct JobPlan {
     pub suspends: Option<bool>,
     /// Whether the job counts as ended only because nothing tells any more what has changed in its definition.
     pub is_assumed_ended: bool,
+    /// The occurrences that a created job omits, because it only raises the count of a job that has ended.
+    pub used_count: Option<u64>,
 }
 
 /// Compares a definition with the stored job and its membership.
@@ -155,7 +158,9 @@ impl Planner<'_, '_> {
         };
         let suspends = situation.suspends(&outcome);
         let is_assumed_ended = outcome == ApplyOutcome::Ended && situation.work == Work::Unknown;
-        let Situation { member, stored, created, continued, hash, recorded, renamed_from, .. } = situation;
+        let Situation {
+            member, stored, created, continued, hash, recorded, renamed_from, used_count, ..
+        } = situation;
         let acts_on_job = suspends.is_some() || renamed_from.is_some();
         if acts_on_job && outcome == ApplyOutcome::Unchanged {
             outcome = ApplyOutcome::Updated;
@@ -183,6 +188,7 @@ impl Planner<'_, '_> {
             renamed_from,
             suspends,
             is_assumed_ended,
+            used_count,
         };
         Ok(Decision { plan, step, hash, recorded })
     }
@@ -295,6 +301,7 @@ struct Situation {
     hash: u64,
     recorded: MemberExtension,
     work: Work,
+    used_count: Option<u64>,
     is_expired: bool,
     /// The old task id, if the member and the stored job were found under it.
     renamed_from: Option<TaskId>,
@@ -388,15 +395,29 @@ impl Situation {
             Some(job) => job.row.suspended.is_some() && !before.declared_suspended,
             None => before.pruned_while_suspended,
         };
-        let recorded = MemberExtension {
+        let count = used_count::count_of(&created)
+            .filter(|_| Rule::RaisedCountContinues.applies_at(rows.meta().feature_level));
+        let mut recorded = MemberExtension {
+            count,
             work: (rows.meta().feature_level >= COMPOSITION).then(|| work_hash(&created)),
             declared_suspended: definition.extension.suspended && !is_suspended_by_hand,
             pruned_while_suspended: false,
             declared_by: None,
         };
-        let work = member
+        let mut work = member
             .as_deref()
             .map_or(Ok(Work::Changed), |member| Work::compare(rows, (task, member), &created))?;
+        let recounted =
+            member.as_deref().filter(|_| count.is_some() && work == Work::Changed && !is_released);
+        let used_count =
+            recounted.and_then(|member| used_count::used_count(member, stored.as_ref(), &created));
+        if let Some(used) = used_count.filter(|used| Some(*used) >= count)
+            && !stored.as_ref().is_some_and(StoredJob::is_scheduled)
+        {
+            // The member keeps the higher count, so that raising the count again repeats nothing.
+            (recorded.count, recorded.work) = (Some(used), Some(used_count::work_with_count(&created, used)));
+            work = Work::Same;
+        }
         let is_expired = definition.extension.expired;
         Ok(Situation {
             member,
@@ -409,6 +430,7 @@ impl Situation {
             hash,
             recorded,
             work,
+            used_count,
             is_expired,
             renamed_from,
             rename_problem,

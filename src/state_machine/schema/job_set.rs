@@ -138,6 +138,8 @@ extension! {
         [tag 3, level 13] pruned_while_suspended: bool = false,
         /// The application that declares the job in its code. Job files that apply the job take it over.
         [tag 4, level 14] declared_by: Option<Declarer> = None,
+        /// The count of the repeat schedule that `work` describes.
+        [tag 10, level 17] count: Option<u64> = None,
     }
 }
 

@@ -3,7 +3,7 @@
 //! The decision waits until the run ends. Until then, another attempt can still adopt the new work, and a later apply can
 //! withdraw it.
 
-use raftsman_domain::{JobId, RunId};
+use raftsman_domain::{JobId, JobSpec, RunId};
 
 use crate::query::job_set::{LateWork, work_hash};
 use crate::schema::level::Rule;
@@ -29,10 +29,23 @@ pub(crate) fn is_pending(
     {
         return Ok(false);
     }
-    let member = change.set_member(&job.spec.node_group, &job.spec.task_id)?;
-    let declared = member.filter(|row| row.set.is_some() && row.job == id).and_then(|row| row.extension.work);
-    let late = LateWork::between(change.feature_level(), &*change.spec_of(id, used)?, &job.spec);
-    Ok(declared == Some(work_hash(&job.spec)) && late == Some(LateWork::RunsAfterwards))
+    let done = change.spec_of(id, used)?;
+    let is_new = |spec: &JobSpec| {
+        LateWork::between(change.feature_level(), &done, spec) == Some(LateWork::RunsAfterwards)
+    };
+    // An update may have moved the job away from the key of its membership.
+    for group in [&job.spec.node_group, &done.node_group] {
+        let member = change.set_member(group, &job.spec.task_id)?;
+        let Some(member) = member.filter(|row| row.set.is_some() && row.job == id) else { continue };
+        let Some(declared) = member.extension.work.filter(|_| is_new(&job.spec)) else { return Ok(false) };
+        // An update after the apply amends the applied work. An update alone adds no run.
+        let update = change.rows_before().revision(id, member.revision + 1)?;
+        let is_amended = member.revision > used
+            && declared != work_hash(&done)
+            && update.is_none_or(|update| is_new(&update.previous));
+        return Ok(declared == work_hash(&job.spec) || is_amended);
+    }
+    Ok(false)
 }
 
 /// Whether a one-shot job has succeeded since this run. A retry uses the newest revision, so it would repeat that success.

@@ -81,7 +81,7 @@ fn rows_have_their_released_bytes() {
         work: Some(7),
         declared_suspended: true,
         pruned_while_suspended: true,
-        declared_by: None,
+        ..MemberExtension::default()
     };
     let member = SetMemberRow {
         set: Some(set()),

@@ -1,6 +1,6 @@
 //! Work that is applied while a one-shot job executes runs exactly once.
 
-use raftsman_domain::{Action, JobSpec, RunId, Step};
+use raftsman_domain::{Action, JobPatch, JobSpec, RunId, Step};
 
 use super::{real_time, with_priority, with_secret};
 use crate::fixture::Fixture;
@@ -108,5 +108,19 @@ fn nested_steps_get_each_rotated_secret_unless_the_work_has_changed() {
             it.succeed().spec.secret_params.reveal().get("key").cloned().unwrap_or_default()
         });
         assert_eq!(seen, expected);
+    }
+}
+
+#[test]
+fn an_update_amends_applied_work_but_adds_no_run_by_itself() {
+    for (applied, runs_again) in [(version("42"), true), (with_priority(&version("41"), 7), false)] {
+        let mut it = Fixture::with_tracker();
+        let job = it.create(&version("41"));
+        let push = it.only_push();
+        it.apply_job(&applied);
+        it.update(job, JobPatch { kind: Some("other".parse().unwrap()), ..JobPatch::default() });
+        it.move_away(job);
+        it.end_execution(&push, Action::ExecuteSuccess);
+        assert_eq!(it.is_active(job), runs_again);
     }
 }

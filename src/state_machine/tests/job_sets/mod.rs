@@ -3,6 +3,7 @@
 mod access;
 mod applying;
 mod during_a_run;
+mod later_edits;
 mod overrides;
 mod pruning;
 mod revisions;

@@ -1,0 +1,52 @@
+//! An edit of a job file respects what has happened since the last apply.
+
+use raftsman_domain::{JobSpec, Millis, RepeatSchedule, Schedule};
+
+use super::{MINUTE_MS, cron, definitions, only_result, real_time};
+use crate::Command;
+use crate::fixture::Fixture;
+use crate::schema::job_set::ApplyOutcome;
+use crate::schema::level::{CHECKPOINTS, NEWEST};
+use crate::tests::helpers::operation;
+
+#[test]
+fn a_file_does_not_resume_a_later_manual_suspension() {
+    for level in [CHECKPOINTS, NEWEST] {
+        let mut it = Fixture::with_tracker_at(level);
+        let mut suspended = definitions(&[&cron()]);
+        suspended.jobs[0].extension.suspended = true;
+        let job = only_result(it.run(Command::ApplyJobs(suspended.clone()))).job.unwrap();
+        it.run(Command::Resume(operation(job)));
+        it.run(Command::Suspend(operation(job)));
+        it.run(Command::ApplyJobs(suspended));
+        assert_eq!(it.apply_job(&cron()).suspended, level == NEWEST);
+    }
+}
+
+#[test]
+fn another_count_gives_an_ended_job_only_the_missing_runs() {
+    let times = |count| {
+        let repeat = RepeatSchedule { interval: Millis::new(MINUTE_MS), count: Some(count), first: None };
+        JobSpec { schedule: Schedule::Repeat(repeat), ..real_time() }
+    };
+    for (level, is_purged) in [(NEWEST, false), (NEWEST, true), (CHECKPOINTS, false)] {
+        let mut it = Fixture::with_tracker_at(level);
+        let job = it.create(&times(2));
+        for seconds in [0, 60] {
+            it.wait(seconds);
+            it.succeed();
+        }
+        if is_purged {
+            it.purge(job);
+        } else if level < NEWEST {
+            it.raise_level(NEWEST);
+        }
+        for count in [1, 2] {
+            assert_eq!(it.apply_job(&times(count)).outcome, ApplyOutcome::Ended);
+        }
+        let job = it.create(&times(3));
+        it.wait(if is_purged { 0 } else { 60 });
+        assert_eq!(it.succeed().due, it.now);
+        assert!(!it.is_active(job));
+    }
+}
