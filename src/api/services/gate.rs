@@ -8,7 +8,7 @@ use raftsman_protocol::pb::gate_service_server::GateService;
 use raftsman_protocol::{Reason, RpcError, pb, timestamp};
 use raftsman_state_machine::schema::gate::{ChangeGate, GateChange};
 use raftsman_state_machine::schema::level;
-use raftsman_state_machine::{Command, GateState, KeyStatus, Rows, StateMachine, TopKeysSearch};
+use raftsman_state_machine::{Command, GateState, KeyStatus, StateMachine, TopKeysSearch};
 use tonic::{Request, Response, Status};
 
 use super::dispatch_controls::propose_switch;
@@ -135,9 +135,12 @@ impl GateService for GateHandler {
         let change = match parse_owner(&request.job_set)? {
             None => GateChange::Delete,
             Some(set) => {
-                let search = |rows: &Rows<'_>, ()| rows.is_gate_named(&gate.0, &gate.1);
+                let users = |machine: &StateMachine| machine.tables().gate_users();
                 let (is_named, _) =
-                    read_rows(&self.0, pb::Consistency::Linearizable.into(), |_| (), search).await?;
+                    read_rows(&self.0, pb::Consistency::Linearizable.into(), users, |rows, users| {
+                        users.is_named(rows, &gate)
+                    })
+                    .await?;
                 GateChange::Prune { set, is_named }
             }
         };

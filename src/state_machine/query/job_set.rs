@@ -1,6 +1,7 @@
 //! Decides what applying a job definition does. Dry runs and `apply` use the same rules, which
 //! docs/decisions/schedules.md explains.
 
+mod gate_users;
 mod gates;
 mod late_work;
 mod used_count;
@@ -25,6 +26,7 @@ use crate::tables::base_store::BaseError;
 use crate::tables::digest::Digest;
 use crate::tables::row_reader::Rows;
 
+pub use gate_users::GateUsers;
 pub(crate) use gates::pending_gates;
 pub use late_work::LateWork;
 pub(crate) use work_hash::work_hash;

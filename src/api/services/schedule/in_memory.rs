@@ -285,7 +285,9 @@ impl InMemoryCluster {
 
     pub fn delete_gate(&mut self, request: &pb::DeleteGateRequest) -> Option<String> {
         let (node_group, name) = gate::parse_gate(&request.node_group, &request.name).expect(VALID);
-        let is_named = self.machine.tables().is_gate_named(&node_group, &name).expect(READABLE);
+        let tables = self.machine.tables();
+        let is_named =
+            tables.gate_users().is_named(tables, &(node_group.clone(), name.clone())).expect(READABLE);
         let change = parse_owner(&request.job_set)
             .expect(VALID)
             .map_or(GateChange::Delete, |set| GateChange::Prune { set, is_named });

@@ -1,9 +1,8 @@
-//! The gates of applied jobs: which ones an apply writes, which declarations it ignores, and which gates are in use.
+//! The gates of applied jobs: which ones an apply writes, and which declarations it ignores.
 
-use std::ops::Bound;
 use std::sync::Arc;
 
-use raftsman_domain::{GateName, JobId, JobSpec, NodeGroup, RunId};
+use raftsman_domain::JobSpec;
 
 use super::Planner;
 use crate::query::references::{self, Declaration, Getter, gate_row, named_gates};
@@ -13,7 +12,6 @@ use crate::schema::key::Key;
 use crate::schema::reply::Rejection;
 use crate::schema::row::Row;
 use crate::tables::base_store::BaseError;
-use crate::tables::row_reader::Rows;
 
 impl Planner<'_, '_> {
     /// Reads a gate or a calendar as it will be when the jobs are applied.
@@ -137,31 +135,4 @@ fn missing_fallbacks<'d>(
         }
     }
     Ok(missing)
-}
-
-impl Rows<'_> {
-    /// Whether a periodic job or a workflow may still create a run at this gate. It scans all active runs.
-    pub fn is_gate_named(&self, group: &NodeGroup, name: &GateName) -> Result<bool, BaseError> {
-        // The table of periodic rows lies between those of the active and the finished runs.
-        let first = RunId { job: JobId::default(), number: 0 };
-        for row in self.scan(Bound::Included(&Key::Active(first)), &Key::History(first)) {
-            let (job, revision) = match row? {
-                (Key::Active(run), Row::Active(live)) if live.extension.is_workflow => {
-                    (run.job, Some(live.revision))
-                }
-                (Key::Periodic(job), _) => (job, None),
-                _ => continue,
-            };
-            let old = revision.map(|revision| self.get(&Key::OldSpec(job, revision))).transpose()?.flatten();
-            let names_it = |spec: &JobSpec| {
-                named_gates(spec).any(|(its_group, gate)| (its_group, &gate.name) == (group, name))
-            };
-            if matches!(old, Some(Row::OldSpec(old)) if names_it(&old.spec))
-                || self.job_row(job)?.is_some_and(|row| names_it(&row.spec))
-            {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
 }

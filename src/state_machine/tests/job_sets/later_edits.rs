@@ -1,8 +1,8 @@
 //! An edit of a job file respects what has happened since the last apply.
 
-use raftsman_domain::{JobSpec, Millis, RepeatSchedule, Schedule};
+use raftsman_domain::{GateLimits, JobGate, JobSpec, Millis, RepeatSchedule, Schedule};
 
-use super::{MINUTE_MS, cron, definitions, only_result, real_time};
+use super::{MINUTE_MS, cron, definitions, group, only_result, real_time};
 use crate::Command;
 use crate::fixture::Fixture;
 use crate::schema::job_set::ApplyOutcome;
@@ -49,4 +49,25 @@ fn another_count_gives_an_ended_job_only_the_missing_runs() {
         assert_eq!(it.succeed().due, it.now);
         assert!(!it.is_active(job));
     }
+}
+
+#[test]
+fn the_users_of_gates_are_scanned_once_and_stay_current() {
+    let is_named = |it: &Fixture, name: &str| {
+        let tables = it.machine.tables();
+        tables.gate_users().is_named(tables, &(group("trade"), name.parse().unwrap())).unwrap()
+    };
+    let mut gated = cron();
+    let limits = Some(GateLimits { concurrency: Some(1), ..GateLimits::default() });
+    gated.extension.gate =
+        Some(Box::new(JobGate { limits, ..JobGate::new("db".parse().unwrap(), "key".parse().unwrap()) }));
+    let mut it = Fixture::with_tracker();
+    for spec in [&gated, &cron(), &gated, &cron()] {
+        it.apply_job(spec);
+        assert_eq!(is_named(&it, "db"), spec.extension.gate.is_some());
+    }
+    it.flush();
+    it.base.take_rows_read();
+    assert!(!is_named(&it, "api"));
+    assert_eq!(it.base.take_rows_read(), 0);
 }
