@@ -183,7 +183,13 @@ pub(super) fn running_steps_meet_their_conditions(rows: &AllRows, violations: &m
                 step.predecessors().filter_map(|name| workflow.step(name)).map(|row| row.state).collect();
             let holds = match step.when {
                 When::Success => before.iter().all(|state| state.is_success()),
-                When::Failure => before.iter().any(|state| state.is_failure()),
+                When::Failure => {
+                    // The failure may lie before a predecessor that a retry has kept.
+                    let mut direct = step.predecessors().filter_map(|name| workflow.step(name));
+                    before.iter().any(|state| state.is_failure())
+                        || direct.any(|row| row.ended <= Some(workflow.started))
+                            && workflow.steps.iter().any(|row| row.state.is_failure())
+                }
                 When::Always => true,
             };
             let may_run = holds && before.iter().all(|state| state.has_ended());

@@ -94,6 +94,10 @@ extension! {
         [tag 5, level 15] returned_approvers: BTreeMap<u32, Vec<String>> = BTreeMap::new(),
         /// The start deadline of a sharded or broadcast run, until its first child is dispatched.
         [tag 10, level 17] start_by: Option<Timestamp> = None,
+        /// The steps that had done work when the revision of a retry removed them, oldest first.
+        [tag 11, level 17] removed_steps: Vec<StepName> = Vec::new(),
+        /// The slots of the groups that repeat their cleanup steps, because a retry runs new work before them.
+        [tag 12, level 17] cleanup_slots: Vec<u32> = Vec::new(),
     }
 }
 

@@ -85,7 +85,9 @@ pub(super) fn from_ready(
             let overridden = live.extension.overrides.as_ref().map(|overrides| overrides.applied_to(&spec));
             let job = overridden.as_ref().unwrap_or(&spec);
             let enabled = enabled_steps::newly_enabled(&definition, &*change.workflow(id)?, job);
-            let mut row = retry::resumed_row(change, (run, id), &definition, (&choices, &enabled))?;
+            let preceding = graph_edits::cleanup::Preceding::of(change, &live)?;
+            let mut row =
+                retry::resumed_row(change, (run, id), &definition, (&choices, &enabled), preceding)?;
             if let Some((skip, resumption)) =
                 live.extension.skip_decision.take().zip(live.extension.resumption.as_ref())
             {

@@ -6,6 +6,7 @@ use raftsman_domain::workflow::{ITEM_KEY_PARAM, SHARD_INDEX_PARAM, SHARD_TOTAL_P
 use raftsman_domain::{Children, GateKey, Identity, Item, JobId, JobSpec, Parent, RunId, Step};
 
 use super::budget::{Budget, RUN_ROWS};
+use super::graph_edits::cleanup;
 use super::steps::Progress;
 use crate::lifecycle::checkpoints::inheritance;
 use crate::lifecycle::{gates, start, suspension};
@@ -54,8 +55,13 @@ impl Progress<'_> {
             };
             self.row.steps[position].next += 1;
             if let Some(child) = earlier.as_ref().filter(|child| child.has_succeeded()) {
-                budget.spend(1, result_bytes(child) + item.map_or(0, |item| item.bytes()));
-                continue;
+                budget.spend(1, result_bytes(child) + item.as_ref().map_or(0, |item| item.bytes()));
+                if !self.row.extension.cleanup_slots.contains(&slot)
+                    || !cleanup::can_continue(change, self.id, step, child)?
+                {
+                    continue;
+                }
+                self.row.steps[position].succeeded -= 1;
             }
             let template = match &mut template {
                 Some(template) => template,

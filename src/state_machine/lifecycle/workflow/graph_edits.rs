@@ -1,11 +1,15 @@
 //! Keeps a retry from repeating a step only because a newer revision has changed the steps before it.
 
+mod choice;
+pub(super) mod cleanup;
+
 use raftsman_domain::{Step, StepName, When, Workflow};
 
 use crate::schema::level::Rule;
-use crate::schema::workflow::{StepChoices, StepRow, StepState, WorkflowId, WorkflowRow};
-use crate::tables::base_store::BaseError;
+use crate::schema::workflow::{StepRow, StepState, WorkflowRow};
 use crate::tables::transaction::Change;
+
+pub(super) use choice::{missing_choice, removed_steps};
 
 /// Returns for each step of `definition` whether it keeps its progress although a predecessor runs.
 ///
@@ -25,7 +29,8 @@ pub(super) fn protected_steps(
     let replaced = spread(replaced, predecessors, has_followed);
     let is_protected = |(position, step): (usize, &Step)| {
         // Cleanup follows the new steps too, and an earlier approval did not cover them.
-        step.when == When::Success
+        (step.when == When::Success
+            || step.when == When::Always && feeds_unfinished_fan_out(definition, old.1, step))
             && !(step.approval && step.only_waits())
             && old.1.step(&step.name).is_some_and(|row| has_progress(step, row))
             && !named[position]
@@ -50,9 +55,12 @@ fn may_have_succeeded(step: &Step, row: &StepRow) -> bool {
     row.succeeded > 0 || step.workflow.is_some() && row.created > 0
 }
 
-/// Whether the step executes something other than cleanup, which a retry may repeat.
-fn is_work(step: &Step) -> bool {
-    step.when == When::Success && !step.only_waits()
+/// Whether a fan-out over the step's items has succeeded only in part. With new items, it would start from nothing.
+fn feeds_unfinished_fan_out(definition: &Workflow, progress: &WorkflowRow, source: &Step) -> bool {
+    let mut readers = definition.steps.iter().filter(|step| step.items_from() == Some(&source.name));
+    readers.any(|step| {
+        progress.step(&step.name).is_some_and(|row| row.state.is_failure() && may_have_succeeded(step, row))
+    })
 }
 
 /// Also marks every step that follows a marked one through edges for which `passes` holds.
@@ -101,94 +109,25 @@ pub(super) fn open_ancestors(
         return Vec::new();
     }
     let is_kept = |at: usize| {
-        let row = &progress.steps[at];
-        definition.steps[at].when == When::Success
-            && row.state.is_success()
-            && row.ended <= Some(progress.started)
+        progress.steps[at].state.is_success() && progress.steps[at].ended <= Some(progress.started)
     };
-    let mut kept: Vec<usize> =
-        step.predecessors().filter_map(|name| definition.position(name)).filter(|at| is_kept(*at)).collect();
+    let needs_success = |at: usize| definition.steps[at].when == When::Success;
+    // Each kept step comes with whether a failure before it reaches `step`. It does not pass through a cleanup step.
+    let direct = step.predecessors().filter_map(|name| definition.position(name));
+    let mut kept: Vec<(usize, bool)> =
+        direct.filter(|at| is_kept(*at)).map(|at| (at, needs_success(at))).collect();
     let (mut open, mut next) = (Vec::new(), 0);
-    while let Some(&position) = kept.get(next) {
+    while let Some(&(position, passes_failure)) = kept.get(next) {
         for before in definition.steps[position].predecessors().filter_map(|name| definition.position(name)) {
-            let state = progress.steps[before].state;
-            if !state.has_ended() || state.is_failure() {
+            let (state, entry) =
+                (progress.steps[before].state, (before, passes_failure && needs_success(before)));
+            if !state.has_ended() || state.is_failure() && passes_failure {
                 open.push(state);
-            } else if is_kept(before) && !kept.contains(&before) {
-                kept.push(before);
+            } else if is_kept(before) && !kept.contains(&entry) {
+                kept.push(entry);
             }
         }
         next += 1;
     }
     open
-}
-
-/// Asks for a choice if the edit may repeat successful work under another name, in another group or with other items.
-/// `choices` is `None` for nested steps, which a retry cannot name.
-pub(super) fn missing_choice(
-    change: &Change<'_>,
-    id: WorkflowId,
-    definition: &Workflow,
-    choices: Option<&StepChoices>,
-) -> Result<Option<String>, BaseError> {
-    if !Rule::GraphEditsRepeatNoStep.applies_at(change.feature_level()) {
-        return Ok(None);
-    }
-    let (old, progress) = (change.definition(id)?, change.workflow(id)?);
-    if *old == *definition {
-        return Ok(None);
-    }
-    let none = StepChoices::default();
-    let StepChoices { rerun, skip } = choices.unwrap_or(&none);
-    let is_done = |(step, row): &(&Step, &StepRow)| is_work(step) && may_have_succeeded(step, row);
-    let done: Vec<&Step> =
-        old.steps.iter().zip(&progress.steps).filter(is_done).map(|(step, _)| step).collect();
-    let vanished = done.iter().find(|step| definition.position(&step.name).is_none());
-    let departed: Vec<&StepName> =
-        done.iter().flat_map(|step| names_missing_from(definition, step)).collect();
-    let problem = |step: &Step| {
-        let name = &step.name;
-        if let Some(gone) = vanished.filter(|_| old.position(name).is_none()) {
-            return Some(format!(
-                "the new step {name} may repeat the work of step {}, which the job no longer has",
-                gone.name
-            ));
-        }
-        if let Some(moved) = names_missing_from(&old, step).into_iter().find(|name| departed.contains(name)) {
-            return Some(format!("step {moved} has moved into or out of a group, so it would run again"));
-        }
-        let source = step.items_from().filter(|source| !rerun.contains(source))?;
-        let has_new_source = done
-            .iter()
-            .any(|earlier| earlier.name == *name && earlier.items_from().is_some_and(|old| old != source));
-        (has_new_source && progress.step(name)?.state.is_failure())
-            .then(|| format!("step {name} now takes its items from step {source}, so its successful children would run again"))
-    };
-    let mut undecided = definition
-        .steps
-        .iter()
-        .filter(|step| !step.only_waits() && !rerun.contains(&step.name) && !skip.contains(&step.name));
-    Ok(undecided.find_map(|step| {
-        let (problem, name) = (problem(step)?, &step.name);
-        let has_succeeded = progress.step(name).is_some_and(|row| row.state == StepState::Succeeded);
-        match choices {
-            // A successful group is kept as a whole.
-            _ if has_succeeded => None,
-            Some(_) => Some(format!(
-                "{problem}; undo that edit, or retry with `--skip {name}` if all of its work is done, or with `--rerun {name}` to \
-                 run it and repeat all later steps"
-            )),
-            None => Some(format!("{problem}; undo that edit, or name the top-level step with `--rerun` to repeat all of it")),
-        }
-    }))
-}
-
-/// Returns the names of a step and its nested steps, except for those that `other` has in its step of the same name.
-fn names_missing_from<'a>(other: &Workflow, step: &'a Step) -> Vec<&'a StepName> {
-    fn names(step: &Step) -> Vec<&StepName> {
-        let nested = step.workflow.iter().flat_map(|nested| nested.all_steps());
-        nested.chain([step]).filter(|step| is_work(step)).map(|step| &step.name).collect()
-    }
-    let present = other.position(&step.name).map(|at| names(&other.steps[at])).unwrap_or_default();
-    names(step).into_iter().filter(|name| !present.contains(name)).collect()
 }

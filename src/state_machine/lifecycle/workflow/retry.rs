@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobSpec, RunId, Step, StepName, Workflow};
 
+use super::graph_edits::cleanup::{self, Preceding};
 use super::{approvers, graph_edits, reapproval};
 use crate::schema::level::{COMPOSITION, Rule};
 use crate::schema::reply::Rejection;
@@ -118,7 +119,7 @@ fn choices_error(definition: &Workflow, row: &WorkflowRow, steps: &StepChoices) 
 
 /// What a retry does with the progress of a step.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Carry {
+pub(crate) enum Carry {
     /// The step does not run again.
     Keep,
     /// The step keeps its successful children.
@@ -133,13 +134,30 @@ pub(super) fn resumed_row(
     (run, id): (RunId, WorkflowId),
     definition: &Workflow,
     (choices, enabled): (&StepChoices, &[StepName]),
+    preceding: Preceding,
 ) -> Result<WorkflowRow, BaseError> {
     let (old, old_definition) = (change.workflow(id)?, change.definition(id)?);
-    let carries = carries(change, definition, (&old_definition, &old), (choices, enabled));
+    let mut carries = carries(change, definition, (&old_definition, &old), (choices, enabled));
+    if preceding == Preceding::NewWork {
+        cleanup::repeat_steps(definition, &old, &mut carries);
+    }
     let mut row =
         WorkflowRow { run, started: change.now(), steps: Vec::new(), halt: None, ..WorkflowRow::clone(&old) };
     row.extension.outdated_slots.clear();
-    for (step, carry) in definition.steps.iter().zip(carries.iter().copied()) {
+    row.extension.cleanup_slots.clear();
+    let mut cleans_up = vec![false; carries.len()];
+    if Rule::GraphEditsRepeatNoStep.applies_at(change.feature_level()) {
+        row.extension.removed_steps = graph_edits::removed_steps(change, id, definition)?;
+        cleans_up = cleanup::groups_to_clean_up(definition, &old, &carries, preceding);
+    }
+    for ((step, mut carry), cleans_up) in definition.steps.iter().zip(carries.iter().copied()).zip(cleans_up)
+    {
+        let is_outdated =
+            !has_same_children(step, (&old_definition, &old)) || gets_new_items(step, definition, &carries);
+        if cleans_up && !is_outdated {
+            carry = Carry::Resume;
+            row.extension.cleanup_slots.extend(old.step(&step.name).map(|row| row.slot));
+        }
         let mut new = match (old.step(&step.name), carry) {
             (Some(old), Carry::Keep) => old.clone(),
             (Some(old), Carry::Resume) => StepRow {
@@ -157,11 +175,7 @@ pub(super) fn resumed_row(
                 StepRow::pending(step.name.clone(), row.next_slot - 1)
             }
         };
-        if change.feature_level() >= COMPOSITION
-            && carry == Carry::Keep
-            && (!has_same_children(step, (&old_definition, &old))
-                || gets_new_items(step, definition, &carries))
-        {
+        if change.feature_level() >= COMPOSITION && carry == Carry::Keep && is_outdated {
             row.extension.outdated_slots.push(new.slot);
         }
         if carry != Carry::Keep {
@@ -200,11 +214,7 @@ pub(super) fn carries(
         carries = definition.steps.iter().map(|step| carry_after_success(step, old, choices)).collect();
         replaced = carries.iter().map(|carry| *carry != Carry::Keep).collect();
     }
-    let predecessors: Vec<Vec<usize>> = definition
-        .steps
-        .iter()
-        .map(|step| step.predecessors().filter_map(|name| definition.position(name)).collect())
-        .collect();
+    let predecessors = predecessor_positions(definition);
     let protected = if Rule::GraphEditsRepeatNoStep.applies_at(change.feature_level()) {
         graph_edits::protected_steps((definition, &predecessors), old, &choices.rerun, replaced)
     } else {
@@ -224,6 +234,12 @@ pub(super) fn carries(
         }
     }
     carries
+}
+
+/// Returns for each step the positions of its direct predecessors.
+pub(super) fn predecessor_positions(definition: &Workflow) -> Vec<Vec<usize>> {
+    let positions = |step: &Step| step.predecessors().filter_map(|name| definition.position(name)).collect();
+    definition.steps.iter().map(positions).collect()
 }
 
 /// Whether the source of the step's items runs again, so that its stored children no longer match them.

@@ -93,7 +93,12 @@ impl Progress<'_> {
         budget: &mut Budget,
     ) -> Result<bool, BaseError> {
         let step = &self.definition.steps[position];
-        let states = || step.predecessors().filter_map(|name| self.row.step(name)).map(|row| row.state);
+        let direct = || step.predecessors().filter_map(|name| self.row.step(name)).map(|row| row.state);
+        if !direct().all(StepState::has_ended) {
+            return Ok(false);
+        }
+        let ancestors = graph_edits::open_ancestors(change, self.definition, &self.row, step);
+        let states = || direct().chain(ancestors.iter().copied());
         // A suspension keeps cleanup steps from starting, but does not keep a halted workflow from ending.
         let is_moot = self.row.halt.is_some()
             && change.feature_level() >= level::COMPOSITION
@@ -102,15 +107,9 @@ impl Progress<'_> {
         if self.control == Control::Hold && !is_moot || !states().all(StepState::has_ended) {
             return Ok(false);
         }
-        let ancestors = graph_edits::open_ancestors(change, self.definition, &self.row, step);
-        if !ancestors.iter().all(|state| state.has_ended()) {
-            return Ok(false);
-        }
         let state = match step.when {
             When::Failure if !states().any(StepState::is_failure) => StepState::NotNeeded,
-            When::Success if !states().chain(ancestors.iter().copied()).all(StepState::is_success) => {
-                StepState::Blocked
-            }
+            When::Success if !states().all(StepState::is_success) => StepState::Blocked,
             _ if self.is_stopped(position) => StepState::Blocked,
             _ if self.row.steps[position].skip => StepState::Skipped,
             _ => return self.start_with_data(change, position, budget),

@@ -62,10 +62,21 @@ fn counting() -> Row {
     Row::Workflow(row)
 }
 
+fn edited() -> Row {
+    let Row::Workflow(mut row) = progress() else { unreachable!() };
+    Arc::make_mut(&mut row).extension = WorkflowExtension {
+        start_by: Some(Timestamp::from_millis(3)),
+        removed_steps: vec![name()],
+        cleanup_slots: vec![4],
+        ..WorkflowExtension::default()
+    };
+    Row::Workflow(row)
+}
+
 #[test]
 fn golden_bytes_are_unchanged() {
     let mut text = String::new();
-    for row in definitions().into_iter().chain([progress(), counting()]) {
+    for row in definitions().into_iter().chain([progress(), counting(), edited()]) {
         let bytes = encode_row(&row);
         text += &format!("row {bytes:x}\n    {row:?}\n");
         assert_eq!(decode_row(bytes), Ok(row));

@@ -22,13 +22,13 @@ fn later_steps_wait_for_a_step_that_was_added_before_a_kept_one() {
     let mut it = Fixture::with_tracker();
     let first = it.submit(job(payout("pay")));
     it.finish_failing(first, "mail");
-    let refund = step_when(When::Failure, "refund", &["pay"]);
+    let page = step_when(When::Failure, "page", &["pay"]);
     it.replace_steps(
         first.job,
-        workflow(vec![step("check", &[]), step("pay", &["check"]), step("mail", &["pay"]), refund]),
+        workflow(vec![step("check", &[]), step("pay", &["check"]), step("mail", &["pay"]), page]),
     );
     let second = it.retry(first, StepChoices::default());
-    assert_eq!(steps_of(&it.finish_failing(second, "check")), ["check"]);
+    assert_eq!(steps_of(&it.finish_failing(second, "check")), ["check", "page"]);
     let third = it.retry(second, StepChoices::default());
     assert_eq!(steps_of(&it.finish(third)), ["check", "mail"]);
     assert_eq!(it.final_state(third), FinalState::Succeeded);
@@ -135,6 +135,87 @@ fn a_failed_optional_step_and_a_renamed_cleanup_step_run_again() {
     assert_eq!(steps_of(&it.finish(retry)), ["mount", "warm", "ship", "tidy"]);
 }
 
+#[test]
+fn cleanup_inside_a_kept_group_follows_a_new_step() {
+    for (children, count) in [(Children::One, 1), (Children::Shards(2), 2)] {
+        for failing in ["lock", "unlock", "ship"] {
+            let inner = vec![step("build", &[]), step_when(When::Always, "unlock", &["build"])];
+            let group = nested("group", children.clone(), vec![nested("inner", Children::One, inner)]);
+            let mut it = Fixture::with_tracker();
+            let first = it.submit(job(vec![group.clone(), step("pay", &["group"]), step("ship", &["pay"])]));
+            it.finish_failing(first, "ship");
+            it.advance_ms(1);
+            let group = Step { after: vec![name("lock")], ..group };
+            it.replace_steps(
+                first.job,
+                workflow(vec![step("lock", &[]), group, step("pay", &["group"]), step("ship", &["pay"])]),
+            );
+            let second = it.retry(first, StepChoices::default());
+            let mut successes = it.finish_failing(second, failing);
+            successes.retain(|push| place(push).step.as_str() != failing);
+            let third = it.retry(second, StepChoices::default());
+            successes.extend(it.finish(third));
+            assert_eq!(
+                steps_of(&successes),
+                [vec!["lock"], vec!["unlock"; count], vec!["ship"]].concat(),
+                "{failing}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_failed_step_leaves_its_group_without_a_choice() {
+    let group = |steps| nested("group", Children::One, steps);
+    let inner = Step { after: vec![name("pay")], ..nested("inner", Children::One, vec![step("mail", &[])]) };
+    for (old, new) in [
+        (group(payout("pay")), vec![group(vec![step("pay", &[])]), step("mail", &["group"])]),
+        (group(vec![step("pay", &[]), inner]), vec![group(payout("pay"))]),
+    ] {
+        let mut it = Fixture::with_tracker();
+        let run = it.submit(job(vec![old]));
+        it.finish_failing(run, "mail");
+        it.replace_steps(run.job, workflow(new));
+        let retry = it.retry(run, StepChoices::default());
+        assert_eq!(steps_of(&it.finish(retry)), ["mail"]);
+    }
+}
+
+#[test]
+fn a_partly_successful_fan_out_keeps_the_items_of_an_always_step() {
+    let pay = fan_out("pay", Children::ItemsFrom(name("list")));
+    let mut it = Fixture::with_tracker();
+    let run = it.submit(job(vec![step_when(When::Always, "list", &[]), pay.clone()]));
+    super::data_flow::produce(&mut it, 2);
+    it.finish_with(run, |push| fails_if(place(push).index == 1));
+    it.replace_steps(
+        run.job,
+        workflow(vec![step("check", &[]), step_when(When::Always, "list", &["check"]), pay]),
+    );
+    it.retry(run, StepChoices::default());
+    let push = it.start("check");
+    it.complete(&push, Action::ExecuteFailed);
+    assert_eq!(place(&it.start("pay")).index, 1);
+}
+
+#[test]
+fn a_successful_step_that_was_removed_and_restored_needs_a_choice() {
+    let mut it = Fixture::with_tracker();
+    let first = it.submit(job(payout("pay")));
+    it.finish_failing(first, "mail");
+    it.replace_steps(first.job, workflow(vec![step("mail", &[])]));
+    let second = it.retry(first, StepChoices::default());
+    it.finish_failing(second, "mail");
+    it.replace_steps(first.job, workflow(payout("pay")));
+    let reply = it.try_retry(second, StepChoices::default());
+    assert!(
+        matches!(&reply, Reply::Rejected(Rejection::Workflow(text)) if text.contains("--skip pay")),
+        "{reply:?}"
+    );
+    let third = it.retry(second, StepChoices { skip: vec![name("pay")], rerun: Vec::new() });
+    assert_eq!(steps_of(&it.finish(third)), ["mail"]);
+}
+
 /// `RAFTSMAN_SEEDS` sets the number of histories.
 #[test]
 fn every_child_succeeds_once_and_in_order_under_generated_edits() {
@@ -166,6 +247,11 @@ fn run_history(level: u32, seed: u64) -> Result<(), String> {
             assert!(it.log.len() < 2000, "run {run} of seed {seed} does not end");
             for push in pushes {
                 let (name, index) = (place(&push).step.to_string(), place(&push).index);
+                if name == "tidy" {
+                    it.advance_ms(1);
+                    it.complete(&push, fails_if(round < 4 && rng.one_in(4)));
+                    continue;
+                }
                 if let Some(open) = ancestors(&steps, &name).into_iter().find(|step| !is_done(&before, step))
                 {
                     return Err(format!("{name} started before {}", open.name));
@@ -202,6 +288,9 @@ fn edit(steps: &mut Vec<Step>, rng: &mut Rng) {
     let mut new = step(&format!("s{}", steps.len()), &[]);
     if rng.one_in(3) {
         new.fan_out.children = Children::Shards(2);
+    } else if rng.one_in(2) {
+        let own = new.name.to_string();
+        new = nested(&own, Children::One, vec![new, step_when(When::Always, "tidy", &[&own])]);
     }
     steps.insert(rng.below(steps.len() as u64) as usize, new);
     for position in 0..steps.len() {
