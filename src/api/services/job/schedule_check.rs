@@ -20,7 +20,9 @@ pub(crate) fn check(tracker: &JobTracker, spec: &JobSpec, now: Timestamp) -> Res
     let Some(fields) = spec.extension.allocated() else { return Ok(()) };
     let read = |_| tracker.with_state(|machine| calendar_of(machine.tables(), spec)).ok().flatten();
     let calendar = fields.calendar.as_ref().and_then(read);
-    check_schedule(spec, calendar.as_deref(), now).map_err(|violation| vec![violation])
+    let from =
+        fields.end.map_or(now, |_| tracker.with_state(|machine| machine.tables().schedule_start(spec, now)));
+    check_schedule(spec, calendar.as_deref(), from).map_err(|violation| vec![violation])
 }
 
 /// Whether a change needs the check. A job whose last occurrence has passed can still change in other respects.

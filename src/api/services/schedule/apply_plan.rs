@@ -174,7 +174,8 @@ impl Planner<'_> {
                     _ => calendar_of(rows, spec)?,
                 };
                 // Like an expression without occurrences, a window that has passed is acceptable if nothing changes.
-                violations.extend(check_schedule(spec, calendar.as_deref(), self.now).err());
+                let from = rows.schedule_start(spec, self.now);
+                violations.extend(check_schedule(spec, calendar.as_deref(), from).err());
             }
             let stored_secrets = wanted.stored_secret_params.clone();
             let definition =

@@ -296,3 +296,11 @@ fn invalid_entries_are_reported_at_their_lines() {
         assert!(errors.len() == 1 && errors[0].contains(expected), "{text}: {errors:?}");
     }
 }
+
+#[test]
+fn an_end_before_the_next_multiple_of_a_past_first_time_is_reported() {
+    let repeat = "repeat: {interval: 300d, first_time: '2029-12-01T00:00:00Z'}";
+    let file = format!("jobs: [{{task_id: a, {repeat}, end_time: '2030-02-01T00:00:00Z'}}]");
+    cluster().expect("", &file, "no occurrence");
+    TestCluster::at_level(RELEASED_LEVEL).expect("", &file, "1 created");
+}

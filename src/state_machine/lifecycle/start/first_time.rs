@@ -3,6 +3,7 @@
 use raftsman_domain::{JobSpec, Millis, Schedule, Timestamp};
 
 use crate::schema::level::Rule;
+use crate::tables::row_reader::Rows;
 use crate::tables::transaction::Change;
 
 /// A first time that is at most this old still runs. The request may have been delayed, or its client's clock may be behind.
@@ -17,10 +18,20 @@ pub(crate) fn next_occurrence(
     spec: &JobSpec,
     previous: Option<&JobSpec>,
 ) -> Option<Timestamp> {
+    next_at((change.feature_level(), change.now()), spec, previous)
+}
+
+impl Rows<'_> {
+    /// Returns the time from which a job that is submitted at `now` can have occurrences.
+    pub fn schedule_start(&self, spec: &JobSpec, now: Timestamp) -> Timestamp {
+        next_at((self.meta().feature_level, now), spec, None).map_or(now, |next| next.max(now))
+    }
+}
+
+fn next_at((level, now): (u32, Timestamp), spec: &JobSpec, previous: Option<&JobSpec>) -> Option<Timestamp> {
     let Schedule::Repeat(repeat) = &spec.schedule else { return None };
-    let now = change.now();
     let first = repeat.first.filter(|first| *first < now)?;
-    if spec.extension.fixed_delay || !Rule::PastFirstTimeAnchorsSchedule.applies_at(change.feature_level()) {
+    if spec.extension.fixed_delay || !Rule::PastFirstTimeAnchorsSchedule.applies_at(level) {
         return None;
     }
     let is_new = !matches!(previous.map(|old| &old.schedule), Some(Schedule::Repeat(old)) if old.first == repeat.first);
