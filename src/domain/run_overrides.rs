@@ -1,6 +1,6 @@
 //! Input that replaces a job's own payload or params for one manually triggered run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -42,12 +42,29 @@ impl RunOverrides {
         let known: Vec<&str> = conditions.chain(job.gate_key_param()).chain(secrets).collect();
         // Names in other scripts all have the same simple variable, so they count only against an ASCII name.
         let is_alike = |given: &str, known: &str| {
-            let fold = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_uppercase() } else { '_' };
             given.eq_ignore_ascii_case(known)
                 || known.is_ascii() && given.chars().map(fold).eq(known.chars().map(fold))
         };
         let mut given = self.params.keys().map(String::as_str).filter(|name| !known.contains(name));
         given.find_map(|given| Some((given, *known.iter().find(|known| is_alike(given, known))?)))
+    }
+
+    /// Returns a new param and one of the job or its steps, if they differ like `db-host` and `db.host`. A job may have both on
+    /// purpose, so the shell runner cannot reject such a pair.
+    #[doc(hidden)]
+    pub fn repunctuated_param<'a>(&'a self, job: &'a JobSpec) -> Option<(&'a str, &'a str)> {
+        let variable = |name: &str| {
+            let has_punctuation = name.contains(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+            (name.is_ascii() && has_punctuation).then(|| name.chars().map(fold).collect::<String>())
+        };
+        let steps = job.extension.workflow.iter().flat_map(|workflow| workflow.all_steps());
+        let known: BTreeSet<&String> =
+            job.params.keys().chain(steps.flat_map(|step| step.params.keys())).collect();
+        let owners: BTreeMap<String, &str> =
+            known.iter().filter_map(|&name| Some((variable(name)?, name.as_str()))).collect();
+        let new = self.params.keys().filter(|name| !known.contains(name));
+        let mut pairs = new.filter_map(|given| Some((given.as_str(), *owners.get(&variable(given)?)?)));
+        pairs.find(|(given, known)| !given.eq_ignore_ascii_case(known))
     }
 
     /// Returns the specification that the run executes.
@@ -62,4 +79,9 @@ impl RunOverrides {
         job.params.extend(self.params.clone());
         job
     }
+}
+
+/// Returns the character that stands for `c` in the name of a script's variable.
+fn fold(c: char) -> char {
+    if c.is_ascii_alphanumeric() { c.to_ascii_uppercase() } else { '_' }
 }

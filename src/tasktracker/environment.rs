@@ -5,7 +5,7 @@
 //! second variable that encodes each of them as a hex code point. `RAFTSMAN_PARAMS` also holds all params
 //! under their original names as one JSON object. A job fails if a param would be left without a variable of its own.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use super::JobContext;
@@ -36,10 +36,16 @@ pub(super) fn environment(context: &JobContext) -> Vec<(String, String)> {
     variables
 }
 
-/// Returns an error if two params with different values share a variable that is the only unambiguous one for either.
-pub(super) fn check_params(context: &JobContext) -> Result<(), String> {
+/// Returns an error if two params with different values share a variable that is the only unambiguous one for either, or
+/// that `script` mentions.
+pub(super) fn check_params(context: &JobContext, script: &[u8]) -> Result<(), String> {
     let params = context.params();
-    let owners: BTreeMap<String, _> = params.iter().map(|param| (escaped_name(param.0), param)).collect();
+    let words = script.split(|byte| !byte.is_ascii_alphanumeric() && *byte != b'_');
+    let mentioned: BTreeSet<&[u8]> = words.filter(|word| word.starts_with(PREFIX.as_bytes())).collect();
+    let simple = params.iter().map(|param| (simple_name(param.0), param));
+    let mut owners: BTreeMap<String, _> =
+        simple.filter(|(variable, _)| mentioned.contains(variable.as_bytes())).collect();
+    owners.extend(params.iter().map(|param| (escaped_name(param.0), param)));
     for (name, value) in params {
         for variable in [escaped_name(name), simple_name(name)] {
             if let Some((other, _)) = owners.get(&variable).filter(|(_, owned)| *owned != value) {
@@ -120,8 +126,14 @@ mod tests {
 
     #[test]
     fn params_may_not_compete_for_a_variable() {
-        let check = |a, b, value| check_params(&context_with(&[(a, "1"), (b, value)]).0);
-        for (a, b) in [("env", "ENV"), ("dry_run", "dry-run"), ("dry-run", "DRY-RUN")] {
+        let check = |a, b, value| {
+            check_params(
+                &context_with(&[(a, "1"), (b, value)]).0,
+                b"echo ${RAFTSMAN_PARAM_DB_HOST} $RAFTSMAN_PARAM_ORDER_IDS",
+            )
+        };
+        for (a, b) in [("env", "ENV"), ("dry_run", "dry-run"), ("dry-run", "DRY-RUN"), ("db.host", "db-host")]
+        {
             let error = check(a, b, "2").unwrap_err();
             assert!(error.contains(&format!("{a:?}")) && error.contains(&format!("{b:?}")), "{error}");
             assert_eq!(check(a, b, "1"), Ok(()));

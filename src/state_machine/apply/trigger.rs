@@ -126,6 +126,14 @@ fn overrides_problem(change: &Change<'_>, job: &JobSpec, overrides: &RunOverride
              not; spell it {known}, or choose another name"
         ));
     }
+    if Rule::TriggersCannotImitateParams.applies_at(change.feature_level())
+        && let Some((given, known)) = overrides.repunctuated_param(job)
+    {
+        return Some(format!(
+            "param {given} and the job's param {known} would share one variable in a script; spell it {known}, or choose \
+             another name"
+        ));
+    }
     let errors = overrides.applied_to(job).check().err()?;
     let problems: Vec<String> = errors.iter().map(ToString::to_string).collect();
     Some(problems.join("; "))

@@ -182,7 +182,11 @@ impl ShellRunner {
     }
 
     async fn run(&self, context: JobContext, payload: Bytes) -> JobResult<Bytes> {
-        check_params(&context).map_err(JobError::fail)?;
+        let script = match &self.script {
+            Script::Command(command) => command.as_bytes(),
+            Script::Payload => &payload[..],
+        };
+        check_params(&context, script).map_err(JobError::fail)?;
         let (program, input) = match &self.script {
             Script::Command(command) => (Program::command(command), payload),
             Script::Payload => (Program::payload(&payload)?, Bytes::new()),

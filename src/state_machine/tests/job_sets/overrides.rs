@@ -96,3 +96,11 @@ fn a_trigger_cannot_imitate_a_secret_but_may_respell_another_param() {
         assert_eq!(is_invalid(&it.run(trigger_with(job, param))), is_rejected, "{param} at level {level}");
     }
 }
+
+#[test]
+fn a_trigger_cannot_add_a_param_that_differs_only_in_punctuation() {
+    let mut it = Fixture::with_tracker();
+    let job = it.create(&JobSpec { params: [("db.host".to_owned(), "prod".to_owned())].into(), ..cron() });
+    assert!(is_invalid(&it.run(trigger_with(job, "db-host"))));
+    assert!(!is_invalid(&it.run(trigger_with(job, "db.host"))));
+}
