@@ -317,6 +317,13 @@ pub(super) fn with_defaults(own: &Node, defaults: &Node, descriptor: Option<&Mes
     let (Some(own_entries), Some(default_entries)) = (own.entries(), defaults.entries()) else {
         return own.clone();
     };
+    // The key and the limits of one gate do not apply to another.
+    let names = [own, defaults].map(|node| node.entry("name").and_then(|name| name.value.text()));
+    if descriptor.is_some_and(|message| message.name() == "JobGate")
+        && matches!(names, [Some(a), Some(b)] if a != b)
+    {
+        return own.clone();
+    }
     let field_of = |key: &str| descriptor?.get_field_by_name(key.strip_suffix(BASE64).unwrap_or(key));
     // The name that a key shares with its alternatives.
     let slot = |key: &Rc<str>| -> Rc<str> {

@@ -177,6 +177,7 @@ impl ExportArgs {
         jobs.retain(|job| job.end_time.is_none() || !job.spec.as_ref().is_some_and(pb::Job::on_demand));
         let mut warnings = refresh_declarations(cluster, &stored, &mut jobs).await;
         let suspended = declared_suspended(cluster, &jobs).await?;
+        let restarted = restart_warnings(&jobs, &suspended);
         let named = |set: &str| Some(set.to_owned()).filter(|set| !set.is_empty() && set != SET_DEFAULT);
         let (mut sets, mut used) = (BTreeMap::<Option<String>, Document>::new(), BTreeSet::new());
         for job in jobs {
@@ -201,6 +202,7 @@ impl ExportArgs {
             let resource = stored.get(cluster, id).await?.map(|(resource, _)| resource);
             sets.entry(set).or_default().resources.extend(resource);
         }
+        warnings.extend(restarted);
         if sets.is_empty() {
             return Ok((write_jobs(&[], None, format), warnings));
         }
@@ -295,6 +297,24 @@ async fn refresh_declarations(
         }
     }
     Vec::from_iter(warnings)
+}
+
+/// Names the stopped jobs whose state a job file does not record. `declared` has the ids of those that their files suspend.
+fn restart_warnings(jobs: &[pb::StoredJob], declared: &BTreeSet<String>) -> Vec<String> {
+    let warning = |job: &pb::StoredJob| {
+        let state = match job.suspend_time {
+            Some(_) if declared.contains(&job.job_id) => return None,
+            Some(_) => "was suspended manually",
+            None if job.end_time.is_some() || job.cancel_requested => "has ended or was cancelled",
+            None => return None,
+        };
+        let pb::Job { node_group, task_id, .. } = job.spec.as_ref()?;
+        Some(format!(
+            "job {node_group}/{task_id} {state}, but applying the export to another cluster starts it again; remove it from \
+             the file, or add `suspended: true`"
+        ))
+    };
+    jobs.iter().filter_map(warning).collect()
 }
 
 /// Returns the ids of the jobs that their files suspend. Exporting a manual suspension would make it permanent.

@@ -304,3 +304,15 @@ fn an_end_before_the_next_multiple_of_a_past_first_time_is_reported() {
     cluster().expect("", &file, "no occurrence");
     TestCluster::at_level(RELEASED_LEVEL).expect("", &file, "1 created");
 }
+
+#[test]
+fn export_warns_about_stopped_jobs_that_another_cluster_would_start() {
+    let it = cluster();
+    it.expect("", "set: s\njobs: [{task_id: a, DAILY}, {task_id: b, DAILY, suspended: true}]", "2 created");
+    assert_eq!(it.export().1, [""; 0]);
+    let job = it.first_job();
+    it.state().suspend(job);
+    assert!(it.export().1[0].starts_with("job g/a was suspended manually"));
+    it.state().cancel(job);
+    assert!(it.export().1[0].starts_with("job g/a has ended"));
+}

@@ -252,3 +252,12 @@ fn schedule_that_never_fires_gets_a_warning() {
     assert_errors(&warnings("0 0 30 2 *"), &[("a.yaml:5:", "never fires")]);
     assert_errors(&warnings("0 0 29 2 *"), &[]);
 }
+
+#[test]
+fn the_default_gate_is_not_merged_into_another_gate() {
+    for (own, inherits) in [("name: db", false), ("name: api", true), ("key: eu", true)] {
+        let defaults = "defaults: {gate: {name: api, limits: {concurrency: 50}}}";
+        let job = jobs("a.yaml", format!("{defaults}\n{JOB}    gate: {{{own}}}\n")).remove(0);
+        assert_eq!(job.gate.unwrap().limits.is_some(), inherits, "{own}");
+    }
+}
