@@ -1,10 +1,15 @@
 //! Decides what each column of a date list means, from its header and from all of its values.
 
+use jiff::civil::Date;
+
 use super::dates::starts_with_date;
 use super::list::Record;
 use super::{DayType, clean_name};
 use crate::snake_case;
 
+const DATE_WORDS: [&str; 9] = ["date", "day", "start", "dtstart", "from", "datum", "von", "日期", "开始日期"];
+const ID_WORDS: [&str; 11] =
+    ["id", "uid", "uuid", "guid", "key", "code", "ref", "number", "no", "nr", "编号"];
 /// The words of a header that mark the column with the last date of a range.
 const END_WORDS: [&str; 9] = ["end", "enddate", "dtend", "to", "until", "bis", "ende", "结束日期", "结束"];
 /// With one of these words, `to` and `last` refer to another single date.
@@ -57,6 +62,11 @@ impl Columns {
                     && starts_with_date(record.cell(index))
             })
         });
+        let date_column = header.iter().enumerate().position(|(index, title)| {
+            has_word(title, &DATE_WORDS)
+                && ![&ID_WORDS[..], &END_WORDS, &METADATA_WORDS].iter().any(|words| has_word(title, words))
+                && records.first().is_some_and(|record| starts_with_date(record.cell(index)))
+        });
         for index in 0..width.min(COLUMNS_MAX) {
             let title = header.get(index).map_or("", String::as_str);
             let has = |known: &[&str]| has_word(title, known);
@@ -71,7 +81,10 @@ impl Columns {
             let flag = flag.filter(|_| stem != joined || 2 * values().flatten().count() > values().count());
             let is_last_day = joined == "last" || has(&["last"]) && has(&["day", "date"]);
             let is_end = has(&["end"]) || (has(&END_WORDS) || is_last_day) && !has(&OTHER_DATE_WORDS);
-            if has(&METADATA_WORDS) && has_other_dates {
+            let is_id = date_column.is_some_and(|column| column != index)
+                && !is_end
+                && records.iter().any(|record| is_date_like_id(title, record.cell(index)));
+            if is_id || has(&METADATA_WORDS) && has_other_dates {
                 columns.skipped.push(index);
             } else if let Some(day_type) = flag.filter(|_| columns.flag.is_none()) {
                 columns.flag = Some((index, day_type));
@@ -106,6 +119,13 @@ impl Columns {
         columns.name = named(&NAME_WORDS[..1]).or_else(|| named(&NAME_WORDS)).or_else(|| named(&["title"]));
         columns
     }
+}
+
+/// Whether a cell beside the date column holds an identifier that could be mistaken for a date.
+fn is_date_like_id(title: &str, cell: &str) -> bool {
+    let is_long_number = cell.bytes().take_while(u8::is_ascii_digit).count() >= "YYYYMMDD".len();
+    is_long_number && cell.parse::<Date>().is_err() && !has_word(title, &DATE_WORDS)
+        || starts_with_date(cell) && has_word(title, &ID_WORDS)
 }
 
 /// Whether a header has one of the words, also as a part of a name such as `endDate`.

@@ -385,3 +385,21 @@ fn doubtful_lists_cause_a_warning() {
         assert!(matches!(&warnings[..], [only] if only.contains(expected)), "{text}: {warnings:?}");
     }
 }
+
+#[test]
+fn ids_beside_a_named_date_column_are_not_dates() {
+    for (title, id) in [
+        ("Id", "55117700-aaaa-4bbb"),
+        ("date_id", "20260502"),
+        ("Ticket", "55117700"),
+        ("uid", "2026-05-01-may"),
+    ] {
+        let file = file(HOLIDAYS, &format!("{title};Date;Name\n{id};2026-05-01;May Day\n"));
+        assert_eq!((dates(&file.days).as_str(), first_name(&file)), ("2026-05-01", "May Day"));
+    }
+    assert!(
+        read(b"Date;Observed\n20260501;20260504", HOLIDAYS, &options())
+            .unwrap_err()
+            .contains("several dates")
+    );
+}
