@@ -112,7 +112,10 @@ export default {
   'line.the execution did not stop after its run timeout': '执行超时后仍未停止',
   'line.the TaskTracker interrupted the execution and returned the run': 'TaskTracker 已中断并退回此次执行',
   'line.the TaskTracker resent the result': 'TaskTracker 重复上报了结果',
-  'line.a late result from an earlier execution was ignored': '收到此前某次执行的过期结果，已忽略',
+  'line.a late result from an earlier execution was ignored: EXECUTE_SUCCESS': '已忽略过期结果：成功',
+  'line.a late result from an earlier execution was ignored: EXECUTE_FAILED': '已忽略过期结果：失败',
+  'line.a late result from an earlier execution was ignored: EXECUTE_LATER': '已忽略过期结果：稍后重试',
+  'line.a late result from an earlier execution was ignored: EXECUTE_EXCEPTION': '已忽略过期结果：异常',
 
   // Skip reasons and stored run errors, by their text in the API
   'line.the previous cycle was still live': '上一个实例尚未结束',

@@ -117,7 +117,7 @@ pub(super) struct History {
     /// The execution that emitted each item, by the item's payload.
     producers: BTreeMap<Bytes, ExecutionId>,
     /// The feature level, or 0 below `COMPOSITION`.
-    level: u32,
+    pub(super) level: u32,
     /// The entry that raised the feature level to one at which returned steps pass on their items.
     composition_since: Option<u64>,
     /// The workflows in which a retry was asked to repeat steps.

@@ -85,14 +85,11 @@ fn retry_or_end(
     match live.stop {
         Some(StopReason::Cancel) => return end_with(change, run, live, FinalState::Cancelled, result),
         Some(StopReason::Terminate) => return end_with(change, run, live, FinalState::Failed, result),
-        // A TaskTracker also reports an exception if the job's process was killed or reached its timeout.
+        // An unknown outcome belongs in the dead queue, even if the job was replaced.
         None if result.outcome.action == Action::ExecuteException
             && at_most_once::applies(change, run, &live)? =>
         {
-            live.extension.outcome_unknown = true;
-            let error =
-                at_most_once::unknown_outcome(&format!("ended with an error: {}", result.outcome.error));
-            return end::end_run(change, run, live, RunEnd { error, ..run_end(FinalState::Dead, result) });
+            return end_with(change, run, live, FinalState::Dead, result);
         }
         None if live.superseded || replacement::forbids_retry(change, &live)? => {
             return end_with(change, run, live, FinalState::Failed, result);

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use raftsman_domain::{Action, JobId, RunId};
 
-use super::checkpoints::{inheritance, waits};
+use super::checkpoints::{at_most_once, inheritance, waits};
 use super::revision::applied_work;
 use super::{dead_queue, feedback, gates, history_size, job_alarms, manual_retry, revision, start, workflow};
 use crate::lifecycle::workflow::failed_children;
@@ -41,8 +41,9 @@ pub(crate) fn end_run(
     change: &mut Change<'_>,
     run: RunId,
     mut live: ActiveRun,
-    end: RunEnd,
+    mut end: RunEnd,
 ) -> Result<(), BaseError> {
+    at_most_once::derive_outcome(change, (run, &mut live), &mut end)?;
     change.delete(Key::Active(run))?;
     waits::clear(change, run, &mut live)?;
     inheritance::give_back(change, run, &mut live)?;

@@ -36,12 +36,7 @@ pub(crate) fn reclaim(change: &mut Change<'_>, run: RunId, reason: ReclaimReason
             parking::park(change, run, live)
         }
         None if at_most_once::applies(change, run, &live)? => {
-            let event = if reason == ReclaimReason::TimedOut {
-                "did not stop after its run timeout"
-            } else {
-                "was lost"
-            };
-            at_most_once::end_with_unknown_outcome(change, (run, live), event)
+            end::end_run(change, run, live, RunEnd::without_result(FinalState::Dead, ""))
         }
         None if live.superseded => end::end_run(
             change,
@@ -87,7 +82,7 @@ pub(crate) fn return_execution(change: &mut Change<'_>, run: RunId, began: bool)
         }
         None if live.extension.wait.is_some() => parking::park(change, run, live),
         None if began && at_most_once::applies(change, run, &live)? => {
-            at_most_once::end_with_unknown_outcome(change, (run, live), "was interrupted")
+            end::end_run(change, run, live, RunEnd::without_result(FinalState::Dead, ""))
         }
         None if live.superseded => {
             // A run that never started ends as if the replacement had found it waiting.

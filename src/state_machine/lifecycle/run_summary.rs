@@ -29,7 +29,9 @@ impl<'a> RunResult<'a> {
             FinalState::Failed | FinalState::Dead if stop == Some(StopReason::Cancel) => {
                 return Some(RunResult::Cancelled);
             }
-            FinalState::Dead if history.extension.outcome_unknown => history.error.as_str(),
+            FinalState::Failed | FinalState::Dead if history.extension.outcome_unknown => {
+                history.error.as_str()
+            }
             // If the retries were cut short, the run's own error only says why there was no further attempt.
             FinalState::Failed | FinalState::Dead if !last_attempt.is_empty() => last_attempt,
             FinalState::Failed | FinalState::Dead => history.error.as_str(),

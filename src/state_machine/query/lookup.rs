@@ -5,7 +5,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use raftsman_domain::{
-    BizLogLevel, ExecutionId, Identity, JobId, Labels, NodeGroup, Position, RunId, TaskId, Timestamp,
+    Action, BizLogLevel, ExecutionId, Identity, JobId, Labels, NodeGroup, Position, RunId, TaskId, Timestamp,
 };
 
 use super::listing::Order;
@@ -69,7 +69,8 @@ pub enum LogEvent {
     BizDropped(u64),
     /// The result was delivered more than once, or arrived only when it was resent.
     Resent,
-    Stale,
+    /// A result that arrived after its execution had been reclaimed.
+    Stale(Action),
     /// A user performed an operation on the job or the run.
     Operation(LoggedOperation, Requester),
 }
@@ -354,7 +355,7 @@ fn stored_line(row: (Key, Row)) -> Option<LogView> {
     let event = match row.kind {
         JobLogKind::Biz { level, text } => LogEvent::Biz(level, text),
         JobLogKind::BizDropped { lines } => LogEvent::BizDropped(lines),
-        JobLogKind::StaleCompletion { .. } => LogEvent::Stale,
+        JobLogKind::StaleCompletion { action } => LogEvent::Stale(action),
         JobLogKind::Operation { operation, requester } => LogEvent::Operation(operation, requester),
     };
     Some(LogView {
@@ -409,7 +410,7 @@ impl LogView {
             LogEvent::StopRequested(_) | LogEvent::Operation(..) => 3,
             LogEvent::Ended(..) => 4,
             LogEvent::FinalState(..) => 5,
-            LogEvent::Stale | LogEvent::Resent => 6,
+            LogEvent::Stale(_) | LogEvent::Resent => 6,
         }
     }
 }

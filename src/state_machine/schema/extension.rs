@@ -49,7 +49,7 @@ extension! {
         [tag 32, level 16] first_number: Option<u64> = None,
         /// The number of executions that ended in a wait.
         [tag 33, level 16] parks: u32 = 0,
-        /// Set only while an at-most-once run is being ended, for its history row.
+        /// Set for the history row: while an at-most-once run is being ended, or once a child has ended with an unknown outcome.
         [tag 34, level 16] outcome_unknown: bool = false,
         /// Whether the store has a checkpoint.
         [tag 35, level 16] has_checkpoints: bool = false,
@@ -136,7 +136,7 @@ extension! {
         [tag 32, level 16] first_number: Option<u64> = None,
         /// The number of executions that ended in a wait.
         [tag 33, level 16] parks: u32 = 0,
-        /// Whether the run was at most once, and its execution was lost, was interrupted or threw an exception.
+        /// Whether the run or a descendant was at most once, and its execution was lost, was interrupted or threw an exception.
         [tag 34, level 16] outcome_unknown: bool = false,
         /// The earlier revision whose input the run kept because of its checkpoints.
         [tag 39, level 16] input_revision: Option<u32> = None,

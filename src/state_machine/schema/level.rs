@@ -102,6 +102,8 @@ pub enum Rule {
     RaisedCountContinues,
     /// A broadcast of nested steps leaves out the TaskTrackers that accept none of their kinds.
     NestedBroadcastsMatchKinds,
+    /// A cancel or a termination does not hide an unknown outcome, and the ancestors of such a run have one too.
+    UnknownOutcomesAreKept,
 }
 
 impl Rule {

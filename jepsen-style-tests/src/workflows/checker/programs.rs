@@ -96,7 +96,7 @@ pub(super) fn outcomes(case: &Case, observed: &[&Observation], finding: &mut Fin
         finding.checked(1);
         finding.count("unknown outcomes", usize::from(run.outcome_unknown));
         let is_explained = match protected {
-            // A fault can end any protected run. In a workflow, only the child shows that its outcome is unknown.
+            // A fault can end any protected run. Below level 17, only the child in a workflow shows that its outcome is unknown.
             Some(_) if run.state == "DEAD" => run.outcome_unknown || *is_step || !saw(Event::Dying),
             _ => ended_as(run, "SUCCEEDED") && saw(Event::Succeeded) && !run.outcome_unknown,
         };

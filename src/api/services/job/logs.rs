@@ -272,7 +272,7 @@ fn is_success(event: &LogEvent) -> bool {
         }
         LogEvent::Ended(AttemptEnd::Reclaimed(_) | AttemptEnd::Interrupted, _)
         | LogEvent::BizDropped(_)
-        | LogEvent::Stale => false,
+        | LogEvent::Stale(_) => false,
     }
 }
 

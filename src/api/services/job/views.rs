@@ -358,8 +358,8 @@ pub(crate) fn log_entry(line: &LogView) -> pb::JobLogEntry {
         LogEvent::Resent => {
             (pb::JobLogType::Resend, pb::LogLevel::Info, "the TaskTracker resent the result".to_owned())
         }
-        LogEvent::Stale => {
-            let text = "a late result from an earlier execution was ignored".to_owned();
+        LogEvent::Stale(action) => {
+            let text = format!("a late result from an earlier execution was ignored: {action}");
             (pb::JobLogType::Resend, pb::LogLevel::Warn, text)
         }
         LogEvent::Operation(operation, why) => {
@@ -457,6 +457,7 @@ fn reclaim_text(reason: ReclaimReason) -> &'static str {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::Action;
     use raftsman_domain::AlarmRule;
     use raftsman_protocol::Reason;
     use raftsman_state_machine::schema::limits::FIELDS;
@@ -493,9 +494,11 @@ mod tests {
         let final_states =
             [FinalState::Succeeded, FinalState::Failed, FinalState::Dead, FinalState::Cancelled];
         let final_states = final_states.map(|final_state| LogEvent::FinalState(final_state, String::new()));
-        let others =
-            [LogEvent::Ended(AttemptEnd::Interrupted, String::new()), LogEvent::Resent, LogEvent::Stale];
-        for event in reclaimed.into_iter().chain(final_states).chain(others) {
+        let others = [LogEvent::Ended(AttemptEnd::Interrupted, String::new()), LogEvent::Resent];
+        let late =
+            [Action::ExecuteSuccess, Action::ExecuteFailed, Action::ExecuteLater, Action::ExecuteException];
+        for event in reclaimed.into_iter().chain(final_states).chain(others).chain(late.map(LogEvent::Stale))
+        {
             let (at, run) = (Timestamp::ZERO, RunId::default());
             let line = LogView { at, run, execution: None, tracker: None, position: None, event };
             let text = log_entry(&line).text.replace('\'', "\\'");

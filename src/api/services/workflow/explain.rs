@@ -148,7 +148,8 @@ impl Explainer<'_> {
         let retry = match (retried, root) {
             (Some(retry), _) => format!("it was retried; see `raftsman job explain {retry}`"),
             (None, _)
-                if reports_unknown_outcome(&row.error) && (root.is_some() || !row.extension.dismissed) =>
+                if (row.extension.outcome_unknown || reports_unknown_outcome(&row.error))
+                    && (root.is_some() || !row.extension.dismissed) =>
             {
                 format!("{CHECK_BEFORE_RETRY} `raftsman job retry {}`", root.unwrap_or(run))
             }
@@ -164,12 +165,14 @@ impl Explainer<'_> {
             }
         };
         let (code, description) = match row.final_state {
+            _ if row.extension.outcome_unknown => {
+                return Ok(Some(related_to(retried.or(root), self.unknown_outcome_cause(run, row, retry)?)));
+            }
             FinalState::Succeeded => return Ok(None),
             FinalState::Skipped { reason, last, count } => {
                 return self.skip_cause(job, (run, row), (reason, last, count)).map(Some);
             }
             FinalState::Failed => ("failed", with_detail("it failed".to_owned(), &row.error)),
-            FinalState::Dead if row.extension.outcome_unknown => ("outcome_unknown", row.error.clone()),
             FinalState::Dead => {
                 ("dead", with_detail("it is dead and is not retried automatically".to_owned(), &row.error))
             }

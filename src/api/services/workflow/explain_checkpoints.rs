@@ -1,12 +1,12 @@
-//! Explains what a run has stored: its checkpoints, and the signals that it has not received.
+//! Explains what a run has stored: its checkpoints, the signals that it has not received, and a late result.
 
 use std::collections::BTreeSet;
 
-use raftsman_domain::StepName;
+use raftsman_domain::{Action, RunId, StepName};
 use raftsman_protocol::pb;
 use raftsman_state_machine::schema::checkpoint::{CheckpointKind, StoreId};
-use raftsman_state_machine::schema::row::FinalState;
-use raftsman_state_machine::{BaseError, RunState, RunView};
+use raftsman_state_machine::schema::row::{FinalState, HistoryRow};
+use raftsman_state_machine::{BaseError, LogEvent, RunState, RunView};
 
 use super::explainer::{Explainer, cause};
 
@@ -50,6 +50,35 @@ impl Explainer<'_> {
             ));
         }
         Ok(causes)
+    }
+
+    /// Adds the result of a lost execution, if it has arrived after all. `retry` is the advice unless that is a success.
+    pub(super) fn unknown_outcome_cause(
+        &self,
+        run: RunId,
+        row: &HistoryRow,
+        retry: String,
+    ) -> Result<pb::Cause, BaseError> {
+        let last = row.attempts.last().map(|attempt| attempt.execution);
+        let late = self.rows.run_log(run)?.into_iter().find_map(|line| match line.event {
+            LogEvent::Stale(action) if line.execution == last => Some(action),
+            _ => None,
+        });
+        let description = match late {
+            Some(action) => format!("{}; its TaskTracker later reported {action}", row.error),
+            None if row.error.is_empty() => "the outcome of an at-most-once step is unknown".to_owned(),
+            None => row.error.clone(),
+        };
+        let remedy = match late {
+            Some(Action::ExecuteSuccess)
+                if row.final_state == FinalState::Dead && row.resolution().is_none() =>
+            {
+                format!("the work succeeded, so dismiss the run with `raftsman job dismiss {run}`")
+            }
+            Some(Action::ExecuteSuccess) => "the work succeeded, so do not repeat it".to_owned(),
+            Some(_) | None => retry,
+        };
+        Ok(cause("outcome_unknown", description, remedy))
     }
 
     /// A plain retry would fail again if the run failed on the timeout or the payload of a signal.

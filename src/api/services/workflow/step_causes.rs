@@ -68,13 +68,8 @@ impl Explainer<'_> {
             StepState::Succeeded => Vec::new(),
             StepState::Failed => {
                 let remedy = match context.root {
-                    root if reports_unknown_outcome(&row.error) => {
-                        let skip = if root.is_none() {
-                            format!("; if it was, add `--skip {name}`")
-                        } else {
-                            String::new()
-                        };
-                        format!("{CHECK_BEFORE_RETRY} `raftsman job retry {}`{skip}", root.unwrap_or(run))
+                    _ if reports_unknown_outcome(&row.error) => {
+                        check_before_retry(context, run, name.as_str())
                     }
                     Some(_) => format!("fix the cause and {}", retry()),
                     None => format!(
@@ -113,7 +108,12 @@ impl Explainer<'_> {
                     count => format!("; {count} of {total} children were never created"),
                 };
                 let description = format!("it was cancelled, because {}{not_created}", why_stopped(workflow));
-                vec![cause("step_cancelled", description, retry())]
+                if reports_unknown_outcome(&row.error) {
+                    let remedy = check_before_retry(context, run, name.as_str());
+                    vec![cause("step_cancelled", format!("{description}; {}", row.error), remedy)]
+                } else {
+                    vec![cause("step_cancelled", description, retry())]
+                }
             }
         };
         causes.iter_mut().for_each(|cause| cause.step = name.to_string());
@@ -219,5 +219,13 @@ pub(super) fn why_stopped(workflow: &WorkflowRow) -> String {
         Some(Halt::Timeout) => "the workflow timed out".to_owned(),
         Some(Halt::Restore) => "the cluster was restored from a snapshot".to_owned(),
         None => "the workflow was cancelled or terminated".to_owned(),
+    }
+}
+
+/// The advice for a step whose outcome is unknown. Only the steps of a root can be skipped.
+fn check_before_retry(context: &StepsContext, run: RunId, step: &str) -> String {
+    match context.root {
+        Some(root) => format!("{CHECK_BEFORE_RETRY} `raftsman job retry {root}`"),
+        None => format!("{CHECK_BEFORE_RETRY} `raftsman job retry {run}`; if it was, add `--skip {step}`"),
     }
 }

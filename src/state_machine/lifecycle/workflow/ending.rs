@@ -6,7 +6,7 @@ use raftsman_domain::RunId;
 use super::{output, tree_full_error};
 use crate::schema::checkpoint::StoreId;
 use crate::schema::extension::ActiveRunExtension;
-use crate::schema::level::HEALTH;
+use crate::schema::level::{HEALTH, Rule};
 use crate::schema::row::{ActiveRun, ActiveState, FinalState, HistoryRow};
 use crate::schema::workflow::{ChildEnd, ChildLink, ChildRow, ItemBatch, WorkflowRow};
 use crate::tables::base_store::BaseError;
@@ -74,6 +74,7 @@ fn on_child_ended(
         (end.final_state, end.result, end.error) = (FinalState::Failed, Bytes::new(), tree_full_error());
     }
     step.active -= 1;
+    let is_unknown = links.outcome_unknown && Rule::UnknownOutcomesAreKept.applies_at(change.feature_level());
     if end.final_state == FinalState::Succeeded {
         step.succeeded += 1;
         if let Some(staged) = &links.output {
@@ -82,7 +83,9 @@ fn on_child_ended(
         }
     } else {
         output::discard(change, links.output.as_deref())?;
-        if step.failed == 0 {
+        if is_unknown && end.final_state == FinalState::Cancelled {
+            step.error = format!("job {} was cancelled: {}", child.job, end.error);
+        } else if step.failed == 0 || is_unknown {
             // A child that waits for an approval has been suspended since its creation.
             let is_unapproved = history.executions == 0
                 && change.job(child.job)?.is_some_and(|job| job.suspended == Some(job.created));
@@ -94,6 +97,11 @@ fn on_child_ended(
     ended.extension.store = links.store.map(|id| id.node);
     change.put_child(link.workflow, (link.slot, link.index), ended)?;
     change.put_workflow(link.workflow, workflow)?;
+    if is_unknown && let Some(parent) = change.active_run(link.parent)? {
+        let mut parent = ActiveRun::clone(&parent);
+        parent.extension.outcome_unknown = true;
+        change.put_active(link.parent, parent)?;
+    }
     queue_parent(change, link.parent)
 }
 

@@ -1,13 +1,13 @@
 //! Parks and signals the work of a case, and tests what explanations and alarms say about waits and unknown outcomes.
 
-use raftsman_domain::{Action, AlarmRule, Millis, RunId};
+use raftsman_domain::{Action, AlarmRule, Millis, Outcome, RunId};
 use raftsman_jobtracker::alarm::offline::OfflineMonitor;
 use raftsman_jobtracker::health::{CHECK_BEFORE_RETRY, reports_unknown_outcome};
-use raftsman_state_machine::Command;
 use raftsman_state_machine::schema::checkpoint::{CheckpointOperation, Signal, WriteCheckpoint};
-use raftsman_state_machine::schema::command::{JobRef, RequestKey};
+use raftsman_state_machine::schema::command::{Complete, Completion, JobRef, RequestKey};
 use raftsman_state_machine::schema::level::NEWEST;
 use raftsman_state_machine::schema::row::ActiveState;
+use raftsman_state_machine::{Command, RunState};
 
 use super::super::subject::Target;
 use super::Case;
@@ -120,7 +120,7 @@ fn explanations_name_the_wait_and_what_the_run_has_stored() {
         Plain OutcomeUnknown
           outcome_unknown: the outcome is unknown: the run is at most once, and its execution was lost [check whether the work was done, and only if it was not, retry it with `raftsman job retry 3.0/0`]
         Step OutcomeUnknown
-          dead: it is dead and is not retried automatically: step work failed: job 3.3 is dead: the outcome is unknown: the run is at most once, and its execution was lost [check whether the work was done, and only if it was not, retry it with `raftsman job retry 3.0/0`]
+          outcome_unknown: step work failed: job 3.3 is dead: the outcome is unknown: the run is at most once, and its execution was lost [check whether the work was done, and only if it was not, retry it with `raftsman job retry 3.0/0`]
           step_failed: it failed: job 3.3 is dead: the outcome is unknown: the run is at most once, and its execution was lost [check whether the work was done, and only if it was not, retry it with `raftsman job retry 3.0/0`; if it was, add `--skip work`]
     "#]].assert_eq(&text);
 }
@@ -192,4 +192,24 @@ fn unknown_outcome_asks_for_a_check_before_the_retry() {
         let alarms = cluster.alarms();
         assert!(reports_unknown_outcome(&alarms[0].1), "{alarms:?}");
     }
+}
+
+#[test]
+fn late_success_replaces_the_advice_to_retry() {
+    let mut cluster = Cluster::in_state(Shape::Plain, Timing::Once, State::OutcomeUnknown);
+    let run = cluster.first_run();
+    let RunState::Ended(row) = cluster.runs(run.job).remove(0).state else { panic!("the run is active") };
+    let outcome = Outcome {
+        action: Action::ExecuteSuccess,
+        result: "".into(),
+        error: String::new(),
+        retry_after: None,
+    };
+    let late = Completion { execution: row.attempts[0].execution, run, outcome, resent: false };
+    cluster.apply(Command::Complete(Complete { results: vec![late] }));
+    let cause = cluster.explain(&Target::Run(run)).remove(0);
+    assert!(
+        cause.description.ends_with("EXECUTE_SUCCESS") && cause.remedy.contains("job dismiss"),
+        "{cause:?}"
+    );
 }

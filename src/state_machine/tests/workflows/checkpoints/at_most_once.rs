@@ -1,15 +1,15 @@
 //! At-most-once runs, by the job's option and by an execution's mark.
 
-use raftsman_domain::{Action, JobSpec, Millis, RetryPolicy, RunId, Step};
+use raftsman_domain::{Action, Children, JobSpec, Millis, RetryPolicy, RunId, Step};
 
-use super::{Operation, assert_rejected, every_minute, signal_step, wait};
+use super::{Operation, assert_rejected, every_minute, result, signal_step, wait};
 use crate::fixture::Fixture;
 use crate::lifecycle::run_summary::RunResult;
 use crate::schema::reply::Push;
 use crate::schema::row::{FinalState, HistoryRow};
 use crate::schema::workflow::StepChoices;
-use crate::tests::helpers::{operation, plain_job};
-use crate::tests::workflows::{job, step};
+use crate::tests::helpers::{cancel, operation, plain_job, terminate};
+use crate::tests::workflows::{job, nested, step};
 use crate::{Command, MissedPolicy};
 
 fn with_option(mut job: JobSpec) -> JobSpec {
@@ -43,6 +43,56 @@ fn at_most_once_run_starts_again_only_for_an_operator() {
             assert_eq!((ended.final_state, ended.extension.outcome_unknown), (FinalState::Dead, ending > 0));
             it.retry(run, StepChoices::default());
             it.only_push();
+        }
+    }
+}
+
+#[test]
+fn outcome_is_unknown_up_to_the_root_however_the_run_was_stopped() {
+    for (stop, ending) in (0..3).flat_map(|stop| (0..6).map(move |ending| (stop, ending))) {
+        let pay = Step { at_most_once: true, ..step("pay", &[]) };
+        for spec in [with_option(plain_job("a")), job(vec![nested("n", Children::One, vec![pay])])] {
+            let (mut it, root, push) =
+                Fixture::executing(JobSpec { run_timeout: Some(Millis::from_secs(5)), ..spec });
+            match stop {
+                0 => _ = it.run(cancel(root.job)),
+                1 => _ = it.run(terminate(root)),
+                _ => it.wait(6),
+            }
+            match ending {
+                0 => it.lose_tracker(),
+                1 => it.give_back(&push, true),
+                2 => it.complete(&push, Action::ExecuteException),
+                3 => it.complete(&push, Action::ExecuteFailed),
+                4 => it.complete(&push, Action::ExecuteSuccess),
+                _ => it.give_back(&push, false),
+            }
+            it.finish(root);
+            for ended in [it.ended(push.run), it.ended(root)] {
+                let shown = [ended.extension.outcome_unknown, ended.error.contains("the outcome is unknown")];
+                assert_eq!(shown, [ending < 3; 2], "stop {stop}, ending {ending}: {ended:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn stopped_execution_stores_its_results_and_has_no_unknown_outcome() {
+    for stop in 0..3 {
+        for spec in [plain_job("a"), job(vec![step("a", &[])])] {
+            let (mut it, root, push) =
+                Fixture::executing(JobSpec { run_timeout: Some(Millis::from_secs(5)), ..spec });
+            match stop {
+                0 => _ = it.run(cancel(root.job)),
+                1 => _ = it.run(terminate(root)),
+                _ => it.wait(6),
+            }
+            it.write(&push, "charge", result("first"));
+            it.complete(&push, Action::ExecuteException);
+            assert!(!it.ended(root).extension.outcome_unknown);
+            it.retry(root, StepChoices::default());
+            let push = it.only_push();
+            assert_eq!(it.write(&push, "charge", result("second")).value, "first");
         }
     }
 }
