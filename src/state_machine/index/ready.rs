@@ -11,7 +11,7 @@ use super::routes::RoutedRuns;
 use crate::schema::command::RunClass;
 use crate::schema::row::ActiveRun;
 
-/// The dispatch order within a kind: priority, due time, run id.
+/// The dispatch order within a kind: priority, due or waking time, run id.
 pub type ReadyRank = (i32, Timestamp, RunId);
 
 type RanksByKind = BTreeMap<Kind, BTreeSet<ReadyRank>>;
@@ -143,7 +143,7 @@ impl ReadyGroup {
     }
 
     pub(super) fn insert(&mut self, run: RunId, live: &ActiveRun) {
-        let rank = (live.priority, live.due, run);
+        let rank = (live.priority, live.queue_time(), run);
         let is_new = if live.extension.gate.is_some() {
             self.other_suspects += usize::from(live.is_suspected_poison() && !live.extension.is_workflow);
             insert_rank(&mut self.gated, &live.kind, rank)
@@ -166,7 +166,7 @@ impl ReadyGroup {
     }
 
     pub(super) fn remove(&mut self, run: RunId, live: &ActiveRun) {
-        let rank = (live.priority, live.due, run);
+        let rank = (live.priority, live.queue_time(), run);
         let was_there = if live.extension.gate.is_some() {
             self.other_suspects -= usize::from(live.is_suspected_poison() && !live.extension.is_workflow);
             remove_rank(&mut self.gated, &live.kind, rank)

@@ -46,7 +46,7 @@ impl WorkflowIndex {
         match &live.state {
             ActiveState::Ready { .. } if live.extension.gate.is_some() => {}
             ActiveState::Ready { .. } => {
-                self.ready.entry(group).or_default().insert((live.priority, live.due, run));
+                self.ready.entry(group).or_default().insert((live.priority, live.queue_time(), run));
             }
             ActiveState::Parent(state) => {
                 self.parents.entry(group).or_default().insert(run);
@@ -60,7 +60,11 @@ impl WorkflowIndex {
     fn remove(&mut self, run: RunId, live: &ActiveRun) {
         match &live.state {
             ActiveState::Ready { .. } => {
-                remove_from_group(&mut self.ready, &live.node_group, &(live.priority, live.due, run));
+                remove_from_group(
+                    &mut self.ready,
+                    &live.node_group,
+                    &(live.priority, live.queue_time(), run),
+                );
             }
             ActiveState::Parent(state) => {
                 remove_from_group(&mut self.parents, &live.node_group, &run);

@@ -63,6 +63,8 @@ extension! {
         [tag 39, level 16] input_revision: Option<u32> = None,
         /// The completed and the total units of work at the last checkpoint.
         [tag 40, level 16] progress: Option<Box<(u64, u64)>> = None,
+        /// When the run's latest wait ends or has ended. It replaces the due time in the order of dispatch.
+        [tag 41, level 17] wakes: Option<Timestamp> = None,
     }
 }
 

@@ -104,6 +104,8 @@ pub enum Rule {
     NestedBroadcastsMatchKinds,
     /// A cancel or a termination does not hide an unknown outcome, and the ancestors of such a run have one too.
     UnknownOutcomesAreKept,
+    /// A run that wakes from a wait queues by its waking time instead of its due time.
+    WokenRunsTakeTheirTurn,
 }
 
 impl Rule {

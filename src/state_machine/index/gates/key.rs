@@ -81,7 +81,7 @@ impl KeyState {
         }
         if let Some(lane) = lane {
             self.ready_executions[usize::from(lane.has_begun)] += u32::from(!lane.is_workflow);
-            self.ready.insert((lane, (live.priority, live.due, run)));
+            self.ready.insert((lane, (live.priority, live.queue_time(), run)));
         }
     }
 
@@ -96,7 +96,7 @@ impl KeyState {
         }
         if let Some(lane) = lane {
             self.ready_executions[usize::from(lane.has_begun)] -= u32::from(!lane.is_workflow);
-            self.ready.remove(&(lane, (live.priority, live.due, run)));
+            self.ready.remove(&(lane, (live.priority, live.queue_time(), run)));
         }
     }
 
@@ -239,7 +239,7 @@ impl Place {
             return None;
         }
         let position = live.extension.gate.as_ref()?.position.unwrap_or((live.due, run));
-        let ready = lane.map(|lane| (Arc::clone(lane), live.priority, live.due));
+        let ready = lane.map(|lane| (Arc::clone(lane), live.priority, live.queue_time()));
         Some(Place { position, number: run.number, ready })
     }
 

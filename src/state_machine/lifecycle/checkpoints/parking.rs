@@ -2,6 +2,7 @@
 
 use raftsman_domain::RunId;
 
+use super::waits;
 use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::workflow::replacement;
 use crate::lifecycle::{revision, start, suspension};
@@ -24,7 +25,9 @@ pub(crate) fn park(change: &mut Change<'_>, run: RunId, mut live: ActiveRun) -> 
         return end::end_run(change, run, live, RunEnd::without_result(final_state, error));
     }
     let now = change.now();
-    live.state = start::initial_state(now, live.extension.wait.as_ref().map_or(now, |wait| wait.until));
+    let until = live.extension.wait.as_ref().map_or(now, |wait| wait.until);
+    waits::set_waking_time(change, &mut live, until.max(now));
+    live.state = start::initial_state(now, until);
     if suspension::is_suspended(change, run.job, &live)? {
         live.state = suspension::suspended_state(&live.state);
     }

@@ -8,6 +8,7 @@ use raftsman_domain::{RunId, Timestamp};
 use super::Checked;
 use super::store::{self, Unread};
 use crate::schema::checkpoint::{CheckpointKind, CheckpointRow, RunWait, StoreId, WaitState};
+use crate::schema::level::Rule;
 use crate::schema::row::{ActiveRun, Row};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
@@ -72,7 +73,15 @@ pub(crate) fn end_early(
     }
     clear(change, run, live)?;
     live.extension.wait = Some(Box::new(RunWait { signal: None, until: now, ..*wait }));
+    set_waking_time(change, live, now);
     Ok(Ok(()))
+}
+
+/// Makes the run queue behind the runs that become due before `at`.
+pub(super) fn set_waking_time(change: &Change<'_>, live: &mut ActiveRun, at: Timestamp) {
+    if Rule::WokenRunsTakeTheirTurn.applies_at(change.feature_level()) {
+        live.extension.wakes = Some(at);
+    }
 }
 
 /// Removes the wait of a run that starts or ends.

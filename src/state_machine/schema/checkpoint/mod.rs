@@ -152,6 +152,12 @@ impl ActiveRun {
         self.extension.wait.as_deref().filter(|_| waits)
     }
 
+    /// The time that orders the run among the ready runs of its priority.
+    #[inline]
+    pub fn queue_time(&self) -> Timestamp {
+        self.extension.wakes.unwrap_or(self.due)
+    }
+
     /// Whether the run has done part of its work and would continue from there. A later occurrence cannot replace it.
     pub fn is_resumable(&self) -> bool {
         let fields = &self.extension;

@@ -5,6 +5,7 @@ use raftsman_domain::{Action, GateHold, GateLimits, JobGate, Millis};
 use super::{Operation, assert_rejected, every_minute, receive, result, wait};
 use crate::Command;
 use crate::fixture::Fixture;
+use crate::schema::level::{CHECKPOINTS, NEWEST};
 use crate::schema::row::FinalState;
 use crate::tests::helpers::{cancel, operation, plain_job, terminate};
 
@@ -103,5 +104,37 @@ fn parking_releases_an_execution_permit_and_keeps_a_run_permit() {
         it.submit(gated("b"));
         it.park(&push, "pause", wait(60));
         assert_eq!(it.dispatch().len(), starts, "{hold:?}");
+    }
+}
+
+#[test]
+fn woken_run_queues_by_its_waking_time() {
+    for (level, is_gated) in [(CHECKPOINTS, false), (NEWEST, false), (NEWEST, true)] {
+        let job = |task| {
+            let limits =
+                Some(GateLimits { concurrency: Some(9), hold: GateHold::Execution, ..GateLimits::default() });
+            let gate = JobGate::new("api".parse().unwrap(), "key".parse().unwrap());
+            let mut job = plain_job(task);
+            job.extension.gate = is_gated.then(|| Box::new(JobGate { limits, ..gate }));
+            job
+        };
+        for (name, operation) in
+            [("", Operation::Snooze(Millis::from_secs(5))), ("pause", wait(5)), ("go", receive())]
+        {
+            let mut it = Fixture::with_tracker_at(level);
+            let woken = it.submit(job("woken"));
+            let push = it.only_push();
+            it.park(&push, name, operation);
+            it.wait(1);
+            let before = it.submit(job("before"));
+            it.wait(4);
+            it.signal(woken, "go", "");
+            it.wait(1);
+            let after = it.submit(job("after"));
+            it.reopen();
+            let order: Vec<_> = it.dispatch().iter().map(|push| push.run).collect();
+            let expected = if level == NEWEST { [before, woken, after] } else { [woken, before, after] };
+            assert_eq!(order, expected, "wait {name:?} at level {level}, gated: {is_gated}");
+        }
     }
 }
