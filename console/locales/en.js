@@ -1011,6 +1011,7 @@ export default {
   'rule.step_failed': 'Step failed',
   'rule.job_late': 'Deadline missed',
   'rule.job_skipped': 'Run was skipped',
+  'rule.signal_unread': 'Signal was not received',
   'silence': 'Silence',
   'silence.title': 'Silence {name}?',
   'silence.text': 'No notifications are sent during the silence. The alarm stays visible on this page.',

@@ -70,6 +70,7 @@ export default {
   'alarm.approval_pending': '步骤 {subject} 已等待审批 {value}；请在概览页批准或拒绝',
   'alarm.step_failed': '任务 {subject} 有步骤在 {value} 前失败，工作流尚未结束；请查看该步骤的日志',
   'alarm.job_late': '任务 {subject} 在计划时间之后 {value} 仍未完成（时限 {threshold}）；请查看该实例的等待原因和日志',
+  'alarm.signal_unread': '有 {value} 个实例结束时仍有未接收的信号（{subject}）',
   'alarm.job_skipped': '有 {value} 个实例因未能按时开始而被跳过（{subject}）；如需补跑，请立即执行该任务',
   'alarm.other_jobs': '此规则的告警数已达上限，其余任务合并为此告警；请查看定时任务页面和任务日志',
   'alarm.open_ports': '其他主机无需认证即可访问 JobTracker {subject}',

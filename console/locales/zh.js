@@ -1013,6 +1013,7 @@ export default {
   'rule.step_failed': '步骤失败',
   'rule.job_late': '未按时完成',
   'rule.job_skipped': '实例被跳过',
+  'rule.signal_unread': '信号未被接收',
   'silence': '静默',
   'silence.title': '静默 {name}？',
   'silence.text': '静默期间不发送通知，告警仍会显示在本页。',

@@ -100,10 +100,12 @@ rules! {
     JobLate 27 "job_late" "ms";
     /// The latest occurrence of a periodic job was dropped because it could not start in time.
     JobSkipped 28 "job_skipped" "runs";
+    /// A run has ended without receiving a signal that was acknowledged to its sender.
+    SignalUnread 29 "signal_unread" "runs";
 }
 
 impl AlarmRule {
-    /// The rules whose alarms name a job and follow its notification policy. Counters are stored in this order.
+    /// The first rules of [`AlarmRule::about_jobs`]. The length is part of a released type, so it cannot grow.
     pub const ABOUT_JOBS: [AlarmRule; 9] = [
         AlarmRule::JobFailed,
         AlarmRule::RunFailures,
@@ -116,8 +118,13 @@ impl AlarmRule {
         AlarmRule::JobSkipped,
     ];
 
+    /// Returns the rules whose alarms name a job and follow its notification policy. Counters are stored in this order.
+    pub fn about_jobs() -> impl Iterator<Item = AlarmRule> {
+        AlarmRule::ABOUT_JOBS.into_iter().chain([AlarmRule::SignalUnread])
+    }
+
     pub fn is_about_jobs(self) -> bool {
-        AlarmRule::ABOUT_JOBS.contains(&self)
+        AlarmRule::about_jobs().any(|rule| rule == self)
     }
 }
 

@@ -108,7 +108,7 @@ impl JobMonitor {
         for (key, row) in known.iter().filter(|(_, row)| row.is_raised()) {
             let is_over = match key.0 {
                 _ if key.1.as_str() == AlarmJob::OVERFLOW_SUBJECT => rules.is_quiet(row),
-                AlarmRule::RunFailures => rules.is_quiet(row),
+                AlarmRule::RunFailures | AlarmRule::SignalUnread => rules.is_quiet(row),
                 AlarmRule::JobSkipped if key.1.as_str().contains(AlarmJob::SKIPPED_ONE_SHOTS) => {
                     rules.is_quiet(row)
                 }

@@ -49,7 +49,7 @@ impl AlarmView {
             AlarmRule::StepFailed => "is no longer running with a failed step",
             AlarmRule::JobLate => "no longer has a run that is late",
             AlarmRule::JobSkipped => "no longer skips its occurrences",
-            AlarmRule::JobFailed | AlarmRule::RunFailures => return None,
+            AlarmRule::JobFailed | AlarmRule::RunFailures | AlarmRule::SignalUnread => return None,
             AlarmRule::NoTaskTracker => {
                 return Some(format!("node group {} no longer waits for a TaskTracker", self.subject));
             }

@@ -67,7 +67,8 @@ impl SubjectForm {
             | AlarmRule::ApprovalPending
             | AlarmRule::StepFailed
             | AlarmRule::JobLate
-            | AlarmRule::JobSkipped => SubjectForm::Job,
+            | AlarmRule::JobSkipped
+            | AlarmRule::SignalUnread => SubjectForm::Job,
             AlarmRule::NoTaskTracker
             | AlarmRule::BacklogAge
             | AlarmRule::BacklogCount
@@ -137,7 +138,7 @@ pub(super) fn cluster_rows(tables: &raftsman_state_machine::Rows<'_>) -> Result<
 
 /// Returns the alarms of the rules about jobs.
 pub(super) fn job_rows(tables: &raftsman_state_machine::Rows<'_>) -> Result<AlarmRows, BaseError> {
-    rows_of(tables, AlarmRule::ABOUT_JOBS)
+    rows_of(tables, AlarmRule::about_jobs())
 }
 
 fn rows_of(

@@ -80,7 +80,7 @@ impl<'a> Search<'a> {
             self.add_job(run.job)?;
         }
         self.add_waiting_runs(None, SCANNED_MAX)?;
-        for rule in AlarmRule::ABOUT_JOBS {
+        for rule in AlarmRule::about_jobs() {
             let (from, to) = Key::alarms_of(rule);
             for row in self.health.rows.scan(Bound::Included(&from), &to) {
                 if let (_, Row::Alarm(alarm)) = row?

@@ -217,7 +217,8 @@ pub const fn default_severity(rule: AlarmRule) -> AlarmSeverity {
         | AlarmRule::ApprovalPending
         | AlarmRule::StepFailed
         | AlarmRule::JobLate
-        | AlarmRule::JobSkipped => AlarmSeverity::Warning,
+        | AlarmRule::JobSkipped
+        | AlarmRule::SignalUnread => AlarmSeverity::Warning,
     }
 }
 
@@ -279,7 +280,8 @@ impl AlarmOptions {
             | AlarmRule::ApprovalPending
             | AlarmRule::StepFailed
             | AlarmRule::JobLate
-            | AlarmRule::JobSkipped => Duration::ZERO,
+            | AlarmRule::JobSkipped
+            | AlarmRule::SignalUnread => Duration::ZERO,
         }
     }
 
@@ -314,7 +316,8 @@ impl AlarmOptions {
             | AlarmRule::ApprovalPending
             | AlarmRule::StepFailed
             | AlarmRule::JobLate
-            | AlarmRule::JobSkipped => Duration::ZERO,
+            | AlarmRule::JobSkipped
+            | AlarmRule::SignalUnread => Duration::ZERO,
         }
     }
 }

@@ -3,9 +3,11 @@
 use raftsman_domain::{ExecutionId, RunId};
 use raftsman_state_machine::Reply;
 use raftsman_state_machine::schema::checkpoint::Signal;
+use raftsman_state_machine::schema::command::RequestKey;
+use raftsman_state_machine::schema::level::Rule;
 use raftsman_state_machine::schema::reply::Rejection;
 
-use super::{CheckFailure, ExecutionEnd, History};
+use super::{CheckFailure, ExecutionEnd, History, RequestIdentity};
 use crate::coverage::RareEvent;
 
 impl History {
@@ -29,6 +31,13 @@ impl History {
     }
 
     pub(super) fn signalled(&mut self, signal: &Signal, reply: &Reply) -> Result<(), CheckFailure> {
+        if let RequestKey::Id { id, .. } = &signal.request
+            && Rule::RejectedSignalsCanBeRedelivered.applies_at(self.level)
+            && matches!(reply, Reply::Rejected(_))
+            && !self.replies.contains_key(&RequestIdentity::Id(id.clone()))
+        {
+            return Ok(());
+        }
         if !self.is_first(&signal.request, reply)? {
             self.count_event(RareEvent::DuplicateSignals);
         }

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use raftsman_domain::{JobId, RunId};
 
 use crate::apply::common::{idempotency, job_lookup};
-use crate::lifecycle::checkpoints::signals;
+use crate::lifecycle::checkpoints::{signal_reports, signals};
 use crate::lifecycle::workflow::signal_step;
 use crate::schema::checkpoint::{Signal, SignalRow};
+use crate::schema::level::Rule;
 use crate::schema::reply::{Rejection, Reply};
 use crate::schema::row::{ActiveRun, StoredReply};
 use crate::tables::base_store::BaseError;
@@ -16,24 +17,30 @@ use crate::tables::transaction::Change;
 type Found = Result<Result<(RunId, Arc<ActiveRun>), Rejection>, BaseError>;
 
 pub(super) fn apply(change: &mut Change<'_>, command: &Signal) -> Result<Reply, BaseError> {
-    idempotency::deduplicate(change, &command.request, |change| {
-        let (run, live) = match find(change, command)? {
-            Ok(found) => found,
-            Err(rejection) => return Ok(StoredReply::Rejected(rejection)),
-        };
-        let signal =
-            SignalRow { name: command.name.clone(), at: change.now(), payload: command.payload.clone() };
-        let sent = match problem(change, &live, &command.name)? {
-            Some(problem) => Err(problem),
-            None => signals::send(change, (run, ActiveRun::clone(&live)), signal)?,
-        };
-        Ok(match sent {
-            Ok(()) => StoredReply::Signalled(run),
-            Err(problem) => StoredReply::Rejected(Rejection::Signal(format!(
-                "run {run} cannot take the signal: {problem}"
-            ))),
-        })
-    })
+    if Rule::RejectedSignalsCanBeRedelivered.applies_at(change.feature_level()) {
+        idempotency::deduplicate_unless_rejected(change, &command.request, |change| send(change, command))
+    } else {
+        idempotency::deduplicate(change, &command.request, |change| send(change, command))
+    }
+}
+
+fn send(change: &mut Change<'_>, command: &Signal) -> Result<StoredReply, BaseError> {
+    let (run, live) = match find(change, command)? {
+        Ok(found) => found,
+        Err(rejection) => return Ok(StoredReply::Rejected(rejection)),
+    };
+    let signal = SignalRow { name: command.name.clone(), at: change.now(), payload: command.payload.clone() };
+    let sent = match problem(change, &live, &command.name)? {
+        Some(problem) => Err(problem),
+        None => signals::send(change, (run, ActiveRun::clone(&live)), signal)?,
+    };
+    if let Err(problem) = sent {
+        return Ok(StoredReply::Rejected(Rejection::Signal(format!(
+            "run {run} cannot take the signal: {problem}"
+        ))));
+    }
+    signal_reports::on_accepted(change, run, &command.name);
+    Ok(StoredReply::Signalled(run))
 }
 
 fn find(change: &Change<'_>, command: &Signal) -> Found {

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use raftsman_domain::{Action, JobId, RunId};
 
-use super::checkpoints::{at_most_once, inheritance, waits};
+use super::checkpoints::{at_most_once, inheritance, signal_reports, waits};
 use super::revision::applied_work;
 use super::{dead_queue, feedback, gates, history_size, job_alarms, manual_retry, revision, start, workflow};
 use crate::lifecycle::workflow::failed_children;
@@ -47,6 +47,7 @@ pub(crate) fn end_run(
     change.delete(Key::Active(run))?;
     waits::clear(change, run, &mut live)?;
     inheritance::give_back(change, run, &mut live)?;
+    signal_reports::on_run_ended(change, run, &live)?;
     // A schedule change or the next occurrence can cut a run's retries short. No later occurrence makes up
     // for a manual retry, so such a run returns to the dead queue.
     let is_cut_short = end.final_state == FinalState::Failed

@@ -58,6 +58,22 @@ pub(crate) fn on_run_ended(
     }
 }
 
+/// Raises `signal_unread` for the job of a root run.
+pub(crate) fn on_unread_signals(
+    change: &mut Change<'_>,
+    root: RunId,
+    problem: &str,
+) -> Result<(), BaseError> {
+    let Some(row) = change.job(root.job)?.filter(|row| row.spec.extension.notify.on_failure) else {
+        return Ok(());
+    };
+    let job = AlarmJob::new(root.job, &row.spec, Some(root));
+    let raised = change.alarm(AlarmRule::SignalUnread, &job.subject())?.filter(|row| row.is_raised());
+    let count = raised.map_or(0, |row| row.reading.value).saturating_add(1);
+    let text = format!("job {} in node group {}", job.task_id, job.node_group);
+    rows::raise(change, AlarmRule::SignalUnread, &job.subject(), reading(count, 1, text, problem), Some(job))
+}
+
 fn periodic_failed(
     change: &mut Change<'_>,
     job: AlarmJob,

@@ -339,7 +339,9 @@ impl Command {
 
 /// The feature level from which every node knows the alarm rule.
 fn level_of_rule(rule: AlarmRule) -> u32 {
-    if rule >= AlarmRule::JobBlocked {
+    if rule >= AlarmRule::SignalUnread {
+        super::level::Rule::SignalsAreReported.level()
+    } else if rule >= AlarmRule::JobBlocked {
         HEALTH
     } else if rule >= AlarmRule::SlowDisk {
         BACKUPS

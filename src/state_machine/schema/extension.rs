@@ -218,5 +218,7 @@ extension! {
         [tag 6, level 15] later_job_alarm_rows: [u32; 5] = [0; 5],
         /// The number of earlier occasions of alarms in the queue of notifications.
         [tag 15, level 15] queued_alarms: u32 = 0,
+        /// Continues `later_job_alarm_rows` for `signal_unread`.
+        [tag 41, level 17] signal_alarm_rows: u32 = 0,
     }
 }

@@ -106,12 +106,23 @@ pub enum Rule {
     UnknownOutcomesAreKept,
     /// A run that wakes from a wait queues by its waking time instead of its due time.
     WokenRunsTakeTheirTurn,
+    /// The rejection of a signal with a request id is not stored, so a redelivery can succeed.
+    RejectedSignalsCanBeRedelivered,
+    /// The job log records signals, and a run that ends with unread signals raises `signal_unread`.
+    SignalsAreReported,
+    /// The retry of a step that ended on the timeout of a signal waits again.
+    RetriedStepsWaitAgain,
 }
 
 impl Rule {
     /// Whether a cluster at this feature level follows the rule.
     pub const fn applies_at(self, level: u32) -> bool {
+        level >= self.level()
+    }
+
+    /// The feature level that introduces the rule.
+    pub const fn level(self) -> u32 {
         // All rules so far belong to one level.
-        level >= 17
+        17
     }
 }

@@ -74,6 +74,24 @@ pub(in crate::apply) fn deduplicate(
     }
 }
 
+/// Like [`deduplicate`], but a rejection does not use up a request id. A session never reuses a sequence number for a later
+/// attempt, so its rejections are stored.
+pub(in crate::apply) fn deduplicate_unless_rejected(
+    change: &mut Change<'_>,
+    request: &RequestKey,
+    execute: impl FnOnce(&mut Change<'_>) -> Result<StoredReply, BaseError>,
+) -> Result<Reply, BaseError> {
+    if let RequestKey::Id { id, .. } = request
+        && change.request(id)?.is_none()
+    {
+        return match execute(change)? {
+            StoredReply::Rejected(rejection) => Ok(Reply::Rejected(rejection)),
+            response => deduplicate(change, request, |_| Ok(response)),
+        };
+    }
+    deduplicate(change, request, execute)
+}
+
 struct SessionRequest {
     client: ClientId,
     sequence: u64,

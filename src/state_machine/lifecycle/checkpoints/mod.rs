@@ -6,6 +6,7 @@
 pub(crate) mod at_most_once;
 pub(crate) mod inheritance;
 pub(crate) mod parking;
+pub(crate) mod signal_reports;
 pub(crate) mod signals;
 pub(crate) mod store;
 pub(crate) mod waits;

@@ -10,7 +10,7 @@ use super::Checked;
 use crate::schema::checkpoint::{CheckpointRow, SignalRow, StoreId, StoreRow};
 use crate::schema::key::Key;
 use crate::schema::row::{ActiveRun, Row};
-use crate::schema::workflow::TreeId;
+use crate::schema::workflow::{TreeId, TreePart};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -139,6 +139,15 @@ pub(crate) fn oldest_signal(
         Row::Signal(signal) if signal.name == name => Some(Unread { store: id, key, signal }),
         _ => None,
     }))
+}
+
+pub(super) fn unread_signals(change: &Change<'_>, id: StoreId) -> Result<Vec<Arc<SignalRow>>, BaseError> {
+    if counters(change, id)?.is_none_or(|row| row.unread_signals == 0) {
+        return Ok(Vec::new());
+    }
+    let key = |bound| Key::Tree(id.tree, TreePart::Signal(id.node, bound, bound));
+    let rows = change.scan(&key(0), &key(u32::MAX), UNREAD_SIGNALS_MAX as usize)?.into_iter();
+    Ok(rows.filter_map(|(_, row)| if let Row::Signal(signal) = row { Some(signal) } else { None }).collect())
 }
 
 fn remove_signal(change: &mut Change<'_>, unread: Unread) -> Result<(), BaseError> {

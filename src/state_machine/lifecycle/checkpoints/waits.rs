@@ -9,7 +9,7 @@ use super::Checked;
 use super::store::{self, Unread};
 use crate::schema::checkpoint::{CheckpointKind, CheckpointRow, RunWait, StoreId, WaitState};
 use crate::schema::level::Rule;
-use crate::schema::row::{ActiveRun, Row};
+use crate::schema::row::{ActiveRun, FinalState, Row};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -75,6 +75,27 @@ pub(crate) fn end_early(
     live.extension.wait = Some(Box::new(RunWait { signal: None, until: now, ..*wait }));
     set_waking_time(change, live, now);
     Ok(Ok(()))
+}
+
+/// Removes the wait for a signal at which the child of a step ended, so that its successor in a retry waits again. A timeout
+/// stays final if the child acted on it: it stored a later checkpoint, or did not end as an uncaught timeout does.
+pub(crate) fn reopen_for_retry(
+    change: &mut Change<'_>,
+    id: StoreId,
+    ended: FinalState,
+) -> Result<(), BaseError> {
+    if !Rule::RetriedStepsWaitAgain.applies_at(change.feature_level()) {
+        return Ok(());
+    }
+    let last = change.rows_before().checkpoints(id)?.into_iter().max_by_key(|row| row.updated);
+    let has_expired = |row: &Arc<CheckpointRow>| match row.kind {
+        CheckpointKind::Wait { state: WaitState::TimedOut, .. } => ended == FinalState::Failed,
+        CheckpointKind::Wait { signal: Some(_), state: WaitState::Pending, deadline } => {
+            deadline <= change.now()
+        }
+        CheckpointKind::Result | CheckpointKind::Cursor { .. } | CheckpointKind::Wait { .. } => false,
+    };
+    last.filter(has_expired).map_or(Ok(()), |row| store::remove_checkpoint(change, id, &row.name))
 }
 
 /// Makes the run queue behind the runs that become due before `at`.

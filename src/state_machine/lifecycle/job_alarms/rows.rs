@@ -148,9 +148,13 @@ fn recount_and_evict(change: &mut Change<'_>, rule: AlarmRule) -> Result<(), Bas
 
 fn row_count<'a>(change: &'a mut Change<'_>, rule: AlarmRule) -> &'a mut u32 {
     let meta = change.meta_extension();
-    let counts = meta.job_alarm_rows.iter_mut().chain(&mut meta.later_job_alarm_rows);
+    let counts = meta
+        .job_alarm_rows
+        .iter_mut()
+        .chain(&mut meta.later_job_alarm_rows)
+        .chain([&mut meta.signal_alarm_rows]);
     let (count, _) =
-        counts.zip(AlarmRule::ABOUT_JOBS).find(|(_, of)| *of == rule).expect("a rule about jobs");
+        counts.zip(AlarmRule::about_jobs()).find(|(_, of)| *of == rule).expect("a rule about jobs");
     count
 }
 

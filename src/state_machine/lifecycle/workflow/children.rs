@@ -8,7 +8,7 @@ use raftsman_domain::{Children, GateKey, Identity, Item, JobId, JobSpec, Parent,
 use super::budget::{Budget, RUN_ROWS};
 use super::graph_edits::cleanup;
 use super::steps::Progress;
-use crate::lifecycle::checkpoints::inheritance;
+use crate::lifecycle::checkpoints::{inheritance, waits};
 use crate::lifecycle::{gates, start, suspension};
 use crate::schema::checkpoint::StoreId;
 use crate::schema::effect::Effect;
@@ -231,11 +231,11 @@ impl Progress<'_> {
         live.extension.is_workflow |= resumed.is_some();
         live.extension.workflow = resumed;
         if let Some(node) = earlier.and_then(|child| child.extension.store) {
-            inheritance::attach(
-                change,
-                (RunId { job, number: 0 }, &mut live),
-                StoreId { tree: self.id.tree, node },
-            )?;
+            let store = StoreId { tree: self.id.tree, node };
+            if let Some(end) = earlier.and_then(|child| child.end.as_ref()) {
+                waits::reopen_for_retry(change, store, end.final_state)?;
+            }
+            inheritance::attach(change, (RunId { job, number: 0 }, &mut live), store)?;
         }
         if step.approval {
             super::approval::request(change, &mut live, &spec)?;

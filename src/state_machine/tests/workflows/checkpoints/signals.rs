@@ -1,15 +1,17 @@
 //! Signals for plain runs, for the children of workflows and for signal steps.
 
-use raftsman_domain::{Action, Children, JobSpec, Millis, OnConflict, Schedule, Step, When};
+use raftsman_domain::{Action, AlarmRule, Children, JobSpec, Millis, OnConflict, Schedule, Step, When};
 
-use super::{assert_rejected, every_minute, receive, signal, signal_step};
+use super::{assert_rejected, every_minute, receive, result, signal, signal_step};
 use crate::fixture::Fixture;
-use crate::schema::checkpoint::WaitState;
+use crate::schema::checkpoint::{Signal, WaitState};
+use crate::schema::command::{Fingerprint, JobRef, RequestKey};
+use crate::schema::level::{CHECKPOINTS, NEWEST};
 use crate::schema::row::FinalState;
 use crate::schema::workflow::StepChoices;
 use crate::tests::helpers::{cancel, operation, plain_job};
 use crate::tests::workflows::{fan_out, job, name, nested, step};
-use crate::{Command, Reply};
+use crate::{Command, Key, LogEvent, Reply};
 
 #[test]
 fn signals_before_during_and_after_parking_arrive_once_and_in_order() {
@@ -137,4 +139,72 @@ fn retry_of_a_workflow_that_never_started_keeps_its_signals() {
     it.run(cancel(run.job));
     let retry = it.retry(run, StepChoices::default());
     assert_eq!(it.ended(retry).result, "early");
+}
+
+#[test]
+fn redelivery_of_a_rejected_signal_succeeds_once() {
+    for level in [CHECKPOINTS, NEWEST] {
+        let (mut it, spec) = (Fixture::with_tracker_at(level), plain_job("order"));
+        let webhook = Command::Signal(Box::new(Signal {
+            request: RequestKey::Id { id: "event-1".parse().unwrap(), fingerprint: Fingerprint::default() },
+            job: JobRef::Key(spec.node_group.clone(), spec.task_id.clone()),
+            number: None,
+            name: "go".into(),
+            payload: "".into(),
+        }));
+        let mut stored = it.run(webhook.clone());
+        assert!(matches!(stored, Reply::Rejected(_)));
+        let run = it.submit(spec);
+        if level == NEWEST {
+            stored = it.run(webhook.clone());
+            assert_eq!(stored, Reply::Signalled(run));
+        }
+        assert_eq!(it.run(webhook), Reply::Duplicate(Box::new(stored)));
+    }
+}
+
+#[test]
+fn signal_after_the_timeout_is_logged_and_raises_an_alarm() {
+    for (seconds, unread) in [(59, 0), (61, 1)] {
+        for spec in [plain_job("a"), job(vec![step("a", &[])])] {
+            let (mut it, run, push) = Fixture::executing(spec);
+            it.park(&push, "go", receive());
+            it.wait(seconds);
+            it.signal(run, "go", "");
+            let push = it.only_push();
+            it.write(&push, "go", receive());
+            it.complete(&push, Action::ExecuteSuccess);
+            let log = it.machine.tables().run_log(run).unwrap();
+            let lines = log.iter().filter(
+                |line| matches!(&line.event, LogEvent::Biz(_, text) if text.contains("signal \"go\"")),
+            );
+            let alarms = it
+                .rows()
+                .into_iter()
+                .filter(|(key, _)| matches!(key, Key::Alarm(AlarmRule::SignalUnread, _)));
+            assert_eq!((lines.count(), alarms.count()), (1 + unread, unread));
+        }
+    }
+}
+
+#[test]
+fn retried_step_waits_again_unless_it_has_acted_on_its_timeout() {
+    for has_refunded in [false, true] {
+        let (mut it, run, push) = Fixture::executing(job(vec![step("a", &[])]));
+        it.write(&push, "charge", result("first"));
+        it.park(&push, "go", receive());
+        it.wait(61);
+        let push = it.only_push();
+        it.write(&push, "go", receive());
+        if has_refunded {
+            it.write(&push, "refund", result(""));
+        }
+        it.complete(&push, Action::ExecuteFailed);
+        let retry = it.retry(run, StepChoices::default());
+        it.signal(retry, "go", "");
+        let push = it.only_push();
+        assert_eq!(it.write(&push, "charge", result("second")).value, "first");
+        let expected = if has_refunded { WaitState::TimedOut } else { WaitState::Done };
+        assert_eq!(it.write(&push, "go", receive()).wait_state(), Some(expected));
+    }
 }
