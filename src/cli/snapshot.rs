@@ -330,8 +330,12 @@ async fn list_overdue(global: &GlobalOptions, file: PathBuf, now: Timestamp) -> 
 
 /// Summarizes the runs that were in flight or have become due, and how the restore handles them.
 fn describe_missed(counts: &OverdueCounts, missed: MissedPolicy) -> String {
+    let mut counts = counts.clone();
+    let waits = counts.remove(&SnapshotState::AwaitingSignal).map_or(String::new(), |count| {
+        format!("; {count} waiting for a signal that may have to be sent again")
+    });
     if counts.is_empty() {
-        return "no runs were in flight or have become due since".into();
+        return format!("no runs were in flight or have become due since{waits}");
     }
     let counted: Vec<String> =
         counts.iter().map(|(was, count)| format!("{count} {}", state_label(*was, *count == 1))).collect();
@@ -343,7 +347,7 @@ fn describe_missed(counts: &OverdueCounts, missed: MissedPolicy) -> String {
              such occurrences will not run"
         }
     };
-    format!("{}, {handling}", counted.join(", "))
+    format!("{}, {handling}{waits}", counted.join(", "))
 }
 
 fn state_label(was: SnapshotState, is_singular: bool) -> &'static str {
@@ -351,6 +355,7 @@ fn state_label(was: SnapshotState, is_singular: bool) -> &'static str {
         SnapshotState::Executing => "executing",
         SnapshotState::Ready => "ready",
         SnapshotState::Waiting => "now due",
+        SnapshotState::AwaitingSignal => "waiting for a signal",
         SnapshotState::Scheduled if is_singular => "schedule with missed occurrences",
         SnapshotState::Scheduled => "schedules with missed occurrences",
     }
@@ -360,14 +365,16 @@ fn row(item: &OverdueItem, task_id: &str) -> Row {
     let was = match item.was {
         SnapshotState::Executing => "executing",
         SnapshotState::Ready => "ready",
-        SnapshotState::Waiting => "waiting",
+        SnapshotState::Waiting | SnapshotState::AwaitingSignal => "waiting",
         SnapshotState::Scheduled => "scheduled",
     };
     let OverdueItem { id, node_group, due, .. } = item;
+    let awaits_signal = item.was == SnapshotState::AwaitingSignal;
+    let label = if awaits_signal { state_label(item.was, true) } else { was };
     Row {
         id: id.clone(),
-        cells: vec![id.clone(), node_group.clone(), due.to_string(), was.into(), task_id.into()],
-        json: json!({ "id": id, "node_group": node_group, "due": due.to_string(), "was": was, "task_id": task_id }),
+        cells: vec![id.clone(), node_group.clone(), due.to_string(), label.into(), task_id.into()],
+        json: json!({ "id": id, "node_group": node_group, "due": due.to_string(), "was": was, "awaits_signal": awaits_signal, "task_id": task_id }),
     }
 }
 

@@ -8,6 +8,7 @@
 mod at_most_once;
 mod audit;
 mod hold;
+pub(crate) mod lost_signals;
 mod workflows;
 
 use raftsman_domain::{JobId, Millis, Position, RunId, SessionId, Timestamp};
@@ -20,7 +21,7 @@ use super::lifecycle::workflow::budget::Budget;
 use super::lifecycle::workflow::{advance, control};
 use super::schema::command::{Command, LogEntry, OfflineReason, TrackerOffline};
 use super::schema::key::Key;
-use super::schema::level::CHECKPOINTS;
+use super::schema::level::{CHECKPOINTS, Rule};
 use super::schema::limits::DUE_PER_ENTRY_MAX;
 use super::schema::row::{
     ActiveRun, FinalState, HistoryRow, LoggedOperation, Recurrence, Requester, Row, SkipReason,
@@ -153,6 +154,8 @@ impl Rows<'_> {
 pub struct Restore {
     at: Timestamp,
     missed: MissedPolicy,
+    /// The cluster time of the tables, which the first step reads.
+    snapshot: Option<Timestamp>,
     next: Phase,
 }
 
@@ -176,13 +179,21 @@ enum Phase {
     Due,
     /// The cron jobs after this id remain to be processed.
     Planned(JobId),
+    /// The active runs from this one on remain to be marked, because their signals may be lost.
+    LostSignals(RunId),
     Done,
 }
 
 impl Restore {
     /// Starts a restore at the time `at`. Runs that are due later do not count as missed.
     pub fn new(at: Timestamp, missed: MissedPolicy) -> Restore {
-        Restore { at, missed, next: Phase::Begin }
+        Restore { at, missed, snapshot: None, next: Phase::Begin }
+    }
+
+    /// Starts the recovery of a cluster from one node, which may have missed the last entries. It protects the same work as
+    /// [`MissedPolicy::RunLate`], but keeps the sessions, so that their executions can still report results.
+    pub fn for_recovery(at: Timestamp) -> Restore {
+        Restore { next: Phase::ProtectedRuns(RunId::default()), ..Restore::new(at, MissedPolicy::RunLate) }
     }
 
     /// Performs a bounded part of the work. Returns false once the restore is complete.
@@ -191,6 +202,9 @@ impl Restore {
     /// Fails if the disk fails.
     pub fn step(&mut self, machine: &mut StateMachine) -> Result<bool, BaseError> {
         let at = self.at.max(machine.now());
+        let snapshot = *self.snapshot.get_or_insert(machine.now());
+        let marks_runs = Rule::RestoredTimeoutsNeedReview.applies_at(machine.feature_level());
+        let last_phase = if marks_runs { Phase::LostSignals(RunId::default()) } else { Phase::Done };
         self.next = match std::mem::replace(&mut self.next, Phase::Done) {
             Phase::Begin if self.missed == MissedPolicy::RunLate => Phase::Sessions(online(machine)?),
             Phase::Begin if self.missed == MissedPolicy::Hold => Phase::Hold(RunId::default()),
@@ -226,7 +240,7 @@ impl Restore {
             },
             Phase::ProtectedSchedules(from) => machine
                 .apply_unlogged(at, |change| at_most_once::next_schedules(change, from))?
-                .map_or(Phase::Done, Phase::ProtectedSchedules),
+                .map_or(last_phase, Phase::ProtectedSchedules),
             Phase::Ready => {
                 let indexes = machine.tables.indexes();
                 let groups = indexes.ready_groups();
@@ -259,37 +273,43 @@ impl Restore {
                     Phase::Calendars
                 }
             }
-            Phase::Due => {
-                let due: Vec<Waiter> = machine.tables.indexes().due(at).take(DUE_PER_ENTRY_MAX).collect();
-                machine.apply_unlogged(at, |change| {
-                    change.prefetch_runs(due.iter().filter_map(|waiter| match waiter {
-                        Waiter::Run(run) => Some(*run),
-                        Waiter::Occurrence(_) => None,
-                    }))?;
-                    due.iter().try_for_each(|waiter| match waiter {
-                        Waiter::Run(run) => finish_missed_run(change, *run),
-                        Waiter::Occurrence(job) => skip_missed_occurrences(change, *job),
-                    })
-                })?;
-                match (due.is_empty(), machine.tables.indexes().ready_groups().next()) {
-                    (false, _) => Phase::Due,
-                    // Finishing a run may have started a newer revision of its job.
-                    (true, Some(_)) => Phase::Ready,
-                    (true, None) => Phase::Planned(JobId::default()),
-                }
-            }
+            Phase::Due => finish_due(machine, at)?,
             Phase::Planned(after) => {
                 let jobs = machine.tables.indexes().needs_plan().filter(|job| *job > after);
                 let jobs: Vec<JobId> = jobs.take(DUE_PER_ENTRY_MAX).collect();
                 machine.apply_unlogged(at, |change| {
                     jobs.iter().try_for_each(|job| skip_missed_occurrences(change, *job))
                 })?;
-                jobs.last().map_or(Phase::Done, |last| Phase::Planned(*last))
+                jobs.last().map_or(last_phase, |last| Phase::Planned(*last))
             }
+            Phase::LostSignals(from) => machine
+                .apply_unlogged(at, |change| lost_signals::next_batch(change, from, snapshot))?
+                .map_or(Phase::Done, Phase::LostSignals),
             Phase::Done => Phase::Done,
         };
         Ok(!matches!(self.next, Phase::Done))
     }
+}
+
+/// Finishes a batch of the runs and occurrences that are due, and returns the next phase.
+fn finish_due(machine: &mut StateMachine, at: Timestamp) -> Result<Phase, BaseError> {
+    let due: Vec<Waiter> = machine.tables.indexes().due(at).take(DUE_PER_ENTRY_MAX).collect();
+    machine.apply_unlogged(at, |change| {
+        change.prefetch_runs(due.iter().filter_map(|waiter| match waiter {
+            Waiter::Run(run) => Some(*run),
+            Waiter::Occurrence(_) => None,
+        }))?;
+        due.iter().try_for_each(|waiter| match waiter {
+            Waiter::Run(run) => finish_missed_run(change, *run),
+            Waiter::Occurrence(job) => skip_missed_occurrences(change, *job),
+        })
+    })?;
+    Ok(match (due.is_empty(), machine.tables.indexes().ready_groups().next()) {
+        (false, _) => Phase::Due,
+        // Finishing a run may have started a newer revision of its job.
+        (true, Some(_)) => Phase::Ready,
+        (true, None) => Phase::Planned(JobId::default()),
+    })
 }
 
 /// Returns the sessions of the TaskTrackers that were online in the old cluster.
@@ -329,6 +349,7 @@ fn finish_missed_run(change: &mut Change<'_>, run: RunId) -> Result<(), BaseErro
     if control::follow_suspension(change, run, &active)? {
         return Ok(());
     }
+    lost_signals::discard_wait(change, &active)?;
     let (final_state, error) = if active.executions == 0 {
         let skipped = FinalState::Skipped { reason: SkipReason::Suspended, last: active.due, count: 1 };
         (skipped, SKIPPED_BY_RESTORE)

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use openraft::storage::RaftLogStorage;
 use raftsman_domain::Timestamp;
 use raftsman_state_machine::schema::audit::{Note, NoteKind};
-use raftsman_state_machine::{BaseError, IdFloor, Inventory, NoIdsLeft, RawRow, StateMachine};
+use raftsman_state_machine::{BaseError, IdFloor, Inventory, NoIdsLeft, RawRow, Restore, StateMachine};
 
 use super::blocking::blocking;
 use super::data_dir::{DataDir, DataDirError, UnfinishedDir};
@@ -202,7 +202,7 @@ impl StoppedNode {
     }
 
     /// Makes this node the only member of a new cluster. The new cluster keeps all of the node's log entries,
-    /// committed or not.
+    /// committed or not. Work that the lost nodes may have continued is protected as in a restore.
     ///
     /// It is safe to call this again after a crash. The cluster id changes first, and from then on the old
     /// cluster rejects the node.
@@ -218,6 +218,8 @@ impl StoppedNode {
         self.data_dir.replace_cluster_id(&created.cluster_id)?;
         self.state.replay(&self.log, self.end_index()).await?;
         let first_index = self.state.machine().write().raise_ids(floor)?;
+        let mut protection = Restore::for_recovery(floor.now);
+        self.state.modify_in_steps(|machine| protection.step(machine)).await?;
         let vote = self.log.last_vote();
         let last = self.log.last_log_id().map(|last| last.leader_id.term);
         let (applied, _) = self.state.position()?;

@@ -77,7 +77,10 @@ impl Health<'_> {
                 "a restore holds it for review, because the old cluster may already have run it";
             let kind = (Condition::Blocked, "held_by_restore");
             Problem::new(kind, (id, &job.spec), job.updated.min(self.now), description.to_owned())
-                .advise("cancel it, or release it with", format!("raftsman job resume {id}"))
+                .advise(
+                    "cancel it, or send any lost signals again and release it with",
+                    format!("raftsman job resume {id}"),
+                )
                 .shared("")
         })
     }

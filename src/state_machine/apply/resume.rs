@@ -52,6 +52,10 @@ fn resume(
             live.extension.approve_by = None;
             change.put_active(run, live.clone())?;
         }
+        if job.is_held() && live.extension.signals_lost_after.is_some() {
+            live.extension.signals_lost_after = None;
+            change.put_active(run, live.clone())?;
+        }
         if live.parent_state().is_some() {
             control::store(change, run, live)?;
         } else {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::{AllRows, Violation};
 use crate::schema::checkpoint::{CheckpointRow, SignalRow, StoreId, StoreRow, WaitState};
 use crate::schema::key::Key;
-use crate::schema::row::Row;
+use crate::schema::row::{ActiveState, Row};
 use crate::schema::workflow::TreePart;
 
 /// The rows of all stores.
@@ -77,6 +77,9 @@ pub(super) fn runs_match_their_stores(rows: &AllRows, violations: &mut Vec<Viola
             }
             () if fields.at_most_once && !active.is_in_flight() => {
                 "it is at most once, but waits for another execution"
+            }
+            () if fields.wait_left.is_some() && !matches!(active.state, ActiveState::Suspended { .. }) => {
+                "the deadline of its wait is stopped, but it is not suspended"
             }
             () => continue,
         };

@@ -2,6 +2,7 @@
 
 use raftsman_domain::{JobId, RunId};
 
+use crate::lifecycle::checkpoints::deadlines;
 use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::{due, revision};
 use crate::schema::effect::Effect;
@@ -24,6 +25,7 @@ pub(crate) fn suspend_run(change: &mut Change<'_>, id: RunId, mut live: ActiveRu
         return end_periodic_run(change, id, live);
     }
     live.state = suspended_state(&live.state);
+    deadlines::stop_if_held(change, id, &mut live)?;
     revision::adopt_newest(change, id, &mut live)?;
     change.put_active(id, live)
 }
@@ -48,10 +50,12 @@ fn end_periodic_run(change: &mut Change<'_>, id: RunId, live: ActiveRun) -> Resu
 /// Returns a suspended run to its previous state. If its wait ended during the suspension, the run becomes
 /// due now.
 pub(crate) fn resume_run(change: &mut Change<'_>, id: RunId, mut live: ActiveRun) -> Result<(), BaseError> {
+    deadlines::restart(change, &mut live)?;
     let ActiveState::Suspended { until } = live.state else { return Ok(()) };
     let now = change.now();
     match until {
-        Some(until) if until > now => {
+        // The next tick holds the job for review if the timeout may be false.
+        Some(until) if until > now || deadlines::is_in_doubt(change, &live)? => {
             live.state = ActiveState::Waiting { until };
             change.put_active(id, live)
         }

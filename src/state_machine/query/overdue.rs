@@ -28,6 +28,8 @@ pub enum SnapshotState {
     Waiting,
     /// A periodic job whose next scheduled time has passed.
     Scheduled,
+    /// Waiting for a signal that the old cluster may have accepted.
+    AwaitingSignal,
 }
 
 impl SnapshotState {
@@ -73,7 +75,8 @@ impl Overdue {
             codec::decode_row(Bytes::copy_from_slice(row)).map_err(|error| corrupt(error.to_string()))?;
         Ok(match (Key::from_bytes(key), row) {
             (Some(Key::Active(run)), Row::Active(active)) => {
-                let state = SnapshotState::of_overdue(&active, now);
+                let awaiting = active.signal_deadline().map(|_| SnapshotState::AwaitingSignal);
+                let state = SnapshotState::of_overdue(&active, now).or(awaiting);
                 state.map(|state| Overdue {
                     run,
                     node_group: active.node_group.clone(),

@@ -1,5 +1,5 @@
 //! Keeps at-most-once work from starting if the old cluster may have started it after the snapshot, because it is overdue or
-//! follows a pending signal. A one-shot or on-demand job is held for review, and a schedule skips what it has missed.
+//! follows a pending signal or approval. A one-shot or on-demand job is held for review, and a schedule skips what it has missed.
 
 use raftsman_domain::{JobId, Position, RunId, Timestamp};
 
@@ -7,6 +7,7 @@ use super::{MissedPolicy, hold, skip_missed_occurrences, stop_workflow};
 use crate::lifecycle::suspension;
 use crate::query::overdue::SnapshotState;
 use crate::schema::key::Key;
+use crate::schema::level::Rule;
 use crate::schema::limits::DUE_PER_ENTRY_MAX;
 use crate::schema::row::ActiveRun;
 use crate::tables::base_store::BaseError;
@@ -26,9 +27,12 @@ pub(super) fn next_runs(
         if let Some(active) = change.active_run(run)?
             && may_have_continued(&active, change.now(), missed)
         {
-            let is_protected = leads_to_protected_work(change, run)?;
-            // Any job may have set the mark after its signal, so a restore for review holds every signal wait.
-            if is_protected || missed == MissedPolicy::Hold {
+            // Any job may have set the mark after its signal, so a restore for review holds every signal wait. So does any
+            // restore at a feature level that cannot hold the job later, at its timeout.
+            let can_hold_later = Rule::RestoredTimeoutsNeedReview.applies_at(change.feature_level());
+            let awaits_signal = active.extension.wait.as_ref().is_some_and(|wait| wait.signal.is_some());
+            let is_protected = awaits_signal && !can_hold_later || leads_to_protected_work(change, run)?;
+            if is_protected || awaits_signal && missed == MissedPolicy::Hold {
                 protect(change, active.extension.child.as_ref().map_or(run, |link| link.root), is_protected)?;
             }
         }
@@ -55,7 +59,8 @@ pub(super) fn next_schedules(change: &mut Change<'_>, from: JobId) -> Result<Opt
 /// The other policies start no overdue run anyway.
 fn may_have_continued(run: &ActiveRun, now: Timestamp, missed: MissedPolicy) -> bool {
     missed == MissedPolicy::RunLate && SnapshotState::of_overdue(run, now).is_some()
-        || run.parked().is_some_and(|wait| wait.signal.is_some())
+        || run.signal_deadline().is_some()
+        || run.awaits_approval()
 }
 
 /// Whether the run or one of its ancestors is at most once, or has such a step.
@@ -78,7 +83,11 @@ fn leads_to_protected_work(change: &Change<'_>, run: RunId) -> Result<bool, Base
 
 fn protect(change: &mut Change<'_>, root: RunId, stops_periodic: bool) -> Result<(), BaseError> {
     let (Some(active), Some(job)) = (change.active_run(root)?, change.job(root.job)?) else { return Ok(()) };
-    if active.stop.is_some() || suspension::is_suspended(change, root.job, &active)? {
+    // A recovery keeps executions. One that is at most once reports its result, or ends with an unknown outcome.
+    if active.execution().is_some()
+        || active.stop.is_some()
+        || suspension::is_suspended(change, root.job, &active)?
+    {
         Ok(())
     } else if job.spec.is_periodic() && !job.spec.is_on_demand() {
         if stops_periodic { stop_workflow(change, root) } else { Ok(()) }

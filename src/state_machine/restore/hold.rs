@@ -25,7 +25,7 @@ pub(super) fn next_batch(change: &mut Change<'_>, from: RunId) -> Result<Option<
     Ok(next)
 }
 
-fn hold(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
+pub(super) fn hold(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
     let (Some(active), Some(job)) = (change.active_run(run)?, change.job(run.job)?) else { return Ok(()) };
     // A periodic job cannot have suspended runs, and releasing the held jobs must not undo an operator's suspension.
     let is_scheduled = active.periodic && !job.spec.is_on_demand();

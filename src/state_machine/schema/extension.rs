@@ -65,6 +65,10 @@ extension! {
         [tag 40, level 16] progress: Option<Box<(u64, u64)>> = None,
         /// When the run's latest wait ends or has ended. It replaces the due time in the order of dispatch.
         [tag 41, level 17] wakes: Option<Timestamp> = None,
+        /// For a root: the time of the snapshot after which a restore may have lost its signals. A review clears it.
+        [tag 42, level 17] signals_lost_after: Option<Timestamp> = None,
+        /// While a hold stops the deadline of a signal: the time that the wait has left.
+        [tag 43, level 17] wait_left: Option<Millis> = None,
     }
 }
 

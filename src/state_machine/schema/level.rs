@@ -112,6 +112,8 @@ pub enum Rule {
     SignalsAreReported,
     /// The retry of a step that ended on the timeout of a signal waits again.
     RetriedStepsWaitAgain,
+    /// After a restore, the timeout of a signal holds its job for review, and a hold stops the deadlines of signals.
+    RestoredTimeoutsNeedReview,
 }
 
 impl Rule {

@@ -267,7 +267,7 @@ impl<'a> Explainer<'a> {
                     "a restore holds job {job} for review, because the old cluster may already have run it"
                 ),
                 format!(
-                    "release it with `raftsman job resume {job}`, or drop it with `raftsman job cancel {job}`"
+                    "send any lost signals again and release it with `raftsman job resume {job}`, or drop it with `raftsman job cancel {job}`"
                 ),
             ));
         }

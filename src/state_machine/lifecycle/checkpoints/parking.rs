@@ -2,7 +2,7 @@
 
 use raftsman_domain::RunId;
 
-use super::waits;
+use super::{deadlines, waits};
 use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::workflow::replacement;
 use crate::lifecycle::{revision, start, suspension};
@@ -30,6 +30,7 @@ pub(crate) fn park(change: &mut Change<'_>, run: RunId, mut live: ActiveRun) -> 
     live.state = start::initial_state(now, until);
     if suspension::is_suspended(change, run.job, &live)? {
         live.state = suspension::suspended_state(&live.state);
+        deadlines::stop_if_held(change, run, &mut live)?;
     }
     live.reset_log();
     revision::adopt_newest(change, run, &mut live)?;

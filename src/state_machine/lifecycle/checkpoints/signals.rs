@@ -1,8 +1,8 @@
 //! Delivers a signal to the run or descendant that waits for it, or stores it until one does.
 
-use raftsman_domain::{JobId, Position, RunId, Timestamp};
+use raftsman_domain::{JobId, Position, RunId};
 
-use super::{Checked, store, waits};
+use super::{Checked, deadlines, store, waits};
 use crate::schema::checkpoint::{SignalRow, StoreId};
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;
@@ -16,7 +16,7 @@ pub(crate) fn send(
     (run, mut live): (RunId, ActiveRun),
     signal: SignalRow,
 ) -> Checked<()> {
-    if awaits(&live, &signal.name, change.now()) {
+    if awaits(change, &live, &signal.name)? {
         return deliver(change, (run, live), signal);
     }
     if let (None, Some(id)) = (&live.extension.child, live.extension.workflow)
@@ -43,9 +43,12 @@ pub(crate) fn send(
     Ok(stored)
 }
 
-fn awaits(live: &ActiveRun, signal: &str, now: Timestamp) -> bool {
+fn awaits(change: &Change<'_>, live: &ActiveRun, signal: &str) -> Result<bool, BaseError> {
     let wait = live.extension.wait.as_ref().filter(|_| live.stop.is_none() && !live.superseded);
-    wait.is_some_and(|wait| wait.signal.as_deref() == Some(signal) && now <= wait.until)
+    let Some(wait) = wait.filter(|wait| wait.signal.as_deref() == Some(signal)) else { return Ok(false) };
+    Ok(change.now() <= wait.until
+        || live.extension.wait_left.is_some()
+        || deadlines::is_in_doubt(change, live)?)
 }
 
 /// Returns the oldest child that waits for the signal.
@@ -59,7 +62,9 @@ fn first_receiver(
     // The loop passes over the active children whose wait has timed out or that are being stopped.
     while let Some((Key::Tree(_, TreePart::Receiver(_, job)), _)) = change.scan(&from, &to, 1)?.pop() {
         let run = RunId { job, number: 0 };
-        if let Some(live) = change.active_run(run)?.filter(|live| awaits(live, signal, change.now())) {
+        if let Some(live) = change.active_run(run)?
+            && awaits(change, &live, signal)?
+        {
             return Ok(Some((run, ActiveRun::clone(&live))));
         }
         from = tree.receiver_key(signal, JobId::from_u64(job.as_u64() + 1));

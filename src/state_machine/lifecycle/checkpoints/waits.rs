@@ -109,6 +109,7 @@ pub(super) fn set_waking_time(change: &Change<'_>, live: &mut ActiveRun, at: Tim
 #[inline]
 pub(crate) fn clear(change: &mut Change<'_>, run: RunId, live: &mut ActiveRun) -> Result<(), BaseError> {
     let Some(fields) = live.extension.allocated_mut() else { return Ok(()) };
+    fields.wait_left = None;
     match (fields.wait.take().and_then(|wait| wait.signal), &fields.child) {
         (Some(signal), Some(link)) => change.delete(link.workflow.tree.receiver_key(&signal, run.job)),
         _ => Ok(()),

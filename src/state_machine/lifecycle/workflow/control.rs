@@ -7,6 +7,7 @@ use raftsman_domain::{RunId, Step};
 
 use super::budget::{Budget, RUN_ROWS};
 use super::{approval, halt, replacement};
+use crate::lifecycle::checkpoints::deadlines;
 use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::start::shard_deadline;
 use crate::lifecycle::{stop, suspension};
@@ -149,8 +150,9 @@ fn enforce(change: &mut Change<'_>, run: RunId, live: &ActiveRun, control: Contr
         (Control::Stop, _) => stop::cancel_run(change, run, live),
         (Control::Hold | Control::Run, ActiveState::Parent(_)) => store(change, run, live.clone()),
         (Control::Hold, ActiveState::Waiting { .. } | ActiveState::Ready { .. }) => {
-            let state = suspension::suspended_state(&live.state);
-            change.put_active(run, ActiveRun { state, ..live.clone() })
+            let mut live = ActiveRun { state: suspension::suspended_state(&live.state), ..live.clone() };
+            deadlines::stop_if_held(change, run, &mut live)?;
+            change.put_active(run, live)
         }
         // A child whose own job is suspended, for example for an approval, stays suspended.
         (Control::Run, ActiveState::Suspended { .. })

@@ -152,6 +152,11 @@ impl ActiveRun {
         self.extension.wait.as_deref().filter(|_| waits)
     }
 
+    /// Returns the deadline of a run that is parked until a signal arrives.
+    pub fn signal_deadline(&self) -> Option<Timestamp> {
+        self.parked().filter(|wait| wait.signal.is_some()).map(|wait| wait.until)
+    }
+
     /// The time that orders the run among the ready runs of its priority.
     #[inline]
     pub fn queue_time(&self) -> Timestamp {

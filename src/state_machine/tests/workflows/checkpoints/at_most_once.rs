@@ -10,7 +10,19 @@ use crate::schema::row::{FinalState, HistoryRow};
 use crate::schema::workflow::StepChoices;
 use crate::tests::helpers::{cancel, operation, plain_job, terminate};
 use crate::tests::workflows::{job, nested, step};
-use crate::{Command, MissedPolicy};
+use crate::{Command, MissedPolicy, Restore};
+
+impl Fixture {
+    pub(super) fn recover_after(&mut self, seconds: u64) {
+        self.now = self.now + Millis::from_secs(seconds);
+        let mut recovery = Restore::for_recovery(self.now);
+        while recovery.step(&mut self.machine).unwrap() {}
+    }
+
+    pub(super) fn is_held(&self, run: RunId) -> bool {
+        self.machine.tables().job_row(run.job).unwrap().unwrap().is_held()
+    }
+}
 
 fn with_option(mut job: JobSpec) -> JobSpec {
     job.extension.at_most_once = true;
@@ -126,7 +138,7 @@ fn restore_starts_no_overdue_at_most_once_work() {
     it.restore_after(150, MissedPolicy::RunLate);
     assert_eq!(it.only_push().run, plain);
     for held in [single, workflow] {
-        assert!(it.machine.tables().job_row(held.job).unwrap().unwrap().is_held());
+        assert!(it.is_held(held));
         it.run(Command::Resume(operation(held.job)));
         it.only_push();
     }
@@ -156,6 +168,34 @@ fn restore_with_hold_starts_no_run_that_waited_for_a_signal() {
     it.wait(60);
     assert_eq!(it.dispatch(), []);
     it.run(Command::Resume(operation(run.job)));
+    it.wait(29);
+    assert_eq!(it.dispatch(), []);
     it.wait(1);
     it.only_push();
+}
+
+#[test]
+fn restore_holds_only_at_most_once_work_behind_an_approval() {
+    for missed in [MissedPolicy::Skip, MissedPolicy::Hold, MissedPolicy::RunLate] {
+        for at_most_once in [false, true] {
+            let mut it = Fixture::with_tracker();
+            let run = it.submit(job(vec![Step { approval: true, at_most_once, ..step("pay", &[]) }]));
+            it.restore_after(1, missed);
+            it.run(Command::Resume(operation(it.first_child(run, 0))));
+            assert_eq!((it.is_held(run), it.dispatch().is_empty()), (at_most_once, at_most_once));
+        }
+    }
+}
+
+#[test]
+fn recovery_holds_overdue_at_most_once_work_and_keeps_executions() {
+    let (mut it, executing, push) = Fixture::executing(with_option(plain_job("executing")));
+    let (plain, ready) = (it.submit(plain_job("plain")), it.submit(with_option(plain_job("ready"))));
+    it.submit(with_option(every_minute()));
+    it.recover_after(150);
+    it.wait(0);
+    assert_eq!(it.only_push().run, plain);
+    assert!(it.is_held(ready));
+    it.complete(&push, Action::ExecuteSuccess);
+    assert_eq!(it.final_state(executing), FinalState::Succeeded);
 }

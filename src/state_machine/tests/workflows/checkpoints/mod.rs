@@ -3,6 +3,7 @@
 mod at_most_once;
 mod deploys;
 mod random;
+mod restores;
 mod signals;
 mod values;
 mod waits;

@@ -126,6 +126,7 @@ impl Case {
                 self.it.restore_after(20, missed);
             }
             28..=39 => _ = self.it.run(signal(job, Some(run.number), "go", payload)),
+            50 => self.it.recover_after(20),
             40..=49 => self.it.wait(20),
             _ => {}
         }
