@@ -68,7 +68,10 @@ pub enum FromTracker {
     /// The TaskTracker is shutting down: it finishes its executions and accepts no others.
     Stopping,
     /// The TaskTracker has finished all its work and is leaving.
-    Left,
+    Left {
+        /// If set, the TaskTracker returns all later executions unstarted.
+        highest_started: Option<ExecutionId>,
+    },
 }
 
 /// A TaskTracker's statistics for one minute.

@@ -62,7 +62,8 @@ pub(super) enum FromTracker {
     Unknown(Vec<ExecutionId>),
     BizLogs(Vec<ExecutionLines>),
     Accepting(bool),
-    Left,
+    /// The TaskTracker leaves, and has started no execution after this one.
+    Left(ExecutionId),
 }
 
 #[derive(Clone, Debug)]
@@ -129,6 +130,7 @@ pub(super) struct Tracker {
     unacked: BTreeMap<ExecutionId, Completion>,
     unsent: BTreeSet<ExecutionId>,
     finished: BTreeSet<ExecutionId>,
+    highest_started: ExecutionId,
     returned: Vec<ExecutionId>,
     interrupted: Vec<ExecutionId>,
     /// All executions that the process interrupted by itself. It never starts them again.
@@ -168,6 +170,7 @@ impl Tracker {
             unacked: BTreeMap::new(),
             unsent: BTreeSet::new(),
             finished: BTreeSet::new(),
+            highest_started: ExecutionId::from_u64(0),
             returned: Vec::new(),
             interrupted: Vec::new(),
             given_up: BTreeSet::new(),
@@ -301,6 +304,7 @@ impl Tracker {
             self.returned.push(execution);
         } else {
             self.running.insert(execution, Running { run: push.run, stopping: Stopping::No });
+            self.highest_started = self.highest_started.max(execution);
             actions.push(TrackerAction::Begin(push));
         }
     }
@@ -395,7 +399,7 @@ impl Tracker {
             )));
         }
         if self.draining && self.is_idle() {
-            actions.push(TrackerAction::Send(FromTracker::Left));
+            actions.push(TrackerAction::Send(FromTracker::Left(self.highest_started)));
             actions.push(TrackerAction::Leave);
         }
     }

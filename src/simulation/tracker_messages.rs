@@ -24,7 +24,8 @@ pub(super) fn convert_hello(hello: Hello, stream_number: u64) -> real::Hello {
 /// Converts a message other than the hello to the leader's message type.
 pub(super) fn to_leader_message(message: FromTracker) -> real::FromTracker {
     match message {
-        FromTracker::Hello(_) | FromTracker::Left => real::FromTracker::Left,
+        FromTracker::Hello(_) => real::FromTracker::Left { highest_started: None },
+        FromTracker::Left(highest) => real::FromTracker::Left { highest_started: Some(highest) },
         FromTracker::Completed(results) => {
             let result = |result: Completion| ExecutionResult {
                 execution: result.execution,

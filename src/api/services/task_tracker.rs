@@ -2,6 +2,7 @@
 //! leader (one hop). Every JobTracker serves the calls for items, inputs and checkpoints itself.
 
 use std::future::ready;
+use std::time::Duration;
 
 use futures_util::StreamExt;
 use raftsman_jobtracker::JobTracker;
@@ -22,6 +23,9 @@ use crate::forwarding::peer_calls;
 use crate::long_poll::tasktracker::TaskTrackerPolls;
 use crate::services::workflow::{checkpoints, execution};
 use crate::streams::session_stream::{self, Responses};
+
+/// How long a stopping follower keeps relaying a stream that the leader has not closed.
+const RELAY_DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 type Client = TaskTrackerServiceClient<Channel>;
 type RpcResult<T> = Result<Response<T>, Status>;
@@ -148,8 +152,10 @@ impl TaskTrackerHandler {
         leader: &Leader,
         request: Request<Streaming<pb::SessionRequest>>,
     ) -> Result<Responses, Status> {
+        // A stopping follower ends only the requests. The leader then closes the responses behind its last push.
+        let stopping = self.tracker.stopping().clone().cancelled_owned();
         let until_error = |messages: Streaming<pb::SessionRequest>| {
-            messages.take_while(|m| ready(m.is_ok())).filter_map(|m| ready(m.ok()))
+            messages.take_while(|m| ready(m.is_ok())).filter_map(|m| ready(m.ok())).take_until(stopping)
         };
         let request = peer_calls::forwarded_request(request.map(until_error));
         let mut client = client(connect(&self.tracker, leader).await?);
@@ -158,8 +164,13 @@ impl TaskTrackerHandler {
             opened.ok_or_else(|| not_leader(LEADER_REPLACED))?.map_err(peer_calls::stream_error)?;
         let responses = responses.into_inner().map(|response| response.map_err(peer_calls::stream_error));
         let (tracker, leader) = (self.tracker.clone(), leader.clone());
-        let ended =
-            async move { tracker.raft().unless_replaced(&leader, tracker.stopping().cancelled()).await };
+        let ended = async move {
+            let drained = async {
+                tracker.stopping().cancelled().await;
+                tokio::time::sleep(RELAY_DRAIN_TIMEOUT).await;
+            };
+            tracker.raft().unless_replaced(&leader, drained).await
+        };
         Ok(Box::pin(responses.take_until(ended)))
     }
 }

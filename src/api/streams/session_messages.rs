@@ -93,7 +93,9 @@ pub(crate) fn from_tracker(message: Request) -> Result<Option<FromTracker>, Vec<
             let unknown = reply.executions.into_iter().filter(unknown);
             FromTracker::Unknown(unknown.map(|standing| ExecutionId::from_u64(standing.execution)).collect())
         }
-        Request::Leave(leave) if leave.done => FromTracker::Left,
+        Request::Leave(leave) if leave.done => {
+            FromTracker::Left { highest_started: leave.highest_started.map(ExecutionId::from_u64) }
+        }
         Request::Leave(_) => FromTracker::Stopping,
         Request::Resize(pb::Resize { slots }) if (1..=CAPACITY_MAX).contains(&slots) => {
             FromTracker::Resize(slots)

@@ -192,7 +192,7 @@ impl SessionReader {
             | FromTracker::Samples(_)
             | FromTracker::Resize(_)
             | FromTracker::Stopping
-            | FromTracker::Left => {}
+            | FromTracker::Left { .. } => {}
         }
         self.report_dropped().await && self.send_to_leader(parsed).await
     }

@@ -1,5 +1,6 @@
 //! Tests a leader term without Raft. Each scenario applies or rejects the proposed entries directly.
 
+mod delivery;
 mod isolation;
 mod routes;
 

@@ -17993,6 +17993,11 @@ pub struct Leave {
     /// If true, the TaskTracker has reported everything. The session can be closed, and the TaskTracker goes offline.
     #[prost(bool, tag = "1")]
     pub done: bool,
+    /// With `done`: the highest id among the executions that this process has started, or 0 if it has started none. The
+    /// TaskTracker thereby returns all later executions, including those still in transit, and must not start them. If
+    /// unset, an at-most-once execution in transit ends with an unknown outcome.
+    #[prost(uint64, optional, tag = "2")]
+    pub highest_started: ::core::option::Option<u64>,
 }
 /// A long poll for jobs. Every poll carries the TaskTracker's complete identity and state.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -291,10 +291,13 @@ impl World {
             return;
         };
         let Some(up) = &self.hosts[leader].up else { return };
-        let raft = up.tracker.raft().clone();
+        let tracker = up.tracker.clone();
         self.covered("leadership transfers");
         // The transfer may fail, which is acceptable.
-        self.hosts[leader].spawn(async move { drop(raft.transfer_leader(id).await) });
+        self.hosts[leader].spawn(async move {
+            let _pause = tracker.deliver_dispatches().await;
+            drop(tracker.raft().transfer_leader(id).await);
+        });
     }
 
     /// Handles the keepalive timeout: both ends of a partitioned TaskTracker's stream detect that it is dead.

@@ -73,6 +73,10 @@ pub(super) struct PollState {
     jobs: BTreeMap<u64, pb::JobPush>,
     /// The highest execution that a response has included.
     sent_up_to: u64,
+    /// Whether a poll has ended the session. That returns all executions after `sent_up_to`, so none of them may be sent.
+    has_left: bool,
+    /// The sequence number of the poll that began the drain. It returns at once, so that an idle TaskTracker can leave.
+    drain_began: Option<u64>,
     stops: BTreeMap<u64, Stop>,
     /// Executions whose status the session has requested. The next poll resolves them.
     status_requested: Vec<u64>,
@@ -153,6 +157,13 @@ impl PollState {
         let running: BTreeSet<u64> = poll.running.iter().copied().collect();
         let named: BTreeSet<u64> = running.iter().chain(&poll.owed).copied().collect();
         self.jobs.retain(|execution, _| !named.contains(execution));
+        // An at-most-once job that was sent may have started, so a stop order does not return it as unstarted.
+        let is_in_doubt = |execution: u64| execution <= self.sent_up_to && is_at_most_once(execution);
+        for &execution in self.stops.keys() {
+            if is_in_doubt(execution) && self.jobs.remove(&execution).is_some() {
+                self.status_requested.push(execution);
+            }
+        }
         let missed = std::mem::take(&mut self.status_requested).into_iter();
         let missed = missed.filter(|it| !named.contains(it) && !self.jobs.contains_key(it)).map(unknown);
         let missed: Vec<_> = missed.collect();
@@ -162,7 +173,6 @@ impl PollState {
         // Return the jobs that the TaskTracker has not received and must no longer start.
         // A draining poll can overtake the start of a job that was sent. If that job is at most once, it is sent again,
         // so that the TaskTracker itself lists or returns it.
-        let is_in_doubt = |execution: u64| execution <= self.sent_up_to && is_at_most_once(execution);
         let unwanted = |execution: &u64| {
             self.stops.contains_key(execution) || (poll.draining || poll.leave) && !is_in_doubt(*execution)
         };
@@ -177,7 +187,10 @@ impl PollState {
             messages.push(ToSession::Resize(pb::Resize { slots: poll.capacity }));
         }
         match (std::mem::replace(&mut self.draining, poll.draining), poll.draining) {
-            (false, true) => messages.push(ToSession::Leave(pb::Leave { done: false })),
+            (false, true) => {
+                self.drain_began = Some(self.sequence);
+                messages.push(ToSession::Leave(pb::Leave::default()));
+            }
             (true, false) => {
                 self.full = false;
                 messages.push(ToSession::Pull(pb::Pull { free_slots: 1 }));
@@ -189,9 +202,10 @@ impl PollState {
             messages.push(ToSession::Pull(pb::Pull { free_slots: u32::from(!poll.full) }));
         }
         if poll.leave {
-            messages.push(ToSession::Leave(pb::Leave { done: true }));
+            self.has_left = true;
+            messages.push(ToSession::Leave(pb::Leave { done: true, highest_started: Some(self.sent_up_to) }));
         }
-        let running = named.into_iter().chain(self.jobs.keys().copied()).collect();
+        let running = named.into_iter().collect();
         let heartbeat = pb::Heartbeat { sequence: self.sequence, running, ..pb::Heartbeat::default() };
         messages.push(ToSession::Heartbeat(heartbeat));
         (self.sequence, messages)
@@ -207,7 +221,10 @@ impl PollState {
     pub(super) fn should_respond(&self, sequence: u64) -> bool {
         let undelivered =
             self.stops.values().any(|stop| !stop.delivered) || self.drain.is_some() != self.drain_delivered;
-        !self.is_newest(sequence) || !self.jobs.is_empty() || undelivered
+        !self.is_newest(sequence)
+            || !self.jobs.is_empty()
+            || undelivered
+            || self.drain_began == Some(sequence)
     }
 
     pub(super) fn is_newest(&self, sequence: u64) -> bool {
@@ -263,6 +280,7 @@ impl PollState {
         match message {
             FromSession::Welcome(welcome) => self.welcome = welcome,
             FromSession::Refused(rejected) => self.end(session_end_for(rejected)),
+            FromSession::Push(_) if self.has_left => {}
             FromSession::Push(push) => {
                 self.jobs.extend(push.jobs.into_iter().map(|job| (job.execution, job)));
             }

@@ -102,7 +102,7 @@ fn undelivered_jobs_are_returned_when_stopped_or_draining() {
     assert_eq!((jobs(&response), stops(&response)), (vec![8], vec![]));
     let draining = pb::PollRequest { draining: true, ..poll(3, &[]) };
     let (sequence, messages) = send_poll(&mut state, &draining);
-    assert_eq!(messages, [returned(&[8]), ToSession::Leave(pb::Leave { done: false })]);
+    assert_eq!(messages, [returned(&[8]), ToSession::Leave(pb::Leave::default())]);
     assert_eq!(jobs(&state.response(sequence)), [0; 0]);
     assert_eq!(send_poll(&mut state, &poll(4, &[])).1, [ToSession::Pull(pb::Pull { free_slots: 1 })]);
 }
@@ -220,4 +220,20 @@ fn draining_poll_does_not_return_an_at_most_once_job_that_may_have_started() {
     let (sequence, messages) = state.poll(&draining, |execution| execution >= 8);
     assert!(matches!(&messages[0], ToSession::Returned(returned) if returned.executions == [7, 9]));
     assert_eq!(jobs(&state.response(sequence)), [8]);
+    state.receive(stop(8));
+    let (_, messages) = state.poll(&draining, |_| true);
+    assert!(matches!(&messages[..], [ToSession::AskAnswer(_), ToSession::Heartbeat(_)]), "{messages:?}");
+}
+
+#[test]
+fn leaving_poll_returns_the_jobs_that_no_response_has_included() {
+    let mut state = PollState::new(&poll(1, &[]));
+    state.receive(push(&[7]));
+    let (sequence, messages) = state.poll(&poll(1, &[]), |_| true);
+    assert!(matches!(&messages[0], ToSession::Heartbeat(heartbeat) if heartbeat.running.is_empty()));
+    state.response(sequence);
+    let (sequence, messages) = send_poll(&mut state, &pb::PollRequest { leave: true, ..poll(2, &[7]) });
+    assert_eq!(messages, [ToSession::Leave(pb::Leave { done: true, highest_started: Some(7) })]);
+    state.receive(push(&[8]));
+    assert_eq!(jobs(&state.response(sequence)), [0; 0]);
 }

@@ -43,9 +43,10 @@ pub fn weight_of(message: &FromTracker) -> (AdmissionQueue, usize) {
         FromTracker::Unknown(executions) => ids(executions.len()),
         FromTracker::Heartbeat { running, .. } => ids(running.len()),
         FromTracker::Samples(samples) => (AdmissionQueue::Log, COMMAND_BYTES * (1 + samples.len())),
-        FromTracker::Accepting(_) | FromTracker::Resize(_) | FromTracker::Stopping | FromTracker::Left => {
-            ids(0)
-        }
+        FromTracker::Accepting(_)
+        | FromTracker::Resize(_)
+        | FromTracker::Stopping
+        | FromTracker::Left { .. } => ids(0),
     }
 }
 

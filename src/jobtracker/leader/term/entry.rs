@@ -29,6 +29,8 @@ const PREDICTED_RESULTS_MAX: usize = 8;
 impl LeaderState {
     /// Builds the next entry with the timestamp `at`, or returns `None` if there is nothing to propose.
     pub fn build_entry(&mut self, now: Instant, at: Timestamp) -> Option<BuiltEntry> {
+        self.finish_leaving();
+        self.update_pauses();
         if self.is_backing_off(now) {
             return None;
         }
@@ -206,7 +208,7 @@ impl LeaderState {
     }
 
     fn dispatches(&mut self, now: Instant, jobs_max: Option<u32>) -> Vec<(Command, Origin)> {
-        if self.dirty.is_empty() {
+        if self.dirty.is_empty() || !self.deliveries.pauses.is_empty() {
             return Vec::new();
         }
         let dirty = std::mem::take(&mut self.dirty);

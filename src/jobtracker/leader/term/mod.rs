@@ -6,6 +6,7 @@
 //! only after its entry is committed and applied.
 
 mod cleanup_schedule;
+mod delivery;
 mod entry;
 mod feedback;
 mod proposal;
@@ -34,6 +35,7 @@ use super::admission::isolation::GroupIsolation;
 use super::admission::queues::CommandQueues;
 use crate::session_messages::{SessionRejection, ToTracker};
 use cleanup_schedule::CleanupSchedule;
+use delivery::Deliveries;
 use feedback::FeedbackDelivery;
 use proposal::Origin;
 use sessions::{OpenStream, send};
@@ -81,6 +83,7 @@ pub struct LeaderState {
     unlabelled: BTreeSet<SessionId>,
     /// The sessions that the tables show as stopping once the queued commands are applied.
     stopping: BTreeSet<SessionId>,
+    deliveries: Deliveries,
     feedback: FeedbackDelivery,
     cleanup: CleanupSchedule,
     disk_low: Arc<AtomicBool>,
@@ -120,6 +123,7 @@ impl LeaderState {
             ending: BTreeSet::new(),
             unlabelled: BTreeSet::new(),
             stopping: BTreeSet::new(),
+            deliveries: Deliveries::default(),
             feedback: FeedbackDelivery::new(now),
             cleanup: CleanupSchedule::new(now),
             disk_low,
@@ -147,6 +151,7 @@ impl LeaderState {
                 }
             }
             ToLeader::Detached { stream } => self.detach(now, stream),
+            ToLeader::PauseDispatch(pause) => self.deliveries.pauses.push(pause),
             ToLeader::Listen { listening, outbox, stream } => self.listen(listening, outbox, stream),
             ToLeader::FromClient { stream, message: payload, permit, done } => {
                 self.handle_client_message(stream, payload, permit, done)
@@ -322,7 +327,9 @@ impl LeaderState {
                 // The caller may have gone away.
                 let _ = caller.send(ProposalOutcome::Applied { index, reply });
             }
-            (Origin::Hello(attaching), Reply::Online(session)) => self.attach(now, session, *attaching)?,
+            (Origin::Hello(attaching), Reply::Online(session)) => {
+                self.attach(now, (session, index), *attaching)?
+            }
             (Origin::Completed { session, executions, .. }, Reply::Completed(results)) => {
                 failpoint("leader::before_completed_ack");
                 self.send_to(session, ToTracker::CompletedAck(executions.into_iter().zip(results).collect()));

@@ -7,7 +7,7 @@ use raftsman_dispatch::client_notifier::Subscription;
 use raftsman_domain::{ExecutionId, Kind, NodeGroup, RunId, SessionId};
 use raftsman_state_machine::schema::command::{JobPlan, OfflineReason, Purge};
 use raftsman_state_machine::{Applied, Command, LogEntry, Reply};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
 use crate::leader::admission::controller::{AdmissionPermit, AdmissionQueue};
@@ -48,6 +48,8 @@ pub enum ToLeader {
     Detached {
         stream: u64,
     },
+    /// Stops dispatching while the channel is open. The leader sends `true` once its dispatches have arrived.
+    PauseDispatch(watch::Sender<bool>),
     Planned(Vec<JobPlan>),
     /// The result of the search for old runs.
     SearchResult(Option<Purge>),

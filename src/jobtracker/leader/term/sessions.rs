@@ -41,6 +41,8 @@ pub(super) struct OpenStream {
     /// The stream's sequence number within the TaskTracker process, from its hello.
     pub(super) stream_number: u64,
     pub(super) outbox: Outbox,
+    /// The at-most-once executions that were pushed on this stream, and that no heartbeat has listed yet.
+    pub(super) unconfirmed: BTreeSet<ExecutionId>,
 }
 
 /// A message with more bytes of results is split into several commands: replicas reject a command above 16 MiB.
@@ -119,6 +121,7 @@ impl LeaderState {
             }
             FromTracker::BizLogs(lines) => self.queue_biz_logs(session, lines, permit),
             FromTracker::Heartbeat { sequence, running } => {
+                self.confirm_deliveries(session, &running);
                 if sequence.is_multiple_of(RECONCILE_EVERY) {
                     self.reconcile(session, &running)?;
                 }
@@ -148,7 +151,7 @@ impl LeaderState {
             }
             FromTracker::Resize(capacity) => self.resize(session, capacity)?,
             FromTracker::Samples(samples) => self.queue_samples(session, samples, permit),
-            FromTracker::Left => self.propose_offline(session, OfflineReason::Left),
+            FromTracker::Left { highest_started } => self.leave(now, session, highest_started),
         }
         Ok(())
     }
@@ -357,7 +360,7 @@ impl LeaderState {
     pub(super) fn attach(
         &mut self,
         now: Instant,
-        session: SessionId,
+        (session, index): (SessionId, u64),
         attaching: PendingSession,
     ) -> Result<(), BaseError> {
         failpoint("leader::before_welcome");
@@ -401,7 +404,12 @@ impl LeaderState {
                 send(&outbox, ToTracker::Terminate { execution: *execution, why: reason });
             }
         }
-        let missing = executions_of(&machine, session, |execution| !held.contains(&execution))?;
+        // The tables can include dispatches that follow the hello in the log. Those have yet to be pushed.
+        let is_earlier =
+            |execution: ExecutionId| execution.0.index() < machine.tables().meta().id_base + index;
+        let missing = executions_of(&machine, session, |execution| {
+            is_earlier(execution) && !held.contains(&execution)
+        })?;
         let (stopped, wanted): (Vec<_>, Vec<_>) = missing.into_iter().partition(|(_, stopped)| *stopped);
         let pushes: Vec<Push> = wanted.into_iter().map(|(push, _)| push).collect();
         if !stopped.is_empty() {
@@ -427,8 +435,15 @@ impl LeaderState {
         if let Some(old) = self.close_stream(session) {
             send(&old.outbox, ToTracker::Rejected(SessionRejection::Replaced));
         }
-        self.streams
-            .insert(session, OpenStream { number: stream, stream_number: hello.stream_number, outbox });
+        self.streams.insert(
+            session,
+            OpenStream {
+                number: stream,
+                stream_number: hello.stream_number,
+                outbox,
+                unconfirmed: BTreeSet::new(),
+            },
+        );
         self.by_stream.insert(stream, session);
         let registered = machine.tables().indexes().tracker_labels(&hello.node_group, &hello.identity);
         if registered.is_none() && !hello.labels.is_empty() {
@@ -454,7 +469,7 @@ impl LeaderState {
             self.stats.record_dispatches(self.machine.read().now(), &pushes);
             self.adjust_cleanup_schedule(now, session, pushes.len());
             failpoint("leader::before_push");
-            self.send_to(session, ToTracker::Push { term: self.term, pushes });
+            self.deliver(session, pushes);
         }
     }
 

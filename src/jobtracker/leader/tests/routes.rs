@@ -87,7 +87,7 @@ fn sticky_runs_wait_for_their_busy_owner_and_move_when_it_is_drained_or_leaves()
     term.commit();
     assert_eq!(pushed(&mut other_inbox), [], "the key has returned to its owner");
 
-    term.receive(owner_stream, FromTracker::Left);
+    term.receive(owner_stream, FromTracker::Left { highest_started: None });
     term.commit();
     assert_eq!(pushed(&mut other_inbox).len(), 2);
 }
