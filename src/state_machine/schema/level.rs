@@ -94,13 +94,13 @@ pub enum Rule {
     StepsGetRotatedSecrets,
     /// A step that runs after a blocked step gets the state of that step.
     BlockedStepsAreInputs,
-    /// Shards and broadcasts do not start after the start deadline of their job.
+    /// Shards and broadcasts are skipped if none of them has started by the start deadline of their job.
     ShardsObeyStartDeadline,
     /// A job file does not undo a suspension that an operator made after the file's own.
     ManualSuspensionOutlastsFile,
     /// Raising the count of a finished repeat job adds only the missing runs.
     RaisedCountContinues,
-    /// A broadcast of nested steps leaves out the TaskTrackers that accept none of their kinds.
+    /// A broadcast of nested steps leaves out the TaskTrackers that lack a kind that those steps need.
     NestedBroadcastsMatchKinds,
     /// A cancel or a termination does not hide an unknown outcome, and the ancestors of such a run have one too.
     UnknownOutcomesAreKept,

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use raftsman_domain::{JobId, JobSet, JobSpec, NodeGroup, OnConflict, RunId, Schedule, TaskId};
+use raftsman_domain::{JobId, JobSet, JobSpec, Millis, NodeGroup, OnConflict, RunId, Schedule, TaskId};
 
 use super::{Job, Model, Recurrence, Run, Upcoming};
 use crate::schema::command::{JobOperation, JobRef, TriggerWith};
@@ -24,6 +24,8 @@ pub(in crate::tests) struct Member {
     pub(in crate::tests) job: JobId,
     /// `None` if the job was deleted before it ended.
     pub(in crate::tests) definition: Option<JobSpec>,
+    /// The job's revision after it was last applied.
+    revision: u32,
     pub(super) pruned_while_suspended: bool,
     pub(in crate::tests) declared_by: Option<Declarer>,
 }
@@ -115,7 +117,8 @@ impl Model {
             };
         }
         let is_released = moved.is_some() && moved != compared;
-        if !is_released && owned.is_some_and(|member| member.definition == Some(self.essence(spec))) {
+        let is_same = owned.is_some_and(|member| member.definition == Some(self.essence(spec)));
+        if !is_released && (is_same || self.missing_runs(spec).is_some_and(|(missing, _)| missing == 0)) {
             return (ApplyOutcome::Ended, compared);
         }
         let Some(job) = compared.map(|id| &self.jobs[&id]) else { return (ApplyOutcome::Created, None) };
@@ -140,13 +143,21 @@ impl Model {
 
     fn execute(&mut self, set: &JobSet, spec: &JobSpec, verdict: Verdict) -> Verdict {
         let (key, definition) = (key_of(spec), Some(self.essence(spec)));
+        let missing = self.missing_runs(spec);
+        let higher = missing.clone().filter(|(missing, _)| *missing == 0).map(|(_, earlier)| earlier);
+        let holder = self.keys.get(&key).copied().filter(|id| self.jobs.contains_key(id));
+        let is_released = self.members.get(&key).is_some_and(|it| {
+            holder != Some(it.job)
+                && verdict.1 != Some(it.job)
+                && self.jobs.get(&it.job).is_some_and(Job::is_active)
+        });
         if verdict.0 == ApplyOutcome::Ended
             && let Some(member) = self.members.get_mut(&key)
             && member.set.is_some()
-            && member.definition == definition
+            && (member.definition == definition || higher.is_some())
             && self.jobs.get(&member.job).is_none_or(|job| !job.active || verdict.1 == Some(member.job))
         {
-            member.set = Some(set.clone());
+            (member.set, member.definition) = (Some(set.clone()), higher.or(definition));
             return verdict;
         }
         let (outcome, job) = match verdict {
@@ -154,17 +165,57 @@ impl Model {
             (outcome, Some(id)) => (outcome, id),
             (_, None) => (ApplyOutcome::Created, self.create(spec)),
         };
+        if let Some((missing, _)) = missing.filter(|_| outcome == ApplyOutcome::Created && !is_released) {
+            self.continue_count(job, missing, holder);
+        }
         self.members.insert(
             key,
             Member {
                 set: Some(set.clone()),
                 job,
+                revision: self.jobs[&job].revision,
                 definition,
                 pruned_while_suspended: false,
                 declared_by: None,
             },
         );
         (outcome, Some(job))
+    }
+
+    /// If a changed definition differs from its member's work only in the count, returns the additional runs and that work.
+    fn missing_runs(&self, spec: &JobSpec) -> Option<(u64, JobSpec)> {
+        let Schedule::Repeat(new) = &spec.schedule else { return None };
+        let member = self.members.get(&key_of(spec)).filter(|it| it.set.is_some())?;
+        let applied = member
+            .definition
+            .clone()
+            .filter(|it| *it != self.essence(spec) && Rule::RaisedCountContinues.applies_at(self.level))?;
+        let job = self.jobs.get(&member.job).filter(|_| self.keys.get(&key_of(spec)) == Some(&member.job));
+        job.map(|job| self.essence(&job.spec)).into_iter().chain([applied]).find_map(|earlier| {
+            let Schedule::Repeat(old) = &earlier.schedule else { return None };
+            let missing = new.count?.saturating_sub(old.count?);
+            let is_same = (old.interval, old.first) == (new.interval, new.first)
+                && earlier == JobSpec { schedule: earlier.schedule.clone(), ..self.essence(spec) };
+            is_same.then_some((missing, earlier))
+        })
+    }
+
+    fn continue_count(&mut self, id: JobId, missing: u64, earlier: Option<JobId>) {
+        let ended = earlier
+            .map(|earlier| self.ends.iter().find(|(_, job)| *job == earlier).map_or(self.now, |(at, _)| *at));
+        let job = self.jobs.get_mut(&id).expect("the job was just created");
+        if let Schedule::Repeat(repeat) = &job.spec.schedule
+            && let Some(Recurrence { next: Upcoming::Interval { next, remaining, .. }, .. }) =
+                &mut job.recurrence
+        {
+            *remaining = Some(missing);
+            *next = match (ended, repeat.first) {
+                (None, _) => *next,
+                (Some(ended), None) => (*next).max(ended + repeat.interval),
+                (Some(ended), Some(_)) => repeat.advance_to(*next, ended + Millis::new(1)),
+            };
+        }
+        self.end_job_if_done(id);
     }
 
     fn update_member(&mut self, id: JobId, spec: &JobSpec) -> (ApplyOutcome, JobId) {
@@ -226,14 +277,19 @@ impl Model {
     /// Whether the job's file declares other work than its only run has executed.
     pub(super) fn has_missed_applied_work(&self, id: RunId) -> bool {
         let Some((job, run)) = self.jobs.get(&id.job).zip(self.run(id)) else { return false };
-        let executed = JobSpec { node_group: job.spec.node_group.clone(), ..self.essence(&run.spec) };
-        let member = self.members.get(&key_of(&job.spec)).filter(|it| it.set.is_some() && it.job == id.job);
-        let declared = member.and_then(|it| it.definition.as_ref());
+        let work = |spec: &JobSpec| JobSpec { node_group: job.spec.node_group.clone(), ..self.essence(spec) };
+        let (executed, newest) = (work(&run.spec), work(&job.spec));
+        let mut members =
+            [&job.spec, &run.spec].into_iter().filter_map(|spec| self.members.get(&key_of(spec)));
+        let Some(member) = members.find(|it| it.set.is_some() && it.job == id.job) else { return false };
+        let declared = member.definition.as_ref().map(work);
         Rule::AppliedWorkFollowsActiveRun.applies_at(self.level)
             && job.recurrence.is_none()
             && !run.manual
             && run.stop != Some(StopReason::Cancel)
-            && declared.is_some_and(|work| *work == self.essence(&job.spec) && *work != executed)
+            && newest != executed
+            && declared
+                .is_some_and(|work| work == newest || work != executed && member.revision > run.revision)
     }
 
     /// Returns the definition as the next revision of the job.
@@ -314,8 +370,17 @@ impl Model {
         }
         self.coverage(case);
         let pruned_while_suspended = suspended && declared_by.is_none();
-        self.members
-            .insert(key, Member { set: None, job: id, definition, pruned_while_suspended, declared_by });
+        self.members.insert(
+            key,
+            Member {
+                set: None,
+                job: id,
+                revision: seen.revision,
+                definition,
+                pruned_while_suspended,
+                declared_by,
+            },
+        );
         true
     }
 

@@ -70,6 +70,10 @@ impl Model {
 
     fn is_only_tuned(&self, id: JobId, spec: &JobSpec) -> bool {
         let old = &self.jobs[&id].spec;
+        if self.keeps_started_runs(id, spec) {
+            return self
+                .is_unchanged(id, &JobSpec { schedule: spec.schedule.clone(), ..JobSpec::clone(old) });
+        }
         let mut same = JobSpec { priority: old.priority, run_timeout: old.run_timeout, ..spec.clone() };
         same.extension.description.clone_from(&old.extension.description);
         same.extension.owner.clone_from(&old.extension.owner);
@@ -78,12 +82,24 @@ impl Model {
         self.level >= COMPOSITION && self.is_unchanged(id, &same)
     }
 
+    fn keeps_started_runs(&self, id: JobId, new: &JobSpec) -> bool {
+        let old = &self.jobs[&id].spec;
+        Rule::TuningKeepsActiveRun.applies_at(self.level)
+            && old.is_periodic()
+            && new.is_periodic()
+            && (&old.node_group, &old.kind, &old.payload, &old.params)
+                == (&new.node_group, &new.kind, &new.payload, &new.params)
+    }
+
     pub(super) fn replace(&mut self, id: JobId, spec: &Arc<JobSpec>) -> SubmitReply {
-        let now = self.now;
+        let (now, keeps_started) = (self.now, self.keeps_started_runs(id, spec));
         let job = self.jobs.get_mut(&id).expect("the holder of a task key exists");
         job.recurrence = None;
         let mut ended = Vec::new();
         for (number, run) in job.runs.iter_mut().filter(|(_, run)| run.is_active()) {
+            if keeps_started && run.executions > 0 {
+                continue;
+            }
             if run.execution().is_some() {
                 run.superseded = true;
             } else {
@@ -108,6 +124,9 @@ impl Model {
             self.coverage("replaced while executing");
         } else {
             self.start_after(id, Some(&previous));
+        }
+        for number in self.jobs[&id].active_run_numbers() {
+            self.adopt_newest(RunId { job: id, number });
         }
         if self.is_extended() {
             // The line in the job log consumes an id.
