@@ -1,5 +1,6 @@
 //! Tests `raftsman job`.
 
+mod at_most_once;
 mod bulk;
 mod checkpoints;
 mod diagnosis;

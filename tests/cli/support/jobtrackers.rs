@@ -4,14 +4,15 @@
 
 use std::cell::RefCell;
 use std::fs;
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 
-use raftsman_test_kit::{Process, ports, wait};
+use raftsman_test_kit::{Process, Signal, ports, wait};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{capture, raftsman};
+use super::{capture, http, raftsman};
 
 const COUNT: usize = 3;
 
@@ -118,6 +119,18 @@ impl JobTrackers {
         let node = &mut self.nodes[leader];
         node.process.kill();
         node.process = Process::spawn(&node.name, &mut node.command);
+    }
+
+    /// Stops each node gracefully and starts it again, one after the other.
+    pub(crate) fn restart_in_turn(&mut self) {
+        for (node, address) in self.nodes.iter_mut().zip(self.addresses.split(',')) {
+            node.process.signal(Signal::TERM);
+            assert!(node.process.wait().success(), "{} did not stop cleanly", node.name);
+            node.process = Process::spawn(&node.name, &mut node.command);
+            wait::until("the node to be ready", || {
+                TcpStream::connect(address).is_ok() && http::status(address, "/readyz") == 200
+            });
+        }
     }
 
     fn assert_all_running(&mut self) {
