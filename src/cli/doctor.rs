@@ -222,6 +222,12 @@ fn check_cluster(status: &pb::StatusResponse) -> Vec<Finding> {
                 &node.note,
                 "check its disk and the kernel log; if the disk does not recover, run `raftsman cluster replace`",
             ),
+            pb::NodeHealth::Up if node.loop_stalled_for.is_some() => {
+                Finding::failed("node", &node.name, &node.note, "check its log, and restart it")
+            }
+            pb::NodeHealth::Up if node.behind_for.is_some() => {
+                Finding::failed("node", &node.name, &node.note, "check its CPU, disk and network")
+            }
             pb::NodeHealth::Up => Finding::subject(
                 node.lag <= LAG_MAX,
                 "node",

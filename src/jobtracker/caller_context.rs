@@ -6,7 +6,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use raftsman_domain::{Actor, Principal, Scope};
+use raftsman_domain::{Actor, Principal, Scope, TokenId};
 use raftsman_state_machine::Command;
 use raftsman_state_machine::schema::guard::Guard;
 use tokio_util::sync::CancellationToken;
@@ -74,4 +74,14 @@ pub fn with_current_caller<F: Future>(future: F) -> impl Future<Output = F::Outp
 /// Returns the caller to record for `command`, if the command is audited.
 pub(super) fn actor_of(command: &Command) -> Option<Actor> {
     if command.is_auditable() { CallerContext::current().map(CallerContext::actor) } else { None }
+}
+
+/// Returns the token that must still be valid when the leader receives `command`. The audit record of a finished operation needs
+/// none, and neither does the command that starts a login session.
+pub(super) fn token_of(command: &Command) -> Option<TokenId> {
+    let token = CALLER_CONTEXT.try_with(|context| match &context.who {
+        Principal::Token { id, .. } => context.token_ended.is_some().then(|| id.clone()),
+        Principal::Anybody | Principal::Owner => None,
+    });
+    token.ok().flatten().filter(|_| !matches!(command, Command::Note(_)))
 }

@@ -116,7 +116,7 @@ impl RaftConfig {
         Millis::new(self.election_timeout_min.get().saturating_mul(9) / 20)
     }
 
-    /// A leader that waits longer than this for its disk or for a majority invites the followers to take over.
+    /// A leader that waits longer than this for its disk, its loop or a majority invites the followers to take over.
     pub(super) fn stall_timeout(&self) -> Duration {
         2 * Duration::from(self.election_timeout_max)
     }

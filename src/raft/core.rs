@@ -54,7 +54,12 @@ pub(super) trait RaftCore: Send + Sync + 'static {
         &self,
         request: VoteRequest<Types>,
     ) -> BoxFuture<'_, Result<VoteResponse<Types>, RaftStopped>>;
-    fn begin_snapshot(&self, vote: Vote, meta: SnapshotMeta) -> io::Result<Box<dyn IncomingSnapshot>>;
+    fn begin_snapshot(
+        &self,
+        vote: Vote,
+        meta: SnapshotMeta,
+        bytes: u64,
+    ) -> io::Result<Box<dyn IncomingSnapshot>>;
     fn handle_transfer(
         &self,
         request: TransferLeaderRequest<Types>,
@@ -157,8 +162,13 @@ where
         self.raft.pre_vote(request).map(only_fatal).boxed()
     }
 
-    fn begin_snapshot(&self, vote: Vote, meta: SnapshotMeta) -> io::Result<Box<dyn IncomingSnapshot>> {
-        let receiver = self.snapshot_sink.begin()?;
+    fn begin_snapshot(
+        &self,
+        vote: Vote,
+        meta: SnapshotMeta,
+        bytes: u64,
+    ) -> io::Result<Box<dyn IncomingSnapshot>> {
+        let receiver = self.snapshot_sink.begin(bytes)?;
         Ok(Box::new(SnapshotInstaller { raft: self.raft.clone(), vote, meta, receiver }))
     }
 

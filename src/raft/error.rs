@@ -109,6 +109,8 @@ pub enum NotApplied {
     Busy { retry_after: Duration },
     /// The leader, or every possible majority, is short of disk space.
     DiskLow,
+    /// The caller's token was revoked or has expired.
+    TokenEnded,
 }
 
 /// The reason why a command that was forwarded to the leader returned no reply.

@@ -6,8 +6,9 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use raftsman_domain::{Actor, RequestId};
+use raftsman_domain::{Actor, RequestId, TokenId};
 use raftsman_state_machine::schema::codec;
 use raftsman_state_machine::schema::command::{Fingerprint, RequestKey};
 use raftsman_state_machine::{Command, Reply};
@@ -28,6 +29,15 @@ pub struct Forwarded {
     pub reply: Reply,
 }
 
+/// The caller on whose behalf a command is forwarded.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ForwardedCaller {
+    /// Set if the command is audited.
+    pub actor: Option<Actor>,
+    /// The token that the follower accepted. Its tables may be stale, so the leader checks the token again.
+    pub token: Option<TokenId>,
+}
+
 /// The hash of all tables at a log index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Digest {
@@ -41,12 +51,11 @@ pub trait ForwardTarget: Send + Sync + 'static {
     /// because only one hop is allowed.
     ///
     /// Commands are forwarded individually, because a batch could be applied partially. `request` is the
-    /// deduplication key, if the command does not carry one. `actor` identifies the caller, if the command is
-    /// audited. The future is boxed because the target is chosen at run time.
+    /// deduplication key, if the command does not carry one. The future is boxed because the target is chosen at run time.
     fn forward(
         &self,
         encode_request: RequestKey,
-        actor: Option<Actor>,
+        caller: ForwardedCaller,
         command: Command,
         deadline: Duration,
     ) -> BoxFuture<'static, Result<Forwarded, ForwardError>>;
@@ -62,15 +71,15 @@ pub trait ForwardTarget: Send + Sync + 'static {
 
     fn digest(&self) -> Digest;
 
-    /// Whether this node has less free disk space than its limit.
-    fn is_disk_low(&self) -> bool {
-        false
+    /// Returns the encoded alarms that exist only on this node.
+    fn encoded_local_alarms(&self) -> Bytes {
+        Bytes::new()
     }
 }
 
 pub(super) fn encode_request(
     encode_request: &RequestKey,
-    actor: Option<&Actor>,
+    caller: &ForwardedCaller,
     command: &Command,
     deadline: Duration,
 ) -> pb::ForwardRequest {
@@ -80,19 +89,20 @@ pub(super) fn encode_request(
         // A client session's replies are deduplicated through the log, and its commands carry their own keys.
         RequestKey::None | RequestKey::Session { .. } => (String::new(), 0),
     };
-    let (command, actor) = (codec::encode_command(command), actor.map(codec::encode_actor));
+    let (command, actor) = (codec::encode_command(command), caller.actor.as_ref().map(codec::encode_actor));
     pb::ForwardRequest {
         command,
         deadline_ms,
         request_id,
         asks: fingerprint,
         actor: actor.unwrap_or_default(),
+        token_id: caller.token.as_ref().map(ToString::to_string).unwrap_or_default(),
     }
 }
 
 fn decode_request(
     encode_request: pb::ForwardRequest,
-) -> Result<(RequestKey, Option<Actor>, Command), String> {
+) -> Result<(RequestKey, ForwardedCaller, Command), String> {
     let key = match encode_request.request_id.as_str() {
         "" => RequestKey::None,
         id => {
@@ -103,15 +113,21 @@ fn decode_request(
     let actor =
         Some(&encode_request.actor).filter(|actor| !actor.is_empty()).map(codec::decode_actor).transpose();
     let command = codec::decode_command(encode_request.command).map_err(|error| error.to_string())?;
-    Ok((key, actor.map_err(|error| error.to_string())?, command))
+    let token =
+        Some(encode_request.token_id.as_str()).filter(|id| !id.is_empty()).map(TokenId::new).transpose();
+    let caller = ForwardedCaller {
+        actor: actor.map_err(|error| error.to_string())?,
+        token: token.map_err(|error| error.to_string())?,
+    };
+    Ok((key, caller, command))
 }
 
 /// Handles one forwarded request on the leader.
 pub(super) async fn serve(target: &dyn ForwardTarget, encode_request: pb::ForwardRequest) -> Outcome {
     let deadline = Duration::from_millis(encode_request.deadline_ms);
     let outcome = match decode_request(encode_request) {
-        Ok((key, actor, command)) => {
-            match tokio::time::timeout(deadline, target.forward(key, actor, command, deadline)).await {
+        Ok((key, caller, command)) => {
+            match tokio::time::timeout(deadline, target.forward(key, caller, command, deadline)).await {
                 Ok(outcome) => outcome,
                 Err(_) => Err(ForwardError::Unknown { reason: "the deadline was exceeded".to_owned() }),
             }
@@ -144,6 +160,7 @@ fn cause_out(cause: NotApplied) -> (pb::NotAppliedCause, u64) {
             (pb::NotAppliedCause::Busy, u64::try_from(retry_after.as_millis()).unwrap_or(u64::MAX))
         }
         NotApplied::DiskLow => (pb::NotAppliedCause::DiskLow, 0),
+        NotApplied::TokenEnded => (pb::NotAppliedCause::TokenEnded, 0),
     }
 }
 
@@ -154,6 +171,7 @@ fn cause_in(not_applied: &pb::NotApplied) -> NotApplied {
             NotApplied::Busy { retry_after: Duration::from_millis(not_applied.retry_after_ms) }
         }
         pb::NotAppliedCause::DiskLow => NotApplied::DiskLow,
+        pb::NotAppliedCause::TokenEnded => NotApplied::TokenEnded,
     }
 }
 
@@ -201,7 +219,6 @@ pub(super) async fn send(
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
     use raftsman_domain::Principal;
 
     use super::*;
@@ -213,6 +230,7 @@ mod tests {
             Ok(Forwarded { index: 7, term: 3, reply: Reply::Done }),
             not_applied(NotApplied::Busy { retry_after: Duration::from_millis(20) }),
             not_applied(NotApplied::DiskLow),
+            not_applied(NotApplied::TokenEnded),
             not_applied(NotApplied::LeaderUnavailable),
             Err(ForwardError::Unknown { reason: "lost".into() }),
         ];
@@ -236,7 +254,7 @@ mod tests {
         fn forward(
             &self,
             _: RequestKey,
-            _: Option<Actor>,
+            _: ForwardedCaller,
             _: Command,
             _: Duration,
         ) -> BoxFuture<'static, Result<Forwarded, ForwardError>> {
@@ -251,13 +269,14 @@ mod tests {
     }
 
     #[test]
-    fn request_key_and_actor_round_trip() {
+    fn request_key_and_caller_round_trip() {
         let id = RequestId::new("r 1").unwrap();
         let actor = Actor { who: Principal::Owner, from: "::1".into() };
         let with_id = RequestKey::Id { id, fingerprint: Fingerprint::of("x", b"y") };
-        for (key, actor) in [(RequestKey::None, None), (with_id, Some(actor))] {
-            let sent = encode_request(&key, actor.as_ref(), &Command::Tick, Duration::from_secs(1));
-            assert_eq!(decode_request(sent), Ok((key, actor, Command::Tick)));
+        let caller = ForwardedCaller { actor: Some(actor), token: TokenId::new("t1").ok() };
+        for (key, caller) in [(RequestKey::None, ForwardedCaller::default()), (with_id, caller)] {
+            let sent = encode_request(&key, &caller, &Command::Tick, Duration::from_secs(1));
+            assert_eq!(decode_request(sent), Ok((key, caller, Command::Tick)));
         }
     }
 

@@ -52,6 +52,10 @@ impl LeaderContact {
         self.0.lock().map(|contact| now.saturating_duration_since(contact.last))
     }
 
+    pub(super) fn entries_behind(&self, applied: u64) -> u64 {
+        self.0.lock().map_or(0, |contact| contact.target.0.saturating_sub(applied))
+    }
+
     /// Returns how long this node has been catching up to its target commit index, or zero if it has applied
     /// it.
     pub(super) fn apply_lag(&self, applied: u64, now: Instant) -> Duration {

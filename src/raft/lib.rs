@@ -6,7 +6,7 @@
 //! - peer connections (`network`, `peers`, `dial`) and identity checks (`identity`)
 //! - delayed commit notifications (`commit_notification`)
 //! - fast failover after the leader exits, falls silent or stalls (`fast_failover`)
-//! - election timing that follows the disk and the connections (`health`)
+//! - the definition of a fit member, election timing that follows it (`health`), and the choice of a successor (`succession`)
 //! - handling of members that changed their address (`address_change`) or were removed (`removal`)
 //! - batched read index requests (`read_index`)
 //! - a leadership watch that waits for the first entry of a term (`leadership`)
@@ -36,6 +36,7 @@ mod read_index;
 mod removal;
 mod repair;
 mod status;
+mod succession;
 #[cfg(test)]
 mod tests;
 pub mod transport;
@@ -57,11 +58,11 @@ mod pb;
 pub use clock::{LocalTime, MajorityClock, Skew};
 pub use config::RaftConfig;
 pub use error::{ForwardError, Member, MembershipError, NotApplied, ProposeError, ReadError, StartError};
-pub use forward::{Digest, ForwardTarget, Forwarded};
-pub use health::DiskHealth;
+pub use forward::{Digest, ForwardTarget, Forwarded, ForwardedCaller};
+pub use health::{DiskHealth, Fitness, Space};
 pub use identity::{IdentityError, PeerIdentity, PersistClusterId};
 pub use leadership::{Leader, Leadership};
-pub use membership::HandshakeInfo;
+pub use membership::{HandshakeInfo, identify};
 pub use node::{LEADER_REPLACED, PendingProposal, RaftNode, RaftSetup};
 pub use probe::BrokenConnection;
 pub use repair::{FinishRepair, PendingRepair, RepairTimeout};

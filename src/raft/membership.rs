@@ -6,22 +6,21 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures_util::stream::{FuturesOrdered, StreamExt as _};
 use openraft::{ChangeMembers, ServerState};
-use raftsman_domain::Millis;
+use raftsman_domain::SystemClock;
 use raftsman_state_machine::schema::level;
 use raftsman_storage::{Node, NodeId};
 use tokio_util::sync::CancellationToken;
 
 use super::core::{MembershipChange, RaftCore};
 use super::error::{Member, MembershipError};
-use super::fast_failover::request_election_state;
-use super::identity::IdentityError;
+use super::identity::{IdentityError, PeerIdentity};
 use super::leadership::Leader;
 use super::node::RaftNode;
 use super::pb;
 use super::status::{NodeMetrics, Role, is_joint};
 use super::transport::convert;
+use super::transport::dial::Dial;
 use super::transport::peers::{CallError, Peers};
 
 /// The information that a node returns about itself in a handshake.
@@ -189,35 +188,6 @@ impl RaftNode {
         }
     }
 
-    /// Returns the responsive voter with the most replicated entries, other than this node. `None` unless
-    /// this node is the leader.
-    pub fn best_successor(&self) -> Option<NodeId> {
-        successors(&self.metrics(), self.shared.config.election_timeout_min).first().copied()
-    }
-
-    /// The best successor that confirms that it is running. Heartbeats alone miss a node that stopped a moment ago.
-    pub async fn live_successor(&self) -> Option<NodeId> {
-        let candidates = successors(&self.metrics(), self.shared.config.election_timeout_min);
-        let check = |id| async move { self.can_take_over(id).await.then_some(id) };
-        let mut checks: FuturesOrdered<_> = candidates.into_iter().map(check).collect();
-        while let Some(checked) = checks.next().await {
-            if checked.is_some() {
-                return checked;
-            }
-        }
-        None
-    }
-
-    /// Whether a member responds now, and is neither shutting down nor awaiting repair.
-    pub async fn can_take_over(&self, member: NodeId) -> bool {
-        let (peers, timeout) = (&self.shared.peers, self.shared.config.election_timeout_min.into());
-        let address = peers.address(member, "");
-        member == self.id()
-            || request_election_state(peers, member, &address, timeout)
-                .await
-                .is_ok_and(|standing| !standing.declines_leadership)
-    }
-
     /// Transfers leadership to the best successor before a shutdown. Without a successor, the other nodes
     /// elect a leader after this one exits.
     pub async fn transfer_before_shutdown(&self) {
@@ -230,6 +200,19 @@ impl RaftNode {
             raftsman_log::warn!(%error, "leadership transfer failed; stopping anyway");
         }
     }
+}
+
+/// Asks the node at `address` who it is. The caller needs no running node, and the call changes nothing.
+///
+/// # Errors
+/// If the node does not respond, or rejects the connection.
+pub async fn identify(
+    dial: Arc<dyn Dial>,
+    address: &str,
+    timeout: Duration,
+) -> Result<HandshakeInfo, CallError> {
+    let outsider = PeerIdentity::new(0, Node::default(), None, Box::new(|_| Ok(())));
+    handshake(&Peers::new(outsider, Arc::new(SystemClock), dial), address, None, timeout).await
 }
 
 /// See [`RaftNode::handshake`]. It uses a new connection, and the timeout starts after the DNS lookup.
@@ -296,51 +279,5 @@ pub(super) async fn complete_joint_consensus(core: Arc<dyn RaftCore>, stop: Canc
             }
         }
         seen = joint_log_id;
-    }
-}
-
-/// Returns the other voters that responded recently, ordered by longest log and then by lowest id. Pure.
-fn successors(metrics: &NodeMetrics, response_age_max: Millis) -> Vec<NodeId> {
-    let is_responsive = |id: &NodeId| {
-        metrics.time_since_ack.get(id).is_some_and(|silence| *silence < Duration::from(response_age_max))
-    };
-    let others = metrics.voters.iter().map(|voter| voter.id).filter(|id| *id != metrics.id);
-    let mut live: Vec<NodeId> = others.filter(is_responsive).collect();
-    live.sort_by_key(|id| (std::cmp::Reverse(metrics.matched.get(id).copied()), *id));
-    live
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn metrics(matched: [(NodeId, u64); 2], silence: [(NodeId, u64); 2]) -> NodeMetrics {
-        let member = |id| Member { id, node: Node::default() };
-        NodeMetrics {
-            id: 1,
-            role: Role::Leader,
-            term: 1,
-            leader: Some(1),
-            last_log_index: 9,
-            committed_index: 9,
-            applied_index: 9,
-            snapshot_index: 0,
-            purged_index: 0,
-            time_since_quorum_ack: None,
-            voters: vec![member(1), member(2), member(3)],
-            learners: vec![member(4)],
-            is_joint_consensus: false,
-            matched: matched.into(),
-            time_since_ack: silence.into_iter().map(|(id, ms)| (id, Duration::from_millis(ms))).collect(),
-        }
-    }
-
-    #[test]
-    fn successors_are_responsive_voters_with_longest_log_first() {
-        let limit = Millis::new(500);
-        assert_eq!(successors(&metrics([(2, 9), (3, 9)], [(2, 1), (3, 1)]), limit), [2, 3]);
-        assert_eq!(successors(&metrics([(2, 8), (3, 9)], [(2, 1), (3, 1)]), limit), [3, 2]);
-        assert_eq!(successors(&metrics([(2, 8), (3, 9)], [(2, 1), (3, 800)]), limit), [2]);
-        assert_eq!(successors(&metrics([(2, 8), (3, 9)], [(2, 900), (3, 800)]), limit), [0_u64; 0]);
     }
 }

@@ -13,11 +13,12 @@ use std::sync::{Arc, Once, OnceLock};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use futures_util::FutureExt;
 use openraft::Raft;
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
-use raftsman_domain::{Actor, Clock, Timestamp};
+use raftsman_domain::{Clock, Timestamp};
 use raftsman_state_machine::schema::command::RequestKey;
 use raftsman_state_machine::{Command, LogEntry};
 use raftsman_storage::{Applied, LogStore, NodeId, Proposal, SnapshotData, StateMachineAdapter, Types};
@@ -31,8 +32,8 @@ use super::config::RaftConfig;
 use super::core::{Append, OpenraftCore, RaftCore};
 use super::error::{ForwardError, Member, NotApplied, ProposeError, ReadError, StartError};
 use super::fast_failover::FastFailover;
-use super::forward::{self, Forwarded};
-use super::health::{DiskHealth, Health, stall};
+use super::forward::{self, Forwarded, ForwardedCaller};
+use super::health::{DiskHealth, Fitness, Health, Space, stall};
 use super::identity::PeerIdentity;
 use super::leadership::{self, Leader, Leadership};
 use super::membership;
@@ -90,15 +91,11 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    fn applied(&self) -> u64 {
-        self.core.watch_applied().borrow().as_ref().map_or(0, |applied| applied.index)
-    }
-
     /// Records an append or a heartbeat from the leader.
     pub(super) fn record_append(&self, append: &Append) {
         let committed = append.leader_commit.as_ref().map_or(0, |committed| committed.index);
         let now = self.peers.local_clock.monotonic();
-        self.health.contact.record(append.vote.leader_id.term, committed, self.applied(), now);
+        self.health.contact.record(append.vote.leader_id.term, committed, self.health.applied(), now);
         self.health.record_elected_term(append.vote.leader_id.term);
         self.removal.record_leader_contact();
     }
@@ -166,6 +163,7 @@ impl RaftNode {
         repair: Option<PendingRepair>,
     ) -> RaftNode {
         let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
+        health.applied.get_or_init(|| core.watch_applied());
         let started = peers.local_clock.monotonic();
         let (leadership_sender, leadership) = watch::channel(Leadership::unknown(started));
         let (reads, read_requests) = ReadIndexBatcher::channel();
@@ -323,7 +321,7 @@ impl RaftNode {
     pub async fn forward(
         &self,
         request: &RequestKey,
-        actor: Option<&Actor>,
+        caller: &ForwardedCaller,
         command: &Command,
         deadline: Duration,
     ) -> Result<Forwarded, ForwardError> {
@@ -331,7 +329,7 @@ impl RaftNode {
             let reason = "no other node is known to be the leader".to_owned();
             return Err(ForwardError::NotApplied { cause: NotApplied::LeaderUnavailable, reason });
         };
-        let request = forward::encode_request(request, actor, command, deadline);
+        let request = forward::encode_request(request, caller, command, deadline);
         let call = forward::send(&self.shared.peers, leader.id, &leader.node.peer_addr, request);
         let replaced = || Err(ForwardError::Unknown { reason: LEADER_REPLACED.into() });
         self.unless_replaced(&leader, call).await.unwrap_or_else(replaced)
@@ -363,10 +361,19 @@ impl RaftNode {
         self.shared.removal.removed().await;
     }
 
-    /// Returns the apply lag: how long ago this node learned of a commit index that it has not applied yet.
-    /// It stays small on a follower that keeps up.
-    pub fn apply_lag(&self) -> Duration {
-        self.shared.health.contact.apply_lag(self.shared.applied(), self.shared.peers.local_clock.monotonic())
+    /// Returns this node's judgement of itself, without waiting for the disk or the tables.
+    pub fn fitness(&self) -> Fitness {
+        self.shared.health.fitness(self.shared.peers.local_clock.monotonic())
+    }
+
+    /// Records the latest measurement of this node's free disk space.
+    pub fn record_space(&self, space: Space) {
+        *self.shared.health.space.lock() = space;
+    }
+
+    /// Records that the leader loop has advanced, and that it will do so again within `time`.
+    pub fn expect_loop_step_within(&self, time: Duration) {
+        self.shared.health.watchdog.expect_step_within(time);
     }
 
     pub fn metrics(&self) -> NodeMetrics {
@@ -436,6 +443,17 @@ impl RaftNode {
         let mut client = peers.client(member.id, &member.node.peer_addr, ConnectionKind::Control);
         let call = client.peer_status(peers.request(member.id, pb::PeerStatusRequest {}));
         peers.call(member.id, timeout, call).await.map(PeerStatus::from)
+    }
+
+    /// Requests the encoded local alarms of another member. Older releases report none.
+    ///
+    /// # Errors
+    /// If the member does not respond in time.
+    pub async fn local_alarms_of(&self, member: &Member, timeout: Duration) -> Result<Bytes, CallError> {
+        let peers = &self.shared.peers;
+        let mut client = peers.client(member.id, &member.node.peer_addr, ConnectionKind::Control);
+        let call = client.standing(peers.request(member.id, pb::StandingRequest { with_local_alarms: true }));
+        Ok(peers.call(member.id, timeout, call).await?.local_alarms)
     }
 
     /// The hash of the secret in a member's `admin-token` file; `None` if it has none or runs an older release.

@@ -11,7 +11,7 @@ use raftsman_storage::{LogId, Membership, NodeId, Types};
 
 use super::error::Member;
 use super::forward::Digest;
-use super::health::{DiskHealth, millis};
+use super::health::{DiskHealth, Fitness, millis};
 use super::pb;
 
 /// A node's current Raft role.
@@ -62,7 +62,7 @@ pub struct PeerStatus {
     pub committed_index: u64,
     pub applied_index: u64,
     pub snapshot_index: u64,
-    pub disk_low: bool,
+    pub fitness: Fitness,
     /// Zero from releases that do not report it.
     pub disk: DiskHealth,
     pub digest: Digest,
@@ -151,6 +151,7 @@ impl NodeMetrics {
             snapshot_index: self.snapshot_index,
             disk_low: false,
             disk: None,
+            fitness: None,
             damage: String::new(),
             digest: digest.value,
             digest_index: digest.index,
@@ -192,7 +193,7 @@ impl From<pb::PeerStatusResponse> for PeerStatus {
             committed_index: status.commit_index,
             applied_index: status.applied_index,
             snapshot_index: status.snapshot_index,
-            disk_low: status.disk_low,
+            fitness: Fitness::from_status(&status),
             disk: DiskHealth::from_wire(status.disk.unwrap_or_default()),
             digest: Digest { index: status.digest_index, value: status.digest },
             version: status.version,

@@ -124,6 +124,11 @@ pub type SyncTask = Box<dyn Fn() -> BoxFuture<'static, Result<(), EngineError>> 
 /// The database of one generation of the state. A write is durable only after a flush; until then it is
 /// recovered from the Raft log.
 pub trait StateEngine: BaseStore {
+    /// Returns the space of a simulated disk, which replaces that of the real file system.
+    fn simulated_space(&self) -> Option<DiskSpace> {
+        None
+    }
+
     /// Writes a write buffer to the memtable as one batch, which is fast for small buffers.
     ///
     /// # Errors
@@ -248,6 +253,13 @@ pub trait Engines: fmt::Debug + Send + Sync + 'static {
 
     /// Returns whether background I/O runs on threads or on tasks of the current runtime.
     fn io_mode(&self) -> IoMode;
+}
+
+/// The available and total space of a file system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DiskSpace {
+    pub free_bytes: u64,
+    pub total_bytes: u64,
 }
 
 /// How the store runs its background I/O.

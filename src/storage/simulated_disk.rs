@@ -23,7 +23,9 @@ use parking_lot::Mutex;
 use raftsman_state_machine::{BaseError, BaseStore, RawRow, WriteBuffer};
 use tokio::time::Instant;
 
-use super::engine::{Change, EngineError, Engines, IoMode, LogEngine, Records, StateEngine, SyncTask};
+use super::engine::{
+    Change, DiskSpace, EngineError, Engines, IoMode, LogEngine, Records, StateEngine, SyncTask,
+};
 use super::files::OwnedDir;
 
 /// The name of the only file in a checkpoint.
@@ -62,11 +64,20 @@ pub struct DiskBehavior {
     pub fails: bool,
     /// Makes writes fail because the disk is full.
     pub full: bool,
+    /// The free space that the disk reports. It does not limit writes.
+    pub free_percent: u64,
 }
 
 impl Default for DiskBehavior {
     fn default() -> DiskBehavior {
-        DiskBehavior { sync_ms: (1, 2), log_delay_ms: 0, state_delay_ms: 0, fails: false, full: false }
+        DiskBehavior {
+            sync_ms: (1, 2),
+            log_delay_ms: 0,
+            state_delay_ms: 0,
+            fails: false,
+            full: false,
+            free_percent: 50,
+        }
     }
 }
 
@@ -371,6 +382,13 @@ impl BaseStore for MemState {
 }
 
 impl StateEngine for MemState {
+    fn simulated_space(&self) -> Option<DiskSpace> {
+        Some(DiskSpace {
+            free_bytes: self.disk.inner.lock().behavior.free_percent << 30,
+            total_bytes: 100 << 30,
+        })
+    }
+
     fn write(&self, layer: &WriteBuffer) -> Result<(), BaseError> {
         self.check()?;
         let mut record: Record =

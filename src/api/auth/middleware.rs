@@ -159,6 +159,15 @@ async fn check_call(tracker: &JobTracker, request: Request) -> Result<Request, (
     if requirement != Requirement::Public && tracker.raft().awaits_repair().is_some() {
         return Err((request, handler_support::awaiting_repair()));
     }
+    if let Some(validity) = request.extensions().get::<Caller>().and_then(|caller| caller.validity.as_ref())
+        && token_revocation::may_have_missed_revocations(tracker)
+        && call.is_some_and(|(service, method)| !permissions::tolerates_stale_tables(service, method))
+    {
+        let checked = Box::pin(token_revocation::check_after_catching_up(tracker, validity)).await;
+        if let Err(rpc_error) = checked {
+            return Err((request, rpc_error));
+        }
+    }
     let caller = match check_requirement(&request, requirement) {
         Ok(caller) => {
             caller.filter(|caller| requirement != Requirement::Public && !caller.scope.is_all()).cloned()

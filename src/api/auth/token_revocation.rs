@@ -7,6 +7,7 @@
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use axum::body::{Body, Bytes};
 use axum::extract::Request;
@@ -22,6 +23,26 @@ use tonic::Status;
 use super::permissions::CallShape;
 
 type Polled = Poll<Option<Result<Frame<Bytes>, axum::Error>>>;
+
+/// How long a node with stale tables tries to catch up before it sends the caller elsewhere.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A leader has applied every revocation that was acknowledged, however slow its disk is.
+pub(crate) fn may_have_missed_revocations(tracker: &JobTracker) -> bool {
+    tracker.leader().is_none() && tracker.raft().fitness().has_stale_tables()
+}
+
+/// Checks a credential again once this node's tables are current.
+pub(crate) async fn check_after_catching_up(
+    tracker: &JobTracker,
+    validity: &CredentialValidity,
+) -> Result<(), RpcError> {
+    if tracker.linearize(CATCH_UP_TIMEOUT).await.is_err() {
+        let text = "this JobTracker is behind the cluster and cannot verify the token; use another one";
+        return Err(RpcError::not_applied(Reason::NotLeader, text).retry_after(Duration::from_millis(50)));
+    }
+    validity.check(tracker).map_err(|why| RpcError::not_applied(why.reason(), why.to_string()))
+}
 
 /// Runs a call for as long as its credential is valid.
 pub(crate) async fn while_valid<F: Future<Output = Response>>(

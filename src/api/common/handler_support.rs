@@ -58,6 +58,7 @@ pub(crate) fn command_error(error: CommandError) -> RpcError {
         CommandError::Removed => {
             RpcError::not_applied(Reason::NotLeader, text).retry_after(Duration::from_millis(50))
         }
+        CommandError::TokenEnded => RpcError::not_applied(Reason::Unauthenticated, text),
         CommandError::Unknown(_) => RpcError::unknown(Reason::OutcomeUnknown, text),
     }
 }

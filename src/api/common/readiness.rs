@@ -4,10 +4,6 @@ use std::time::Duration;
 
 use raftsman_jobtracker::JobTracker;
 
-/// A node that is more than this many entries behind is not ready.
-const LAG_MAX: u64 = 100_000;
-/// A node is not ready if it needs longer than this to apply the entries that were already committed.
-const BEHIND_MAX: Duration = Duration::from_secs(10);
 /// After this long without contact, the leader may be down or unable to reach this node. Heartbeats arrive
 /// several times per second.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
@@ -21,9 +17,8 @@ pub(crate) fn why_not_ready(tracker: &JobTracker) -> Option<String> {
     if let Some(damage) = raft.awaits_repair() {
         return Some(format!("waiting for a repair: {damage}"));
     }
-    let disk = raft.disk_health();
-    if disk.is_stalled() {
-        return Some(format!("the disk has not responded for {} s", disk.stalled_for.as_secs()));
+    if let Some(problem) = raft.fitness().problem_ignoring_space() {
+        return Some(problem);
     }
     let Some(leader) = tracker.leadership().borrow().leader.clone() else {
         return Some(match () {
@@ -37,15 +32,12 @@ pub(crate) fn why_not_ready(tracker: &JobTracker) -> Option<String> {
         true => raft.time_since_quorum_ack().filter(|_| metrics.voters.len() > 1).unwrap_or_default(),
         false => raft.time_since_leader_contact().unwrap_or(Duration::MAX),
     };
-    let behind = raft.apply_lag();
     if tracker.stopping().is_cancelled() {
         Some("stopping".into())
     } else if silence == Duration::MAX {
         Some(format!("the leader, {}, has not contacted this node yet", leader.node.name))
     } else if silence > SILENCE_MAX.max(2 * Duration::from(tracker.options().raft.election_timeout_max)) {
         Some(format!("no contact with the other JobTrackers for {} s", silence.as_secs()))
-    } else if metrics.committed_index.saturating_sub(metrics.applied_index) > LAG_MAX || behind > BEHIND_MAX {
-        Some(format!("too far behind: {} s", behind.as_secs()))
     } else {
         None
     }

@@ -16,8 +16,10 @@ const LABELLED_GROUPS_MAX: usize = 256;
 pub(super) fn check_voters(members: &[pb::ClusterNode]) -> Finding {
     let (learners, voters): (Vec<_>, Vec<_>) =
         members.iter().partition(|node| node.role() == pb::NodeRole::Learner);
-    let is_working =
-        |node: &pb::ClusterNode| node.health() == pb::NodeHealth::Up && node.disk_stalled_for.is_none();
+    let is_working = |node: &pb::ClusterNode| {
+        node.health() == pb::NodeHealth::Up
+            && node.disk_stalled_for.or(node.behind_for).or(node.loop_stalled_for).is_none()
+    };
     let (working, majority) = (voters.iter().filter(|node| is_working(node)).count(), voters.len() / 2 + 1);
     let tolerance = match working.checked_sub(majority) {
         Some(spare) => format!("the cluster tolerates {}", counted(spare, "more failure", "more failures")),

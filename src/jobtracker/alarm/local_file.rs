@@ -1,15 +1,10 @@
 //! Keeps the local alarms in a file of the data directory, so that a restarted node sends their recoveries.
 //!
-//! A task of its own writes the file. Nothing waits for it, so alarms are raised and sent while the disk hangs. The file
-//! holds a key and a row for each occasion, in the encoding of the tables, each preceded by its length.
+//! A task of its own writes the file. Nothing waits for it, so alarms are raised and sent while the disk hangs.
 
 use std::io::ErrorKind;
 use std::path::PathBuf;
 
-use bytes::{Buf as _, BufMut as _, Bytes};
-use raftsman_state_machine::Key;
-use raftsman_state_machine::schema::codec::{decode_row, encode_row};
-use raftsman_state_machine::schema::row::Row;
 use tokio::sync::watch;
 
 use crate::JobTracker;
@@ -21,7 +16,7 @@ const FILE_NAME: &str = "alarms";
 pub(super) fn start(tracker: &JobTracker) {
     let path = tracker.options().data_dir.join(FILE_NAME);
     let loaded = match std::fs::read(&path) {
-        Ok(bytes) => decode(bytes.into()).ok_or_else(|| "the file is damaged".to_owned()),
+        Ok(bytes) => LocalAlarms::decode(bytes.into()).ok_or_else(|| "the file is damaged".to_owned()),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(LocalAlarms::default()),
         Err(error) => Err(error.to_string()),
     };
@@ -43,7 +38,7 @@ async fn save_changes(tracker: JobTracker, path: PathBuf, mut alarms: watch::Rec
             _ = alarms.changed() => {}
             () = tracker.stopping().cancelled() => return,
         }
-        let (file, bytes) = (path.clone(), encode(&alarms.borrow_and_update()));
+        let (file, bytes) = (path.clone(), alarms.borrow_and_update().encode());
         let written = raftsman_storage::blocking(move || raftsman_storage::replace_file(&file, &bytes)).await;
         if let Err(error) = written.unwrap_or_else(|error| Err(error.into())) {
             raftsman_log::warn!(path = %path.display(), %error, "failed to save the local alarms");
@@ -51,34 +46,9 @@ async fn save_changes(tracker: JobTracker, path: PathBuf, mut alarms: watch::Rec
     }
 }
 
-fn encode(alarms: &LocalAlarms) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    for ((rule, subject), row) in alarms.unfinished() {
-        let key = Key::Alarm(*rule, subject.clone()).to_bytes();
-        for part in [Bytes::from(key), encode_row(&Row::Alarm(Box::new(row.clone())))] {
-            bytes.put_u32_le(part.len() as u32);
-            bytes.put(part);
-        }
-    }
-    bytes
-}
-
-fn decode(mut bytes: Bytes) -> Option<LocalAlarms> {
-    let take = |bytes: &mut Bytes| {
-        let length = bytes.try_get_u32_le().ok()? as usize;
-        (length <= bytes.len()).then(|| bytes.split_to(length))
-    };
-    let mut alarms = LocalAlarms::default();
-    while !bytes.is_empty() {
-        let (key, row) = (Key::from_bytes(&take(&mut bytes)?)?, decode_row(take(&mut bytes)?).ok()?);
-        let (Key::Alarm(rule, subject), Row::Alarm(row)) = (key, row) else { return None };
-        alarms.push((rule, subject), *row);
-    }
-    Some(alarms)
-}
-
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
     use raftsman_domain::{AlarmRule, AlarmSeverity, Timestamp};
     use raftsman_state_machine::schema::alarm::AlarmReading;
     use raftsman_state_machine::schema::command::{AlarmChange, AlarmState};
@@ -98,8 +68,8 @@ mod tests {
         let kept: Vec<_> =
             alarms.unfinished().map(|(_, row)| (row.id.as_u64(), row.merged_for(&ops))).collect();
         assert_eq!((kept.len(), kept[0], kept[8]), (9, (8, 3), (16, 0)));
-        let bytes = Bytes::from(encode(&alarms));
-        assert_eq!(decode(bytes.slice(..bytes.len() - 1)), None);
-        assert_eq!(decode(bytes), Some(alarms));
+        let bytes = Bytes::from(alarms.encode());
+        assert_eq!(LocalAlarms::decode(bytes.slice(..bytes.len() - 1)), None);
+        assert_eq!(LocalAlarms::decode(bytes), Some(alarms));
     }
 }

@@ -48,7 +48,9 @@ impl LocalMonitor {
             now.time = tracker.clock().wall();
         }
         let local = self.local_readings(tracker, now.monotonic);
-        let found = rules::evaluate_node(&local, options);
+        // The problems of a removed node, such as its lack of a leader, no longer concern the cluster.
+        let found =
+            if tracker.raft().is_removed() { Vec::new() } else { rules::evaluate_node(&local, options) };
         let alarms = tracker.alarms();
         let rows = alarms.local.borrow().current();
         let changes = self.evaluator.step(now, options, found, &rows);

@@ -21,6 +21,8 @@ mod member_ages;
 #[cfg(any(test, feature = "test-support"))]
 pub mod offline;
 mod readings;
+#[cfg(feature = "server")]
+mod removed_members;
 mod rules;
 mod texts;
 mod token_expiry;
@@ -71,6 +73,7 @@ pub(super) fn start(tracker: &JobTracker) {
     #[cfg(feature = "server")]
     {
         tokio::spawn(wake_targets_for_job_alarms(tracker.clone()));
+        tokio::spawn(removed_members::watch(tracker.clone()));
         delivery::start(tracker);
     }
 }

@@ -1,13 +1,17 @@
 //! Polls the free disk space independently of the alarm settings, so that submissions are rejected before the
 //! log runs out of space. It also looks for files that another process has deleted.
 //!
+//! A leader whose disk is low hands over to a fit voter, if there is one.
+//!
 //! The leader also polls the other voters. One full follower only raises an alarm, but when no majority has space left, the next
 //! full disk would stop the cluster, so submits are rejected then too.
 
 use std::time::Duration;
 
-use futures_util::future::{join, join_all};
+use futures_util::future::{join_all, join3};
+use raftsman_raft::Space;
 use raftsman_storage::blocking;
+use tokio::sync::Notify;
 use tokio::time::sleep;
 
 use crate::JobTracker;
@@ -16,14 +20,22 @@ use crate::JobTracker;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Deleted files are looked for at every fifth poll, because that lists thousands of files.
 const POLLS_PER_FILE_CHECK: u64 = 5;
+/// The leader accepts no commands during a transfer, so it must not keep trying one that fails.
+const HANDOVER_RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Runs until the node stops.
 pub(crate) async fn watch(tracker: JobTracker) {
-    tracker.stopping().run_until_cancelled(join(watch_own_disk(&tracker), watch_quorum(&tracker))).await;
+    let measured = Notify::new();
+    let tasks = join3(
+        watch_own_disk(&tracker, &measured),
+        hand_over_when_low(&tracker, &measured),
+        watch_quorum(&tracker),
+    );
+    tracker.stopping().run_until_cancelled(tasks).await;
 }
 
 /// Each poll waits for the previous one, so a disk that hangs occupies one thread.
-async fn watch_own_disk(tracker: &JobTracker) {
+async fn watch_own_disk(tracker: &JobTracker, measured: &Notify) {
     let mut warned = false;
     // The node took a sample when it opened its directory. The first poll reports an error.
     let _ = tracker.check_disk();
@@ -44,6 +56,27 @@ async fn watch_own_disk(tracker: &JobTracker) {
             raftsman_log::warn!(%error, "failed to check the free space and the files of the data directory");
         }
         warned = checked.is_err();
+        measured.notify_one();
+    }
+}
+
+async fn hand_over_when_low(tracker: &JobTracker, measured: &Notify) {
+    let mut failures = 0;
+    loop {
+        measured.notified().await;
+        if !tracker.is_disk_low() || tracker.leader().is_none() {
+            continue;
+        }
+        let Some(to) = tracker.raft().successor_with_space().await else { continue };
+        raftsman_log::warn!(to, "this leader is low on disk space; transferring the leadership");
+        match tracker.raft().transfer_leader(to).await {
+            Ok(()) => failures = 0,
+            Err(error) => {
+                raftsman_log::warn!(%error, "leadership transfer failed");
+                failures += 1;
+                sleep(failures * HANDOVER_RETRY_DELAY).await;
+            }
+        }
     }
 }
 
@@ -64,7 +97,7 @@ async fn quorum_is_low(tracker: &JobTracker) -> bool {
     let others = voters.iter().filter(|voter| voter.id != raft.id());
     let statuses = join_all(others.map(|voter| raft.peer_status(voter, POLL_INTERVAL))).await;
     let (low, with_space): (Vec<_>, Vec<_>) =
-        statuses.into_iter().flatten().partition(|status| status.disk_low);
+        statuses.into_iter().flatten().partition(|status| status.fitness.space == Space::Low);
     // The leader counts as having space: its own disk is checked separately.
     !low.is_empty() && 2 * (with_space.len() + 1) <= voters.len()
 }

@@ -11,7 +11,7 @@ mod term;
 mod tests;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
@@ -49,6 +49,10 @@ pub const IN_FLIGHT_MAX: usize = 2;
 const MESSAGES_MAX: usize = 4096;
 /// The loop sleeps for at most half a second, so a gap of this length means that the process was suspended.
 const STALL_THRESHOLD: Duration = Duration::from_secs(2);
+/// A loop that is too busy to sleep still checks its timeouts at this interval.
+const TICK_INTERVAL_MAX: Duration = Duration::from_millis(500);
+/// The time that a new leader may take to read its tables. Every node needs about as long, so a takeover would not help.
+const RECOVERY_MAX: Duration = Duration::from_secs(30);
 
 /// A handle for sending messages to the leader's loop during one term.
 #[derive(Clone, Debug)]
@@ -73,6 +77,8 @@ pub(super) struct LeaderContext {
     /// Whether the disk of the data directory is nearly full.
     pub(super) disk_low: Arc<AtomicBool>,
     pub(super) slow_entries: Arc<SlowEntries>,
+    /// Fault injection: the loop does not advance while this is set.
+    pub(super) is_stuck: Arc<AtomicBool>,
 }
 
 /// Runs the leader's loop whenever this node is the leader, and publishes its handle in `handle`. Returns
@@ -86,8 +92,10 @@ pub(super) async fn run(
 ) -> Result<(), BaseError> {
     let mut leadership = context.raft.leadership();
     loop {
+        context.raft.expect_loop_step_within(Duration::MAX);
         let leads = leadership.wait_for(|now| now.am_leader).await;
         let Ok(term) = leads.map(|now| now.term) else { return Ok(()) };
+        context.raft.expect_loop_step_within(RECOVERY_MAX);
         lead(&context, term, &mut leadership, &handle).await?;
     }
 }
@@ -125,6 +133,7 @@ async fn lead(
         admission: AdmissionControl::new(context.queue_capacities),
         messages,
     }));
+    tokio::spawn(withdraw_handle(term, leadership.clone(), handle.clone()));
     failpoint("leader::recovered");
     let outcome = leader_term.run(term, leadership).await;
     failpoint("leader::before_step_down");
@@ -132,6 +141,16 @@ async fn lead(
     leader_term.close().await;
     raftsman_log::info!(term, "this JobTracker is no longer the leader");
     outcome
+}
+
+/// Withdraws the handle at the end of the term even if the loop is stuck, so that this node forwards new requests.
+async fn withdraw_handle(
+    term: u64,
+    mut leadership: watch::Receiver<Leadership>,
+    handle: watch::Sender<Option<LeaderHandle>>,
+) {
+    drop(leadership.wait_for(|seen| !seen.am_leader || seen.term != term).await);
+    handle.send_if_modified(|handle| handle.take_if(|handle| handle.term == term).is_some());
 }
 
 type InFlight = std::pin::Pin<
@@ -157,18 +176,28 @@ impl LeaderTerm<'_> {
     ) -> Result<(), BaseError> {
         let mut messages = Vec::new();
         let mut seen = self.now();
+        let mut tick_due = seen + TICK_INTERVAL_MAX;
         loop {
+            self.record_step();
+            while self.context.is_stuck.load(Ordering::Relaxed) {
+                tokio::time::sleep(TICK_INTERVAL_MAX).await;
+            }
             let now = self.now();
             if now.saturating_duration_since(seen) > STALL_THRESHOLD {
                 raftsman_log::warn!(away = ?now.saturating_duration_since(seen), "the process was suspended or stalled");
                 self.state.on_process_resumed(now);
             }
             seen = now;
+            if now >= tick_due {
+                self.state.tick(now);
+                tick_due = now + TICK_INTERVAL_MAX;
+            }
             self.propose();
             self.state.deliver_feedback(now, self.time())?;
             self.plan_periodic_jobs()?;
             self.search_old_runs();
-            let sleep = tokio::time::sleep(self.state.sleep_time(self.now(), self.time()));
+            let sleep_time = self.state.sleep_time(self.now(), self.time());
+            self.context.raft.expect_loop_step_within(sleep_time);
             tokio::select! {
                 Some((entry, proposed, result)) = self.in_flight.next() => {
                     let (now, received) = (self.now(), entry.received);
@@ -189,16 +218,19 @@ impl LeaderTerm<'_> {
                         return Ok(());
                     }
                 }
-                () = sleep => {
-                    let now = self.now();
-                    self.state.tick(now);
-                }
+                () = tokio::time::sleep(sleep_time) => tick_due = now,
             }
             let now = self.now();
             for message in messages.drain(..) {
+                self.record_step();
                 self.state.handle(now, message)?;
             }
         }
+    }
+
+    /// Each message counts as a step, so that an overloaded loop is not taken for a stuck one.
+    fn record_step(&self) {
+        self.context.raft.expect_loop_step_within(Duration::ZERO);
     }
 
     fn now(&self) -> Instant {

@@ -5,8 +5,10 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt};
-use raftsman_domain::{Actor, JobSpec};
-use raftsman_raft::{Digest, ForwardError, ForwardTarget, Forwarded, Leadership, NotApplied};
+use raftsman_domain::{JobSpec, TokenId};
+use raftsman_raft::{
+    Digest, ForwardError, ForwardTarget, Forwarded, ForwardedCaller, Leadership, NotApplied,
+};
 use raftsman_state_machine::schema::command::RequestKey;
 use raftsman_state_machine::{Command, JobState, Reply};
 use tokio::sync::oneshot;
@@ -14,6 +16,7 @@ use tokio::sync::oneshot;
 use super::JobTracker;
 use super::deduplication::Proposal;
 use super::leader_changes::{LEADER_POLL, LeaderChanges};
+use crate::caller_context::token_of;
 use crate::leader::admission::messages;
 use crate::leader::admission::queues::{group_of, jobs_of, weight};
 use crate::leader::admission::rate_limits::QuotaExceeded;
@@ -21,6 +24,8 @@ use crate::leader::{AdmissionPermit, AdmissionQueue, LeaderHandle, ProposalOutco
 
 /// The retry delay that is suggested to a caller when an admission queue is full.
 const BUSY_RETRY: Duration = Duration::from_millis(50);
+/// How often a waiting command checks whether the loop that has it is stuck and was replaced.
+const STUCK_LOOP_POLL: Duration = Duration::from_millis(250);
 
 /// The reason why a command has no reply.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -40,6 +45,9 @@ pub enum CommandError {
     /// This node is no longer a member. The command was not applied.
     #[error("this JobTracker was removed from the cluster; connect to another one")]
     Removed,
+    /// The leader does not accept the token that this node accepted. The command was not applied.
+    #[error("the token was revoked or has expired; use another token, or log in again")]
+    TokenEnded,
     /// The command may or may not have been applied.
     #[error("{0}")]
     Unknown(String),
@@ -143,12 +151,23 @@ impl JobTracker {
             // "Not applied" would be false for the retry of a request that was applied.
             Err(rejection) => return self.first_reply(leader, &command).ok_or(rejection),
         };
-        let (reply, response) = oneshot::channel();
+        let (reply, mut response) = oneshot::channel();
         let message = ToLeader::Propose { queue, command, permit, reply };
         if leader.messages.send(message).is_err() {
             return Err(CommandError::NoLeader);
         }
-        match tokio::time::timeout(timeout, response).await {
+        let began = tokio::time::Instant::now();
+        let outcome = loop {
+            let left = timeout.saturating_sub(began.elapsed());
+            match tokio::time::timeout(left.min(STUCK_LOOP_POLL), &mut response).await {
+                Err(_) if self.leader().is_none() && self.raft().fitness().loop_stalled_for.is_some() => {
+                    break Ok(Ok(ProposalOutcome::Unknown));
+                }
+                Err(_) if left > STUCK_LOOP_POLL => {}
+                outcome => break outcome,
+            }
+        };
+        match outcome {
             Ok(Ok(ProposalOutcome::Applied { index, reply })) => Ok(Committed::of(index, leader.term, reply)),
             Ok(Ok(ProposalOutcome::NotApplied)) => Err(CommandError::NoLeader),
             // The loop ended without reading the message, so the command was never proposed.
@@ -215,14 +234,34 @@ impl JobTracker {
 
     async fn forward(&self, proposal: &Proposal, timeout: Duration) -> Result<Committed, CommandError> {
         let Proposal { request, actor, command, .. } = proposal;
-        match self.shared.raft.forward(request, actor.as_ref(), command, timeout).await {
+        let caller = ForwardedCaller { actor: actor.clone(), token: token_of(command) };
+        match self.shared.raft.forward(request, &caller, command, timeout).await {
             Ok(Forwarded { index, term, reply }) => Ok(Committed::of(index, term, reply)),
             Err(ForwardError::NotApplied { cause, reason }) => Err(match cause {
                 NotApplied::DiskLow => CommandError::DiskLow { message: reason },
                 NotApplied::Busy { retry_after } => CommandError::Busy { retry_after, message: reason },
                 NotApplied::LeaderUnavailable => CommandError::NoLeader,
+                NotApplied::TokenEnded => CommandError::TokenEnded,
             }),
             Err(ForwardError::Unknown { reason }) => Err(CommandError::Unknown(reason)),
+        }
+    }
+
+    /// Checks the token of a forwarded command against the leader's tables.
+    async fn check_token(&self, id: &TokenId, timeout: Duration) -> Result<(), ForwardError> {
+        let is_valid = || {
+            let expiry =
+                self.with_state(|machine| machine.tables().indexes().token(id).map(|row| row.token.expires));
+            expiry.is_some_and(|expires| expires.is_none_or(|expires| expires > self.now()))
+        };
+        if is_valid() {
+            return Ok(());
+        }
+        // A client does not retry this rejection, so it must not come from a deposed leader that lacks a new token.
+        match Box::pin(self.raft().linearize(timeout)).await {
+            Ok(_) if is_valid() => Ok(()),
+            Ok(_) => Err(not_applied(NotApplied::TokenEnded, &CommandError::TokenEnded)),
+            Err(_) => Err(not_applied(NotApplied::LeaderUnavailable, &CommandError::NoLeader)),
         }
     }
 }
@@ -231,7 +270,7 @@ impl ForwardTarget for JobTracker {
     fn forward(
         &self,
         request: RequestKey,
-        actor: Option<Actor>,
+        ForwardedCaller { actor, token }: ForwardedCaller,
         command: Command,
         deadline: Duration,
     ) -> BoxFuture<'static, Result<Forwarded, ForwardError>> {
@@ -240,6 +279,9 @@ impl ForwardTarget for JobTracker {
             let Some(leader) = tracker.leader() else {
                 return Err(not_applied(NotApplied::LeaderUnavailable, &CommandError::NoLeader));
             };
+            if let Some(token) = &token {
+                tracker.check_token(token, deadline).await?;
+            }
             let proposal = Proposal { queue: command.admission_queue(), request, actor, command };
             match tracker.propose_deduplicated(&leader, proposal, deadline).await {
                 Ok(committed) => {
@@ -251,6 +293,7 @@ impl ForwardTarget for JobTracker {
                         not_applied(NotApplied::Busy { retry_after }, &error)
                     }
                     CommandError::DiskLow { .. } => not_applied(NotApplied::DiskLow, &error),
+                    CommandError::TokenEnded => not_applied(NotApplied::TokenEnded, &error),
                     CommandError::NoLeader | CommandError::NotInitialized | CommandError::Removed => {
                         not_applied(NotApplied::LeaderUnavailable, &error)
                     }
@@ -265,8 +308,9 @@ impl ForwardTarget for JobTracker {
         self.forward_tickets().expect(ticket, from);
     }
 
-    fn is_disk_low(&self) -> bool {
-        JobTracker::is_disk_low(self)
+    #[cfg(feature = "server")]
+    fn encoded_local_alarms(&self) -> bytes::Bytes {
+        self.alarms().local.borrow().encode().into()
     }
 
     #[cfg(feature = "server")]

@@ -102,7 +102,8 @@ fn was_not_done(result: &ProposalResult) -> bool {
             | CommandError::DiskLow { .. }
             | CommandError::NoLeader
             | CommandError::NotInitialized
-            | CommandError::Removed,
+            | CommandError::Removed
+            | CommandError::TokenEnded,
         ) => true,
     }
 }

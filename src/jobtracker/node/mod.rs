@@ -34,7 +34,9 @@ use raftsman_net::tls::Dialer;
 use raftsman_net::tls::TlsError;
 use raftsman_platform::{FileShares, Probe, ProcessInfo};
 use raftsman_protocol::RpcError;
-use raftsman_raft::{Leadership, PeerIdentity, PendingRepair, RaftNode, RaftSetup, ReadError, StartError};
+use raftsman_raft::{
+    Leadership, PeerIdentity, PendingRepair, RaftNode, RaftSetup, ReadError, Space, StartError,
+};
 use raftsman_state_machine::{BaseError, Rows, StateMachine};
 #[cfg(feature = "server")]
 use raftsman_storage::StateCheckpoint;
@@ -116,6 +118,7 @@ struct Shared {
     disk_low: Arc<AtomicBool>,
     /// On the leader: every majority that can commit includes a JobTracker whose disk is low.
     quorum_disk_low: AtomicBool,
+    is_loop_stuck: Arc<AtomicBool>,
     disk_monitor: DiskMonitor,
     slow_entries: Arc<SlowEntries>,
     quotas: Quotas,
@@ -243,6 +246,7 @@ impl JobTracker {
             stats_every: options.stats_every.into(),
             disk_low: Arc::clone(&disk_low),
             slow_entries: Arc::default(),
+            is_stuck: Arc::default(),
         };
         let alarms = Alarms::new(&options.alarms);
         // Forwarded requests carry the original caller's token.
@@ -270,6 +274,7 @@ impl JobTracker {
             started,
             disk_low,
             quorum_disk_low: AtomicBool::new(false),
+            is_loop_stuck: Arc::clone(&context.is_stuck),
             disk_monitor,
             slow_entries: Arc::clone(&context.slow_entries),
             quotas: Quotas::default(),
@@ -347,6 +352,12 @@ impl JobTracker {
     /// Returns the handle of the leader's loop if this node is the leader.
     pub fn leader(&self) -> Option<LeaderHandle> {
         self.shared.leader.borrow().clone()
+    }
+
+    /// Injects or heals a fault for tests: the leader's loop stops advancing, as if a call in it did not return.
+    #[doc(hidden)]
+    pub fn set_loop_stuck(&self, is_stuck: bool) {
+        self.shared.is_loop_stuck.store(is_stuck, Ordering::Relaxed);
     }
 
     pub fn watch_leader(&self) -> watch::Receiver<Option<LeaderHandle>> {
@@ -479,8 +490,9 @@ impl JobTracker {
     /// Fails if the file system cannot be queried.
     pub(super) fn check_disk(&self) -> std::io::Result<u64> {
         let free_percent = self.disk_space()?.free_percent();
-        let low = free_percent < self.shared.options.disk_free_min_percent;
-        self.shared.disk_low.store(low, Ordering::Relaxed);
+        let space = Space::of(free_percent, self.shared.options.disk_free_min_percent);
+        self.shared.raft.record_space(space);
+        self.shared.disk_low.store(space == Space::Low, Ordering::Relaxed);
         Ok(free_percent)
     }
 

@@ -3,11 +3,19 @@
 
 use std::collections::BTreeMap;
 
+#[cfg(feature = "server")]
+use bytes::{Buf as _, BufMut as _, Bytes};
 use raftsman_domain::{AlarmId, Timestamp};
 use raftsman_state_machine::schema::alarm::AlarmRow;
 use raftsman_state_machine::schema::alarm_delivery::DeliveryState;
 use raftsman_state_machine::schema::command::{AlarmChange, AlarmState};
 use raftsman_state_machine::schema::limits::ALARM_QUEUE_PER_ALARM_MAX;
+#[cfg(feature = "server")]
+use raftsman_state_machine::{
+    Key,
+    schema::codec::{decode_row, encode_row},
+    schema::row::Row,
+};
 
 use super::alarms::{AlarmKey, AlarmRows};
 
@@ -65,6 +73,33 @@ impl LocalAlarms {
     pub(crate) fn unfinished(&self) -> impl Iterator<Item = (&AlarmKey, &AlarmRow)> {
         let all = self.0.iter().flat_map(|(key, rows)| rows.iter().map(move |row| (key, row)));
         all.filter(|(_, row)| row.extension.delivery != DeliveryState::Finished)
+    }
+
+    /// Writes a key and a row for each occasion, in the encoding of the tables, each preceded by its length.
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        for ((rule, subject), row) in self.unfinished() {
+            let key = Key::Alarm(*rule, subject.clone()).to_bytes();
+            for part in [Bytes::from(key), encode_row(&Row::Alarm(Box::new(row.clone())))] {
+                bytes.put_u32_le(part.len() as u32);
+                bytes.put(part);
+            }
+        }
+        bytes
+    }
+
+    pub(crate) fn decode(mut bytes: Bytes) -> Option<LocalAlarms> {
+        let take = |bytes: &mut Bytes| {
+            let length = bytes.try_get_u32_le().ok()? as usize;
+            (length <= bytes.len()).then(|| bytes.split_to(length))
+        };
+        let mut alarms = LocalAlarms::default();
+        while !bytes.is_empty() {
+            let (key, row) = (Key::from_bytes(&take(&mut bytes)?)?, decode_row(take(&mut bytes)?).ok()?);
+            let (Key::Alarm(rule, subject), Row::Alarm(row)) = (key, row) else { return None };
+            alarms.push((rule, subject), *row);
+        }
+        Some(alarms)
     }
 
     pub(crate) fn occasion(&mut self, key: &AlarmKey, id: AlarmId) -> Option<&mut AlarmRow> {

@@ -174,8 +174,8 @@ pub struct AppendRequest {
     /// The last entry that the leader knows to be committed.
     #[prost(message, optional, tag = "4")]
     pub leader_commit: ::core::option::Option<LogId>,
-    /// In a heartbeat, how long the leader has been waiting for its disk or for a majority, in milliseconds. It is 0 for a short wait
-    /// and in older releases.
+    /// In a heartbeat, how long the leader has been waiting for its disk, its loop or a majority, in milliseconds. It is 0 for a
+    /// short wait and in older releases.
     #[prost(uint64, tag = "5")]
     pub stalled_ms: u64,
 }
@@ -301,6 +301,9 @@ pub struct SnapshotHeader {
     /// The ticket from CheckRepairResponse if this snapshot repairs the receiver, and otherwise 0.
     #[prost(fixed64, tag = "4")]
     pub repair_ticket: u64,
+    /// The total size of the files in bytes. 0 in older releases.
+    #[prost(uint64, tag = "5")]
+    pub bytes: u64,
 }
 /// The start of a file in a snapshot. The file's data follows.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -393,6 +396,9 @@ pub struct TransferLeaderRequest {
     /// The entry that the new leader's log must contain.
     #[prost(message, optional, tag = "3")]
     pub last_log: ::core::option::Option<LogId>,
+    /// True if the leader that is stepping down has less free disk space than its limit.
+    #[prost(bool, tag = "4")]
+    pub disk_low: bool,
 }
 /// A leadership transfer failed because the vote has already changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -468,6 +474,9 @@ pub struct ForwardRequest {
     /// The caller's identity for an audited operation, encoded with the log codec.
     #[prost(bytes = "bytes", tag = "5")]
     pub actor: ::prost::bytes::Bytes,
+    /// The id of the caller's token, which the leader checks against its own tables. Empty without a token and in older releases.
+    #[prost(string, tag = "6")]
+    pub token_id: ::prost::alloc::string::String,
 }
 /// The result of a forwarded command that was applied.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -584,6 +593,9 @@ pub struct PeerStatusResponse {
     /// The latencies of the node's disk. Older releases do not send them.
     #[prost(message, optional, tag = "36")]
     pub disk: ::core::option::Option<DiskReport>,
+    /// The node's fitness. Older releases do not send it.
+    #[prost(message, optional, tag = "37")]
+    pub fitness: ::core::option::Option<FitnessReport>,
     /// A description of the damage for which the node awaits repair. Empty if there is none.
     #[prost(string, tag = "20")]
     pub damage: ::prost::alloc::string::String,
@@ -612,9 +624,13 @@ pub struct PeerStatusResponse {
 }
 /// Request message for PeerService.Standing.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct StandingRequest {}
+pub struct StandingRequest {
+    /// Requests `local_alarms`.
+    #[prost(bool, tag = "1")]
+    pub with_local_alarms: bool,
+}
 /// Response message for PeerService.Standing.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StandingResponse {
     /// The responding node's wall clock, in milliseconds since the Unix epoch.
     #[prost(uint64, tag = "1")]
@@ -628,7 +644,7 @@ pub struct StandingResponse {
     /// True if the responding node is the leader and the caller is not in its membership.
     #[prost(bool, tag = "4")]
     pub leads_without_you: bool,
-    /// True if the responding node is shutting down, awaits repair or has a stalled disk, and so cannot become the leader.
+    /// True if the responding node is shutting down, awaits repair or is unfit for a reason other than disk space.
     #[prost(bool, tag = "8")]
     pub declines_leadership: bool,
     /// How long ago the responding node last received a message from a leader, in milliseconds. It is 0 if the node never did, if it
@@ -644,6 +660,37 @@ pub struct StandingResponse {
     /// True if the responding node is shutting down or awaits repair, and so does not count for a majority.
     #[prost(bool, tag = "12")]
     pub cannot_vote: bool,
+    /// The responding node's fitness. Older releases do not send it.
+    #[prost(message, optional, tag = "13")]
+    pub fitness: ::core::option::Option<FitnessReport>,
+    /// True if the responding node would probably stall as the leader, judging by its recent syncs and its connections.
+    #[prost(bool, tag = "14")]
+    pub is_impaired: bool,
+    /// The responding node's local alarms, in the encoding of its `alarms` file. Empty unless they were requested.
+    #[prost(bytes = "bytes", tag = "15")]
+    pub local_alarms: ::prost::bytes::Bytes,
+}
+/// A node's judgement of itself. Each duration is in milliseconds, and is set only while the node has that problem.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FitnessReport {
+    /// How long the node has been waiting for its disk.
+    #[prost(uint64, optional, tag = "1")]
+    pub disk_stalled_ms: ::core::option::Option<u64>,
+    /// How long the node has been catching up.
+    #[prost(uint64, optional, tag = "2")]
+    pub behind_ms: ::core::option::Option<u64>,
+    /// How long the node's leader loop has not advanced.
+    #[prost(uint64, optional, tag = "3")]
+    pub loop_stalled_ms: ::core::option::Option<u64>,
+    /// True if the node's free disk space is below its limit.
+    #[prost(bool, tag = "4")]
+    pub space_low: bool,
+    /// True if the node's free disk space is far above its limit.
+    #[prost(bool, tag = "5")]
+    pub space_ample: bool,
+    /// Why the node could not receive the snapshot that it needs.
+    #[prost(string, optional, tag = "6")]
+    pub snapshot_error: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The latencies of a node's disk, in milliseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -684,6 +731,8 @@ pub enum NotAppliedCause {
     Busy = 1,
     /// The leader's disk is almost full.
     DiskLow = 2,
+    /// The token in `token_id` was revoked or has expired.
+    TokenEnded = 3,
 }
 impl NotAppliedCause {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -695,6 +744,7 @@ impl NotAppliedCause {
             Self::Unspecified => "NOT_APPLIED_CAUSE_UNSPECIFIED",
             Self::Busy => "NOT_APPLIED_CAUSE_BUSY",
             Self::DiskLow => "NOT_APPLIED_CAUSE_DISK_LOW",
+            Self::TokenEnded => "NOT_APPLIED_CAUSE_TOKEN_ENDED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -703,6 +753,7 @@ impl NotAppliedCause {
             "NOT_APPLIED_CAUSE_UNSPECIFIED" => Some(Self::Unspecified),
             "NOT_APPLIED_CAUSE_BUSY" => Some(Self::Busy),
             "NOT_APPLIED_CAUSE_DISK_LOW" => Some(Self::DiskLow),
+            "NOT_APPLIED_CAUSE_TOKEN_ENDED" => Some(Self::TokenEnded),
             _ => None,
         }
     }

@@ -9233,6 +9233,12 @@ pub struct ClusterNode {
     /// How long the JobTracker has been waiting for its disk. Set only while the disk counts as stalled.
     #[prost(message, optional, tag = "27")]
     pub disk_stalled_for: ::core::option::Option<::prost_types::Duration>,
+    /// How long the JobTracker has been catching up. Set only while it is too far behind to serve clients.
+    #[prost(message, optional, tag = "28")]
+    pub behind_for: ::core::option::Option<::prost_types::Duration>,
+    /// How long the JobTracker's leader loop has not advanced. Set only while the loop counts as stalled.
+    #[prost(message, optional, tag = "29")]
+    pub loop_stalled_for: ::core::option::Option<::prost_types::Duration>,
 }
 /// Request message for ClusterService.Init.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -38,6 +38,8 @@ use super::transport::peers::{CallError, ConnectionKind, Peers};
 /// The maximum number of election attempts. Each takes twice as long as the previous one, so by then the
 /// normal election timeout has expired.
 const ATTEMPTS_MAX: u32 = 6;
+/// An unfit survivor waits this many steps, so that the fit ones of up to five voters go first.
+const UNFIT_STEPS: u32 = 4;
 /// The number of reconnects without a delay, which quickly detect a listener that is about to close. Later
 /// reconnects back off.
 const IMMEDIATE_RECONNECTS: u32 = 3;
@@ -104,7 +106,7 @@ impl FastFailover {
                 biased;
                 () = self.wait_for_exit(leader), if detects_death => ("the leader's process has exited", true),
                 () = self.wait_for_silence(leader), if detects_death => ("the leader has stopped responding", true),
-                () = self.wait_for_stall(leader) => ("the leader is waiting for its disk or for a majority", false),
+                () = self.wait_for_stall(leader) => ("the leader is waiting for its disk, its loop or a majority", false),
             };
             detects_death &= !is_dead;
             if !(is_dead && self.health.is_impaired()) {
@@ -165,6 +167,9 @@ impl FastFailover {
 
     async fn fail_over(&self, gone: &Leader, failure: &str) {
         failpoint("hand_over::before_take_over");
+        if self.health.fitness(self.peers.local_clock.monotonic()).problem().is_some() {
+            tokio::time::sleep(UNFIT_STEPS * self.step()).await;
+        }
         for attempt in 0..ATTEMPTS_MAX {
             let Some(before) = self.local_election_state().await else { return };
             if !self.wait_for_rank(gone).await {
@@ -293,6 +298,6 @@ pub(super) async fn request_election_state(
     timeout: Duration,
 ) -> Result<pb::StandingResponse, CallError> {
     let mut client = peers.client(id, address, ConnectionKind::Control);
-    let call = client.standing(peers.request(id, pb::StandingRequest {}));
+    let call = client.standing(peers.request(id, pb::StandingRequest::default()));
     peers.call(id, timeout, call).await
 }

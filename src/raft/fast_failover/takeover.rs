@@ -28,7 +28,7 @@ impl FastFailover {
         }
     }
 
-    /// Returns how long this node might wait for its disk and for a majority if it were the leader. The current leader counts as a
+    /// Returns how long this node might wait for its disk, its loop and a majority if it were the leader. The current leader counts as a
     /// voter, because its log may work although it cannot apply entries.
     async fn expected_delay(&self) -> Duration {
         if self.health.has_one_way_links() {
@@ -44,6 +44,6 @@ impl FastFailover {
                 None => Duration::MAX,
             }
         });
-        own.max(majority)
+        own.max(majority).max(self.health.expected_loop_delay())
     }
 }

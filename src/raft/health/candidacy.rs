@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{Health, MUCH_LONGER};
+use crate::pb;
 
 /// After a node has saved a vote, the other voters and then the winner must save theirs. They get this multiple of its own time.
 const SAVES_TO_WAIT: u32 = 3;
@@ -18,6 +19,8 @@ const WAIT_AFTER_STALL_MAX: Duration = Duration::from_secs(10);
 const SYNCS_PER_ELECTION: u32 = 8;
 /// An impaired node leaves the election to the others for this many maximum election timeouts.
 const IMPAIRED_TIMEOUTS: u32 = 5;
+/// The same for a node that is unfit but could lead. The timer of a fit node has expired by then.
+const UNFIT_TIMEOUTS: u32 = 2;
 
 impl Health {
     /// Returns whether the election in which this node last voted may still be waiting for a disk. The node then neither requests nor
@@ -30,7 +33,10 @@ impl Health {
         vote.is_saving || vote.last_save.is_some_and(is_recent)
     }
 
-    pub(crate) fn record_transfer(&self) {
+    pub(crate) fn record_transfer(&self, request: &pb::TransferLeaderRequest) {
+        if request.disk_low {
+            *self.last_transfer_for_space.lock() = Some(Instant::now());
+        }
         *self.last_transfer.lock() = Some(Instant::now());
     }
 
@@ -46,7 +52,9 @@ impl Health {
 
     /// Returns whether this node would probably stall as the leader.
     pub(crate) fn is_impaired(&self) -> bool {
-        self.disk_peak() > self.config.stall_timeout() || self.has_one_way_links()
+        self.disk_peak() > self.config.stall_timeout()
+            || self.loop_stall().is_some()
+            || self.has_one_way_links()
     }
 
     /// Returns whether this node can call a majority, but no majority can call it.
@@ -67,7 +75,12 @@ impl Health {
             return false;
         }
         let voted = self.vote.borrow().last_save.map_or(self.started, |(ended, _)| ended);
-        !self.is_impaired() || silence.min(voted.elapsed()) >= IMPAIRED_TIMEOUTS * timeout
+        let timeouts = match self.fitness(now).problem() {
+            _ if self.is_impaired() => IMPAIRED_TIMEOUTS,
+            Some(_) => UNFIT_TIMEOUTS,
+            None => 0,
+        };
+        silence.min(voted.elapsed()) >= timeouts * timeout
     }
 
     /// Returns how long one election may take if the other disks are like this node's.

@@ -32,6 +32,10 @@ impl DiskHealth {
         self.stalled_for > STALL_MIN.max(MUCH_LONGER * self.sync_latency)
     }
 
+    pub(super) fn stall(&self) -> Option<Duration> {
+        self.is_stalled().then_some(self.stalled_for)
+    }
+
     pub(crate) fn from_wire(report: pb::DiskReport) -> DiskHealth {
         DiskHealth {
             sync_latency: Duration::from_millis(report.sync_latency_ms),

@@ -1,25 +1,32 @@
-//! Judges whether this node is fit to lead, from its disk and from its connections to the other voters.
+//! Judges whether this node is fit to lead, from its disk, its progress and its connections to the other voters.
 //!
 //! openraft's main loop waits for the disk whenever it saves a vote or the log's queue is full, so nothing here calls into it.
 //! These judgements only decide when an election starts, and cannot affect safety. See `docs/decisions/consensus.md`.
 
 mod candidacy;
 mod disk;
+mod fitness;
+mod snapshot_failures;
 pub(super) mod stall;
 mod voters;
+mod watchdog;
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use raftsman_storage::{Latency, LogStore, NodeId, StateLatency, Vote, VoteStatus};
+use raftsman_storage::{Latency, LogId, LogStore, NodeId, StateLatency, Vote, VoteStatus};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 pub use self::disk::DiskHealth;
+pub use self::fitness::{Fitness, Space};
+pub(super) use self::snapshot_failures::CANNOT_RECEIVE;
+use self::snapshot_failures::SnapshotFailures;
 use self::voters::Voters;
 pub(super) use self::voters::majority_delay;
+use self::watchdog::Watchdog;
 use super::config::RaftConfig;
 use super::leader_contact::LeaderContact;
 
@@ -38,6 +45,13 @@ pub(crate) struct Health {
     pub(crate) is_stopping: AtomicBool,
     /// When this node last learned of a leadership transfer.
     last_transfer: Mutex<Option<Instant>>,
+    /// When this node last learned of a transfer by a leader that was low on disk space.
+    pub(crate) last_transfer_for_space: Mutex<Option<Instant>>,
+    pub(crate) space: Mutex<Space>,
+    pub(crate) watchdog: Watchdog,
+    pub(crate) snapshots: SnapshotFailures,
+    /// Set once Raft has started.
+    pub(crate) applied: OnceLock<watch::Receiver<Option<LogId>>>,
     log: Arc<Latency>,
     state: Arc<StateLatency>,
     pub(crate) vote: watch::Receiver<VoteStatus>,
@@ -59,6 +73,11 @@ impl Health {
             started: Instant::now(),
             is_stopping: AtomicBool::new(false),
             last_transfer: Mutex::default(),
+            last_transfer_for_space: Mutex::default(),
+            space: Mutex::default(),
+            watchdog: Watchdog::default(),
+            snapshots: SnapshotFailures::default(),
+            applied: OnceLock::new(),
             log: log.latency(),
             state,
             vote: log.watch_vote(),
@@ -68,6 +87,10 @@ impl Health {
             leader_stall: watch::Sender::default(),
             elected_term: watch::Sender::default(),
         }
+    }
+
+    pub(crate) fn applied(&self) -> u64 {
+        self.applied.get().and_then(|applied| *applied.borrow()).map_or(0, |applied| applied.index)
     }
 
     /// Returns this node's latest vote, which may not be durable yet.

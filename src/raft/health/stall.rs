@@ -37,7 +37,8 @@ impl Health {
             true => Duration::ZERO,
             false => metrics.time_since_ack.get(&id).copied().unwrap_or(leads_for),
         });
-        (disk, "its disk").max((majority, "a majority of the voters"))
+        let own = (disk, "its disk").max((self.watchdog.overdue_for(), "its loop"));
+        own.max((majority, "a majority of the voters"))
     }
 
     async fn measure_term(&self, core: &dyn RaftCore) {
@@ -59,7 +60,7 @@ impl Health {
     }
 }
 
-/// Updates [`Health::own_stall`] once per heartbeat while this node leads, until Raft stops.
+/// Updates [`Health::own_stall`] once per heartbeat while this node leads, and runs the watchdog, until Raft stops.
 pub(crate) async fn measure(
     health: Arc<Health>,
     core: Arc<dyn RaftCore>,
@@ -78,5 +79,5 @@ pub(crate) async fn measure(
             *health.own_stall.lock() = Duration::ZERO;
         }
     };
-    stop.run_until_cancelled(measuring).await;
+    stop.run_until_cancelled(futures_util::future::join(health.run_watchdog(), measuring)).await;
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use raftsman_domain::{Actor, Identity, Millis, SystemClock};
+use raftsman_domain::{Identity, Millis, SystemClock};
 use raftsman_net::listener::ConnectionLimiter;
 use raftsman_net::tls::Port;
 use raftsman_state_machine::schema::command::{ClientOpen, RequestKey};
@@ -65,7 +65,7 @@ impl ForwardTarget for Target {
     fn forward(
         &self,
         _: RequestKey,
-        _: Option<Actor>,
+        _: crate::ForwardedCaller,
         command: Command,
         _: Duration,
     ) -> BoxFuture<'static, Result<Forwarded, ForwardError>> {

@@ -37,7 +37,7 @@ fn nodes_converge_when_commands_are_sent_to_any_node() {
                 assert_eq!(error, ProposeError::NotLeader { leader: known });
                 let forwarded = target
                     .node
-                    .forward(&RequestKey::None, None, &command(&name), TIMEOUT)
+                    .forward(&RequestKey::None, &crate::ForwardedCaller::default(), &command(&name), TIMEOUT)
                     .await
                     .expect("the command must be forwarded");
                 assert_eq!(forwarded.term, cluster.nodes[leader].node.leadership().borrow().term);

@@ -64,6 +64,7 @@ fn truncated_snapshot_is_not_installed() {
                 membership: Some(pb::Membership::default()),
             }),
             repair_ticket: 0,
+            bytes: 0,
         };
         let file = pb::SnapshotFile { name: "000001.sst".into(), bytes: 10 };
         let parts = [Part::Header(header), Part::File(file), Part::Data(bytes::Bytes::from_static(b"half"))];

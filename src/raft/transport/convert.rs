@@ -201,6 +201,7 @@ pub(crate) fn vote_response_in(
 
 pub(crate) fn transfer_out(request: &TransferLeaderRequest<Types>) -> pb::TransferLeaderRequest {
     pb::TransferLeaderRequest {
+        disk_low: false,
         from: Some(vote_out(request.from_leader())),
         to: *request.to_node_id(),
         last_log: optional_log_id_out(request.last_log_id()),
@@ -262,6 +263,7 @@ pub(crate) fn snapshot_header_out(vote_in: &Vote, meta: &SnapshotMeta) -> pb::Sn
         last_log: optional_log_id_out(meta.last_log_id.as_ref()),
         membership: Some(membership),
         repair_ticket: 0,
+        bytes: 0,
     }
 }
 

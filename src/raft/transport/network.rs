@@ -34,7 +34,7 @@ use super::convert::{self, MalformedMessage};
 use super::peers::{CallError, ConnectionKind, PeerClient, Peers};
 use super::snapshot_traits::{SendableSnapshot, part_out};
 use crate::error::Member;
-use crate::health::{Health, LOG_HUNG, millis};
+use crate::health::{CANNOT_RECEIVE, Health, LOG_HUNG, Space, millis};
 use crate::pb;
 
 /// The minimum and maximum backoff for an unreachable peer.
@@ -236,9 +236,11 @@ impl<P: SendableSnapshot> RaftNetworkV2<Types> for RaftClient<P> {
         request: TransferLeaderRequest<Types>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
-        self.health.record_transfer();
+        let disk_low = *self.health.space.lock() == Space::Low;
+        let message = pb::TransferLeaderRequest { disk_low, ..convert::transfer_out(&request) };
+        self.health.record_transfer(&message);
         let mut client = self.control_client();
-        let call = client.transfer_leader(self.peers.request(self.target, convert::transfer_out(&request)));
+        let call = client.transfer_leader(self.peers.request(self.target, message));
         let result = self.peers.call(self.target, option.soft_ttl(), call).await;
         let response = result.map_err(|error| self.rpc_error(error, RPCTypes::TransferLeader))?;
         convert::transfer_result_in(response.refused).map_err(|malformed| self.malformed(&malformed))
@@ -328,8 +330,11 @@ impl<P: SendableSnapshot> RaftClient<P> {
         deadline: Duration,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         self.check_log(RPCTypes::InstallSnapshot)?;
-        let header =
-            pb::SnapshotHeader { repair_ticket, ..convert::snapshot_header_out(&vote, &snapshot.meta) };
+        let header = pb::SnapshotHeader {
+            repair_ticket,
+            bytes: snapshot.snapshot.bytes(),
+            ..convert::snapshot_header_out(&vote, &snapshot.meta)
+        };
         let header = part(pb::install_snapshot_request::Part::Header(header));
         let (sender, receiver) = mpsc::channel(CHUNKS_AHEAD);
         let (progress_sender, progress) = watch::channel(());
@@ -342,6 +347,20 @@ impl<P: SendableSnapshot> RaftClient<P> {
             // The receiver got no end marker and installed nothing. Its error is only a consequence of this
             // one.
             raftsman_log::error!(%error, to = self.target, "failed to read a snapshot for sending");
+        }
+        match &result {
+            Err(CallError::Failed { reason, .. }) if reason.contains(CANNOT_RECEIVE) => {
+                // openraft would send the snapshot again at once.
+                let retry_in = self.health.snapshots.next_backoff(self.target);
+                raftsman_log::warn!(
+                    to = self.target,
+                    reason,
+                    ?retry_in,
+                    "a member could not store its snapshot"
+                );
+                tokio::time::sleep(retry_in).await;
+            }
+            Ok(_) | Err(_) => self.health.snapshots.reset_backoff(self.target),
         }
         let response = result.map_err(|error| self.rpc_error(error, RPCTypes::InstallSnapshot))?;
         let vote = convert::required_vote(response.vote).map_err(|malformed| self.malformed(&malformed))?;

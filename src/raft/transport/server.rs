@@ -34,7 +34,7 @@ use crate::address_change;
 use crate::core::{Append, RaftStopped};
 use crate::error::{Member, ReadError};
 use crate::forward::{self, ForwardTarget};
-use crate::health::{LOG_HUNG, millis};
+use crate::health::{CANNOT_RECEIVE, LOG_HUNG, Space, millis};
 use crate::identity::Envelope;
 use crate::node::{RaftNode, Shared};
 use crate::pb;
@@ -298,9 +298,9 @@ impl PeerService for PeerPort {
     ) -> RpcResult<pb::InstallSnapshotResponse> {
         let mut parts = self.admit(request)?;
         self.check_log()?;
-        let (ticket, (vote, meta)) = match next_part(&mut parts).await? {
+        let (ticket, bytes, (vote, meta)) = match next_part(&mut parts).await? {
             Part::Header(header) => {
-                (header.repair_ticket, convert::snapshot_header_in(header).map_err(malformed)?)
+                (header.repair_ticket, header.bytes, convert::snapshot_header_in(header).map_err(malformed)?)
             }
             Part::File(_) | Part::Data(_) | Part::End(_) => {
                 return Err(out_of_order("a snapshot stream must start with a header"));
@@ -308,15 +308,19 @@ impl PeerService for PeerPort {
         };
         self.shared().repair.admit_snapshot(ticket, &vote)?;
         let (core, announced) = (self.shared().core.clone(), meta.clone());
-        let mut incoming = blocking(move || core.begin_snapshot(vote, announced)).await?;
+        let index = meta.last_log_id.map_or(0, |last| last.index);
+        let record =
+            |error: &Status| self.shared().health.snapshots.record_receive_error(index, error.message());
+        let mut incoming =
+            blocking(move || core.begin_snapshot(vote, announced, bytes)).await.inspect_err(record)?;
         let mut ended = false;
         while !ended {
             let chunk = chunk_in(next_part(&mut parts).await?);
             let chunk = chunk.ok_or_else(|| out_of_order("a snapshot stream must have only one header"))?;
             ended = matches!(chunk, SnapshotChunk::End { .. });
-            incoming = blocking(move || incoming.push(chunk).map(|()| incoming)).await?;
+            incoming = blocking(move || incoming.push(chunk).map(|()| incoming)).await.inspect_err(record)?;
         }
-        let install = blocking(move || incoming.finish()).await?;
+        let install = blocking(move || incoming.finish()).await.inspect_err(record)?;
         let accepted = install.await.map_err(stopped)?;
         if accepted == vote {
             self.node.finish_repair(&meta).await?;
@@ -336,9 +340,10 @@ impl PeerService for PeerPort {
         &self,
         request: Request<pb::TransferLeaderRequest>,
     ) -> RpcResult<pb::TransferLeaderResponse> {
-        let mut transfer = convert::transfer_in(self.admit_to_quorum(request)?).map_err(malformed)?;
+        let request = self.admit_to_quorum(request)?;
+        let mut transfer = convert::transfer_in(request).map_err(malformed)?;
         let Shared { core, health, config, .. } = self.shared();
-        health.record_transfer();
+        health.record_transfer(&request);
         // openraft gives up if the leader's entries are not synced within an election timeout. It is enough that they have
         // arrived, because the vote is saved after them.
         if let Some(last) =
@@ -390,7 +395,9 @@ impl PeerService for PeerPort {
         }
         status.disk = Some(shared.health.disk_report());
         status.damage = self.node.awaits_repair().unwrap_or_default().to_owned();
-        Ok(Response::new(pb::PeerStatusResponse { disk_low: self.target.is_disk_low(), ..status }))
+        let fitness = self.node.fitness();
+        (status.disk_low, status.fitness) = (fitness.space == Space::Low, Some(fitness.to_wire()));
+        Ok(Response::new(status))
     }
 
     async fn standing(&self, request: Request<pb::StandingRequest>) -> RpcResult<pb::StandingResponse> {
@@ -406,13 +413,18 @@ impl PeerService for PeerPort {
             self.shared().health.is_stopping.load(Ordering::Relaxed) || self.node.awaits_repair().is_some();
         let silence =
             self.node.time_since_leader_contact().filter(|_| !self.node.is_leader()).unwrap_or_default();
+        let fitness = self.node.fitness();
+        let local_alarms = request.get_ref().with_local_alarms.then(|| self.target.encoded_local_alarms());
         Ok(Response::new(pb::StandingResponse {
             leader_silence_ms: millis(silence),
             wall_ms: self.wall_ms(),
             vote,
             last_log,
             leads_without_you,
-            declines_leadership: cannot_vote || health.disk().is_stalled(),
+            declines_leadership: cannot_vote || fitness.problem_ignoring_space().is_some(),
+            fitness: Some(fitness.to_wire()),
+            is_impaired: health.is_impaired(),
+            local_alarms: local_alarms.unwrap_or_default(),
             disk: Some(health.disk_report()),
             is_electing: health.is_electing(),
             cannot_vote,
@@ -473,5 +485,5 @@ async fn blocking<T: Send + 'static>(
 ) -> Result<T, Status> {
     let done = raftsman_storage::blocking(work).await;
     let done = done.map_err(|error| Status::internal(format!("writing the snapshot panicked: {error}")))?;
-    done.map_err(|error| Status::internal(format!("cannot receive the snapshot: {error}")))
+    done.map_err(|error| Status::internal(format!("{CANNOT_RECEIVE}: {error}")))
 }

@@ -14,6 +14,9 @@ use crate::pb::install_snapshot_request::Part;
 pub trait SendableSnapshot: Send + 'static {
     type Reader: Iterator<Item = io::Result<SnapshotChunk>> + Send + 'static;
 
+    /// Returns the total size of the files.
+    fn bytes(&self) -> u64;
+
     /// Returns an iterator over the chunks, ending with the end marker. The iterator blocks while it reads.
     ///
     /// # Errors
@@ -25,11 +28,11 @@ pub trait SendableSnapshot: Send + 'static {
 pub trait SnapshotSink: Send + Sync + 'static {
     type Snapshot: SendableSnapshot;
 
-    /// Starts receiving a snapshot.
+    /// Starts receiving a snapshot of this size, which is 0 if the sender does not state it.
     ///
     /// # Errors
-    /// If its storage cannot be created.
-    fn begin(&self) -> io::Result<Box<dyn SnapshotReceiver<Self::Snapshot>>>;
+    /// If it does not fit, or its storage cannot be created.
+    fn begin(&self, bytes: u64) -> io::Result<Box<dyn SnapshotReceiver<Self::Snapshot>>>;
 }
 
 /// Receives one snapshot. Dropping it before `finish` deletes the received data.
@@ -50,6 +53,10 @@ pub trait SnapshotReceiver<P>: Send {
 impl SendableSnapshot for SnapshotData {
     type Reader = SnapshotReader;
 
+    fn bytes(&self) -> u64 {
+        SnapshotData::bytes(self)
+    }
+
     fn reader(&self) -> io::Result<SnapshotReader> {
         SnapshotData::reader(self)
     }
@@ -58,7 +65,8 @@ impl SendableSnapshot for SnapshotData {
 impl SnapshotSink for StateStore {
     type Snapshot = SnapshotData;
 
-    fn begin(&self) -> io::Result<Box<dyn SnapshotReceiver<SnapshotData>>> {
+    fn begin(&self, bytes: u64) -> io::Result<Box<dyn SnapshotReceiver<SnapshotData>>> {
+        self.check_space_to_receive(bytes)?;
         Ok(Box::new(self.receive_snapshot()?))
     }
 }

@@ -149,7 +149,8 @@ impl World {
                     | CommandError::DiskLow { .. }
                     | CommandError::NoLeader
                     | CommandError::NotInitialized
-                    | CommandError::Removed,
+                    | CommandError::Removed
+                    | CommandError::TokenEnded,
                 ) => self.not_applied(number)?,
             }
         }

@@ -30,6 +30,7 @@ use raftsman_platform::{DirectoryLock, permissions};
 use raftsman_state_machine::schema::level::{FIRST, NEWEST};
 use rustix::fs::statvfs;
 
+pub use super::engine::DiskSpace;
 use super::files;
 use super::node_file::{COPY, NAME as NODE, NodeFile};
 use super::types::NodeId;
@@ -90,13 +91,6 @@ pub struct DataDir {
 /// Persists a feature level before any data of that level is written. It is called for each level that the
 /// state reaches.
 pub type OnLevel = Arc<dyn Fn(u32) -> io::Result<()> + Send + Sync>;
-
-/// The available and total space of a file system.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct DiskSpace {
-    pub free_bytes: u64,
-    pub total_bytes: u64,
-}
 
 impl DataDir {
     /// Opens and locks the directory, and creates it if it does not exist.
@@ -400,7 +394,7 @@ impl DiskSpace {
         Ok(parts.fold(DiskSpace::of(path)?, fuller))
     }
 
-    fn of(path: &Path) -> io::Result<DiskSpace> {
+    pub(crate) fn of(path: &Path) -> io::Result<DiskSpace> {
         let stat = statvfs(path)?;
         Ok(DiskSpace {
             free_bytes: stat.f_bavail.saturating_mul(stat.f_frsize),

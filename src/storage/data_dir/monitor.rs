@@ -172,7 +172,8 @@ impl DiskMonitor {
 
 impl Sample {
     fn take(path: &Path, log: &LogStore, state: &StateStore) -> Sample {
-        let space = DiskSpace::of_data_dir(path).map_err(|error| error.to_string());
+        let space = state.engine().simulated_space().map_or_else(|| DiskSpace::of_data_dir(path), Ok);
+        let space = space.map_err(|error| error.to_string());
         Sample { space, log: log.usage(), state: state.usage() }
     }
 }

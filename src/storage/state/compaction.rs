@@ -6,7 +6,7 @@
 use std::io;
 use std::sync::Arc;
 
-use super::super::engine::StateEngine;
+use super::super::engine::{DiskSpace, StateEngine};
 use super::{StateError, StateStore};
 
 /// The free space that a compaction leaves for the log, which takes it in files of 8 MiB.
@@ -81,6 +81,24 @@ impl StateStore {
     /// A snapshot flushes the memtable. It may use half of the reserve, because it frees space at once.
     pub(crate) fn snapshot_fits(&self, free_bytes: u64) -> bool {
         free_bytes >= self.usage().memtable_bytes + RESERVED_BYTES / 2
+    }
+
+    /// Blocks to check that a snapshot of this size fits beside the current state, and leaves room for the log.
+    ///
+    /// # Errors
+    /// If it does not fit, or the file system cannot be queried.
+    pub fn check_space_to_receive(&self, bytes: u64) -> io::Result<()> {
+        let space =
+            self.engine().simulated_space().map_or_else(|| DiskSpace::of(self.inner.directory.path()), Ok)?;
+        let needed = bytes.saturating_add(RESERVED_BYTES / 2);
+        if space.free_bytes >= needed {
+            return Ok(());
+        }
+        let (needed, free) = (needed.div_ceil(1 << 20), space.free_bytes >> 20);
+        let text = format!(
+            "it needs {needed} MiB of disk space, but {free} MiB are free; free up space or enlarge the disk"
+        );
+        Err(io::Error::new(io::ErrorKind::StorageFull, text))
     }
 
     /// Returns the database of the active generation.

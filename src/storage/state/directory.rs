@@ -52,6 +52,10 @@ impl SubdirKind {
 }
 
 impl StateDir {
+    pub(super) fn path(&self) -> &Path {
+        &self.dir
+    }
+
     /// Opens the active generation and the newest intact snapshot, and removes all other subdirectories of
     /// the state.
     pub(super) fn open(dir: &Path, engines: &dyn Engines) -> Result<OpenedStateDir, StateError> {

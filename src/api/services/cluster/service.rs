@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use raftsman_jobtracker::{CommandError, JobTracker};
 use raftsman_protocol::pb::cluster_service_client::ClusterServiceClient;
 use raftsman_protocol::pb::cluster_service_server::ClusterService;
@@ -104,7 +105,7 @@ impl ClusterService for ClusterHandler {
         let to = if wanted.is_empty() {
             self.best_successor().await?
         } else {
-            self.find_successor(&wanted).await?
+            self.check_successor(self.find(&wanted)?).await?
         };
         if to == metrics.id {
             return self.confirm_leader(Some(to)).await.map(Response::new);
@@ -186,6 +187,7 @@ impl ClusterHandler {
         }
         feature_level::check_joining_node(&self.0, &greeting)?;
         self.check_connections(&greeting.member).await?;
+        self.check_majority(self.0.raft().metrics().voters).await?;
         let node = Some(address(&greeting.member));
         let name = greeting.member.node.name.clone();
         self.0.raft().add_learner(greeting.member).await.map_err(|error| membership_error_status(&error))?;
@@ -209,6 +211,15 @@ impl ClusterHandler {
                 RpcError::not_applied(Reason::NodeNotFound, text)
             })?;
             self.check_connections(learner).await?;
+            let fitness = self.0.raft().fitness_of(node, UNREACHABLE_AFTER).await;
+            if let Some(problem) = fitness.filter(|it| it.behind_for.is_some()).and_then(|it| it.problem()) {
+                return Err(RpcError::not_applied(
+                    Reason::NodeBehind,
+                    format!("cannot promote {name}: {problem}"),
+                )
+                .into());
+            }
+            self.check_majority([self.0.raft().metrics().voters, vec![learner.clone()]].concat()).await?;
         }
         self.0.raft().promote(node).await.map_err(|error| membership_error_status(&error))?;
         self.0.record_audit_event(NoteKind::NodePromoted, name, "").await;
@@ -217,7 +228,9 @@ impl ClusterHandler {
 
     async fn remove(&self, node: &str) -> Result<pb::RemoveNodeResponse, Status> {
         let node = self.find(node)?;
-        self.check_majority_without(node).await?;
+        let mut remaining = self.0.raft().metrics().voters;
+        remaining.retain(|voter| voter.id != node);
+        self.check_majority(remaining).await?;
         let name = self.name_of(node);
         self.0.raft().remove(node).await.map_err(|error| membership_error_status(&error))?;
         self.0.record_audit_event(NoteKind::NodeRemoved, name, format!("had the id {node}")).await;
@@ -291,31 +304,24 @@ impl ClusterHandler {
     async fn best_successor(&self) -> Result<NodeId, Status> {
         // A new leader first needs responses to its heartbeats.
         poll_until(|| self.0.raft().best_successor()).await;
-        self.0.raft().live_successor().await.ok_or_else(|| {
-            RpcError::not_applied(
-                Reason::NodeNotFound,
-                "cannot transfer the leadership: no other voter is reachable; check `raftsman \
-             cluster status`",
-            )
-            .into()
-        })
+        let Some(best) = self.0.raft().live_successor().await else {
+            let text = "cannot transfer the leadership: no other voter is reachable and fit; check `raftsman cluster status`";
+            return Err(RpcError::not_applied(Reason::NodeNotFound, text).into());
+        };
+        self.check_successor(best).await
     }
 
-    /// Finds a member that is reachable and can take over. A leader accepts no commands during a transfer, so
+    /// Checks that a member is reachable and can take over. A leader accepts no commands during a transfer, so
     /// it must not wait for an unreachable successor.
-    async fn find_successor(&self, wanted: &str) -> Result<NodeId, Status> {
-        let node = self.find(wanted)?;
+    async fn check_successor(&self, node: NodeId) -> Result<NodeId, Status> {
+        let wanted = self.name_of(node);
         let replicates =
             poll_until(|| is_responsive(&self.0.raft().metrics(), node).then_some(())).await.is_some();
-        if replicates && self.0.raft().can_take_over(node).await {
-            return Ok(node);
-        }
-        let members = status::status(&self.0).await.nodes;
-        let problem = members
-            .iter()
-            .find(|member| member.node_id == node.to_string())
-            .filter(|member| member.disk_stalled_for.is_some())
-            .map_or("it does not respond", |member| &member.note);
+        let problem = match self.0.raft().transfer_obstacle(node).await {
+            Some(problem) => problem,
+            None if replicates => return Ok(node),
+            None => "it does not respond".to_owned(),
+        };
         let text = format!(
             "cannot transfer the leadership to {wanted}: {problem}; check `raftsman cluster status` or choose \
              another voter"
@@ -331,22 +337,37 @@ impl ClusterHandler {
         names
     }
 
-    /// Checks that a majority of the remaining voters would be reachable without `node`.
-    async fn check_majority_without(&self, node: NodeId) -> Result<(), Status> {
-        let count = || {
-            let metrics = self.0.raft().metrics();
-            let remaining: Vec<_> = metrics.voters.iter().filter(|member| member.id != node).collect();
-            (remaining.iter().filter(|member| is_responsive(&metrics, member.id)).count(), remaining.len())
+    /// Checks that a majority of `voters`, the result of a membership change, is reachable and fit. Disk space does not count.
+    async fn check_majority(&self, voters: Vec<Member>) -> Result<(), Status> {
+        let problems = join_all(voters.iter().map(|voter| self.problem_of(voter))).await;
+        let problems: Vec<String> = problems.into_iter().flatten().collect();
+        let (fit, all) = (voters.len() - problems.len(), voters.len());
+        if 2 * fit > all {
+            return Ok(());
+        }
+        let summary = format!(
+            "only {fit} of the {all} remaining voters are reachable and fit, which is not a majority"
+        );
+        let text =
+            [vec![summary], problems, vec!["restore or replace voters first".to_owned()]].concat().join("; ");
+        Err(RpcError::not_applied(Reason::MajorityAtRisk, text).into())
+    }
+
+    async fn problem_of(&self, member: &Member) -> Option<String> {
+        let raft = self.0.raft();
+        // A learner that was just added may not have acknowledged anything yet.
+        let replicates =
+            |metrics: NodeMetrics| is_responsive(&metrics, member.id) || metrics.learners.contains(member);
+        let (replicates, fitness) = tokio::join!(
+            poll_until(|| replicates(raft.metrics()).then_some(())),
+            raft.fitness_of(member.id, UNREACHABLE_AFTER)
+        );
+        let problem = match fitness.map(|fitness| fitness.problem_ignoring_space()) {
+            Some(Some(problem)) => problem,
+            Some(None) if replicates.is_some() => return None,
+            Some(None) | None => "it does not respond".to_owned(),
         };
-        let enough = poll_until(|| Some(count()).filter(|(alive, remaining)| alive * 2 > *remaining)).await;
-        enough.map(drop).ok_or_else(|| {
-            let (alive, remaining) = count();
-            let text = format!(
-                "only {alive} of the {remaining} remaining voters are reachable, which is not a \
-             majority; restore or add voters first"
-            );
-            RpcError::not_applied(Reason::MajorityAtRisk, text).into()
-        })
+        Some(format!("{}: {problem}", member.node.name))
     }
 
     /// Connects to the leader if another node leads. A call that was already forwarded is rejected instead of

@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use raftsman_domain::{Millis, build_commit};
 use raftsman_jobtracker::JobTracker;
 use raftsman_protocol::{duration, pb, timestamp};
-use raftsman_raft::{DiskHealth, Member, NodeMetrics, PeerStatus, Role};
+use raftsman_raft::{DiskHealth, Fitness, Member, NodeMetrics, PeerStatus, Role};
 use raftsman_state_machine::StateMachine;
 use raftsman_state_machine::schema::level;
 
@@ -70,7 +70,7 @@ async fn node_status(tracker: &JobTracker, metrics: &NodeMetrics, member: &Membe
             build_commit: build_commit().into(),
             uptime: Some(duration(Millis::from(tracker.uptime()))),
             feature_level_max: level::NEWEST,
-            ..with_disk(base, tracker.raft().disk_health())
+            ..with_fitness(base, tracker.raft().disk_health(), &tracker.raft().fitness())
         },
         Ok(Some(ref status @ PeerStatus { damage: Some(ref damage), .. })) => {
             repairing(with_peer_status(base, status, learner), damage, learner)
@@ -89,13 +89,16 @@ async fn node_status(tracker: &JobTracker, metrics: &NodeMetrics, member: &Membe
     if node.role() == pb::NodeRole::Leader && !has_quorum { without_majority(node) } else { node }
 }
 
-fn with_disk(mut node: pb::ClusterNode, disk: DiskHealth) -> pb::ClusterNode {
-    node.sync_latency = disk.sync_latency.try_into().ok().filter(|_| !disk.sync_latency.is_zero());
-    if disk.is_stalled() {
-        node.disk_stalled_for = Some(duration(Millis::from(disk.delay())));
-        node.note = format!("its disk has been stalled for {:.1} s", disk.delay().as_secs_f64());
+fn with_fitness(node: pb::ClusterNode, disk: DiskHealth, fitness: &Fitness) -> pb::ClusterNode {
+    let convert = |time: Duration| duration(Millis::from(time));
+    pb::ClusterNode {
+        sync_latency: disk.sync_latency.try_into().ok().filter(|_| !disk.sync_latency.is_zero()),
+        disk_stalled_for: fitness.disk_stalled_for.map(convert),
+        behind_for: fitness.behind_for.map(convert),
+        loop_stalled_for: fitness.loop_stalled_for.map(convert),
+        note: fitness.problem().unwrap_or_default(),
+        ..node
     }
-    node
 }
 
 /// Describes a node that keeps Raft's leader role, but can commit nothing until a majority returns.
@@ -128,7 +131,7 @@ fn with_peer_status(base: pb::ClusterNode, status: &PeerStatus, learner: bool) -
         build_commit: status.build_commit.clone(),
         uptime: Some(duration(Millis::from(status.uptime))),
         feature_level_max: status.feature_level_max,
-        ..with_disk(base, status.disk)
+        ..with_fitness(base, status.disk, &status.fitness)
     }
 }
 

@@ -174,8 +174,8 @@ impl NotificationSource {
 
     fn dedup_key(&self, rule: AlarmRule, subject: &AlarmSubject, local: bool) -> String {
         let cluster = &self.cluster;
-        // Local alarms of two nodes are distinct, even if they have the same rule and subject.
-        let node_suffix = if local { format!("@{}", self.node) } else { String::new() };
+        // The subject of a local alarm is the node that raised it. Another node sends its recovery after a removal.
+        let node_suffix = if local { format!("@{subject}") } else { String::new() };
         format!("{cluster}/{rule}/{subject}{node_suffix}")
     }
 
