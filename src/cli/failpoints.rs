@@ -13,6 +13,7 @@ use super::common::output::print_stderr;
 /// Enables failpoints from the environment. From then on, a panic in any task aborts the process.
 pub(super) fn arm() -> FailScenario<'static> {
     std::panic::set_hook(Box::new(|panic| {
+        raftsman_platform::log_queue::flush();
         print_stderr(format!("PANIC {panic}"));
         process::abort();
     }));

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use raftsman_jobtracker::config::{ConfigSources, Flag, LoadedConfig, LogFormat, load};
 use raftsman_jobtracker::{ClientPort, JobTracker, NodeError, NodeOptions};
-use raftsman_platform::FileShares;
+use raftsman_platform::{FileShares, log_queue};
 use raftsman_tasktracker::shutdown_signal;
 use tokio::task::JoinHandle;
 
@@ -121,6 +121,7 @@ impl Run {
             LogFormat::Text => LogStyle::Text,
             LogFormat::Json => LogStyle::Json,
         };
+        log_queue::start().context("cannot start the thread that writes the log")?;
         logging::start(style, &config.telemetry.log_filter)?;
         if cfg!(debug_assertions) {
             raftsman_log::warn!("{UNOPTIMISED_NOTICE}");
@@ -229,6 +230,7 @@ impl RunningNode {
             tokio::time::sleep(WAIT_MAX / 10).await;
         }
         raftsman_log::error!("the disk does not respond; exiting without closing the databases");
+        log_queue::flush();
         let killed = rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::KILL);
         anyhow::anyhow!("the disk does not respond, and the process could not end itself: {killed:?}")
     }

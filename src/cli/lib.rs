@@ -234,15 +234,17 @@ pub fn main() -> ExitCode {
     // The last task that drops a JobTracker's databases closes them. This must finish before the process
     // exits, because RocksDB's exit handlers destroy state that closing needs, and the process would abort.
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
-    match outcome {
+    let code = match outcome {
         Ok(code) => code,
         Err(failure) if failure.is_broken_pipe() => ExitCode::SUCCESS,
         Err(failure) => report(&failure),
-    }
+    };
+    raftsman_platform::log_queue::flush();
+    code
 }
 
 fn report(failure: &Failure) -> ExitCode {
-    let _closed = io::stderr().write_all(redact_tokens(&failure.message()).as_bytes());
+    raftsman_platform::log_queue::write(&redact_tokens(&failure.message()));
     ExitCode::from(failure.exit_code())
 }
 

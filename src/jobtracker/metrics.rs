@@ -161,6 +161,8 @@ pub const METRICS: &[Metric] = &[
         "Is 1 if this process has found damaged or deleted files, even if they have been repaired \
          since, otherwise 0.",
     ),
+    c("raftsman_stderr_lines_dropped_total", "", "Log lines dropped because standard error was not read."),
+    c("raftsman_trace_spans_dropped_total", "", "Spans that could not be exported."),
     g(
         "raftsman_disk_files_missing",
         "",
@@ -443,6 +445,9 @@ fn node(tracker: &JobTracker) {
     for (port, connections) in [("client", clients), ("peer", peers)] {
         counter!("raftsman_connections_gave_way_total", "port" => port).absolute(connections.evictions());
     }
+    counter!("raftsman_stderr_lines_dropped_total").absolute(raftsman_platform::log_queue::dropped());
+    counter!("raftsman_trace_spans_dropped_total")
+        .absolute(tracker.dropped_spans().load(std::sync::atomic::Ordering::Relaxed));
     gauge!("raftsman_uptime_seconds").set(tracker.uptime().as_secs_f64());
     if let Some(process) = tracker.process() {
         gauge!("raftsman_runtime_tasks").set(process.tasks as f64);

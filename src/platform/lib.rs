@@ -17,6 +17,7 @@ mod fd_budget;
 mod linux;
 #[cfg(feature = "cli")]
 mod log_filter;
+pub mod log_queue;
 #[cfg(feature = "cli")]
 mod old_log_targets;
 pub mod permissions;

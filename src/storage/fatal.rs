@@ -7,6 +7,8 @@
 
 use std::sync::Arc;
 
+use raftsman_platform::log_queue;
+
 /// Called with the reason why the node cannot continue. In production it does not return.
 pub type OnFatal = Arc<dyn Fn(&str) + Send + Sync>;
 
@@ -15,7 +17,8 @@ pub type OnFatal = Arc<dyn Fn(&str) + Send + Sync>;
 pub fn abort_process() -> OnFatal {
     Arc::new(|why| {
         raftsman_log::error!(why, "fatal error; stopping this node");
-        eprintln!("raftsman: fatal error; stopping this node: {why}");
+        log_queue::write(&format!("raftsman: fatal error; stopping this node: {why}\n"));
+        log_queue::flush();
         std::process::abort()
     })
 }

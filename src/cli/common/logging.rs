@@ -8,7 +8,7 @@ use std::io::{self, Write};
 use clap::ValueEnum;
 use raftsman_domain::redact_tokens;
 use raftsman_log::tracing::{Event, Level, Subscriber};
-use raftsman_platform::{LogFilter, translate_log_filter};
+use raftsman_platform::{LogFilter, log_queue, translate_log_filter};
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::layer::{Context, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
@@ -74,12 +74,12 @@ struct RedactedStderr;
 
 impl Write for RedactedStderr {
     fn write(&mut self, event: &[u8]) -> io::Result<usize> {
-        io::stderr().write_all(redact_tokens(&String::from_utf8_lossy(event)).as_bytes())?;
+        log_queue::write(&redact_tokens(&String::from_utf8_lossy(event)));
         Ok(event.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        io::stderr().flush()
+        Ok(())
     }
 }
 

@@ -140,6 +140,7 @@ struct Shared {
     #[cfg(feature = "server")]
     creation: ClusterCreation,
     next_stream: AtomicU64,
+    dropped_spans: AtomicU64,
     /// The results of commands that this node handled as the leader, by request id.
     command_results: ResponseCache<deduplication::ProposalResult>,
     #[cfg(feature = "server")]
@@ -292,6 +293,7 @@ impl JobTracker {
             #[cfg(feature = "server")]
             creation,
             next_stream: AtomicU64::new(1),
+            dropped_spans: AtomicU64::new(0),
             command_results: ResponseCache::default(),
             #[cfg(feature = "server")]
             group_labels: Mutex::default(),
@@ -398,6 +400,11 @@ impl JobTracker {
     /// Returns the tickets of requests that other JobTrackers forward to this one.
     pub fn forward_tickets(&self) -> &ForwardTickets {
         &self.shared.forward_tickets
+    }
+
+    /// Returns the number of spans that the trace export has dropped.
+    pub fn dropped_spans(&self) -> &AtomicU64 {
+        &self.shared.dropped_spans
     }
 
     pub(super) fn quotas(&self) -> &Quotas {

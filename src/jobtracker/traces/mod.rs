@@ -2,14 +2,15 @@
 //!
 //! Tracing stores nothing extra. The leader follows the applied entries, and when a run ends, the tables hold
 //! its due time, its executions and its final state. Span ids are derived from run ids, so a duplicate export
-//! produces identical spans. Spans that the receiver does not accept in time are dropped and counted in the
-//! log. `api::services::job::trace_context` reads the incoming context, and `tasktracker::metadata` passes it to runners.
+//! produces identical spans. Spans that the receiver does not accept in time are dropped and counted in a
+//! metric. `api::services::job::trace_context` reads the incoming context, and `tasktracker::metadata` passes it to runners.
 
 pub mod otlp;
 mod runs;
 mod send;
 mod settings;
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use raftsman_domain::RunId;
@@ -49,7 +50,7 @@ pub(super) fn start(tracker: &JobTracker) {
             tokio::time::sleep(FLUSH_TIMEOUT).await;
         };
         tokio::select! {
-            _ = futures_util::future::join(following, send::send(&settings, waiting)) => {}
+            _ = futures_util::future::join(following, send::send(&settings, waiting, tracker.dropped_spans())) => {}
             () = flush_timeout => raftsman_log::warn!("stopping before the last spans could be exported"),
         }
         drop(delays_shutdown);
@@ -106,6 +107,7 @@ impl SpanQueue {
         for span in tracker.read_rows(|_| (), read).await.map_err(LogTailError::Tables)? {
             if self.spans.try_send(span).is_err() {
                 self.dropped += 1;
+                tracker.dropped_spans().fetch_add(1, Ordering::Relaxed);
                 if self.dropped.is_power_of_two() {
                     raftsman_log::warn!(
                         dropped = self.dropped,

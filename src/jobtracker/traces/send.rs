@@ -4,6 +4,7 @@
 //! exponential backoff and jitter, and not before the time in `Retry-After`.
 
 use std::io::Write as _;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
@@ -27,8 +28,15 @@ const BACKOFF_MAX: Duration = Duration::from_secs(8);
 /// A response holds at most a count and a message.
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
+#[derive(Debug, thiserror::Error)]
+#[error("the receiver rejected {rejected} spans: {message}")]
+struct PartialSuccess {
+    rejected: u64,
+    message: String,
+}
+
 /// Runs until the channel is closed and empty. Closing it sends the last batch at once.
-pub(super) async fn send(settings: &ExporterSettings, mut waiting: Receiver<Span>) {
+pub(super) async fn send(settings: &ExporterSettings, mut waiting: Receiver<Span>, dropped: &AtomicU64) {
     let mut failed = 0_u64;
     while let Some(first) = waiting.recv().await {
         let until = Instant::now() + settings.batch_delay;
@@ -43,6 +51,9 @@ pub(super) async fn send(settings: &ExporterSettings, mut waiting: Receiver<Span
             Ok(()) => failed = 0,
             Err(error) => {
                 failed += 1;
+                let lost =
+                    error.downcast_ref::<PartialSuccess>().map_or(count as u64, |partial| partial.rejected);
+                dropped.fetch_add(lost, Ordering::Relaxed);
                 // Log with exponentially decreasing frequency.
                 if failed.is_power_of_two() {
                     raftsman_log::warn!(
@@ -107,9 +118,11 @@ async fn post(client: &Client, settings: &ExporterSettings, body: Bytes) -> reqw
 async fn check_accepted(mut response: Response) -> anyhow::Result<()> {
     let body = http_client::read_limited(&mut response, RESPONSE_BYTES_MAX).await.unwrap_or_default();
     match otlp::Response::decode(body.as_slice()).ok().and_then(|response| response.partial_success) {
-        Some(partial) if partial.rejected_spans > 0 => {
-            Err(anyhow!("the receiver rejected {} spans: {}", partial.rejected_spans, partial.error_message))
+        Some(partial) if partial.rejected_spans > 0 => Err(PartialSuccess {
+            rejected: partial.rejected_spans.unsigned_abs(),
+            message: partial.error_message,
         }
+        .into()),
         _ => Ok(()),
     }
 }

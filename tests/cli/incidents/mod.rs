@@ -1,5 +1,6 @@
 //! Tests the operator's commands on clusters with failed members.
 
+mod blocked_log;
 mod commands;
 mod fixture;
 mod lost_majority;
