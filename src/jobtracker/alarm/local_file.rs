@@ -5,6 +5,7 @@
 use std::io::ErrorKind;
 use std::path::PathBuf;
 
+use raftsman_domain::{AlarmRule, Millis};
 use tokio::sync::watch;
 
 use crate::JobTracker;
@@ -21,12 +22,24 @@ pub(super) fn start(tracker: &JobTracker) {
         Err(error) => Err(error.to_string()),
     };
     match loaded {
-        Ok(alarms) => drop(tracker.alarms().local.send_replace(alarms)),
+        Ok(alarms) => {
+            resume_backup_age(tracker, &alarms);
+            tracker.alarms().local.send_replace(alarms);
+        }
         Err(error) => raftsman_log::warn!(
             path = %path.display(), error, "failed to load the local alarms; their recoveries will not be sent"
         ),
     }
     tokio::spawn(save_changes(tracker.clone(), path, tracker.alarms().local.subscribe()));
+}
+
+/// A node that cannot list its backups would count their age from its start, and `backup_stale` would recover.
+fn resume_backup_age(tracker: &JobTracker, alarms: &LocalAlarms) {
+    if let Some((_, row)) =
+        alarms.unfinished().find(|(key, row)| key.0 == AlarmRule::BackupStale && row.is_raised())
+    {
+        tracker.backups().lock().started = Some(row.seen - Millis::new(row.reading.value.unsigned_abs()));
+    }
 }
 
 /// A write that fails is repeated with the next change. A raised alarm changes once a minute.
@@ -49,7 +62,7 @@ async fn save_changes(tracker: JobTracker, path: PathBuf, mut alarms: watch::Rec
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use raftsman_domain::{AlarmRule, AlarmSeverity, Timestamp};
+    use raftsman_domain::{AlarmSeverity, Timestamp};
     use raftsman_state_machine::schema::alarm::AlarmReading;
     use raftsman_state_machine::schema::command::{AlarmChange, AlarmState};
 

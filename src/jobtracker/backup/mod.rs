@@ -5,6 +5,7 @@
 mod data_dir_check;
 mod directory;
 mod file;
+mod mount;
 mod overdue;
 mod recover;
 mod restore;

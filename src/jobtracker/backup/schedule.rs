@@ -13,8 +13,8 @@ use raftsman_storage::{DiskSpace, spawn_low_priority};
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
-use super::BackupOptions;
 use super::directory::BackupDirectory;
+use super::{BackupOptions, mount};
 use crate::JobTracker;
 
 /// The longest time between two listings of the directory, and the delay after a first failure.
@@ -78,6 +78,8 @@ async fn back_up_if_due(
     options: &BackupOptions,
     directory: &BackupDirectory,
 ) -> anyhow::Result<Timestamp> {
+    let (backup_dir, data_dir) = (options.dir.clone(), tracker.options().data_dir.clone());
+    on_thread(directory, move |_| mount::check(&backup_dir, &data_dir)).await?;
     let times = on_thread(directory, |directory| directory.prepare().and_then(|()| directory.list())).await?;
     let now = tracker.clock().wall();
     let newest = times.into_iter().rfind(|time| *time <= now);

@@ -21,7 +21,8 @@ pub struct BackupOptions {
 /// What a node knows about its backups. Alarms and metrics read this, and never the directory, which may hang.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct BackupStatus {
-    /// When this process began to make backups. `None` if they are off or the node belongs to no cluster.
+    /// When this process began to make backups, or the start of the gap that an alarm reported before a restart.
+    /// `None` if they are off or the node belongs to no cluster.
     pub(crate) started: Option<Timestamp>,
     pub(crate) newest: Option<Timestamp>,
     /// The error of the last attempt, or `None` if it succeeded.

@@ -53,6 +53,22 @@ fn unusable_directory_raises_an_alarm_until_backups_are_written_and_rotated() {
     assert_eq!(metric(&node, "raftsman_alarm_raised{rule=\"backup_stale\"}"), Some(0.0));
 }
 
+#[test]
+fn age_of_the_last_backup_continues_after_a_restart_while_backups_fail() {
+    let node = Node::new("n1");
+    fs::write(node.path("backups"), "not a directory").unwrap();
+    let settings = ["backup.dir=backups", "backup.every=1s", "alarms.evaluate_every=50ms"];
+    let process = node.start_cluster(&settings);
+    wait::until("the alarm", || metric(&node, "raftsman_alarm_raised{rule=\"backup_stale\"}") == Some(1.0));
+    wait::until("the alarm to be saved", || {
+        String::from_utf8_lossy(&fs::read(node.path("data/alarms")).unwrap_or_default()).contains("no backup")
+    });
+    drop(process);
+    let _process = node.start(&settings);
+    let age = wait::until("the age", || metric(&node, "raftsman_backup_age_seconds"));
+    assert!(Some(age) >= metric(&node, "raftsman_backup_age_max_seconds"), "{age}");
+}
+
 #[cfg(target_os = "linux")]
 #[test]
 fn hanging_directory_raises_an_alarm_and_delays_neither_jobs_nor_the_shutdown() {
