@@ -31,10 +31,8 @@ async fn run(tracker: &JobTracker) -> Option<()> {
             let started = Instant::now();
             let state_bytes = off_runtime(tracker, |tracker| run_low_priority(|| compact(tracker))).await?;
             policy.record_compaction(started.elapsed(), state_bytes);
-            // The log holds the payloads too. It spares a lagging follower a snapshot, which is no gain if the
-            // snapshot is smaller.
-            let log_bytes_max = if tracker.is_disk_low() { 0 } else { monitor.state_bytes() };
-            if monitor.log_bytes() > log_bytes_max.max(FREED_BYTES_MIN) {
+            // The log holds the payloads too, but `raft.keep_entries` applies while there is space.
+            if tracker.is_disk_low() && monitor.log_bytes() > FREED_BYTES_MIN {
                 if off_runtime(tracker, |tracker| tracker.disk_monitor().snapshot_fits()).await? {
                     purge_index = Some(raft.metrics().applied_index);
                     raft.trigger_snapshot().await.ok()?;
