@@ -11,6 +11,7 @@ use super::GlobalOptions;
 use super::common::failure::{CommandResult, Failure};
 use super::common::fencing_floor::FencingFloor;
 use super::common::output::{Row, Shape, column, print_stderr};
+use super::jobtracker::{Settings, host_name};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Recover {
@@ -27,7 +28,9 @@ pub(super) struct Recover {
 impl Recover {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let data_dir = self.data_dir.display().to_string();
-        let recovery = match Recovery::prepare(&self.data_dir).await {
+        // Only the TLS settings are used, so an invalid configuration does not prevent a recovery.
+        let options = Settings::default().load().ok().map(|loaded| loaded.config.node_options(&host_name()));
+        let recovery = match Recovery::prepare_with(&self.data_dir, options.as_ref()).await {
             Err(error @ RecoverError::MajorityAvailable { .. }) => {
                 return Err(Failure::Conflict(error.to_string()));
             }

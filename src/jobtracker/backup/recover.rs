@@ -2,15 +2,21 @@
 
 use std::net::ToSocketAddrs;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use raftsman_domain::Timestamp;
+use raftsman_net::tls::Dialer;
+use raftsman_raft::{TlsDial, identify};
 use raftsman_state_machine::IdFloor;
 use raftsman_storage::blocking;
 use raftsman_storage::new_cluster::{BootstrapError, KnownCluster, StoppedNode};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
+
+use crate::NodeOptions;
+use crate::node::peer_dialer;
 
 /// The timeout for connecting to another node.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -54,11 +60,32 @@ impl Recovery {
     /// # Errors
     /// Fails if the disk cannot be read or a majority is still available.
     pub async fn prepare(dir: &Path) -> Result<Recovery, RecoverError> {
+        Recovery::prepare_with(dir, None).await
+    }
+
+    /// Like [`Recovery::prepare`], with the node's TLS settings for asking the other voters who they are.
+    ///
+    /// # Errors
+    /// Fails if the disk cannot be read or a majority is still available.
+    pub async fn prepare_with(dir: &Path, options: Option<&NodeOptions>) -> Result<Recovery, RecoverError> {
+        let dial = Arc::new(TlsDial(
+            options.and_then(|options| peer_dialer(options).ok()).unwrap_or_else(Dialer::plain),
+        ));
         let node = StoppedNode::open_or_salvage(dir).await?;
         let known = node.cluster()?;
         let others = known.voters.iter().filter(|(id, _)| **id != known.node_id);
-        let probes =
-            others.map(async |(_, other)| is_reachable(&other.peer_addr).await.then(|| other.name.clone()));
+        let probes = others.map(async |(id, other)| {
+            match identify(dial.clone(), &other.peer_addr, CONNECT_TIMEOUT).await {
+                // An emptied node has the same address, but another id.
+                Ok(found) => (found.member.id == *id
+                    && found.cluster.is_none_or(|cluster| cluster == known.cluster_id))
+                .then(|| other.name.clone()),
+                // It may be a voter that is frozen or requires TLS, and recovering beside it could create two clusters.
+                Err(_) => is_reachable(&other.peer_addr).await.then(|| {
+                    format!("{} [identity not confirmed; stop it if it has lost its data]", other.name)
+                }),
+            }
+        });
         let names: Vec<String> = join_all(probes).await.into_iter().flatten().collect();
         // Neither a learner nor a damaged node counts towards a majority.
         let can_vote = known.voters.contains_key(&known.node_id) && node.damage().is_none();

@@ -127,3 +127,16 @@ fn leader_without_a_majority_is_not_shown_as_the_leader() {
     wait::until("the leader's role to end", || cluster.eventually("cluster status").contains("candidate"));
     cluster.check("cluster transfer-leader --to n0 --request-timeout 10s", 4, "NO_LEADER");
 }
+
+#[test]
+fn recover_counts_a_running_voter_but_not_an_emptied_one() {
+    let mut cluster = Cluster::of(2);
+    cluster.kill(0);
+    let recover = |cluster: &Cluster| {
+        let directory = cluster.command("").get_current_dir().unwrap().to_owned();
+        capture(raftsman(&words("cluster recover --data-dir data-0")).current_dir(directory)).2
+    };
+    assert!(recover(&cluster).contains("are reachable (n1)"));
+    cluster.empty(1);
+    assert!(recover(&cluster).contains("nothing was changed"));
+}
