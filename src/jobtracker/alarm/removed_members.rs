@@ -20,13 +20,24 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 type Copies = BTreeMap<NodeId, LocalAlarms>;
 
-/// Runs until the node stops.
-pub(super) async fn watch(tracker: JobTracker) {
-    let mut copies = Copies::new();
-    while tracker.stopping().run_until_cancelled(poll(&tracker, &mut copies)).await.is_some() {}
+impl JobTracker {
+    /// Returns whether this node has copied any alarm of another member. Tests wait for that.
+    #[doc(hidden)]
+    pub fn has_alarms_of(&self, member: NodeId) -> bool {
+        self.alarms()
+            .of_members
+            .lock()
+            .get(&member)
+            .is_some_and(|alarms| alarms.unfinished().next().is_some())
+    }
 }
 
-async fn poll(tracker: &JobTracker, copies: &mut Copies) {
+/// Runs until the node stops.
+pub(super) async fn watch(tracker: JobTracker) {
+    while tracker.stopping().run_until_cancelled(poll(&tracker)).await.is_some() {}
+}
+
+async fn poll(tracker: &JobTracker) {
     tokio::time::sleep(POLL_INTERVAL).await;
     let (raft, metrics) = (tracker.raft(), tracker.raft().metrics());
     let members = [metrics.voters, metrics.learners].concat();
@@ -36,7 +47,9 @@ async fn poll(tracker: &JobTracker, copies: &mut Copies) {
             Some((member.id, LocalAlarms::decode(raft.local_alarms_of(member, POLL_INTERVAL).await.ok()?)?))
         });
     }
-    copies.extend(join_all(calls).await.into_iter().flatten());
+    let responses = join_all(calls).await;
+    let copies = &mut *tracker.alarms().of_members.lock();
+    copies.extend(responses.into_iter().flatten());
 
     let is_member = |id: NodeId| members.iter().any(|member| member.id == id);
     let Some(leader) = raft.live_leader().filter(|leader| is_member(leader.id)) else { return };

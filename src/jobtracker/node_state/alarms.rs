@@ -24,6 +24,9 @@ pub(crate) type AlarmRows = BTreeMap<AlarmKey, AlarmRow>;
 pub(crate) struct Alarms {
     /// A change wakes the task that saves them.
     pub(crate) local: watch::Sender<LocalAlarms>,
+    /// Recent copies of the local alarms of the other members.
+    #[cfg(feature = "server")]
+    pub(crate) of_members: Mutex<BTreeMap<raftsman_storage::NodeId, LocalAlarms>>,
     /// Changes whenever a target may have a notification to send.
     pub(crate) changed: watch::Sender<u64>,
     #[cfg(feature = "server")]
@@ -36,6 +39,8 @@ impl Alarms {
         let _ = options;
         Alarms {
             local: watch::Sender::new(LocalAlarms::default()),
+            #[cfg(feature = "server")]
+            of_members: Mutex::default(),
             changed: watch::Sender::new(0),
             #[cfg(feature = "server")]
             statistics: Mutex::new(

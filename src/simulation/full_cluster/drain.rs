@@ -50,6 +50,7 @@ impl World {
         self.reset_paths();
         for host in &mut self.hosts {
             host.frozen_until = 0;
+            host.set_loop_stuck(false);
             host.disk.set_behavior(DiskBehavior::default());
             host.clock.set_offset(0);
         }

@@ -253,6 +253,12 @@ impl Host {
         }
     }
 
+    pub(super) fn set_loop_stuck(&self, is_stuck: bool) {
+        if let Some(up) = &self.up {
+            up.tracker.set_loop_stuck(is_stuck);
+        }
+    }
+
     /// Kills the process or cuts the host's power.
     pub(super) fn crash(&mut self, how: Crash) {
         self.net.down(self.number, how);

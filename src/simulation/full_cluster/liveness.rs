@@ -14,7 +14,7 @@ use super::super::jobs;
 use super::super::tracker::Ms;
 use super::host::Host;
 use super::net::NetworkPath;
-use super::scenario::{PermanentFault, Scenario, ScenarioKind};
+use super::scenario::{FREE_MIN_PERCENT, PermanentFault, Scenario, ScenarioKind, disk_with};
 use super::world::World;
 
 const PROBE_INTERVAL: Ms = 250;
@@ -29,6 +29,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The number of new leaders that may follow the first progress. A faulty leader can run jobs for a while,
 /// and its successor can be the other faulty node.
 const LEADER_CHANGES_MAX: usize = 2;
+/// Every node measures its disk within this time, and the leader can then act on the result.
+const SPACE_STEP: Ms = 1_500;
 /// Longer than any run.
 const FOREVER: Ms = 1 << 40;
 
@@ -51,12 +53,45 @@ impl World {
             }
             self.probe(&mut probes)?;
         }
+        if scenario.kind == ScenarioKind::LowDisks {
+            self.check_low_disks_keep_the_leader()?;
+        }
         let (began, hosts) = (self.now, self.assign_positions());
         self.inject_permanent_faults(scenario, &hosts);
         self.await_stable_progress(scenario).map_err(|failure| {
             let faults = scenario.describe(|position| format!("n{}", hosts[position] + 1));
             format!("{failure}\n    permanent faults since {began} ms: {faults}{}", self.describe_nodes())
         })
+    }
+
+    /// Disks that are all low must cause no election, and disks that move around the limit at most one.
+    fn check_low_disks_keep_the_leader(&mut self) -> Result<(), CheckFailure> {
+        self.active_faults += 1;
+        // The followers fill first, so that none of them reports space that it no longer has.
+        for host in self.assign_positions().into_iter().skip(1) {
+            self.hosts[host].disk.set_behavior(disk_with(FREE_MIN_PERCENT - 1));
+        }
+        self.run_until(self.now + 2 * SPACE_STEP)?;
+        let leaders_before = self.terms.len();
+        for (steps, free_max, changes_max) in [(2, FREE_MIN_PERCENT - 1, 0), (8, FREE_MIN_PERCENT + 3, 1)] {
+            for _ in 0..steps {
+                for host in &self.hosts {
+                    host.disk.set_behavior(disk_with(self.rng.between(FREE_MIN_PERCENT - 4, free_max)));
+                }
+                self.run_until(self.now + SPACE_STEP)?;
+            }
+            let changes = self.terms.len() - leaders_before;
+            if changes > changes_max {
+                return Err(format!(
+                    "V2: the leader changed {changes} times on disks with at most {free_max}% free"
+                ));
+            }
+        }
+        for host in &self.hosts {
+            host.disk.set_behavior(disk_with(100));
+        }
+        self.active_faults -= 1;
+        self.run_until(self.now + SPACE_STEP)
     }
 
     /// Returns the host at each position of a scenario: the leader, and then the others in random order.
@@ -80,6 +115,7 @@ impl World {
             match *fault {
                 PermanentFault::Down(how) => self.host_down(host, how, FOREVER),
                 PermanentFault::Frozen => self.hosts[host].frozen_until = FOREVER,
+                PermanentFault::StuckLoop => self.hosts[host].set_loop_stuck(true),
                 PermanentFault::Disk(behavior) => self.hosts[host].disk.set_behavior(behavior),
                 PermanentFault::CannotSendTo(other) => self.cut(host, hosts[other]),
                 PermanentFault::CannotConnectTo(other) => {

@@ -17,7 +17,7 @@ use super::super::rng::Rng;
 use super::super::tracker::{Ms, RECLAIM_AFTER, Timers};
 use super::super::workload::WorkloadKind;
 use super::net::NetworkPath;
-use super::scenario::{Scenario, ScenarioKind, delayed_disk};
+use super::scenario::{FREE_MIN_PERCENT, Scenario, ScenarioKind, delayed_disk};
 
 /// What a seed checks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -187,8 +187,13 @@ impl Options {
         let faults = Vec::from_iter(rng.percent(30).then(|| draw_preceding_fault(rng, hosts)));
         // Tiny write buffers make a stalled disk block the leader at once, but would overload a slow disk.
         let seal_bytes = match kind {
-            ScenarioKind::StalledLeader | ScenarioKind::LeaderWithoutMajority => 2 << 10,
-            ScenarioKind::FaultyMinority => 32 << 10,
+            ScenarioKind::StalledLeader | ScenarioKind::LeaderWithoutMajority | ScenarioKind::HungRead => {
+                2 << 10
+            }
+            ScenarioKind::FaultyMinority
+            | ScenarioKind::LowDisk
+            | ScenarioKind::LowDisks
+            | ScenarioKind::StuckLoop => 32 << 10,
             ScenarioKind::SlowDisks => FlushPolicy::default().seal_bytes,
         };
         Options {
@@ -217,8 +222,7 @@ impl Options {
                 terminate_grace: Duration::from_secs(1),
                 ..SessionTimes::default()
             },
-            // Disable the free space check, because it would measure the real disk that holds the snapshots.
-            disk_free_min_percent: 0,
+            disk_free_min_percent: FREE_MIN_PERCENT,
             ..NodeOptions::on_loopback(format!("n{}", number + 1), "")
         }
     }

@@ -63,10 +63,14 @@ const REQUIRED_EVENTS: &[(&str, u64)] = &[
 
 /// The same for the liveness mode.
 const REQUIRED_LIVENESS_EVENTS: &[(&str, u64)] = &[
-    (ScenarioKind::StalledLeader.name(), 10),
-    (ScenarioKind::SlowDisks.name(), 10),
-    (ScenarioKind::LeaderWithoutMajority.name(), 10),
-    (ScenarioKind::FaultyMinority.name(), 30),
+    (ScenarioKind::StalledLeader.name(), 7),
+    (ScenarioKind::SlowDisks.name(), 7),
+    (ScenarioKind::LeaderWithoutMajority.name(), 7),
+    (ScenarioKind::FaultyMinority.name(), 20),
+    (ScenarioKind::LowDisk.name(), 7),
+    (ScenarioKind::LowDisks.name(), 7),
+    (ScenarioKind::StuckLoop.name(), 7),
+    (ScenarioKind::HungRead.name(), 7),
     ("clusters of three", 15),
     ("clusters of five", 15),
     ("executions started", 500),

@@ -10,6 +10,8 @@ use super::super::rng::Rng;
 use super::super::tracker::Ms;
 
 const LEADER: usize = 0;
+/// The nodes' `limits.disk_free_min_percent`.
+pub(super) const FREE_MIN_PERCENT: u64 = 10;
 
 #[derive(Clone, Debug)]
 pub(super) struct Scenario {
@@ -32,12 +34,21 @@ pub(super) enum ScenarioKind {
     LeaderWithoutMajority,
     /// Each node outside the core gets random faults of its process, disk and links.
     FaultyMinority,
+    /// The disks of the leader and of the other nodes outside the core are almost full.
+    LowDisk,
+    /// All disks are almost full, and then move around the limit. The faults of `LowDisk` follow.
+    LowDisks,
+    /// The leader's loop stops, as it would in a blocked write of a log line, while Raft continues.
+    StuckLoop,
+    /// A read of the leader's tables hangs, which stops its loop and the writing of its state.
+    HungRead,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum PermanentFault {
     Down(Crash),
     Frozen,
+    StuckLoop,
     Disk(DiskBehavior),
     /// No packet reaches the node at this position.
     CannotSendTo(usize),
@@ -53,15 +64,23 @@ impl ScenarioKind {
             ScenarioKind::SlowDisks => "equally slow disks",
             ScenarioKind::LeaderWithoutMajority => "leader without a majority",
             ScenarioKind::FaultyMinority => "faulty minority",
+            ScenarioKind::LowDisk => "leader with a low disk",
+            ScenarioKind::LowDisks => "low disks on all nodes",
+            ScenarioKind::StuckLoop => "leader with a stuck loop",
+            ScenarioKind::HungRead => "leader with a hung read",
         }
     }
 
     /// The kinds take turns, so that a small sample of consecutive seeds has them all.
     pub(super) fn of_seed(seed: u64) -> ScenarioKind {
-        match seed % 6 {
+        match seed % 10 {
             0 => ScenarioKind::StalledLeader,
             1 => ScenarioKind::SlowDisks,
             2 => ScenarioKind::LeaderWithoutMajority,
+            6 => ScenarioKind::LowDisk,
+            7 => ScenarioKind::LowDisks,
+            8 => ScenarioKind::StuckLoop,
+            9 => ScenarioKind::HungRead,
             _ => ScenarioKind::FaultyMinority,
         }
     }
@@ -107,6 +126,22 @@ impl Scenario {
                 (3..hosts).for_each(|node| scenario.disconnect(LEADER, node));
             }
             ScenarioKind::FaultyMinority => minority.for_each(|node| scenario.degrade(rng, node, hosts)),
+            ScenarioKind::LowDisk | ScenarioKind::LowDisks => {
+                let low = minority.take(1 + rng.below(2));
+                scenario
+                    .faults
+                    .extend(low.map(|node| (node, PermanentFault::Disk(disk_with(FREE_MIN_PERCENT - 1)))));
+            }
+            ScenarioKind::StuckLoop | ScenarioKind::HungRead => {
+                scenario.faults.push((LEADER, PermanentFault::StuckLoop));
+                if kind == ScenarioKind::HungRead {
+                    let disk = DiskBehavior { state_delay_ms: HANGS, ..DiskBehavior::default() };
+                    scenario.faults.push((LEADER, PermanentFault::Disk(disk)));
+                }
+                if rng.percent(50) {
+                    minority.skip(1).for_each(|node| scenario.stop(rng, node));
+                }
+            }
         }
         scenario
     }
@@ -153,6 +188,10 @@ impl Scenario {
                 PermanentFault::Down(Crash::Killed) => "is killed".to_owned(),
                 PermanentFault::Down(Crash::PowerCut) => "has no power".to_owned(),
                 PermanentFault::Frozen => "is frozen".to_owned(),
+                PermanentFault::StuckLoop => "has a stuck loop".to_owned(),
+                PermanentFault::Disk(disk) if disk.free_percent < FREE_MIN_PERCENT => {
+                    "has a low disk".to_owned()
+                }
                 PermanentFault::Disk(disk) => {
                     format!("log {}, state {}", delay(disk.log_delay_ms), delay(disk.state_delay_ms))
                 }
@@ -171,4 +210,8 @@ impl Scenario {
 pub(super) fn delayed_disk(rng: &mut Rng, delay: Ms) -> DiskBehavior {
     let (log_delay_ms, state_delay_ms) = *rng.pick(&[(delay, 0), (0, delay), (delay, delay)]);
     DiskBehavior { log_delay_ms, state_delay_ms, ..DiskBehavior::default() }
+}
+
+pub(super) fn disk_with(free_percent: u64) -> DiskBehavior {
+    DiskBehavior { free_percent, ..DiskBehavior::default() }
 }

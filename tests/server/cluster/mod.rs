@@ -7,4 +7,5 @@ mod log_export;
 mod membership;
 mod network;
 mod snapshots;
+mod unfit_members;
 mod upgrade;
