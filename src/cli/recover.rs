@@ -58,6 +58,9 @@ impl Recover {
             "start {} now, then add other nodes with empty data directories",
             lost.node
         ));
+        print_stderr(
+            "overdue at-most-once jobs and jobs that wait for a signal are held for review; see `raftsman job list --held`",
+        );
         print(global, &lost, &cluster_id)
     }
 }

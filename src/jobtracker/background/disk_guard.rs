@@ -69,7 +69,10 @@ async fn hand_over_when_low(tracker: &JobTracker, measured: &Notify) {
         }
         let Some(to) = tracker.raft().successor_with_space().await else { continue };
         raftsman_log::warn!(to, "this leader is low on disk space; transferring the leadership");
-        match tracker.raft().transfer_leader(to).await {
+        let pause = tracker.deliver_dispatches().await;
+        let transferred = tracker.raft().transfer_leader(to).await;
+        drop(pause);
+        match transferred {
             Ok(()) => failures = 0,
             Err(error) => {
                 raftsman_log::warn!(%error, "leadership transfer failed");

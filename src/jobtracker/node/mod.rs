@@ -572,6 +572,7 @@ impl JobTracker {
     /// Stops the node gracefully. Transfers leadership if this node has it, waits for in-flight requests
     /// (which the next leader may have to execute), and flushes the state.
     pub async fn shutdown(&self) {
+        let _pause = self.deliver_dispatches().await;
         self.shared.stopping.cancel();
         self.shared.raft.transfer_before_shutdown().await;
         self.shared.serving.close();

@@ -110,7 +110,9 @@ impl ClusterService for ClusterHandler {
         if to == metrics.id {
             return self.confirm_leader(Some(to)).await.map(Response::new);
         }
+        let pause = self.0.deliver_dispatches().await;
         self.0.raft().transfer_leader(to).await.map_err(|error| membership_error_status(&error))?;
+        drop(pause);
         let response = self.current_leader().await;
         self.0.record_audit_event(NoteKind::LeaderMoved, self.name_of(to), "").await;
         if !names_leader(&response, to) {
@@ -232,6 +234,7 @@ impl ClusterHandler {
         remaining.retain(|voter| voter.id != node);
         self.check_majority(remaining).await?;
         let name = self.name_of(node);
+        let _pause = if node == self.0.raft().id() { Some(self.0.deliver_dispatches().await) } else { None };
         self.0.raft().remove(node).await.map_err(|error| membership_error_status(&error))?;
         self.0.record_audit_event(NoteKind::NodeRemoved, name, format!("had the id {node}")).await;
         Ok(pb::RemoveNodeResponse { voters: self.voters() })
