@@ -139,7 +139,14 @@ impl JobClient {
         let call = |via, idempotency| {
             let (target, reason) = (Some(target.clone()), reason.clone());
             let overrides = overrides.clone();
-            let request = pb::TriggerRequest { target, expected_revision, reason, idempotency, overrides };
+            let request = pb::TriggerRequest {
+                target,
+                expected_revision,
+                reason,
+                idempotency,
+                overrides,
+                dry_run: false,
+            };
             async move { jobs(via).trigger(request).await }
         };
         self.mutate(call).await

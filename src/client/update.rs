@@ -272,6 +272,7 @@ impl JobUpdate {
 
     pub(super) fn request(&self) -> pb::UpdateRequest {
         pb::UpdateRequest {
+            dry_run: false,
             job: Some(self.job.clone()),
             update_mask: Some(prost_types::FieldMask { paths: self.paths.clone() }),
             expected_revision: self.expected_revision,

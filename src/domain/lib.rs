@@ -27,6 +27,7 @@ mod schedule;
 mod secret_params;
 mod spelling;
 mod time;
+mod warning;
 pub mod workflow;
 
 pub use access::{Right, Role, Scope};
@@ -57,5 +58,6 @@ pub use schedule::{CronSchedule, DstRule, MisfirePolicy, RepeatSchedule, Schedul
 pub use secret_params::SecretParams;
 pub use spelling::{edit_distance, nearest_name};
 pub use time::{Clock, Millis, SystemClock, Timestamp};
+pub use warning::{Warning, WarningCode};
 pub use work_calendar::{CalendarDay, Day, ShiftProgress, WorkCalendar};
 pub use workflow::{Children, FanOut, Item, OnFailure, Parent, SpawnTarget, Step, When, Workflow};

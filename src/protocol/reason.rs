@@ -289,6 +289,10 @@ mod tests {
                 reason.exit_code(),
             );
         }
+        page += "\n## Warnings\n\nAn accepted request can carry these codes in `plan.warnings`.\n\n| Code | Meaning |\n|---|---|\n";
+        for (code, meaning) in raftsman_domain::WarningCode::ALL {
+            page += &format!("| `{code}` | {meaning} |\n");
+        }
         page
     }
 

@@ -16,6 +16,7 @@
 //! 6. `lifecycle`: the steps in the life of a run that several commands share.
 //! 7. `retention`: the cleanup of expired rows.
 //! 8. `apply`: one file per command.
+//! 9. `planner`: what a command would run, keep, drop and repeat.
 //!
 //! This file combines them into [`StateMachine`], which `invariants` checks and `restore` adapts to a new
 //! cluster.
@@ -31,6 +32,7 @@ pub mod fuzz;
 pub mod index;
 mod invariants;
 mod lifecycle;
+pub mod planner;
 pub mod query;
 mod restore;
 pub(crate) mod retention;
@@ -71,7 +73,7 @@ pub use query::listing::{
 pub use query::lookup::{LogEvent, LogView, Page, RunState, RunView};
 pub use query::overdue::{Overdue, SnapshotState};
 pub use query::queue_depth::QueueHeads;
-pub use query::resolution::Resolution;
+pub use query::resolution::{Purpose, Resolution};
 pub use restore::{IdFloor, MissedPolicy, NoIdsLeft, Restore, SKIPPED_BY_RESTORE};
 pub use schema::command::{Command, LogEntry};
 pub use schema::effect::Effect;

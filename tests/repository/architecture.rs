@@ -79,8 +79,8 @@ const ALLOWED_IMPORTS: &[(&str, &[&str])] = &[
 #[rustfmt::skip]
 const LAYERS: &[(&str, &[&str])] = &[
     ("state_machine", &[
-        "threshold", "schema", "collections", "index", "tables", "query", "lifecycle", "retention", "apply", "lib.rs",
-        "invariants", "restore", "fixture", "fuzz",
+        "threshold", "schema", "collections", "index", "tables", "query", "lifecycle", "retention", "apply", "planner",
+        "lib.rs", "invariants", "restore", "fixture", "fuzz",
     ]),
     ("api", &[
         "common", "forwarding", "auth", "streams", "long_poll", "services", "console", "rest", "lib.rs", "fuzz",

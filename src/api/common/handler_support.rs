@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use raftsman_domain::{ClientId, FieldError, NodeGroup, RequestId, TaskId, Timestamp};
-use raftsman_jobtracker::{CommandError, Committed, JobTracker, queue_of};
+use raftsman_jobtracker::{CommandError, Committed, JobTracker};
 use raftsman_protocol::{LOG_INDEX_TRAILER, Reason, RpcError, parse_id, pb, timestamp};
 use raftsman_state_machine::schema::command::{Fingerprint, JobRef, RequestKey};
 use raftsman_state_machine::schema::level;
@@ -12,18 +12,19 @@ use raftsman_state_machine::schema::reply::Rejection;
 use raftsman_state_machine::{BaseError, Command, Rows, StateMachine};
 use tonic::Status;
 
+use super::backend::Backend;
+
 /// How long a handler waits for a commit or a linearizable read.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(10);
 
 /// Proposes a client's command and waits for its commit.
-pub(crate) async fn propose_command(tracker: &JobTracker, command: Command) -> Result<Committed, Status> {
+pub(crate) async fn propose_command(tracker: &dyn Backend, command: Command) -> Result<Committed, Status> {
     // The handlers check the levels up to this one and name the feature. A field of a later level needs no check of its own.
     let needed = command.level();
     if needed > level::HISTORY_BYTES {
         require_level(tracker, needed, "a field of this request")?;
     }
-    let queue = queue_of(&command);
-    tracker.command(queue, command, DEADLINE).await.map_err(|error| Status::from(command_error(error)))
+    tracker.commit(command).await
 }
 
 /// Waits for a response that depends on a commit. On timeout, the outcome is unknown.
@@ -185,12 +186,12 @@ pub(crate) fn parse_job_ref(id: Option<String>, task: Option<pb::TaskKey>) -> Re
 
 /// Reads a few rows. The read is linearizable unless the caller requested a stale read of this node's state.
 pub(crate) async fn read<T>(
-    tracker: &JobTracker,
+    tracker: &dyn Backend,
     consistency: i32,
     query: impl FnOnce(&StateMachine) -> Result<T, BaseError>,
 ) -> Result<(T, Option<pb::ReadMark>), Status> {
     if consistency != i32::from(pb::Consistency::Stale) {
-        linearize(tracker).await?;
+        tracker.catch_up(None).await?;
     }
     let result = tracker.read(|machine| {
         let seen = (machine.applied_index(), machine.now());
@@ -219,12 +220,11 @@ pub(crate) async fn read_rows<N: Send, T: Send>(
 /// Waits until this node has applied the entry at `index`, then reads the tables. A follower may lag behind
 /// the commit.
 pub(crate) async fn read_after_entry<T>(
-    tracker: &JobTracker,
+    tracker: &dyn Backend,
     index: u64,
     query: impl FnOnce(&StateMachine) -> Result<T, BaseError>,
 ) -> Result<T, Status> {
-    let applied = tracker.raft().wait_applied(index, DEADLINE).await;
-    applied.map_err(|error| Status::from(RpcError::unknown(Reason::OutcomeUnknown, error.to_string())))?;
+    tracker.catch_up(Some(index)).await?;
     tracker.with_state(query).map_err(|error| storage_error(&error))
 }
 
@@ -239,9 +239,9 @@ fn read_mark(requested: i32, read_index: u64, now: Timestamp) -> Option<pb::Read
 /// # Errors
 /// If the level is lower, because some JobTracker may not support the feature yet. Until the cluster is
 /// created, its level is unknown and the error is retryable.
-pub(crate) fn require_level(tracker: &JobTracker, needed: u32, feature: &str) -> Result<(), Status> {
+pub(crate) fn require_level(tracker: &dyn Backend, needed: u32, feature: &str) -> Result<(), Status> {
     // Read this first, because the level is final only after the creation.
-    let is_pending = tracker.creation().is_pending();
+    let is_pending = tracker.is_being_created();
     if tracker.with_state(StateMachine::feature_level) >= needed {
         return Ok(());
     }

@@ -45,7 +45,7 @@ records! {
     DeleteTargetResponse SetTargetResponse
     // Job sets, revisions and schedules.
     ApplyJobsResponse ApplyResult FieldChange JobSetMember ListJobSetResponse ListRevisionsResponse ListSchedulesResponse
-    Problem PruneJobsResponse Revision RollbackJobResponse ScheduleStatus
+    Plan Problem PruneJobsResponse Revision RollbackJobResponse ScheduleStatus
     // Workflows.
     BackfillResponse Child ExplainResponse GetStepsResponse
     // Checkpoints.

@@ -11,12 +11,10 @@ use super::super::common::json::{JsonObject, to_json};
 use super::super::common::output::{printable, warn};
 use super::explain::older_revision;
 use super::outcome::OutcomeRow;
+use super::run_choice;
 use super::step_tree::{list_children, step_state};
 use super::steps::{FoundStep, find_step};
 use super::target::RunTarget;
-
-/// The number of recent runs that are searched for another one that waits at the same step.
-const RUNS_MAX: i32 = 1000;
 
 /// Approve or reject a step that waits for an approval
 ///
@@ -85,8 +83,15 @@ impl Approve {
             (None, true) => return Ok(()),
             (Some(change), false) => format!("{change}; see `raftsman job history {id}`"),
             (None, false) => match self.competing_runs(client, id).await? {
-                Some((newest, earlier)) => {
+                Some((newest, earlier, true)) => {
                     format!("runs {} and {newest} are waiting with different input", earlier.join(", "))
+                }
+                Some((newest, earlier, false)) => {
+                    return run_choice::announce(
+                        if self.reject { "reject" } else { "approve" },
+                        &newest,
+                        &earlier,
+                    );
                 }
                 None => return Ok(()),
             },
@@ -94,23 +99,16 @@ impl Approve {
         Err(Failure::Conflict(format!("{problem}. Give the id of the run that you mean; nothing changed")))
     }
 
-    /// Returns the job's newest active run, and all earlier ones that wait at the same step, if any has other input.
+    /// Returns the job's newest active run, all earlier ones that wait at the same step, and whether any has other input.
     async fn competing_runs(
         &self,
         client: &JobClient,
         job_id: &str,
-    ) -> Result<Option<(String, Vec<String>)>, Failure> {
-        let target = Some(pb::list_runs_request::Target::JobId(job_id.to_owned()));
-        let request =
-            pb::ListRunsRequest { target, page_size: RUNS_MAX, newest_first: true, ..Default::default() };
-        let page = client.read(request, async |via, request| jobs(via).list_runs(request).await).await?;
-        let active: Vec<&pb::Run> = page.runs.iter().filter(|run| run.end_time.is_none()).collect();
-        let Some((newest, earlier)) = active.split_first() else { return Ok(None) };
-        if earlier.iter().all(|run| run.overrides == newest.overrides) {
-            return Ok(None);
-        }
+    ) -> Result<Option<(String, Vec<String>, bool)>, Failure> {
+        let active = run_choice::active_runs(client, &client.get(job_id).await?).await?;
+        let Some((newest, earlier)) = active.split_last() else { return Ok(None) };
         let (mut waiting, mut differs) = (Vec::new(), false);
-        for run in earlier.iter().rev() {
+        for run in earlier {
             match find_step(client, &run.run_id, &self.step).await {
                 Ok(step) if step.status.awaiting_approval => {
                     differs |= run.overrides != newest.overrides;
@@ -120,12 +118,12 @@ impl Approve {
                 Err(failure) => return Err(failure),
             }
         }
-        Ok(differs.then(|| (newest.run_id.clone(), waiting)))
+        Ok(Some((newest.run_id.clone(), waiting, differs)))
     }
 
     /// Returns the job id of the child to decide.
     async fn waiting_child(&self, client: &JobClient, step: &FoundStep) -> Result<Option<String>, Failure> {
-        // An approved child also appears suspended while its workflow is. Only the step's status tells them apart.
+        // An approved child also appears suspended while its workflow is. Older clusters record no decision.
         let is_decided = step.status.total == 1 && !step.status.awaiting_approval;
         let mut has_more = step.status.active > 0 && !is_decided;
         let mut request = step.children(pb::ChildFilter::Active);
@@ -133,6 +131,7 @@ impl Approve {
             let page = list_children(client, request.clone()).await?;
             let is_waiting = |child: &pb::Child| {
                 child.state() == pb::RunState::Suspended
+                    && child.decision.is_none()
                     && self.index.is_none_or(|index| index == child.index)
             };
             if let Some(child) = page.children.into_iter().find(is_waiting) {

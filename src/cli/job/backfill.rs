@@ -13,6 +13,7 @@ use super::super::common::json::{self, JsonObject};
 use super::super::common::output::{Column, Format, Row, Shape, column, print_stderr, wide};
 use super::super::common::time_args::TypedTime;
 use super::super::cron::ZONE_DEFAULT;
+use super::plan::{item_lines, print_warnings};
 use super::target::Target;
 use super::workflow_flags::require_workflows;
 
@@ -46,8 +47,7 @@ pub(super) struct Backfill {
     /// Maximum number of simultaneous runs. Default: 1
     #[arg(long, value_name = "COUNT", allow_negative_numbers = true)]
     parallel: Option<i32>,
-    /// Leave out the scheduled times that succeeded in a retained run of the job or in a retained backfill, and those that
-    /// an active run or backfill covers
+    /// Leave out the scheduled times that have succeeded, and those that an active run or backfill covers
     #[arg(long)]
     missing: bool,
     /// Priority of the runs. Default: the job's priority plus 100, so that scheduled runs go first
@@ -105,6 +105,10 @@ impl Backfill {
         if has_job || global.output != Format::Id {
             global.output().print(Shape::One, &COLUMNS, &[row(&response, outcome)])?;
         }
+        if self.dry_run {
+            item_lines(response.plan.as_ref()).for_each(print_stderr);
+        }
+        print_warnings(response.plan.as_ref());
         if response.in_progress > 0 {
             print_stderr(format_args!(
                 "scheduled times left out because an active run or backfill covers them: {}",

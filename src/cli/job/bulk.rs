@@ -1,5 +1,7 @@
 //! `raftsman job bulk`: applies one action to all jobs that match a filter, in batches.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use clap::ValueEnum;
 use raftsman_client::JobClient;
 use raftsman_protocol::{Reason, pb};
@@ -9,9 +11,10 @@ use super::super::GlobalOptions;
 use super::super::cluster::confirm;
 use super::super::common::connect::{new_idempotency, selections};
 use super::super::common::failure::{CommandResult, Failure};
-use super::super::common::output::{Row, Shape, column, counted, print_stderr};
+use super::super::common::output::{Row, Shape, column, counted, print_stderr, printable};
 use super::bulk_preview::retriable;
 use super::bulk_targets::{Targets, jobs_of, sample};
+use super::plan::{PLANS_LEVEL, item_lines, print_warnings};
 use super::show::Filter;
 
 /// The number of ids per request. Progress is printed after each request.
@@ -106,7 +109,11 @@ impl Bulk {
         // Deleting a run id removes the whole job, so the user is shown job ids.
         let shown = if action == BulkAction::Delete { jobs_of(ids.clone()) } else { ids.clone() };
         if self.dry_run {
-            let shown = if action == BulkAction::Retry { retriable(&client, &ids).await? } else { shown };
+            let shown = match (self.preview(&client, &ids).await?, action) {
+                (Some(refused), BulkAction::Retry) => without_refused(shown, &refused),
+                (None, BulkAction::Retry) => retriable(&client, &ids).await?,
+                _ => shown,
+            };
             let row =
                 |id: &String| Row { id: id.clone(), cells: vec![id.clone()], json: json!({ "id": id }) };
             let rows: Vec<Row> = shown.iter().map(row).collect();
@@ -123,6 +130,9 @@ impl Bulk {
             return Ok(global.output().print::<serde_json::Value>(Shape::Many, &REJECTED_COLUMNS, &[])?);
         }
         if !self.yes {
+            if matches!(action, BulkAction::Retry | BulkAction::Trigger) {
+                self.preview(&client, &ids).await?;
+            }
             let sample = sample(&client, &shown).await?;
             confirm(&format!("{} all {} matches: {sample}", action.name(), ids.len()), false)?;
         }
@@ -133,6 +143,37 @@ impl Bulk {
             0 => Ok(()),
             count => Err(Failure::Conflict(format!("{count} of {} were rejected", ids.len()))),
         }
+    }
+
+    /// Prints the server's warnings and, in a dry run, its plan. Returns the ids that it would refuse, or `None` if it is too old.
+    async fn preview(
+        &self,
+        client: &JobClient,
+        ids: &[String],
+    ) -> Result<Option<Vec<pb::RefusedAct>>, Failure> {
+        if client.require_feature_level(PLANS_LEVEL, "plans").await.is_err() {
+            return Ok(None);
+        }
+        let mut refused = Vec::new();
+        for batch in ids.chunks(BATCH_SIZE) {
+            let act = pb::JobAct::from(self.act).into();
+            let request =
+                pb::ActOnJobsRequest { act, ids: batch.to_vec(), dry_run: true, ..Default::default() };
+            let response = match client
+                .call(request, async |via, request| selections(via).act_on_jobs(request).await)
+                .await
+            {
+                // A viewer may list the matches, but may not plan an action.
+                Err(error) if error.reason() == Some(Reason::PermissionDenied) => return Ok(None),
+                response => response?,
+            };
+            if self.dry_run {
+                item_lines(response.plan.as_ref()).for_each(print_stderr);
+            }
+            print_warnings(response.plan.as_ref());
+            refused.extend(response.refused);
+        }
+        Ok(Some(refused))
     }
 
     /// Builds the filter. Terminate is restricted to executing runs, and dismiss to dead runs.
@@ -172,6 +213,20 @@ impl Bulk {
     }
 }
 
+/// Removes the refused ids, and reports their number by reason.
+fn without_refused(mut ids: Vec<String>, refused: &[pb::RefusedAct]) -> Vec<String> {
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    for one in refused {
+        *counts.entry(one.message.trim_start_matches("was ")).or_default() += 1;
+    }
+    for (reason, count) in counts {
+        print_stderr(format_args!("{count} would not be retried: {}", printable(reason)));
+    }
+    let refused = BTreeSet::from_iter(refused.iter().map(|one| &one.id));
+    ids.retain(|id| !refused.contains(id));
+    ids
+}
+
 async fn apply_in_batches(
     client: &JobClient,
     action: BulkAction,
@@ -185,6 +240,7 @@ async fn apply_in_batches(
             ids,
             reason: reason.to_owned(),
             idempotency: new_idempotency(),
+            dry_run: false,
         };
         let call = async |via, request| selections(via).act_on_jobs(request).await;
         let response = match client.call(request(batch.to_vec()), call).await {
@@ -193,8 +249,9 @@ async fn apply_in_batches(
                 client.call(request(jobs_of(batch.to_vec())), call).await
             }
             response => response,
-        };
-        rejected.extend(response?.refused);
+        }?;
+        print_warnings(response.plan.as_ref());
+        rejected.extend(response.refused);
         processed += batch.len();
         print_stderr(format_args!(
             "{}: {processed} of {}, {} rejected",

@@ -1,4 +1,4 @@
-//! Predicts which of the selected ids a bulk retry would run again, for `--dry-run`.
+//! Predicts which of the selected ids a bulk retry would run again, for a `--dry-run` that cannot use the server's plan.
 //!
 //! It mirrors the server's checks, using the run history. It cannot detect a retry of a periodic job from
 //! before feature level 7, which only the job log records.

@@ -1,6 +1,8 @@
 //! `raftsman job retry`. It prints the exact outcome and maps it to an exit code.
 
 use clap::builder::NonEmptyStringValueParser;
+use raftsman_client::JobClient;
+use raftsman_domain::WarningCode;
 use raftsman_protocol::pb;
 
 use super::super::GlobalOptions;
@@ -10,6 +12,8 @@ use super::super::common::json::{enum_name, run_state};
 use super::super::common::output::{printable, warn};
 use super::explain::find_cause;
 use super::outcome::print;
+use super::plan::{DryRunFlag, PLANS_LEVEL, print_plan, print_warnings};
+use super::run_choice;
 use super::target::RunTarget;
 use super::workflow_flags::require_workflows;
 
@@ -18,8 +22,9 @@ use super::workflow_flags::require_workflows;
 /// The new run keeps the original scheduled time. Given a job id, the job's last dead run is
 /// retried, unless it has already been retried or dismissed.
 ///
-/// The new run continues from the checkpoints of an unsuccessful one. A run with an unknown
-/// outcome may already have done its work, so check that first.
+/// The new run continues from the checkpoints of an unsuccessful one. If the input has changed,
+/// that takes a run id. A run with an unknown outcome may already have done its work, so check
+/// that first.
 ///
 /// A workflow resumes: children that succeeded do not run again, and the steps that follow a
 /// repeated step are evaluated again. Use `raftsman job update` first to correct it. Retrying a
@@ -46,6 +51,8 @@ pub(super) struct Retry {
     /// Reason to record in the job log
     #[arg(long, default_value = "", hide_default_value = true)]
     reason: String,
+    #[command(flatten)]
+    preview: DryRunFlag,
 }
 
 impl Retry {
@@ -58,7 +65,9 @@ impl Retry {
         if self.from_start {
             client.require_feature_level(pb::Job::CHECKPOINTS_LEVEL, "--from-start").await?;
         }
+        self.preview.require_support(&client).await?;
         let mut request = pb::RetryRequest {
+            dry_run: self.preview.dry_run,
             rerun_steps: self.rerun,
             skip_steps: self.skip,
             from_start: self.from_start.then_some(true),
@@ -70,9 +79,17 @@ impl Retry {
             request.run_id.clone_from(&id);
         } else {
             request.last_dead_of = Some(pb::retry_request::LastDeadOf::JobId(id.clone()));
+            if !request.dry_run && run_choice::is_interactive() {
+                confirm_choice(&client, &request).await?;
+            }
         }
         let response = client.call(request, async |via, request| jobs(via).retry(request).await).await?;
         let (outcome, state) = (response.outcome(), run_state(response.state()));
+        if self.preview.dry_run {
+            retry_result(outcome, &id)?;
+            return print_plan(global, response.plan.as_ref());
+        }
+        print_warnings(response.plan.as_ref());
         let run = if response.run_id.is_empty() { &id } else { &response.run_id };
         print(global, &response, run, enum_name(outcome.as_str_name(), "RETRY_OUTCOME_"), state)?;
         // The retry has been accepted, so a server that cannot explain it does not fail the command.
@@ -83,6 +100,20 @@ impl Retry {
         }
         retry_result(outcome, &id)
     }
+}
+
+/// Asks first if the job has several runs that the retry could mean.
+async fn confirm_choice(client: &JobClient, request: &pb::RetryRequest) -> CommandResult {
+    if client.require_feature_level(PLANS_LEVEL, "plans").await.is_err() {
+        return Ok(());
+    }
+    let request = pb::RetryRequest { dry_run: true, idempotency: None, ..request.clone() };
+    let plan = client.call(request, async |via, request| jobs(via).retry(request).await).await?.plan;
+    if plan.iter().flat_map(|plan| &plan.warnings).any(|it| it.code == WarningCode::OtherRunsMatch.as_str()) {
+        print_warnings(plan.as_ref());
+        run_choice::ask("retry the chosen run")?;
+    }
+    Ok(())
 }
 
 fn retry_result(outcome: pb::RetryOutcome, id: &str) -> CommandResult {

@@ -7,6 +7,7 @@ use super::super::GlobalOptions;
 use super::super::common::connect::{new_idempotency, schedules};
 use super::super::common::failure::CommandResult;
 use super::common_flags::CommonFlags;
+use super::plan::DryRunFlag;
 use super::target::{Target, target};
 use super::update::report;
 
@@ -28,13 +29,17 @@ pub(super) struct Rollback {
     to: u64,
     #[command(flatten)]
     flags: CommonFlags,
+    #[command(flatten)]
+    preview: DryRunFlag,
 }
 
 impl Rollback {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let CommonFlags { expected_revision, reason } = self.flags;
+        self.preview.require_support(&client).await?;
         let request = pb::RollbackJobRequest {
+            dry_run: self.preview.dry_run,
             target: target!(rollback_job_request, self.target.job_ref(&client).await?),
             revision: self.to,
             expected_revision,
@@ -43,6 +48,6 @@ impl Rollback {
         };
         let response =
             client.call(request, async |via, request| schedules(via).rollback_job(request).await).await?;
-        report(global, &response.update.unwrap_or_default())
+        report(global, &response.update.unwrap_or_default(), self.preview)
     }
 }

@@ -1,54 +1,13 @@
 //! Finds steps that a cluster accepts although they will not do what their author expects.
 
-use raftsman_domain::workflow::Operand;
-use raftsman_domain::{FieldError, Workflow};
-use raftsman_protocol::json::excerpt;
+use raftsman_domain::Warning;
 use raftsman_protocol::pb;
 use raftsman_protocol::workflow::workflow_from_pb;
 
 /// `secrets` holds the names of the job's secret params, if they are known. Invalid steps have no warnings.
-pub(crate) fn step_warnings(steps: &[pb::Step], secrets: Option<&[String]>) -> Vec<FieldError> {
+pub(crate) fn step_warnings(steps: &[pb::Step], secrets: Option<&[String]>) -> Vec<Warning> {
     let workflow = workflow_from_pb(steps.to_vec(), 0).ok().flatten();
-    workflow.map(|workflow| warnings(&workflow, secrets)).unwrap_or_default()
-}
-
-fn warnings(workflow: &Workflow, secrets: Option<&[String]>) -> Vec<FieldError> {
-    let mut all = Vec::new();
-    for (index, step) in workflow.steps.iter().enumerate() {
-        let (mut found, name) = (Vec::new(), &step.name);
-        if step.lacks_kind() {
-            let problem = format!(
-                "is missing, so step {name} will succeed without executing anything; set it on the step, which does \
-                 not inherit the job's kind"
-            );
-            found.push(FieldError::new("kind", problem));
-        }
-        let is_unknown = |secret: &&String| secrets.is_some_and(|known| !known.contains(secret));
-        if let Some(secret) = step.secrets.iter().flatten().find(is_unknown) {
-            let problem = format!(
-                "names {:?}, so step {name} will fail; add it to the job's secret_params, and to the secrets of the \
-                 enclosing steps",
-                excerpt(secret)
-            );
-            found.push(FieldError::new("secrets", problem));
-        }
-        if let Some(condition) = &step.only_if
-            && let Operand::Param(param) = &condition.operand
-            && secrets.is_some_and(|known| known.contains(param))
-            && !step.params.contains_key(param)
-        {
-            let problem = format!(
-                "reads the secret param {:?}, so step {name} will fail; use an ordinary param",
-                excerpt(param)
-            );
-            found.push(FieldError::new("only_if", problem));
-        }
-        if let Some(nested) = &step.workflow {
-            found.extend(warnings(nested, step.secrets.as_deref().or(secrets)));
-        }
-        all.extend(found.into_iter().map(|warning| warning.under(&format!("steps[{index}]"))));
-    }
-    all
+    workflow.map(|workflow| workflow.warnings(secrets)).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::{enum_name, job_state, to_json};
 use super::common_flags::CommonFlags;
 use super::outcome::{OutcomeRow, job_not_found};
+use super::plan::print_warnings;
 use super::target::{Target, target};
 
 /// Suspend a job until it is resumed
@@ -37,6 +38,7 @@ impl Suspend {
         let request =
             pb::SuspendRequest { target, expected_revision, reason, idempotency: new_idempotency() };
         let response = client.call(request, async |via, request| jobs(via).suspend(request).await).await?;
+        print_warnings(response.plan.as_ref());
         let (outcome, final_state) = (response.outcome(), job_state(response.finished_as()));
         if outcome != pb::SuspendOutcome::NotFound {
             let outcome = enum_name(outcome.as_str_name(), "SUSPEND_OUTCOME_");

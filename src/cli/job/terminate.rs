@@ -8,6 +8,7 @@ use super::super::common::connect::{jobs, new_idempotency};
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::enum_name;
 use super::outcome::print;
+use super::run_choice;
 use super::target::RunTarget;
 
 /// The feature level from which JobTrackers know `--cleanup`. Older ones would ignore it.
@@ -41,10 +42,12 @@ async fn run_id(client: &JobClient, id: &str) -> Result<String, Failure> {
         return Ok(id.to_owned());
     }
     let job = client.get(id).await?;
+    let mut others =
+        Vec::from_iter(run_choice::active_runs(client, &job).await?.into_iter().map(|run| run.run_id));
     let run = job.run.ok_or_else(|| Failure::Conflict(format!("job {id} has no run yet")))?;
+    others.retain(|other| *other != run.run_id);
     if job.spec.is_some_and(|spec| spec.on_demand())
-        && run.end_time.is_none()
-        && let Some(other) = later_active_run(client, &run).await?
+        && let Some(other) = others.last()
     {
         return Err(Failure::Conflict(format!(
             "job {id} has several active runs, such as {} and {other}. Give the id of the run that you mean; \
@@ -52,20 +55,8 @@ async fn run_id(client: &JobClient, id: &str) -> Result<String, Failure> {
             run.run_id
         )));
     }
+    run_choice::announce("terminate", &run.run_id, &others)?;
     Ok(run.run_id)
-}
-
-async fn later_active_run(client: &JobClient, oldest: &pb::Run) -> Result<Option<String>, Failure> {
-    let target = Some(pb::list_runs_request::Target::JobId(oldest.job_id.clone()));
-    let mut request = pb::ListRunsRequest { target, newest_first: true, ..Default::default() };
-    loop {
-        let page = client.list_runs(request.clone()).await?;
-        let found = page.runs.into_iter().find(|run| run.end_time.is_none() || run.run_id == oldest.run_id);
-        if found.is_some() || page.next_page_token.is_empty() {
-            return Ok(found.map(|run| run.run_id).filter(|id| *id != oldest.run_id));
-        }
-        request.page_token = page.next_page_token;
-    }
 }
 
 impl Terminate {

@@ -13,6 +13,7 @@ use super::super::common::json::{enum_name, to_json};
 use super::super::common::output::{Format, print_stderr};
 use super::common_flags::CommonFlags;
 use super::outcome::{OutcomeRow, job_not_found, print};
+use super::plan::{DryRunFlag, print_plan, print_warnings};
 use super::submit::{name_and_value, read_payload};
 use super::target::{Target, target};
 use super::wait::Waiter;
@@ -55,7 +56,7 @@ pub(super) struct Trigger {
     #[arg(long, value_name = "NAME")]
     request_id: Option<String>,
     /// Wait for this run to finish; exits 7 if it does not succeed
-    #[arg(long)]
+    #[arg(long, conflicts_with = "dry_run")]
     wait: bool,
     /// Time limit for --wait. Default: no limit
     #[arg(long, value_name = "DURATION", requires = "wait")]
@@ -63,6 +64,8 @@ pub(super) struct Trigger {
     /// With --wait, write only the result to stdout, as raw bytes
     #[arg(long, requires = "wait")]
     raw: bool,
+    #[command(flatten)]
+    preview: DryRunFlag,
 }
 
 impl Trigger {
@@ -84,7 +87,9 @@ impl Trigger {
         let named = self.request_id.map(|request_id| pb::Idempotency { request_id, ..Default::default() });
         let CommonFlags { expected_revision, reason } = self.flags;
         let target = target!(trigger_request, job_ref);
+        self.preview.require_support(&client).await?;
         let request = pb::TriggerRequest {
+            dry_run: self.preview.dry_run,
             target,
             expected_revision,
             reason,
@@ -93,6 +98,11 @@ impl Trigger {
         };
         let response = client.call(request, async |via, request| jobs(via).trigger(request).await).await?;
         let outcome = response.outcome();
+        if self.preview.dry_run {
+            trigger_result(outcome, &response.run_id)?;
+            return print_plan(global, response.plan.as_ref());
+        }
+        print_warnings(response.plan.as_ref());
         if outcome == pb::TriggerOutcome::Triggered && self.wait {
             print_stderr(format_args!("run {} triggered, waiting", response.run_id));
             let waiter = Waiter { global, timeout: self.wait_timeout, raw: self.raw };

@@ -19,6 +19,7 @@ use super::super::gate::{GATES_LEVEL, JOB_FIELDS};
 use super::super::job_files::parse_steps;
 use super::gate_flags::GateFlags;
 use super::metadata_flags::MetadataFlags;
+use super::plan::{DryRunFlag, print_plan, print_warnings};
 use super::submit::{Backoff, Misfire, backoff, misfire, name_and_value, secret_param};
 use super::target::{Target, target};
 use super::timing_flags::TimingFlags;
@@ -61,6 +62,8 @@ pub(super) struct Update {
     /// Reason to record in the job log
     #[arg(long, default_value = "")]
     reason: String,
+    #[command(flatten)]
+    preview: DryRunFlag,
 
     /// Move the job to another node group, where its task id must be unused
     #[arg(long, value_name = "GROUP")]
@@ -260,7 +263,8 @@ impl Changes {
 impl Update {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let (mut expected_revision, reason) = (self.revision, self.reason.clone());
-        let changes_cron = self.cron.is_some();
+        let preview = self.preview;
+        let changes_cron = self.cron.is_some() && !preview.dry_run;
         let (selected, gating) = (self.target.clone(), self.gating.clone());
         let mut changes = self.changes()?;
         if changes.paths.is_empty() {
@@ -280,7 +284,9 @@ impl Update {
             changes.job.gate = gating.merged_into(current.spec.and_then(|spec| spec.gate))?;
         }
         require_support(&client, &changes.job).await?;
+        preview.require_support(&client).await?;
         let request = pb::UpdateRequest {
+            dry_run: preview.dry_run,
             target: target!(update_request, job_ref),
             job: Some(changes.job),
             update_mask: Some(prost_types::FieldMask { paths: changes.paths }),
@@ -289,7 +295,7 @@ impl Update {
             idempotency: new_idempotency(),
         };
         let response = client.call(request, async |via, request| jobs(via).update(request).await).await?;
-        report(global, &response)?;
+        report(global, &response, preview)?;
         // The job keeps its zone unless --tz is given, so the stored schedule is read back. The update stands if that fails.
         if changes_cron
             && let Ok(job) = client.get(response.job_id.as_str()).await
@@ -425,7 +431,16 @@ impl From<Backoff> for pb::retry_policy::Backoff {
 }
 
 /// Prints the outcome of an update and maps it to an exit code.
-pub(super) fn report(global: &GlobalOptions, response: &pb::UpdateResponse) -> CommandResult {
+pub(super) fn report(
+    global: &GlobalOptions,
+    response: &pb::UpdateResponse,
+    preview: DryRunFlag,
+) -> CommandResult {
+    if preview.dry_run {
+        update_result(response)?;
+        return print_plan(global, response.plan.as_ref());
+    }
+    print_warnings(response.plan.as_ref());
     let outcome = enum_name(response.outcome().as_str_name(), "UPDATE_OUTCOME_");
     if !response.job_id.is_empty() {
         let cells = vec![response.job_id.clone(), outcome.into(), response.revision.to_string()];

@@ -13,6 +13,7 @@ use super::read::JobFiles;
 use super::resource_plan::{self, ResourceStep, Stored};
 use super::resources::{Resource, ResourceId, contradictions};
 use crate::common::failure::{CommandResult, Failure};
+use crate::job::plan::warning_lines;
 
 /// The number of sets that a warning names.
 const NAMED_SETS_MAX: usize = 10;
@@ -289,9 +290,11 @@ impl<'a> Changes<'a> {
             lines.extend(step.warning.iter().map(|text| format!("{}: {text}", step.entry.place)));
         }
         for step in &self.steps {
-            lines.extend(
-                step.result.warnings.iter().map(|text| format!("{}: {text}", step.definition.place_of(""))),
-            );
+            // Older JobTrackers return only the messages.
+            let plan = step.result.plan.as_ref();
+            let warnings =
+                if plan.is_some() { warning_lines(plan).collect() } else { step.result.warnings.clone() };
+            lines.extend(warnings.iter().map(|text| format!("{}: {text}", step.definition.place_of(""))));
         }
         if !self.other_sets.is_empty() {
             let names: Vec<&str> = self.other_sets.iter().take(NAMED_SETS_MAX).map(String::as_str).collect();
@@ -361,6 +364,7 @@ async fn write_jobs(
         // Only a dry run returns these details.
         for (result, step) in response.results.iter_mut().zip(&batch) {
             result.warnings.clone_from(&step.result.warnings);
+            result.plan.clone_from(&step.result.plan);
             result.changes.clone_from(&step.result.changes);
             result.manual_revisions.clone_from(&step.result.manual_revisions);
         }

@@ -11,6 +11,7 @@ use super::resource_plan::ResourceStep;
 use super::resources::ResourceId;
 use crate::common::json::{enum_name, time};
 use crate::common::output::{Column, Format, Output, Row, Shape, column, wide, write_raw};
+use crate::job::plan::item_lines;
 
 const COLUMNS: [Column; 6] = [
     column("OUTCOME"),
@@ -144,6 +145,7 @@ fn describe(step: &Step<'_>) -> Vec<String> {
             details.push(format!("{field}: {} -> {}", or(before, "(unset)"), or(after, "(unset)")));
         }
     }
+    details.extend(item_lines(result.plan.as_ref()));
     for revision in &result.manual_revisions {
         let fields: Vec<&str> = revision.changes.iter().map(|change| change.field.as_str()).collect();
         let reason =
@@ -230,6 +232,7 @@ fn step_json(step: &Step<'_>) -> Value {
         "joined": result.joined,
         "renamed": result.renamed,
         "warnings": result.warnings,
+        "plan": result.plan.as_ref().map(crate::common::json::to_json),
         "changes": changes_json(&result.changes),
         "manual_revisions": Value::from_iter(manual_revisions),
     })

@@ -2,6 +2,6 @@
 
 mod check;
 pub mod gate;
-mod on_demand;
+pub(crate) mod on_demand;
 mod repeat_grid;
 pub mod work_calendar;

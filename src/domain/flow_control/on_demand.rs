@@ -6,7 +6,7 @@ use crate::limits::SPAN_MS_MAX;
 use crate::{FieldError, GateKey, JobSpec, Millis, RepeatSchedule, RunOverrides, Schedule, Timestamp};
 
 /// In an on-demand job, a gate key with this prefix names the param that holds the key of each run.
-const KEY_PARAM_PREFIX: &str = "param:";
+pub(crate) const KEY_PARAM_PREFIX: &str = "param:";
 
 impl Schedule {
     /// The placeholder schedule of an on-demand job. It is stored, so it must never change.

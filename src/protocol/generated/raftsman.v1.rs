@@ -1208,6 +1208,105 @@ impl LogLevel {
         }
     }
 }
+/// The consequences of a request, provided that the work which it starts succeeds.
+///
+/// A dry run always returns a plan. Any other response has one only if there are warnings. The response to a repeated
+/// idempotency key may lack it.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Plan {
+    /// The affected work. Future occurrences of a schedule are not listed.
+    #[prost(message, repeated, tag = "1")]
+    pub items: ::prost::alloc::vec::Vec<PlanItem>,
+    /// The consequences that the caller may not expect.
+    #[prost(message, repeated, tag = "2")]
+    pub warnings: ::prost::alloc::vec::Vec<Warning>,
+    /// The number of further items and warnings that did not fit into the response.
+    #[prost(uint32, tag = "3")]
+    pub omitted: u32,
+}
+/// One piece of work in a plan.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PlanItem {
+    /// What happens to the work.
+    #[prost(enumeration = "PlanEffect", tag = "1")]
+    pub effect: i32,
+    /// The existing run that the work belongs to, or whose work it continues or repeats. Empty if there is none.
+    #[prost(string, tag = "2")]
+    pub run_id: ::prost::alloc::string::String,
+    /// The step, such as `pay` or `release/pay`. Empty if the item is not about one step.
+    #[prost(string, tag = "3")]
+    pub step: ::prost::alloc::string::String,
+    /// The scheduled time of a periodic job or, in a backfill, the first of `count` consecutive ones.
+    #[prost(message, optional, tag = "4")]
+    pub scheduled_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The number of runs, children or checkpoints. 0 if it is known only when the step starts.
+    #[prost(uint32, tag = "5")]
+    pub count: u32,
+    /// True if the item is about the checkpoints of the run.
+    #[prost(bool, tag = "6")]
+    pub checkpoints: bool,
+    /// True if the step runs only after a failure, or only if a condition holds.
+    #[prost(bool, tag = "7")]
+    pub conditional: bool,
+}
+/// A consequence of an accepted request that the caller may not expect.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Warning {
+    /// A stable code, such as `REPEATS_SUCCESS`. Later releases may add codes.
+    #[prost(string, tag = "1")]
+    pub code: ::prost::alloc::string::String,
+    /// A complete explanation for people. Its wording may change.
+    #[prost(string, tag = "2")]
+    pub message: ::prost::alloc::string::String,
+    /// The field of the job that causes the warning, such as `steps\[1\].payload`. It may be empty.
+    #[prost(string, tag = "3")]
+    pub field: ::prost::alloc::string::String,
+}
+/// What happens to a piece of work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum PlanEffect {
+    /// Unspecified.
+    Unspecified = 0,
+    /// The work runs, and has not succeeded before.
+    Run = 1,
+    /// Finished work does not run again, or an active run continues with its old definition.
+    Keep = 2,
+    /// Work that was accepted will not run or not finish.
+    Drop = 3,
+    /// The work runs again although it has succeeded.
+    Repeat = 4,
+    /// The work runs although its outcome is unknown, it is partly done, or another run is doing it.
+    MayRepeat = 5,
+}
+impl PlanEffect {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "PLAN_EFFECT_UNSPECIFIED",
+            Self::Run => "PLAN_EFFECT_RUN",
+            Self::Keep => "PLAN_EFFECT_KEEP",
+            Self::Drop => "PLAN_EFFECT_DROP",
+            Self::Repeat => "PLAN_EFFECT_REPEAT",
+            Self::MayRepeat => "PLAN_EFFECT_MAY_REPEAT",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "PLAN_EFFECT_UNSPECIFIED" => Some(Self::Unspecified),
+            "PLAN_EFFECT_RUN" => Some(Self::Run),
+            "PLAN_EFFECT_KEEP" => Some(Self::Keep),
+            "PLAN_EFFECT_DROP" => Some(Self::Drop),
+            "PLAN_EFFECT_REPEAT" => Some(Self::Repeat),
+            "PLAN_EFFECT_MAY_REPEAT" => Some(Self::MayRepeat),
+            _ => None,
+        }
+    }
+}
 /// Makes a mutating call safe to retry. Set either `client_id` and `sequence`, or `request_id`. If all fields are empty,
 /// a retry may apply the operation twice.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1285,9 +1384,13 @@ pub struct SubmitJobRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "2")]
     pub idempotency: ::core::option::Option<Idempotency>,
+    /// If true, the call returns its plan and changes nothing. Send it only at feature level 17 or later, because an older
+    /// JobTracker may ignore the field and act.
+    #[prost(bool, tag = "3")]
+    pub dry_run: bool,
 }
 /// Response message for JobService.SubmitJob.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SubmitJobResponse {
     /// The result: ACCEPTED, EXISTS or REPLACED.
     #[prost(enumeration = "SubmitOutcome", tag = "1")]
@@ -1305,6 +1408,9 @@ pub struct SubmitJobResponse {
     /// runs did not change.
     #[prost(bool, tag = "5")]
     pub unchanged: bool,
+    /// The affected work and the warnings. Set in a dry run, or if there are warnings.
+    #[prost(message, optional, tag = "6")]
+    pub plan: ::core::option::Option<Plan>,
 }
 /// Request message for JobService.Submit.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1346,6 +1452,9 @@ pub struct SubmitResult {
     /// runs did not change.
     #[prost(bool, tag = "5")]
     pub unchanged: bool,
+    /// The affected work and the warnings. Set in a dry run, or if there are warnings.
+    #[prost(message, optional, tag = "6")]
+    pub plan: ::core::option::Option<Plan>,
 }
 /// The reason why a job was rejected.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1463,6 +1572,10 @@ pub struct RetryRequest {
     /// If true, the new run keeps no checkpoints, signals or finished steps. Requires feature level 16.
     #[prost(bool, optional, tag = "8")]
     pub from_start: ::core::option::Option<bool>,
+    /// If true, the call returns its plan and changes nothing. Send it only at feature level 17 or later, because an older
+    /// JobTracker may ignore the field and act.
+    #[prost(bool, tag = "9")]
+    pub dry_run: bool,
     /// Selects the most recent dead run of a job, as an alternative to `run_id`.
     #[prost(oneof = "retry_request::LastDeadOf", tags = "4, 5")]
     pub last_dead_of: ::core::option::Option<retry_request::LastDeadOf>,
@@ -1481,7 +1594,7 @@ pub mod retry_request {
     }
 }
 /// Response message for JobService.Retry.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RetryResponse {
     /// The result of the retry request.
     #[prost(enumeration = "RetryOutcome", tag = "1")]
@@ -1495,6 +1608,9 @@ pub struct RetryResponse {
     /// The id of the new run. Set only if the outcome is ACCEPTED.
     #[prost(string, tag = "4")]
     pub run_id: ::prost::alloc::string::String,
+    /// The affected work and the warnings. Set in a dry run, or if there are warnings.
+    #[prost(message, optional, tag = "5")]
+    pub plan: ::core::option::Option<Plan>,
 }
 /// Request message for JobService.DismissRun.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1568,7 +1684,7 @@ pub mod suspend_request {
     }
 }
 /// Response message for JobService.Suspend.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SuspendResponse {
     /// The result of the suspension.
     #[prost(enumeration = "SuspendOutcome", tag = "1")]
@@ -1582,6 +1698,9 @@ pub struct SuspendResponse {
     /// The job's final state. Set only if the outcome is ALREADY_FINISHED.
     #[prost(enumeration = "JobState", tag = "4")]
     pub finished_as: i32,
+    /// The affected work and the warnings. Set in a dry run, or if there are warnings.
+    #[prost(message, optional, tag = "5")]
+    pub plan: ::core::option::Option<Plan>,
 }
 /// Request message for JobService.Resume.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1647,6 +1766,10 @@ pub struct TriggerRequest {
     /// Replaces the payload or parameters for this run only. Requires feature level 8.
     #[prost(message, optional, tag = "6")]
     pub overrides: ::core::option::Option<RunOverrides>,
+    /// If true, the call returns its plan and changes nothing. Send it only at feature level 17 or later, because an older
+    /// JobTracker may ignore the field and act.
+    #[prost(bool, tag = "7")]
+    pub dry_run: bool,
     /// The job, identified by its id or its task key.
     #[prost(oneof = "trigger_request::Target", tags = "1, 2")]
     pub target: ::core::option::Option<trigger_request::Target>,
@@ -1665,7 +1788,7 @@ pub mod trigger_request {
     }
 }
 /// Response message for JobService.Trigger.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TriggerResponse {
     /// The result of the trigger request.
     #[prost(enumeration = "TriggerOutcome", tag = "1")]
@@ -1679,6 +1802,9 @@ pub struct TriggerResponse {
     /// The id of the run that is now ready, or that was already ready or executing.
     #[prost(string, tag = "4")]
     pub run_id: ::prost::alloc::string::String,
+    /// The affected work and the warnings. Set in a dry run, or if there are warnings.
+    #[prost(message, optional, tag = "5")]
+    pub plan: ::core::option::Option<Plan>,
 }
 /// Request message for JobService.Delete.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1750,6 +1876,10 @@ pub struct UpdateRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "7")]
     pub idempotency: ::core::option::Option<Idempotency>,
+    /// If true, the call returns its plan and changes nothing. Send it only at feature level 17 or later, because an older
+    /// JobTracker may ignore the field and act.
+    #[prost(bool, tag = "8")]
+    pub dry_run: bool,
     /// The job, identified by its id or its task key.
     #[prost(oneof = "update_request::Target", tags = "1, 2")]
     pub target: ::core::option::Option<update_request::Target>,
@@ -1768,7 +1898,7 @@ pub mod update_request {
     }
 }
 /// Response message for JobService.Update.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UpdateResponse {
     /// The result of the update.
     #[prost(enumeration = "UpdateOutcome", tag = "1")]
@@ -1788,6 +1918,9 @@ pub struct UpdateResponse {
     /// The log position at which the command was committed.
     #[prost(message, optional, tag = "6")]
     pub committed: ::core::option::Option<Committed>,
+    /// The affected work and the warnings. Set in a dry run, or if there are warnings.
+    #[prost(message, optional, tag = "7")]
+    pub plan: ::core::option::Option<Plan>,
 }
 /// Request message for JobService.GetJob.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -15565,7 +15698,7 @@ pub struct ApplyResult {
     /// The reason for the refusal. Set only if the outcome is REFUSED.
     #[prost(message, optional, tag = "9")]
     pub refusal: ::core::option::Option<Refusal>,
-    /// The parts of the definition that have no effect, and why.
+    /// The messages of the warnings in `plan`.
     #[prost(string, repeated, tag = "10")]
     pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// True if the job takes the place of the one that `renamed_from` names.
@@ -15574,6 +15707,9 @@ pub struct ApplyResult {
     /// True if applying the definition would write anything, if only the set's record of it. Set only in a dry run.
     #[prost(bool, tag = "12")]
     pub needs_write: bool,
+    /// The affected work and the warnings. Set in a dry run, or if there are warnings.
+    #[prost(message, optional, tag = "13")]
+    pub plan: ::core::option::Option<Plan>,
 }
 /// A field that differs between two specifications of a job.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -15778,6 +15914,10 @@ pub struct RollbackJobRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "6")]
     pub idempotency: ::core::option::Option<Idempotency>,
+    /// If true, the call returns its plan and changes nothing. Send it only at feature level 17 or later, because an older
+    /// JobTracker may ignore the field and act.
+    #[prost(bool, tag = "7")]
+    pub dry_run: bool,
     /// The job, identified by its id or its task key.
     #[prost(oneof = "rollback_job_request::Target", tags = "1, 2")]
     pub target: ::core::option::Option<rollback_job_request::Target>,
@@ -15796,7 +15936,7 @@ pub mod rollback_job_request {
     }
 }
 /// Response message for ScheduleService.RollbackJob.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RollbackJobResponse {
     /// The result of the update that restored the specification.
     #[prost(message, optional, tag = "1")]
@@ -16918,6 +17058,10 @@ pub struct ActOnJobsRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "4")]
     pub idempotency: ::core::option::Option<Idempotency>,
+    /// If true, the call returns its plan and changes nothing. Send it only at feature level 17 or later, because an older
+    /// JobTracker may ignore the field and act.
+    #[prost(bool, tag = "5")]
+    pub dry_run: bool,
 }
 /// Response message for SelectionService.ActOnJobs.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -16928,6 +17072,9 @@ pub struct ActOnJobsResponse {
     /// The jobs or runs to which the operation was not applied, in request order.
     #[prost(message, repeated, tag = "2")]
     pub refused: ::prost::alloc::vec::Vec<RefusedAct>,
+    /// The affected work and the warnings. Set in a dry run, or if there are warnings.
+    #[prost(message, optional, tag = "3")]
+    pub plan: ::core::option::Option<Plan>,
 }
 /// A job or run to which a bulk operation was not applied.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -19693,7 +19840,7 @@ pub struct BackfillRequest {
     /// The maximum number of simultaneous runs, from 1 to 4,096. Defaults to 1.
     #[prost(int32, optional, tag = "5")]
     pub parallel: ::core::option::Option<i32>,
-    /// If true, scheduled times are left out that succeeded in a retained run of the job or of one of its backfills, or that
+    /// If true, scheduled times are left out that succeeded in a run of the job or of one of its backfills, or that
     /// an active run or backfill covers.
     #[prost(bool, tag = "6")]
     pub missing: bool,
@@ -19724,7 +19871,7 @@ pub mod backfill_request {
     }
 }
 /// Response message for WorkflowService.Backfill.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BackfillResponse {
     /// The id of the backfill's job. Empty after a dry run, or if there is no scheduled time to run.
     #[prost(string, tag = "1")]
@@ -19747,6 +19894,9 @@ pub struct BackfillResponse {
     /// The position of the submit in the log.
     #[prost(message, optional, tag = "6")]
     pub committed: ::core::option::Option<Committed>,
+    /// The affected work and the warnings. Set in a dry run, or if there are warnings.
+    #[prost(message, optional, tag = "8")]
+    pub plan: ::core::option::Option<Plan>,
 }
 /// Request message for WorkflowService.Signal.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

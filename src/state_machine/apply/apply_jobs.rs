@@ -17,13 +17,22 @@ use crate::schema::job_set::{
 };
 use crate::schema::key::Key;
 use crate::schema::reply::Reply;
-use crate::schema::row::{JobRow, LoggedOperation, Recurrence, Requester, StoredReply};
+use crate::schema::row::{JobRow, LoggedOperation, Recurrence, Requester, Row, StoredReply};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, command: &ApplyJobs) -> Result<Reply, BaseError> {
+    apply_assuming(change, command, &BTreeMap::new())
+}
+
+/// Only a dry run has `assumed` gates and calendars.
+pub(crate) fn apply_assuming(
+    change: &mut Change<'_>,
+    command: &ApplyJobs,
+    assumed: &BTreeMap<Key, Row>,
+) -> Result<Reply, BaseError> {
     idempotency::deduplicate(change, &command.request, |change| {
-        let decisions = decide(change, command)?;
+        let decisions = decide(change, command, assumed)?;
         let results = if decisions.iter().any(|decision| decision.step == Step::Refuse) {
             decisions.into_iter().map(|decision| decision.plan.result).collect()
         } else {
@@ -39,15 +48,14 @@ pub(super) fn apply(change: &mut Change<'_>, command: &ApplyJobs) -> Result<Repl
 }
 
 /// Plans against the state before the command. That is valid because no two definitions share a key or a job.
-fn decide(change: &Change<'_>, command: &ApplyJobs) -> Result<Vec<Decision>, BaseError> {
+fn decide(
+    change: &Change<'_>,
+    command: &ApplyJobs,
+    assumed: &BTreeMap<Key, Row>,
+) -> Result<Vec<Decision>, BaseError> {
     let rows = change.rows_before();
-    let planner = Planner {
-        rows,
-        set: &command.set,
-        take_over: command.take_over,
-        definitions: &[],
-        assumed: &BTreeMap::new(),
-    };
+    let planner =
+        Planner { rows, set: &command.set, take_over: command.take_over, definitions: &[], assumed };
     let planner = Planner { definitions: &planner.declaring(&command.jobs)?, ..planner };
     let mut claimed = planner.claimed(&command.jobs)?;
     let (mut keys, mut decisions) = (BTreeSet::new(), Vec::with_capacity(command.jobs.len()));

@@ -4,7 +4,7 @@
 
 mod ack_feedback;
 mod alarms_notified;
-mod apply_jobs;
+pub(super) mod apply_jobs;
 mod audited;
 mod biz_log;
 mod cancel;

@@ -10,12 +10,12 @@ use raftsman_domain::{JobId, JobSpec, RunId};
 use crate::Resolution;
 use crate::apply::common::{idempotency, job_lookup};
 use crate::lifecycle::active::is_active;
-use crate::lifecycle::checkpoints::inheritance;
+use crate::lifecycle::checkpoints::{changed_input, inheritance};
 use crate::lifecycle::revision::applied_work;
 use crate::lifecycle::{backfill, manual_retry, manual_run, workflow};
 use crate::schema::command::{Retry, RetryTarget};
 use crate::schema::extension::ActiveRunExtension;
-use crate::schema::level::{CHECKPOINTS, EXTENSIONS};
+use crate::schema::level::{CHECKPOINTS, EXTENSIONS, Rule};
 use crate::schema::reply::{Rejection, Reply};
 use crate::schema::row::{FinalState, HistoryRow, LoggedOperation, Requester, StoredReply};
 use crate::schema::workflow::StepChoices;
@@ -86,6 +86,17 @@ fn retry_run(change: &mut Change<'_>, run: RunId, (retry, steps): Request<'_>) -
         Ok(resumption) => resumption,
         Err(rejection) => return Ok(Err(rejection)),
     };
+    if Rule::CheckpointsBelongToInput.applies_at(change.feature_level())
+        && !matches!(retry.target, RetryTarget::Run(_))
+        && (inherited.is_some() || resumption.is_some())
+        && let Some(steps) = steps
+        && let Some(problem) = changed_input::describe(change.rows_before(), run, &job.spec, steps)?
+    {
+        return Ok(Err(Rejection::Checkpoint(format!(
+            "{problem}; to continue from them, name the run: `raftsman job retry {run}`; to do all work again, add \
+             `--from-start`"
+        ))));
+    }
     let is_extended = change.feature_level() >= EXTENSIONS;
     if !can_add_run(change, run.job)? {
         // A periodic job cannot hold a suspended run.

@@ -8,14 +8,14 @@ use super::update;
 use crate::apply::common::{audit_records, idempotency};
 use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::workflow::replacement;
-use crate::lifecycle::{active, gates, occurrences, revision, revision_history, start, suspension};
+use crate::lifecycle::{active, backfill, gates, occurrences, revision, revision_history, start, suspension};
 use crate::query::job_set::continuing;
 use crate::query::work_changes::keeps_started_runs;
 use crate::schema::command::{RequestKey, Submit};
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;
 use crate::schema::level::{COMPOSITION, EXTENSIONS, GATES, SCHEDULE_SETS};
-use crate::schema::reply::{Reply, SubmitReply};
+use crate::schema::reply::{Rejection, Reply, SubmitReply};
 use crate::schema::row::{
     ActiveRun, ActiveState, FinalState, JobRow, LoggedOperation, Recurrence, Requester, SkipReason,
     StoredReply,
@@ -96,7 +96,10 @@ fn submit_job(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result<SubmitRepl
                 None => replace_or_accept(change, job, spec),
             },
         },
-        None => accept(change, spec),
+        None => match backfill::submit_conflict(change, spec)? {
+            Some(problem) => Ok(SubmitReply::Refused(Box::new(Rejection::Workflow(problem)))),
+            None => accept(change, spec),
+        },
     }
 }
 

@@ -45,7 +45,7 @@ pub(crate) fn on_run_ended(
             RunResult::Failure(_) | RunResult::Success | RunResult::Cancelled => Ok(()),
         };
     }
-    let failures_before = run_summary::record(change, run, history, result)?;
+    let failures_before = run_summary::record(change, (run, spec), history, result)?;
     let failures = failures_before.saturating_add(1);
     match result {
         RunResult::Failure(error) if policy.on_failure && failures >= policy.failures_in_a_row => {

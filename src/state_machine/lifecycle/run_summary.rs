@@ -1,7 +1,8 @@
 //! Classifies the result of a finished run, and records it in the summary of its periodic job.
 
-use raftsman_domain::{Millis, RunId, Timestamp};
+use raftsman_domain::{JobId, JobSpec, Millis, RunId, Timestamp};
 
+use crate::schema::level::Rule;
 use crate::schema::row::{FinalState, HistoryRow, StopReason};
 use crate::schema::run_summary::{ERROR_EXCERPT_BYTES_MAX, RECENT_RUNS_MAX, RecentRun, RunSummaryRow};
 use crate::tables::base_store::BaseError;
@@ -43,7 +44,7 @@ impl<'a> RunResult<'a> {
 /// Adds a run to its job's summary. Returns how many runs had failed in a row before it.
 pub(crate) fn record(
     change: &mut Change<'_>,
-    run: RunId,
+    (run, spec): (RunId, &JobSpec),
     history: &HistoryRow,
     result: RunResult<'_>,
 ) -> Result<u32, BaseError> {
@@ -59,6 +60,15 @@ pub(crate) fn record(
     summary.recent.insert(0, recent);
     match result {
         RunResult::Success => {
+            if has_record(change, spec) {
+                let is_trigger = history.manual && history.extension.planned.is_none();
+                let is_scheduled = !is_trigger && history.extension.overrides.is_none();
+                // The record must exist from the first success on, or that success would count as unrecorded.
+                let times = summary.successful_times_mut();
+                if is_scheduled {
+                    times.insert(history.planned());
+                }
+            }
             summary.failures_in_a_row = 0;
             summary.last_success = Some(history.ended);
         }
@@ -71,6 +81,28 @@ pub(crate) fn record(
     }
     change.put_run_summary(run.job, summary)?;
     Ok(failures_before)
+}
+
+/// Records that a backfill has completed one of the job's scheduled times.
+pub(crate) fn record_backfilled(
+    change: &mut Change<'_>,
+    (job, spec): (JobId, &JobSpec),
+    time: Timestamp,
+) -> Result<(), BaseError> {
+    if !has_record(change, spec) {
+        return Ok(());
+    }
+    let mut summary = change.run_summary(job)?.map(|row| RunSummaryRow::clone(&row)).unwrap_or_default();
+    summary.successful_times_mut().insert(time);
+    change.put_run_summary(job, summary)
+}
+
+/// Only a job with scheduled times can be backfilled.
+fn has_record(change: &Change<'_>, spec: &JobSpec) -> bool {
+    Rule::SuccessfulTimesAreRecorded.applies_at(change.feature_level())
+        && spec.is_periodic()
+        && !spec.is_on_demand()
+        && !spec.extension.fixed_delay
 }
 
 /// A run with steps lasts until the last of them has ended. Any other run is measured by its last execution.

@@ -5,6 +5,7 @@
 //! because a task key leads only to its last holder. Its description starts with the id of the periodic job.
 
 mod definition;
+mod partial_work;
 
 use std::collections::BTreeSet;
 use std::ops::{Bound, Range};
@@ -16,7 +17,8 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::listing::Order;
 use super::lookup::{RunState, RunView};
 use crate::schema::key::Key;
-use crate::schema::row::{FinalState, JobRow, Row};
+use crate::schema::row::{FinalState, HistoryRow, JobRow, Row};
+use crate::schema::run_summary::SuccessfulTimes;
 use crate::schema::workflow::{TreePart, WorkflowId};
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
@@ -26,6 +28,8 @@ pub use definition::backfill_job;
 /// Separates the job's task id from the suffix.
 const TASK_INFIX: &str = "-backfill-";
 const DESCRIPTION_START: &str = "Backfill of job ";
+/// Ends the description of a backfill that must not repeat a time.
+pub const MISSING_SUFFIX: &str = ", missing times only";
 /// The part of the job's task id that fits into 64 characters together with the suffix.
 const TASK_PREFIX_CHARS: usize = 38;
 /// The maximum work of the search for completed times, counted in rows of children.
@@ -37,12 +41,55 @@ const TIMES_PER_ROW: usize = 16;
 /// The number of most recent runs of a backfill that are searched for one that started.
 const RUNS_MAX: usize = 16;
 
-/// The scheduled times of a job that need no further backfill.
+/// What has been done about the scheduled times of a job.
 #[derive(Debug, Default)]
 pub struct CoveredTimes {
+    pub record: SuccessfulTimes,
+    /// The successes of retained runs and backfills, which may precede the record.
     pub succeeded: BTreeSet<Timestamp>,
     /// The times that an active run or backfill is executing or is going to execute.
     pub in_progress: BTreeSet<Timestamp>,
+    /// The times of unsuccessful runs with checkpoints or successful steps.
+    pub partly_done: BTreeSet<Timestamp>,
+    /// The times of runs with an unknown outcome.
+    pub in_doubt: BTreeSet<Timestamp>,
+    /// The job's successful runs are retained from this time on.
+    pub retained_since: Option<Timestamp>,
+    pub has_active_run: bool,
+}
+
+impl CoveredTimes {
+    pub fn has_succeeded(&self, time: Timestamp) -> bool {
+        self.record.contains(time) || self.succeeded.contains(&time)
+    }
+
+    /// Whether neither the record nor the retained runs reach back to this time.
+    pub fn is_unrecorded(&self, time: Timestamp) -> bool {
+        Some(time) <= self.record.incomplete_until && self.retained_since.is_none_or(|since| time < since)
+    }
+
+    pub(crate) fn add(&mut self, other: CoveredTimes) {
+        self.succeeded.extend(other.succeeded);
+        self.in_progress.extend(other.in_progress);
+        self.partly_done.extend(other.partly_done);
+        self.in_doubt.extend(other.in_doubt);
+    }
+
+    pub(crate) fn add_run(
+        &mut self,
+        rows: &Rows<'_>,
+        time: Timestamp,
+        run: &HistoryRow,
+    ) -> Result<(), BaseError> {
+        if run.final_state == FinalState::Succeeded {
+            self.succeeded.insert(time);
+        } else if run.extension.outcome_unknown {
+            self.in_doubt.insert(time);
+        } else if rows.has_partial_work(run.extension.workflow, run.extension.store)? {
+            self.partly_done.insert(time);
+        }
+        Ok(())
+    }
 }
 
 /// Locates the children of a backfill that has started.
@@ -63,6 +110,11 @@ pub(crate) fn has_backfill_name(spec: &JobSpec) -> bool {
 fn planned_times(spec: &JobSpec) -> Option<&Arc<Vec<Timestamp>>> {
     let step = spec.extension.workflow.as_ref()?.steps.first()?;
     if let Children::PlannedTimes(times) = &step.fan_out.children { Some(times) } else { None }
+}
+
+/// Returns the scheduled times of a backfill that was asked to run only missing ones.
+pub(crate) fn missing_times(spec: &JobSpec) -> Option<&Arc<Vec<Timestamp>>> {
+    planned_times(spec).filter(|_| spec.extension.description.ends_with(MISSING_SUFFIX))
 }
 
 /// Returns the periodic job that a backfill names in its description.
@@ -117,15 +169,28 @@ impl Rows<'_> {
         (job, spec): (JobId, &JobSpec),
         range: &Range<Timestamp>,
     ) -> Result<Option<CoveredTimes>, BaseError> {
-        let Some(succeeded) = self.succeeded_times(job, range)? else { return Ok(None) };
-        let mut covered = CoveredTimes { succeeded, in_progress: BTreeSet::new() };
-        let (from, to) = (Key::Active(RunId { job, number: 0 }), Key::Active(RunId::of_whole(job)));
-        for row in self.scan(Bound::Included(&from), &to) {
-            if let (_, Row::Active(run)) = row?
-                && range.contains(&run.planned())
-            {
-                covered.in_progress.insert(run.planned());
+        let mut covered = CoveredTimes { record: self.successful_times(job)?, ..CoveredTimes::default() };
+        let (from, to) = (Key::History(RunId { job, number: 0 }), Key::History(RunId::of_whole(job)));
+        for (scanned, row) in self.scan_back(&from, &to).enumerate() {
+            let (_, Row::History(row)) = row? else { continue };
+            // Dead runs are retained for longer than the others.
+            if row.final_state == FinalState::Succeeded {
+                covered.retained_since = Some(row.due);
             }
+            // All earlier runs were created before the range began.
+            if row.ended < range.start {
+                break;
+            }
+            if scanned >= WORK_MAX {
+                return Ok(None);
+            }
+            if range.contains(&row.planned()) {
+                covered.add_run(self, row.planned(), &row)?;
+            }
+        }
+        for (_, run) in self.active_rows(job)? {
+            covered.has_active_run = true;
+            covered.in_progress.extend(Some(run.planned()).filter(|time| range.contains(time)));
         }
         let (same_range, mut work) = (self.backfill_task_id((job, spec), range)?, 0);
         for backfill in self.backfill_candidates((job, spec), WORK_MAX / WORK_PER_BACKFILL + 1)? {
@@ -133,10 +198,10 @@ impl Rows<'_> {
             if let Some(row) = self.job_row(backfill)?.filter(|row| named_source(&row.spec) == Some(job)) {
                 let mut found = CoveredTimes::default();
                 work += self.read_coverage((backfill, &row), range, &mut found)?;
-                covered.succeeded.extend(found.succeeded);
-                if (&row.spec.node_group, &row.spec.task_id) != (&spec.node_group, &same_range) {
-                    covered.in_progress.extend(found.in_progress);
+                if (&row.spec.node_group, &row.spec.task_id) == (&spec.node_group, &same_range) {
+                    found.in_progress.clear();
                 }
+                covered.add(found);
             }
             if work > WORK_MAX {
                 return Ok(None);
@@ -212,9 +277,16 @@ impl Rows<'_> {
             } else if child.has_succeeded() {
                 covered.in_progress.remove(time);
                 covered.succeeded.insert(*time);
-            } else if index < reached && continuing.is_some_and(|active| active.id == run) {
-                // The child failed in the active run, which will not repeat it.
-                covered.in_progress.remove(time);
+            } else {
+                if index < reached && continuing.is_some_and(|active| active.id == run) {
+                    // The child failed in the active run, which will not repeat it.
+                    covered.in_progress.remove(time);
+                }
+                if self.is_child_in_doubt(&child)? {
+                    covered.in_doubt.insert(*time);
+                } else if self.child_has_partial_work(id, &child)? {
+                    covered.partly_done.insert(*time);
+                }
             }
         }
         Ok(work)

@@ -3,7 +3,6 @@
 
 mod gate_users;
 mod gates;
-mod late_work;
 mod used_count;
 mod work_hash;
 
@@ -28,7 +27,6 @@ use crate::tables::row_reader::Rows;
 
 pub use gate_users::GateUsers;
 pub(crate) use gates::pending_gates;
-pub use late_work::LateWork;
 pub(crate) use work_hash::work_hash;
 
 /// What applying one definition would do.

@@ -12,7 +12,7 @@ pub mod next_children;
 pub(crate) mod overdue;
 pub(crate) mod queue_depth;
 pub mod references;
-pub(crate) mod resolution;
+pub mod resolution;
 pub mod revisions;
 pub(crate) mod run_history;
 pub mod schedule_set;

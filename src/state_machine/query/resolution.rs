@@ -1,7 +1,10 @@
 //! Whether a finished run was already retried or dismissed. `apply` and the RPC layer use the same rules.
 
+mod target;
+
 use raftsman_domain::{JobId, Position, RunId};
 
+pub use self::target::Purpose;
 use super::lookup::RunState;
 use crate::schema::key::Key;
 use crate::schema::limits::DEAD_RUN_LOOKBACK;
@@ -46,30 +49,41 @@ impl Rows<'_> {
     /// # Errors
     /// Fails if the disk fails.
     pub fn last_dead_run(&self, job: JobId) -> Result<Option<RunId>, BaseError> {
-        self.last_run_where(job, |row| row.final_state == FinalState::Dead)
+        Ok(self.last_runs_where(job, 1, |row| row.final_state == FinalState::Dead)?.pop())
     }
 
-    /// Like [`Rows::last_dead_run`], but passes over the runs that were retried or dismissed.
+    /// Up to `limit` recent dead runs that were neither retried nor dismissed, newest first.
     ///
     /// # Errors
     /// Fails if the disk fails.
-    pub fn last_unresolved_run(&self, job: JobId) -> Result<Option<RunId>, BaseError> {
-        self.last_run_where(job, |row| row.final_state == FinalState::Dead && row.resolution().is_none())
+    pub fn unresolved_runs(&self, job: JobId, limit: usize) -> Result<Vec<RunId>, BaseError> {
+        self.last_runs_where(job, limit, |row| {
+            row.final_state == FinalState::Dead && row.resolution().is_none()
+        })
     }
 
-    fn last_run_where(&self, job: JobId, test: fn(&HistoryRow) -> bool) -> Result<Option<RunId>, BaseError> {
+    fn last_runs_where(
+        &self,
+        job: JobId,
+        limit: usize,
+        test: fn(&HistoryRow) -> bool,
+    ) -> Result<Vec<RunId>, BaseError> {
         let next = match (self.get(&Key::Periodic(job))?, self.job_row(job)?) {
             (Some(Row::Periodic(row)), _) => row.next_number,
             (_, Some(row)) => row.next_number,
-            (_, None) => return Ok(None),
+            (_, None) => 0,
         };
+        let mut found = Vec::new();
         for number in (next.saturating_sub(DEAD_RUN_LOOKBACK)..next).rev() {
             let run = RunId { job, number };
             if matches!(self.get(&Key::History(run))?, Some(Row::History(row)) if test(&row)) {
-                return Ok(Some(run));
+                found.push(run);
+            }
+            if found.len() == limit {
+                break;
             }
         }
-        Ok(None)
+        Ok(found)
     }
 
     /// Whether a one-shot job was run again after this run. This evidence outlasts the job log, and covers triggers.

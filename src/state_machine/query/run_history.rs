@@ -1,14 +1,15 @@
 //! Bounded searches in the past of a job: its newest runs, its successes and the operations on it.
 
-use std::collections::BTreeSet;
-use std::ops::Range;
+use std::ops::Bound;
+use std::sync::Arc;
 
-use raftsman_domain::{JobId, Position, RunId, Timestamp};
+use raftsman_domain::{JobId, JobSpec, Position, RunId, Timestamp};
 
 use super::listing::Order;
 use super::lookup::{RunState, RunView};
 use crate::schema::key::Key;
-use crate::schema::row::{FinalState, JobLogKind, LoggedOperation, Requester, Row};
+use crate::schema::row::{ActiveRun, FinalState, HistoryRow, JobLogKind, LoggedOperation, Requester, Row};
+use crate::schema::run_summary::SuccessfulTimes;
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
 
@@ -16,8 +17,6 @@ use crate::tables::row_reader::Rows;
 const RUNS_MAX: usize = 16;
 /// The number of most recent job log lines to search.
 const LINES_MAX: usize = 256;
-/// The maximum number of finished runs that the search for successes reads.
-const SUCCESSES_SCANNED_MAX: usize = 500_000;
 
 impl Rows<'_> {
     /// Returns the newest run of a job that was not skipped.
@@ -32,29 +31,49 @@ impl Rows<'_> {
         Ok(self.runs(job, Order::Newest, None, RUNS_MAX)?.rows.into_iter().find(|run| !is_skipped(run)))
     }
 
-    /// Returns the scheduled times in `range` for which the job has a retained successful run, or `None` if the job
-    /// has too many newer runs to search.
-    pub fn succeeded_times(
+    /// Returns the job's record of its successful times.
+    pub fn successful_times(&self, job: JobId) -> Result<SuccessfulTimes, BaseError> {
+        Ok(self.run_summary(job)?.map(|summary| summary.successful_times()).unwrap_or_default())
+    }
+
+    pub(crate) fn finished_run(&self, run: RunId) -> Result<Option<Arc<HistoryRow>>, BaseError> {
+        Ok(if let Some(Row::History(row)) = self.get(&Key::History(run))? { Some(row) } else { None })
+    }
+
+    pub(crate) fn newest_finished_runs(
         &self,
         job: JobId,
-        range: &Range<Timestamp>,
-    ) -> Result<Option<BTreeSet<Timestamp>>, BaseError> {
-        let (from, to) = (Key::History(RunId { job, number: 0 }), Key::History(RunId::of_whole(job)));
-        let mut times = BTreeSet::new();
-        for (scanned, row) in self.scan_back(&from, &to).enumerate() {
-            let (_, Row::History(row)) = row? else { continue };
-            // All earlier runs were created before the range began.
-            if row.ended < range.start {
-                break;
-            }
-            if scanned >= SUCCESSES_SCANNED_MAX {
-                return Ok(None);
-            }
-            if row.final_state == FinalState::Succeeded && range.contains(&row.planned()) {
-                times.insert(row.planned());
+        limit: usize,
+    ) -> Result<Vec<Arc<HistoryRow>>, BaseError> {
+        let runs = self.runs(job, Order::Newest, None, limit)?.rows.into_iter();
+        Ok(runs
+            .filter_map(|run| if let RunState::Ended(row) = run.state { Some(row) } else { None })
+            .collect())
+    }
+
+    pub(crate) fn active_rows(&self, job: JobId) -> Result<Vec<(RunId, Arc<ActiveRun>)>, BaseError> {
+        let (from, to) = (Key::Active(RunId { job, number: 0 }), Key::Active(RunId::of_whole(job)));
+        let mut runs = Vec::new();
+        for row in self.scan(Bound::Included(&from), &to) {
+            if let (Key::Active(run), Row::Active(live)) = row? {
+                runs.push((run, live));
             }
         }
-        Ok(Some(times))
+        Ok(runs)
+    }
+
+    /// Returns a finished run or, for a retry that never started, the run whose steps or checkpoints it was to continue.
+    pub(crate) fn progress_owner(&self, run: RunId) -> Result<Option<(RunId, Arc<HistoryRow>)>, BaseError> {
+        let Some(row) = self.finished_run(run)? else { return Ok(None) };
+        let from = row.extension.resumes.or(row.extension.store_from).filter(|_| row.executions == 0);
+        let Some(owner) = from.map(|number| RunId { number, ..run }) else { return Ok(Some((run, row))) };
+        Ok(self.finished_run(owner)?.map(|row| (owner, row)))
+    }
+
+    /// Returns the job with the input that a finished run used, if that revision is retained.
+    pub(crate) fn finished_spec(&self, run: RunId, row: &HistoryRow) -> Result<Option<JobSpec>, BaseError> {
+        let revision = row.extension.input_revision.unwrap_or(row.revision);
+        self.spec_with_input(run.job, revision, row.extension.overrides.as_deref())
     }
 
     /// Returns when and by whom an operation was last performed on a run or, with [`RunId::of_whole`], on a job.

@@ -3,7 +3,9 @@
 
 use std::sync::Arc;
 
-use raftsman_domain::{FanOut, JobSpec, RetryPolicy, RunId, Step, StepName, Timestamp, Workflow};
+use raftsman_domain::{
+    FanOut, JobId, JobSpec, RetryPolicy, RunId, RunOverrides, Step, StepName, Timestamp, Workflow,
+};
 
 use super::lookup::{RunState, RunView};
 use crate::schema::level::Rule;
@@ -59,9 +61,18 @@ impl Rows<'_> {
             RunState::Active(active) => (active.revision, active.extension.overrides.as_deref()),
             RunState::Ended(row) => (row.revision, row.extension.overrides.as_deref()),
         };
-        let spec = match self.job_row(run.id.job)?.filter(|job| job.revision == revision) {
+        self.spec_with_input(run.id.job, revision, overrides)
+    }
+
+    pub(super) fn spec_with_input(
+        &self,
+        id: JobId,
+        revision: u32,
+        overrides: Option<&RunOverrides>,
+    ) -> Result<Option<JobSpec>, BaseError> {
+        let spec = match self.job_row(id)?.filter(|job| job.revision == revision) {
             Some(job) => Some(Arc::clone(&job.spec)),
-            None => self.revision(run.id.job, revision + 1)?.map(|next| Arc::clone(&next.previous)),
+            None => self.revision(id, revision + 1)?.map(|next| Arc::clone(&next.previous)),
         };
         Ok(spec.map(|spec| overrides.map_or_else(|| JobSpec::clone(&spec), |it| it.applied_to(&spec))))
     }

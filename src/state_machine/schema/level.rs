@@ -86,6 +86,12 @@ pub enum Rule {
     PastFirstTimeAnchorsSchedule,
     /// A retry is rejected if it would run a scheduled time both in a backfill and outside it.
     RetriesYieldToBackfills,
+    /// The summary of a periodic job records its successful times.
+    SuccessfulTimesAreRecorded,
+    /// A backfill of missing times is rejected if another run or backfill has taken one of them since it was planned.
+    MissingTimesAreCheckedAgain,
+    /// Only a retry that names its run continues checkpoints whose input has changed.
+    CheckpointsBelongToInput,
     /// A trigger is rejected if it spells the param of a condition, gate key or secret differently.
     TriggersCannotImitateParams,
     /// A replacement that leaves the work of a schedule unchanged keeps its active run and its fixed delay.

@@ -16,6 +16,7 @@ use crate::collections::key_map::KeyMap;
 use crate::schema::codec;
 use crate::schema::key::Key;
 use crate::schema::row::Row;
+use crate::schema::run_summary::SuccessfulTimes;
 
 /// A set of changes. Each change stores or deletes a row.
 #[derive(Debug, Default)]
@@ -280,7 +281,11 @@ fn payload_bytes(row: &Row) -> usize {
         }
         Row::Active(run) => run.extension.overrides.as_ref().map_or(0, |overrides| overrides.bytes()),
         Row::Revision(revision) => spec_bytes(&revision.previous) + revision.reason.len(),
-        Row::RunSummary(summary) => size_of_val(summary.recent.as_slice()) + summary.last_error.len(),
+        Row::RunSummary(summary) => {
+            size_of_val(summary.recent.as_slice())
+                + summary.last_error.len()
+                + summary.extension.successful_times.as_ref().map_or(0, SuccessfulTimes::bytes)
+        }
         Row::JobLog(line) => match &line.kind {
             crate::schema::row::JobLogKind::Biz { text, .. } => text.len(),
             crate::schema::row::JobLogKind::Operation { requester, .. } => requester.reason.len(),

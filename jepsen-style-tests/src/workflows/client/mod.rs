@@ -84,6 +84,7 @@ impl WorkflowClient {
 
     async fn follow(&self, case: &mut Case) -> anyhow::Result<()> {
         let request = pb::SubmitJobRequest {
+            dry_run: false,
             job: job(&case.task, &case.plan),
             idempotency: idempotency(case.task.clone()),
         };

@@ -156,12 +156,23 @@ impl WorkflowClient {
                 let backoff = Some(pb::retry_policy::Backoff::Fixed(duration_ms(50)));
                 job.retry = Some(pb::RetryPolicy { retries_max, backoff });
                 job.gate = Some(pb::JobGate { name, key, ..Default::default() });
-                call!(self, JobServiceClient.submit_job(pb::SubmitJobRequest { job: Some(job), idempotency }))
-                    .committed
+                call!(
+                    self,
+                    JobServiceClient.submit_job(pb::SubmitJobRequest {
+                        dry_run: false,
+                        job: Some(job),
+                        idempotency
+                    })
+                )
+                .committed
             }
             Change::SubmitCron => {
                 let job = Some(cron_job(id, name));
-                call!(self, JobServiceClient.submit_job(pb::SubmitJobRequest { job, idempotency })).committed
+                call!(
+                    self,
+                    JobServiceClient.submit_job(pb::SubmitJobRequest { dry_run: false, job, idempotency })
+                )
+                .committed
             }
             Change::SetCalendar { is_working } => {
                 let days = days_around_today(is_working);

@@ -2,7 +2,7 @@
 //! or delete an active job through one of its runs. The guards are reads, so they hold at every feature level.
 
 use raftsman_domain::{JobId, RunId};
-use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_jobtracker::CallerContext;
 use raftsman_protocol::pb;
 use raftsman_state_machine::schema::command::{JobRef, RequestKey, RetryTarget};
 use raftsman_state_machine::schema::level;
@@ -11,6 +11,7 @@ use raftsman_state_machine::{BaseError, Command, JobState, Reply, Resolution, Ro
 use tonic::Status;
 
 use super::operations;
+use crate::common::backend::Backend;
 use crate::common::handler_support::{propose_command, read};
 
 /// The outcome of a bulk action on one object, if the action was not applied.
@@ -20,7 +21,7 @@ const ALREADY_RETRIED: Skipped = Some("ALREADY_RETRIED");
 const ALREADY_DISMISSED: Skipped = Some("ALREADY_DISMISSED");
 
 /// Retries a run unless it was already retried or dismissed.
-pub(crate) async fn retry(tracker: &JobTracker, request: pb::RetryRequest) -> Result<Skipped, Status> {
+pub(crate) async fn retry(tracker: &dyn Backend, request: pb::RetryRequest) -> Result<Skipped, Status> {
     let mut retry = operations::retry_command(request)?;
     let (job, run) = match retry.target {
         RetryTarget::Run(run) | RetryTarget::Unresolved(run) => (run.job, Some(run)),
@@ -48,7 +49,7 @@ pub(crate) async fn retry(tracker: &JobTracker, request: pb::RetryRequest) -> Re
 
 /// Deletes the job of a run if the job has ended, or if the run is the active run of a one-shot job.
 pub(crate) async fn delete_job_of(
-    tracker: &JobTracker,
+    tracker: &dyn Backend,
     run: RunId,
     mut request: pb::DeleteRequest,
 ) -> Result<Skipped, Status> {
@@ -64,7 +65,7 @@ pub(crate) async fn delete_job_of(
 }
 
 /// Skips a job that waits for an approval, because resuming or triggering it would grant the approval.
-pub(crate) async fn skip_approval(tracker: &JobTracker, id: &str) -> Result<Skipped, Status> {
+pub(crate) async fn skip_approval(tracker: &dyn Backend, id: &str) -> Result<Skipped, Status> {
     let Ok(job) = id.parse::<JobId>() else { return Ok(None) };
     // A job waits for an approval only from its creation, so a retried request that was applied passes again.
     check(tracker, job, &RequestKey::None, |rows| skip_if_awaiting_approval(rows, job)).await
@@ -102,7 +103,7 @@ fn skip_if_job_outlives_run(rows: &Rows<'_>, run: RunId) -> Result<Skipped, Base
 /// Evaluates a guard on a job. A retried request passes, so that it gets its original response. A job that is
 /// unknown or outside the caller's scope also passes, because the command itself rejects it.
 async fn check(
-    tracker: &JobTracker,
+    tracker: &dyn Backend,
     job: JobId,
     request: &RequestKey,
     guard: impl FnOnce(&Rows<'_>) -> Result<Skipped, BaseError>,

@@ -14,6 +14,7 @@ pub(crate) mod schedule_check;
 pub(crate) mod selection_service;
 pub(crate) mod service;
 pub(crate) mod shared_batch;
+pub(crate) mod submit;
 pub(crate) mod trace_context;
 pub(crate) mod update;
 mod update_mask;

@@ -1,12 +1,14 @@
 //! The errors for an unknown job or run. They name the retention limits that may have removed it.
 
 use raftsman_domain::{Millis, NodeGroup, RunId};
-use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_jobtracker::CallerContext;
 use raftsman_protocol::{Reason, RpcError};
 use raftsman_state_machine::schema::command::JobRef;
 use tonic::Status;
 
-pub(crate) fn job(tracker: &JobTracker, job: &JobRef) -> Status {
+use crate::common::backend::Backend;
+
+pub(crate) fn job(tracker: &dyn Backend, job: &JobRef) -> Status {
     let text = match job {
         JobRef::Id(id) => format!("job {id} is unknown or expired; {}", retention(tracker, None)),
         JobRef::Key(group, task) => {
@@ -16,7 +18,7 @@ pub(crate) fn job(tracker: &JobTracker, job: &JobRef) -> Status {
     RpcError::not_applied(Reason::JobNotFound, text).into()
 }
 
-pub(crate) fn run(tracker: &JobTracker, run: RunId) -> Status {
+pub(crate) fn run(tracker: &dyn Backend, run: RunId) -> Status {
     let row = tracker.with_state(|machine| machine.tables().job_row(run.job)).ok().flatten();
     let row = row.filter(|row| CallerContext::scope().has_job(&row.spec));
     let retention = retention(tracker, row.as_ref().map(|row| &row.spec.node_group));
@@ -25,7 +27,7 @@ pub(crate) fn run(tracker: &JobTracker, run: RunId) -> Status {
 
 /// Nothing is stored about a removed run, so the limit that applied is inferred: the count limit removes runs only from a
 /// full node group.
-fn retention(tracker: &JobTracker, group: Option<&NodeGroup>) -> String {
+fn retention(tracker: &dyn Backend, group: Option<&NodeGroup>) -> String {
     let (limits, is_full) = tracker
         .with_state(|machine| (machine.tables().meta().limits, machine.tables().is_history_full(group)));
     let (max_age, runs_max) = (in_largest_unit(limits.finished_kept), limits.finished_runs_max);

@@ -1,17 +1,17 @@
-//! Handlers for manual operations on jobs and runs: terminate, retry, dismiss, suspend, resume, trigger and
+//! Handlers for manual operations on jobs and runs: cancel, terminate, retry, dismiss, suspend, resume, trigger and
 //! delete.
 
 use std::sync::Arc;
 
 use raftsman_calendar::PreparedCron;
 use raftsman_domain::{FieldError, JobId, RunId, RunOverrides, Schedule, Timestamp};
-use raftsman_jobtracker::{Committed, JobTracker};
+use raftsman_jobtracker::Committed;
 use raftsman_protocol::{parse_id, pb, timestamp};
 use raftsman_state_machine::schema::command::{
-    Dismiss, JobOperation, JobRef, Retry, RetryTarget, RunRef, Terminate, TriggerWith,
+    Cancel, Dismiss, JobOperation, JobRef, Retry, RetryTarget, RunRef, Terminate, TriggerWith,
 };
 use raftsman_state_machine::schema::level;
-use raftsman_state_machine::schema::reply::{OperationReply, Rejection};
+use raftsman_state_machine::schema::reply::{CancelReply, OperationReply, Rejection};
 use raftsman_state_machine::schema::row::Recurrence;
 use raftsman_state_machine::schema::workflow::{RetrySteps, StepChoices};
 use raftsman_state_machine::{BaseError, Command, Reply, RunState, RunView, StateMachine};
@@ -19,13 +19,45 @@ use tonic::Status;
 
 use super::service::{parse_reason, reply_error};
 use super::{views, workflow_retry};
+use crate::common::backend::Backend;
 use crate::common::handler_support::{
     commit_info, invalid_argument, mismatch_status, parse_job_ref, propose_command, read_after_entry,
     rejection_status, request_key, require_level,
 };
+use crate::common::planning::{Planning, plan_field};
+
+pub(crate) async fn cancel(
+    tracker: &dyn Backend,
+    mut request: pb::CancelRequest,
+) -> Result<pb::CancelResponse, Status> {
+    let reason = parse_reason(&request.reason)?;
+    let key = request_key(request.idempotency.take(), "cancel", &request)?;
+    let (id, task) = match request.target {
+        Some(pb::cancel_request::Target::JobId(id)) => (Some(id), None),
+        Some(pb::cancel_request::Target::Task(task)) => (None, Some(task)),
+        None => (None, None),
+    };
+    let job = parse_job_ref(id, task)?;
+    let done = propose_command(tracker, Command::Cancel(Cancel { request: key, job, reason })).await?;
+    let Reply::Cancelled(reply) = &done.reply else { return Err(reply_error(&done)) };
+    let (outcome, job, final_state) = match reply {
+        CancelReply::Cancelled(job) => (pb::CancelOutcome::Cancelled, Some(job), None),
+        CancelReply::CancelRequested(job) => (pb::CancelOutcome::CancelRequested, Some(job), None),
+        CancelReply::AlreadyFinished(job, final_state) => {
+            (pb::CancelOutcome::AlreadyFinished, Some(job), Some(*final_state))
+        }
+        CancelReply::NotFound => (pb::CancelOutcome::NotFound, None, None),
+    };
+    Ok(pb::CancelResponse {
+        outcome: outcome.into(),
+        job_id: job.map(ToString::to_string).unwrap_or_default(),
+        finished_as: final_state.map_or(0, |final_state| views::final_job_state(final_state).into()),
+        committed: commit_info(&done),
+    })
+}
 
 pub(crate) async fn terminate(
-    tracker: &JobTracker,
+    tracker: &dyn Backend,
     mut request: pb::TerminateRequest,
 ) -> Result<pb::TerminateResponse, Status> {
     let run: RunId = parse_id("run_id", &request.run_id).map_err(|e| invalid_argument(vec![e]))?;
@@ -60,7 +92,7 @@ pub(crate) async fn terminate(
     Ok(pb::TerminateResponse { outcome: outcome.into(), execution, committed: commit_info(&done) })
 }
 
-fn supports_workflows(tracker: &JobTracker) -> bool {
+fn supports_workflows(tracker: &dyn Backend) -> bool {
     tracker.with_state(StateMachine::feature_level) >= level::WORKFLOWS
 }
 
@@ -69,9 +101,10 @@ fn is_ended(machine: &StateMachine, run: RunId) -> Result<bool, BaseError> {
 }
 
 pub(crate) async fn retry(
-    tracker: &JobTracker,
+    planning: &Planning<'_>,
     request: pb::RetryRequest,
 ) -> Result<pb::RetryResponse, Status> {
+    let tracker: &dyn Backend = planning;
     let steps = workflow_retry::parse_choices(&request)?;
     let names_steps = steps != StepChoices::default();
     let from_start = request.from_start();
@@ -86,8 +119,9 @@ pub(crate) async fn retry(
     if names_steps {
         require_level(tracker, level::WORKFLOWS, "rerunning or skipping steps")?;
     }
+    let mut choice = None;
     if supports_workflows(tracker) {
-        retry.target = workflow_retry::resolve_target(tracker, retry.target, names_steps).await?;
+        (retry.target, choice) = workflow_retry::resolve_target(tracker, retry.target, names_steps).await?;
     }
     let command = if names_steps {
         Command::RetrySteps(RetrySteps { retry, steps })
@@ -99,7 +133,12 @@ pub(crate) async fn retry(
     let done = propose_command(tracker, command).await?;
     let (outcome, committed) = (retry_outcome(&done)?.into(), commit_info(&done));
     let Reply::Retried(run) = done.reply else {
-        return Ok(pb::RetryResponse { outcome, committed, ..pb::RetryResponse::default() });
+        return Ok(pb::RetryResponse {
+            outcome,
+            committed,
+            plan: planning.field(),
+            ..pb::RetryResponse::default()
+        });
     };
     let live = read_after_entry(tracker, done.index, |machine| machine.tables().active_run(run)).await?;
     let state = match live {
@@ -108,7 +147,10 @@ pub(crate) async fn retry(
         Some(live) if views::active_run_state(&live) == pb::RunState::Suspended => pb::RunState::Suspended,
         Some(_) | None => pb::RunState::Ready,
     };
-    Ok(pb::RetryResponse { outcome, state: state.into(), committed, run_id: run.to_string() })
+    let mut plan = planning.plan_at(0).unwrap_or_default();
+    plan.warnings.extend(choice.filter(|_| !done.replayed));
+    let plan = plan_field(plan, planning.is_dry_run, 1);
+    Ok(pb::RetryResponse { outcome, state: state.into(), committed, plan, run_id: run.to_string() })
 }
 
 pub(crate) fn retry_command(mut request: pb::RetryRequest) -> Result<Retry, Status> {
@@ -158,7 +200,7 @@ fn parse_run_ref(run_id: &str, job_id: Option<String>, task: Option<pb::TaskKey>
 }
 
 pub(crate) async fn dismiss(
-    tracker: &JobTracker,
+    tracker: &dyn Backend,
     mut request: pb::DismissRunRequest,
 ) -> Result<pb::DismissRunResponse, Status> {
     use pb::DismissOutcome as Outcome;
@@ -203,7 +245,7 @@ pub(crate) async fn dismiss(
 ///
 /// # Errors
 /// If the feature level is below the one that introduced dismissals.
-pub(crate) fn require_dismiss_support(tracker: &JobTracker) -> Result<(), Status> {
+pub(crate) fn require_dismiss_support(tracker: &dyn Backend) -> Result<(), Status> {
     require_level(tracker, level::EXTENSIONS, "dismissing a run")
 }
 
@@ -247,9 +289,10 @@ fn operation_result(done: &Committed) -> Result<&OperationReply, Status> {
 }
 
 pub(crate) async fn suspend(
-    tracker: &JobTracker,
+    planning: &Planning<'_>,
     request: pb::SuspendRequest,
 ) -> Result<pb::SuspendResponse, Status> {
+    let tracker: &dyn Backend = planning;
     use pb::SuspendOutcome as Outcome;
     let done = propose_command(tracker, Command::Suspend(suspend_of(request)?)).await?;
     let (outcome, job, final_state) = match operation_result(&done)? {
@@ -264,6 +307,7 @@ pub(crate) async fn suspend(
         _ => return Err(mismatch_status(&done)),
     };
     Ok(pb::SuspendResponse {
+        plan: planning.field(),
         outcome: outcome.into(),
         job_id: job.map(ToString::to_string).unwrap_or_default(),
         committed: commit_info(&done),
@@ -272,7 +316,7 @@ pub(crate) async fn suspend(
 }
 
 pub(crate) async fn resume(
-    tracker: &JobTracker,
+    tracker: &dyn Backend,
     request: pb::ResumeRequest,
 ) -> Result<pb::ResumeResponse, Status> {
     use pb::ResumeOutcome as Outcome;
@@ -334,9 +378,10 @@ fn next_due(machine: &StateMachine, id: JobId) -> Result<NextDue, BaseError> {
 }
 
 pub(crate) async fn trigger(
-    tracker: &JobTracker,
+    planning: &Planning<'_>,
     request: pb::TriggerRequest,
 ) -> Result<pb::TriggerResponse, Status> {
+    let tracker: &dyn Backend = planning;
     use pb::TriggerOutcome as Outcome;
     let overrides = request.overrides.clone().filter(|overrides| *overrides != pb::RunOverrides::default());
     let overrides = overrides.map(RunOverrides::try_from).transpose().map_err(invalid_argument)?;
@@ -357,6 +402,7 @@ pub(crate) async fn trigger(
         _ => return Err(mismatch_status(&done)),
     };
     Ok(pb::TriggerResponse {
+        plan: planning.field(),
         outcome: outcome.into(),
         job_id: run.map(|run| run.job.to_string()).unwrap_or_default(),
         committed: commit_info(&done),
@@ -365,7 +411,7 @@ pub(crate) async fn trigger(
 }
 
 pub(crate) async fn delete(
-    tracker: &JobTracker,
+    tracker: &dyn Backend,
     request: pb::DeleteRequest,
 ) -> Result<pb::DeleteResponse, Status> {
     use pb::DeleteOutcome as Outcome;

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use raftsman_calendar::check_schedule;
 use raftsman_domain::{FieldError, JobSpec, Timestamp, WorkCalendar};
-use raftsman_jobtracker::JobTracker;
 use raftsman_state_machine::{BaseError, Rows};
+
+use crate::common::backend::Backend;
 
 /// Returns the calendar that the job names, if it exists.
 pub(crate) fn calendar_of(rows: &Rows<'_>, spec: &JobSpec) -> Result<Option<Arc<WorkCalendar>>, BaseError> {
@@ -16,7 +17,7 @@ pub(crate) fn calendar_of(rows: &Rows<'_>, spec: &JobSpec) -> Result<Option<Arc<
 
 /// Checks the job against this node's copy of its calendar. A calendar that is missing or cannot be read is left to the
 /// state machine, which reads it again.
-pub(crate) fn check(tracker: &JobTracker, spec: &JobSpec, now: Timestamp) -> Result<(), Vec<FieldError>> {
+pub(crate) fn check(tracker: &dyn Backend, spec: &JobSpec, now: Timestamp) -> Result<(), Vec<FieldError>> {
     let Some(fields) = spec.extension.allocated() else { return Ok(()) };
     let read = |_| tracker.with_state(|machine| calendar_of(machine.tables(), spec)).ok().flatten();
     let calendar = fields.calendar.as_ref().and_then(read);

@@ -10,17 +10,19 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use raftsman_domain::{FieldError, JobId, RunId};
 use raftsman_jobtracker::{CallerContext, JobTracker};
-use raftsman_protocol::pb::job_service_server::JobService as _;
 use raftsman_protocol::pb::selection_service_server::SelectionService;
 use raftsman_protocol::{Reason, RpcError, pb};
+use raftsman_state_machine::planner::Plan;
 use raftsman_state_machine::{JobListRequest, ListEntry, Order, Rows, StateMachine};
 use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status};
 
-use super::service::{JobHandler, parse_reason};
+use super::service::parse_reason;
 use super::{bulk_guards, listing, operations};
+use crate::common::backend::Backend;
 use crate::common::handler_support::{DEADLINE, invalid_argument, linearize, read_rows};
 use crate::common::idempotency::{IdempotencyKey, StepKey};
+use crate::common::planning::{Planning, plan_field};
 
 /// The maximum number of ids in a selection: about 1.5 MB, within the 4 MiB that gRPC clients accept.
 const SELECTED_MAX: usize = 100_000;
@@ -73,29 +75,38 @@ impl SelectionService for SelectionHandler {
         &self,
         request: Request<pb::ActOnJobsRequest>,
     ) -> Result<Response<pb::ActOnJobsResponse>, Status> {
-        let mut request = request.into_inner();
-        let action = validate(&request)?;
-        if action == pb::JobAct::Dismiss {
-            operations::require_dismiss_support(&self.0)?;
-        }
-        let parsed = IdempotencyKey::of(request.idempotency.take(), "act_on_jobs", &request)?;
-        let deadline = Instant::now() + DEADLINE;
-        let item = |(number, id): (u32, &String)| {
-            let item = Operation {
-                action,
-                id: id.clone(),
-                reason: request.reason.clone(),
-                step: parsed.step(number),
-            };
-            async move { item.run_with_retries(&self.0, deadline).await }
-        };
-        let operations: Vec<_> = (0..).zip(&request.ids).map(item).collect();
-        let results: Vec<OperationResult> =
-            stream::iter(operations).buffered(IN_FLIGHT_MAX).try_collect().await?;
-        let rejected: Vec<pb::RefusedAct> = results.into_iter().filter_map(Result::err).collect();
-        let done = (request.ids.len() - rejected.len()) as u64;
-        Ok(Response::new(pb::ActOnJobsResponse { done, refused: rejected }))
+        act_on_jobs(&self.0, request.into_inner()).await.map(Response::new)
     }
+}
+
+pub(crate) async fn act_on_jobs(
+    tracker: &dyn Backend,
+    mut request: pb::ActOnJobsRequest,
+) -> Result<pb::ActOnJobsResponse, Status> {
+    let action = validate(&request)?;
+    if action == pb::JobAct::Dismiss {
+        operations::require_dismiss_support(tracker)?;
+    }
+    let parsed = IdempotencyKey::of(request.idempotency.take(), "act_on_jobs", &request)?;
+    let deadline = Instant::now() + DEADLINE;
+    let item = |(number, id): (u32, &String)| {
+        let item =
+            Operation { action, id: id.clone(), reason: request.reason.clone(), step: parsed.step(number) };
+        let planning = Planning::new(tracker, request.dry_run);
+        async move { item.run_with_retries(&planning, deadline).await.map(|result| (result, planning.plan_at(0))) }
+    };
+    let operations: Vec<_> = (0..).zip(&request.ids).map(item).collect();
+    let results: Vec<(OperationResult, Option<Plan>)> =
+        stream::iter(operations).buffered(IN_FLIGHT_MAX).try_collect().await?;
+    let (mut rejected, mut all) = (Vec::new(), Plan::default());
+    for (result, plan) in results {
+        rejected.extend(result.err());
+        let Plan { items, warnings } = plan.unwrap_or_default();
+        all.items.extend(items);
+        all.warnings.extend(warnings);
+    }
+    let done = (request.ids.len() - rejected.len()) as u64;
+    Ok(pb::ActOnJobsResponse { done, refused: rejected, plan: plan_field(all, request.dry_run, 1) })
 }
 
 /// The job or run that a listed row selects. Values sort in submission order.
@@ -172,7 +183,7 @@ impl Operation {
     /// delays it.
     async fn run_with_retries(
         self,
-        tracker: &JobTracker,
+        tracker: &Planning<'_>,
         deadline: Instant,
     ) -> Result<OperationResult, Status> {
         loop {
@@ -200,7 +211,7 @@ impl Operation {
     }
 
     /// Makes the single-job call. Returns whether the operation was applied, and the name of its outcome.
-    async fn call(&self, tracker: &JobTracker) -> Result<(bool, &'static str), Status> {
+    async fn call(&self, tracker: &Planning<'_>) -> Result<(bool, &'static str), Status> {
         if matches!(self.action, pb::JobAct::Resume | pb::JobAct::Trigger)
             && let Some(outcome) = bulk_guards::skip_approval(tracker, &self.id).await?
         {
@@ -219,8 +230,8 @@ impl Operation {
             pb::JobAct::Cancel => {
                 use pb::CancelOutcome::{CancelRequested, Cancelled};
                 let target = Some(pb::cancel_request::Target::JobId(id));
-                let request = Request::new(pb::CancelRequest { target, reason, idempotency });
-                let outcome = JobHandler(tracker.clone()).cancel(request).await?.into_inner().outcome();
+                let request = pb::CancelRequest { target, reason, idempotency };
+                let outcome = operations::cancel(tracker, request).await?.outcome();
                 let done = matches!(outcome, Cancelled | CancelRequested);
                 (done, outcome_name(outcome.as_str_name(), "CANCEL_OUTCOME_"))
             }

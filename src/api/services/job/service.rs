@@ -1,25 +1,21 @@
 //! `JobService`: submits, reads and manages jobs. Each handler converts the request to domain types, makes
 //! one call and converts the result back.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use raftsman_calendar::{PreparedCron, normalize_expression, normalize_zone};
 use raftsman_domain::{
-    CronSchedule, FieldError, Identity, JobId, JobSpec, NodeGroup, OnConflict, Principal, RunId, Schedule,
-    Scope, TaskId, Timestamp,
+    CronSchedule, FieldError, Identity, JobId, JobSpec, NodeGroup, Principal, RunId, Schedule, Scope, TaskId,
+    Timestamp,
 };
 use raftsman_jobtracker::health::Health;
 use raftsman_jobtracker::{CallerContext, Committed, JobTracker};
-use raftsman_protocol::gate::{GATE_FIELDS, uses_gate_fields};
 use raftsman_protocol::pb::job_service_server::JobService;
-use raftsman_protocol::workflow::{step_payload_bytes, uses_workflow_fields};
-use raftsman_protocol::{Reason, RpcError, parse_id, parse_job, pb, read_duration, uses_level_8_fields};
-use raftsman_state_machine::query::references;
-use raftsman_state_machine::schema::command::{Cancel, ClientOpen, JobRef, RequestKey, Submit};
+use raftsman_protocol::workflow::step_payload_bytes;
+use raftsman_protocol::{Reason, RpcError, parse_id, parse_job, pb, read_duration};
+use raftsman_state_machine::schema::command::{ClientOpen, JobRef, RequestKey};
 use raftsman_state_machine::schema::level;
-use raftsman_state_machine::schema::limits::{CLIENT_WINDOW, REASON_CHARS_MAX, SUBMIT_JOBS_MAX};
-use raftsman_state_machine::schema::reply::{CancelReply, SubmitReply};
+use raftsman_state_machine::schema::limits::{CLIENT_WINDOW, REASON_CHARS_MAX};
 use raftsman_state_machine::{
     BaseError, Command, Indexes, JobState, JobView, Reply, Rows, RunState, RunView, StateMachine,
 };
@@ -27,12 +23,14 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use super::views;
-use super::{listing, logs, not_found, operations, run_progress, schedule_check, trace_context, update};
+use super::{listing, logs, not_found, operations, run_progress, submit, update};
+use crate::common::backend::Backend;
 use crate::common::handler_support::{
     commit_info, invalid_argument, linearize, mismatch_status, parse_job_ref, propose_command, read,
-    read_rows, rejection_error, rejection_status, request_key, require_level,
+    read_rows, rejection_status, request_key,
 };
 use crate::common::pagination;
+use crate::common::planning::Planning;
 
 /// The maximum duration of one `Wait` call. The caller then calls again.
 const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -64,16 +62,18 @@ impl JobService for JobHandler {
         &self,
         request: Request<pb::SubmitJobRequest>,
     ) -> Result<Response<pb::SubmitJobResponse>, Status> {
-        let (metadata, extensions, pb::SubmitJobRequest { job, idempotency }) = request.into_parts();
+        let (metadata, extensions, pb::SubmitJobRequest { job, idempotency, dry_run }) = request.into_parts();
         let request = pb::SubmitRequest { jobs: vec![job.unwrap_or_default()], idempotency };
         let request = Request::from_parts(metadata, extensions, request);
-        let pb::SubmitResponse { results, committed } = self.submit(request).await?.into_inner();
+        super::shared_batch::check(&self.0, &request)?;
+        let pb::SubmitResponse { results, committed } =
+            submit::submit(&Planning::new(&self.0, dry_run), request).await?;
         let result = results.into_iter().next().expect("every job has a result");
         if let Some(rejection) = result.refusal {
             return Err(RpcError::from(rejection).into());
         }
-        let pb::SubmitResult { outcome, job_id, revision, unchanged, refusal: _ } = result;
-        Ok(Response::new(pb::SubmitJobResponse { outcome, job_id, revision, committed, unchanged }))
+        let pb::SubmitResult { outcome, job_id, revision, unchanged, plan, refusal: _ } = result;
+        Ok(Response::new(pb::SubmitJobResponse { outcome, job_id, revision, committed, unchanged, plan }))
     }
 
     async fn submit(
@@ -81,97 +81,14 @@ impl JobService for JobHandler {
         request: Request<pb::SubmitRequest>,
     ) -> Result<Response<pb::SubmitResponse>, Status> {
         super::shared_batch::check(&self.0, &request)?;
-        let trace = trace_context::from_metadata(request.metadata());
-        let mut request = request.into_inner();
-        let key = submit_key(&mut request)?;
-        request.jobs.iter_mut().for_each(|job| job.trace = job.trace.take().or_else(|| trace.clone()));
-        if request.jobs.len() > SUBMIT_JOBS_MAX {
-            let text = format!(
-                "the request has {} jobs; at most {SUBMIT_JOBS_MAX} are allowed, so split it into \
-             several requests",
-                request.jobs.len()
-            );
-            return Err(RpcError::not_applied(Reason::RequestTooLarge, text).into());
-        }
-        if request.jobs.iter().any(|job| !job.secret_params.is_empty()) {
-            require_level(&self.0, level::AUDIT, "secret params")?;
-        }
-        if request.jobs.iter().any(uses_level_8_fields) {
-            require_level(&self.0, level::JOB_SETS, "a job's description, owner, tags or notify policy")?;
-        }
-        if request.jobs.iter().any(uses_workflow_fields) {
-            require_level(
-                &self.0,
-                level::WORKFLOWS,
-                "a job's steps, shards, labels, sticky key or may_spawn",
-            )?;
-        }
-        if request.jobs.iter().any(uses_gate_fields) {
-            require_level(&self.0, level::GATES, GATE_FIELDS)?;
-        }
-        let (now, by) = (self.0.now(), submitter(&self.0));
-        let parsed: Vec<Result<Arc<JobSpec>, Vec<FieldError>>> = request
-            .jobs
-            .into_iter()
-            .map(|job| {
-                let spec = parse(self.existing_cron(&job).as_ref(), job, now)?;
-                schedule_check::check(&self.0, &spec, now)?;
-                Ok(Arc::new(with_actor(&self.0, JobSpec { submitted_by: by.clone(), ..spec })))
-            })
-            .collect();
-        let jobs: Vec<Arc<JobSpec>> =
-            parsed.iter().filter_map(|parsed| parsed.as_ref().ok().cloned()).collect();
-        if jobs.is_empty() && key == RequestKey::None {
-            let results = parsed.into_iter().filter_map(|parsed| parsed.err().map(rejected_job)).collect();
-            return Ok(Response::new(pb::SubmitResponse { results, committed: None }));
-        }
-        // A job that is invalid now may have been accepted in the first attempt of this request. Only the
-        // state machine knows.
-        let rejected =
-            (0..).zip(&parsed).filter(|(_, parsed)| parsed.is_err()).map(|(index, _)| index).collect();
-        let submit = Submit { request: key, jobs, rejected };
-        let done = propose_command(&self.0, Command::Submit(submit)).await?;
-        let Reply::Submitted(replies) = &done.reply else { return Err(reply_error(&done)) };
-        if replies.len() != parsed.len() {
-            return Err(mismatch_status(&done));
-        }
-        let result = |(reply, parsed): (&SubmitReply, Result<_, Vec<FieldError>>)| match (reply, parsed) {
-            (SubmitReply::Rejected, Err(violations)) => rejected_job(violations),
-            (reply, _) => submitted(reply),
-        };
-        let results = replies.iter().zip(parsed).map(result).collect();
-        Ok(Response::new(pb::SubmitResponse { results, committed: commit_info(&done) }))
+        submit::submit(&Planning::new(&self.0, false), request).await.map(Response::new)
     }
 
     async fn cancel(
         &self,
         request: Request<pb::CancelRequest>,
     ) -> Result<Response<pb::CancelResponse>, Status> {
-        let mut request = request.into_inner();
-        let reason = parse_reason(&request.reason)?;
-        let key = request_key(request.idempotency.take(), "cancel", &request)?;
-        let (id, task) = match request.target {
-            Some(pb::cancel_request::Target::JobId(id)) => (Some(id), None),
-            Some(pb::cancel_request::Target::Task(task)) => (None, Some(task)),
-            None => (None, None),
-        };
-        let job = parse_job_ref(id, task)?;
-        let done = propose_command(&self.0, Command::Cancel(Cancel { request: key, job, reason })).await?;
-        let Reply::Cancelled(reply) = &done.reply else { return Err(reply_error(&done)) };
-        let (outcome, job, final_state) = match reply {
-            CancelReply::Cancelled(job) => (pb::CancelOutcome::Cancelled, Some(job), None),
-            CancelReply::CancelRequested(job) => (pb::CancelOutcome::CancelRequested, Some(job), None),
-            CancelReply::AlreadyFinished(job, final_state) => {
-                (pb::CancelOutcome::AlreadyFinished, Some(job), Some(*final_state))
-            }
-            CancelReply::NotFound => (pb::CancelOutcome::NotFound, None, None),
-        };
-        Ok(Response::new(pb::CancelResponse {
-            outcome: outcome.into(),
-            job_id: job.map(ToString::to_string).unwrap_or_default(),
-            finished_as: final_state.map_or(0, |final_state| views::final_job_state(final_state).into()),
-            committed: commit_info(&done),
-        }))
+        operations::cancel(&self.0, request.into_inner()).await.map(Response::new)
     }
 
     async fn terminate(
@@ -182,7 +99,9 @@ impl JobService for JobHandler {
     }
 
     async fn retry(&self, request: Request<pb::RetryRequest>) -> Result<Response<pb::RetryResponse>, Status> {
-        operations::retry(&self.0, request.into_inner()).await.map(Response::new)
+        operations::retry(&Planning::new(&self.0, request.get_ref().dry_run), request.into_inner())
+            .await
+            .map(Response::new)
     }
 
     async fn dismiss_run(
@@ -196,7 +115,7 @@ impl JobService for JobHandler {
         &self,
         request: Request<pb::SuspendRequest>,
     ) -> Result<Response<pb::SuspendResponse>, Status> {
-        operations::suspend(&self.0, request.into_inner()).await.map(Response::new)
+        operations::suspend(&Planning::new(&self.0, false), request.into_inner()).await.map(Response::new)
     }
 
     async fn resume(
@@ -210,7 +129,9 @@ impl JobService for JobHandler {
         &self,
         request: Request<pb::TriggerRequest>,
     ) -> Result<Response<pb::TriggerResponse>, Status> {
-        operations::trigger(&self.0, request.into_inner()).await.map(Response::new)
+        operations::trigger(&Planning::new(&self.0, request.get_ref().dry_run), request.into_inner())
+            .await
+            .map(Response::new)
     }
 
     async fn delete(
@@ -224,7 +145,9 @@ impl JobService for JobHandler {
         &self,
         request: Request<pb::UpdateRequest>,
     ) -> Result<Response<pb::UpdateResponse>, Status> {
-        update::update(&self.0, request.into_inner()).await.map(Response::new)
+        update::update(&Planning::new(&self.0, request.get_ref().dry_run), request.into_inner())
+            .await
+            .map(Response::new)
     }
 
     async fn get_job(
@@ -388,7 +311,7 @@ impl JobHandler {
         let order = pagination::order(request.newest_first);
         let scope = CallerContext::scope();
         let runs = |rows: &Rows<'_>, ()| {
-            let Some(id) = resolve(rows, &job)? else { return Ok(None) };
+            let Some(id) = rows.resolve_job(&job)? else { return Ok(None) };
             let Some(row) = rows.job_row(id)?.filter(|row| scope.has_job(&row.spec)) else { return Ok(None) };
             Ok(Some((row, rows.runs(id, order, after, limit)?)))
         };
@@ -398,12 +321,6 @@ impl JobHandler {
         let mut runs: Vec<pb::Run> = found.rows.iter().map(|run| views::run(&row.spec, run)).collect();
         runs.iter_mut().for_each(|run| run_progress::add(&self.0, Some(run)));
         Ok(pb::ListRunsResponse { runs, next_page_token, read: mark })
-    }
-
-    /// Takes the state machine's lock only for a cron job, because most submitted jobs have no schedule.
-    fn existing_cron(&self, job: &pb::Job) -> Option<CronSchedule> {
-        let Some(pb::job::Schedule::Cron(_)) = &job.schedule else { return None };
-        self.0.with_state(|machine| stored_cron(machine.tables(), job))
     }
 
     async fn read_stale<T>(
@@ -428,7 +345,7 @@ pub(crate) fn stored_cron(rows: &Rows<'_>, job: &pb::Job) -> Option<CronSchedule
 
 /// Returns the token name to record as the job's submitter. It is empty while the cluster may include a
 /// release that cannot read the field.
-pub(crate) fn submitter(tracker: &JobTracker) -> String {
+pub(crate) fn submitter(tracker: &dyn Backend) -> String {
     match CallerContext::current().map(|context| context.who) {
         Some(Principal::Token { name, .. })
             if tracker.with_state(StateMachine::feature_level) >= level::AUDIT =>
@@ -437,16 +354,6 @@ pub(crate) fn submitter(tracker: &JobTracker) -> String {
         }
         _ => String::new(),
     }
-}
-
-/// Adds the caller to a job that may replace another or change a gate, for the audit log.
-fn with_actor(tracker: &JobTracker, mut spec: JobSpec) -> JobSpec {
-    if (spec.on_conflict == OnConflict::Replace || references::declares_gates(&spec))
-        && tracker.with_state(StateMachine::feature_level) >= level::EXTENSIONS
-    {
-        spec.extension.actor = CallerContext::current().map(|context| Box::new(context.actor()));
-    }
-    spec
 }
 
 /// Computes the idempotency key without the trace contexts, because a retry submits the same jobs but may
@@ -515,53 +422,6 @@ pub(crate) fn check_cron(cron: pb::CronSchedule, now: Timestamp) -> Result<(), V
     calendar.check_fires(now).map_err(|violations| vec![violations])
 }
 
-fn submitted(reply: &SubmitReply) -> pb::SubmitResult {
-    let result = |outcome: pb::SubmitOutcome, job: &JobId, revision: u32| pb::SubmitResult {
-        outcome: outcome.into(),
-        job_id: job.to_string(),
-        revision: revision.into(),
-        refusal: None,
-        unchanged: false,
-    };
-    match reply {
-        SubmitReply::Accepted(job) => result(pb::SubmitOutcome::Accepted, job, 1),
-        SubmitReply::Exists(job) => result(pb::SubmitOutcome::Exists, job, 0),
-        SubmitReply::Replaced(job, revision) => result(pb::SubmitOutcome::Replaced, job, *revision),
-        SubmitReply::Unchanged(job, revision) => {
-            pb::SubmitResult { unchanged: true, ..result(pb::SubmitOutcome::Replaced, job, *revision) }
-        }
-        SubmitReply::Conflict(job) => {
-            let rpc_error = RpcError::not_applied(
-                Reason::JobExists,
-                format!(
-                    "active job {job} has the same task id; cancel it, use another task id, or submit \
-             with IGNORE or REPLACE"
-                ),
-            );
-            let rejection = Some(rpc_error.into_refusal());
-            pb::SubmitResult { refusal: rejection, ..result(pb::SubmitOutcome::Refused, job, 0) }
-        }
-        SubmitReply::Refused(rejection) => refused_job(rejection_error(rejection)),
-        SubmitReply::Rejected => {
-            let text = "the job was rejected in the first attempt of this request; submit it again in a \
-             new request";
-            refused_job(RpcError::not_applied(Reason::InvalidArgument, text))
-        }
-    }
-}
-
-fn rejected_job(violations: Vec<FieldError>) -> pb::SubmitResult {
-    refused_job(RpcError::invalid_fields(violations))
-}
-
-fn refused_job(error: RpcError) -> pb::SubmitResult {
-    pb::SubmitResult {
-        outcome: pb::SubmitOutcome::Refused.into(),
-        refusal: Some(error.into_refusal()),
-        ..pb::SubmitResult::default()
-    }
-}
-
 /// Converts a rejection, or a reply that belongs to another command, into an error.
 pub(crate) fn reply_error(done: &Committed) -> Status {
     match &done.reply {
@@ -589,7 +449,7 @@ pub(crate) fn reply_error(done: &Committed) -> Status {
 }
 
 fn view(rows: &Rows<'_>, job: &JobRef, scope: &Scope) -> Result<Option<JobView>, BaseError> {
-    match resolve(rows, job)? {
+    match rows.resolve_job(job)? {
         Some(id) => Ok(rows.job_view(id)?.filter(|view| scope.has_job(&view.row.spec))),
         None => Ok(None),
     }
@@ -600,13 +460,6 @@ fn stored_job(rows: &Rows<'_>, health: &Health<'_>, view: &JobView) -> Result<pb
     let counts = Some(views::counts(&rows.final_state_counts(view.id)?));
     let assessment = health.assess(view.id, &view.row, view.periodic.as_deref())?;
     Ok(pb::StoredJob { counts, ..views::job_with_details(rows, health.waits(), view, &assessment)? })
-}
-
-pub(crate) fn resolve(rows: &Rows<'_>, job: &JobRef) -> Result<Option<JobId>, BaseError> {
-    match job {
-        JobRef::Id(id) => Ok(Some(*id)),
-        JobRef::Key(group, task) => rows.find_job(group, task),
-    }
 }
 
 pub(crate) enum WaitTarget {

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use raftsman_domain::{FieldError, JobId, JobPatch, JobSpec};
-use raftsman_jobtracker::{CallerContext, Committed, JobTracker};
+use raftsman_jobtracker::{CallerContext, Committed};
 use raftsman_protocol::gate::{GATE_FIELDS, uses_gate_fields};
 use raftsman_protocol::pb;
 use raftsman_protocol::workflow::uses_workflow_fields;
@@ -17,18 +17,21 @@ use raftsman_state_machine::schema::reply::UpdateReply;
 use raftsman_state_machine::{Command, Reply};
 use tonic::Status;
 
-use super::service::{parse_reason, reply_error, resolve};
+use super::service::{parse_reason, reply_error};
 use super::update_mask::{TYPE_ADVICE, WORKFLOW_PATHS, patch, paths};
 use super::{schedule_check, views};
+use crate::common::backend::Backend;
 use crate::common::handler_support::{
-    commit_info, invalid_argument, linearize, mismatch_status, parse_job_ref, propose_command,
-    rejection_status, request_key, require_level, storage_error,
+    commit_info, invalid_argument, mismatch_status, parse_job_ref, propose_command, rejection_status,
+    request_key, require_level, storage_error,
 };
+use crate::common::planning::Planning;
 
 pub(crate) async fn update(
-    tracker: &JobTracker,
+    planning: &Planning<'_>,
     mut request: pb::UpdateRequest,
 ) -> Result<pb::UpdateResponse, Status> {
+    let tracker: &dyn Backend = planning;
     let reason_text = parse_reason(&request.reason)?;
     let key = request_key(request.idempotency.take(), "update", &request)?;
     let (id, task) = match request.target.take() {
@@ -49,7 +52,7 @@ pub(crate) async fn update(
     if paths.contains("secret_params") {
         require_level(tracker, level::AUDIT, "secret params")?;
     }
-    linearize(tracker).await?;
+    tracker.catch_up(None).await?;
     if paths.iter().any(|path| is_metadata(path))
         && let Err(too_low) = require_level(
             tracker,
@@ -78,7 +81,7 @@ pub(crate) async fn update(
     if let Some(too_low) = level_error.filter(|_| uses_gate_fields(&values)) {
         return Err(too_low);
     }
-    let found = tracker.with_state(|machine| match resolve(machine.tables(), &job)? {
+    let found = tracker.with_state(|machine| match machine.tables().resolve_job(&job)? {
         Some(id) => machine.tables().job_row(id),
         None => Ok(None),
     });
@@ -97,7 +100,9 @@ pub(crate) async fn update(
         Update { request: key, job, expected_revision, patch: patch.map(Box::new), reason: reason_text };
     let done = propose_command(tracker, Command::Update(update)).await?;
     match &done.reply {
-        Reply::Updated(result) => to_response(&done, result, violations),
+        Reply::Updated(result) => {
+            Ok(pb::UpdateResponse { plan: planning.field(), ..to_response(&done, result, violations)? })
+        }
         _ => Err(reply_error(&done)),
     }
 }
@@ -156,7 +161,7 @@ pub(crate) fn to_response(
 
 /// Like [`patch`], but also checks a new schedule against the job's calendar, start, end and spread.
 fn checked_patch(
-    tracker: &JobTracker,
+    tracker: &dyn Backend,
     current: &JobSpec,
     values: pb::Job,
     paths: &BTreeSet<String>,

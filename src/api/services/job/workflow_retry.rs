@@ -2,16 +2,15 @@
 //! stands for.
 
 use raftsman_domain::workflow::limits::STEPS_MAX;
-use raftsman_domain::{FieldError, RunId, Scope, StepName};
-use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_domain::{FieldError, StepName, Warning};
+use raftsman_jobtracker::CallerContext;
 use raftsman_protocol::pb;
-use raftsman_state_machine::schema::command::{JobRef, RetryTarget};
-use raftsman_state_machine::schema::row::FinalState;
+use raftsman_state_machine::StateMachine;
+use raftsman_state_machine::schema::command::RetryTarget;
 use raftsman_state_machine::schema::workflow::StepChoices;
-use raftsman_state_machine::{BaseError, Rows, RunState, StateMachine};
 use tonic::Status;
 
-use super::service::resolve;
+use crate::common::backend::Backend;
 use crate::common::handler_support::{invalid_argument, read};
 
 pub(crate) fn parse_choices(request: &pb::RetryRequest) -> Result<StepChoices, Status> {
@@ -34,40 +33,22 @@ fn parse_names(field: &'static str, names: &[String]) -> Result<Vec<StepName>, F
         .collect()
 }
 
-/// A job normally stands for its last dead run. A run with steps or checkpoints can also be resumed after it failed or was
-/// cancelled, and its steps can be rerun after it succeeded, unless an earlier run is still in the dead queue.
+/// Returns the run that the retry of a job means, with a warning if it could also mean others.
 pub(crate) async fn resolve_target(
-    tracker: &JobTracker,
+    tracker: &dyn Backend,
     target: RetryTarget,
     names_steps: bool,
-) -> Result<RetryTarget, Status> {
-    let RetryTarget::LastDead(job) = &target else { return Ok(target) };
+) -> Result<(RetryTarget, Option<Warning>), Status> {
+    let RetryTarget::LastDead(job) = &target else { return Ok((target, None)) };
     let scope = CallerContext::scope();
-    let find = |machine: &StateMachine| workflow_target(machine.tables(), job, &scope, names_steps);
-    let (found, _) = read(tracker, pb::Consistency::Linearizable.into(), find).await?;
-    Ok(found.unwrap_or(target))
-}
-
-pub(crate) fn workflow_target(
-    rows: &Rows<'_>,
-    job: &JobRef,
-    scope: &Scope,
-    names_steps: bool,
-) -> Result<Option<RetryTarget>, BaseError> {
-    let Some(id) = resolve(rows, job)? else { return Ok(None) };
-    let Some(row) = rows.job_row(id)?.filter(|row| scope.has_job(&row.spec)) else { return Ok(None) };
-    if row.spec.extension.parent.is_some() {
-        // The state machine rejects this with an error that names the root.
-        return Ok(Some(RetryTarget::Unresolved(RunId { job: id, number: 0 })));
-    }
-    let Some(run) = rows.newest_unskipped_run(id)? else { return Ok(None) };
-    let RunState::Ended(ended) = &run.state else { return Ok(None) };
-    let has_progress = run.workflow().is_some() || run.store().is_some() || ended.extension.resumes.is_some();
-    let is_resumable =
-        has_progress && matches!(ended.final_state, FinalState::Cancelled | FinalState::Failed);
-    if !is_resumable && !names_steps {
-        return Ok(None);
-    }
-    let newest = if is_resumable { RetryTarget::Unresolved(run.id) } else { RetryTarget::Run(run.id) };
-    Ok(Some(rows.last_unresolved_run(id)?.map_or(newest, RetryTarget::Unresolved)))
+    let find = |machine: &StateMachine| {
+        let rows = machine.tables();
+        let Some(id) = rows.resolve_job(job)? else { return Ok((None, None)) };
+        if rows.job_row(id)?.is_none_or(|row| !scope.has_job(&row.spec)) {
+            return Ok((None, None));
+        }
+        Ok((rows.resolve_retry(id, names_steps)?, rows.ambiguous_retry(id, names_steps)?))
+    };
+    let ((found, warning), _) = read(tracker, pb::Consistency::Linearizable.into(), find).await?;
+    Ok((found.unwrap_or(target), warning))
 }

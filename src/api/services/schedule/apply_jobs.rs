@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use raftsman_domain::{JobId, Right};
-use raftsman_jobtracker::{CallerContext, Committed, JobTracker};
+use raftsman_domain::JobId;
+use raftsman_jobtracker::{CallerContext, Committed};
 use raftsman_protocol::gate::{GATE_FIELDS, uses_gate_fields};
 use raftsman_protocol::workflow::uses_workflow_fields;
 use raftsman_protocol::{Reason, RpcError, pb};
@@ -12,24 +12,28 @@ use raftsman_state_machine::schema::command::RequestKey;
 use raftsman_state_machine::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome};
 use raftsman_state_machine::schema::level;
 use raftsman_state_machine::{Command, Reply, Rows};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use super::apply_plan::{Plan, Planned, Planner};
 use super::{apply_options, check_job_count, parse_set};
-use crate::auth::middleware;
+use crate::common::backend::{Backend, read_snapshot};
 use crate::common::handler_support::{
-    commit_info, mismatch_status, propose_command, read_rows, request_key, require_level,
+    commit_info, mismatch_status, propose_command, request_key, require_level, storage_error,
 };
 use crate::services::job::service::{parse_reason, reply_error, submitter};
 
-pub(super) async fn apply_jobs(
-    tracker: &JobTracker,
-    request: Request<pb::ApplyJobsRequest>,
+/// Reports that the caller lacks a right, and returns the error.
+type Deny<'a> = &'a (dyn Fn(String) -> Status + Sync);
+
+/// `right` is the reason why the caller may only read, if there is one.
+pub(crate) async fn apply_jobs(
+    tracker: &dyn Backend,
+    mut request: pb::ApplyJobsRequest,
+    right: Result<(), String>,
+    deny: Deny<'_>,
 ) -> Result<pb::ApplyJobsResponse, Status> {
-    let right = middleware::check_caller_right(&request, Right::Submit);
-    let mut request = request.into_inner();
     if !request.dry_run {
-        right.clone().map_err(|denial| middleware::denied(tracker, denial.message))?;
+        right.clone().map_err(deny)?;
         require_level(tracker, level::JOB_SETS, "applying a job set")?;
         if request.jobs.iter().filter_map(|definition| definition.job.as_ref()).any(uses_workflow_fields) {
             require_level(tracker, level::WORKFLOWS, "steps, shards, labels, a sticky key or may_spawn")?;
@@ -54,7 +58,7 @@ pub(super) async fn apply_jobs(
         assumed: apply_options::assumed_rows(&request)?,
     };
     let stored_key = if request.dry_run { &RequestKey::None } else { &key };
-    let (mut plan, first_attempt) = read_plan(tracker, &planner, stored_key).await?;
+    let (mut plan, first_attempt) = read_plan(tracker, &planner, stored_key, deny).await?;
     if let Some(done) = first_attempt {
         return replay(plan, &done);
     }
@@ -73,7 +77,7 @@ pub(super) async fn apply_jobs(
     let done = propose_command(tracker, Command::ApplyJobs(apply)).await?;
     if done.replayed {
         // The first attempt was committed after the plan was read.
-        return replay(read_plan(tracker, &planner, &key).await?.0, &done);
+        return replay(read_plan(tracker, &planner, &key, deny).await?.0, &done);
     }
     let Reply::Applied(results) = &done.reply else { return Err(reply_error(&done)) };
     if results.len() != count {
@@ -88,18 +92,21 @@ pub(super) async fn apply_jobs(
 
 /// Returns the plan, and the stored reply if the request is a retry.
 async fn read_plan(
-    tracker: &JobTracker,
+    tracker: &dyn Backend,
     planner: &Planner<'_>,
     key: &RequestKey,
+    deny: Deny<'_>,
 ) -> Result<(Vec<Planned>, Option<Committed>), Status> {
-    let read = |rows: &Rows<'_>, ()| Ok((planner.plan(rows)?, rows.first_reply(key)?, rows.meta().applied));
-    let ((plan, first_reply, index), _) =
-        read_rows(tracker, pb::Consistency::Linearizable.into(), |_| (), read).await?;
-    let jobs = match plan {
+    let read = |rows: &Rows<'_>| Ok((planner.plan(rows)?, rows.first_reply(key)?, rows.meta().applied));
+    let (plan, first_reply, index) = read_snapshot(tracker, read).await?;
+    let mut jobs = match plan {
         Plan::Jobs(jobs) => jobs,
-        Plan::Denied(text) => return Err(middleware::denied(tracker, text)),
+        Plan::Denied(text) => return Err(deny(text)),
     };
-    let term = tracker.leadership().borrow().term;
+    tracker
+        .read(|machine| planner.add_plans(machine.tables(), &mut jobs))
+        .map_err(|error| storage_error(&error))?;
+    let term = tracker.term();
     let first_attempt = first_reply.map(|reply| match reply {
         Reply::Duplicate(first) => Committed { index, term, reply: *first, replayed: true },
         reply => Committed { index, term, reply, replayed: false },

@@ -6,20 +6,25 @@ use std::sync::Arc;
 
 use raftsman_calendar::check_schedule;
 use raftsman_domain::limits::PARAMS_MAX;
-use raftsman_domain::{FieldError, JobId, JobSet, JobSpec, NodeGroup, SecretParams, TaskId, Timestamp};
+use raftsman_domain::{
+    FieldError, JobId, JobSet, JobSpec, NodeGroup, SecretParams, TaskId, Timestamp, Warning,
+};
 use raftsman_protocol::{RpcError, parse_job, pb};
-use raftsman_state_machine::query::job_set::{JobPlan, LateWork, Planner as JobPlanner};
+use raftsman_state_machine::query::job_set::{JobPlan, Planner as JobPlanner};
 use raftsman_state_machine::query::references;
 use raftsman_state_machine::schema::command::{RequestKey, Submit};
 use raftsman_state_machine::schema::guard::Guard;
-use raftsman_state_machine::schema::job_set::{AppliedJob, ApplyOutcome, ApplyRefusal, JobDefinition};
+use raftsman_state_machine::schema::job_set::{
+    AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, JobDefinition,
+};
 use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::row::Row;
-use raftsman_state_machine::{BaseError, Command, Key, Rows};
+use raftsman_state_machine::{BaseError, Command, Key, Rows, Tables, planner};
 
 use super::field_changes::{changed_secrets, field_changes};
-use super::{apply_options, apply_results, list_revisions, task_key};
+use super::{apply_options, apply_results, apply_warnings, list_revisions, task_key};
 use crate::common::handler_support::rejection_error;
+use crate::common::planning::plan_field;
 use crate::services::job::schedule_check::{calendar_of, changes_timing};
 use crate::services::job::service::{normalize_cron, parse, stored_cron};
 
@@ -50,6 +55,7 @@ pub(super) struct Planned {
     pub(super) write: Option<JobDefinition>,
     /// The job that was last applied under this task key.
     pub(super) member_job: Option<JobId>,
+    warnings: Vec<Warning>,
 }
 
 /// One definition of the request after validation.
@@ -63,8 +69,8 @@ struct Parsed {
 impl Planned {
     /// Replaces the prediction with what the state machine did.
     pub(super) fn record(&mut self, applied: &AppliedJob) {
-        let pb::ApplyResult { task, warnings, renamed, .. } = std::mem::take(&mut self.result);
-        self.result = pb::ApplyResult { warnings, renamed, ..apply_results::result(task, applied) };
+        let pb::ApplyResult { task, warnings, plan, renamed, .. } = std::mem::take(&mut self.result);
+        self.result = pb::ApplyResult { warnings, plan, renamed, ..apply_results::result(task, applied) };
     }
 
     pub(super) fn is_refused(&self) -> bool {
@@ -91,6 +97,7 @@ impl Planner<'_> {
         let definitions = parsed.iter().filter_map(|job| job.definition.as_ref());
         let claimed = planner.claimed(definitions.clone())?;
         let planner = JobPlanner { definitions: &planner.declaring(definitions)?, ..planner };
+        let groups = apply_warnings::node_groups(rows)?;
         for Parsed { task, definition, violations } in parsed {
             let mut planned = None;
             if let Some(definition) = definition {
@@ -104,19 +111,51 @@ impl Planner<'_> {
                 if violations.is_empty() || is_kept || stays_expired {
                     let error = reference_error(&planner, &definition, &plan)?;
                     let mut described = self.describe(&planner, definition, &plan)?;
+                    if plan.result.outcome == ApplyOutcome::Created
+                        && plan.member.is_none()
+                        && plan.suspends.is_none()
+                    {
+                        described.warnings.extend(apply_warnings::left_behind(
+                            &planner,
+                            &plan.desired,
+                            &groups,
+                            &self.guard.scope,
+                        )?);
+                    }
                     described.result.refusal = error.map(RpcError::into_refusal).or(described.result.refusal);
                     planned = Some(described);
                 }
             }
-            let mut planned = planned.unwrap_or_else(|| Planned {
+            let planned = planned.unwrap_or_else(|| Planned {
                 result: apply_results::refused(task, RpcError::invalid_fields(violations)),
                 write: None,
                 member_job: None,
+                warnings: Vec::new(),
             });
-            apply_results::fit(&mut planned.result, self.request.jobs.len());
             jobs.push(planned);
         }
         Ok(Plan::Jobs(jobs))
+    }
+
+    /// Completes the results with the work that each definition affects, and with all warnings.
+    pub(super) fn add_plans(&self, tables: &Tables, jobs: &mut [Planned]) -> Result<(), BaseError> {
+        let command = ApplyJobs {
+            request: RequestKey::None,
+            set: self.set.clone(),
+            take_over: self.request.take_over,
+            reason: String::new(),
+            jobs: jobs.iter().filter_map(|job| job.write.clone()).collect(),
+        };
+        let (mut plans, count) =
+            (tables.plan_apply(&command, &self.assumed, self.now)?.plans.into_iter(), jobs.len());
+        for job in jobs {
+            let mut plan: planner::Plan = job.write.as_ref().and_then(|_| plans.next()).unwrap_or_default();
+            plan.warnings.append(&mut job.warnings);
+            job.result.warnings = plan.warnings.iter().map(|warning| warning.message.clone()).collect();
+            job.result.plan = plan_field(plan, self.request.dry_run, count);
+            apply_results::fit(&mut job.result, count);
+        }
+        Ok(())
     }
 
     /// Whether the violations only mean that time has passed the end of a schedule that was applied earlier.
@@ -270,7 +309,7 @@ impl Planner<'_> {
         let task = task_key(&definition.spec.node_group, &definition.spec.task_id);
         let mut result = apply_results::result(Some(task), &plan.result);
         result.renamed = plan.renamed_from.is_some() && result.refusal.is_none();
-        result.warnings = warnings(planner, &definition, plan)?;
+        let warnings = apply_warnings::ignored_parts(planner, &definition, plan)?;
         if self.request.dry_run {
             result.needs_write = plan.needs_write;
             if let Some(stored) =
@@ -292,8 +331,12 @@ impl Planner<'_> {
         }
         // The scope was checked only for the job that the plan found.
         definition.extension.renamed_from.clone_from(&plan.renamed_from);
+        if !self.may_apply {
+            // The plan of the work must not reveal whether a guessed secret is right either.
+            Arc::make_mut(&mut definition.spec).secret_params = plan.desired.secret_params.clone();
+        }
         let member_job = plan.member.as_ref().map(|member| member.job);
-        Ok(Planned { result, write: plan.needs_write.then_some(definition), member_job })
+        Ok(Planned { result, write: plan.needs_write.then_some(definition), member_job, warnings })
     }
 
     fn manual_revisions(&self, rows: &Rows<'_>, plan: &JobPlan) -> Result<Vec<pb::Revision>, BaseError> {
@@ -304,43 +347,6 @@ impl Planner<'_> {
         let manual = revisions.iter().filter(|view| view.change.as_ref().is_none_or(|row| row.set.is_none()));
         Ok(manual.map(|view| list_revisions::revision(&job, view)).collect())
     }
-}
-
-/// Describes the parts of a definition that have no effect, or none yet.
-fn warnings(
-    planner: &JobPlanner<'_, '_>,
-    definition: &JobDefinition,
-    plan: &JobPlan,
-) -> Result<Vec<String>, BaseError> {
-    let mut warnings = planner.ignored_declarations(&definition.spec, &plan.result.outcome)?;
-    if definition.extension.expired && plan.stored.is_none() && plan.needs_write {
-        warnings.push("the schedule has no occurrence left, so the job stays ended".into());
-    } else if plan.is_assumed_ended {
-        warnings.push(
-            "the job has ended, and its definition from before the upgrade is no longer stored, so this change does \
-             not create it again; to run it, give it a new task id".into(),
-        );
-    }
-    if let Some(old) = definition.extension.renamed_from.as_ref().filter(|_| plan.renamed_from.is_none())
-        && planner
-            .rows
-            .set_member(&definition.spec.node_group, old)?
-            .is_some_and(|row| row.set.as_ref() == Some(planner.set))
-    {
-        warnings.push(format!("renamed_from is ignored, because both task ids have been applied; prune {old}, which is a separate job"));
-    }
-    if let Some(job) = plan.result.job.filter(|_| plan.result.outcome == ApplyOutcome::Updated)
-        && let Some((run, late)) = planner.rows.late_work(job, &plan.desired)?
-    {
-        let consequence = match late {
-            LateWork::RunsAfterwards => "the new work runs from its start afterwards",
-            LateWork::NeedsRequest => {
-                "the change takes effect only if you retry or trigger the job afterwards"
-            }
-        };
-        warnings.push(format!("run {run} has already started with the old definition; {consequence}"));
-    }
-    Ok(warnings)
 }
 
 /// Lists the changes of gates that the changes of the job's own fields do not show.

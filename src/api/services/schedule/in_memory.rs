@@ -182,6 +182,7 @@ impl InMemoryCluster {
         let Ok(Plan::Jobs(mut plan)) = planner.plan(self.machine.tables()) else {
             panic!("the caller has no scope")
         };
+        planner.add_plans(self.machine.tables(), &mut plan).expect(READABLE);
         let jobs: Vec<_> = plan.iter().filter_map(|job| job.write.clone()).collect();
         if !request.dry_run && !jobs.is_empty() && !plan.iter().any(Planned::is_refused) {
             let reply = self.run(Command::ApplyJobs(ApplyJobs {

@@ -14,7 +14,6 @@ use tonic::Status;
 use super::field_changes::field_changes;
 use crate::common::handler_support::{invalid_argument, parse_job_ref, read_rows};
 use crate::services::job::not_found;
-use crate::services::job::service::resolve;
 
 pub(super) async fn list_revisions(
     tracker: &JobTracker,
@@ -45,7 +44,7 @@ pub(super) struct History {
 impl History {
     /// Returns `None` if the job does not exist or is outside the scope.
     pub(super) fn read(rows: &Rows<'_>, job: &JobRef, scope: &Scope) -> Result<Option<History>, BaseError> {
-        let Some(id) = resolve(rows, job)? else { return Ok(None) };
+        let Some(id) = rows.resolve_job(job)? else { return Ok(None) };
         let Some(job) = rows.job_row(id)?.filter(|job| scope.has_job(&job.spec)) else { return Ok(None) };
         let revisions = rows.revisions_since(id, &job, 1)?;
         Ok(Some(History { id, job, revisions }))

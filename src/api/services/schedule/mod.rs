@@ -1,10 +1,11 @@
 //! `ScheduleService`: job sets, revisions and the overview of periodic jobs. Each call has its own file, and
 //! the other files hold the planning and the conversions that the calls use.
 
-mod apply_jobs;
+pub(super) mod apply_jobs;
 mod apply_options;
 mod apply_plan;
 mod apply_results;
+mod apply_warnings;
 mod declare_schedules;
 mod field_changes;
 #[cfg(feature = "test-support")]
@@ -15,9 +16,9 @@ mod list_problems;
 mod list_revisions;
 mod list_schedules;
 mod prune_jobs;
-mod rollback_job;
+pub(super) mod rollback_job;
 
-use raftsman_domain::{FieldError, JobSet, NodeGroup, TaskId};
+use raftsman_domain::{FieldError, JobSet, NodeGroup, Right, TaskId};
 use raftsman_jobtracker::JobTracker;
 use raftsman_protocol::pb;
 use raftsman_protocol::pb::schedule_service_server::ScheduleService;
@@ -25,7 +26,9 @@ use raftsman_state_machine::schema::job_set::JOBS_PER_COMMAND_MAX;
 use tonic::{Request, Response, Status};
 
 use self::declare_schedules::Declarations;
+use crate::auth::middleware;
 use crate::common::handler_support::invalid_argument;
+use crate::common::planning::Planning;
 
 pub(crate) struct ScheduleHandler {
     tracker: JobTracker,
@@ -43,7 +46,9 @@ impl ScheduleService for ScheduleHandler {
         &self,
         request: Request<pb::ApplyJobsRequest>,
     ) -> Result<Response<pb::ApplyJobsResponse>, Status> {
-        apply_jobs::apply_jobs(&self.tracker, request).await.map(Response::new)
+        let right = middleware::check_caller_right(&request, Right::Submit).map_err(|denial| denial.message);
+        let deny = |text| middleware::denied(&self.tracker, text);
+        apply_jobs::apply_jobs(&self.tracker, request.into_inner(), right, &deny).await.map(Response::new)
     }
 
     async fn prune_jobs(
@@ -78,7 +83,12 @@ impl ScheduleService for ScheduleHandler {
         &self,
         request: Request<pb::RollbackJobRequest>,
     ) -> Result<Response<pb::RollbackJobResponse>, Status> {
-        rollback_job::rollback_job(&self.tracker, request.into_inner()).await.map(Response::new)
+        rollback_job::rollback_job(
+            &Planning::new(&self.tracker, request.get_ref().dry_run),
+            request.into_inner(),
+        )
+        .await
+        .map(Response::new)
     }
 
     async fn list_problems(

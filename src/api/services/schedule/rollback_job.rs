@@ -1,7 +1,7 @@
 //! `ScheduleService.RollbackJob`: an ordinary update whose patch restores an earlier revision.
 
 use raftsman_domain::{FieldError, JobPatch, JobSpec};
-use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_jobtracker::CallerContext;
 use raftsman_protocol::pb;
 use raftsman_state_machine::schema::command::{JobRef, Update};
 use raftsman_state_machine::schema::level;
@@ -9,19 +9,22 @@ use raftsman_state_machine::{Command, Reply, Rows};
 use tonic::Status;
 
 use super::list_revisions::History;
+use crate::common::backend::{Backend, read_snapshot};
 use crate::common::handler_support::{
-    invalid_argument, parse_job_ref, propose_command, read_rows, request_key, require_level,
+    invalid_argument, parse_job_ref, propose_command, request_key, require_level,
 };
+use crate::common::planning::Planning;
 use crate::services::job::service::{check_cron, parse_reason, reply_error};
 use crate::services::job::{schedule_check, update};
 
 /// Leaves room for the words that the rollback adds to the reason.
 const REASON_CHARS_MAX: usize = 200;
 
-pub(super) async fn rollback_job(
-    tracker: &JobTracker,
+pub(crate) async fn rollback_job(
+    planning: &Planning<'_>,
     mut request: pb::RollbackJobRequest,
 ) -> Result<pb::RollbackJobResponse, Status> {
+    let tracker: &dyn Backend = planning;
     let key = request_key(request.idempotency.take(), "rollback_job", &request)?;
     let (id, task) = match request.target.take() {
         Some(pb::rollback_job_request::Target::JobId(id)) => (Some(id), None),
@@ -38,10 +41,8 @@ pub(super) async fn rollback_job(
     })?;
     require_level(tracker, level::JOB_SETS, "a rollback")?;
     let scope = CallerContext::scope();
-    let read =
-        |rows: &Rows<'_>, ()| Ok((History::read(rows, &job, &scope)?, rows.first_reply(&key)?.is_some()));
-    let ((history, is_retry), _) =
-        read_rows(tracker, pb::Consistency::Linearizable.into(), |_| (), read).await?;
+    let read = |rows: &Rows<'_>| Ok((History::read(rows, &job, &scope)?, rows.first_reply(&key)?.is_some()));
+    let (history, is_retry) = read_snapshot(tracker, read).await?;
     // Without a patch, the command only returns the stored reply or reports that the job does not exist.
     let mut command = Update { request: key, job, expected_revision, patch: None, reason };
     if let Some(history) = history.filter(|_| !is_retry) {
@@ -55,7 +56,12 @@ pub(super) async fn rollback_job(
     }
     let done = propose_command(tracker, Command::Update(command)).await?;
     let Reply::Updated(result) = &done.reply else { return Err(reply_error(&done)) };
-    Ok(pb::RollbackJobResponse { update: Some(update::to_response(&done, result, None)?) })
+    Ok(pb::RollbackJobResponse {
+        update: Some(pb::UpdateResponse {
+            plan: planning.field(),
+            ..update::to_response(&done, result, None)?
+        }),
+    })
 }
 
 fn reason(request: &pb::RollbackJobRequest) -> Result<String, Status> {
@@ -69,7 +75,7 @@ fn reason(request: &pb::RollbackJobRequest) -> Result<String, Status> {
     Ok(format!("rollback to revision {}{separator}{given}", request.revision))
 }
 
-fn patch(tracker: &JobTracker, history: &History, number: u64) -> Result<JobPatch, Vec<FieldError>> {
+fn patch(tracker: &dyn Backend, history: &History, number: u64) -> Result<JobPatch, Vec<FieldError>> {
     let (current, restored) = (&history.job.spec, &history.find(number).map_err(|error| vec![error])?.spec);
     if !restored.has_type_of(current) {
         let problem = format!(

@@ -6,10 +6,12 @@ use std::sync::Arc;
 
 use raftsman_domain::workflow::limits::{BACKFILL_TIMES_MAX, PARALLEL_MAX};
 use raftsman_domain::{
-    Children, FanOut, FieldError, JobId, JobType, Millis, RepeatSchedule, Schedule, Timestamp, WorkCalendar,
+    Children, FanOut, FieldError, GateLimits, JobId, JobType, Millis, RepeatSchedule, RunId, Schedule,
+    Timestamp, WorkCalendar,
 };
-use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_jobtracker::CallerContext;
 use raftsman_protocol::{Reason, RpcError, pb, read_timestamp};
+use raftsman_state_machine::planner::{BackfillPlan, BackfillSource, Plan};
 use raftsman_state_machine::query::backfills::{self, CoveredTimes, backfill_job};
 use raftsman_state_machine::schema::command::Submit;
 use raftsman_state_machine::schema::level;
@@ -19,12 +21,14 @@ use raftsman_state_machine::{BaseError, Command, Reply, Rows};
 use tonic::Status;
 
 use super::backfill_times::{Origin, scheduled_times};
+use crate::common::backend::{Backend, read_snapshot};
 use crate::common::handler_support::{
-    commit_info, invalid_argument, mismatch_status, parse_job_ref, propose_command, read_rows,
-    rejection_error, rejection_status, request_key, require_level,
+    commit_info, invalid_argument, mismatch_status, parse_job_ref, propose_command, rejection_error,
+    rejection_status, request_key, require_level,
 };
+use crate::common::planning::plan_field;
 use crate::services::job::not_found;
-use crate::services::job::service::{reply_error, resolve, submitter};
+use crate::services::job::service::{reply_error, submitter};
 
 /// What a backfill needs to know about its periodic job.
 struct Source {
@@ -33,6 +37,7 @@ struct Source {
     periodic: Option<Arc<PeriodicRow>>,
     calendar: Option<Arc<WorkCalendar>>,
     origin: Origin,
+    gate: Option<GateLimits>,
 }
 
 impl Source {
@@ -55,12 +60,21 @@ impl Source {
             Some(_) | None => rows.last_scheduled_time(id)?.map(|last| (last, 1)).or(late_start),
         };
         let origin = Origin { created: job.created, since: job.schedule_since, position };
-        Ok(Source { id, job, periodic, calendar: calendar.map(|row| Arc::clone(&row.calendar)), origin })
+        let gate = job.spec.extension.gate.as_ref().map(|gate| rows.gate(&job.spec.node_group, &gate.name));
+        let gate = gate.transpose()?.flatten().map(|row| row.limits);
+        Ok(Source {
+            id,
+            gate,
+            job,
+            periodic,
+            calendar: calendar.map(|row| Arc::clone(&row.calendar)),
+            origin,
+        })
     }
 }
 
-pub(super) async fn backfill(
-    tracker: &JobTracker,
+pub(crate) async fn backfill(
+    tracker: &dyn Backend,
     mut request: pb::BackfillRequest,
 ) -> Result<pb::BackfillResponse, Status> {
     let key = request_key(request.idempotency.take(), "backfill", &request)?;
@@ -72,19 +86,26 @@ pub(super) async fn backfill(
     let (range, parallel) = parse(&request).map_err(invalid_argument)?;
     require_level(tracker, level::WORKFLOWS, "a backfill")?;
     let (scope, missing) = (CallerContext::scope(), request.missing);
-    let read = |rows: &Rows<'_>, ()| {
-        let Some(id) = resolve(rows, &target)? else { return Ok(None) };
+    let read = |rows: &Rows<'_>| {
+        let Some(id) = rows.resolve_job(&target)? else { return Ok(None) };
         let Some(job) = rows.job_row(id)?.filter(|job| scope.has_job(&job.spec)) else { return Ok(None) };
-        let covered = if missing {
-            rows.covered_times((id, &*job.spec), &range)?
-        } else {
-            Some(CoveredTimes::default())
+        let covered = match rows.covered_times((id, &*job.spec), &range)? {
+            None if !missing => {
+                Some(CoveredTimes { record: rows.successful_times(id)?, ..CoveredTimes::default() })
+            }
+            covered => covered,
         };
         let task_id = rows.backfill_task_id((id, &*job.spec), &range)?;
-        Ok(Some((Source::read(rows, id, job)?, covered, task_id, rows.first_reply(&key)?.is_some())))
+        let active = rows.find_job(&job.spec.node_group, &task_id)?;
+        Ok(Some((
+            Source::read(rows, id, job)?,
+            covered,
+            (task_id, active),
+            rows.first_reply(&key)?.is_some(),
+        )))
     };
-    let (found, _) = read_rows(tracker, pb::Consistency::Linearizable.into(), |_| (), read).await?;
-    let (Source { id, job, periodic, calendar, origin }, covered, task_id, is_retry) =
+    let found = read_snapshot(tracker, read).await?;
+    let (Source { id, job, periodic, calendar, origin, gate }, covered, (task_id, active), is_retry) =
         found.ok_or_else(|| not_found::job(tracker, &target))?;
     let covered = covered.ok_or_else(|| {
         let problem =
@@ -100,18 +121,20 @@ pub(super) async fn backfill(
     let delay =
         periodic.as_ref().filter(|row| !row.suspended).map(|row| row.extension.delay).unwrap_or_default();
     let past = range.start..range.end.min(tracker.now() - delay + Millis::new(1));
-    let mut times = past_times(Arc::clone(&job), calendar, origin, past).await?;
-    let all = times.len();
-    times.retain(|time| !covered.succeeded.contains(time));
-    let unfinished = times.len();
-    // An occurrence that has only just become due has no run yet, but is about to get one.
-    let unsettled = periodic.and_then(|row| row.next_scheduled_time()).filter(|_| missing);
-    times.retain(|time| !covered.in_progress.contains(time) && unsettled.is_none_or(|next| *time < next));
+    let times = past_times(Arc::clone(&job), calendar, origin, past).await?;
+    let unsettled = periodic.and_then(|row| row.next_scheduled_time());
+    let BackfillPlan { times, already_succeeded, in_progress, mut plan } =
+        BackfillSource { job: &job, gate, covered: &covered, unsettled }.plan(&times, missing);
+    if let Some(job) = active {
+        // A backfill of the same range is active, so nothing is submitted.
+        plan = Plan::keeping(RunId { job, number: 0 });
+    }
     let mut response = pb::BackfillResponse {
         task_id: task_id.to_string(),
         planned_times: Some(pb::PlannedTimes::from(times.as_slice())),
-        already_succeeded: u32::try_from(all - unfinished).unwrap_or(u32::MAX),
-        in_progress: u32::try_from(unfinished - times.len()).unwrap_or(u32::MAX),
+        already_succeeded,
+        in_progress,
+        plan: plan_field(plan, request.dry_run, 1).filter(|_| !is_retry),
         ..pb::BackfillResponse::default()
     };
     if request.dry_run || times.is_empty() && !is_retry {
@@ -125,6 +148,9 @@ pub(super) async fn backfill(
         spec.priority = request.priority.unwrap_or(spec.priority);
         spec.submitted_by = submitter(tracker);
         spec.extension.description = backfills::description(id, &range);
+        if missing {
+            spec.extension.description.push_str(backfills::MISSING_SUFFIX);
+        }
         spec.check().map_err(invalid_argument)?;
         jobs.push(Arc::new(spec));
     }
@@ -137,6 +163,7 @@ pub(super) async fn backfill(
         [SubmitReply::Refused(rejection)] => return Err(rejection_status(&done, rejection)),
         _ => return Err(mismatch_status(&done)),
     };
+    response.plan.take_if(|_| exists);
     // The original job may have ended since, in which case the next task id was computed above.
     if is_retry && let Ok(Some(original)) = tracker.with_state(|machine| machine.tables().job_row(*job)) {
         response.task_id = original.spec.task_id.to_string();

@@ -1,7 +1,7 @@
 //! `WorkflowService`: the steps and children of workflows, checkpoints, signals, explanations and backfills. The related
 //! calls of `TaskTrackerService` are in `execution` and `checkpoints`.
 
-mod backfill;
+pub(super) mod backfill;
 mod backfill_times;
 pub(crate) mod checkpoints;
 #[cfg(test)]

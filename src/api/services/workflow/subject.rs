@@ -5,14 +5,13 @@ use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::{Reason, RpcError, parse_id, pb};
 use raftsman_state_machine::query::steps::StepsView;
 use raftsman_state_machine::schema::command::JobRef;
-use raftsman_state_machine::{BaseError, JobView, Order, Rows, RunView, StateMachine, Tables};
+use raftsman_state_machine::{BaseError, JobView, Purpose, Rows, RunView, StateMachine, Tables};
 use tonic::Status;
 
 use super::explainer::Explainer;
 use super::nested_path::{NestedChild, NestedPath};
 use crate::common::handler_support::{invalid_argument, parse_job_ref, read_rows};
 use crate::services::job::not_found;
-use crate::services::job::service::resolve;
 
 /// The maximum number of active children that are copied from the index.
 const OLDEST_CHILDREN_MAX: usize = 2_000;
@@ -96,7 +95,7 @@ impl Target {
     pub(super) fn find(&self, rows: &Rows<'_>, scope: &Scope) -> Result<Option<Subject>, BaseError> {
         let id = match self {
             Target::Run(run) | Target::Nested(NestedPath { run, .. }) => Some(run.job),
-            Target::Newest(job) | Target::NewestUnskipped(job) => resolve(rows, job)?,
+            Target::Newest(job) | Target::NewestUnskipped(job) => rows.resolve_job(job)?,
         };
         let Some(job) = id.map(|id| rows.job_view(id)).transpose()?.flatten() else { return Ok(None) };
         // Access to a tree is access to its root. A child that has outlived its root stands for itself.
@@ -104,13 +103,14 @@ impl Target {
         if !scope.has_job(&root.transpose()?.flatten().as_ref().unwrap_or(&job.row).spec) {
             return Ok(None);
         }
+        let resolve = |purpose| rows.resolve_run(job.id, purpose)?.map_or(Ok(None), |run| rows.run(run));
         let run = match self {
             Target::Run(run) | Target::Nested(NestedPath { run, .. }) => match rows.run(*run)? {
                 None => return Ok(None),
                 found => found,
             },
-            Target::Newest(_) => rows.runs(job.id, Order::Newest, None, 1)?.rows.pop(),
-            Target::NewestUnskipped(_) => rows.newest_unskipped_run(job.id)?,
+            Target::Newest(_) => resolve(Purpose::Explain)?,
+            Target::NewestUnskipped(_) => resolve(Purpose::Inspect)?,
         };
         let subject = Subject { job, run, children: Vec::new(), expired: None };
         if let Target::Nested(path) = self { subject.descend(rows, path) } else { Ok(Some(subject)) }

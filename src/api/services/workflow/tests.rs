@@ -22,7 +22,6 @@ use raftsman_state_machine::{Command, JobFilter, JobListRequest, Order, Queue, R
 use super::explainer::Explainer;
 use super::subject::{Subject, Target, oldest_children};
 use super::{execution, steps};
-use crate::services::job::workflow_retry::workflow_target;
 
 struct Harness {
     fixture: Fixture,
@@ -486,7 +485,8 @@ fn a_job_stands_for_its_dead_run_and_not_for_a_later_terminated_one() {
     let run = RunId { number: 1, ..dead };
     it.fixture.run(Command::Terminate(Terminate { request: RequestKey::None, run, reason: String::new() }));
     for names_steps in [false, true] {
-        let target = workflow_target(it.fixture.machine.tables(), &job, &Scope::default(), names_steps);
+        let rows = it.fixture.machine.tables();
+        let target = rows.resolve_retry(rows.resolve_job(&job).unwrap().unwrap(), names_steps);
         assert_eq!(target.unwrap(), Some(RetryTarget::Unresolved(dead)));
     }
 }

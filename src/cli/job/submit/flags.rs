@@ -11,6 +11,7 @@ use crate::cron::Dst;
 use crate::job::NODE_GROUP_DEFAULT;
 use crate::job::gate_flags::{GateFlags, debounce};
 use crate::job::metadata_flags::MetadataFlags;
+use crate::job::plan::DryRunFlag;
 use crate::job::timing_flags::TimingFlags;
 use crate::job::workflow_flags::WorkflowFlags;
 
@@ -194,10 +195,12 @@ pub(in crate::job) struct Submit {
     pub(super) request_id: Option<String>,
     /// Use this directory as a FailStore: send previously saved jobs first, and save this job if no
     /// JobTracker responds within --request-timeout. Exits 9 if the job was saved; see `raftsman fail-store`
-    #[arg(long, value_name = "DIRECTORY", conflicts_with = "request_id")]
+    #[arg(long, value_name = "DIRECTORY", conflicts_with_all = ["request_id", "dry_run"])]
     pub(super) fail_store: Option<PathBuf>,
+    #[command(flatten)]
+    pub(super) preview: DryRunFlag,
     /// Wait for the job to finish; exits 7 if it does not succeed
-    #[arg(long)]
+    #[arg(long, conflicts_with = "dry_run")]
     pub(super) wait: bool,
     /// Time limit for --wait. Default: no limit
     #[arg(long, value_name = "DURATION", requires = "wait")]

@@ -12,6 +12,7 @@ use std::path::Path;
 use raftsman_client::{JobHandle, SubmitOutcome};
 use raftsman_protocol::pb;
 
+use super::plan::{print_plan, print_warnings};
 use super::step_warnings::step_warnings;
 use super::wait::Waiter;
 use super::workflow_flags::require_support;
@@ -30,7 +31,7 @@ impl Submit {
     pub(super) async fn run(mut self, global: &GlobalOptions) -> CommandResult {
         let payload = self.take_payload()?;
         let waiter = self.wait.then_some(Waiter { global, timeout: self.wait_timeout, raw: self.raw });
-        let fail_store = self.fail_store.take();
+        let (fail_store, preview) = (self.fail_store.take(), self.preview);
         let request_id = self.request_id.clone().unwrap_or_else(random_request_id);
         let job = self.into_job(payload)?;
         let secrets: Vec<String> = job.secret_params.keys().cloned().collect();
@@ -44,6 +45,19 @@ impl Submit {
         client.require_metadata_support(std::slice::from_ref(&job)).await?;
         require_support(&client, &job).await?;
         let idempotency = Some(pb::Idempotency { request_id, ..Default::default() });
+        if preview.dry_run {
+            preview.require_support(&client).await?;
+            let request = pb::SubmitJobRequest { job: Some(job), idempotency, dry_run: true };
+            let response =
+                client.call(request, async |via, request| jobs(via).submit_job(request).await).await?;
+            explain_outcome(
+                &response.job_id,
+                &task_id,
+                schedule.as_ref(),
+                enum_name(response.outcome().as_str_name(), "SUBMIT_OUTCOME_"),
+            );
+            return print_plan(global, response.plan.as_ref());
+        }
         let workers = WorkerCheck::of(&job);
         let request = pb::SubmitRequest { jobs: vec![job], idempotency };
         let submit = client.call(request, async |via, request| jobs(via).submit(request).await);
@@ -57,6 +71,7 @@ impl Submit {
         if let Some(rejection) = result.refusal {
             return Err(parse_error(rejection));
         }
+        print_warnings(result.plan.as_ref());
         let outcome = enum_name(result.outcome().as_str_name(), "SUBMIT_OUTCOME_");
         explain_outcome(&result.job_id, &task_id, schedule.as_ref(), outcome);
         if let Some(waiter) = waiter {

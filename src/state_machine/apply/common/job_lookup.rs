@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, RunId};
 
+use crate::query::resolution::Purpose;
 use crate::schema::command::{JobOperation, JobRef};
 use crate::schema::key::Key;
 use crate::schema::level::COMPOSITION;
@@ -34,7 +35,7 @@ pub(in crate::apply) fn last_dead_run(
     if change.job(id)?.is_none() {
         return Ok(Err(Rejection::UnknownJob));
     }
-    Ok(change.rows_before().last_dead_run(id)?.ok_or(Rejection::NoDeadRun(id)))
+    Ok(change.rows_before().resolve_run(id, Purpose::ResolveFailure)?.ok_or(Rejection::NoDeadRun(id)))
 }
 
 /// Returns the command's target job if it exists and has the expected revision.

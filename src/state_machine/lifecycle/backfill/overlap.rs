@@ -1,11 +1,11 @@
-//! Keeps a retry from running a scheduled time that another run or backfill has taken over.
+//! Keeps a retry or a backfill from running a scheduled time that another run or backfill has taken over.
 
 use std::ops::Range;
 
 use raftsman_domain::{JobId, JobSpec, Millis, RunId, Timestamp};
 
 use super::repair::source_of;
-use crate::query::backfills::{CoveredTimes, named_source, shares_scope};
+use crate::query::backfills::{CoveredTimes, missing_times, named_source, shares_scope};
 use crate::schema::key::Key;
 use crate::schema::level::Rule;
 use crate::schema::row::{FinalState, HistoryRow, JobRow, Row};
@@ -39,12 +39,57 @@ pub(crate) fn retry_conflict(
     }
     let (time, since) = (original.planned(), if names_run { Timestamp::MAX } else { Timestamp::ZERO });
     let found = covered_by_backfills(change, (run.job, &job.spec), &(time..time + Millis::new(1)), since)?;
+    // A retry of a retry continues what a caller has asked for.
+    if found.is_empty()
+        && !names_run
+        && !original.manual
+        && change.rows_before().successful_times(run.job)?.contains(time)
+    {
+        return Ok(Some(format!(
+            "the scheduled time {time} has succeeded since run {run}; to run it twice, use `raftsman job retry {run}`"
+        )));
+    }
     Ok(found.first().map(|(_, backfill)| {
         format!(
             "backfill {backfill} already covers the scheduled time {time}, so a retry would run it twice; to retry anyway, stop \
              the backfill with `raftsman job cancel {backfill}` unless it has ended, and then use `raftsman job retry {run}`"
         )
     }))
+}
+
+/// Returns the reason why a new backfill of missing times must not start: another request has taken one of them.
+pub(crate) fn submit_conflict(change: &Change<'_>, backfill: &JobSpec) -> Result<Option<String>, BaseError> {
+    let Some((times, id)) = missing_times(backfill).zip(named_source(backfill)) else { return Ok(None) };
+    let job = change.job(id)?.filter(|job| shares_scope(backfill, &job.spec));
+    let (Some(job), Some(first), Some(last), true) = (
+        job,
+        times.first(),
+        times.last(),
+        Rule::MissingTimesAreCheckedAgain.applies_at(change.feature_level()),
+    ) else {
+        return Ok(None);
+    };
+    let others =
+        covered_by_backfills(change, (id, &job.spec), &(*first..*last + Millis::new(1)), Timestamp::MAX)?;
+    let own = change.active_runs(id)?.into_iter().map(|(_, live)| live.planned());
+    let active =
+        others.into_iter().map(|(time, _)| time).chain(own).find(|time| times.binary_search(time).is_ok());
+    let record = change.rows_before().successful_times(id)?;
+    Ok(active.or_else(|| times.iter().copied().find(|time| record.contains(*time))).map(|time| {
+        format!("another run or backfill has just taken the scheduled time {time}; send a new request for the remaining times")
+    }))
+}
+
+/// Returns what the job's record and its backfills say about one scheduled time.
+pub(crate) fn coverage_of(
+    change: &Change<'_>,
+    (id, spec): (JobId, &JobSpec),
+    time: Timestamp,
+) -> Result<CoveredTimes, BaseError> {
+    let mut all =
+        CoveredTimes { record: change.rows_before().successful_times(id)?, ..CoveredTimes::default() };
+    visit_backfills(change, (id, spec), &(time..time + Millis::new(1)), |_, _, times| all.add(times))?;
+    Ok(all)
 }
 
 fn backfill_conflict(
@@ -82,7 +127,21 @@ fn covered_by_backfills(
     range: &Range<Timestamp>,
     since: Timestamp,
 ) -> Result<Vec<(Timestamp, JobId)>, BaseError> {
-    let (rows, mut found, mut read) = (change.rows_before(), Vec::new(), 0);
+    let mut found = Vec::new();
+    visit_backfills(change, (id, spec), range, |backfill, job, times| {
+        let succeeded = times.succeeded.into_iter().filter(|_| job.created > since);
+        found.extend(times.in_progress.into_iter().chain(succeeded).map(|time| (time, backfill)));
+    })?;
+    Ok(found)
+}
+
+fn visit_backfills(
+    change: &Change<'_>,
+    (id, spec): (JobId, &JobSpec),
+    range: &Range<Timestamp>,
+    mut visit: impl FnMut(JobId, &JobRow, CoveredTimes),
+) -> Result<(), BaseError> {
+    let (rows, mut read) = (change.rows_before(), 0);
     for backfill in rows.backfill_candidates((id, spec), BACKFILLS_MAX)? {
         let Some(job) = change.job(backfill)? else { continue };
         if named_source(&job.spec) != Some(id) || !shares_scope(&job.spec, spec) {
@@ -90,13 +149,12 @@ fn covered_by_backfills(
         }
         let mut times = CoveredTimes::default();
         read += rows.read_coverage((backfill, &job), range, &mut times)?;
-        let succeeded = times.succeeded.into_iter().filter(|_| job.created > since);
-        found.extend(times.in_progress.into_iter().chain(succeeded).map(|time| (time, backfill)));
+        visit(backfill, &job, times);
         if read > ROWS_MAX {
             break;
         }
     }
-    Ok(found)
+    Ok(())
 }
 
 /// Returns the times of the job's own runs that are active, or have succeeded after `since`.

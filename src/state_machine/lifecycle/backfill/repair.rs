@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, JobSpec, RunId, Timestamp};
 
-use crate::lifecycle::dead_queue;
+use crate::lifecycle::{dead_queue, run_summary};
 use crate::query::backfills::{BackfillChildren, has_backfill_name, named_source, shares_scope};
 use crate::schema::extension::ActiveRunExtension;
 use crate::schema::level::COMPOSITION;
@@ -49,6 +49,7 @@ pub(crate) fn on_run_ended(
 
 fn on_time_completed(change: &mut Change<'_>, backfill: RunId, time: Timestamp) -> Result<(), BaseError> {
     let Some((id, job)) = source_of(change, backfill.job)? else { return Ok(()) };
+    run_summary::record_backfilled(change, (id, &job.spec), time)?;
     let dead =
         change.indexes().dead_runs().oldest_since(&job.spec.node_group, time).take(ENTRIES_PER_CHILD_MAX);
     for run in dead.filter(|run| run.job == id).take(READS_PER_CHILD_MAX) {

@@ -4,6 +4,7 @@
 //! execution parks the run. A signal can end the wait at any moment from the first part on, so no wake-up is lost.
 
 pub(crate) mod at_most_once;
+pub(crate) mod changed_input;
 pub(crate) mod deadlines;
 pub(crate) mod inheritance;
 pub(crate) mod parking;

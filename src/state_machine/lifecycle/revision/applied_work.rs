@@ -5,7 +5,7 @@
 
 use raftsman_domain::{JobId, JobSpec, RunId};
 
-use crate::query::job_set::{LateWork, work_hash};
+use crate::query::job_set::work_hash;
 use crate::schema::level::Rule;
 use crate::schema::row::{ActiveRun, FinalState, JobRow, StopReason};
 use crate::tables::base_store::BaseError;
@@ -31,7 +31,12 @@ pub(crate) fn is_pending(
     }
     let done = change.spec_of(id, used)?;
     let is_new = |spec: &JobSpec| {
-        LateWork::between(change.feature_level(), &done, spec) == Some(LateWork::RunsAfterwards)
+        // An edit of the steps alone must not repeat those that succeed in the meantime.
+        let mut unedited = spec.clone();
+        if done.extension.workflow.is_some() && spec.extension.workflow.is_some() {
+            unedited.extension.workflow.clone_from(&done.extension.workflow);
+        }
+        work_hash(&unedited) != work_hash(&done)
     };
     // An update may have moved the job away from the key of its membership.
     for group in [&job.spec.node_group, &done.node_group] {

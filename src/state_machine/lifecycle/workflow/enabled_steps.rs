@@ -9,7 +9,7 @@ use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
 /// Returns the skipped steps whose condition holds for the params of `job`, which a retry may have changed.
-pub(super) fn newly_enabled(definition: &Workflow, earlier: &WorkflowRow, job: &JobSpec) -> Vec<StepName> {
+pub(crate) fn newly_enabled(definition: &Workflow, earlier: &WorkflowRow, job: &JobSpec) -> Vec<StepName> {
     let is_enabled = |step: &&Step| {
         let Some(condition @ Condition { operand: Operand::Param(name), .. }) = step.only_if.as_deref()
         else {

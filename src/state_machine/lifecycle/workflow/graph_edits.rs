@@ -1,7 +1,7 @@
 //! Keeps a retry from repeating a step only because a newer revision has changed the steps before it.
 
 mod choice;
-pub(super) mod cleanup;
+pub(crate) mod cleanup;
 
 use raftsman_domain::{Step, StepName, When, Workflow};
 

@@ -27,7 +27,7 @@ struct Search {
 /// Returns the choices with which a retry continues the steps of `owner`, or the reason why an operator must choose.
 ///
 /// An outdated approval is requested again if that repeats no successful work. Skipping it confirms it instead.
-pub(super) fn choices(
+pub(crate) fn choices(
     change: &Change<'_>,
     owner: RunId,
     spec: &JobSpec,

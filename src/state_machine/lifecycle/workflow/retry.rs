@@ -129,7 +129,7 @@ pub(crate) enum Carry {
 }
 
 /// Returns the progress with which `run` continues the workflow.
-pub(super) fn resumed_row(
+pub(crate) fn resumed_row(
     change: &mut Change<'_>,
     (run, id): (RunId, WorkflowId),
     definition: &Workflow,

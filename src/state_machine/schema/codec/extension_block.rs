@@ -21,6 +21,7 @@ use crate::schema::finished_index::FinishedRow;
 use crate::schema::gate::GateRow;
 use crate::schema::job_set::{ApplyJobs, SetMemberRow};
 use crate::schema::row::{ActiveRun, GroupRow, HistoryRow, MetaRow, PeriodicRow};
+use crate::schema::run_summary::RunSummaryRow;
 use crate::schema::token::{SetToken, TokenRow};
 
 /// No command, reply or row has this tag.
@@ -235,7 +236,7 @@ macro_rules! with_one_extension {
 }
 
 with_one_extension!(ActiveRun, AlarmRow, FinishedRow, GroupRow, HistoryRow, PeriodicRow);
-with_one_extension!(AlarmsNotified, CalendarRow, GateRow, SetCalendar, SetMemberRow);
+with_one_extension!(AlarmsNotified, CalendarRow, GateRow, RunSummaryRow, SetCalendar, SetMemberRow);
 
 impl Extended for TreeRow {
     fn visit(&self, visitor: &mut impl Visitor) {

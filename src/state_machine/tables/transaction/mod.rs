@@ -111,7 +111,12 @@ impl<'a> Change<'a> {
 
     /// Cluster time: the greatest `at` of all entries so far, this one included.
     pub(crate) fn now(&self) -> Timestamp {
-        self.tables.meta().now
+        self.meta.now
+    }
+
+    /// Lets a plan use the current time, which is later than the last entry of an idle cluster.
+    pub(crate) fn advance_time(&mut self, now: Timestamp) {
+        self.meta.now = self.meta.now.max(now);
     }
 
     pub(crate) fn limits(&self) -> &Limits {

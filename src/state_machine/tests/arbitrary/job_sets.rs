@@ -198,6 +198,7 @@ fn run_summary() -> BoxedStrategy<RunSummaryRow> {
             last_success,
             last_failure,
             last_error,
+            ..RunSummaryRow::default()
         })
         .boxed()
 }

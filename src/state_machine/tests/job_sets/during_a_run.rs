@@ -4,7 +4,6 @@ use raftsman_domain::{Action, JobPatch, JobSpec, RunId, Step};
 
 use super::{real_time, with_priority, with_secret};
 use crate::fixture::Fixture;
-use crate::query::job_set::LateWork;
 use crate::schema::command::{RequestKey, Retry, RetryTarget};
 use crate::schema::job_set::ApplyOutcome;
 use crate::schema::level::{CHECKPOINTS, NEWEST};
@@ -75,16 +74,13 @@ fn a_workflow_runs_again_for_new_input_but_not_for_edited_steps() {
         spec.extension.workflow = Some(workflow(vec![step("pay", &[]), step(last, &["pay"])]));
         spec
     };
-    for (new, expected) in
-        [(payout("41", "print"), LateWork::NeedsRequest), (payout("42", "mail"), LateWork::RunsAfterwards)]
-    {
+    for (new, expected) in [(payout("41", "print"), false), (payout("42", "mail"), true)] {
         let mut it = Fixture::with_tracker();
         let run = RunId { job: it.create(&payout("41", "mail")), number: 0 };
         it.succeed();
-        assert_eq!(it.machine.tables().late_work(run.job, &new).unwrap(), Some((run, expected)));
         it.apply_job(&new);
         it.finish(run);
-        assert_eq!(it.is_active(run.job), expected == LateWork::RunsAfterwards);
+        assert_eq!(it.is_active(run.job), expected);
     }
 }
 

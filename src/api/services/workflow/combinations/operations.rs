@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use raftsman_domain::{
-    Action, Actor, JobId, JobPatch, JobSpec, OnConflict, Principal, Role, RunId, RunOverrides, Scope,
+    Action, Actor, JobId, JobPatch, JobSpec, OnConflict, Principal, Role, RunId, RunOverrides,
 };
 use raftsman_state_machine::schema::checkpoint::CheckpointOperation;
 use raftsman_state_machine::schema::command::{
@@ -21,7 +21,6 @@ use raftsman_state_machine::{Command, Reply, RunState, RunView};
 use super::checkpoints::{SIGNAL, WAIT, signal};
 use super::cluster::{APPROVER, Cluster, HOUR, name, submit};
 use super::shapes::Timing;
-use crate::services::job::workflow_retry::workflow_target;
 
 dimension!(Operation:
     Cancel, Terminate, Stop, Suspend, Resume, Trigger, TriggerWith, Delete, Dismiss, Update, Replace, Apply, Prune,
@@ -202,8 +201,7 @@ impl Cluster {
     }
 
     fn retry_steps(&mut self, job: JobId, operation: Operation) -> Command {
-        let target =
-            workflow_target(self.machine.tables(), &JobRef::Id(job), &Scope::default(), true).unwrap();
+        let target = self.machine.tables().resolve_retry(job, true).unwrap();
         let runs = self.runs(job);
         let repeats_success = runs.iter().any(|run| {
             target == Some(RetryTarget::Run(run.id)) && final_state(run) == Some(FinalState::Succeeded)

@@ -1,0 +1,179 @@
+//! Plans the command of a request before it is proposed. In a dry run, the plan's reply takes the place of the commit, so the
+//! same handler serves both.
+
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+use prost::Message as _;
+use raftsman_domain::{JobSpec, OnConflict, Timestamp, Warning};
+use raftsman_jobtracker::{CallerContext, Committed};
+use raftsman_protocol::{pb, timestamp};
+use raftsman_state_machine::planner::{Plan, PlanEffect, Trial, Work};
+use raftsman_state_machine::schema::command::{Audited, Guarded, TriggerWith};
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::{BaseError, Command, Reply, StateMachine};
+use tonic::Status;
+
+use super::backend::{Backend, ReadCost, SnapshotReader};
+use super::handler_support::storage_error;
+
+/// The size of all plans in one response.
+const PLANS_BYTES_MAX: usize = 1 << 20;
+
+/// The backend of one request with one command.
+pub(crate) struct Planning<'a> {
+    backend: &'a dyn Backend,
+    pub(crate) is_dry_run: bool,
+    plans: Mutex<Vec<Plan>>,
+}
+
+impl<'a> Planning<'a> {
+    pub(crate) fn new(backend: &'a dyn Backend, is_dry_run: bool) -> Planning<'a> {
+        Planning { backend, is_dry_run, plans: Mutex::default() }
+    }
+
+    /// Returns the plan for the job at this position of the reply, if the command was planned.
+    pub(crate) fn plan_at(&self, position: usize) -> Option<Plan> {
+        self.plans.lock().get(position).cloned()
+    }
+
+    /// Returns the `plan` field of a response about one job.
+    pub(crate) fn field(&self) -> Option<pb::Plan> {
+        plan_field(self.plan_at(0).unwrap_or_default(), self.is_dry_run, 1)
+    }
+
+    async fn plan_and_commit(&self, command: Command) -> Result<Committed, Status> {
+        let backend = self.backend;
+        // The plan of a real request only adds warnings, which is not worth a round trip on the leader or for a submit.
+        if self.is_dry_run || !backend.is_leader() && !matches!(command, Command::Submit(_)) {
+            backend.catch_up(None).await?;
+        }
+        let now = backend.now();
+        let trial = backend.read(|machine| plan_for_caller(machine, command.clone(), now));
+        let Trial { reply, plans } = trial.map_err(|error| storage_error(&error))?;
+        let done = if self.is_dry_run {
+            Committed {
+                index: 0,
+                term: 0,
+                replayed: matches!(reply, Reply::Duplicate(_)),
+                reply: reply.original().clone(),
+            }
+        } else {
+            backend.commit(command).await?
+        };
+        if !matches!(done.reply, Reply::Rejected(_)) {
+            *self.plans.lock() = plans;
+        }
+        Ok(done)
+    }
+
+    /// Plain submits and the triggers of periodic jobs are frequent and always start new work, so they are not planned.
+    fn may_warn(&self, command: &Command) -> bool {
+        let may_replace =
+            |job: &JobSpec| job.on_conflict == OnConflict::Replace && job.extension.debounce.is_none();
+        match command {
+            Command::Submit(submit) => submit.jobs.iter().any(|job| job.is_periodic() || may_replace(job)),
+            Command::Trigger(operation) | Command::TriggerWith(TriggerWith { operation, .. }) => {
+                let job = self.backend.with_state(|machine| {
+                    machine.tables().job_row(machine.tables().resolve_job(&operation.job).ok()??).ok()?
+                });
+                job.is_none_or(|job| !job.spec.is_periodic())
+            }
+            Command::Retry(_)
+            | Command::RetrySteps(_)
+            | Command::RetryFromStart(_)
+            | Command::Update(_)
+            | Command::Suspend(_) => true,
+            _ => false,
+        }
+    }
+}
+
+/// Plans the command with the wrappers that its proposal gets, so that scopes and approvers apply.
+fn plan_for_caller(machine: &StateMachine, mut command: Command, now: Timestamp) -> Result<Trial, BaseError> {
+    let Some(caller) = CallerContext::current() else { return machine.tables().plan(&command, now) };
+    if let Some(guard) = caller.guard.as_deref() {
+        if let Some(rejection) = guard.check_request(&command) {
+            return Ok(Trial { reply: Reply::Rejected(rejection), plans: Vec::new() });
+        }
+        if guard.depends_on_state(&command) {
+            command = Command::Guarded(Guarded { guard: guard.clone(), inner: Box::new(command) });
+        }
+    }
+    if command.is_auditable() && machine.feature_level() >= level::AUDIT {
+        command = Command::Audited(Audited { actor: caller.actor(), inner: Box::new(command) });
+    }
+    machine.tables().plan(&command, now)
+}
+
+impl Backend for Planning<'_> {
+    fn now(&self) -> Timestamp {
+        self.backend.now()
+    }
+
+    fn term(&self) -> u64 {
+        self.backend.term()
+    }
+
+    fn is_leader(&self) -> bool {
+        self.backend.is_leader()
+    }
+
+    fn is_being_created(&self) -> bool {
+        self.backend.is_being_created()
+    }
+
+    fn lock(&self, cost: ReadCost, read: &mut dyn FnMut(&StateMachine)) {
+        self.backend.lock(cost, read);
+    }
+
+    fn snapshot<'a>(&'a self, read: SnapshotReader<'a>) -> BoxFuture<'a, ()> {
+        self.backend.snapshot(read)
+    }
+
+    fn catch_up(&self, index: Option<u64>) -> BoxFuture<'_, Result<(), Status>> {
+        self.backend.catch_up(index)
+    }
+
+    fn commit(&self, command: Command) -> BoxFuture<'_, Result<Committed, Status>> {
+        if self.is_dry_run || self.may_warn(&command) {
+            Box::pin(self.plan_and_commit(command))
+        } else {
+            self.backend.commit(command)
+        }
+    }
+}
+
+/// Converts one of the `count` plans of a response. Warnings are kept in preference to items.
+pub(crate) fn plan_field(plan: Plan, is_dry_run: bool, count: usize) -> Option<pb::Plan> {
+    if !is_dry_run && plan.warnings.is_empty() {
+        return None;
+    }
+    let (total, mut bytes) = (plan.items.len() + plan.warnings.len(), 0);
+    let mut fits = |more: usize| {
+        bytes += more;
+        bytes <= PLANS_BYTES_MAX / count
+    };
+    let warnings =
+        Vec::from_iter(plan.warnings.into_iter().map(warning).take_while(|it| fits(it.encoded_len())));
+    let items = Vec::from_iter(plan.items.into_iter().map(item).take_while(|it| fits(it.encoded_len())));
+    let omitted = u32::try_from(total - items.len() - warnings.len()).unwrap_or(u32::MAX);
+    Some(pb::Plan { items, warnings, omitted })
+}
+
+fn warning(Warning { code, message, field }: Warning) -> pb::Warning {
+    pb::Warning { code: code.as_str().into(), message, field }
+}
+
+fn item((effect, work): (PlanEffect, Work)) -> pb::PlanItem {
+    let effect = match effect {
+        PlanEffect::Run => pb::PlanEffect::Run,
+        PlanEffect::Keep => pb::PlanEffect::Keep,
+        PlanEffect::Drop => pb::PlanEffect::Drop,
+        PlanEffect::Repeat => pb::PlanEffect::Repeat,
+        PlanEffect::MayRepeat => pb::PlanEffect::MayRepeat,
+    };
+    let Work { run, step, scheduled_time, count, checkpoints, conditional } = work;
+    let (run_id, scheduled_time) =
+        (run.map(|run| run.to_string()).unwrap_or_default(), scheduled_time.map(timestamp));
+    pb::PlanItem { effect: effect.into(), run_id, step, scheduled_time, count, checkpoints, conditional }
+}

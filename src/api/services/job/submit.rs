@@ -1,0 +1,165 @@
+//! `JobService.Submit`: validates a batch of jobs, and proposes the valid ones as one command.
+
+use std::sync::Arc;
+
+use raftsman_domain::{CronSchedule, FieldError, JobId, JobSpec, OnConflict};
+use raftsman_jobtracker::CallerContext;
+use raftsman_protocol::gate::{GATE_FIELDS, uses_gate_fields};
+use raftsman_protocol::workflow::uses_workflow_fields;
+use raftsman_protocol::{Reason, RpcError, pb, uses_level_8_fields};
+use raftsman_state_machine::planner::Plan;
+use raftsman_state_machine::query::references;
+use raftsman_state_machine::schema::command::{RequestKey, Submit};
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::limits::SUBMIT_JOBS_MAX;
+use raftsman_state_machine::schema::reply::SubmitReply;
+use raftsman_state_machine::{Command, Reply, StateMachine};
+use tonic::{Request, Status};
+
+use super::service::{parse, reply_error, stored_cron, submit_key, submitter};
+use super::{schedule_check, trace_context};
+use crate::common::backend::Backend;
+use crate::common::handler_support::{
+    commit_info, mismatch_status, propose_command, rejection_error, require_level,
+};
+use crate::common::planning::{Planning, plan_field};
+
+pub(crate) async fn submit(
+    planning: &Planning<'_>,
+    request: Request<pb::SubmitRequest>,
+) -> Result<pb::SubmitResponse, Status> {
+    let tracker: &dyn Backend = planning;
+    let trace = trace_context::from_metadata(request.metadata());
+    let mut request = request.into_inner();
+    let key = submit_key(&mut request)?;
+    request.jobs.iter_mut().for_each(|job| job.trace = job.trace.take().or_else(|| trace.clone()));
+    if request.jobs.len() > SUBMIT_JOBS_MAX {
+        let text = format!(
+            "the request has {} jobs; at most {SUBMIT_JOBS_MAX} are allowed, so split it into \
+             several requests",
+            request.jobs.len()
+        );
+        return Err(RpcError::not_applied(Reason::RequestTooLarge, text).into());
+    }
+    if request.jobs.iter().any(|job| !job.secret_params.is_empty()) {
+        require_level(tracker, level::AUDIT, "secret params")?;
+    }
+    if request.jobs.iter().any(uses_level_8_fields) {
+        require_level(tracker, level::JOB_SETS, "a job's description, owner, tags or notify policy")?;
+    }
+    if request.jobs.iter().any(uses_workflow_fields) {
+        require_level(tracker, level::WORKFLOWS, "a job's steps, shards, labels, sticky key or may_spawn")?;
+    }
+    if request.jobs.iter().any(uses_gate_fields) {
+        require_level(tracker, level::GATES, GATE_FIELDS)?;
+    }
+    let (now, by) = (tracker.now(), submitter(tracker));
+    let parsed: Vec<Result<Arc<JobSpec>, Vec<FieldError>>> = request
+        .jobs
+        .into_iter()
+        .map(|job| {
+            let spec = parse(existing_cron(tracker, &job).as_ref(), job, now)?;
+            schedule_check::check(tracker, &spec, now)?;
+            Ok(Arc::new(with_actor(tracker, JobSpec { submitted_by: by.clone(), ..spec })))
+        })
+        .collect();
+    let jobs: Vec<Arc<JobSpec>> = parsed.iter().filter_map(|parsed| parsed.as_ref().ok().cloned()).collect();
+    if jobs.is_empty() && key == RequestKey::None {
+        let results = parsed.into_iter().filter_map(|parsed| parsed.err().map(rejected_job)).collect();
+        return Ok(pb::SubmitResponse { results, committed: None });
+    }
+    // A job that is invalid now may have been accepted in the first attempt of this request. Only the
+    // state machine knows.
+    let rejected = (0..).zip(&parsed).filter(|(_, parsed)| parsed.is_err()).map(|(index, _)| index).collect();
+    let submit = Submit { request: key, jobs, rejected };
+    let done = propose_command(tracker, Command::Submit(submit)).await?;
+    let Reply::Submitted(replies) = &done.reply else { return Err(reply_error(&done)) };
+    if replies.len() != parsed.len() {
+        return Err(mismatch_status(&done));
+    }
+    let mut results = Vec::with_capacity(replies.len());
+    for (position, (reply, parsed)) in replies.iter().zip(parsed).enumerate() {
+        let mut result = submitted(reply);
+        match (reply, parsed) {
+            (SubmitReply::Rejected, Err(violations)) => result = rejected_job(violations),
+            (_, Ok(spec)) if result.refusal.is_none() => {
+                let unplanned = || Plan { items: Vec::new(), warnings: spec.warnings(None) };
+                result.plan = plan_field(
+                    planning.plan_at(position).unwrap_or_else(unplanned),
+                    planning.is_dry_run,
+                    replies.len(),
+                );
+            }
+            _ => {}
+        }
+        if planning.is_dry_run && matches!(reply, SubmitReply::Accepted(_)) {
+            result.job_id.clear();
+        }
+        results.push(result);
+    }
+    Ok(pb::SubmitResponse { results, committed: commit_info(&done) })
+}
+
+/// Takes the state machine's lock only for a cron job, because most submitted jobs have no schedule.
+fn existing_cron(tracker: &dyn Backend, job: &pb::Job) -> Option<CronSchedule> {
+    let Some(pb::job::Schedule::Cron(_)) = &job.schedule else { return None };
+    tracker.with_state(|machine| stored_cron(machine.tables(), job))
+}
+
+/// Adds the caller to a job that may replace another or change a gate, for the audit log.
+fn with_actor(tracker: &dyn Backend, mut spec: JobSpec) -> JobSpec {
+    if (spec.on_conflict == OnConflict::Replace || references::declares_gates(&spec))
+        && tracker.with_state(StateMachine::feature_level) >= level::EXTENSIONS
+    {
+        spec.extension.actor = CallerContext::current().map(|context| Box::new(context.actor()));
+    }
+    spec
+}
+
+fn submitted(reply: &SubmitReply) -> pb::SubmitResult {
+    let result = |outcome: pb::SubmitOutcome, job: &JobId, revision: u32| pb::SubmitResult {
+        outcome: outcome.into(),
+        job_id: job.to_string(),
+        revision: revision.into(),
+        refusal: None,
+        unchanged: false,
+        plan: None,
+    };
+    match reply {
+        SubmitReply::Accepted(job) => result(pb::SubmitOutcome::Accepted, job, 1),
+        SubmitReply::Exists(job) => result(pb::SubmitOutcome::Exists, job, 0),
+        SubmitReply::Replaced(job, revision) => result(pb::SubmitOutcome::Replaced, job, *revision),
+        SubmitReply::Unchanged(job, revision) => {
+            pb::SubmitResult { unchanged: true, ..result(pb::SubmitOutcome::Replaced, job, *revision) }
+        }
+        SubmitReply::Conflict(job) => {
+            let rpc_error = RpcError::not_applied(
+                Reason::JobExists,
+                format!(
+                    "active job {job} has the same task id; cancel it, use another task id, or submit \
+             with IGNORE or REPLACE"
+                ),
+            );
+            let rejection = Some(rpc_error.into_refusal());
+            pb::SubmitResult { refusal: rejection, ..result(pb::SubmitOutcome::Refused, job, 0) }
+        }
+        SubmitReply::Refused(rejection) => refused_job(rejection_error(rejection)),
+        SubmitReply::Rejected => {
+            let text = "the job was rejected in the first attempt of this request; submit it again in a \
+             new request";
+            refused_job(RpcError::not_applied(Reason::InvalidArgument, text))
+        }
+    }
+}
+
+fn rejected_job(violations: Vec<FieldError>) -> pb::SubmitResult {
+    refused_job(RpcError::invalid_fields(violations))
+}
+
+fn refused_job(error: RpcError) -> pb::SubmitResult {
+    pb::SubmitResult {
+        outcome: pb::SubmitOutcome::Refused.into(),
+        refusal: Some(error.into_refusal()),
+        ..pb::SubmitResult::default()
+    }
+}

@@ -1,0 +1,120 @@
+//! Finds the parts of a valid job that will not do what its author expects.
+
+use super::{Warning, WarningCode};
+use crate::flow_control::on_demand::KEY_PARAM_PREFIX;
+use crate::workflow::Operand;
+use crate::{Children, GateHold, GateLimits, JobSpec, OnFailure, When, Workflow};
+
+impl JobSpec {
+    /// Returns the warnings about this definition. `stored_limits` are those of its gate, if they are known.
+    pub fn warnings(&self, stored_limits: Option<GateLimits>) -> Vec<Warning> {
+        let mut found = Vec::new();
+        if let Some(workflow) = &self.extension.workflow {
+            found = workflow.warnings(Some(&Vec::from_iter(self.secret_params.reveal().keys().cloned())));
+        }
+        if self.extension.sharding.as_ref().is_some_and(|it| it.children == Children::Broadcast)
+            && self.extension.route.as_ref().is_some_and(|route| route.sticky_key.is_some())
+        {
+            let problem =
+                "has no effect, because a broadcast runs on every TaskTracker; remove it, or use shards";
+            found.push(Warning::of_field(WarningCode::DeclarationIgnored, "sticky_key".into(), problem));
+        }
+        let Some(gate) = &self.extension.gate else { return found };
+        if !self.is_on_demand() && gate.key.as_str().starts_with(KEY_PARAM_PREFIX) {
+            found.push(Warning::of_field(WarningCode::GateKeyIsText, "gate.key".into(), KEY_IS_TEXT));
+        }
+        let has_steps = self.extension.workflow.as_ref().is_some_and(|steps| steps.all_steps().len() > 1);
+        let can_overlap = self.is_on_demand() || self.is_periodic() && !self.rely_on_previous_cycle;
+        let locks_steps = stored_limits.or(gate.limits).is_some_and(|limits| {
+            limits.hold == GateHold::Execution
+                && [limits.concurrency, limits.total_concurrency].contains(&Some(1))
+        });
+        if has_steps && can_overlap && locks_steps {
+            let problem = "allows one step at a time, so the steps of several runs interleave; give the gate \
+                           `hold: run` to allow one run at a time";
+            found.push(Warning::of_field(WarningCode::GateLimitsSteps, "gate".into(), problem));
+        }
+        found
+    }
+}
+
+const KEY_IS_TEXT: &str = "is used as literal text, because only an on-demand job's own gate takes its key from a param; write the value itself";
+
+impl Workflow {
+    /// Returns the warnings about these steps. `secrets` holds the names of the job's secret params, if they are known.
+    pub fn warnings(&self, secrets: Option<&[String]>) -> Vec<Warning> {
+        self.warnings_under("", secrets)
+    }
+
+    /// Whether a failure blocks all remaining work anyway, because each step follows the one before it.
+    fn is_chain(&self) -> bool {
+        let work = Vec::from_iter(self.steps.iter().filter(|step| step.when == When::Success));
+        work.iter().all(|step| step.has_one_child())
+            && work.windows(2).all(|pair| pair[1].predecessors().any(|name| *name == pair[0].name))
+    }
+
+    fn warnings_under(&self, path: &str, secrets: Option<&[String]>) -> Vec<Warning> {
+        let mut found = Vec::new();
+        for (index, step) in self.steps.iter().enumerate() {
+            let (name, path) = (&step.name, format!("{path}steps[{index}]."));
+            let mut warn = |code, field: &str, problem: &str| {
+                found.push(Warning::of_field(code, format!("{path}{field}"), problem));
+            };
+            if step.lacks_kind() {
+                let problem = format!(
+                    "is missing, so step {name} will succeed without executing anything; set it on the step, which does \
+                     not inherit the job's kind"
+                );
+                warn(WarningCode::StepExecutesNothing, "kind", &problem);
+            }
+            let is_unknown = |secret: &&String| secrets.is_some_and(|known| !known.contains(secret));
+            if let Some(secret) = step.secrets.iter().flatten().find(is_unknown) {
+                let problem = format!(
+                    "names {secret:?}, so step {name} will fail; add it to the job's secret_params, and to the secrets of \
+                     the enclosing steps"
+                );
+                warn(WarningCode::StepWillFail, "secrets", &problem);
+            }
+            if let Some(condition) = &step.only_if
+                && let Operand::Param(param) = &condition.operand
+                && secrets.is_some_and(|known| known.contains(param))
+                && !step.params.contains_key(param)
+            {
+                let problem = format!(
+                    "reads the secret param {param:?}, so step {name} will fail; use an ordinary param"
+                );
+                warn(WarningCode::StepWillFail, "only_if", &problem);
+            }
+            if step.items_from().is_some() && step.payload.as_ref().is_some_and(|payload| !payload.is_empty())
+            {
+                let problem = format!(
+                    "is replaced by each item, so a worker that runs payloads as scripts executes the items of step \
+                     {name} as commands; remove it, and use a kind whose code reads the item"
+                );
+                warn(WarningCode::PayloadIgnored, "payload", &problem);
+            }
+            if step.when == When::Always && self.steps.len() > 1 && step.predecessors().next().is_none() {
+                let problem = format!(
+                    "is always, but step {name} follows no step, so it runs first; name them in `after`"
+                );
+                warn(WarningCode::CleanupRunsFirst, "when", &problem);
+            }
+            if step.gate.as_ref().is_some_and(|gate| gate.key.as_str().starts_with(KEY_PARAM_PREFIX)) {
+                warn(WarningCode::GateKeyIsText, "gate.key", KEY_IS_TEXT);
+            }
+            if let Some(nested) = &step.workflow {
+                if self.on_failure == OnFailure::Stop
+                    && nested.on_failure == OnFailure::Continue
+                    && !nested.is_chain()
+                {
+                    let problem = format!(
+                        "is not inherited, so the other steps of {name} continue after a failure; set it to stop here too"
+                    );
+                    warn(WarningCode::DeclarationIgnored, "on_failure", &problem);
+                }
+                found.extend(nested.warnings_under(&path, step.secrets.as_deref().or(secrets)));
+            }
+        }
+        found
+    }
+}

@@ -1,0 +1,85 @@
+//! Warnings: consequences of an accepted request that its caller may not expect.
+
+mod definition;
+
+use std::fmt;
+
+/// A warning with a stable code.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Warning {
+    pub code: WarningCode,
+    pub message: String,
+    /// The path of the job's field that causes the warning, or empty.
+    pub field: String,
+}
+
+macro_rules! codes {
+    ($($variant:ident $name:literal $meaning:literal)*) => {
+        /// What a warning is about. A released code keeps its name and meaning.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[non_exhaustive]
+        pub enum WarningCode {
+            $(#[doc = $meaning] $variant,)*
+        }
+
+        impl WarningCode {
+            /// The name and meaning of every code.
+            pub const ALL: &[(&str, &str)] = &[$(($name, $meaning)),*];
+
+            pub const fn as_str(self) -> &'static str {
+                match self {
+                    $(WarningCode::$variant => $name,)*
+                }
+            }
+        }
+    };
+}
+
+codes! {
+    RepeatsSuccess "REPEATS_SUCCESS" "Work that succeeded runs again."
+    RepeatsUnknownOutcome "REPEATS_UNKNOWN_OUTCOME" "At-most-once work with an unknown outcome runs again."
+    RepeatsStartedWork "REPEATS_STARTED_WORK" "Another run has done part of the work, or is doing it."
+    RepeatsFinishedSchedule "REPEATS_FINISHED_SCHEDULE" "An unchanged schedule that has finished starts again."
+    CheckpointsOfOtherInput "CHECKPOINTS_OF_OTHER_INPUT" "A retry applies old checkpoints to new input."
+    OtherRunsMatch "OTHER_RUNS_MATCH" "The job has several runs that the request could mean."
+    RunKeepsOldDefinition "RUN_KEEPS_OLD_DEFINITION" "A change does not reach a run that has started."
+    RunDropped "RUN_DROPPED" "A change ends an unfinished run."
+    ScheduleRemoved "SCHEDULE_REMOVED" "A periodic job becomes a one-shot job."
+    StateNotMoved "STATE_NOT_MOVED" "A job is new in its node group, but suspended or ended in another."
+    DeclarationIgnored "DECLARATION_IGNORED" "A part of a definition has no effect."
+    HistoryIncomplete "HISTORY_INCOMPLETE" "No record shows whether some backfilled times succeeded."
+    BackfillOverlaps "BACKFILL_OVERLAPS" "A backfill ignores that its job forbids overlap."
+    BackfillSendsNoFeedback "BACKFILL_SENDS_NO_FEEDBACK" "A backfill omits the job's feedback."
+    BackfillContinues "BACKFILL_CONTINUES" "A suspension does not stop the job's backfill."
+    StepExecutesNothing "STEP_EXECUTES_NOTHING" "A step has input but no kind."
+    StepWillFail "STEP_WILL_FAIL" "A step uses a secret that it cannot use."
+    PayloadIgnored "PAYLOAD_IGNORED" "Items replace a step's payload."
+    CleanupRunsFirst "CLEANUP_RUNS_FIRST" "An `always` step has no predecessor."
+    GateKeyIsText "GATE_KEY_IS_TEXT" "A gate key such as `param:env` is not resolved."
+    GateLimitsSteps "GATE_LIMITS_STEPS" "A gate limits a workflow's steps instead of its runs."
+}
+
+impl Warning {
+    pub fn new(code: WarningCode, message: impl Into<String>) -> Warning {
+        Warning { code, message: message.into(), field: String::new() }
+    }
+
+    /// Says which run a job stood for, if there were `others`.
+    pub fn of_choice(chosen: &str, others: &[String]) -> Option<Warning> {
+        let message = format!(
+            "run {chosen} was chosen, but the request also fits {}; give a run id to choose",
+            others.join(", ")
+        );
+        (!others.is_empty()).then(|| Warning::new(WarningCode::OtherRunsMatch, message))
+    }
+
+    fn of_field(code: WarningCode, field: String, problem: &str) -> Warning {
+        Warning { code, message: format!("{field}: {problem}"), field }
+    }
+}
+
+impl fmt::Display for Warning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} [{}]", self.message, self.code.as_str())
+    }
+}

@@ -1,0 +1,144 @@
+//! Plans a backfill. Its scheduled times come from the caller, because the state machine does not evaluate schedules.
+
+use raftsman_domain::{GateHold, GateLimits, JobId, RunId, Timestamp, WarningCode};
+
+use super::{Plan, PlanEffect, Work, some_of};
+use crate::query::backfills::{CoveredTimes, named_source, shares_scope};
+use crate::schema::row::JobRow;
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
+
+/// The backfills of a job that one plan examines.
+const BACKFILLS_MAX: usize = 1024;
+
+/// A periodic job, with what has been done about its times.
+#[derive(Debug)]
+pub struct BackfillSource<'a> {
+    pub job: &'a JobRow,
+    pub gate: Option<GateLimits>,
+    pub covered: &'a CoveredTimes,
+    /// The first occurrence without a run. If it has only just become due, it is about to get one.
+    pub unsettled: Option<Timestamp>,
+}
+
+#[derive(Debug, Default)]
+pub struct BackfillPlan {
+    /// The times to run.
+    pub times: Vec<Timestamp>,
+    pub already_succeeded: u32,
+    pub in_progress: u32,
+    pub plan: Plan,
+}
+
+impl BackfillSource<'_> {
+    /// Plans a backfill of all these times, or only of the `missing` ones.
+    pub fn plan(&self, times: &[Timestamp], missing: bool) -> BackfillPlan {
+        let (covered, mut result) = (self.covered, BackfillPlan::default());
+        let [mut succeeded, mut in_doubt, mut started, mut unrecorded] = [const { Vec::new() }; 4];
+        for &time in times {
+            let is_active =
+                covered.in_progress.contains(&time) || self.unsettled.is_some_and(|next| time >= next);
+            let (effect, list) = if covered.has_succeeded(time) {
+                result.already_succeeded += u32::from(missing);
+                if missing { (PlanEffect::Keep, None) } else { (PlanEffect::Repeat, Some(&mut succeeded)) }
+            } else if is_active && missing {
+                result.in_progress += 1;
+                (PlanEffect::Keep, None)
+            } else if covered.in_doubt.contains(&time) {
+                (PlanEffect::MayRepeat, Some(&mut in_doubt))
+            } else if is_active || covered.partly_done.contains(&time) {
+                (PlanEffect::MayRepeat, Some(&mut started))
+            } else if covered.is_unrecorded(time) {
+                (PlanEffect::MayRepeat, Some(&mut unrecorded))
+            } else {
+                // An earlier job with the same task id has taken its record with it.
+                (PlanEffect::Run, (missing && time < self.job.created).then_some(&mut unrecorded))
+            };
+            if let Some(list) = list {
+                list.push(time);
+            }
+            result.times.extend((effect != PlanEffect::Keep).then_some(time));
+            match result.plan.items.last_mut().filter(|(last, _)| *last == effect) {
+                Some((_, work)) => work.count += 1,
+                None => result.plan.items.push((effect, Work::of(None, Some(time)))),
+            }
+        }
+        for (code, times, problem) in [
+            (
+                WarningCode::RepeatsSuccess,
+                succeeded,
+                "have succeeded and run again, which `--missing` avoids",
+            ),
+            (
+                WarningCode::RepeatsUnknownOutcome,
+                in_doubt,
+                "have an unknown outcome, so their work may be done twice",
+            ),
+            (
+                WarningCode::RepeatsStartedWork,
+                started,
+                "are in progress or partly done; a backfill starts from nothing, whereas a retry continues",
+            ),
+            (
+                WarningCode::HistoryIncomplete,
+                unrecorded,
+                "are older than the job's record of successes, and count as missing",
+            ),
+        ] {
+            if !times.is_empty() {
+                result.plan.warn(code, format!("these scheduled times {problem}: {}", some_of(&times)));
+            }
+        }
+        if !result.times.is_empty() {
+            self.warn_of_differences(&mut result.plan);
+        }
+        result
+    }
+
+    fn warn_of_differences(&self, plan: &mut Plan) {
+        let spec = &self.job.spec;
+        let is_exclusive = self.gate.is_some_and(|gate| {
+            gate.ordered
+                || [gate.concurrency, gate.total_concurrency].contains(&Some(1))
+                    && (gate.hold == GateHold::Run || !spec.is_workflow())
+        });
+        let is_idle = self.job.suspended.is_some() && !self.covered.has_active_run;
+        if spec.rely_on_previous_cycle && !is_exclusive && !is_idle {
+            let message = "the job forbids overlap, but a backfill can execute beside its own runs; to prevent that, \
+                           give the job an ordered gate";
+            plan.warn(WarningCode::BackfillOverlaps, message.into());
+        }
+        if let Some(group) = spec.feedback_group() {
+            plan.warn(
+                WarningCode::BackfillSendsNoFeedback,
+                format!("backfilled runs send no feedback to {group}"),
+            );
+        }
+    }
+}
+
+/// A backfill is a job of its own, so the suspension of its periodic job does not reach it.
+pub(super) fn suspension(rows: &Rows<'_>, id: JobId) -> Result<Plan, BaseError> {
+    let mut plan = Plan::default();
+    for run in running_backfills(rows, id)? {
+        plan.items.push((PlanEffect::Keep, Work::of(Some(run), None)));
+        let message = format!("backfill {0} continues; suspend it with `raftsman job suspend {0}`", run.job);
+        plan.warn(WarningCode::BackfillContinues, message);
+    }
+    Ok(plan)
+}
+
+pub(super) fn running_backfills(rows: &Rows<'_>, id: JobId) -> Result<Vec<RunId>, BaseError> {
+    let mut runs = Vec::new();
+    let Some(job) = rows.job_row(id)?.filter(|job| job.spec.is_periodic()) else { return Ok(runs) };
+    for backfill in rows.backfill_candidates((id, &job.spec), BACKFILLS_MAX)? {
+        if let Some((run, _)) = rows.active_rows(backfill)?.pop()
+            && let Some(row) = rows.job_row(backfill)?.filter(|row| row.suspended.is_none())
+            && named_source(&row.spec) == Some(id)
+            && shares_scope(&row.spec, &job.spec)
+        {
+            runs.push(run);
+        }
+    }
+    Ok(runs)
+}

@@ -1,0 +1,149 @@
+//! Plans a new or changed definition, whether it comes from a submit, an update, a rollback or a job file.
+
+use raftsman_domain::{JobId, JobSpec, RunId, Schedule, WarningCode};
+
+use super::manual_run::{add_new_work, add_run};
+use super::{Plan, PlanEffect, Work, some_of};
+use crate::lifecycle::checkpoints::changed_input::has_same_input;
+use crate::lifecycle::revision::{self, applied_work};
+use crate::query::job_set::{continuing, work_hash};
+use crate::query::resolution::Purpose;
+use crate::query::work_changes::changed_work;
+use crate::schema::row::{ActiveState, FinalState, JobRow, Recurrence};
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
+use crate::tables::transaction::Change;
+
+pub(super) fn changed(change: &mut Change<'_>, id: JobId) -> Result<Plan, BaseError> {
+    let Some(job) = change.job(id)? else { return Ok(Plan::default()) };
+    let gate = job.spec.extension.gate.as_ref().map(|gate| change.gate(&job.spec.node_group, &gate.name));
+    let warnings = job.spec.warnings(gate.transpose()?.flatten().map(|gate| gate.limits));
+    let mut plan = Plan { items: Vec::new(), warnings };
+    match change.rows_before().job_row(id)? {
+        Some(old) if old.revision == job.revision => return Ok(plan),
+        Some(old) => revised(change, &mut plan, id, (&old.spec, &job))?,
+        None => created(change, &mut plan, id, &job.spec)?,
+    }
+    let next = change.periodic(id)?.filter(|row| !row.suspended).and_then(|row| row.next_scheduled_time());
+    if let Some(time) = next.filter(|time| *time <= change.now()) {
+        add_new_work(change, &mut plan, &job.spec, Work::of(None, Some(time)))?;
+    }
+    Ok(plan)
+}
+
+fn created(change: &mut Change<'_>, plan: &mut Plan, id: JobId, spec: &JobSpec) -> Result<(), BaseError> {
+    let (rows, mut original) = (change.rows_before(), None);
+    // The caller's scope was checked only for the new job, so a predecessor of another kind stays hidden.
+    if let Some(previous) = rows.find_job(&spec.node_group, &spec.task_id)?
+        && let Some(old) = rows.job_row(previous)?.filter(|old| old.spec.kind == spec.kind)
+    {
+        let is_applied = change.set_member(&spec.node_group, &spec.task_id)?.is_some_and(|row| row.job == id);
+        if is_applied {
+            warn_of_removed_schedule(plan, &old.spec, spec);
+        }
+        if work_hash(&old.spec) == work_hash(&continuing(spec, &old.spec, change.now()))
+            && has_run_out(rows, previous, &old)?
+        {
+            let message =
+                format!("job {previous} has already finished this schedule, and the new job starts it again");
+            plan.warn(WarningCode::RepeatsFinishedSchedule, message);
+        }
+        // A submit asks for new work, whereas an edited file may only correct the steps.
+        if is_applied
+            && !spec.is_periodic()
+            && old.spec.schedule == spec.schedule
+            && has_same_input(Some(&old.spec), spec)
+        {
+            original = rows.resolve_run(previous, Purpose::Inspect)?;
+        }
+    }
+    change.active_runs(id)?.into_iter().try_for_each(|(run, _)| add_run(change, plan, run, original))
+}
+
+/// Whether a repeat job has ended by reaching its count or its end, and not by being cancelled or pruned.
+fn has_run_out(rows: &Rows<'_>, id: JobId, job: &JobRow) -> Result<bool, BaseError> {
+    let (Schedule::Repeat(repeat), Some((_, ended))) = (&job.spec.schedule, &job.end_marker) else {
+        return Ok(false);
+    };
+    if job.spec.extension.end.is_some_and(|end| end <= *ended + repeat.interval) {
+        return Ok(true);
+    }
+    let Some(count) = repeat.count else { return Ok(false) };
+    Ok(job.next_number >= count || rows.final_state_counts(id)?.values().sum::<u64>() >= count)
+}
+
+fn revised(
+    change: &mut Change<'_>,
+    plan: &mut Plan,
+    id: JobId,
+    (old, job): (&JobSpec, &JobRow),
+) -> Result<(), BaseError> {
+    let (new, mut dropped, mut outdated) = (&*job.spec, Vec::new(), Vec::<RunId>::new());
+    let before = change.rows_before().active_rows(id)?;
+    warn_of_removed_schedule(plan, old, new);
+    let has_new_work = !changed_work(old, new).is_empty() || old.secret_params != new.secret_params;
+    let mut runs_afterwards =
+        change.periodic(id)?.is_some_and(|row| row.recurrence == Recurrence::Stopped { restart: true });
+    for (run, earlier) in &before {
+        let work = Work::of(Some(*run), Some(earlier.planned()).filter(|_| old.is_periodic()));
+        let Some(live) = change.active_run(*run)? else {
+            // Replacing the unstarted run of a one-shot job is what a replacement is for.
+            dropped.extend((old.is_periodic() || earlier.executions > 0).then_some(*run));
+            plan.items.push((PlanEffect::Drop, work));
+            continue;
+        };
+        if !live.is_in_flight() && live.extension.input_revision.is_none() {
+            add_run(change, plan, *run, None)?;
+            continue;
+        }
+        plan.items.push((PlanEffect::Keep, work));
+        runs_afterwards |= applied_work::is_pending(change, (id, job), &live, FinalState::Succeeded)?;
+        let used = revision::effective_spec(change, *run, &live)?;
+        let wanted = live.extension.overrides.as_ref().map_or_else(|| new.clone(), |it| it.applied_to(new));
+        let is_executing = matches!(live.state, ActiveState::Executing { .. });
+        let differs = !changed_work(&used, &wanted).is_empty()
+            || is_executing && used.secret_params != wanted.secret_params;
+        // Nobody expects a change to reach an execution that another run will follow anyway.
+        if has_new_work && differs && !(is_executing && (new.is_periodic() || live.superseded)) {
+            outdated.push(*run);
+        }
+    }
+    for (run, _) in change.active_runs(id)? {
+        if before.binary_search_by_key(&run, |(run, _)| *run).is_err() {
+            add_run(change, plan, run, None)?;
+        }
+    }
+    if has_new_work {
+        let backfills = super::backfill::running_backfills(change.rows_before(), id)?;
+        plan.items.extend(backfills.iter().map(|run| (PlanEffect::Keep, Work::of(Some(*run), None))));
+        outdated.extend(backfills);
+    }
+    if runs_afterwards {
+        add_new_work(change, plan, new, Work::of(None, None))?;
+    }
+    if !dropped.is_empty() {
+        plan.warn(
+            WarningCode::RunDropped,
+            format!("the change ends run {} before it has finished", some_of(&dropped)),
+        );
+    }
+    if !outdated.is_empty() {
+        let consequence = match (runs_afterwards, new.is_periodic()) {
+            (true, _) => "the new work runs from its start afterwards",
+            (false, true) => "only later runs get the new input, steps and secrets",
+            (false, false) => "the change takes effect only if you retry or trigger the job afterwards",
+        };
+        let message =
+            format!("run {} has already started with the old definition; {consequence}", some_of(&outdated));
+        plan.warn(WarningCode::RunKeepsOldDefinition, message);
+    }
+    Ok(())
+}
+
+fn warn_of_removed_schedule(plan: &mut Plan, old: &JobSpec, new: &JobSpec) {
+    if old.is_periodic() && new.schedule == Schedule::RealTime {
+        let message = "the job has lost its schedule, so it runs at once, unless it is suspended, and never again; to stop a \
+                       schedule, keep it and suspend the job";
+        plan.warn(WarningCode::ScheduleRemoved, message.into());
+    }
+}

@@ -1,0 +1,167 @@
+//! Lists the steps of a run, by resuming its progress in the overlay as the run itself will.
+
+use raftsman_domain::{Children, JobSpec, RunId, Step, When, Workflow};
+
+use super::{Plan, PlanEffect, Work};
+use crate::lifecycle::workflow::graph_edits::cleanup::{self, Preceding};
+use crate::lifecycle::workflow::{enabled_steps, retry};
+use crate::schema::workflow::{StepChoices, StepRow, WorkflowId};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
+
+/// The children that one plan examines for unknown outcomes and partial work.
+const CHILDREN_MAX: u32 = 4096;
+
+/// The steps of the run whose work is done again.
+#[derive(Clone, Copy)]
+pub(super) struct Earlier<'a> {
+    pub(super) id: WorkflowId,
+    /// `None` if the new run starts from nothing.
+    pub(super) resumed_with: Option<&'a StepChoices>,
+    pub(super) preceding: Preceding,
+}
+
+pub(super) struct StepPlanner<'a> {
+    plan: &'a mut Plan,
+    run: RunId,
+    /// The effect of work that the earlier run has not done. Another run may have.
+    unfinished: PlanEffect,
+    children_left: u32,
+    /// The steps that repeat their work, except for cleanup.
+    pub(super) repeated: Vec<String>,
+    /// The steps that run again after an unknown outcome.
+    pub(super) in_doubt: Vec<String>,
+}
+
+impl<'a> StepPlanner<'a> {
+    pub(super) fn new(plan: &'a mut Plan, run: RunId, unfinished: PlanEffect) -> StepPlanner<'a> {
+        StepPlanner {
+            plan,
+            run,
+            unfinished,
+            children_left: CHILDREN_MAX,
+            repeated: Vec::new(),
+            in_doubt: Vec::new(),
+        }
+    }
+
+    pub(super) fn add(
+        &mut self,
+        change: &mut Change<'_>,
+        (job, definition): (&JobSpec, &Workflow),
+        earlier: Option<Earlier<'_>>,
+        parent: &Work,
+    ) -> Result<(), BaseError> {
+        let rows = change.rows_before();
+        let old = earlier.map(|it| rows.workflow(it.id)).transpose()?.flatten();
+        let resumed = match (earlier, &old) {
+            (Some(Earlier { id, resumed_with: Some(choices), preceding }), Some(old)) => {
+                let enabled = enabled_steps::newly_enabled(definition, old, job);
+                Some(retry::resumed_row(change, (self.run, id), definition, (choices, &enabled), preceding)?)
+            }
+            _ => None,
+        };
+        let path =
+            |name| if parent.step.is_empty() { format!("{name}") } else { format!("{}/{name}", parent.step) };
+        for step in &definition.steps {
+            let new = resumed.as_ref().and_then(|row| row.step(&step.name));
+            let old = earlier.map(|it| it.id).zip(old.as_ref().and_then(|row| row.step(&step.name)));
+            let conditional = parent.conditional || is_conditional(definition, step);
+            let count = new.and_then(|row| row.total).unwrap_or(declared_children(step));
+            let work = Work { step: path(&step.name), count, conditional, ..parent.clone() };
+            let continues = new.zip(old).is_some_and(|(new, (_, old))| new.slot == old.slot);
+            if new.is_some_and(|row| row.state.has_ended()) {
+                self.plan.items.push((PlanEffect::Keep, Work { conditional: false, ..work }));
+            } else if new.is_some_and(|row| row.skip) {
+                self.plan.items.push((PlanEffect::Drop, Work { conditional: false, ..work }));
+            } else if let Some(nested) = step.workflow.as_ref().filter(|_| step.has_one_child()) {
+                let child = old.map(|(id, row)| rows.child(id, row.slot, 0)).transpose()?.flatten();
+                let cleans_up = resumed
+                    .as_ref()
+                    .zip(new)
+                    .is_some_and(|(row, new)| row.extension.cleanup_slots.contains(&new.slot));
+                if let Some(((id, _), child)) = old.zip(child.as_ref())
+                    && continues
+                    && child.has_succeeded()
+                    && !(cleans_up && cleanup::can_continue(change, id, step, child)?)
+                {
+                    self.plan.items.push((PlanEffect::Keep, work));
+                    continue;
+                }
+                let preceding = if cleans_up { Preceding::NewWork } else { Preceding::Nothing };
+                let none = StepChoices::default();
+                let inner = old.zip(child).and_then(|((id, _), child)| child.steps_in(id));
+                let inner =
+                    inner.map(|id| Earlier { id, resumed_with: continues.then_some(&none), preceding });
+                let repeated = self.repeated.len();
+                self.add(change, (&step.child_spec(job, change.now()), nested), inner, &work)?;
+                if step.when != When::Success {
+                    self.repeated.truncate(repeated);
+                }
+            } else {
+                self.add_children(change, step, (old, new.filter(|_| continues)), work)?;
+            }
+        }
+        for row in old.iter().flat_map(|old| &old.steps) {
+            if row.state.is_failure() && definition.position(&row.name).is_none() {
+                self.plan.items.push((PlanEffect::Drop, Work { step: path(&row.name), ..parent.clone() }));
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds a step that runs. `continued` is its new progress, if it keeps its successful children.
+    fn add_children(
+        &mut self,
+        change: &Change<'_>,
+        step: &Step,
+        (old, continued): (Option<(WorkflowId, &StepRow)>, Option<&StepRow>),
+        mut work: Work,
+    ) -> Result<(), BaseError> {
+        let (rows, mut effect) = (change.rows_before(), self.unfinished);
+        if let Some(row) = continued.filter(|row| row.succeeded > 0) {
+            self.plan.items.push((PlanEffect::Keep, Work { count: row.succeeded, ..work.clone() }));
+            work.count = work.count.saturating_sub(row.succeeded);
+        }
+        if let Some((id, row)) = old.filter(|_| !step.only_waits()) {
+            let (mut repeats, mut is_in_doubt) = (continued.is_none() && row.succeeded > 0, false);
+            let count = if row.succeeded < row.created { row.created.min(self.children_left) } else { 0 };
+            self.children_left -= count;
+            for index in 0..count {
+                if let Some(child) = rows.child(id, row.slot, index)?.filter(|child| !child.has_succeeded()) {
+                    is_in_doubt = is_in_doubt || rows.is_child_in_doubt(&child)?;
+                    repeats = repeats || continued.is_none() && rows.child_has_partial_work(id, &child)?;
+                }
+            }
+            if is_in_doubt {
+                effect = PlanEffect::MayRepeat;
+                self.in_doubt.push(work.step.clone());
+            }
+            if repeats {
+                effect = PlanEffect::Repeat;
+                self.repeated.extend((step.when == When::Success).then(|| work.step.clone()));
+            }
+        }
+        self.plan.items.push((effect, work));
+        Ok(())
+    }
+}
+
+fn declared_children(step: &Step) -> u32 {
+    match &step.fan_out.children {
+        Children::One => 1,
+        Children::Shards(count) => *count,
+        Children::PlannedTimes(times) => u32::try_from(times.len()).unwrap_or(u32::MAX),
+        Children::AutoShards | Children::Broadcast | Children::ItemsFrom(_) | Children::EachItem => 0,
+    }
+}
+
+/// Whether the step has a condition, or takes its input from a step that has one.
+fn is_conditional<'a>(definition: &'a Workflow, step: &'a Step) -> bool {
+    let source = |step: &&'a Step| {
+        let name = step.payload_from.as_ref().or(step.items_from())?;
+        Some(&definition.steps[definition.position(name)?])
+    };
+    let mut sources = std::iter::successors(Some(step), source).take(definition.steps.len());
+    sources.any(|step| step.when == When::Failure || step.only_if.is_some())
+}

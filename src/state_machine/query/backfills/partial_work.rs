@@ -1,0 +1,69 @@
+//! Recognises unsuccessful runs that have nevertheless done some of their work.
+
+use raftsman_domain::When;
+
+use crate::schema::checkpoint::StoreId;
+use crate::schema::workflow::{ChildRow, WorkflowId};
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
+
+impl Rows<'_> {
+    /// Whether a run has checkpoints, or steps other than cleanup that have succeeded. A fan-out of groups counts once it has started.
+    pub(crate) fn has_partial_work(
+        &self,
+        steps: Option<WorkflowId>,
+        store: Option<StoreId>,
+    ) -> Result<bool, BaseError> {
+        if self.checkpoint_count(store)? > 0 {
+            return Ok(true);
+        }
+        let Some(id) = steps else { return Ok(false) };
+        let Some((definition, progress)) = self.definition(id)?.zip(self.workflow(id)?) else {
+            return Ok(false);
+        };
+        for (step, row) in definition.steps.iter().zip(&progress.steps) {
+            if step.when != When::Success || step.only_waits() || row.created == 0 {
+                continue;
+            }
+            if row.succeeded > 0 || row.created > 1 && step.workflow.is_some() {
+                return Ok(true);
+            }
+            if let Some(child) = self.child(id, row.slot, 0)?
+                && self.child_has_partial_work(id, &child)?
+            {
+                return Ok(true);
+            }
+        }
+        Ok(progress.returned.is_some())
+    }
+
+    pub(crate) fn child_has_partial_work(
+        &self,
+        parent: WorkflowId,
+        child: &ChildRow,
+    ) -> Result<bool, BaseError> {
+        self.has_partial_work(child.steps_in(parent), child.store_in(parent))
+    }
+
+    pub(crate) fn checkpoint_count(&self, store: Option<StoreId>) -> Result<u32, BaseError> {
+        Ok(store.map(|id| self.store(id)).transpose()?.flatten().map_or(0, |row| row.names))
+    }
+
+    /// Whether the child's run is retained and has an unknown outcome.
+    pub(crate) fn is_child_in_doubt(&self, child: &ChildRow) -> Result<bool, BaseError> {
+        let run = self.finished_run(raftsman_domain::RunId { job: child.job, number: 0 })?;
+        Ok(run.is_some_and(|run| run.extension.outcome_unknown))
+    }
+}
+
+impl ChildRow {
+    /// The steps of a child that has ended.
+    pub(crate) fn steps_in(&self, parent: WorkflowId) -> Option<WorkflowId> {
+        Some(WorkflowId { node: self.end.as_ref()?.node?, ..parent })
+    }
+
+    /// The checkpoints of a child that has ended.
+    pub(crate) fn store_in(&self, parent: WorkflowId) -> Option<StoreId> {
+        Some(StoreId { tree: parent.tree, node: self.extension.store? })
+    }
+}

@@ -1,0 +1,83 @@
+//! Turns a job id or task key into the run that a request means.
+
+use raftsman_domain::{JobId, RunId, Warning};
+
+use crate::query::listing::Order;
+use crate::query::lookup::RunState;
+use crate::schema::command::{JobRef, RetryTarget};
+use crate::schema::row::FinalState;
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
+
+/// The dead runs that a warning names.
+const CANDIDATES_MAX: usize = 6;
+
+/// What a request wants from the run that a job stands for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// The newest run, even if it was skipped.
+    Explain,
+    /// The newest run that was not skipped.
+    Inspect,
+    /// The last dead run. It may be resolved already, so that a repeated request does not reach an earlier one.
+    ResolveFailure,
+}
+
+impl Rows<'_> {
+    /// Returns the job with this id, or the one that holds or last held this task key.
+    ///
+    /// # Errors
+    /// Fails if the disk fails, as do all other reads in this file.
+    pub fn resolve_job(&self, job: &JobRef) -> Result<Option<JobId>, BaseError> {
+        match job {
+            JobRef::Id(id) => Ok(Some(*id)),
+            JobRef::Key(group, task) => self.find_job(group, task),
+        }
+    }
+
+    pub fn resolve_run(&self, job: JobId, purpose: Purpose) -> Result<Option<RunId>, BaseError> {
+        Ok(match purpose {
+            Purpose::Explain => self.runs(job, Order::Newest, None, 1)?.rows.pop().map(|run| run.id),
+            Purpose::Inspect => self.newest_unskipped_run(job)?.map(|run| run.id),
+            Purpose::ResolveFailure => self.last_dead_run(job)?,
+        })
+    }
+
+    /// Returns the target of a job's retry, unless it is the last dead run. A run with steps or checkpoints can also be resumed
+    /// after it failed or was cancelled, and its steps can be rerun after it succeeded, unless an earlier run is still in the
+    /// dead queue.
+    pub fn resolve_retry(&self, job: JobId, names_steps: bool) -> Result<Option<RetryTarget>, BaseError> {
+        if self.job_row(job)?.is_some_and(|row| row.spec.extension.parent.is_some()) {
+            // The state machine rejects this with an error that names the root.
+            return Ok(Some(RetryTarget::Unresolved(RunId { job, number: 0 })));
+        }
+        let Some(newest) = self.newest_retriable(job, names_steps)? else { return Ok(None) };
+        Ok(Some(self.unresolved_runs(job, 1)?.pop().map_or(newest, RetryTarget::Unresolved)))
+    }
+
+    /// Returns a warning if the retry of a job could also mean other runs than its last dead one.
+    pub fn ambiguous_retry(&self, job: JobId, names_steps: bool) -> Result<Option<Warning>, BaseError> {
+        let mut runs = self.unresolved_runs(job, CANDIDATES_MAX)?;
+        if let Some(RetryTarget::Run(run) | RetryTarget::Unresolved(run)) =
+            self.newest_retriable(job, names_steps)?
+            && !runs.contains(&run)
+        {
+            runs.push(run);
+        }
+        let names = Vec::from_iter(runs.iter().map(ToString::to_string));
+        Ok(names.split_first().and_then(|(chosen, others)| Warning::of_choice(chosen, others)))
+    }
+
+    fn newest_retriable(&self, job: JobId, names_steps: bool) -> Result<Option<RetryTarget>, BaseError> {
+        let Some(run) = self.newest_unskipped_run(job)? else { return Ok(None) };
+        let RunState::Ended(ended) = &run.state else { return Ok(None) };
+        let has_progress =
+            run.workflow().is_some() || run.store().is_some() || ended.extension.resumes.is_some();
+        let is_resumable =
+            has_progress && matches!(ended.final_state, FinalState::Cancelled | FinalState::Failed);
+        if !is_resumable && !names_steps {
+            return Ok(None);
+        }
+        Ok(Some(if is_resumable { RetryTarget::Unresolved(run.id) } else { RetryTarget::Run(run.id) }))
+    }
+}
