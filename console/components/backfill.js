@@ -1,12 +1,13 @@
 // The dialog that runs a periodic job for its past scheduled times. It previews them with a dry run as the user types.
 import { jobPath, write } from '../app/api.js'
 import { html } from '../app/html.js'
-import { now, usePolling } from '../app/live.js'
+import { now } from '../app/live.js'
 import { navigate } from '../app/route.js'
 import { clockChangeNote, dateTime, number, toLocalInput, toTimestamp } from '../app/format.js'
 import { t } from '../app/i18n.js'
 import { confirm, errorDetails, notify } from './notifications.js'
 import { Button } from './permissions.js'
+import { dryRun, PlanPreview, reportWarnings } from './plan.js'
 import { localTimes } from './wait-reason.js'
 
 const DEFAULT_RANGE_MS = 7 * 86_400_000
@@ -19,35 +20,25 @@ const requestOf = ({ from, to, parallel, missing }) => ({
   missing: Boolean(missing),
 })
 
-/** Describes a rejected request with the dialog's labels instead of the API's field names, and in local time. @param {Error} error */
-function describeError(error) {
+/**
+ * Throws a request's error with the dialog's labels instead of the API's field names, and in local time.
+ * @param {Error} error @returns {never}
+ */
+function throwReworded(error) {
   /** @type {Record<string, string>} */
   const labels = { from_time: t('from'), to_time: t('to'), parallel: t('backfill.parallel') }
-  return localTimes(errorDetails(error)).replace(/\b(from_time|to_time|parallel(?=:))\b/g, (field) => labels[field])
+  const text = localTimes(errorDetails(error))
+  throw new Error(text.replace(/\b(from_time|to_time|parallel(?=:))\b/g, (field) => labels[field]))
 }
 
 /** @param {{path: '/v1/jobs/{}/backfill', request: ReturnType<typeof requestOf>}} props */
 function Preview({ path, request }) {
-  const key = JSON.stringify(request)
-  const { data } = usePolling(
-    async (signal) => {
-      if (!request.from_time || !request.to_time) return { key, text: t('backfill.incomplete') }
-      // Debounce: further typing aborts this request before it is sent.
-      await new Promise((resolve) => setTimeout(resolve, 200))
-      signal.throwIfAborted()
-      return {
-        key,
-        ...(await write(path, { ...request, dry_run: true }).then(
-          (response) => ({ text: describe(response) }),
-          (error) => ({ text: describeError(error), failed: true }),
-        )),
-      }
-    },
-    [key],
-    0,
-  )
-  const current = data?.key === key ? data : { text: t('backfill.counting') }
-  return html`<p class="banner ${'failed' in current ? 'bad' : ''}" role="status">${current.text}</p>`
+  const load = async () => {
+    if (!request.from_time || !request.to_time) return { summary: t('backfill.incomplete'), plan: {} }
+    const response = await dryRun(path, request).catch(throwReworded)
+    return response && { summary: describe(response), plan: response.plan }
+  }
+  return html`<${PlanPreview} input=${request} load=${load} />`
 }
 
 /** @param {ApiInput<'BackfillResponse'>} response */
@@ -88,9 +79,7 @@ export function BackfillButton({ job }) {
     let started = ''
     /** @param {Record<string, string>} values */
     const save = async (values) => {
-      const { job_id, task_id, exists } = await write(path, requestOf(values)).catch((error) =>
-        Promise.reject(new Error(describeError(error))),
-      )
+      const { job_id, task_id, exists } = await write(path, requestOf(values)).then(reportWarnings, throwReworded)
       if (!job_id) throw new Error(t('backfill.nothing'))
       notify(exists ? 'warn' : 'good', html`<b>${task_id}</b> ${t(exists ? 'backfill.exists' : 'backfill.started')}`)
       started = job_id

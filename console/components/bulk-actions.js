@@ -10,16 +10,17 @@ import { t } from '../app/i18n.js'
 import { cancelLabel, DESTRUCTIVE_ACTIONS, rejectionText, RUN_ACTIONS } from './job-actions.js'
 import { Copy } from './common.js'
 import { Button } from './permissions.js'
+import { dryRun, mergePlans, Plan, PlanPreview } from './plan.js'
 import { confirm, errorDetails, notify, reasonField } from './notifications.js'
 import { JobTargets } from './bulk-targets.js'
 
 /** @typedef {import('./job-actions.js').ActionName} ActionName */
 /**
  * @typedef {{name: ActionName, reason: string, key: string, began: number, of: number, asked: number, refused:
- *   Record<string, string[]>, halted?: string}} BulkState
+ *   Record<string, string[]>, halted?: string, warned?: import('./plan.js').PlanData}} BulkState
  * The progress of a bulk action, as stored in sessionStorage. `of` is the number of targets, and `asked` the number already processed.
  * `key` and `asked` form each batch's idempotency key, so no batch is applied twice. `refused` lists the rejected IDs by reason.
- * `halted` is the reason that the action has stopped.
+ * `halted` is the reason that the action has stopped. `warned` holds the warnings of the responses.
  */
 
 const BATCH_SIZE = 250
@@ -84,7 +85,12 @@ async function start(name, selected, onStart) {
   const count = number(targets.length)
   const affectsWholeJobs = !RUN_ACTIONS.has(name) && selected.some((id) => id.includes('/'))
   const text = html`${affectsWholeJobs && html`<strong>${t('bulk.whole.jobs')}</strong> `}${t(`bulk.effect.${name}`)}`
-  const body = html`<${JobTargets} ids=${targets} /><small class="muted">${t('confirm.background')}</small>`
+  // An action that stops work may be urgent, so it does not wait for the plan of a large selection.
+  const body = html`<${JobTargets} ids=${targets} />
+    <${PlanPreview}
+      load=${(/** @type {AbortSignal} */ signal) => planBatches(name, targets, signal)}
+      optional=${name === 'suspend' || DESTRUCTIVE_ACTIONS.has(name)} />
+    <small class="muted">${t('confirm.background')}</small>`
   const confirmed = await confirm({
     title: t(RUN_ACTIONS.has(name) ? 'confirm.runs' : 'confirm.jobs', { action, count }),
     text,
@@ -110,6 +116,20 @@ async function start(name, selected, onStart) {
   sendBatches()
 }
 
+/** Plans the action for all of its targets. @param {ActionName} name @param {string[]} targets @param {AbortSignal} signal */
+async function planBatches(name, targets, signal) {
+  let [plan, skipped] = [{}, 0]
+  for (let from = 0; from < targets.length; from += BATCH_SIZE) {
+    signal.throwIfAborted()
+    const batch = targets.slice(from, from + BATCH_SIZE)
+    const response = await dryRun('/v1/jobs/act', { act: name.toUpperCase(), ids: batch })
+    if (!response) return undefined
+    plan = mergePlans(plan, response.plan)
+    skipped += response.refused?.length ?? 0
+  }
+  return { plan, summary: skipped ? t('bulk.skipped', { count: number(skipped), total: number(targets.length) }) : '' }
+}
+
 /** Sends the remaining batches one at a time. */
 async function sendBatches() {
   if (running) return
@@ -130,7 +150,8 @@ async function sendBatches() {
         rejected[reason] ??= []
         rejected[reason].push(rejection.id)
       }
-      if (state.value) state.value = { ...state.value, asked: processed + batch.length, refused: rejected }
+      const warned = mergePlans(current.warned ?? {}, { warnings: response.plan?.warnings })
+      if (state.value) state.value = { ...state.value, asked: processed + batch.length, refused: rejected, warned }
     } catch (error) {
       if (state.value) state.value = { ...state.value, halted: errorDetails(error) }
     }
@@ -208,6 +229,7 @@ export function BulkProgress() {
         ${current.halted} ${t('bulk.remaining', { count: number(current.of - current.asked) })}
       </p>`
     }
+    <${Plan} plan=${current.warned ?? {}} />
     ${Object.entries(current.refused).map(
       ([reason, rejectedIds]) =>
         html`<details>

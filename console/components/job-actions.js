@@ -6,6 +6,7 @@ import { failedWorkflowRun } from '../app/steps.js'
 import { enumLabel, t } from '../app/i18n.js'
 import { Icon } from './common.js'
 import { Button } from './permissions.js'
+import { confirmPlan, dryRun, reportWarnings } from './plan.js'
 import { confirm, perform, reasonField } from './notifications.js'
 
 /** @typedef {'suspend' | 'resume' | 'trigger' | 'retry' | 'dismiss' | 'terminate' | 'cancel' | 'delete'} ActionName */
@@ -34,7 +35,8 @@ export function sendAction(name, id, reason) {
   const path = jobPath(RUN_ACTIONS.has(name) ? id : id.split('/')[0])
   const body = reason ? { reason } : {}
   if (name === 'delete') return write(/** @type {typeof path} */ (path + queryString(body)), undefined, 'DELETE')
-  return name === 'terminate' ? write(`${runPath(id)}/terminate`, body) : write(`${path}/${name}`, body)
+  if (name === 'terminate') return write(`${runPath(id)}/terminate`, body)
+  return write(`${path}/${name}`, body).then(reportWarnings)
 }
 
 /** @param {ActionName} name @param {{outcome: string}} response */
@@ -63,14 +65,13 @@ const wouldOverlap = (job) =>
   Boolean(job.spec.cron || job.spec.repeat) &&
   (job.state === 'EXECUTING' || job.run?.state === 'EXECUTING')
 
-/** Whether a trigger would repeat work that may have happened. A periodic job's runs each do their own. @param {Api<'StoredJob'>} job */
-const wouldRepeatUnknown = ({ spec, run }) => !spec.cron && !spec.repeat && run?.outcome_unknown
-
-/** Returns what the user should know before a job is triggered, as messages. @param {Api<'StoredJob'>} job */
-export const triggerWarnings = (job) => [
-  ...(wouldOverlap(job) ? [t('overlap.text')] : []),
-  ...(failedWorkflowRun(job) ? [t('restart.text')] : []),
-  ...(wouldRepeatUnknown(job) ? [t('unknown.text')] : []),
+/**
+ * Returns the reasons not to trigger a periodic job. The plan has no warning for them, because the extra run is new work.
+ * @param {Api<'StoredJob'>} job @returns {('overlap' | 'restart')[]}
+ */
+export const triggerCautions = (job) => [
+  ...(wouldOverlap(job) ? /** @type {const} */ (['overlap']) : []),
+  ...((job.spec.cron || job.spec.repeat) && failedWorkflowRun(job) ? /** @type {const} */ (['restart']) : []),
 ]
 
 /**
@@ -78,53 +79,32 @@ export const triggerWarnings = (job) => [
  * @param {string} id @param {string} name @param {Api<'StoredJob'>} [known]
  */
 async function confirmTrigger(id, name, known) {
-  const load = async () => (await read(jobPath(id.split('/')[0]), { payload_bytes_max: 0 })).job
+  const path = jobPath(id.split('/')[0])
+  const load = async () => (await read(path, { payload_bytes_max: 0 })).job
   const job = known ?? (await perform(name, load, () => null))
   if (!job) return false
-  const warnings = triggerWarnings(job)
-  const reason = wouldOverlap(job) ? 'overlap' : wouldRepeatUnknown(job) ? 'unknown' : 'restart'
-  return (
-    !warnings.length ||
-    confirm({ title: t(`${reason}.title`, { name }), text: warnings.join(' '), action: t(`${reason}.action`) })
-  )
-}
-
-/** @param {Api<'Job'> | Api<'Step'>} work @returns {boolean} */
-const hasAtMostOnceWork = ({ at_most_once, steps = [] }) => at_most_once || steps.some(hasAtMostOnceWork)
-
-/**
- * Returns a warning if a retry may repeat at-most-once work, or an empty string. Returns false after it has reported a failed read.
- * @param {string} runId
- */
-export function retryWarning(runId) {
-  const load = async () => {
-    const { run } = await read(runPath(runId))
-    if (run.outcome_unknown) return t('unknown.text')
-    if (!run.has_steps) return ''
-    // A workflow keeps only the error text of a child, whose code may have set the mark.
-    if (run.error?.includes('the outcome is unknown')) return t('unknown.text')
-    const { job } = await read(jobPath(runId.split('/')[0]), { payload_bytes_max: 0 })
-    return hasAtMostOnceWork(job.spec) ? t('unknown.steps') : ''
-  }
-  // The retry itself reports a run that has expired.
-  const unlessExpired = () => load().catch((error) => (error.status === 404 ? '' : Promise.reject(error)))
-  return perform(runId, unlessExpired, () => null)
+  const cautions = triggerCautions(job)
+  const [first] = cautions
+  const action = t('job.action.trigger')
+  return confirmPlan(`${action} ${name}`, () => dryRun(`${path}/trigger`), {
+    title: t(first ? `${first}.title` : 'confirm.one', { action, name }),
+    text: cautions.map((caution) => t(`${caution}.text`)).join(' '),
+    action: first ? t(`${first}.action`) : action,
+  })
 }
 
 /** Asks whether to retry a run, if there is a reason not to. @param {string} runId @param {string} name */
-async function confirmRetry(runId, name) {
-  const text = await retryWarning(runId)
-  if (text === false) return false
-  return !text || confirm({ title: t('unknown.title', { name }), text, action: t('unknown.action'), destructive: true })
+function confirmRetry(runId, name) {
+  const action = t('job.action.retry')
+  const title = t('confirm.one', { action, name })
+  return confirmPlan(`${action} ${name}`, () => dryRun(`${jobPath(runId)}/retry`), { title, action })
 }
 
 /**
  * A button that applies an action to one job or run. It confirms destructive actions and reports the outcome.
  * @param {{name: ActionName, id: string, label?: string, primary?: boolean, inRow?: boolean, job?: Api<'StoredJob'>,
  *   onDone?: (response: {outcome: string}) => void}} props
- * With `inRow`, the button's accessible name includes the label, because every row has the same buttons. A trigger is
- * confirmed first if it would overlap a run or repeat the successful steps of a failed workflow, and a retry if it may repeat
- * at-most-once work.
+ * With `inRow`, the button's accessible name includes the label, because every row has the same buttons.
  */
 export function ActionButton({ name, id, label = id, primary, inRow, job, onDone }) {
   // Without a leader a request can take many seconds. Another click in that time must not send a second one.

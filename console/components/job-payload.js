@@ -6,9 +6,10 @@ import { usePolling } from '../app/live.js'
 import { bytes, prettyJson, rawField } from '../app/format.js'
 import { t } from '../app/i18n.js'
 import { Card, Code, LoadError, Properties } from './common.js'
-import { describeOutcome, triggerWarnings } from './job-actions.js'
+import { describeOutcome, triggerCautions } from './job-actions.js'
 import { confirm, notify, reasonField } from './notifications.js'
 import { Button } from './permissions.js'
+import { dryRun, PlanPreview, reportWarnings } from './plan.js'
 
 /** A job's page refreshes every second, so it loads a larger payload only on request. */
 export const INLINE_PAYLOAD_BYTES_MAX = 16_384
@@ -98,14 +99,14 @@ export const parseParamLines = (text, decode = String) =>
 /** Runs a job now with another payload or further parameters. @param {{job: Api<'StoredJob'>}} props */
 export function OverrideButton({ job }) {
   const name = job.spec.task_id
+  const path = /** @type {const} */ (`${jobPath(job.job_id)}/trigger`)
   /** @param {Record<string, string>} values */
-  const save = async ({ payload, params, reason }) => {
-    const overrides =
-      payload || params.trim() ? { payload: payload || undefined, params: parseParamLines(params) } : undefined
-    const { tone, text } = describeOutcome(
-      'trigger',
-      await write(`${jobPath(job.job_id)}/trigger`, { overrides, reason }),
-    )
+  const inputOf = ({ payload, params = '' }) =>
+    payload || params.trim() ? { overrides: { payload: payload || undefined, params: parseParamLines(params) } } : {}
+  /** @param {Record<string, string>} values */
+  const save = async (values) => {
+    const response = reportWarnings(await write(path, { ...inputOf(values), reason: values.reason }))
+    const { tone, text } = describeOutcome('trigger', response)
     notify(tone, html`<b>${name}</b> ${text}`)
   }
   const fields = [
@@ -117,8 +118,10 @@ export function OverrideButton({ job }) {
     confirm({
       title: t('overrides.title', { name }),
       text: t('overrides.text'),
-      body: triggerWarnings(job).map((text) => html`<p class="banner warn">${text}</p>`),
+      body: triggerCautions(job).map((caution) => html`<p class="banner warn">${t(`${caution}.text`)}</p>`),
       fields,
+      preview: (values) =>
+        html`<${PlanPreview} input=${inputOf(values)} load=${() => dryRun(path, inputOf(values))} />`,
       action: t('job.action.trigger'),
       save,
     })

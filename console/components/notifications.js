@@ -6,12 +6,12 @@ import { writeCount } from '../app/live.js'
 import { errorText, t, violationText } from '../app/i18n.js'
 import { Icon } from './common.js'
 
-/** @typedef {{id: number, tone: 'good' | 'bad' | 'warn' | 'busy', text: Content}} Toast */
+/** @typedef {{id: number, tone: 'good' | 'bad' | 'warn' | 'warnings' | 'busy', text: Content}} Toast */
 
 /** @type {import('@preact/signals').Signal<Toast[]>} */
 const toasts = signal([])
 let lastId = 0
-const VISIBLE_MS = { good: 5000, warn: 9000, bad: 0, busy: 0 }
+const VISIBLE_MS = { good: 5000, warn: 9000, warnings: 30_000, bad: 0, busy: 0 }
 
 /** @param {Toast['tone']} tone @param {Content} text @param {number} [id] the toast to replace */
 export function notify(tone, text, id = ++lastId) {
@@ -68,7 +68,7 @@ export async function perform(label, request, describe) {
 
 export const Toasts = () =>
   html`<div class="toasts" role="status" aria-live="polite">${toasts.value.map(
-    (toast) => html`<div key=${toast.id} class="toast ${toast.tone}"><p>${toast.text}</p>
+    (toast) => html`<div key=${toast.id} class="toast ${toast.tone}"><div>${toast.text}</div>
       ${
         toast.tone !== 'busy' &&
         html`<button type="button" class="ghost" aria-label=${t('close')} onClick=${() => dismiss(toast.id)}>
@@ -91,6 +91,8 @@ export const Toasts = () =>
 
 /** @type {import('@preact/signals').Signal<(Dialog & {resolve: (values: Record<string, string> | null) => void}) | null>} */
 const openDialog = signal(null)
+/** Whether the open dialog is loading something that the user must see before submitting it. */
+export const previewPending = signal(false)
 
 /**
  * Opens a confirmation dialog.
@@ -196,7 +198,7 @@ function OpenDialog({ options }) {
       <div class="dialog-actions">
         ${failure && html`<p class="error-text" role="alert">${failure}</p>`}
         <button type="button" onClick=${() => dialog.current?.close()}>${options.cancelLabel ?? t('cancel')}</button>
-        <button type="submit" disabled=${saving} class=${options.destructive ? 'danger' : 'primary'}>${options.action}</button>
+        <button type="submit" disabled=${saving || previewPending.value} class=${options.destructive ? 'danger' : 'primary'}>${options.action}</button>
       </div>
     </form>
   </dialog>`

@@ -31,6 +31,9 @@ export function problemText({ code, description, error, run_id, step, child_path
     .join('：')
 }
 
+/** The approvals that a job's runs wait for. @param {Api<'StoredJob'>} job */
+export const approvalsOf = ({ problems = [] }) => problems.filter(({ code }) => code === 'awaiting_approval')
+
 /** The page of the run that has the problem, or of the job. @param {Api<'Problem'>} problem */
 export const problemUrl = ({ job_id, run_id }) => (run_id ? runUrl(run_id) : `/jobs/${job_id}`)
 

@@ -6,6 +6,7 @@ import { enumLabel, t } from '../app/i18n.js'
 import { Card, LoadError, Time } from './common.js'
 import { confirm, perform, reasonField } from './notifications.js'
 import { Button } from './permissions.js'
+import { dryRun, PlanPreview, reportWarnings } from './plan.js'
 
 /** The number of revisions that are visible before the rest is expanded. */
 const RECENT = 3
@@ -44,18 +45,20 @@ export const RevisionList = ({ revisions, action }) =>
 async function rollBack(job, revision) {
   const action = t('rollback')
   const text = `${t('rollback.text')} ${job.job_set ? t('job.set.warning', { name: job.job_set }) : ''}`
+  const path = /** @type {const} */ (`${jobPath(job.job_id)}/rollback`)
+  const body = { revision, expected_revision: job.revision }
   const confirmed = await confirm({
     title: t('rollback.title', { name: job.spec.task_id, number: revision }),
     text,
+    body: html`<${PlanPreview} load=${async () => (await dryRun(path, body))?.update} />`,
     fields: [{ ...reasonField(), lengthMax: 200 }],
     action,
   })
   if (!confirmed) return
-  const body = { revision, expected_revision: job.revision, reason: confirmed.reason }
   perform(
     action,
-    () => write(`${jobPath(job.job_id)}/rollback`, body),
-    ({ update }) =>
+    async () => reportWarnings((await write(path, { ...body, reason: confirmed.reason })).update),
+    (update) =>
       update.outcome === 'UPDATED'
         ? { tone: 'good', text: t('rollback.done', { number: revision }) }
         : { tone: 'warn', text: enumLabel('outcome.update', update.outcome) },

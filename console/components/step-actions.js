@@ -4,33 +4,31 @@ import { useRef } from 'preact/hooks'
 import { jobPath, read, write, runPath } from '../app/api.js'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
-import { setQuery } from '../app/route.js'
+import { runUrl, setQuery } from '../app/route.js'
+import { dateTime } from '../app/format.js'
 import { t } from '../app/i18n.js'
 import { OlderRevision } from './explanation.js'
-import { describeOutcome, retryWarning, sendAction } from './job-actions.js'
+import { describeOutcome, sendAction } from './job-actions.js'
 import { confirm, perform, reasonField } from './notifications.js'
 import { Button } from './permissions.js'
+import { dryRun, PlanPreview, reportWarnings } from './plan.js'
+import { approvalsOf } from './problems.js'
 import { Approvers } from './step-progress.js'
 
 /**
  * A button that asks for confirmation and a reason. It ignores clicks while its request is in flight.
  * @param {{name: 'retry' | 'restart' | 'rerun' | 'skip' | 'approve' | 'reject' | 'stop', subject: string, body?: Content, class?:
- *   string, send: (reason: string, action: string) => Promise<unknown>, check?: () => Promise<string | false>}} props
- * `check` returns a warning for the dialog, or false to stop.
+ *   string, send: (reason: string, action: string) => Promise<unknown>}} props
  */
-function ConfirmedButton({ name, subject, body, class: style, send, check }) {
+function ConfirmedButton({ name, subject, body, class: style, send }) {
   const inFlight = useRef(false)
   const action = t(`step.action.${name}`)
   const click = async () => {
     if (inFlight.current) return
-    inFlight.current = true
-    const warning = await check?.()
-    inFlight.current = false
-    if (warning === false) return
     const confirmed = await confirm({
       title: t(`step.title.${name}`, { name: subject }),
       text: t(`step.confirm.${name}`),
-      body: html`${warning && html`<p class="banner warn">${warning}</p>`}${body}`,
+      body,
       fields: [reasonField()],
       action,
       destructive: name === 'reject' || name === 'stop',
@@ -48,12 +46,13 @@ function ConfirmedButton({ name, subject, body, class: style, send, check }) {
  * @param {{name: 'retry' | 'restart' | 'rerun' | 'skip', runId: string, step?: string, primary?: boolean}} props
  */
 export function RetryButton({ name, runId, step, primary }) {
+  const path = /** @type {const} */ (`${jobPath(runId)}/retry`)
+  const body = { ...(name === 'restart' && { from_start: true }), ...(step && { [`${name}_steps`]: [step] }) }
   /** @param {string} reason @param {string} label */
   const send = async (reason, label) => {
-    const body = { reason, ...(name === 'restart' && { from_start: true }), ...(step && { [`${name}_steps`]: [step] }) }
     const response = await perform(
       label,
-      () => write(`${jobPath(runId)}/retry`, body),
+      () => write(path, { ...body, reason }).then(reportWarnings),
       (response) => {
         const { tone, text } = describeOutcome('retry', response)
         return { tone, text: html`<b>${runId}</b> ${text}` }
@@ -66,7 +65,7 @@ export function RetryButton({ name, runId, step, primary }) {
   return html`<${ConfirmedButton}
     name=${name}
     subject=${step ?? runId}
-    check=${() => retryWarning(runId)}
+    body=${html`<${PlanPreview} load=${() => dryRun(path, body)} />`}
     class=${primary ? 'primary' : ''}
     send=${send} />`
 }
@@ -104,25 +103,39 @@ export function ApprovalButtons({ child, label, primary }) {
         }
       },
     )
-  const approvers = html`<${ApproversOf} jobId=${child.job_id} />`
+  const details = html`<${ApprovalDetails} jobId=${child.job_id} />`
   return html`<${ConfirmedButton}
     name="approve"
     subject=${label}
-    body=${html`${approvers}<${OlderRevision} id=${child.job_id} />`}
+    body=${html`${details}<${OlderRevision} id=${child.job_id} />`}
     class=${primary ? 'primary' : ''}
     send=${send('resume')} />
-    <${ConfirmedButton} name="reject" subject=${label} body=${approvers} class="danger-text" send=${send('cancel')} />`
+    <${ConfirmedButton} name="reject" subject=${label} body=${details} class="danger-text" send=${send('cancel')} />`
 }
 
 /**
- * The named approvers of a child's step. A failed read is not reported, because the server names them when it refuses a decision.
+ * The run that a decision applies to, the other runs that wait, and the step's named approvers. A failed read is not reported, because
+ * the decision names its child, and the server names the approvers when it refuses one.
  * @param {{jobId: string}} props
  */
-function ApproversOf({ jobId }) {
+function ApprovalDetails({ jobId }) {
   const load = async (/** @type {AbortSignal} */ signal) => {
-    const { parent } = (await read(jobPath(jobId), { payload_bytes_max: 0 }, signal)).job
-    const { steps } = await read(`${jobPath(parent.run_id)}/steps`, {}, signal)
-    return steps.find(({ step }) => step.name === parent.step)?.step
+    const readJob = async (/** @type {string} */ id) => (await read(jobPath(id), { payload_bytes_max: 0 }, signal)).job
+    const { parent } = await readJob(jobId)
+    const [{ run, steps }, approvals] = await Promise.all([
+      read(`${jobPath(parent.run_id)}/steps`, {}, signal),
+      readJob(parent.root_run_id.split('/')[0]).then(approvalsOf, () => []),
+    ])
+    return {
+      subject: { id: parent.root_run_id, time: dateTime(run.planned_time) },
+      others: [...new Set(approvals.map(({ run_id }) => run_id))].filter((id) => id !== parent.root_run_id),
+      step: steps.find(({ step }) => step.name === parent.step)?.step,
+    }
   }
-  return html`<${Approvers} step=${usePolling(load, [jobId], 0).data} />`
+  const { data } = usePolling(load, [jobId], 0)
+  if (!data) return null
+  const links = data.others.map((id) => html` <a href=${runUrl(id)}>${id}</a>`)
+  return html`<p><b>${t('approval.run', data.subject)}</b></p>
+    ${links.length > 0 && html`<p class="banner warn">${t('approval.others')}${links}</p>`}
+    <${Approvers} step=${data.step} />`
 }

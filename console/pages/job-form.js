@@ -28,6 +28,7 @@ import {
 } from '../components/job-draft.js'
 import { payloadOf } from '../components/job-payload.js'
 import { errorDetails, notify, perform } from '../components/notifications.js'
+import { confirmPlan, dryRun, reportWarnings } from '../components/plan.js'
 import { readRevisions, RevisionList } from '../components/revisions.js'
 import { Occurrences, previewCron } from '../components/schedule.js'
 import { SecretParams, secretParamsOf } from '../components/secret-params.js'
@@ -249,6 +250,12 @@ function Form({ view }) {
       if (!error.retryable) change(latest.current)
       throw error
     }
+    /** @param {string} action @param {'/v1/jobs' | '/v1/jobs/{}/update'} path @param {object} body */
+    const confirmChange = (action, path, body) =>
+      confirmPlan(action, () => dryRun(path, body).catch(onRejected), {
+        title: t('confirm.one', { action, name: taskId }),
+        action,
+      })
     // Removing every row is a change only if the job has secret parameters.
     const setsSecrets = draft.secret_names || (editing && draft.replaces_secrets && original?.secrets.length)
     const secrets = setsSecrets ? { secret_params: secretParamsOf(draft, secretValues.value) } : {}
@@ -268,8 +275,10 @@ function Form({ view }) {
               tone: /** @type {'good' | 'warn'} */ (outcome === 'UPDATED' ? 'good' : 'warn'),
               text: enumLabel('outcome.update', outcome),
             }
+      const path = /** @type {const} */ (`${jobPath(original.id)}/update`)
+      if (names.length && !(await confirmChange(t('save'), path, body))) return setBusy(false)
       const response = names.length
-        ? await perform(t('save'), () => write(`${jobPath(original.id)}/update`, body).catch(onRejected), describe)
+        ? await perform(t('save'), () => write(path, body).then(reportWarnings, onRejected), describe)
         : { outcome: 'UPDATED' }
       if (response && response.outcome === 'UPDATED') {
         saveDraft(view)
@@ -282,9 +291,10 @@ function Form({ view }) {
     } else {
       const body = { ...job, ...secrets, on_conflict: job.debounce ? 'REPLACE' : draft.on_conflict }
       saveDraft(view, { typed: editedFields(initial, draft), once: identity })
+      if (body.on_conflict === 'REPLACE' && !(await confirmChange(t('submit'), '/v1/jobs', body))) return setBusy(false)
       const response = await perform(
         t('submit'),
-        () => write('/v1/jobs', body, 'POST', identity.key).catch(onRejected),
+        () => write('/v1/jobs', body, 'POST', identity.key).then(reportWarnings, onRejected),
         (response) => ({
           tone: response.outcome === 'EXISTS' ? 'warn' : 'good',
           text: html`<b>${taskId}</b> ${enumLabel('outcome.submit', response.outcome)}`,

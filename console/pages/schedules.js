@@ -27,7 +27,14 @@ import { SelectionBar, useSelection } from '../components/bulk-actions.js'
 import { findNextMatch } from '../components/continue-search.js'
 import { RowActions, suspendOrResume } from '../components/job-actions.js'
 import { errorDetails, notify } from '../components/notifications.js'
-import { ProblemAction, ProblemBadge, problemText, problemTitle, problemUrl } from '../components/problems.js'
+import {
+  approvalsOf,
+  ProblemAction,
+  ProblemBadge,
+  problemText,
+  problemTitle,
+  problemUrl,
+} from '../components/problems.js'
 import { DurationTrend, LastFailure, Ownership, recentSlowdown, RunStrip } from '../components/run-summary.js'
 import { Schedule } from '../components/schedule.js'
 import { waitReason } from '../components/wait-reason.js'
@@ -90,7 +97,12 @@ function resultCell({ job: { summary, run } }) {
 function actionsCell({ job }) {
   const problem = job.problems?.[0]
   const resolve = html`<${ProblemAction} problem=${problem} />`
-  if (problem?.code === 'awaiting_approval') return resolve
+  if (problem?.code === 'awaiting_approval') {
+    const text = t('approval.choose')
+    return approvalsOf(job).length > 1
+      ? html`<a class="button" href=${`/jobs/${job.job_id}`} aria-label=${`${text} ${job.spec.task_id}`}>${text}</a>`
+      : resolve
+  }
   const isResolvable = problem?.code === 'failed' || problem?.code === 'gate_halted'
   // The cell has room for two buttons, and a failed workflow's trigger comes with its retry.
   const usual = failedWorkflowRun(job) ? ['trigger'] : ['trigger', suspendOrResume(job)]

@@ -20,12 +20,13 @@ const reads = (page, lines) => until('the page has the lines', async () => {
   return true
 })
 
-scenario('the output of a job stands in the order in which it was written, each line as often as it was', async ({ page, click }, call) => {
+scenario('the output of a job stands in the order in which it was written, each line as often as it was', async ({ page, click, agree }, call) => {
   const { id } = await ended(call, 'counted', COUNTED)
   await page.goto(`/jobs/${id}`)
   await reads(page, WRITTEN)
   // And so it does as it comes.
   await click('Run now')
+  await agree('Run now')
   await reads(page, [...WRITTEN, ...WRITTEN])
 })
 

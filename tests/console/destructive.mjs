@@ -64,7 +64,7 @@ scenario('a bulk dialog names its targets and the consequence, and changes only 
   await click('Delete', bar(page))
   const dialog = page.getByRole('dialog')
   await sees(doomed.task, dialog)
-  assert.deepEqual((await dialog.getByRole('listitem').allInnerTexts()).map((text) => text.replace(/\s+/g, ' ')), [`${doomed.task} default ${YEARLY.cron.expression} UTC ${doomed.id}`])
+  assert.deepEqual((await dialog.getByRole('list').first().getByRole('listitem').allInnerTexts()).map((text) => text.replace(/\s+/g, ' ')), [`${doomed.task} default ${YEARLY.cron.expression} UTC ${doomed.id}`])
   await sees('deleted with their schedules', dialog)
   assert.deepEqual(await faultsOf(page), [])
   await agree('Delete')
@@ -85,7 +85,7 @@ scenario('a dialog warns when selected runs stand for their whole jobs, and coun
 scenario('a double click, or a second click during a slow request, retries a run once', async ({ page }, call) => {
   const { id, run } = await cronWithDeadRun(call, 'clicked-twice')
   const held = []
-  await page.route('**/retry', (route) => held.push(route))
+  await page.route('**/retry', (route) => (route.request().postDataJSON().dry_run ? route.continue() : held.push(route)))
   await page.goto(`/jobs/${id}?open=${run}`)
   const retry = page.locator('.run .run-details').getByRole('button', { name: 'Retry' })
   await retry.click()

@@ -27,7 +27,7 @@ test('an act on many goes on though the leader dies and the page is loaded again
   try {
     let steps = 0
     const killed = new Promise((resume) => page.route('**/v1/jobs/act', (route) => {
-      if (++steps === 5) resume(first.process.stop('SIGKILL'))
+      if (!route.request().postDataJSON().dry_run && ++steps === 5) resume(first.process.stop('SIGKILL'))
       return route.continue()
     }))
     await page.goto('/jobs?queue=WAITING')

@@ -3,7 +3,7 @@ import { after, test } from 'node:test'
 
 // Command-line arguments select among these parts.
 const PARTS = ['demo', 'common-tasks', 'failover', 'general', 'feature-parity', 'login', 'single-sign-on', 'access', 'data-fidelity', 'counts-and-drafts', 'pages',
-  'proxy', 'operations', 'destructive', 'schedules', 'editing', 'links', 'translations', 'workflows', 'gates', 'calendars', 'attention', 'checkpoints']
+  'proxy', 'operations', 'destructive', 'schedules', 'editing', 'links', 'translations', 'workflows', 'gates', 'calendars', 'attention', 'checkpoints', 'plans']
 const requested = process.argv.slice(2)
 const unknown = requested.filter((part) => !PARTS.includes(part))
 if (unknown.length > 0) {

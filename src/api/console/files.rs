@@ -40,7 +40,7 @@ pub(super) const BUILT_IN: &[(&str, &[u8])] = files! {
     "components/chart.js" "components/common.js" "components/continue-search.js" "components/cron-builder.js"
     "components/job-actions.js" "components/job-counts.js" "components/job-draft.js" "components/job-export.js"
     "components/job-payload.js" "components/log-download.js" "components/log-tail.js" "components/login.js"
-    "components/login-sessions.js"
+    "components/login-sessions.js" "components/plan.js"
     "components/notifications.js" "components/permissions.js" "components/revisions.js"
     "components/run-summary.js" "components/run-timeline.js" "components/save-file.js" "components/schedule.js"
     "components/time-filter.js" "components/lazy.js" "components/problem-action.js" "components/problems.js"

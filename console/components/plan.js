@@ -1,0 +1,164 @@
+// The server's plan for a request, and the warnings of a response.
+import { useLayoutEffect } from 'preact/hooks'
+import { ApiError, write } from '../app/api.js'
+import { html } from '../app/html.js'
+import { usePolling } from '../app/live.js'
+import { dateTime, number } from '../app/format.js'
+import { enumLabel, serverText, t } from '../app/i18n.js'
+import { confirm, errorDetails, notify, perform, previewPending } from './notifications.js'
+import { localTimes } from './wait-reason.js'
+
+/** @typedef {Partial<Api<'Plan'>>} PlanData */
+
+/** The order in which effects are listed. An effect from a newer server comes first. */
+const EFFECTS = ['REPEAT', 'MAY_REPEAT', 'DROP', 'RUN', 'KEEP']
+/** The effects that need no confirmation. */
+const EXPECTED_EFFECTS = new Set(['RUN', 'KEEP'])
+/** The number of warnings with one code, and of items with one effect, that are listed. A bulk action can have thousands. */
+const LISTED_MAX = 50
+/** Further typing within this time aborts a preview before its request is sent. */
+const DEBOUNCE_MS = 200
+
+/**
+ * Asks what a request would do, without an idempotency key. Returns nothing if the JobTracker is too old to plan it.
+ *
+ * This is safe at any feature level. Unlike gRPC, the HTTP API of every release rejects an unknown field, and a JobTracker that knows
+ * `dry_run` makes the plan itself instead of forwarding the request.
+ * @template {ApiPath<'POST'>} Path
+ * @param {Path} path @param {object} [body]
+ * @returns {Promise<ApiResponse<Path, 'POST'> | undefined>}
+ */
+export async function dryRun(path, body) {
+  // The body of a submit is the job itself.
+  const [url, request] = path === '/v1/jobs' ? [`${path}?dry_run=true`, body] : [path, { ...body, dry_run: true }]
+  try {
+    return await write(/** @type {Path} */ (url), request, 'POST', '')
+  } catch (error) {
+    if (error instanceof ApiError && error.violations.some(({ field }) => field === 'dry_run')) return undefined
+    throw error
+  }
+}
+
+/**
+ * Returns whether a request may be sent. It asks the user if the plan has a warning, repeats or drops work, or is unavailable, or if the
+ * dialog has a `text`. A failed dry run is reported.
+ * @param {string} label @param {() => Promise<{plan?: PlanData} | undefined>} load
+ * @param {import('./notifications.js').Dialog} dialog
+ */
+export async function confirmPlan(label, load, dialog) {
+  const response = await perform(label, load, () => null)
+  if (response === false) return false
+  const plan = response?.plan
+  const isExpected =
+    plan && !plan.warnings?.length && !plan.omitted && !plan.items?.some(({ effect }) => !EXPECTED_EFFECTS.has(effect))
+  return (isExpected && !dialog.text) || Boolean(await confirm({ ...dialog, body: html`<${Plan} plan=${plan} />` }))
+}
+
+/**
+ * Shows the warnings of a response in a toast, and returns the response.
+ * @template {{plan?: PlanData, outcome?: string}} Response
+ * @param {Response} response
+ */
+export function reportWarnings(response) {
+  const warnings = response.plan?.warnings
+  if (warnings?.length) notify('warnings', html`<${Plan} plan=${{ warnings }} />`)
+  return response
+}
+
+/**
+ * The plan of the open dialog's request. Unless it is `optional`, the dialog cannot be submitted while it loads.
+ * @param {{load: (signal: AbortSignal) => Promise<{plan?: PlanData, summary?: string} | undefined>, input?: unknown,
+ *   optional?: boolean}} props the plan is loaded again when the user's `input` changes
+ */
+export function PlanPreview({ load, input, optional }) {
+  const key = JSON.stringify(input) ?? ''
+  const { data } = usePolling(
+    async (signal) => {
+      if (input) await new Promise((resolve) => setTimeout(resolve, DEBOUNCE_MS))
+      signal.throwIfAborted()
+      const content = await load(signal).then(
+        ({ summary, plan } = {}) => html`${summary && html`<p class="banner">${summary}</p>`}<${Plan} plan=${plan} />`,
+        (error) => html`<p class="banner bad">${errorDetails(error)}</p>`,
+      )
+      return { key, content }
+    },
+    [key],
+    0,
+  )
+  const isLoading = data?.key !== key
+  useLayoutEffect(() => {
+    previewPending.value = isLoading && !optional
+    return () => {
+      previewPending.value = false
+    }
+  }, [isLoading])
+  return html`<div class="plan" role="status">${isLoading ? html`<p class="banner">${t('plan.loading')}</p>` : data?.content}</div>`
+}
+
+/** Combines the plans of two batches, and keeps only what is listed. @param {PlanData} first @param {PlanData} second */
+export function mergePlans(first, second) {
+  /** @type {Map<string, Api<'PlanItem'>>} */
+  const distinct = new Map()
+  for (const item of [...(first.items ?? []), ...(second.items ?? [])]) {
+    const key = JSON.stringify({ ...item, count: undefined })
+    distinct.set(key, { ...item, count: (item.count ?? 0) + (distinct.get(key)?.count ?? 0) })
+  }
+  const all = [...(first.warnings ?? []), ...(second.warnings ?? [])]
+  const warnings = groupsOf(all, 'code').flatMap((group) => group.slice(0, LISTED_MAX))
+  const items = groupsOf([...distinct.values()], 'effect').flatMap((group) => group.slice(0, LISTED_MAX))
+  const unlisted = distinct.size - items.length + all.length - warnings.length
+  return { items, warnings, omitted: (first.omitted ?? 0) + (second.omitted ?? 0) + unlisted }
+}
+
+/** @template T @param {T[]} entries @param {keyof T} field */
+const groupsOf = (entries, field) =>
+  [...new Set(entries.map((entry) => entry[field]))].map((value) => entries.filter((entry) => entry[field] === value))
+
+/** The warnings of a plan by their code, and its work by effect. @param {{plan?: PlanData}} props */
+export function Plan({ plan }) {
+  if (!plan) return html`<p class="banner warn">${t('plan.unavailable')}</p>`
+  const { items, warnings, omitted } = mergePlans({}, plan)
+  if (!items.length && !warnings.length && !omitted) return null
+  items.sort((a, b) => EFFECTS.indexOf(a.effect) - EFFECTS.indexOf(b.effect))
+  return html`<div class="plan">
+    ${groupsOf(warnings, 'code').map((group) => html`<${Warnings} warnings=${group} />`)}
+    ${groupsOf(items, 'effect').map((group) => html`<${Work} items=${group} />`)}
+    ${omitted > 0 && html`<p class="muted">${t('plan.omitted', { count: number(omitted) })}</p>`}
+  </div>`
+}
+
+/** The server's sentences are English. Other languages add a translation of the code. @param {{warnings: Api<'Warning'>[]}} props */
+function Warnings({ warnings }) {
+  const { code } = warnings[0]
+  return html`<div class="banner warn">
+    <b>${serverText(`warning.${code}`, t('plan.warning'))}</b> <code>${code}</code>
+    <ul lang="en" tabindex="0" aria-label=${code}>${warnings.map(({ message }) => html`<li>${localTimes(message)}</li>`)}</ul>
+  </div>`
+}
+
+/** @param {{items: Api<'PlanItem'>[]}} props items with the same effect */
+function Work({ items }) {
+  const title = enumLabel('plan.effect', items[0].effect)
+  return html`<div class="targets">
+    <b>${title}</b>
+    <ul tabindex="0" aria-label=${title}>
+      ${items.map((item) => html`<li>${workText(item)} <span class="muted id">${originText(item)}</span></li>`)}
+    </ul>
+  </div>`
+}
+
+/** @param {Api<'PlanItem'>} item */
+function workText({ step, count, checkpoints, conditional }) {
+  const [one, several] = /** @type {import('../app/i18n.js').MessageKey[]} */ (
+    step ? ['step.named', 'plan.children'] : ['plan.run', 'plan.runs']
+  )
+  const work = t(checkpoints ? 'plan.checkpoints' : count > 1 ? several : one, { name: step, count: number(count) })
+  return conditional ? t('plan.conditional', { work }) : work
+}
+
+/** @param {Api<'PlanItem'>} item */
+function originText({ run_id, scheduled_time, step, count }) {
+  const time = scheduled_time && dateTime(scheduled_time)
+  const isRange = time && count > 1 && !step && !run_id
+  return [isRange ? t('plan.from', { time }) : time, run_id].filter(Boolean).join(' · ')
+}
