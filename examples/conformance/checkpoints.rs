@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::bail;
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::{BoxFuture, join_all, try_join_all};
 use raftsman::client::JobRef;
 use raftsman::domain::Timestamp;
 use raftsman::protocol::pb;
@@ -76,6 +76,24 @@ async fn run_call<T: Typed>(context: &JobContext, call: &Value, value: &Value) -
         "hold" => {
             while !Path::new(text(call, "file")).exists() {
                 tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        }
+        "until_ending" => {
+            let probe = || context.once::<(), _>(name, || async { bail!(std::fmt::Error) });
+            while !context.is_cancelled() && probe().await.is_err_and(|error| error.is::<std::fmt::Error>()) {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        "parallel" if call["until"].is_string() => {
+            let mut tasks = Vec::new();
+            for calls in call["branches"].as_array().cloned().unwrap_or_default() {
+                let context = context.clone();
+                let task = tokio::spawn(async move { run_script(&context, &calls).await });
+                tasks.push(async { task.await? });
+            }
+            if call["until"] == "failure" {
+                try_join_all(tasks).await?;
             }
         }
         "parallel" => {

@@ -6,6 +6,7 @@ use std::fmt;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use raftsman_domain::{ExecutionId, Timestamp, TraceContext};
@@ -55,11 +56,17 @@ pub(super) struct StopSignal {
     /// The execution's items and steps. They share this allocation, so that other jobs need no additional one.
     pub(super) output: OutputSlot,
     pub(super) checkpoints: CheckpointSlot,
+    /// How long the `once` calls of a failed runner may continue.
+    pub(super) grace: Duration,
     /// The last reported progress and total, which each checkpoint stores.
     pub(super) progress: Mutex<(u64, u64)>,
 }
 
 impl StopSignal {
+    pub(super) fn new(grace: Duration) -> StopSignal {
+        StopSignal { grace, ..StopSignal::default() }
+    }
+
     /// Asks the execution to stop. Only the first cause is recorded.
     pub(super) fn request_stop(&self, cause: StopCause) {
         let _ = self.cause.set(cause);

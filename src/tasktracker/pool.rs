@@ -9,6 +9,7 @@ use std::fmt;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::anyhow;
 use bytes::Bytes;
@@ -24,6 +25,7 @@ use tracing::Instrument;
 use super::context::StopSignal;
 use super::middleware::{self, Middleware};
 use super::runner::{is_failure, outcome, within_limit};
+use super::session::GRACE_DEFAULT;
 use super::workflow::WorkflowLink;
 use super::{JobContext, JobError, JobResult, Journal, RawRunner, StopCause};
 
@@ -71,6 +73,8 @@ pub(super) struct RunnerPool {
     journal: Arc<Journal>,
     clock: Arc<dyn Clock>,
     link: Arc<WorkflowLink>,
+    /// The grace period of new executions.
+    pub(super) grace: Duration,
     active: BTreeMap<ExecutionId, ActiveExecution>,
     /// Receives the ended executions. The channel is sized for the initial concurrency, so that a send does
     /// not normally wait.
@@ -91,13 +95,21 @@ impl RunnerPool {
         link: Arc<WorkflowLink>,
         ends: mpsc::Sender<EndedExecution>,
     ) -> RunnerPool {
-        RunnerPool { runners, journal, clock, link, active: BTreeMap::new(), ends }
+        RunnerPool {
+            runners,
+            journal,
+            clock,
+            link,
+            grace: GRACE_DEFAULT.into(),
+            active: BTreeMap::new(),
+            ends,
+        }
     }
 
     /// Starts an execution. Its end is reported exactly once, whether it returns, panics or is killed.
     pub(super) fn start(&mut self, push: Arc<pb::JobPush>, payload: Bytes) {
         let execution = ExecutionId::from_u64(push.execution);
-        let stop = Arc::new(StopSignal::default());
+        let stop = Arc::new(StopSignal::new(self.grace));
         self.journal.open(execution);
         let started_at = self.clock.wall();
         let runner = self.runners.for_kind(&push.kind);
@@ -148,7 +160,9 @@ impl RunnerPool {
                     () = context.cancelled() => return Err(JobError::Cancelled.into()),
                 }
             }
-            let result = runner.run_raw(context.clone(), payload).await?;
+            let result = catch_panic(runner.run_raw(context.clone(), payload)).await;
+            let result = result.unwrap_or_else(|panic| Err(panicked(panic.as_ref())));
+            let result = context.end_checkpoints(result).await?;
             context.finish_output().await?;
             within_limit(result)
         };

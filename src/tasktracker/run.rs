@@ -291,7 +291,10 @@ impl EventLoop {
                     self.drop_stream(&why, more);
                 }
             }
-            Effect::Start(push, payload) => self.pool.start(push, payload),
+            Effect::Start(push, payload) => {
+                self.pool.grace = self.session.grace().into();
+                self.pool.start(push, payload);
+            }
             Effect::Stop(execution, cause) => self.pool.stop(execution, cause),
             Effect::Kill(execution) => self.pool.kill(execution),
             save @ (Effect::SaveResult(_) | Effect::SaveLines(_)) => drop(self.persist_results(vec![save])),

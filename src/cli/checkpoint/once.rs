@@ -25,12 +25,12 @@ struct Finished {
 }
 
 pub(super) async fn run(mut script: Script, name: String, command: &[OsString]) -> ExitCode {
-    if let Some(stored) = script.request(&Request::Once { name }).await {
+    if let Some(stored) = script.request(&Request::Once { name: name.clone() }).await {
         return print(Some(stored));
     }
     // A later execution would lose the command's items and steps. A separate file shows whether it writes any.
     let items = script.directory().join(format!("once-{:016x}", fastrand::u64(..)));
-    let code = match execute(command, &items) {
+    let code = match execute(&name, command, &items) {
         Ok(Finished { status, stdout, stdout_bytes }) if status.success() => {
             let end = if items.exists() {
                 OnceEnd::WroteItemsOrSteps
@@ -56,9 +56,10 @@ pub(super) async fn run(mut script: Script, name: String, command: &[OsString]) 
 }
 
 /// Blocks the thread, because this process has nothing else to do.
-fn execute(words: &[OsString], items: &Path) -> io::Result<Finished> {
+fn execute(name: &str, words: &[OsString], items: &Path) -> io::Result<Finished> {
     let mut command = Command::new(&words[0]);
     command.args(&words[1..]).env("RAFTSMAN_ITEMS", items).env("RAFTSMAN_STEPS", items);
+    command.env(Script::ONCE_VARIABLE, name);
     let mut child = command.stdout(Stdio::piped()).spawn()?;
     let (mut pipe, mut stdout) = (child.stdout.take().expect("stdout is a pipe"), Vec::new());
     let kept = (&mut pipe).take(VALUE_BYTES_MAX as u64).read_to_end(&mut stdout)?;

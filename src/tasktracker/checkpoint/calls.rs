@@ -12,15 +12,20 @@ use raftsman_domain::checkpoint::limits::VALUE_BYTES_MAX;
 use raftsman_protocol::{duration, pb};
 use tokio::sync::RwLockWriteGuard;
 
-use super::SignalTimeout;
+use super::ending::pause_while;
 use super::state::{Halt, State};
+use super::waits::{HEAD_START, OpenWait, WaitKind};
+use super::{ENCLOSING_ONCE, SignalTimeout};
 use crate::workflow::LinkError;
 use crate::{JobContext, JobResult};
 
+/// How long a wait pauses for one concurrent `once`. The limit ends a deadlock.
+const ONCE_PAUSE_MAX: Duration = Duration::from_secs(600);
+
 #[derive(Clone, Copy)]
 pub(crate) struct Checkpoints<'a> {
-    context: &'a JobContext,
-    state: &'a State,
+    pub(super) context: &'a JobContext,
+    pub(super) state: &'a State,
 }
 
 pub(crate) enum Once<'a> {
@@ -43,10 +48,14 @@ impl JobContext {
 impl<'a> Checkpoints<'a> {
     pub(crate) async fn begin_once(self, name: &'a str) -> JobResult<Once<'a>> {
         let _turn = self.state.turn.read().await;
-        Ok(match self.claim(name, Kind::Result).await? {
-            Some(stored) => Once::Stored(stored.value),
-            None => Once::Running(RunningOnce { checkpoints: self, name }),
-        })
+        self.store_dropped_results().await?;
+        if let Some(stored) = self.claim(name, Kind::Result).await? {
+            return Ok(Once::Stored(stored.value));
+        }
+        // The call is already listed as running, so a concurrent failure of the job cannot miss it.
+        let running = RunningOnce { checkpoints: self, name };
+        self.check_can_start()?;
+        Ok(Once::Running(running))
     }
 
     pub(crate) async fn save(self, name: &str, value: Bytes) -> JobResult {
@@ -62,11 +71,15 @@ impl<'a> Checkpoints<'a> {
     }
 
     pub(super) async fn wait(self, name: &str, operation: Operation) -> JobResult {
-        self.finish_or_park(name, Kind::Wait, operation).await.map(drop)
+        let open = OpenWait::new(self.context, WaitKind::Timer);
+        self.finish_or_park(name, Kind::Wait, operation).await?;
+        open.end().await;
+        self.state.check()
     }
 
     pub(crate) async fn receive(
         self,
+        open: OpenWait,
         name: &str,
         signal: &str,
         timeout: Option<Duration>,
@@ -74,6 +87,7 @@ impl<'a> Checkpoints<'a> {
         let timeout = timeout.map(|timeout| duration(timeout.into()));
         let operation = Operation::Receive(pb::ReceiveSignal { signal: signal.into(), timeout });
         let received = self.finish_or_park(name, Kind::Signal, operation).await?;
+        open.end().await;
         if received.timed_out {
             return Err(SignalTimeout { name: name.into(), signal: signal.into() }.into());
         }
@@ -82,6 +96,7 @@ impl<'a> Checkpoints<'a> {
 
     pub(super) async fn snooze(self, delay: Duration) -> JobResult<Infallible> {
         let operation = Operation::Snooze(duration(delay.into()));
+        self.check_wait_is_outside_once("", &operation)?;
         let _turn = self.turn_to_park("", &operation).await?;
         self.write("", operation).await?;
         Err(self.reject("the cluster accepted a snooze but did not park the run".into()))
@@ -89,6 +104,8 @@ impl<'a> Checkpoints<'a> {
 
     pub(super) async fn mark_at_most_once(self) -> JobResult {
         let _turn = self.state.turn.read().await;
+        self.state.check()?;
+        self.check_can_start()?;
         self.write("", Operation::AtMostOnce(true)).await.map(drop)
     }
 
@@ -114,21 +131,58 @@ impl<'a> Checkpoints<'a> {
         self.state.halt(Halt::Failed(LinkError::Rejected(why)))
     }
 
-    async fn finish_or_park(self, name: &str, kind: Kind, operation: Operation) -> JobResult<pb::Checkpoint> {
-        let _turn = self.turn_to_park(name, &operation).await?;
-        match self.claim(name, kind).await? {
-            Some(finished) => Ok(finished),
-            None => self.write(name, operation).await,
-        }
+    /// Fails the run, because a wait and a `once` block each other. The outcome does not wait for that `once`.
+    pub(crate) fn reject_wait(self, action: &str, once: &str) -> anyhow::Error {
+        self.state.names.lock().end_once(once);
+        self.reject(format!(
+            "cannot {action} while the `once` of checkpoint {once:?} is running; let it finish first"
+        ))
     }
 
+    pub(super) async fn store_dropped_results(self) -> JobResult {
+        let dropped = self.state.names.lock().dropped_results();
+        for (name, value) in dropped {
+            self.store_result(&name, value).await?;
+        }
+        Ok(())
+    }
+
+    async fn store_result(self, name: &str, value: Bytes) -> JobResult<Bytes> {
+        self.state.names.lock().unstored.insert(name.into(), value.clone());
+        let stored = self.write(name, Operation::Result(pb::StoreResult { value })).await;
+        self.state.names.lock().unstored.remove(name);
+        Ok(stored?.value)
+    }
+
+    async fn finish_or_park(self, name: &str, kind: Kind, operation: Operation) -> JobResult<pb::Checkpoint> {
+        self.check_wait_is_outside_once(name, &operation)?;
+        if let Some(finished) = self.claim(name, kind).await? {
+            return Ok(finished);
+        }
+        let _turn = self.turn_to_park(name, &operation).await?;
+        self.write(name, operation).await
+    }
+
+    fn check_wait_is_outside_once(self, name: &str, operation: &Operation) -> JobResult {
+        ENCLOSING_ONCE.try_with(|once| self.reject_wait(&describe(name, operation), once)).map_or(Ok(()), Err)
+    }
+
+    /// Waits until no `once` is running, because a parked run could not store its result.
     async fn turn_to_park(self, name: &str, operation: &Operation) -> JobResult<RwLockWriteGuard<'a, ()>> {
-        let turn = self.state.turn.write().await;
-        let Some(once) = self.state.names.lock().running_once() else { return Ok(turn) };
-        let action = describe(name, operation);
-        Err(self.reject(format!(
-            "cannot {action} while the `once` of checkpoint {once:?} is running; let it finish first"
-        )))
+        loop {
+            let turn = self.state.turn.write().await;
+            self.check_job_has_not_failed()?;
+            let running = self.state.names.lock().running_once();
+            let Some(once) = running else {
+                self.store_dropped_results().await?;
+                return Ok(turn);
+            };
+            drop(turn);
+            if !pause_while(|| self.state.names.lock().is_running(&once), ONCE_PAUSE_MAX).await {
+                return Err(self.reject_wait(&describe(name, operation), &once));
+            }
+            tokio::time::sleep(HEAD_START).await;
+        }
     }
 
     async fn claim(self, name: &str, kind: Kind) -> JobResult<Option<pb::Checkpoint>> {
@@ -160,7 +214,10 @@ impl<'a> Checkpoints<'a> {
 
     /// Returns the finished checkpoint, which is empty for an operation without a name.
     async fn write(self, name: &str, operation: Operation) -> JobResult<pb::Checkpoint> {
-        self.state.check()?;
+        // Finished work is stored even if another call has failed in the meantime.
+        if !matches!(operation, Operation::Result(_)) {
+            self.state.check()?;
+        }
         let (context, action) = (self.context, describe(name, &operation));
         let (progress_done, progress_total) = *context.stop.progress.lock();
         let request = pb::WriteCheckpointRequest {
@@ -189,7 +246,7 @@ impl RunningOnce<'_> {
     /// Stores the result, and returns the value that the cluster now has.
     pub(crate) async fn store(self, value: Bytes) -> JobResult<Bytes> {
         self.checkpoints.check_size(self.name, value.len())?;
-        Ok(self.checkpoints.write(self.name, Operation::Result(pb::StoreResult { value })).await?.value)
+        self.checkpoints.store_result(self.name, value).await
     }
 }
 

@@ -2,14 +2,17 @@
 //! and the at-most-once mark.
 //!
 //! This file encodes and decodes values. `calls` applies the rules to bytes, which the shell runner uses too, `state`
-//! holds what one execution knows, and `in_memory` replaces the cluster in tests of runners.
+//! holds what one execution knows, `ending` and `waits` order concurrent calls, and `in_memory` replaces the cluster in
+//! tests of runners.
 
 mod calls;
+mod ending;
 mod in_memory;
 mod receive;
 mod state;
 #[cfg(test)]
 mod tests;
+mod waits;
 
 use std::time::Duration;
 
@@ -27,6 +30,7 @@ pub(super) use calls::Once;
 pub use in_memory::TestCheckpoints;
 pub use receive::{Receive, SignalTimeout};
 pub(super) use state::CheckpointSlot;
+pub(super) use waits::{OpenWait, WaitKind};
 
 tokio::task_local! {
     /// The name of the `once` whose function is being polled.
@@ -41,7 +45,8 @@ impl JobContext {
     /// # Errors
     /// An error of `work` is returned unchanged and stores nothing. The run fails permanently if the name was already
     /// used, the value does not fit its type or 64 KiB of JSON, or the cluster is below feature level 16. After such an
-    /// error, or if the execution is no longer current, it cannot succeed, even if the runner ignores the error.
+    /// error, or if the execution is no longer current, it cannot succeed, even if the runner ignores the error. After
+    /// a stop request, `work` is not started and the error is [`JobError::Cancelled`](crate::JobError::Cancelled).
     pub async fn once<T, Working>(&self, name: &str, work: impl FnOnce() -> Working) -> JobResult<T>
     where
         T: Serialize + DeserializeOwned,

@@ -4,13 +4,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
+use std::sync::atomic::AtomicBool;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use pb::CheckpointKind as Kind;
+use raftsman_domain::checkpoint::limits::NAMES_MAX;
 use raftsman_domain::checkpoint::name_problem;
 use raftsman_protocol::pb;
 use tokio::sync::{OnceCell, RwLock};
 
+use super::waits::Waits;
 use crate::workflow::LinkError;
 use crate::{JobError, JobResult};
 
@@ -25,6 +29,10 @@ pub(super) struct State {
     /// A call that may park holds this exclusively, so that no other call begins work that could not be stored.
     pub(super) turn: RwLock<()>,
     pub(super) names: Mutex<Names>,
+    pub(super) waits: Mutex<Waits>,
+    pub(super) has_job_failed: AtomicBool,
+    /// Whether a stop has kept work from starting.
+    pub(super) has_skipped_work: AtomicBool,
     halt: OnceLock<Halt>,
 }
 
@@ -42,6 +50,8 @@ pub(super) struct Names {
     used: BTreeMap<String, Kind>,
     /// The names of the `once` calls that have not ended.
     running: BTreeSet<String>,
+    /// The results whose write has not ended. A `try_join!` or `select!` can drop the call at that point.
+    pub(super) unstored: BTreeMap<String, Bytes>,
     /// The number of the last save that was sent for each cursor, even if its call was dropped.
     sequences: BTreeMap<String, u64>,
 }
@@ -49,6 +59,10 @@ pub(super) struct Names {
 impl CheckpointSlot {
     pub(super) fn state(&self) -> &State {
         self.0.get_or_init(Box::default)
+    }
+
+    pub(super) fn is_used(&self) -> bool {
+        self.0.get().is_some()
     }
 
     /// Replaces the runner's result if the execution has halted.
@@ -102,6 +116,13 @@ impl Names {
             ));
         }
         if kind == Kind::Result && stored.is_none() {
+            let running = self.running.iter().filter(|other| !self.stored.contains_key(*other));
+            if self.stored.len() + running.count() >= NAMES_MAX as usize {
+                return Err(format!(
+                    "checkpoint {name:?} exceeds the maximum of {NAMES_MAX} checkpoints of a run; keep a cursor instead \
+                     of one for each item"
+                ));
+            }
             self.running.insert(name.into());
         }
         Ok(stored.filter(|stored| !stored.pending).cloned())
@@ -117,6 +138,15 @@ impl Names {
 
     pub(super) fn running_once(&self) -> Option<String> {
         self.running.first().cloned()
+    }
+
+    pub(super) fn is_running(&self, name: &str) -> bool {
+        self.running.contains(name)
+    }
+
+    pub(super) fn dropped_results(&self) -> Vec<(String, Bytes)> {
+        let dropped = self.unstored.iter().filter(|(name, _)| !self.is_running(name));
+        dropped.map(|(name, value)| (name.clone(), value.clone())).collect()
     }
 
     pub(super) fn next_sequence(&mut self, name: &str) -> u64 {

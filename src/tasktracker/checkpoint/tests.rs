@@ -106,3 +106,48 @@ async fn ignored_error_still_decides_the_outcome_and_stops_later_work() {
         assert_eq!(outcome.lines, ["INFO done"], "{case}");
     }
 }
+
+#[tokio::test]
+async fn timer_that_wins_a_select_against_a_receive_fails_the_run_before_further_work() {
+    async fn order(context: JobContext, case: Case) -> JobResult<u32> {
+        let (limit, paid) = (context.wait("limit", HOUR), context.receive::<u32>("paid").into_future());
+        if case.0 == "join" {
+            tokio::try_join!(limit, paid)?;
+        } else {
+            tokio::select! {
+                biased;
+                expired = limit => expired?,
+                amount = paid => return amount,
+            }
+        }
+        work(&context, "later").await
+    }
+    for (case, action) in [("join", Action::ExecuteSuccess), ("select", Action::ExecuteFailed)] {
+        let run = TestCheckpoints::new();
+        execute(order, case, &run).await;
+        run.signal("paid", "5");
+        run.end_wait();
+        let last = execute(order, case, &run).await;
+        assert_eq!(
+            (last.action, last.lines.contains(&"INFO later".into())),
+            (action, case == "join"),
+            "{last:?}"
+        );
+        assert!(last.lines[0].contains("with a timeout"), "{last:?}");
+    }
+}
+
+#[tokio::test]
+async fn result_whose_write_was_dropped_is_stored_before_a_failure_is_reported() {
+    async fn charge(context: JobContext, case: Case) -> JobResult<u32> {
+        if case.0 == "dropped" {
+            // A write in memory never yields, so the test leaves the state of a dropped one.
+            context.stop.checkpoints.state().names.lock().unstored.insert("charge".into(), "5".into());
+            anyhow::bail!("the sibling has failed");
+        }
+        work(&context, "charge").await
+    }
+    let run = TestCheckpoints::new();
+    execute(charge, "dropped", &run).await;
+    assert_eq!(execute(charge, "", &run).await.result, "5");
+}

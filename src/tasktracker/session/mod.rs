@@ -43,7 +43,7 @@ pub(super) use samples::ProcessUsage as MinuteStanding;
 /// Defaults that apply until the cluster's welcome overrides them.
 const HEARTBEAT_DEFAULT: Millis = Millis::from_secs(1);
 const STOP_WORKING_DEFAULT: Millis = Millis::from_secs(7);
-const GRACE_DEFAULT: Millis = Millis::from_secs(10);
+pub(super) const GRACE_DEFAULT: Millis = Millis::from_secs(10);
 /// How long to wait for the welcome after a hello. A new leader responds only after its recovery.
 const WELCOME_TIMEOUT: Millis = Millis::from_secs(5);
 /// The bounds of the time by which a heartbeat's acknowledgement may be late before the stream is replaced. A dead connection is
@@ -100,6 +100,8 @@ pub(super) struct Session {
     window: ResultWindow,
     finished: BTreeSet<u64>,
     highest_finished: u64,
+    /// The final `Leave` returns every execution above this one, including those that are still in transit.
+    highest_started: u64,
     /// Executions that the TaskTracker interrupted for its own reasons and returned. If one is pushed again,
     /// it is returned again.
     interrupted: BTreeSet<u64>,
@@ -145,6 +147,7 @@ impl Session {
             running: BTreeMap::new(),
             timers: BTreeSet::new(),
             highest_finished: unsent.last().copied().unwrap_or(0),
+            highest_started: unsent.last().copied().unwrap_or(0),
             unsent,
             results_waiting_since: Millis::ZERO,
             window: ResultWindow::default(),
@@ -232,6 +235,11 @@ impl Session {
             }
         });
         [timer, cut_off, phase, lines, drained].into_iter().flatten().min()
+    }
+
+    /// The cluster's `scheduler.terminate_grace`.
+    pub(super) fn grace(&self) -> Millis {
+        self.grace
     }
 
     /// Whether the current stream's welcome was accepted.
@@ -408,6 +416,7 @@ impl Session {
             let push = Arc::new(job);
             let running = Running { push: Arc::clone(&push), since: now, timer, stopping: None };
             self.running.insert(execution, running);
+            self.highest_started = self.highest_started.max(execution);
             effects.push(Effect::Start(push, payload));
         }
     }

@@ -19,7 +19,7 @@ impl Session {
     pub(super) fn report(&mut self, now: Millis, effects: &mut Vec<Effect>) {
         if let Some(draining) = self.draining.as_mut().filter(|draining| !draining.reported) {
             draining.reported = true;
-            effects.push(Effect::Send(ToCluster::Leave(pb::Leave { done: false, ..Default::default() })));
+            effects.push(Effect::Send(ToCluster::Leave(pb::Leave { done: false, highest_started: None })));
         }
         self.report_lines(now, effects);
         self.report_results(effects);
@@ -104,7 +104,10 @@ impl Session {
         }
         self.has_left = true;
         if attached {
-            effects.push(Effect::Send(ToCluster::Leave(pb::Leave { done: true, ..Default::default() })));
+            effects.push(Effect::Send(ToCluster::Leave(pb::Leave {
+                done: true,
+                highest_started: Some(self.highest_started),
+            })));
         }
         effects.push(Effect::Finished);
     }

@@ -405,6 +405,20 @@ fn draining_finishes_reports_and_leaves() {
 }
 
 #[test]
+fn final_leave_names_the_highest_started_execution() {
+    let mut scenario = Scenario::attached(1);
+    scenario.push(5, 1);
+    assert_eq!(scenario.push(6, 1), "returned [6] NO_SLOT");
+    scenario.finish(5, Action::ExecuteSuccess);
+    scenario.acked(5);
+    let mut effects = Vec::new();
+    scenario.session.on(Event::Drain { timeout: Millis::ZERO }, Millis::ZERO, &mut effects);
+    scenario.session.flush(Millis::ZERO, &mut effects);
+    let [.., Effect::Send(last), Effect::Finished] = effects.as_slice() else { panic!("{effects:?}") };
+    assert_eq!(*last, ToCluster::Leave(pb::Leave { done: true, highest_started: Some(e(5)) }));
+}
+
+#[test]
 fn drain_timeout_interrupts_and_returns_executions() {
     let mut scenario = Scenario::attached(2);
     scenario.push(5, 1);

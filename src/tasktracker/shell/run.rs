@@ -48,8 +48,10 @@ impl CommandRun {
                 () = self.context.cancelled() => Ok(None),
             }
         };
-        let exited_unprompted = output.during(ended).await?.is_some();
-        let stuck = if exited_unprompted {
+        let stuck = if let Some(status) = output.during(ended).await? {
+            if !status.success() {
+                output.during(self.context.checkpoints().settle()).await;
+            }
             if !output.closes_within(OUTPUT_CLOSE_TIMEOUT).await {
                 kill_output_holders(processes, &self.logger).await;
             }

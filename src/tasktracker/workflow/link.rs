@@ -25,6 +25,8 @@ use crate::{JobContext, JobError};
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest pause between attempts, even if the cluster asks for a longer one.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
+/// How long the write of a checkpoint is retried after a stop request.
+const STORE_GRACE: Duration = Duration::from_secs(1);
 /// Identifies the denial of a call for admins, which has no reason code of its own.
 const ADMIN_REQUIRED: &str = "requires a token that has the role admin";
 
@@ -95,7 +97,9 @@ impl WorkflowLink {
                     let request = request.clone();
                     async move { TaskTrackerServiceClient::new(channel).emit(request).await }
                 };
-                let level = retry(connection, context, "send the items or steps", call).await?.feature_level;
+                let level = retry(connection, context, "send the items or steps", Duration::ZERO, call)
+                    .await?
+                    .feature_level;
                 // An older JobTracker ignores these options. Failing the execution discards the steps.
                 let features = [
                     (uses_step_options(&request.steps), STEP_OPTIONS, STEP_OPTIONS_LEVEL),
@@ -131,7 +135,7 @@ impl WorkflowLink {
                         TaskTrackerServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
                     async move { client.read_inputs(request).await }
                 };
-                retry(connection, context, "read the inputs", call).await
+                retry(connection, context, "read the inputs", Duration::ZERO, call).await
             }
             Destination::Memory(memory) => {
                 let first: usize = request.page_token.parse().unwrap_or(0);
@@ -164,7 +168,7 @@ impl WorkflowLink {
                 check_echo(context, response.get_ref().execution).map(|()| response)
             }
         };
-        retry(connection, context, action, call).await
+        retry(connection, context, action, STORE_GRACE, call).await
     }
 
     pub(crate) async fn read_checkpoints(
@@ -183,7 +187,7 @@ impl WorkflowLink {
                 check_echo(context, response.get_ref().execution).map(|()| response)
             }
         };
-        retry(connection, context, "read the checkpoints", call).await
+        retry(connection, context, "read the checkpoints", Duration::ZERO, call).await
     }
 }
 
@@ -195,12 +199,13 @@ fn check_echo(context: &JobContext, execution: u64) -> Result<(), Status> {
     }
 }
 
-/// Repeats `call` until it succeeds, fails permanently or the execution is asked to stop. An execution that was already
-/// asked still gets one attempt, so that a runner that finishes within its grace period can succeed.
+/// Repeats `call` until it succeeds, fails permanently or `grace` has passed after a stop request. An execution that was
+/// already asked to stop still gets one attempt, so that a runner that finishes within its grace period can succeed.
 async fn retry<T, Calling>(
     connection: &ClusterConnection,
     context: &JobContext,
     action: &str,
+    grace: Duration,
     call: impl Fn(GrpcChannel) -> Calling,
 ) -> Result<T, LinkError>
 where
@@ -208,11 +213,17 @@ where
 {
     let mut backoff = Backoff::seeded(context.fencing_token());
     let mut log = LogThrottle::default();
+    let mut stopped = std::pin::pin!(async {
+        context.cancelled().await;
+        if !grace.is_zero() {
+            tokio::time::sleep(grace).await;
+        }
+    });
     loop {
         let target = tokio::select! {
             biased;
             target = connection.target() => target,
-            () = context.cancelled() => {
+            () = &mut stopped => {
                 return Err(LinkError::Interrupted(format!("cannot {action}: no JobTracker is reachable")));
             }
         };
@@ -240,7 +251,7 @@ where
         let pause = error.retry_after.unwrap_or_else(|| backoff.next_delay()).min(PAUSE_MAX);
         tokio::select! {
             biased;
-            () = context.cancelled() => return Err(LinkError::Interrupted(why)),
+            () = &mut stopped => return Err(LinkError::Interrupted(why)),
             () = tokio::time::sleep(pause) => {}
         }
     }

@@ -4,7 +4,8 @@
 //! JSON lines. The two ends can be different versions during an upgrade, so the format only grows.
 //!
 //! A command returns only if the script may continue. There is no error response: if the run parks or a call fails, the
-//! TaskTracker kills the script. If the TaskTracker cannot be reached, the command kills it.
+//! TaskTracker kills the script, after its running `once` commands have stored their results. If the TaskTracker cannot be
+//! reached, the command kills it.
 
 mod script;
 mod server;
@@ -69,6 +70,10 @@ pub enum Request {
     /// Fails the run, because the command line is invalid.
     Invalid {
         problem: String,
+    },
+    /// Fails the run, because the command of this `once` has tried to wait.
+    WaitInsideOnce {
+        name: String,
     },
 }
 

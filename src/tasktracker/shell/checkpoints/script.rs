@@ -24,6 +24,9 @@ pub struct Script {
 }
 
 impl Script {
+    /// The environment variable in which the command of a `once` has the name of that checkpoint.
+    pub const ONCE_VARIABLE: &str = "RAFTSMAN_ONCE";
+
     /// Returns `None` if this process is not part of a shell job.
     pub fn current() -> Option<Script> {
         let directory = std::env::var(marker::VARIABLE).ok().filter(|directory| !directory.is_empty())?;
@@ -37,7 +40,16 @@ impl Script {
 
     /// Returns only if the script may continue.
     pub async fn request(&mut self, request: &Request) -> Option<Bytes> {
-        self.exchange(request).await.unwrap_or_else(|error| self.kill(&error))
+        let may_park = matches!(
+            request,
+            Request::Wait { .. }
+                | Request::WaitUntil { .. }
+                | Request::Receive { .. }
+                | Request::Snooze { .. }
+        );
+        let enclosing = std::env::var(Script::ONCE_VARIABLE).ok().filter(|_| may_park);
+        let mistake = enclosing.map(|name| Request::WaitInsideOnce { name });
+        self.exchange(mistake.as_ref().unwrap_or(request)).await.unwrap_or_else(|error| self.kill(&error))
     }
 
     /// Returns only if the script may continue.

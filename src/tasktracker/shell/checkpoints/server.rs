@@ -10,7 +10,7 @@ use tokio::io::BufReader;
 use tokio::net::{UnixListener, UnixStream};
 
 use super::{Connection, OnceEnd, Request, socket_path};
-use crate::checkpoint::Once;
+use crate::checkpoint::{Once, OpenWait, WaitKind};
 use crate::{JobContext, JobResult, SignalTimeout};
 
 /// The most concurrent commands of one script. Each takes a file descriptor, and further ones wait in the backlog.
@@ -35,7 +35,7 @@ impl CheckpointServer {
         CheckpointServer(socket_path(directory).and_then(|(path, _directory)| UnixListener::bind(path)).ok())
     }
 
-    /// Serves requests until the script must not continue.
+    /// Serves requests until the script must not continue. Its running `once` commands may finish first.
     pub(crate) async fn serve(&self, context: &JobContext) -> Halted {
         let Some(listener) = &self.0 else { return std::future::pending().await };
         let mut calls = FuturesUnordered::new();
@@ -59,13 +59,22 @@ fn cannot_accept(error: &io::Error) -> Halted {
 
 async fn serve_connection(stream: UnixStream, context: &JobContext) -> Option<Halted> {
     let mut caller = Connection(BufReader::new(stream));
-    let error = respond(&mut caller, context).await.err()?;
+    let response = perform(&mut caller, context).await;
+    if context.checkpoints().has_job_failed() {
+        // The first failure decides the outcome, and this caller must not continue.
+        return std::future::pending().await;
+    }
+    let error = match response {
+        Ok(value) => caller.send(&value).await.context(CALLER_LOST).err()?,
+        Err(error) => error,
+    };
+    context.checkpoints().settle().await;
     Some(Halted { error, _caller: Some(caller) })
 }
 
-async fn respond(caller: &mut Connection, context: &JobContext) -> JobResult {
+async fn perform(caller: &mut Connection, context: &JobContext) -> JobResult<Option<Bytes>> {
     let checkpoints = context.checkpoints();
-    let value: Option<Bytes> = match caller.receive().await.context(CALLER_LOST)? {
+    Ok(match caller.receive().await.context(CALLER_LOST)? {
         Request::Once { name } => once(caller, context, &name).await?,
         Request::Save { name, value } => checkpoints.save(&name, value).await.map(|()| None)?,
         Request::Load { name } => checkpoints.load(&name).await?,
@@ -74,7 +83,8 @@ async fn respond(caller: &mut Connection, context: &JobContext) -> JobResult {
             context.wait_until(&name, Timestamp::from_millis(unix_ms)).await.map(|()| None)?
         }
         Request::Receive { name, signal, timeout, default } => {
-            match checkpoints.receive(&name, &signal, timeout).await {
+            let open = OpenWait::new(context, WaitKind::Receive(None));
+            match checkpoints.receive(open, &name, &signal, timeout).await {
                 Err(error) if error.is::<SignalTimeout>() && default.is_some() => default,
                 received => Some(received?),
             }
@@ -85,8 +95,8 @@ async fn respond(caller: &mut Connection, context: &JobContext) -> JobResult {
         Request::Invalid { problem } => {
             return Err(checkpoints.reject(format!("invalid call of `raftsman checkpoint`: {problem}")));
         }
-    };
-    caller.send(&value).await.context(CALLER_LOST)
+        Request::WaitInsideOnce { name } => return Err(checkpoints.reject_wait("wait", &name)),
+    })
 }
 
 async fn once(caller: &mut Connection, context: &JobContext, name: &str) -> JobResult<Option<Bytes>> {
