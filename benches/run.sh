@@ -12,6 +12,7 @@ Usage: make bench NAME=<benchmark> [ARGS="<options>"] [BINARY=<raftsman>] [PROFI
   steady_state    sustained throughput and latency during retention cleanup
   failover        the gap in processing when the leader is killed, frozen or shut down
   versions        the last three against another binary, or with TLS and tokens
+  unfit_leader    the gap in submits when the leader's disk runs low or its loop stops, and elections on disks near their limit
   scale           a million waiting jobs and cron jobs, 100,000 jobs due at once, and a large backlog
   sessions        10,000 TaskTrackers
   readers         the load time of console pages, and the effect of reads on submits
@@ -69,7 +70,7 @@ case $name in
         fi
         run_cargo bench --bench "$name" -- "$@"
         ;;
-    realistic | versions | restore | second_fan_out | health | sdk_peers | workflow_peers | checkpoints | celery_broker | sdk_python_cpu)
+    realistic | versions | unfit_leader | restore | second_fan_out | health | sdk_peers | workflow_peers | checkpoints | celery_broker | sdk_python_cpu)
         script=benches/$name.py
         [ -f "$script" ] || script=benches/$name/run.py
         [ "${1:-}" != --help ] || exec "$script" --help
