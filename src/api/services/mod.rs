@@ -7,6 +7,8 @@ pub(crate) mod audit;
 pub(crate) mod calendar;
 pub(crate) mod call_router;
 pub mod cluster;
+#[cfg(test)]
+mod combinations;
 pub(crate) mod dispatch_controls;
 pub(crate) mod gate;
 pub(crate) mod grpc_health;

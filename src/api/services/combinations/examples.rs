@@ -1,0 +1,108 @@
+//! Examples of races, retention and restricted callers.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use raftsman_domain::{Principal, Scope};
+use raftsman_jobtracker::CallerContext;
+use raftsman_state_machine::schema::guard::Guard;
+use raftsman_state_machine::schema::level::{CHECKPOINTS, NEWEST};
+
+use super::definition::{Definition, Edit, NODE_GROUPS};
+use super::history::Action::{
+    Backfill, BackfillMissing, BulkRetry, Deploy, RetryJob, RetryRun, Rollback, Trigger, Update,
+};
+use super::history::Choice::Continue;
+use super::history::Event::{Drain, Expire, FailAt, NextHour, Race, Send, Start};
+use super::history::{Event, Source};
+use super::requests::{Mode, Request, block_on, deny};
+use super::scenario::Scenario;
+use super::worker::Ending;
+use crate::services::schedule::apply_jobs::apply_jobs;
+
+pub(super) fn hourly() -> Definition {
+    Definition { hours: Some(1), ..Definition::default() }
+}
+
+pub(super) fn pipeline() -> Definition {
+    Definition { steps: vec!["a".into(), "b".into()], ..Definition::default() }
+}
+
+pub(super) fn played(level: u32, source: Source, job: &Definition, events: &[Event]) -> Scenario {
+    let mut scenario = Scenario::new(level, source, job.clone());
+    scenario.play(events);
+    scenario
+}
+
+/// Returns the largest number of successes of one scheduled time, at level 16 and at the newest level.
+fn most_successes(events: &[Event]) -> [usize; 2] {
+    [CHECKPOINTS, NEWEST].map(|level| {
+        let mut counts = BTreeMap::<_, usize>::new();
+        for entry in &played(level, Source::File, &hourly(), events).ledger.entries {
+            *counts.entry(entry.work.time).or_default() += usize::from(entry.ending == Ending::Success);
+        }
+        counts.into_values().max().unwrap()
+    })
+}
+
+#[test]
+fn racing_backfills_run_a_missing_time_once() {
+    let race = Race(BackfillMissing(2), BackfillMissing(1));
+    assert_eq!(most_successes(&[NextHour, FailAt(0), NextHour, FailAt(0), race, Drain]), [2, 1]);
+}
+
+#[test]
+fn success_beyond_retention_is_not_missing() {
+    let events = [NextHour, Drain, NextHour, Drain, NextHour, Drain, Expire, Send(BackfillMissing(3)), Drain];
+    assert_eq!(most_successes(&events), [2, 1]);
+}
+
+#[test]
+fn dry_run_shows_nothing_outside_the_callers_scope() {
+    let events = [NextHour, FailAt(0), Send(Update(Edit::Input))];
+    let edits = [Deploy(Edit::Input), Update(Edit::Input), Rollback];
+    for source in [Source::File, Source::Code] {
+        let Scenario { cluster, operator, .. } = &mut played(NEWEST, source, &hourly(), &events);
+        for action in edits.into_iter().chain([
+            RetryJob(Continue),
+            RetryRun(0, Continue),
+            BulkRetry,
+            Trigger,
+            Backfill(1),
+        ]) {
+            let request = operator.prepare(cluster, action).unwrap().request;
+            let [inside, outside] =
+                NODE_GROUPS.map(|group| block_on(limited_to(group).run(request.send(cluster, Mode::DryRun))));
+            assert!(inside.is_accepted, "{action:?}: {inside:?}");
+            assert!(!outside.is_accepted && outside.plan == Default::default(), "{action:?}: {outside:?}");
+        }
+    }
+}
+
+fn limited_to(node_group: &str) -> CallerContext {
+    let scope = Scope { groups: vec![node_group.parse().unwrap()], kinds: Vec::new() };
+    let guard = Some(Arc::new(Guard { scope, script_kinds: Vec::new() }));
+    CallerContext { who: Principal::Anybody, from: None, is_forwarded: false, guard, token_ended: None }
+}
+
+#[test]
+fn dry_run_does_not_confirm_a_viewers_guess_of_a_secret() {
+    for (job, edit) in [Definition::default(), pipeline(), hourly()]
+        .iter()
+        .flat_map(|job| [Edit::Nothing, Edit::Retries, Edit::Input].map(|edit| (job, edit)))
+    {
+        let scenario = played(NEWEST, Source::File, job, &[NextHour, Start]);
+        let guesses = |right: Result<(), String>| {
+            [job.secret, job.secret + 1].map(|secret| {
+                let guess = Definition { secret, ..job.edited(edit, 1) };
+                let Request::Apply(mut request) = Request::apply(guess.job()) else { unreachable!() };
+                request.dry_run = true;
+                block_on(apply_jobs(&scenario.cluster, request, right.clone(), &deny)).unwrap()
+            })
+        };
+        let ([correct, wrong], of_submitter) =
+            (guesses(Err("a viewer may only read".into())), guesses(Ok(())));
+        assert_eq!(correct, wrong, "{job:?}, {edit:?}");
+        assert_ne!(of_submitter[0], of_submitter[1], "{job:?}, {edit:?}");
+    }
+}

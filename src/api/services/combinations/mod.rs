@@ -1,0 +1,129 @@
+//! Finished work never repeats by accident, and accepted work is never dropped.
+//!
+//! A `history` changes one job before, during and after its runs. In a `scenario`, an `operator` sends `requests` to the
+//! real handlers, on a `cluster` in memory with a scripted `worker`. Three rules check the worker's side effects:
+//!
+//! - `ledger`: no pair of scheduled time and step succeeds twice, unless a request permits it.
+//! - `acceptance`: every accepted definition runs, is superseded, or gets a warning.
+//! - `predictions`: each plan predicts exactly what happens.
+//!
+//! `RAFTSMAN_SEEDS=n` runs more cases, and `RAFTSMAN_ONLY=7,42` only those.
+//! `RAFTSMAN_LEVEL=16` shows the faults of that level, without its plans and warnings.
+
+mod acceptance;
+mod cluster;
+mod definition;
+mod examples;
+mod history;
+mod ledger;
+mod operator;
+mod predictions;
+mod requests;
+mod scenario;
+mod warnings;
+mod worker;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
+
+use raftsman_state_machine::schema::level::{CHECKPOINTS, NEWEST};
+
+use history::History;
+use scenario::Scenario;
+
+const SEEDS: u64 = 250;
+/// The histories that are printed for one kind of fault, which can have several causes.
+const EXAMPLES_MAX: usize = 3;
+
+/// The situations that the generated cases must reach.
+const RARE_CASES: &[&str] = &[
+    "a cleanup step repeats",
+    "a lost execution repeats",
+    "a permitted repeat",
+    "a race",
+    "a repeated request",
+    "a retry continues a checkpoint",
+    "a retry follows an edit of the steps",
+    "an edit during an execution",
+    "retention removes a success",
+    "PLAN_EFFECT_DROP",
+    "PLAN_EFFECT_KEEP",
+    "PLAN_EFFECT_MAY_REPEAT",
+    "PLAN_EFFECT_REPEAT",
+    "PLAN_EFFECT_RUN",
+];
+
+/// What one case has shown.
+#[derive(Default)]
+struct Report {
+    /// The first example of each kind of fault.
+    faults: BTreeMap<String, String>,
+    reached: BTreeSet<String>,
+    transcript: Vec<String>,
+}
+
+impl Report {
+    fn fault(&mut self, title: impl Into<String>, detail: impl Debug) {
+        self.faults.entry(title.into()).or_insert_with(|| format!("{detail:?}"));
+    }
+
+    fn reach(&mut self, case: &str) {
+        self.reached.insert(case.into());
+    }
+}
+
+#[test]
+fn work_is_neither_repeated_nor_dropped() {
+    let seeds = std::env::var("RAFTSMAN_SEEDS").map_or(SEEDS, |text| text.parse().unwrap()).max(SEEDS);
+    let level = std::env::var("RAFTSMAN_LEVEL").map_or(NEWEST, |text| text.parse().unwrap());
+    let (mut reached, mut faults) = (BTreeMap::<String, u32>::new(), BTreeMap::<String, Vec<u64>>::new());
+    let chosen = std::env::var("RAFTSMAN_ONLY")
+        .map(|text| text.split(',').map(|seed| seed.parse().unwrap()).collect());
+    let is_selection = chosen.is_ok();
+    for seed in chosen.unwrap_or_else(|_| Vec::from_iter(0..seeds)) {
+        let report = run(&History::of(seed), level);
+        report.reached.into_iter().for_each(|case| *reached.entry(case).or_default() += 1);
+        report.faults.into_keys().for_each(|title| faults.entry(title).or_default().push(seed));
+    }
+    for (title, seeds) in &faults {
+        println!("FAULT in {} cases: {title}", seeds.len());
+        for &seed in seeds.iter().take(EXAMPLES_MAX) {
+            let history = History::of(seed).shrink(|shorter| run(shorter, level).faults.contains_key(title));
+            let Report { faults, transcript, .. } = run(&history, level);
+            println!("Seed {seed}: {history:?}\n{}\n=> {}\n", transcript.join("\n"), faults[title]);
+        }
+    }
+    println!("The cases have reached: {reached:#?}");
+    assert!(faults.is_empty(), "{} kinds of faults are described above", faults.len());
+    let missed = Vec::from_iter(RARE_CASES.iter().filter(|case| !reached.contains_key(**case)));
+    assert!(missed.is_empty() || is_selection, "no case reached {missed:?}");
+}
+
+#[test]
+fn generated_histories_find_the_grave_faults_of_level_16() {
+    // Each row has words of the histories that are worth running, and words of the fault's title.
+    for (events, fault) in [
+        (["Update(AddStep", "RetryJob(Continue"], ["a retry of the job repeats a step", "that it continues"]),
+        (["hours: None", "Deploy(Input"], ["the input of an apply", "never runs"]),
+        (["BackfillMissing", "BulkRetry"], ["a backfill", "a bulk retry"]),
+    ] {
+        let has_all = |text: &str, words: [&str; 2]| words.iter().all(|word| text.contains(word));
+        let histories =
+            (0..10_000).map(History::of).filter(|history| has_all(&format!("{history:?}"), events));
+        let mut titles = histories.flat_map(|history| run(&history, CHECKPOINTS).faults.into_keys());
+        assert!(titles.any(|title| has_all(&title, fault)), "no case found {fault:?}");
+    }
+}
+
+fn run(history: &History, level: u32) -> Report {
+    let outcome = std::panic::catch_unwind(|| {
+        let mut scenario = Scenario::new(level, history.source, history.first.clone());
+        scenario.play(&history.events);
+        scenario.finish()
+    });
+    outcome.unwrap_or_else(|panic| {
+        let mut report = Report::default();
+        report.fault("a panic", panic.downcast_ref::<String>());
+        report
+    })
+}

@@ -1,0 +1,209 @@
+//! Each warning appears in one example, and not in a similar one.
+
+use std::collections::BTreeSet;
+
+use raftsman_domain::WarningCode as Code;
+use raftsman_protocol::pb;
+use raftsman_state_machine::schema::level::{CHECKPOINTS, NEWEST};
+
+use super::definition::{Definition, Edit};
+use super::examples::{hourly, pipeline, played};
+use super::history::Action::{
+    Backfill, BackfillMissing, BulkRetry, Deploy, RetryJob, RetryRun, Suspend, Update,
+};
+use super::history::Choice::Continue;
+use super::history::Event::{Drain, End, Expire, FailAt, NextHour, Send, Start};
+use super::history::{Event, Source};
+use super::requests::{Mode, Request, Response, block_on};
+use super::scenario::Scenario;
+use super::worker::Ending;
+
+/// A code, a response that has it, and a response that lacks it.
+type Example = (Code, [Response; 2]);
+
+#[test]
+fn every_warning_appears_only_with_its_cause() {
+    let examples = [about_runs(), about_changes(), about_backfills(), about_definitions()].concat();
+    let wrong = Vec::from_iter(examples.iter().filter(|(code, [with, without])| {
+        !(with.warns_of(&[*code])
+            && without.error.is_empty()
+            && !without.outcome.is_empty()
+            && !without.warns_of(&[*code]))
+    }));
+    assert!(wrong.is_empty(), "{wrong:#?}");
+    let covered = BTreeSet::from_iter(examples.iter().map(|(code, _)| code.as_str()));
+    assert_eq!(covered, BTreeSet::from_iter(Code::ALL.iter().map(|(name, _)| *name)));
+}
+
+fn about_runs() -> Vec<Example> {
+    let plain = Definition::default();
+    let at_most_once = Definition { at_most_once: true, ..Definition::default() };
+    let resumable = Definition { checkpoints: true, ..hourly() };
+    let retry = Send(RetryRun(0, Continue));
+    vec![
+        (Code::RepeatsSuccess, [Drain, FailAt(0)].map(|end| after(&plain, &[end, retry]))),
+        (
+            Code::RepeatsUnknownOutcome,
+            [Ending::Loss, Ending::Failure]
+                .map(|ending| after(&at_most_once, &[End(ending), Send(BulkRetry)])),
+        ),
+        (
+            Code::RepeatsUnknownOutcome,
+            [Ending::Loss, Ending::Failure].map(|ending| {
+                // Retention removes the run of the step before that of its workflow.
+                after(
+                    &Definition { at_most_once: true, ..pipeline() },
+                    &[End(ending), Expire, Send(BulkRetry)],
+                )
+            }),
+        ),
+        (
+            Code::RepeatsStartedWork,
+            [&resumable, &hourly()].map(|job| after(job, &[NextHour, FailAt(0), Send(Backfill(1))])),
+        ),
+        (
+            Code::CheckpointsOfOtherInput,
+            [Edit::Input, Edit::Retries]
+                .map(|edit| after(&resumable, &[NextHour, FailAt(0), Send(Update(edit)), retry])),
+        ),
+        (
+            Code::OtherRunsMatch,
+            [FailAt(0), Drain].map(|first| {
+                after(&hourly(), &[NextHour, first, NextHour, FailAt(0), Send(RetryJob(Continue))])
+            }),
+        ),
+    ]
+}
+
+fn about_changes() -> Vec<Example> {
+    let update = Send(Update(Edit::Input));
+    let replace_parked = |edit| {
+        let events = [NextHour, End(Ending::Snooze), Send(Deploy(edit))];
+        played(NEWEST, Source::Code, &hourly(), &events).last_response
+    };
+    let submit_again = |input| {
+        let once = |input| {
+            let mut job = Definition { input, ..hourly() }.job();
+            let Some(pb::job::Schedule::Repeat(repeat)) = &mut job.schedule else { unreachable!() };
+            (repeat.count, repeat.first_time) = (Some(1), None);
+            Request::replace(pb::Job { task_id: "limited".into(), ..job })
+        };
+        let mut scenario = deployed();
+        send(&scenario, &once(0));
+        scenario.play(&[Drain]);
+        send(&scenario, &once(input))
+    };
+    let apply = |hours| send(&deployed(), &Request::apply(Definition { hours, ..hourly() }.job()));
+    vec![
+        (
+            Code::RunKeepsOldDefinition,
+            [Start, NextHour].map(|event| after(&Definition::default(), &[event, update])),
+        ),
+        (Code::RunDropped, [Edit::Input, Edit::Retries].map(replace_parked)),
+        (Code::RepeatsFinishedSchedule, [0, 1].map(submit_again)),
+        (Code::ScheduleRemoved, [None, Some(2)].map(apply)),
+        (
+            Code::StateNotMoved,
+            [Send(Suspend), Drain].map(|event| after(&hourly(), &[event, Send(Deploy(Edit::NodeGroup))])),
+        ),
+    ]
+}
+
+fn about_backfills() -> Vec<Example> {
+    let backfill_after_upgrade = |level| {
+        let mut scenario =
+            played(level, Source::File, &hourly(), &[NextHour, Drain, NextHour, Drain, Expire]);
+        scenario.cluster.fixture.lock().raise_level(NEWEST);
+        scenario.play(&[NextHour, FailAt(0), Send(BackfillMissing(3))]);
+        scenario.last_response
+    };
+    let backfill = |job: pb::Job| {
+        let mut scenario = deployed();
+        assert!(send(&scenario, &Request::apply(job)).is_accepted);
+        scenario.play(&[NextHour, FailAt(0), Send(Backfill(1))]);
+        scenario.last_response
+    };
+    let with_feedback = pb::Job { need_feedback: true, submit_node_group: "shop".into(), ..hourly().job() };
+    vec![
+        (Code::HistoryIncomplete, [CHECKPOINTS, NEWEST].map(backfill_after_upgrade)),
+        (
+            Code::BackfillOverlaps,
+            [false, true].map(|overlap| backfill(Definition { overlap, ..hourly() }.job())),
+        ),
+        (Code::BackfillSendsNoFeedback, [with_feedback, hourly().job()].map(backfill)),
+        (
+            Code::BackfillContinues,
+            [Start, Drain].map(|event| {
+                after(&hourly(), &[NextHour, FailAt(0), Send(Backfill(1)), event, Send(Suspend)])
+            }),
+        ),
+    ]
+}
+
+fn about_definitions() -> Vec<Example> {
+    vec![
+        (Code::StepExecutesNothing, submits(["", "simple"], |job, kind| job.steps[0].kind = kind.into())),
+        (
+            Code::StepWillFail,
+            submits(["unknown", "secret"], |job, name| {
+                job.steps[0].secrets = Some(pb::StepSecrets { names: vec![name.into()] });
+            }),
+        ),
+        (
+            Code::PayloadIgnored,
+            submits([Some("script"), None], |job, payload| {
+                job.steps[1].fan_out = Some(pb::step::FanOut::ItemsFrom("a".into()));
+                job.steps[1].payload = payload.map(Into::into);
+            }),
+        ),
+        (
+            Code::CleanupRunsFirst,
+            submits([0, 1], |job, step: usize| job.steps[step].set_when(pb::When::Always)),
+        ),
+        (
+            Code::DeclarationIgnored,
+            submits([pb::job::Sharding::Broadcast(true), pb::job::Sharding::Shards(2)], |job, sharding| {
+                (job.steps, job.sharding, job.sticky_key) = (Vec::new(), Some(sharding), "acme".into());
+            }),
+        ),
+        (
+            Code::GateKeyIsText,
+            submits([None, Some(true)], |job, on_demand| {
+                (job.on_demand, job.gate) = (on_demand, Some(gate("param:input", pb::GateHold::Run)));
+            }),
+        ),
+        (
+            Code::GateLimitsSteps,
+            submits([pb::GateHold::Execution, pb::GateHold::Run], |job, hold| {
+                (job.on_demand, job.gate) = (Some(true), Some(gate("", hold)));
+            }),
+        ),
+    ]
+}
+
+/// Returns the last response of a history.
+fn after(job: &Definition, events: &[Event]) -> Response {
+    played(NEWEST, Source::File, job, events).last_response
+}
+
+/// Submits a variant of a pipeline for each value.
+fn submits<T>(values: [T; 2], change: fn(&mut pb::Job, T)) -> [Response; 2] {
+    values.map(|value| {
+        let mut job = pb::Job { task_id: "variant".into(), ..pipeline().job() };
+        change(&mut job, value);
+        send(&deployed(), &Request::Submit(pb::SubmitRequest { jobs: vec![job], idempotency: None }))
+    })
+}
+
+fn gate(key: &str, hold: pb::GateHold) -> pb::JobGate {
+    let limits = Some(pb::GateLimits { concurrency: Some(1), hold: hold.into(), ..Default::default() });
+    pb::JobGate { name: "rollout".into(), key: key.into(), limits, ..Default::default() }
+}
+
+fn deployed() -> Scenario {
+    Scenario::new(NEWEST, Source::File, hourly())
+}
+
+fn send(scenario: &Scenario, request: &Request) -> Response {
+    block_on(request.send(&scenario.cluster, Mode::Real))
+}
