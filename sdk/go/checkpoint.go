@@ -84,7 +84,7 @@ func Receive[T any](ctx context.Context, job *Execution, signal string, params R
 
 // Snooze makes the run start again after delay. Unlike [Later], it uses no retry. It always returns an error, normally [ErrParked].
 func (e *Execution) Snooze(ctx context.Context, delay time.Duration) error {
-	_, err := e.await(ctx, "", checkpointWrite{operation: "snooze", delay: delay})
+	_, err := e.finishOrPark(ctx, "", checkpointWrite{operation: "snooze", delay: delay})
 	return err
 }
 
@@ -94,6 +94,9 @@ func (e *Execution) AtMostOnce(ctx context.Context) error {
 	c := &e.checkpoints
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
+	if err := e.checkCanStart(ctx); err != nil {
+		return err
+	}
 	_, err := e.write(ctx, checkpointWrite{operation: "at_most_once"})
 	return err
 }

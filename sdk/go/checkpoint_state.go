@@ -1,5 +1,6 @@
 // The checkpoints of one execution. Once it has parked or broken a rule, every further call returns the same error, which also becomes
-// the outcome even if the job ignores it.
+// the outcome even if the job ignores it. After a stop or a failure no Once starts its function, but one that has started still stores its
+// result.
 
 package raftsman
 
@@ -19,6 +20,7 @@ import (
 // The cluster's limits.
 const (
 	checkpointNameBytesMax, checkpointBytesMax = 128, 64 << 10
+	checkpointsMax                             = 1000
 	waitMax                                    = 366 * 24 * time.Hour
 )
 
@@ -28,12 +30,12 @@ const storeGrace = time.Second
 type checkpointState struct {
 	scope string
 	halt  atomic.Pointer[error]
+	open  openCalls
 
 	// mutex is held while a wait is sent, so that no Once starts whose result the parked run could not store.
 	mutex     sync.Mutex
 	needsRead bool
 	entries   map[string]*checkpointEntry
-	running   []string // The Once calls that have started their function and have not returned.
 }
 
 type checkpointEntry struct {
@@ -56,11 +58,15 @@ func (e *Execution) once(ctx context.Context, name string, function func(context
 	defer func() {
 		c.mutex.Lock()
 		defer c.mutex.Unlock()
-		c.running = slices.DeleteFunc(c.running, func(other string) bool { return other == name })
+		c.open.removeOnce(name)
 		if !hasSucceeded {
 			delete(c.entries, name)
 		}
 	}()
+	// The call is now listed as running, so a concurrent failure of the job cannot miss it.
+	if err := e.checkCanStart(ctx); err != nil {
+		return nil, err
+	}
 	value, err := function(context.WithValue(ctx, onceKey{}, name))
 	if err != nil {
 		return nil, err
@@ -74,7 +80,7 @@ func (e *Execution) beginOnce(ctx context.Context, name string) (*Checkpoint, er
 	c := &e.checkpoints
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	if err := ctx.Err(); err != nil {
+	if err := e.checkCanStart(ctx); err != nil {
 		return nil, err
 	}
 	entry, err := e.claim(ctx, name, CheckpointResult)
@@ -82,9 +88,23 @@ func (e *Execution) beginOnce(ctx context.Context, name string) (*Checkpoint, er
 		return nil, err
 	}
 	if entry.stored == nil {
-		c.running = append(c.running, name)
+		if len(c.entries) > checkpointsMax && c.count() > checkpointsMax {
+			return nil, c.fail(fmt.Errorf("checkpoint %q: the run already has the maximum of %d checkpoints; keep a cursor instead of one for each item",
+				name, checkpointsMax))
+		}
+		c.open.addOnce(name)
 	}
 	return entry.stored, nil
+}
+
+// count omits the cursors that were loaded but never saved. It requires the mutex.
+func (c *checkpointState) count() (count int) {
+	for _, entry := range c.entries {
+		if entry.kind != CheckpointCursor || entry.sequence > 0 {
+			count++
+		}
+	}
+	return count
 }
 
 func (e *Execution) readCursor(ctx context.Context, name string) (*Checkpoint, error) {
@@ -139,14 +159,16 @@ func (e *Execution) storeValue(ctx context.Context, name string, value any, sequ
 	return stored.Value, nil
 }
 
-// await returns a wait that has ended. A snooze has no kind.
-func (e *Execution) await(ctx context.Context, kind CheckpointKind, write checkpointWrite) (Checkpoint, error) {
+// finishOrPark returns a wait that has ended. It parks the run only when no Once is running. A snooze has no kind.
+func (e *Execution) finishOrPark(ctx context.Context, kind CheckpointKind, write checkpointWrite) (Checkpoint, error) {
 	c := &e.checkpoints
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	if len(c.running) > 0 {
-		return Checkpoint{}, c.fail(fmt.Errorf("%s: cannot wait while Once is running for %q; wait after it has returned",
-			write.subject(), c.running[len(c.running)-1]))
+	reject := func(once string) error {
+		return c.fail(fmt.Errorf("%s: cannot wait while Once is running for %q; wait after it has returned", write.subject(), once))
+	}
+	if enclosing, _ := ctx.Value(onceKey{}).(string); slices.Contains(c.open.running(), enclosing) {
+		return Checkpoint{}, reject(enclosing)
 	}
 	if kind != "" {
 		entry, err := e.claim(ctx, write.name, kind)
@@ -156,6 +178,18 @@ func (e *Execution) await(ctx context.Context, kind CheckpointKind, write checkp
 		if entry.stored != nil && !entry.stored.Pending {
 			return *entry.stored, nil
 		}
+	}
+	for running := c.open.running(); len(running) > 0 && e.checkCanStart(ctx) == nil; running = c.open.running() {
+		c.mutex.Unlock()
+		hasEnded := pauseWhile(func() bool { return slices.Contains(c.open.running(), running[0]) && e.checkCanStart(ctx) == nil }, oncePauseMax)
+		time.Sleep(headStart)
+		c.mutex.Lock()
+		if !hasEnded {
+			return Checkpoint{}, reject(running[0])
+		}
+	}
+	if len(c.open.running()) > 0 || c.open.hasJobFailed.Load() {
+		return Checkpoint{}, e.checkCanStart(ctx)
 	}
 	return e.write(ctx, write)
 }
@@ -197,7 +231,7 @@ func (e *Execution) claim(ctx context.Context, name string, kind CheckpointKind)
 }
 
 func (e *Execution) write(ctx context.Context, write checkpointWrite) (Checkpoint, error) {
-	if err := e.checkActive(); err != nil {
+	if err := e.checkActive(); err != nil && write.operation != "result" {
 		return Checkpoint{}, err
 	}
 	write.progress = e.log.lastProgress()

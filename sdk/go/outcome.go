@@ -91,7 +91,7 @@ func (t *TaskTracker) execute(job *Execution, handler Handler, limits limits) (e
 	if err == nil && len(data) > limits.ResultBytes {
 		err = Failed(fmt.Sprintf("the result has %d bytes; at most %d are allowed", len(data), limits.ResultBytes))
 	}
-	err = job.steps.finish(job.ctx, job.checkpoints.haltOr(err))
+	err = job.steps.finish(job.ctx, job.settleCheckpoints(err, time.Duration(limits.Grace)))
 	if cause := context.Cause(job.ctx); cause != nil && errors.Is(err, job.ctx.Err()) && !errors.Is(err, cause) {
 		err = fmt.Errorf("%w: %w", cause, err)
 	}

@@ -20,6 +20,9 @@ const (
 	returnInterrupted = "INTERRUPTED"
 )
 
+// firstPollWait is how long a drain waits for the first poll, whose response may have jobs to return. The cluster responds within a second.
+const firstPollWait = 1200 * time.Millisecond
+
 type session struct {
 	tracker  *TaskTracker
 	logger   *slog.Logger
@@ -31,7 +34,7 @@ type session struct {
 	// ctx outlives the context of Run, because the drain needs the cluster. It is the parent of the jobs' contexts.
 	ctx   context.Context
 	abort context.CancelCauseFunc
-	// connecting is the context of the first poll, which a drain does not wait for.
+	// connecting is the context of the first poll, for which a drain waits only briefly.
 	connecting     context.Context
 	stopConnecting context.CancelFunc
 	// background counts the SDK's goroutines, but not those of jobs, which may never end.
@@ -125,7 +128,7 @@ func (s *session) drain(timeout time.Duration, failure error) {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 	s.isDraining, s.failure = true, errors.Join(s.failure, failure)
-	s.stopConnecting()
+	time.AfterFunc(firstPollWait, s.stopConnecting)
 	if timeout > 0 && s.drainUntil.IsZero() {
 		s.drainUntil = time.Now().Add(timeout)
 	}

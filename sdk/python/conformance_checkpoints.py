@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import base64
+import contextlib
 import contextvars
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, as_completed
 from datetime import datetime, timezone
 from pathlib import Path
 from typing import Any, Callable
@@ -52,7 +53,8 @@ class Script:
             "progress": lambda: ctx.progress(call["percent"] / 100),
             "emit": lambda: ctx.emit(call["items"]),
             "hold": lambda: _hold(Path(call["file"])),
-            "parallel": lambda: self._parallel(call["branches"]),
+            "parallel": lambda: self._parallel(call["branches"], call.get("until")),
+            "until_ending": lambda: self._until_ending(name),
         }
         value = operations[call["op"]]()
         return None if value is None else typed.describe(value)
@@ -62,10 +64,21 @@ class Script:
         self.run(call.get("calls", []))
         return _type_of(call).build(call.get("value", ""))
 
-    def _parallel(self, branches: list[list[dict[str, Any]]]) -> None:
-        with ThreadPoolExecutor(len(branches)) as threads:
-            for future in [threads.submit(contextvars.copy_context().run, self.run, calls) for calls in branches]:
+    def _parallel(self, branches: list[list[dict[str, Any]]], until: str | None) -> None:
+        threads = ThreadPoolExecutor(len(branches))
+        futures = [threads.submit(contextvars.copy_context().run, self.run, calls) for calls in branches]
+        threads.shutdown(wait=not until)
+        if until != "started":
+            for future in as_completed(futures) if until else futures:
                 future.result()
+
+    def _until_ending(self, name: str) -> None:
+        with contextlib.suppress(Exception):
+            while not self._ctx.cancelled:
+                with contextlib.suppress(ZeroDivisionError):
+                    self._ctx.once(name, lambda: 1 / 0)
+                time.sleep(0.02)
+        time.sleep(0.1)
 
     def _report(self, event: str, call: dict[str, Any], **fields: Any) -> None:
         present = {name: value for name, value in {"name": call.get("name"), **fields}.items() if value is not None}

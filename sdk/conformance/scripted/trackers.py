@@ -94,7 +94,7 @@ class Trackers:
         lost = [job for job, execution in held if not execution.arrived or execution.id in self.redelivered]
         session = self.sessions[request["identity"]]
         if request.get("draining") or session.drain:
-            return lost
+            return lost + [job for job in self.jobs.all.values() if job.is_ready() and job.spec.get("misrouted")]
         kinds, group = request.get("kinds", []), request.get("node_group")
         eligible = [job for job in self.jobs.all.values() if job.is_ready() and job.spec.get("node_group") == group
                 and (not kinds or job.spec.get("kind") in kinds or job.spec.get("misrouted"))]

@@ -36,7 +36,7 @@ def checkpoint_cases(sdk: Sdk) -> Iterator[Case]:
     faults = [fault.name for fault in faults_for("worker", "retry", WRITE, sdk.speaks) if fault.sample or fault.name in FURTHER_FAULTS]
     yield worker_case(f"worker meets faults on {WRITE}", [retried_write(fault) for fault in faults], CONNECT)
     yield worker_case(f"worker meets faults on {READ}", [retried_read(fault) for fault in faults], CONNECT)
-    parts = [*caching(), *commits(), *rejections(), *map(retried_signal, FURTHER_FAULTS)]
+    parts = [*caching(), *commits(), *endings(), *rejections(), *map(retried_signal, FURTHER_FAULTS)]
     yield worker_case("checkpoint requests", parts, [start_worker(), READY], totals=NEVER_LEAVES)
 
 
@@ -84,6 +84,20 @@ def commits() -> Iterator[Part]:
                                             resent("snooze"), completed("EXECUTE_LATER"), no_call_returned()])
         yield Part(f"{fault} on the mark", [*start_job(f"mark {fault}"), inject(fault, WRITE, times="always"), script({"op": "at_most_once"}),
                                             resent("at_most_once"), no_call_returned(), CLEAR_FAULTS, called("at_most_once"), *FINISH])
+
+
+def endings() -> Iterator[Part]:
+    pause = {"op": "until_ending", "name": "probe"}
+    yield Part("write is retried after a stop", [
+        *start_job("stopped"), inject("OUTCOME_UNKNOWN", WRITE), script({**once("a"), "calls": [pause]}),
+        {"expect": {"event": "effect", "execution": "$e"}}, send("terminate", call=1, job_id="$last_job", run_id="$last_run", reason="too old"),
+        {"expect": {"answer": 1, "outcome": "REQUESTED"}}, called("once"), end_job(), delivered("completed", execution="$e")])
+    # The request of the `receive` keeps failing, so that it is certain to be open when the job returns.
+    race = {"op": "parallel", "until": "started", "branches": [[{"op": "receive", "signal": "paid"}]]}
+    yield Part("receive that loses to a timer", [
+        *start_job("race", checkpoints=[{"name": "w", "kind": "WAIT"}]), inject("OUTCOME_UNKNOWN", WRITE, times="always"),
+        script(wait("w"), race), resent("receive"), end_job(),
+        completed("EXECUTE_FAILED", error="~with a timeout")])
 
 
 def rejections() -> Iterator[Part]:

@@ -7,17 +7,16 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"sync"
 	"time"
 
 	raftsman "github.com/raftsman/raftsman/sdk/go"
 )
 
-const holdInterval = 10 * time.Millisecond
+const holdInterval, endingDelay = 10 * time.Millisecond, 100 * time.Millisecond
 
 // scriptCall has the fields of all operations of a script.
 type scriptCall struct {
-	Op, Name, Value, Type, Signal, Error, File string
+	Op, Name, Value, Type, Signal, Error, File, Until string
 
 	Catch    bool
 	Percent  int
@@ -85,7 +84,12 @@ func (s script) perform(ctx context.Context, call scriptCall) (value any, err er
 			time.Sleep(holdInterval)
 		}
 	case "parallel":
-		err = s.runAll(ctx, call.Branches)
+		err = s.runAll(ctx, call.Branches, call.Until)
+	case "until_ending":
+		for ctx.Err() == nil && s.startsWork(ctx, call.Name) {
+			time.Sleep(holdInterval)
+		}
+		time.Sleep(endingDelay)
 	default:
 		err = fmt.Errorf("unknown operation %q", call.Op)
 	}
@@ -117,17 +121,28 @@ func performTyped[T any](ctx context.Context, s script, call scriptCall, describ
 	return describe(value), err
 }
 
-func (s script) runAll(ctx context.Context, branches [][]scriptCall) error {
-	var group sync.WaitGroup
-	failures := make([]error, len(branches))
+func (s script) startsWork(ctx context.Context, name string) bool {
+	started := errors.New("the function has started")
+	_, err := raftsman.Once(ctx, s.job, name, func(context.Context) (int, error) { return 0, started })
+	return errors.Is(err, started)
+}
+
+func (s script) runAll(ctx context.Context, branches [][]scriptCall, until string) error {
+	failures, ended := make([]error, len(branches)), make(chan error, len(branches))
 	for i := range branches {
-		group.Add(1)
 		go func(i int) {
-			defer group.Done()
 			failures[i] = s.run(ctx, branches[i])
+			ended <- failures[i]
 		}(i)
 	}
-	group.Wait()
+	if until == "started" {
+		return nil
+	}
+	for range branches {
+		if err := <-ended; err != nil && until == "failure" {
+			return err
+		}
+	}
 	for _, err := range failures {
 		if err != nil {
 			return err

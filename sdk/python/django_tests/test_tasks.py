@@ -87,6 +87,14 @@ def test_parking_is_not_an_error():
     assert not [line for line in job_of(result).logs() if "FAILED" in line.text]
 
 
+def test_once_does_not_start_after_a_cancel(tmp_path):
+    result = tasks.touch_once_after_stop.enqueue(str(tmp_path / "effect"))
+    wait_for((tmp_path / "effect.started").exists)
+    job_of(result).cancel()
+    assert finished(result).status == "FAILED" and not (tmp_path / "effect").exists()
+    assert not [line for line in job_of(result).logs() if "SUCCESSFUL" in line.text]
+
+
 def test_running_status(tmp_path):
     result = wait_for_status(tasks.wait_for_file.enqueue(str(tmp_path / "go")), "RUNNING")
     (tmp_path / "go").touch()

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
+import sys
 import threading
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime, timezone
+from pathlib import Path
 from typing import Any, Callable
 
 import pytest
@@ -16,6 +19,7 @@ from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 
 from jobtracker import TIMEOUT, jobtracker
+from python_kit import Process, wait_until
 from raftsman import (
     AsyncJobClient,
     Conflict,
@@ -33,6 +37,7 @@ from raftsman._support._memory_checkpoints import MemoryCheckpoints
 from raftsman.dev import DevCluster
 from raftsman.otel import OpenTelemetryMiddleware
 from raftsman.testing import JobRun, run_job
+from workers import SEARCH_PATH
 
 
 @dataclass
@@ -113,6 +118,57 @@ def test_once_does_not_start_while_a_wait_is_in_flight(monkeypatch: pytest.Monke
 
     monkeypatch.setattr(MemoryCheckpoints, "write", write_slowly)
     assert run(job).parked and not effects
+
+
+@pytest.mark.parametrize("pool", ["threads", "processes"])
+def test_a_stop_or_failure_stores_the_running_once_and_starts_no_other(
+    raftsman_cluster: DevCluster, tmp_path: Path, pool: str
+) -> None:
+    command, environment = (
+        ("-m", "raftsman", "worker", "ending_jobs:tracker"),
+        {**os.environ, "PYTHONPATH": SEARCH_PATH, "POOL": pool},
+    )
+    with Process(tmp_path / "worker.log", sys.executable, *command, cwd=tmp_path, env=environment):
+        for kind in ("blocking", "async", "sibling"):
+            ledger = tmp_path / kind
+            job = JobClient().submit(kind, str(ledger), node_group=tmp_path.name)
+            if kind != "sibling":
+                wait_until(ledger.exists)
+                job.cancel()
+            assert job.wait(TIMEOUT).state == ("DEAD" if kind == "sibling" else "CANCELLED")
+            assert ledger.read_text().split() == list(job.checkpoints().checkpoints) == ["first"], kind
+
+
+def test_a_once_that_is_cancelled_after_its_effect_is_stored(monkeypatch: pytest.MonkeyPatch) -> None:
+    may_respond, write = threading.Event(), MemoryCheckpoints.write
+
+    async def job(ctx: JobContext) -> Any:
+        storing = asyncio.ensure_future(ctx.once_async("a", lambda: 1))
+        await asyncio.sleep(0)
+        storing.cancel()
+        may_respond.set()
+        await asyncio.wait([storing])
+        return await ctx.once_async("a", lambda: pytest.fail("the effect was repeated"))
+
+    monkeypatch.setattr(MemoryCheckpoints, "write", lambda *arguments: may_respond.wait(TIMEOUT) and write(*arguments))
+    assert run(job).result() == 1
+
+
+def test_more_branches_than_threads_can_wait_for_a_once() -> None:
+    async def job(ctx: JobContext) -> None:
+        waits = [ctx.wait_async(f"rest-{index}", 60) for index in range(40)]
+        await asyncio.gather(ctx.once_async("a", lambda: asyncio.sleep(0.1)), *waits)
+
+    parked = run(job)
+    assert parked.parked and "a" in parked.checkpoints
+
+
+def test_a_signal_that_arrived_in_time_wins_against_a_timer() -> None:
+    async def job(ctx: JobContext) -> Any:
+        limit, paid = asyncio.ensure_future(ctx.wait_async("limit", 60)), asyncio.ensure_future(ctx.receive_async("paid"))
+        return await next(iter(asyncio.as_completed([limit, paid])))
+
+    assert run(job, resume=run(lambda ctx: ctx.wait("limit", 60)), signals=[("paid", 5)]).result() == 5
 
 
 class Suppress(Middleware):

@@ -8,6 +8,8 @@ import { typedJob } from "./typed.js";
 export type Command = any;
 
 const HOLD_INTERVAL_MS = 10;
+const ENDING_DELAY_MS = 100;
+const PROBE = new Error("the function has started");
 
 function valueType(type = "text") {
   return type === "unencodable" ? { ...typedJob("text"), build: () => new Map() } : typedJob(type);
@@ -67,10 +69,18 @@ async function perform(job: JobContext, call: Command, write: (event: object) =>
     case "hold":
       while (!existsSync(call.file)) await setTimeout(HOLD_INTERVAL_MS);
       return undefined;
-    case "parallel":
-      for (const branch of await Promise.allSettled(call.branches.map((calls: Command[]) => runScript(job, calls, write))))
-        if (branch.status === "rejected") throw branch.reason;
+    case "until_ending": {
+      const startsWork = () => job.once<boolean>(name, () => Promise.reject(PROBE)).catch((error) => error === PROBE);
+      while (!job.signal.aborted && (await startsWork())) await setTimeout(HOLD_INTERVAL_MS);
+      return setTimeout(ENDING_DELAY_MS);
+    }
+    case "parallel": {
+      const branches = call.branches.map((calls: Command[]) => runScript(job, calls, write));
+      const settled = Promise.allSettled(branches);
+      if (!call.until) await settled;
+      if (call.until !== "started") await Promise.all(branches);
       return undefined;
+    }
     default:
       throw new Error(call.error ?? `unknown operation ${call.op}`);
   }

@@ -28,6 +28,13 @@ describe("checkpoints", { concurrency: true }, () => {
     assert.deepEqual([effects, keys.size], [1, 1]);
   });
 
+  it("let a signal that arrived in time win against a timer", async () => {
+    const first = await runJob(task, (job) => job.wait("limit", "1h"), undefined);
+    const options = { previous: first, signals: [{ name: "paid", payload: 5 }] };
+    const last = await runJob(task, (job) => Promise.race([job.wait("limit", "1h"), job.receive("paid")]), undefined, options);
+    assert.equal(last.result, 5);
+  });
+
   it("let an at-most-once test run neither wait nor restart", async () => {
     const work = (job: JobContext) => job.atMostOnce().then(() => job.snooze(1).catch(() => "caught"));
     const previous = await runJob(task, work, undefined);

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
@@ -17,10 +17,12 @@ from suite.real import RealCluster
 
 from .. import released
 from ..report import run_cases
+from . import endings
 from .connection import Connection
 from .faults import Faults
 from .retention import check_retention
 from .scenario import Scenario, Setting
+from .shell import ShellHost
 from .worker import Worker
 
 RULES = Path(__file__).parents[2] / "rules/checkpoints"
@@ -39,6 +41,8 @@ FULL_SIZES = {"kills": 10, "snoozes": 1000, "parked_runs": 10_000}
 # The small number of kills must exceed this limit too.
 RECLAIMS_MAX = 2
 CONCURRENCY = 20
+# A case of `endings` takes the cluster's environment and the path of its log.
+Ending = Callable[[dict[str, str], Path], None]
 
 
 def run(sdks: list[Sdk], raftsman: Path, folder: Path, words: Sequence[str], *, full_size: bool) -> bool:
@@ -58,6 +62,10 @@ def run(sdks: list[Sdk], raftsman: Path, folder: Path, words: Sequence[str], *, 
                 (folder / name).mkdir()
                 running.append(pool.submit(run_pass, folder / name, stack.enter_context(contextlib.ExitStack())))
         results = [each.result() for each in running]
+    # These cases run last, because the grace period of a drain is too short for a host that the other passes keep busy.
+    if cases := suite.select_endings(sdks):
+        (folder / "endings").mkdir()
+        results.append(suite.run_endings(cases, folder / "endings"))
     return bool(results) and all(results)
 
 
@@ -78,6 +86,18 @@ class Suite:
         rules = json.loads((RULES / f"{file}.json").read_text(encoding="utf-8"))
         cases = [Case(f"{sdk.name}: {file}: {rule['name']}{suffix}", sdk, rule) for rule in rules for sdk in sdks]
         return [case for case in cases if all(word in case.name for word in self.words)]
+
+    def select_endings(self, sdks: list[Sdk]) -> dict[str, Ending]:
+        hosts: dict[str, Callable[[dict[str, str], Path], endings.Host]] = {sdk.name: partial(endings.DriverHost, sdk) for sdk in sdks}
+        hosts["shell"] = partial(ShellHost, self.raftsman)
+        cases = {f"{name}: endings: {cause}": partial(endings.check, host, cause) for name, host in hosts.items() for cause in endings.CAUSES}
+        return {name: case for name, case in cases.items() if all(word in name for word in self.words)}
+
+    def run_endings(self, cases: dict[str, Ending], folder: Path) -> bool:
+        with RealCluster(self.raftsman, folder, CONFIGURATION, scheme="http") as cluster:
+            checks = {name: partial(case, cluster.environment, folder / f"{name.replace(': ', '-')}.log") for name, case in cases.items()}
+            # Each case runs all of its jobs at once.
+            return run_cases("the end of an execution", checks, concurrency=1)
 
     def on_cluster(self, cases: list[Case], folder: Path, stack: contextlib.ExitStack, *, has_faults: bool) -> bool:
         with stack:

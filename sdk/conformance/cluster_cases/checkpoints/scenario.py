@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import json
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
@@ -25,6 +27,7 @@ T = TypeVar("T")
 VALUE_BYTES_MAX = 64 * 1024
 FINAL_STATES = ("SUCCEEDED", "FAILED", "DEAD", "CANCELLED", "SKIPPED")
 BATCH_JOBS = 500
+WRITERS = 20
 CHARACTERS_SHOWN = 1500
 
 
@@ -111,10 +114,11 @@ class Scenario:
 
     # Steps for the job's code
 
-    def do_execute(self, calls: list[Json], began: Json | None = None, task_id: str = "", **options: Any) -> None:
+    def do_execute(self, calls: list[Json], began: Json | None = None, task_id: str = "", *, any_trace: bool = False, **options: Any) -> None:
         started = self.worker.started[task_id or self.task_id]
         self.wait(lambda: started, "an execution starts")
         execution = started.popleft()
+        execution.any_trace = any_trace
         self.executions.append(execution)
         self.select_run(execution.began["run_id"])
         self.variables["execution"] = execution.began["execution"]
@@ -184,6 +188,18 @@ class Scenario:
         is_late = any(each["name"] == signal and unix_ms(each["send_time"]) > unix_ms(deadline) for each in unread)
         self.variables["winner"] = "timeout" if is_late else "receive=1"
 
+    def do_fill_checkpoints(self, count: int) -> None:
+        """Stores results on behalf of the current execution. Concurrent writes share their commits."""
+        fields = {"node_group": self.worker.group, "identity": self.worker.group, "execution": self.variables["execution"], "result": {}}
+
+        def write(first: int) -> None:
+            with contextlib.closing(Connection(self.setting.environment)) as api:
+                for number in range(first, count, WRITERS):
+                    api.call("checkpoints/write", {**fields, "name": f"filler-{number}"})
+
+        with ThreadPoolExecutor(WRITERS) as pool:
+            list(pool.map(write, range(WRITERS)))
+
     def do_park_many(self, count: int, calls: list[Json]) -> None:
         self.worker.automatic_calls = calls
         for first in range(0, count, BATCH_JOBS):
@@ -238,7 +254,7 @@ class Scenario:
 
 
 def check_trace(execution: Execution) -> None:
-    actual = list(execution.trace)
+    actual = [] if execution.any_trace else list(execution.trace)
     assert actual == execution.expected[:len(actual)], f"the trace is {shorten(actual)}; expected {shorten(execution.expected)}"
 
 

@@ -13,7 +13,7 @@ from ..program import Program
 KIND = "script"
 # A failed case can leave an execution behind, which must not block the other cases.
 SLOTS = 64
-UNTRACED = ("hold", "parallel", "progress", "emit")
+UNTRACED = ("hold", "parallel", "progress", "emit", "until_ending")
 
 
 @dataclass
@@ -22,6 +22,8 @@ class Execution:
     began: Json
     trace: list[str] = field(default_factory=list)
     expected: list[str] = field(default_factory=list)
+    # Whether the trace is unchecked, because concurrent calls can end in any order.
+    any_trace: bool = False
 
     def send(self, command: str, **fields: object) -> None:
         self.program.send(command, execution=self.began["execution"], **fields)
@@ -36,6 +38,8 @@ class Worker:
         self.started: dict[str, deque[Execution]] = defaultdict(deque)
         # If this is set, each new execution makes these calls without a step.
         self.automatic_calls: list[Json] = []
+        # The executions of these task ids start with these calls.
+        self.scripts: dict[str, list[Json]] = {}
         self._executions: dict[str, Execution] = {}
         self._programs: list[Program] = []
         self.start()
@@ -59,6 +63,8 @@ class Worker:
                 execution.send("script", calls=self.automatic_calls)
             else:
                 self.started[event["task_id"]].append(execution)
+                if calls := self.scripts.get(event["task_id"]):
+                    execution.send("script", calls=calls)
         elif line := trace_line(event):
             self._executions[event["execution"]].trace.append(line)
 

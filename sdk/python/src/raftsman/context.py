@@ -14,6 +14,7 @@ from ._api._transport import RequestAborted
 from ._encoding import _serialization
 from ._encoding._time_format import Duration, parse_timestamp
 from ._runtime._job_log import JobLogBuffer, current
+from ._support._open_calls import Wait
 from .items import Input
 from .steps import StepRef, step_name
 
@@ -200,7 +201,8 @@ class JobContext:
 
         It always returns the stored value, decoded as `returns`. That defaults to the function's declared return type, and
         for a lambda to parsed JSON. An exception stores nothing. A crash before the commit repeats the function, so pass
-        `checkpoint_key(name)` to the system that it changes. The function must not wait, snooze or emit.
+        `checkpoint_key(name)` to the system that it changes. The function must not wait, snooze or emit. After a stop
+        request, it is not started and the call raises `Stopped`.
         """
         return self._checkpoints().once(name, function, returns)
 
@@ -243,19 +245,19 @@ class JobContext:
 
         Until then it raises `Parked`: the run waits without a slot or a retry, and the function later restarts from the top.
         """
-        self._checkpoints().wait(name, duration)
+        self._checkpoints().wait(Wait.lasting(name, duration))
 
     async def wait_async(self, name: str, duration: Duration) -> None:
         """Like `wait`, for async jobs."""
-        await asyncio.to_thread(self.wait, name, duration)
+        await self._checkpoints().wait_async(Wait.lasting(name, duration))
 
     def wait_until(self, name: str, time: datetime) -> None:
         """Like `wait`, for a point in time. The run keeps the time of its first call. A naive `datetime` is local time."""
-        self._checkpoints().wait_until(name, time)
+        self._checkpoints().wait(Wait.until(name, time))
 
     async def wait_until_async(self, name: str, time: datetime) -> None:
         """Like `wait_until`, for async jobs."""
-        await asyncio.to_thread(self.wait_until, name, time)
+        await self._checkpoints().wait_async(Wait.until(name, time))
 
     @overload
     def receive(self, signal: str, returns: type[T], *, timeout: Duration | None = None, name: str | None = None) -> T: ...
@@ -267,7 +269,8 @@ class JobContext:
         After `timeout` (default: 366 days), it raises `SignalTimeout`. Either outcome is stored as the checkpoint `name`, which
         defaults to `signal`. A loop must pass a new name each time.
         """
-        return self._checkpoints().receive(signal, returns, timeout, name)
+        checkpoints = self._checkpoints()
+        return checkpoints.payload(checkpoints.wait(Wait.receive(name, signal, timeout)), signal, returns)
 
     @overload
     async def receive_async(
@@ -281,15 +284,18 @@ class JobContext:
         self, signal: str, returns: Any = Any, *, timeout: Duration | None = None, name: str | None = None
     ) -> Any:
         """Like `receive`, for async jobs."""
-        return await asyncio.to_thread(self._checkpoints().receive, signal, returns, timeout, name)
+        checkpoints = self._checkpoints()
+        return checkpoints.payload(await checkpoints.wait_async(Wait.receive(name, signal, timeout)), signal, returns)
 
     def snooze(self, delay: Duration) -> NoReturn:
         """Raises `Parked`, and the function restarts after `delay`. Unlike `Later`, this uses no retry."""
-        self._checkpoints().snooze(delay)
+        self._checkpoints().wait(Wait.snooze(delay))
+        self._checkpoints().end_snooze()
 
     async def snooze_async(self, delay: Duration) -> NoReturn:
         """Like `snooze`, for async jobs."""
-        await asyncio.to_thread(self.snooze, delay)
+        await self._checkpoints().wait_async(Wait.snooze(delay))
+        self._checkpoints().end_snooze()
 
     def at_most_once(self) -> None:
         """Makes this the run's last execution, and returns after the commit. Call it before work that must never be repeated.
@@ -316,9 +322,9 @@ class JobContext:
         """Returns the exception of a checkpoint call that decides the outcome, whether or not the job has caught it."""
         return self._channel.checkpoints.ending if self._channel and self._channel.checkpoints else None
 
-    def _raise_if_ended(self) -> None:
+    def _check_can_succeed(self) -> None:
         if self._channel and self._channel.checkpoints:
-            self._channel.checkpoints.raise_if_ended()
+            self._channel.checkpoints.check_can_succeed()
 
     def _require_channel(self) -> StepChannel:
         if self._channel is None:

@@ -1,6 +1,7 @@
 /**
  * The checkpoints of one execution. Once it has parked or broken a rule, every further call throws the same error, which also becomes
- * the outcome even if the job catches it.
+ * the outcome even if the job catches it. After a stop or a failure no `once` starts its function, but one that has started still stores
+ * its result.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { checkCodec, checkValidator } from "../checks/jobs.js";
@@ -12,6 +13,7 @@ import { type Fields, toRecord } from "../http/json.js";
 import { CHECKPOINTS, explainOldCluster } from "../http/levels.js";
 import { type Duration, formatDuration, onAbort } from "../time.js";
 import type { JobLog } from "./job-log.js";
+import { OpenCalls, pauseWhile, RACE_ADVICE } from "./open-calls.js";
 import type { StepCall } from "./step-channel.js";
 
 /** The encoding and validation of a checkpoint's value. */
@@ -39,6 +41,7 @@ interface Entry {
 }
 
 /** The cluster's limits. */
+const NAMES_MAX = 1000;
 const NAME_BYTES_MAX = 128;
 const VALUE_BYTES_MAX = 65_536;
 /** How long finished work may take to be stored after a stop request. It is shorter than the grace period of a drain. */
@@ -57,8 +60,11 @@ export class Checkpoints {
   /** The error that has ended the execution. */
   halt?: Parked | Failed;
   readonly #entries = new Map<string, Entry>();
-  /** The `once` calls that have started their function and have not returned. */
-  readonly #running = new Set<string>();
+  readonly #open: OpenCalls;
+  /** What calls throw after the job's function has failed. */
+  #closed?: Error;
+  /** Whether a stop has kept work from starting. */
+  #hasSkippedWork = false;
   /** Calls take turns, so that no `once` starts while a wait may be parking the run. A `once` needs its turn only to start. */
   #turn: Promise<unknown> = Promise.resolve();
 
@@ -67,30 +73,33 @@ export class Checkpoints {
     private readonly call: StepCall,
     private readonly log: JobLog,
     private readonly signal: AbortSignal,
-  ) {}
+  ) {
+    this.#open = new OpenCalls(log);
+  }
 
   async once<Value>(name: string, work: () => Value | PromiseLike<Value>, options: CheckpointOptions<Value>): Promise<Value> {
     const subject = subjectOf(name);
-    let { stored } = await this.#inTurn(subject, async () => {
+    const claimed = await this.#inTurn(subject, async () => {
       is.callable(work, "work");
       is.checkOptions(options, VALUE_CHECKS);
       const entry = await this.#claim(name, "RESULT");
-      this.signal.throwIfAborted();
-      if (!entry.stored) this.#running.add(name);
+      if (entry.stored) this.#checkCanStart();
+      else this.#reserve(name);
       return entry;
     });
-    if (!stored) {
+    if (!claimed.stored) {
       try {
+        this.#checkCanStart();
         const value = await enclosingOnce.run(name, work);
-        stored = await this.#guard(subject, () => this.#store(subject, { name, result: encode(value, options) }));
+        claimed.stored = await this.#haltOnError(subject, () => this.#store(subject, { name, result: encode(value, options) }));
       } catch (error) {
         this.#entries.delete(name);
         throw error;
       } finally {
-        this.#running.delete(name);
+        this.#open.onces.delete(name);
       }
     }
-    return this.#decode(stored, options);
+    return this.#decode(claimed.stored, options);
   }
 
   async save<Value>(name: string, value: Value, options: CheckpointOptions<Value>): Promise<void> {
@@ -138,37 +147,85 @@ export class Checkpoints {
   }
 
   snooze(delay: Duration): Promise<never> {
-    return this.#inTurn("snooze", async () => {
-      this.#requireNoOnce();
+    return this.#afterOnces("snooze", async () => {
       await this.#write("snooze", { snooze: formatWait(delay, "delay") });
       throw new Error("the cluster did not park the run");
     });
   }
 
   async atMostOnce(): Promise<void> {
-    await this.#inTurn("atMostOnce", () => this.#write("atMostOnce", { at_most_once: true }));
+    await this.#inTurn("atMostOnce", () => {
+      this.#checkCanStart();
+      return this.#write("atMostOnce", { at_most_once: true });
+    });
+  }
+
+  /** Throws if the job has returned although its calls are incomplete. */
+  checkCanSucceed(): void {
+    if (this.halt) throw this.halt;
+    if (this.#hasSkippedWork) throw this.signal.reason;
+    if (this.#open.hasReceiveLost) throw new Failed(`the job left a receive unfinished after a timer; ${RACE_ADVICE}`);
+  }
+
+  /** Lets the open `once` calls of a job that has failed store their results. */
+  async settle(graceMs: number): Promise<void> {
+    this.#closed = new Error("the job's function has failed");
+    await pauseWhile(() => this.#open.onces.size > 0, graceMs);
   }
 
   /** Items do not survive an execution, so those of a `once` would be lost when a later execution skips it. */
   checkEmit(): void {
     const name = enclosingOnce.getStore();
-    if (name === undefined || !this.#running.has(name)) return;
+    if (name === undefined || !this.#open.onces.has(name)) return;
     this.halt ??= new Failed(`${subjectOf(name)}: cannot emit inside once, which a later execution skips; emit after it`);
     throw this.halt;
   }
 
-  #waitFor(name: string, kind: Entry["kind"], encodeOperation: () => Fields): Promise<Checkpoint> {
-    return this.#inTurn(subjectOf(name), async () => {
-      const operation = encodeOperation();
-      this.#requireNoOnce();
-      const { stored } = await this.#claim(name, kind);
-      return stored && !stored.pending ? stored : this.#write(subjectOf(name), { name, ...operation });
-    });
+  #reserve(name: string): void {
+    const { onces } = this.#open;
+    const count = () => [...this.#entries].filter(([other, { stored }]) => stored || onces.has(other)).length;
+    if (this.#entries.size > NAMES_MAX && count() >= NAMES_MAX)
+      throw new Error(`the run already has the maximum of ${NAMES_MAX} checkpoints; keep a cursor instead of one for each item`);
+    onces.add(name);
   }
 
-  #requireNoOnce(): void {
-    const name = [...this.#running].at(-1);
-    if (name) throw new Error(`cannot wait while once is running for "${name}"; wait after it has returned`);
+  #checkCanStart(): void {
+    if (this.#closed) throw this.#closed;
+    this.#hasSkippedWork ||= this.signal.aborted;
+    this.signal.throwIfAborted();
+  }
+
+  async #waitFor(name: string, kind: "WAIT" | "SIGNAL", encodeOperation: () => Fields): Promise<Checkpoint> {
+    let operation: Fields;
+    let entry: Entry | undefined;
+    const lookUp = async () => {
+      operation ??= encodeOperation();
+      entry ??= await this.#claim(name, kind);
+      return entry.stored?.pending ? undefined : entry.stored;
+    };
+    const write = () => this.#write(subjectOf(name), { name, ...operation });
+    const stored = await this.#open.waiting(kind, () => this.#afterOnces(subjectOf(name), write, lookUp));
+    if (entry) entry.stored = stored;
+    if (this.halt) throw this.halt;
+    return stored;
+  }
+
+  /** Calls `park` when no `once` is running, because a parked run cannot store a result. A wait that `lookUp` finds is over. */
+  async #afterOnces<T extends object>(subject: string, park: () => Promise<T>, lookUp?: () => Promise<T | undefined>): Promise<T> {
+    const { onces } = this.#open;
+    let blocking = enclosingOnce.getStore();
+    for (;;) {
+      const outcome = await this.#inTurn<T | string>(subject, async () => {
+        if (blocking && onces.has(blocking))
+          throw new Error(`cannot wait while once is running for "${blocking}"; wait after it has returned`);
+        const finished = await lookUp?.();
+        if (finished) return finished;
+        this.#checkCanStart();
+        return [...onces][0] ?? park();
+      });
+      if (typeof outcome !== "string") return outcome;
+      if (!(await this.#open.pauseForOnce(outcome, this.signal))) blocking = outcome;
+    }
   }
 
   /** Checks the use of a name, and records it. */
@@ -224,7 +281,7 @@ export class Checkpoints {
   #decode<Value>({ name, value }: Checkpoint, { codec, validate }: CheckpointOptions<Value>): Promise<Value> {
     // The copy protects the cached value from a caller that changes its bytes.
     const type = new ValueType<unknown, Value>("value", codec, validate, { allowRounding: false });
-    return this.#guard(subjectOf(name), () => type.decode(Buffer.from(value ?? [])));
+    return this.#haltOnError(subjectOf(name), () => type.decode(Buffer.from(value ?? [])));
   }
 
   #inTurn<T>(subject: string, action: () => Promise<T>): Promise<T> {
@@ -233,13 +290,16 @@ export class Checkpoints {
     return result;
   }
 
+  #guard<T>(subject: string, action: () => Promise<T>): Promise<T> {
+    return this.halt ? Promise.reject(this.halt) : this.#haltOnError(subject, action);
+  }
+
   /** Runs the SDK's own part of a call. Outages are retried below, so any error other than a stop request is permanent. */
-  async #guard<T>(subject: string, action: () => Promise<T>): Promise<T> {
-    if (this.halt) throw this.halt;
+  async #haltOnError<T>(subject: string, action: () => Promise<T>): Promise<T> {
     try {
       return await action();
     } catch (error) {
-      if (this.signal.aborted && error === this.signal.reason) throw error;
+      if ((this.#closed && error === this.#closed) || (this.signal.aborted && error === this.signal.reason)) throw error;
       const cause = explainOldCluster(CHECKPOINTS, error);
       this.halt ??= new Failed(`${subject}: ${messageOf(cause)}`, { cause });
       throw this.halt;

@@ -219,6 +219,16 @@ export class JobContext<Payload = unknown> {
     return this.#checkpoints?.halt;
   }
 
+  /** @internal */
+  checkCanSucceed(): void {
+    this.#checkpoints?.checkCanSucceed();
+  }
+
+  /** @internal */
+  settle(graceMs: number): Promise<void> {
+    return this.#openCheckpoints().settle(graceMs);
+  }
+
   #openCheckpoints(): Checkpoints {
     this.#checkpoints ??= new Checkpoints(Boolean(this.#push.has_checkpoints), this.#channel.call, this.#log, this.signal);
     return this.#checkpoints;

@@ -5,6 +5,7 @@ import { Failed, Later, messageOf, Parked } from "../errors.js";
 import { bytes } from "../http/json.js";
 import type { ExecutionMiddleware } from "../middleware.js";
 import { isContinuation } from "../steps.js";
+import { milliseconds } from "../time.js";
 import { JobContext, type JobHandler, jobStorage } from "./context.js";
 import { type JobLog, truncate } from "./job-log.js";
 import type { Limits, Outcome, Push } from "./protocol.js";
@@ -48,7 +49,7 @@ export async function execute(runner: Runner, push: Push, environment: Environme
       return wrapper ? wrapper(job, () => dispatch(depth + 1)) : handler(job);
     };
     const value = await jobStorage.run(job, dispatch, 0);
-    if (job.halt) throw job.halt;
+    job.checkCanSucceed();
     const result = isContinuation(value) ? Buffer.alloc(0) : await definition.resultType.encodeValid(value).catch(failPermanently);
     if (result.length > limits.result_bytes_max) {
       throw new Failed(`the result has ${result.length} bytes; at most ${limits.result_bytes_max} are allowed`);
@@ -56,6 +57,7 @@ export async function execute(runner: Runner, push: Push, environment: Environme
     await channel.finish(isContinuation(value) ? value.continuationFields : undefined);
     return { outcome: { action: "EXECUTE_SUCCESS", result_base64: result.toString("base64") }, value };
   } catch (error) {
+    await context?.settle(milliseconds(limits.terminate_grace));
     const thrown = context?.halt ?? error;
     const outcome = failure(thrown, signal);
     return { outcome: { ...outcome, error: truncate(outcome.error, limits.error_bytes_max) }, thrown };

@@ -44,6 +44,8 @@ interface Execution {
 const TICK_MS = 100;
 /** How long jobs have to stop after the drain timeout. They are then returned to the cluster although they still run. */
 const DRAIN_GRACE_MS = 2000;
+/** How long a drain waits for the first poll, whose response may have jobs to return. The cluster responds within a second. */
+const FIRST_POLL_WAIT_MS = 1200;
 /** How long to wait for an identity that is in use. The cluster may consider a killed predecessor online for this long. */
 const IDENTITY_WAIT_MS = 15_000;
 /** The cluster ends a run as DEAD three grace periods after its timeout and sends other work, so the slot is freed before that. */
@@ -53,7 +55,7 @@ const GRACES_UNTIL_FAILED = 4;
 
 export class Session {
   readonly #closed = new AbortController();
-  /** Aborts the first poll, which a drain does not wait for. */
+  /** Aborts the first poll, for which a drain waits only briefly. */
   readonly #connecting = new AbortController();
   readonly #reporter: Reporter;
   readonly #level: FeatureLevel;
@@ -108,7 +110,6 @@ export class Session {
   drain(timeoutMs: number): void {
     this.#drainUntil = Math.min(this.#drainUntil, performance.now() + timeoutMs);
     this.#isDraining = true;
-    this.#connecting.abort();
   }
 
   /** Sends one poll, which is also the heartbeat. Returns whether the session continues. */
@@ -278,6 +279,7 @@ export class Session {
       }
     }
     this.#idleSince = this.#isDrained() ? Math.min(this.#idleSince, now) : Infinity;
+    if (now >= this.#idleSince + FIRST_POLL_WAIT_MS) this.#connecting.abort();
     if (now >= Math.min(this.#idleSince, this.#drainUntil + DRAIN_GRACE_MS) + LEAVE_TIMEOUT_MS) this.#closed.abort();
   }
 

@@ -2,13 +2,14 @@
 
 import asyncio
 import builtins
+import contextlib
 import json
 from pathlib import Path
 
 from django.db import connection
 from django.dispatch import receiver
 
-from raftsman import Failed, current_job
+from raftsman import Failed, Stopped, current_job
 
 from .api import signals, task
 
@@ -78,6 +79,15 @@ def snooze_at_first_attempt():
 def wait_for_file(path):
     while not Path(path).exists():
         current_job().sleep(0.02)
+
+
+@task
+def touch_once_after_stop(path):
+    with contextlib.suppress(Stopped):
+        Path(f"{path}.started").touch()
+        current_job().sleep(600)
+    with contextlib.suppress(Stopped):
+        current_job().once("touch", Path(path).touch)
 
 
 @task

@@ -2,6 +2,7 @@
 
 The stored checkpoints are read at most once. A park, a broken rule or a fenced write decides the outcome of the execution even
 if the job catches the exception. No function of `once` runs during a wait, because a parked run could not store its result.
+After a stop or a failure no such function starts, but one that has started still stores its result.
 """
 
 from __future__ import annotations
@@ -13,22 +14,25 @@ import contextvars
 import inspect
 import re
 import threading
+import time
 import typing
 import weakref
 from collections.abc import Awaitable, Iterator
-from datetime import datetime
 from typing import Any, Callable, NoReturn
 
 from .._api._levels import UNSUPPORTED_REASONS, level_error
+from .._api._transport import RequestAborted
 from .._encoding import _serialization
-from .._encoding._time_format import Duration, format_duration, format_timestamp
+from .._support._open_calls import RACE_ADVICE, OpenCalls, Wait, sleep, sleep_async
 from ..context import Failed, JobContext, Parked, SignalTimeout, Stopped
 from ..errors import Rejected, UnreadableValue
 from ._job_function import result_type
 
 #: The cluster's limits. They are also checked here, because a name must fail before its function runs, and because a proxy's
 #: rejection of a large request would be retried.
-_NAME_BYTES_MAX, _VALUE_BYTES_MAX = 128, 64 << 10
+NAMES_MAX, _NAME_BYTES_MAX, _VALUE_BYTES_MAX = 1_000, 128, 64 << 10
+#: For how long and how often, in seconds, the write of finished work is retried after a stop request.
+_STORE_GRACE, _STORE_RETRY_DELAY = 1.0, 0.05
 _UNPRINTABLE = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
 _CALL_BY_KIND = {"RESULT": "once", "CURSOR": "save or load", "WAIT": "wait", "SIGNAL": "receive"}
 
@@ -47,7 +51,10 @@ class Checkpoints:
         self._stored: dict[str, dict[str, Any]] = {}
         #: The kind of each name that this execution has used.
         self._used: dict[str, str] = {}
-        self._running: set[str] = set()
+        self.open_calls = OpenCalls(job._job_log.add_line)
+        self._running = self.open_calls.onces
+        #: Whether the job's function has failed, and whether a stop has kept work from starting.
+        self.has_job_failed = self.has_skipped_work = False
         self._sequences: dict[str, int] = {}
         #: The class and message of the exception that decides the outcome.
         self._ending: tuple[type[BaseException], str] | None = None
@@ -57,7 +64,7 @@ class Checkpoints:
         checkpoint = self._begin_once(name)
         if checkpoint is None:
             with self._inside_once(name):
-                checkpoint = self._write(name, {"result": self.encode(name, function())})
+                checkpoint = self._store_result(name, self.encode(name, function()))
         return self._decode(name, checkpoint, returns)
 
     async def once_async(self, name: str, function: Callable[[], Any], returns: Any) -> Any:
@@ -73,14 +80,19 @@ class Checkpoints:
             with self._inside_once(name):
                 value = function()
                 fields = self.encode(name, await value if inspect.isawaitable(value) else value)
-                checkpoint = await asyncio.to_thread(self._write, name, {"result": fields})
+                storing = asyncio.get_running_loop().run_in_executor(None, self._store_result, name, fields)
+                try:
+                    checkpoint = await asyncio.shield(storing)
+                except asyncio.CancelledError:
+                    await asyncio.wait([storing])  # The effect has happened, so the call stays open until it is stored.
+                    raise
         return self._decode(name, checkpoint, returns)
 
     def save(self, name: str, value_fields: dict[str, str]) -> None:
         with self._lock:
             stored = self._claim(name, "CURSOR")
             sequence = self._sequences[name] = max(self._sequences.get(name, 0), _sequence(stored)) + 1
-        checkpoint = self._write(name, {"cursor": {**value_fields, "sequence": str(sequence)}})
+        checkpoint = self._store(name, {"cursor": {**value_fields, "sequence": str(sequence)}})
         with self._lock:
             self._stored[name] = max(checkpoint, self._stored.get(name, checkpoint), key=_sequence)
 
@@ -89,29 +101,36 @@ class Checkpoints:
             checkpoint = self._claim(name, "CURSOR")
         return None if checkpoint is None else self._decode(name, checkpoint, returns)
 
-    def wait(self, name: str, duration: Duration) -> None:
-        self._wait(name, "WAIT", {"wait": _format_wait(duration)})
+    def wait(self, wait: Wait) -> dict[str, Any]:
+        """Returns the checkpoint of a wait that is over."""
+        with self.open_calls.waiting(wait.kind):
+            while isinstance(outcome := self._try_wait(wait), str):
+                if self._running.get(outcome) == threading.get_ident():
+                    self._reject_wait(wait, outcome)
+                sleep(self._pause_for_once(wait, outcome))
+            sleep(self._pause_after(wait))
+            return outcome
 
-    def wait_until(self, name: str, time: datetime) -> None:
-        self._wait(name, "WAIT", {"wait_until": format_timestamp(time)})
+    async def wait_async(self, wait: Wait) -> dict[str, Any]:
+        with self.open_calls.waiting(wait.kind):
+            while isinstance(outcome := await asyncio.to_thread(self._try_wait, wait), str):
+                await sleep_async(self._pause_for_once(wait, outcome))
+            await sleep_async(self._pause_after(wait))
+            return outcome
 
-    def receive(self, signal: str, returns: Any, timeout: Duration | None, name: str | None) -> Any:
-        name, limit = name or signal, {} if timeout is None else {"timeout": _format_wait(timeout)}
-        checkpoint = self._wait(name, "SIGNAL", {"receive": {"signal": signal, **limit}})
+    def end_snooze(self) -> NoReturn:
+        self._end(Parked, "the run is parked by snooze")
+
+    def payload(self, checkpoint: dict[str, Any], signal: str, returns: Any) -> Any:
+        """Decodes the outcome of a `receive`."""
         if checkpoint.get("timed_out"):
-            raise SignalTimeout(f"checkpoint {name!r} timed out before the signal {signal!r} arrived")
-        return self._decode(name, checkpoint, returns)
-
-    def snooze(self, delay: Duration) -> NoReturn:
-        with self._lock:
-            self.raise_if_ended()
-            self._check_can_park("snooze")
-            self._write("", {"snooze": _format_wait(delay)})
-            self._end(Parked, "the run is parked by snooze")
+            raise SignalTimeout(f"checkpoint {checkpoint['name']!r} timed out before the signal {signal!r} arrived")
+        return self._decode(checkpoint["name"], checkpoint, returns)
 
     def at_most_once(self) -> None:
         with self._lock:
             self.raise_if_ended()
+            self._check_can_start()
             self._write("", {"at_most_once": True})
 
     def encode(self, name: str, value: Any) -> dict[str, str]:
@@ -143,34 +162,77 @@ class Checkpoints:
         if self._ending:
             self._end(*self._ending)
 
+    def check_can_succeed(self) -> None:
+        """Raises if the job has returned although its calls are incomplete."""
+        self.raise_if_ended()
+        if self.has_skipped_work:
+            raise Stopped(self._job._reason)
+        if self.open_calls.has_receive_lost:
+            self._end(Failed, f"the job left a receive unfinished after a timer; {RACE_ADVICE}")
+
     def _begin_once(self, name: str) -> dict[str, Any] | None:
         with self._lock:
             checkpoint = self._claim(name, "RESULT")
             if checkpoint is None:
-                self._running.add(name)
+                if len({*self._running, *self._stored}) >= NAMES_MAX:
+                    fix = "keep a cursor instead of one for each item"
+                    self._end(Failed, f"checkpoint {name!r} exceeds the maximum of {NAMES_MAX} checkpoints of a run; {fix}")
+                self._running[name] = threading.get_ident()
             return checkpoint
+
+    def _check_can_start(self) -> None:
+        self._check_has_not_failed()
+        if self._job.cancelled:
+            self.has_skipped_work = True
+            raise Stopped(self._job._reason)
+
+    def _check_has_not_failed(self) -> None:
+        if self.has_job_failed:
+            raise Stopped("the job's function has failed")
 
     @contextlib.contextmanager
     def _inside_once(self, name: str) -> Iterator[None]:
         token = _enclosing_once.set(name)
         try:
+            self._check_can_start()  # The call is already listed as running, so a concurrent stop cannot miss it.
             yield
         except BaseException:
             del self._used[name]  # The job may try the same name again.
             raise
         finally:
-            self._running.discard(name)
+            del self._running[name]
             _enclosing_once.reset(token)
 
-    def _wait(self, name: str, kind: str, operation: dict[str, Any]) -> dict[str, Any]:
+    def _try_wait(self, wait: Wait) -> dict[str, Any] | str:
+        """Returns the finished checkpoint, or the name of a `once` that must end before the run can park."""
         with self._lock:
-            checkpoint = self._claim(name, kind)
-            self._check_can_park(f"wait for checkpoint {name!r}")
-            return checkpoint if checkpoint and not checkpoint.get("pending") else self._write(name, operation)
+            self.raise_if_ended()
+            if (enclosing := _enclosing_once.get()) in self._running:
+                self._reject_wait(wait, enclosing)
+            checkpoint = self._claim(wait.name, wait.kind) if wait.kind else None
+            if checkpoint and not checkpoint.get("pending"):
+                return checkpoint
+            self._check_has_not_failed()
+            if running := list(self._running):
+                self._used.pop(wait.name, None)
+                return running[0]
+            checkpoint = self._write(wait.name, wait.operation)
+            self._stored[wait.name] = checkpoint
+            return checkpoint
 
-    def _check_can_park(self, action: str) -> None:
-        if names := ", ".join(map(repr, sorted(self._running.copy()))):
-            self._end(Failed, f"cannot {action} while the function of checkpoint {names} runs; wait after `once` has returned")
+    def _pause_for_once(self, wait: Wait, once: str) -> Iterator[float]:
+        for delay in self.open_calls.pause_for_once(once, lambda: self._reject_wait(wait, once)):
+            self._check_can_start()
+            yield delay
+
+    def _pause_after(self, wait: Wait) -> Iterator[float]:
+        if wait.kind == "WAIT":
+            yield from self.open_calls.pause_for_receives()
+            self.raise_if_ended()
+
+    def _reject_wait(self, wait: Wait, once: str) -> NoReturn:
+        action = f"wait for checkpoint {wait.name!r}" if wait.kind else "snooze"
+        self._end(Failed, f"cannot {action} while the function of checkpoint {once!r} runs; wait after `once` has returned")
 
     def _claim(self, name: str, kind: str) -> dict[str, Any] | None:
         """Records the use of a name, and returns its stored checkpoint. The caller holds the lock."""
@@ -196,6 +258,22 @@ class Checkpoints:
                 self._stored.update((item["name"], item) for item in page.get("checkpoints", []))
                 token = page.get("next_page_token", "")
                 self._has_read = not token
+
+    def _store_result(self, name: str, value_fields: dict[str, str]) -> dict[str, Any]:
+        checkpoint = self._stored[name] = self._store(name, {"result": value_fields})
+        return checkpoint
+
+    def _store(self, name: str, operation: dict[str, Any]) -> dict[str, Any]:
+        """Writes finished work, which is worth retrying even after a stop request."""
+        deadline = float("inf")
+        while True:
+            try:
+                return self._write(name, operation)
+            except Stopped as error:
+                deadline = min(deadline, time.monotonic() + _STORE_GRACE)
+                if not isinstance(error.__context__, RequestAborted) or time.monotonic() >= deadline:
+                    raise
+            time.sleep(_STORE_RETRY_DELAY)
 
     def _write(self, name: str, operation: dict[str, Any]) -> dict[str, Any]:
         subject, fields = f"checkpoint {name!r}" if name else next(iter(operation)), {"name": name, **operation}
@@ -246,8 +324,3 @@ class Checkpoints:
 
 def _sequence(checkpoint: dict[str, Any] | None) -> int:
     return int(checkpoint.get("sequence", 0)) if checkpoint else 0
-
-
-def _format_wait(duration: Duration) -> str:
-    text = format_duration(duration)
-    return "0ms" if text.startswith("-") else text

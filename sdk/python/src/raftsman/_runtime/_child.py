@@ -223,11 +223,12 @@ def _receive(parent: _Parent, groups: Mapping[str, _Group], executions: queue.Si
         while True:
             name, *values = parent.connection.recv()
             if name == "run":
-                push, limits, fields = values
+                push, limits, fields, grace = values
                 functions, transport = groups[fields["node_group"]]
                 function = functions.get(push["kind"]) or functions[None]
                 open_channel = functools.partial(StepChannel, transport, fields)
                 execution = Execution(push, function, _ForwardingLog(parent), limits, open_channel)
+                execution.grace = grace
                 executions.put(execution)
             elif execution:
                 execution.request_stop(*values)

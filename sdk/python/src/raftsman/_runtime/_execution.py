@@ -14,11 +14,12 @@ import enum
 import logging
 import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any, Callable
 
 from .._api._transport import RequestAborted
 from .._encoding._time_format import now
+from .._support._open_calls import TICK, pause_while, sleep, sleep_async
 from ..context import Failed, JobContext, Killed, Parked, Stopped
 from ..errors import Rejected, UnreadableValue
 from ..steps import Steps
@@ -28,6 +29,11 @@ from ._job_log import JobLogBuffer, current
 from ._step_channel import StepChannel
 
 logger = logging.getLogger("raftsman")
+
+#: The grace period, in seconds, unless the cluster specifies another one.
+GRACE_DEFAULT = 10.0
+#: The part of the grace period for which a running `once` delays the cancellation of an async job. The rest is for cleanup.
+_ONCE_SHARE_OF_GRACE = 0.8
 
 
 class StopCause(enum.Enum):
@@ -66,7 +72,9 @@ class Execution:
         self.is_blocked = False
         #: The context variables that start hooks have set in another thread.
         self.variables: Mapping[contextvars.ContextVar[Any], Any] = {}
-        self._grace, self._start_time = float("inf"), now()
+        #: How long, in seconds, running work may continue after a failure or, once there is one, after the stop request.
+        self.grace = GRACE_DEFAULT
+        self._stopped_at, self._start_time = float("inf"), now()
         self._job_function, self._limits = function, limits
         self._lock = threading.Lock()
         self._thread: int | None = None
@@ -90,6 +98,8 @@ class Execution:
                 self._detach_thread()
             except (Stopped, Killed):
                 self._detach_thread()
+            if isinstance(ended, BaseException):
+                sleep(self._settle())
             # A failure is logged only now, because an injected exception could leave a lock of `logging` held.
             outcome = self._failure_outcome(ended) if isinstance(ended, BaseException) else ended
             del ended  # Its traceback refers to this frame, and the cycle would keep the job's variables alive.
@@ -110,13 +120,25 @@ class Execution:
         outcome = None
         try:
             async with _django.around_async_job():
-                outcome = await self._call_async()
+                try:
+                    outcome = await self._call_async()
+                except BaseException:
+                    with self._lock:
+                        self._task = None
+                    await sleep_async(self._settle())
+                    raise
         except BaseException as error:
             # A cancellation that arrives after the function returned changes nothing.
             outcome = outcome or self._failure_outcome(error)
         with self._lock:
             self._task = None
         on_finished(self, self._result_message(outcome, start_time))
+
+    def _settle(self) -> Iterator[float]:
+        """Pauses after a failure, so that the `once` calls of other threads and tasks can store their results."""
+        checkpoints = self.job._checkpoints()
+        checkpoints.has_job_failed = True
+        return pause_while(lambda: checkpoints.open_calls.onces and time.monotonic() < self._stopped_at + self.grace, self.grace)
 
     def _prepare_context(self) -> None:
         for variable, value in self.variables.items():
@@ -128,17 +150,16 @@ class Execution:
         """Asks the job to stop, and starts the grace period. Only the first request has an effect."""
         if self.cause is not None:
             return
-        self._grace = grace
         self.kill_at = time.monotonic() + grace
-        self.request_stop(cause, f"{cause.value}: {reason}" if reason else cause.value)
+        self.request_stop(cause, f"{cause.value}: {reason}" if reason else cause.value, grace)
 
-    def request_stop(self, cause: StopCause, reason: str) -> None:
+    def request_stop(self, cause: StopCause, reason: str, grace: float = GRACE_DEFAULT) -> None:
         """Makes the stop request visible to the job, and cancels an async one."""
-        self.job._reason = reason
+        self.job._reason, self.grace, self._stopped_at = reason, grace, time.monotonic()
         with self._lock:
             self.cause = cause
+            self.job._stop.set()
             self._cancel_task()
-        self.job._stop.set()
 
     def kill(self) -> None:
         """Raises `Stopped` in the job on the first call, and `Killed` on later calls. A call into C delays both."""
@@ -165,7 +186,7 @@ class Execution:
 
         def init(error: BaseException, *args: object) -> None:
             kind.__init__(error, *(args or (self.job._reason,)))
-            self.kill_at = time.monotonic() + self._grace
+            self.kill_at = time.monotonic() + self.grace
 
         return type(kind.__name__, (kind,), {"__init__": init, "__module__": kind.__module__})
 
@@ -227,11 +248,11 @@ class Execution:
 
     def _close_channel(self, value: Any) -> bool:
         """Returns whether items or returned steps are left to send."""
-        self.job._raise_if_ended()
+        self.job._check_can_succeed()
         return self._channel.close(value._encode() if isinstance(value, Steps) and len(value) else None)
 
     def _success_outcome(self, value: Any) -> dict[str, Any]:
-        self.job._raise_if_ended()
+        self.job._check_can_succeed()
         if self._channel.failure:
             raise self._channel.failure
         return _job_function.success_outcome(None if isinstance(value, Steps) else value, self._limits[0])
@@ -276,10 +297,20 @@ class Execution:
 
     def _cancel_task(self) -> None:
         if self._task is not None and self._job_function.interrupt:
-            loop, task = self._task
-            self.job._stop_observed = True
             with contextlib.suppress(RuntimeError):  # The application may have closed its loop.
-                loop.call_soon_threadsafe(task.cancel)
+                self._task[0].call_soon_threadsafe(self._cancel_on_loop)
+
+    def _cancel_on_loop(self) -> None:
+        """A cancelled `once` would repeat, and a job in which one has raised `Stopped` is already cleaning up."""
+        if self._task is None:
+            return
+        (loop, task), checkpoints = self._task, self._channel.checkpoints
+        can_wait = self.cause is not StopCause.CUT_OFF and time.monotonic() < self._stopped_at + _ONCE_SHARE_OF_GRACE * self.grace
+        if can_wait and checkpoints and (checkpoints.open_calls.onces or checkpoints.has_skipped_work):
+            loop.call_later(TICK, self._cancel_on_loop)
+        else:
+            self.job._stop_observed = True
+            task.cancel()
 
 
 def _raise_in(thread: int, error: type[BaseException] | None) -> None:

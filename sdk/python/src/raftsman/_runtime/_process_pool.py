@@ -317,7 +317,7 @@ class ProcessExecution(Execution):
                 return None
             self._child, self._start_time, self._has_started = child, now(), True
         try:
-            child.send(("run", self.job._push, self._limits, self._channel.execution_fields))
+            child.send(("run", self.job._push, self._limits, self._channel.execution_fields, self.grace))
             return self._relay(child)
         finally:
             with self._lock:
@@ -328,7 +328,7 @@ class ProcessExecution(Execution):
         while True:
             if self.cause is not None and not has_sent_stop:
                 has_sent_stop = True
-                child.send(("stop", self.cause, self.job._reason))
+                child.send(("stop", self.cause, self.job._reason, self.grace))
             name, *values = child.receive()
             if name == "line":
                 self.log_buffer.add_line(*values)

@@ -21,7 +21,7 @@ from .._encoding._time_format import parse_duration
 from .._support._throttled_log import ThrottledLog
 from ..errors import Conflict, NotAllowed, RaftsmanError, Rejected, TooManyBlockedJobs
 from ._event_loop import JobLoop
-from ._execution import Execution, StopCause
+from ._execution import GRACE_DEFAULT, Execution, StopCause
 from ._fail_store import FailStore
 from ._job_function import ERROR_BYTES_MAX, RESULT_BYTES_MAX, JobFunction
 from ._process_pool import ProcessExecution, ProcessPool
@@ -110,7 +110,8 @@ class Session:
         self._closed = threading.Event()
         self._draining = False
         self._drain_until = self._lease = self._lease_until = self._idle_since = float("inf")
-        self._grace, self._result_max, self._error_max, self._lines_max = 10.0, RESULT_BYTES_MAX, ERROR_BYTES_MAX, 64 << 10
+        self._grace = GRACE_DEFAULT
+        self._result_max, self._error_max, self._lines_max = RESULT_BYTES_MAX, ERROR_BYTES_MAX, 64 << 10
         #: Set after the first successful poll.
         self.connected = threading.Event()
         for stored in (fail_store.load() if fail_store else {}).values():
@@ -341,7 +342,7 @@ class Session:
         execution = self._create_execution(push, function, log_buffer, (self._result_max, self._error_max), open_channel)
         if push.get("run_timeout"):
             execution.timeout_at = time.monotonic() + parse_duration(push["run_timeout"], float("inf"))
-        execution.variables = self._variables
+        execution.variables, execution.grace = self._variables, self._grace
         self._running[execution.id] = execution
         self._run_execution(execution, function)
 

@@ -10,12 +10,13 @@ from typing import Any
 
 from .._encoding import _serialization
 from .._encoding._time_format import format_timestamp, parse_timestamp
+from .._runtime._checkpoints import NAMES_MAX
 from .._runtime._schedules import milliseconds
 from ..checkpoints import ParkedWait
 from ..errors import Conflict
 
 #: The cluster's limits for one run.
-_NAMES_MAX, _BYTES_MAX, _WAIT_MAX = 1_000, 4 << 20, timedelta(days=366)
+_BYTES_MAX, _WAIT_MAX = 4 << 20, timedelta(days=366)
 
 
 class MemoryCheckpoints:
@@ -67,7 +68,7 @@ class MemoryCheckpoints:
 
     def _store(self, name: str, kind: str, value: bytes, **fields: Any) -> None:
         other_sizes = [item["value_bytes"] for other, item in self.stored.items() if other != name]
-        _require(len(other_sizes) < _NAMES_MAX, f"a run has at most {_NAMES_MAX} checkpoints")
+        _require(len(other_sizes) < NAMES_MAX, f"a run has at most {NAMES_MAX} checkpoints")
         _require(sum(other_sizes) + len(value) <= _BYTES_MAX, f"the checkpoints of a run have at most {_BYTES_MAX} bytes")
         encoded = base64.b64encode(value).decode()
         self.stored[name] = {"name": name, "kind": kind, "value_base64": encoded, "value_bytes": len(value), **fields}

@@ -39,7 +39,7 @@ def _job_function(task: base.Task[..., Any], tracker: TaskTracker) -> Callable[.
         result = _start(task, call, ctx, tracker.identity or "")
         try:
             value = normalize_json(task.func(*_arguments(result), **result.kwargs))
-            ctx._raise_if_ended()
+            ctx._check_can_succeed()
             encoded = encode_result(value, ctx._result_bytes_max)
         except BaseException as error:
             _fail(result, error, ctx)
@@ -52,7 +52,7 @@ def _job_function(task: base.Task[..., Any], tracker: TaskTracker) -> Callable[.
         result = await sync_to_async(_start)(task, call, ctx, tracker.identity or "")
         try:
             value = normalize_json(await task.func(*_arguments(result), **result.kwargs))
-            ctx._raise_if_ended()
+            ctx._check_can_succeed()
             encoded = encode_result(value, ctx._result_bytes_max)
         except BaseException as error:
             await sync_to_async(_fail)(result, error, ctx)

@@ -99,21 +99,47 @@ final class CheckpointScript {
                 }
                 return null;
             case "parallel":
-                runInParallel((List<List<Map<String, Object>>>) call.get("branches"));
+                runInParallel((List<List<Map<String, Object>>>) call.get("branches"), Json.text(call, "until", ""));
+                return null;
+            case "until_ending":
+                untilEnding(name);
                 return null;
             default:
                 throw new IllegalArgumentException("unknown call: " + call);
         }
     }
 
-    private void runInParallel(List<List<Map<String, Object>>> branches) {
+    private void untilEnding(String name) {
+        while (!job.isCancelled() && startsWork(name)) {
+            LockSupport.parkNanos(Duration.ofMillis(20).toNanos());
+        }
+        LockSupport.parkNanos(Duration.ofMillis(100).toNanos());
+    }
+
+    private boolean startsWork(String name) {
+        try {
+            return job.once(name, Boolean.class, () -> {
+                throw new ArithmeticException();
+            });
+        } catch (RuntimeException e) {
+            return e instanceof ArithmeticException;
+        }
+    }
+
+    private void runInParallel(List<List<Map<String, Object>>> branches, String until) {
         List<CompletableFuture<Void>> started = new ArrayList<>();
         for (List<Map<String, Object>> calls : branches) {
             started.add(CompletableFuture.runAsync(() -> run(calls), task -> new Thread(task).start()));
         }
-        started.forEach(branch -> branch.exceptionally(thrown -> null).join());
+        if (until.equals("started")) {
+            return;
+        }
+        CompletableFuture<Void> all = CompletableFuture.allOf(started.toArray(new CompletableFuture<?>[0]));
+        if (until.equals("failure")) {
+            started.forEach(branch -> branch.handle((none, thrown) -> thrown != null && all.completeExceptionally(thrown)));
+        }
         try {
-            started.forEach(CompletableFuture::join);
+            all.join();
         } catch (CompletionException e) {
             if (e.getCause() instanceof Error) {
                 throw (Error) e.getCause();

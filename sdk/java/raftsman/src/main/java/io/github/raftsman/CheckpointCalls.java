@@ -8,11 +8,13 @@ import java.util.Collections;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.Map;
+import java.util.concurrent.CancellationException;
 import java.util.function.Supplier;
 
 /**
  * Implements the checkpoint calls of one execution. Once a call has parked the run or failed, every further call throws
- * again, and the runner cannot change the result by catching that.
+ * again, and the runner cannot change the result by catching that. After a stop or a failure no {@code once} starts its
+ * work, but work that has started is still stored.
  *
  * <p>A wait holds this object's lock during its request, so that no work starts in a run that is being parked.
  */
@@ -21,19 +23,25 @@ final class CheckpointCalls {
     private static final int NAME_BYTES_MAX = 128;
 
     private static final int VALUE_BYTES_MAX = 64 << 10;
+    static final int NAMES_MAX = 1_000;
 
     private final CheckpointStore store;
     private final Payloads payloads;
     private final Map<String, CheckpointKind> usedNames = new HashMap<>();
-    /** The thread of each {@code once} that is running, by name. */
-    private final Map<String, Thread> running = new LinkedHashMap<>();
+    private final JobContext job;
+    private final OpenCalls open;
 
     private volatile boolean isParked;
     private volatile RuntimeException failure;
+    private volatile boolean hasJobFailed;
+    /** The reason of the stop that has kept work from starting, or null. */
+    private volatile String skipReason;
 
-    CheckpointCalls(CheckpointStore store, Payloads payloads) {
+    CheckpointCalls(CheckpointStore store, Payloads payloads, JobContext job) {
         this.store = store;
         this.payloads = payloads;
+        this.job = job;
+        this.open = new OpenCalls(job.bizLogger());
     }
 
     <T, E extends Exception> T once(String name, TypeRef<T> type, JobContext.Work<T, E> work) throws E {
@@ -44,14 +52,22 @@ final class CheckpointCalls {
             if (stored != null) {
                 return decode(stored, type);
             }
-            running.put(name, Thread.currentThread());
+            if (store.countWith(open.onces.keySet()) >= NAMES_MAX) {
+                throw reject(
+                        subject(name),
+                        "the run already has the maximum of " + NAMES_MAX
+                                + " checkpoints; keep a cursor instead of one for each item");
+            }
+            open.onces.put(name, Thread.currentThread());
         }
         try {
+            // The call is already listed as running, so a concurrent stop cannot miss it.
+            requireNoStop();
             T value = work.run();
-            stored = write(name, "result", valueFields(name, value, type.type()));
+            stored = storeWork(name, "result", valueFields(name, value, type.type()));
         } finally {
             synchronized (this) {
-                running.remove(name);
+                open.onces.remove(name);
                 if (stored == null) {
                     usedNames.remove(name);
                 }
@@ -64,7 +80,7 @@ final class CheckpointCalls {
         claim(name, CheckpointKind.CURSOR);
         Map<String, Object> cursor = valueFields(name, value, Payloads.typeOf(value));
         cursor.put("sequence", store.nextSequence(name));
-        write(name, "cursor", cursor);
+        storeWork(name, "cursor", cursor);
     }
 
     <T> T load(String name, TypeRef<T> type) {
@@ -93,19 +109,21 @@ final class CheckpointCalls {
         return decode(stored, type);
     }
 
-    synchronized void snooze(Duration delay) {
-        requireNoRunningWork("snooze");
-        write("", "snooze", nonNegative(delay));
+    void snooze(Duration delay) {
+        requireOutsideOnce("snooze");
+        writeAfterOnces("", "snooze", nonNegative(delay));
     }
 
     void atMostOnce() {
+        requireActive();
+        requireNoStop();
         write("", "at_most_once", true);
     }
 
     /** Items do not survive an execution, so a later one that skips the work would lose them. */
     synchronized void checkEmit() {
         requireActive();
-        running.forEach((name, thread) -> {
+        open.onces.forEach((name, thread) -> {
             if (thread.equals(Thread.currentThread())) {
                 throw reject(subject(name), "cannot emit inside once; return the items and emit them afterwards");
             }
@@ -124,24 +142,86 @@ final class CheckpointCalls {
         if (failure instanceof PermanentFailureException) {
             return Result.failed(failure.getMessage());
         }
-        return failure != null && result.action() == Action.EXECUTE_SUCCESS
-                ? Result.exception("a checkpoint call failed: " + failure.getMessage())
+        if (result.action() != Action.EXECUTE_SUCCESS) {
+            return result;
+        }
+        if (failure != null) {
+            return Result.exception("a checkpoint call failed: " + failure.getMessage());
+        }
+        if (skipReason != null) {
+            return Result.exception(skipReason);
+        }
+        return open.hasReceiveLost()
+                ? Result.failed("the job left a receive unfinished after a timer; " + OpenCalls.RACE_ADVICE)
                 : result;
     }
 
-    private synchronized Checkpoint await(String name, CheckpointKind kind, String operation, Object argument) {
-        requireNoRunningWork(subject(name));
-        Checkpoint stored = claim(name, kind);
-        return stored == null || stored.isPending() ? write(name, operation, argument) : stored;
+    /** Lets the work that a failed runner has left running in other threads be stored. */
+    void settle(Duration grace) {
+        hasJobFailed = true;
+        OpenCalls.pauseWhile(() -> !open.onces.isEmpty(), grace);
     }
 
-    private void requireNoRunningWork(String subject) {
-        if (!running.isEmpty()) {
-            throw reject(
-                    subject,
-                    "cannot wait while once is running for "
-                            + subject(running.keySet().iterator().next()) + "; wait after it has returned");
+    /** Interrupted work would repeat, and a runner whose work was skipped is already cleaning up. */
+    boolean shouldDelayInterrupt() {
+        return !open.onces.isEmpty() || skipReason != null;
+    }
+
+    private void requireNoStop() {
+        requireNoJobFailure();
+        String reason = job.cancelReason();
+        if (reason != null) {
+            skipReason = reason;
+            throw new CancellationException("the execution was stopped: " + reason);
         }
+    }
+
+    private void requireNoJobFailure() {
+        if (hasJobFailed) {
+            throw new CancellationException("the job's runner has failed");
+        }
+    }
+
+    private Checkpoint await(String name, CheckpointKind kind, String operation, Object argument) {
+        requireOutsideOnce(subject(name));
+        Checkpoint finished = open.waiting(kind, () -> {
+            Checkpoint stored = claim(name, kind);
+            return stored == null || stored.isPending() ? writeAfterOnces(name, operation, argument) : stored;
+        });
+        requireActive();
+        return finished;
+    }
+
+    /** Sends a wait when no work is running, because a parked run could not store it. */
+    private Checkpoint writeAfterOnces(String name, String operation, Object argument) {
+        while (true) {
+            String once;
+            synchronized (this) {
+                requireActive();
+                requireNoJobFailure();
+                if (open.onces.isEmpty()) {
+                    return write(name, operation, argument);
+                }
+                once = open.onces.keySet().iterator().next();
+            }
+            if (!open.pauseForOnce(once, job::isCancelled)) {
+                throw rejectWait(name.isEmpty() ? operation : subject(name), once);
+            }
+            requireNoStop();
+        }
+    }
+
+    private void requireOutsideOnce(String subject) {
+        open.onces.forEach((name, thread) -> {
+            if (thread.equals(Thread.currentThread())) {
+                throw rejectWait(subject, name);
+            }
+        });
+    }
+
+    private RuntimeException rejectWait(String subject, String once) {
+        return reject(
+                subject, "cannot wait while once is running for " + subject(once) + "; wait after it has returned");
     }
 
     /** Reserves a name for one call, or for all uses of a cursor. Returns its checkpoint, or null if there is none. */
@@ -165,10 +245,16 @@ final class CheckpointCalls {
         return stored;
     }
 
+    private Checkpoint storeWork(String name, String operation, Object argument) {
+        return parkIfNull(guarded(subject(name), () -> store.writeDespiteStop(name, operation, argument)));
+    }
+
     private Checkpoint write(String name, String operation, Object argument) {
-        requireActive();
-        Checkpoint stored =
-                guarded(name.isEmpty() ? operation : subject(name), () -> store.write(name, operation, argument));
+        return parkIfNull(
+                guarded(name.isEmpty() ? operation : subject(name), () -> store.write(name, operation, argument)));
+    }
+
+    private Checkpoint parkIfNull(Checkpoint stored) {
         if (stored == null) {
             isParked = true;
             throw new JobParkedError();

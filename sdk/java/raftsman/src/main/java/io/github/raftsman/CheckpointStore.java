@@ -1,9 +1,12 @@
 package io.github.raftsman;
 
+import java.time.Duration;
 import java.util.Collections;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Supplier;
 
@@ -11,6 +14,11 @@ import java.util.function.Supplier;
 final class CheckpointStore {
     static final String READ_PATH = "/v1/checkpoints/read";
     static final String WRITE_PATH = "/v1/checkpoints/write";
+
+    /** For how long and how often the write of finished work is retried after a stop request or an interrupt. */
+    private static final Duration STORE_GRACE = Duration.ofSeconds(1);
+
+    private static final Duration STORE_RETRY_DELAY = Duration.ofMillis(50);
 
     private final StepChannel channel;
     private final Supplier<Map<String, Object>> progressFields;
@@ -40,6 +48,41 @@ final class CheckpointStore {
     synchronized long nextSequence(String name) {
         Checkpoint stored = get(name);
         return lastSequences.merge(name, stored == null ? 1 : stored.sequence() + 1, (last, first) -> last + 1);
+    }
+
+    /** Returns how many checkpoints the run will have when these are stored. */
+    int countWith(Set<String> running) {
+        Set<String> names = new HashSet<>(running);
+        names.addAll(cache.keySet());
+        // The mark has no name, and is not a checkpoint.
+        names.remove("");
+        return names.size();
+    }
+
+    /** Like {@link #write}, for finished work, which is worth retrying even after a stop request. */
+    Checkpoint writeDespiteStop(String name, String operation, Object argument) {
+        Long deadline = null;
+        boolean wasInterrupted = false;
+        try {
+            while (true) {
+                wasInterrupted |= Thread.interrupted();
+                try {
+                    return write(name, operation, argument);
+                } catch (UnavailableException e) {
+                    if (deadline == null) {
+                        deadline = MonotonicClock.deadlineAfter(STORE_GRACE);
+                    }
+                    if (FeatureLevels.lacksWorkerCall(e) || MonotonicClock.hasPassed(deadline)) {
+                        throw e;
+                    }
+                }
+                OpenCalls.pause(STORE_RETRY_DELAY);
+            }
+        } finally {
+            if (wasInterrupted) {
+                Thread.currentThread().interrupt();
+            }
+        }
     }
 
     /** Returns the checkpoint as it is now stored, or null if the run must park. */

@@ -15,6 +15,8 @@ final class Execution implements JobContext, BizLogger {
     private static final Log LOG = Log.of(TaskTracker.class);
     private static final byte[] EMPTY = {};
     private static final int TRACE_CHARS_MAX = 4_000;
+    /** The part of the grace period for which a running {@code once} delays the interrupt. The rest is for cleanup. */
+    private static final int ONCE_PERCENT_OF_GRACE = 80;
 
     final String token;
     final LogBuffer lines;
@@ -37,6 +39,9 @@ final class Execution implements JobContext, BizLogger {
     private boolean shouldReturn;
     private boolean isAbandoned;
     private long graceDeadline;
+    /** When the thread must be interrupted at the latest, or null if no interrupt is pending. */
+    private Long interruptDeadline;
+
     private long done;
     private long total;
     private boolean hasProgress;
@@ -46,6 +51,8 @@ final class Execution implements JobContext, BizLogger {
         LogLevel bizLogLevel();
 
         Payloads payloads();
+
+        Duration terminateGrace();
 
         /** Returns whether the cluster has been unreachable for so long that it may have reclaimed the executions. */
         boolean isCutOff();
@@ -98,6 +105,10 @@ final class Execution implements JobContext, BizLogger {
         // An interrupt flag that the runner left behind would end the retries of the last items.
         Thread.interrupted();
         result = withCheckpointOutcome(result);
+        if (result.action() != Action.EXECUTE_SUCCESS) {
+            checkpoints().settle(owner.terminateGrace());
+            result = withCheckpointOutcome(result);
+        }
         Result reported = result.isParked() ? result : channel.finish(result);
         boolean isReturned;
         synchronized (this) {
@@ -196,10 +207,27 @@ final class Execution implements JobContext, BizLogger {
             this.shouldReturn = shouldReturn;
             this.graceDeadline = MonotonicClock.deadlineAfter(grace);
             this.cancelReason = reason;
-            if (thread != null) {
-                thread.interrupt();
-            }
+            this.interruptDeadline = MonotonicClock.deadlineAfter(
+                    grace.multipliedBy(ONCE_PERCENT_OF_GRACE).dividedBy(100));
+            interruptIfDue();
         }
+    }
+
+    /** Delivers the interrupt of a stop request, unless running work can still be stored. */
+    synchronized void interruptIfDue() {
+        boolean canWait =
+                interruptDeadline != null && !MonotonicClock.hasPassed(interruptDeadline) && !owner.isCutOff();
+        if (!canWait || checkpoints == null || !checkpoints.shouldDelayInterrupt()) {
+            interruptNow();
+        }
+    }
+
+    /** Delivers the interrupt of a stop request, if it is pending. */
+    synchronized void interruptNow() {
+        if (interruptDeadline != null && thread != null) {
+            thread.interrupt();
+        }
+        interruptDeadline = null;
     }
 
     /**
@@ -455,8 +483,8 @@ final class Execution implements JobContext, BizLogger {
 
     private synchronized CheckpointCalls checkpoints() {
         if (checkpoints == null) {
-            checkpoints =
-                    new CheckpointCalls(new CheckpointStore(channel, push, this::progressFields), owner.payloads());
+            checkpoints = new CheckpointCalls(
+                    new CheckpointStore(channel, push, this::progressFields), owner.payloads(), this);
         }
         return checkpoints;
     }

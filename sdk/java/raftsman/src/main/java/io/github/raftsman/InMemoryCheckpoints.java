@@ -17,8 +17,6 @@ final class InMemoryCheckpoints {
     /** The cluster's limits. */
     private static final Duration WAIT_MAX = Duration.ofDays(366);
 
-    private static final int NAMES_MAX = 1_000;
-
     private final Map<String, Map<String, Object>> checkpoints = new LinkedHashMap<>();
     private final Map<String, Queue<byte[]>> inbox = new HashMap<>();
     private boolean isAtMostOnce;
@@ -53,8 +51,9 @@ final class InMemoryCheckpoints {
             return Collections.singletonMap("park", true);
         }
         String name = Json.text(request, "name", "");
-        if (checkpoints.size() == NAMES_MAX && !checkpoints.containsKey(name)) {
-            throw rejection("a run has at most " + NAMES_MAX + " checkpoints; use a cursor for a long loop");
+        if (checkpoints.size() == CheckpointCalls.NAMES_MAX && !checkpoints.containsKey(name)) {
+            throw rejection(
+                    "a run has at most " + CheckpointCalls.NAMES_MAX + " checkpoints; use a cursor for a long loop");
         }
         Map<String, Object> checkpoint = new LinkedHashMap<>(checkpoints.getOrDefault(name, Collections.emptyMap()));
         checkpoint.put("name", name);

@@ -285,6 +285,7 @@ public interface JobContext {
      * @param work the work, which must not wait, snooze or emit
      * @return the decoded stored value, even the first time
      * @throws E if the work fails; nothing is stored then
+     * @throws java.util.concurrent.CancellationException if the work was not started because the execution must stop
      */
     default <T, E extends Exception> T once(String name, Class<T> type, Work<T, E> work) throws E {
         return once(name, TypeRef.of(type), work);

@@ -1,6 +1,7 @@
 package io.github.raftsman;
 
 import io.github.raftsman.internal.OrderedIds;
+import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Collections;
@@ -198,6 +199,11 @@ public final class JobTester {
         @Override
         public LogLevel bizLogLevel() {
             return worker.bizLogLevel;
+        }
+
+        @Override
+        public Duration terminateGrace() {
+            return Poller.TERMINATE_GRACE_DEFAULT;
         }
 
         @Override

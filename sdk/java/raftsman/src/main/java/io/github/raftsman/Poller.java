@@ -7,6 +7,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
@@ -14,12 +15,15 @@ import java.util.concurrent.atomic.AtomicLong;
  * response lists executions to start and to stop.
  */
 final class Poller {
+    static final Duration TERMINATE_GRACE_DEFAULT = Duration.ofSeconds(10);
+
     private static final Log LOG = Log.of(TaskTracker.class);
     /** A JobTracker responds within one second, so it is considered down after three. */
     private static final Duration READ_TIMEOUT = Duration.ofSeconds(3);
 
     private static final long RETRY_DELAY_MS = 1_000;
     private static final long STALE_RESPONSE_DELAY_MS = 50;
+    private static final long WAKE_UP_WAIT_MS = 1_200;
 
     private final ExecutionTable executions;
     private final ApiClient api;
@@ -30,10 +34,14 @@ final class Poller {
     /** Opens when the current attempt to poll, or the first one, has ended. */
     private volatile CountDownLatch attemptEnded = new CountDownLatch(1);
 
+    /** Opens when the first extra poll has ended. Its response can have jobs that were dispatched before the drain. */
+    private final CountDownLatch firstWakeUpEnded = new CountDownLatch(1);
+
+    private final AtomicBoolean hasWokenUp = new AtomicBoolean();
     private volatile long leaseDeadline;
     private volatile boolean hasResponse;
     private volatile Duration stopWorkingAfter = Duration.ofSeconds(7);
-    private volatile Duration terminateGrace = Duration.ofSeconds(10);
+    private volatile Duration terminateGrace = TERMINATE_GRACE_DEFAULT;
 
     /** The parts of the TaskTracker that the poll loop reads and controls. */
     interface Owner {
@@ -104,6 +112,9 @@ final class Poller {
         boolean hasLeft = false;
         boolean isIdentityInUse = false;
         while (!hasLeft) {
+            if (hasWokenUp.get() && executions.isEmpty()) {
+                firstWakeUpEnded.await(WAKE_UP_WAIT_MS, TimeUnit.MILLISECONDS);
+            }
             long pollNumber = lastPollNumber.incrementAndGet();
             boolean[] isFinalPoll = new boolean[1];
             ApiClient.Request poll = pollRequest(pollNumber, isFinalPoll);
@@ -129,7 +140,9 @@ final class Poller {
 
     /** Sends an extra poll, which ends the pending long poll so that the cluster learns of the drain immediately. */
     void wakeUp() {
+        hasWokenUp.set(true);
         sendExtraPoll(false);
+        firstWakeUpEnded.countDown();
     }
 
     /**
@@ -148,8 +161,11 @@ final class Poller {
     private void sendExtraPoll(boolean isFinalPoll) {
         try {
             String body = body(lastPollNumber.incrementAndGet(), isFinalPoll);
-            api.pool().send(api.pool().begin(() -> false), "POST", "/v1/poll", null, body, READ_TIMEOUT);
-        } catch (IOException | SettingException e) {
+            HttpConnection.Response response =
+                    api.pool().send(api.pool().begin(() -> false), "POST", "/v1/poll", null, body, READ_TIMEOUT);
+            // The TaskTracker is draining, so this returns the jobs to the cluster.
+            Json.objects(Json.read(response.body), "jobs").forEach(job -> owner.start(job, 0));
+        } catch (IOException | SettingException | IllegalArgumentException e) {
             // The next regular poll reports the drain shortly afterwards.
             return;
         }

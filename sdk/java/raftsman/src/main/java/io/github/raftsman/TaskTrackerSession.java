@@ -167,6 +167,7 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     private void stopSession() {
         for (Execution execution : executions.running()) {
             execution.cancel("the TaskTracker has stopped", true, INTERRUPT_GRACE);
+            execution.interruptNow();
         }
         if (registrar != null) {
             registrar.close();
@@ -206,10 +207,11 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
         if (poller.isCutOff()) {
             execution.cancel("cut off from the cluster", true, INTERRUPT_GRACE);
         } else if (execution.isOverdue()) {
-            execution.cancel("timed out after " + Json.duration(execution.timeout()), false, INTERRUPT_GRACE);
+            execution.cancel("timed out after " + Json.duration(execution.timeout()), false, terminateGrace());
         } else if (isDraining && MonotonicClock.hasPassed(drainDeadline)) {
             execution.cancel("the TaskTracker is shutting down", true, INTERRUPT_GRACE);
         }
+        execution.interruptIfDue();
         String frame = execution.stuckFrame();
         if (frame != null) {
             String text = "still running at " + frame + " after a stop request (" + execution.cancelReason()
@@ -409,17 +411,15 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
         Execution execution = new Execution(push, runner, logBytesMax, this);
 
         // A drain must not begin between the check and the addition. Its poll would omit an execution that then starts.
+        boolean isTooLate;
         synchronized (this) {
-            if (isDraining) {
-                // The next poll reports the drain and omits this execution, so the cluster runs it elsewhere.
-                return true;
-            }
+            isTooLate = isDraining;
             if (!executions.add(execution)) {
                 return false;
             }
         }
-        if (runner == null) {
-            executions.complete(Completion.unstarted(execution, "UNKNOWN_KIND"));
+        if (isTooLate || runner == null) {
+            executions.complete(Completion.unstarted(execution, isTooLate ? "DRAINING" : "UNKNOWN_KIND"));
             return true;
         }
         try {
@@ -462,6 +462,11 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     @Override
     public Payloads payloads() {
         return config.registry.payloads;
+    }
+
+    @Override
+    public Duration terminateGrace() {
+        return poller.terminateGrace();
     }
 
     @Override
