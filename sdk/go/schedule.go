@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
+	"time"
 )
 
 // Schedule is a periodic job that is declared in code. [Definition.Schedule] creates one.
@@ -117,12 +119,44 @@ func (r *registrar) reconcile(ctx context.Context, request *Request) (storedSche
 		return stored.Job, &failure
 	case err != nil && !errors.Is(err, ErrNotFound):
 		return stored.Job, err
-	case stored.Job.hasFinished(*request):
-		return stored.Job, errScheduleFinished
 	case stored.Job.hasPayloadOf(*request):
 		request.Payload = stored.Job.Spec.Payload
 	}
-	return stored.Job, nil
+	if !isLimited {
+		return stored.Job, nil
+	}
+	hasFinished, err := r.hasFinished(ctx, *request, stored.Job)
+	if hasFinished {
+		err = errScheduleFinished
+	}
+	return stored.Job, err
+}
+
+// hasFinished reports whether a submit would start a repeat job again that has had all its occurrences. The cluster itself rejects a
+// cron job that has none left.
+func (r *registrar) hasFinished(ctx context.Context, request Request, stored storedSchedule) (bool, error) {
+	switch {
+	case stored.ID != "" && stored.EndTime.IsZero():
+		return false, nil
+	case !request.EndTime.IsZero() && request.EndTime.Before(time.Now()):
+		return true, nil
+	case stored.ID == "":
+		return false, nil
+	}
+	if err := r.client.require(ctx, plansFeature); hasReason(err, "NODE_BEHIND") {
+		return stored.hasFinishedAs(request), nil
+	} else if err != nil {
+		return false, err
+	}
+	jobs, err := r.client.encodeBatch(ctx, &Batch{Requests: []Request{request}})
+	if err != nil {
+		return false, err
+	}
+	dryRun := post(apiPath("jobs")+"?dry_run=true", jobs[0], "outcome")
+	dryRun.isDryRun = true
+	var response planned
+	err = r.client.request(ctx, dryRun, &response)
+	return slices.ContainsFunc(response.Plan.Warnings, func(w planWarning) bool { return w.Code == "REPEATS_FINISHED_SCHEDULE" }), err
 }
 
 func (r *registrar) request(schedule Schedule) Request {

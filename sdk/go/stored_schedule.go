@@ -93,16 +93,9 @@ func workOf(step JobSpec) stepWork {
 	return work
 }
 
-// hasFinished reports whether a submit would start a repeat job again that has had all its occurrences. The cluster itself rejects a
-// cron job that has none left.
-func (s storedSchedule) hasFinished(request Request) bool {
+// hasFinishedAs reports whether an ended job is this repeat job after its last occurrence, on a cluster that has no dry runs.
+func (s storedSchedule) hasFinishedAs(request Request) bool {
 	repeat, end := request.Repeat, request.EndTime
-	if repeat == nil || s.ID != "" && s.EndTime.IsZero() {
-		return false
-	}
-	if !end.IsZero() && end.Before(time.Now()) {
-		return true
-	}
 	var spec struct {
 		EndTime time.Time `json:"end_time"`
 		Repeat  struct {

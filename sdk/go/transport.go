@@ -39,6 +39,7 @@ type transport struct {
 	unreachableUntil []atomic.Int64
 	elections        election.Watch
 	warnings         throttledLog
+	plans            planLog
 	logger           *slog.Logger
 	// retriesSetupErrors treats a TLS problem like an outage, as the first release did.
 	retriesSetupErrors bool
@@ -69,6 +70,8 @@ type call struct {
 	isShared bool
 	// isSingleAttempt leaves the retries to the caller.
 	isSingleAttempt bool
+	// isDryRun keeps the warnings of the response out of the log.
+	isDryRun bool
 }
 
 func get(path, field string) call { return call{method: http.MethodGet, path: path, field: field} }
@@ -201,6 +204,10 @@ func (t *transport) attempt(parent context.Context, index int, request call, bod
 			failure.MaybeDone, failure.isProxyRejection = true, false
 		}
 		return failure
+	}
+	// The response to a long poll can be large, and has no plan.
+	if request.method == http.MethodPost && request.attemptTimeout != longPollTimeout && !request.isDryRun {
+		t.plans.add(t.logger, text.Bytes())
 	}
 	// Going to the leader saves the forwarding of later requests.
 	if leader, ok := t.findLeader(response.Header.Get(election.LeaderHeader)); ok && parent.Err() == nil {

@@ -74,7 +74,7 @@ impl JobClient {
             let request = pb::SuspendRequest { target, expected_revision, reason, idempotency };
             async move { jobs(via).suspend(request).await }
         };
-        self.mutate(call).await
+        self.mutate(call).await.inspect(|response| crate::warnings::log(response.plan.as_ref()))
     }
 
     /// Resumes a suspended job. Occurrences that became due while it was suspended are skipped.
@@ -149,7 +149,7 @@ impl JobClient {
             };
             async move { jobs(via).trigger(request).await }
         };
-        self.mutate(call).await
+        self.mutate(call).await.inspect(|response| crate::warnings::log(response.plan.as_ref()))
     }
 
     /// Deletes a job and its history. The job must have no running execution.

@@ -211,6 +211,7 @@ pub(super) fn split_response(
         let message = format!("the response has {} results for {jobs} jobs", response.results.len());
         return Err(ClientError::Unknown(RpcError::unknown(Reason::Internal, message)));
     }
+    response.results.iter().for_each(|result| crate::warnings::log(result.plan.as_ref()));
     let committed = response.committed.unwrap_or_default();
     Ok(response.results.into_iter().map(|result| (result, committed)).collect())
 }

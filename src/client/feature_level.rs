@@ -24,6 +24,8 @@ pub(super) const GATES: u32 = 10;
 pub(super) const COMPOSITION: u32 = STEP_OPTIONS_LEVEL;
 /// The feature level of checkpoints, signals, at-most-once jobs and fixed delays.
 pub(super) const CHECKPOINTS: u32 = pb::Job::CHECKPOINTS_LEVEL;
+/// The feature level of dry runs.
+pub(super) const PLANS: u32 = 17;
 
 /// What a client has learned about its cluster's feature level.
 #[derive(Debug, Default)]
@@ -148,7 +150,7 @@ impl JobClient {
         }
     }
 
-    async fn supports(&self, needed: u32) -> Result<bool, ClientError> {
+    pub(super) async fn supports(&self, needed: u32) -> Result<bool, ClientError> {
         let (caller, known) = (&self.0.caller, &self.0.known_level);
         if known.level.load(Ordering::Relaxed) >= needed {
             return Ok(true);

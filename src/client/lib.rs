@@ -38,6 +38,7 @@ mod submitter;
 #[cfg(test)]
 mod tests;
 mod update;
+mod warnings;
 mod workflows;
 
 use std::sync::Arc;
@@ -293,7 +294,9 @@ impl JobClient {
             let request = pb::UpdateRequest { target: Some(target.clone()), idempotency, ..update.request() };
             async move { jobs(via).update(request).await }
         };
-        Ok(update::update_result(self.mutate(call).await?))
+        let response = self.mutate(call).await?;
+        warnings::log(response.plan.as_ref());
+        Ok(update::update_result(response))
     }
 
     /// Cancels a job, and returns the effect that the request had.
@@ -312,7 +315,9 @@ impl JobClient {
                 pb::CancelRequest { target: Some(target.clone()), idempotency, reason: String::new() };
             async move { jobs(via).cancel(request).await }
         };
-        Ok(handle::cancel_result(self.mutate(call).await?))
+        let response = self.mutate(call).await?;
+        warnings::log(response.plan.as_ref());
+        Ok(handle::cancel_result(response))
     }
 
     /// Terminates an executing run. Its TaskTracker asks it to stop and kills it after a grace period. The
@@ -359,7 +364,7 @@ impl JobClient {
             let request = pb::RetryRequest { idempotency, ..request.clone() };
             async move { jobs(via).retry(request).await }
         };
-        self.mutate(call).await
+        self.mutate(call).await.inspect(|response| warnings::log(response.plan.as_ref()))
     }
 
     /// Returns a job, using a linearizable read.

@@ -89,15 +89,14 @@ impl Submit {
         &self.client
     }
 
-    /// Returns whether `stored` means the same as the payload, and in that case takes over its bytes.
-    pub(super) fn keep_payload_if_same(&mut self, stored: &Bytes) -> bool {
+    /// Takes over the bytes of `stored` if they mean the same as the payload.
+    pub(super) fn keep_payload_if_same(&mut self, stored: &Bytes) {
         let payload = &self.job.payload;
         let is_same =
             payload == stored || self.order.is_some_and(|order| order.is_same_value(payload, stored));
         if is_same {
             (self.job.payload, self.order) = (stored.clone(), None);
         }
-        is_same
     }
 
     pub(super) fn has_request_id(&self) -> bool {

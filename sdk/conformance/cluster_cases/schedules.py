@@ -109,9 +109,9 @@ class Application:
     def suspend(self, schedule: str) -> None:
         self.api.call(f"groups/{self.group}/tasks/{schedule}/suspend", {})
 
-    def store(self, schedule: str, text: str) -> None:
-        self.api.submit(self.group, schedule, self._definition(schedule)["kind"], text, content_type=JSON, repeat={"interval": "3600s"},
-                        on_conflict="REPLACE")
+    def store(self, schedule: str, text: str, options: Json | None = None) -> None:
+        fields: Json = {"repeat": {"interval": "3600s"}, "on_conflict": "REPLACE", **(options or {})}
+        self.api.submit(self.group, schedule, self._definition(schedule)["kind"], text, content_type=JSON, **fields)
 
     def apply(self, job_set: str, schedule: str) -> None:
         """Lets job files own the schedule's name, with a definition that differs from the worker's."""
@@ -144,6 +144,9 @@ class Application:
 
     def expect_log(self, naming: str) -> None:
         self._wait(lambda: any(naming in read_log(worker.log) for worker in self.workers.values()), f"a running worker logs {naming!r}")
+
+    def expect_no_log(self, naming: str) -> None:
+        assert not any(naming in read_log(worker.log) for worker in self.workers.values()), f"a running worker has logged {naming!r}"
 
     def _expect_one(self, name: str, expected: Json) -> None:
         def matches() -> bool:

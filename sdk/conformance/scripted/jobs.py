@@ -86,7 +86,7 @@ class Jobs:
         return response
 
     def submit(self, request: Json) -> Json:
-        results = [{"unchanged": False, **self._add(spec)} for spec in request["jobs"]]
+        results = [{"unchanged": False, **self._add(spec), **plan_of(spec)} for spec in request["jobs"]]
         self.changed.notify_all()
         return {"results": results, "committed": committed(len(self.all))}
 
@@ -196,6 +196,12 @@ class Jobs:
 
 def committed(index: int) -> Json:
     return {"log_index": 100 + index, "term": 1, "replayed": False}
+
+
+def plan_of(spec: Json) -> Json:
+    """A job with the param `warning` gets a warning with that message."""
+    message = spec.get("params", {}).get("warning")
+    return {"plan": {"warnings": [{"code": "DECLARATION_IGNORED", "message": message}]}} if message else {}
 
 
 def rejection(reason: str, path: str, problem: str) -> Json:

@@ -20,7 +20,7 @@ from proxy import http1
 from proxy.faults import FAULTS
 from proxy.injector import Injection, Injector
 from proxy.listener import Listener
-from python_kit import log_tail
+from python_kit import log_tail, read_log
 from scripted.cluster import CONNECTION_CALLS, Cluster
 from scripted.values import milliseconds
 
@@ -212,6 +212,10 @@ class Runner:
     def do_expect_no(self, pattern: Json) -> None:
         if found := matching(pattern, self.driver.output):
             raise Violation(f"the driver wrote {excerpt(found)}")
+
+    def do_expect_logged(self, text: str, times: int = 1) -> None:
+        if (found := read_log(self.driver.log).count(text)) != times:
+            raise Violation(f"the driver logged {text!r} {found} times")
 
     def do_expect_health(self, expected: Json) -> None:
         """Readiness may take a while to change, but liveness must never fail in between."""

@@ -103,7 +103,9 @@ it("TLS and tokens on a real JobTracker", async (t) => {
 
     await t.test("a client certificate is presented to a proxy that requires one", async (t) => {
       const [ca, cert, key] = ["ca.pem", "node.pem", "node-key.pem"].map((name) => readFileSync(file(name)));
-      const proxy = createHttpsServer({ ca, cert, key, requestCert: true }, (_, response) => response.end('{"job_id":"1.0"}'));
+      const proxy = createHttpsServer({ ca, cert, key, requestCert: true }, (_, response) =>
+        response.end('{"job_id":"1.0","outcome":"ACCEPTED"}'),
+      );
       t.after(() => proxy.close());
       const addresses = await listen(proxy);
       assert.equal((await submit({ addresses, certFile: file("node.pem"), keyFile: file("node-key.pem") })).id, "1.0");

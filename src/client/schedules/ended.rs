@@ -2,7 +2,41 @@
 
 use pb::job::Schedule::Repeat;
 use raftsman_domain::workflow::WORKFLOW_KIND;
+use raftsman_domain::{OnConflict, WarningCode};
 use raftsman_protocol::{RpcError, pb, read_duration, read_timestamp};
+
+use crate::feature_level::PLANS;
+use crate::{ClientError, Submit, jobs};
+
+/// Whether a submit would start a finished schedule again. Only a cluster without dry runs needs the comparisons below.
+pub(super) async fn would_repeat(schedule: &Submit, stored: &pb::StoredJob) -> Result<bool, ClientError> {
+    let (Some(spec), Some(_), Some(Repeat(_))) = (&stored.spec, stored.end_time, &schedule.job().schedule)
+    else {
+        return Ok(false);
+    };
+    let client = schedule.client();
+    let mut job = schedule.clone().on_conflict(OnConflict::Replace).into_job()?;
+    // Middleware may rewrite the payload and the params, which then cannot be compared.
+    if !client.0.middleware.0.is_empty() {
+        (job.payload, job.params) = (spec.payload.clone(), spec.params.clone());
+    }
+    if !client.supports(PLANS).await? {
+        let has_same_input = job.payload == spec.payload && job.params == spec.params;
+        return Ok(has_same_input && has_same_kind_and_steps(&job, spec) && has_finished(&job, stored));
+    }
+    let call = |via| {
+        let request =
+            pb::SubmitJobRequest { job: Some(pb::Job::clone(&job)), idempotency: None, dry_run: true };
+        async move { jobs(via).submit_job(request).await }
+    };
+    let plan = match client.0.caller.call(client.0.caller.deadline(), call).await {
+        Ok(response) => response.plan.unwrap_or_default(),
+        // The submit reports this.
+        Err(ClientError::Refused(error)) if has_no_occurrence(&error) => return Ok(false),
+        Err(error) => return Err(error),
+    };
+    Ok(plan.warnings.iter().any(|warning| warning.code == WarningCode::RepeatsFinishedSchedule.as_str()))
+}
 
 /// Whether a submit was rejected only because no occurrence is left. Released servers have no reason code for this.
 pub(super) fn has_no_occurrence(error: &RpcError) -> bool {
@@ -14,7 +48,7 @@ pub(super) fn has_no_occurrence(error: &RpcError) -> bool {
 }
 
 /// Whether `stored` has used up the repetitions of `declared`. The cluster would accept it again as a new job.
-pub(super) fn has_finished(declared: &pb::Job, stored: &pb::StoredJob) -> bool {
+fn has_finished(declared: &pb::Job, stored: &pb::StoredJob) -> bool {
     let (Some(spec), Some(ended_at)) = (&stored.spec, stored.end_time) else { return false };
     let (Some(Repeat(new)), Some(Repeat(old))) = (&declared.schedule, &spec.schedule) else { return false };
     let count = |repeat: &pb::RepeatSchedule| repeat.count.and_then(|count| u64::try_from(count).ok());
@@ -27,7 +61,7 @@ pub(super) fn has_finished(declared: &pb::Job, stored: &pb::StoredJob) -> bool {
     is_same && (count(new).is_some_and(|count| occurrences(stored) >= count) || reached_end() == Some(true))
 }
 
-pub(super) fn has_same_kind_and_steps(declared: &pb::Job, stored: &pb::Job) -> bool {
+fn has_same_kind_and_steps(declared: &pb::Job, stored: &pb::Job) -> bool {
     let kind = if declared.kind.is_empty() { WORKFLOW_KIND } else { &declared.kind };
     kind == stored.kind && work_of(&declared.steps) == work_of(&stored.steps)
 }

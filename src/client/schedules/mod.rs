@@ -101,14 +101,10 @@ async fn register_once(mut schedule: Submit) -> Result<Option<JobHandle>, Client
             "job files also define this schedule, and each overwrites the other; define it in one place"
         );
     }
-    let is_same_work = stored.spec.as_ref().is_some_and(|spec| {
-        // Middleware may rewrite the payload and the params, which then cannot be compared.
-        let has_middleware = !schedule.client().0.middleware.0.is_empty();
-        let has_same_input =
-            schedule.keep_payload_if_same(&spec.payload) && spec.params == schedule.job().params;
-        ended::has_same_kind_and_steps(schedule.job(), spec) && (has_same_input || has_middleware)
-    });
-    if is_same_work && ended::has_finished(schedule.job(), &stored) {
+    if let Some(spec) = &stored.spec {
+        schedule.keep_payload_if_same(&spec.payload);
+    }
+    if ended::would_repeat(&schedule, &stored).await? {
         raftsman_log::info!(task_id = schedule.job().task_id, "skipping a schedule that has finished");
         return Ok(None);
     }

@@ -114,7 +114,7 @@ impl JobClient {
             let request = pb::BackfillRequest { idempotency, ..request.clone() };
             async move { workflows(via).backfill(request).await }
         };
-        self.mutate(call).await
+        self.mutate(call).await.inspect(|response| crate::warnings::log(response.plan.as_ref()))
     }
 
     /// Stops a run of a workflow. Unlike [`JobClient::terminate`], it lets the steps run that run always or on failure.

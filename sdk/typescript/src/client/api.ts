@@ -2,7 +2,8 @@
 
 import * as is from "../checks/values.js";
 import { type Fields, path, query, toRecord } from "../http/json.js";
-import { type Feature, FeatureLevel, featureOf } from "../http/levels.js";
+import { type Feature, FeatureLevel, featureOf, PLANS } from "../http/levels.js";
+import type { Planned } from "../http/plans.js";
 import type { Request, Transport } from "../http/transport.js";
 import { orderedId } from "../ids.js";
 import { type Duration, milliseconds } from "../time.js";
@@ -74,6 +75,13 @@ export class Api {
     const limits = this.limits(options);
     if (feature) await this.#level.require(feature, limits);
     return toRecord(await this.#batcher.submit(job, limits));
+  }
+
+  /** Returns the response that a submit would get, or undefined if the cluster has no dry runs. */
+  async planSubmit(body: Fields, options: CallOptions): Promise<Planned | undefined> {
+    const limits = this.limits(options);
+    if (!(await this.#level.supports(PLANS, limits))) return undefined;
+    return this.#call({ method: "POST", path: path("jobs") + query({ dryRun: true }), body, ...limits });
   }
 
   /** Reads one page of the list `name`. Options other than those of the call become query parameters. */

@@ -27,7 +27,7 @@ export interface ClientOptions extends ConnectionOptions {
   requestTimeout?: Duration;
   /** Wraps every submit. The first one is outermost. */
   middleware?: readonly SubmitMiddleware[];
-  /** Receives the failures of feedback listeners. Defaults to `console`. */
+  /** Receives the cluster's warnings and the failures of feedback listeners. Defaults to `console`. */
   logger?: Logger;
 }
 

@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from "node:util";
 import { jsonCodec } from "../codecs.js";
 import { CallError } from "../errors.js";
 import { type Fields, path, toRecord } from "../http/json.js";
+import { warningsOf } from "../http/plans.js";
 import { findRoundedNumber } from "../numbers.js";
 import { type Duration, formatDuration, milliseconds } from "../time.js";
 import type { Api } from "./api.js";
@@ -87,8 +88,10 @@ export class Schedules {
       const stored = await this.#read(spec, signal);
       jobSet = stored?.jobSet;
       if (!dependsOnStoredJob(spec)) return fields;
-      if (hasFinished(spec, stored)) throw new ScheduleFinished("it has reached its count or end time");
-      return stored && haveSamePayload(stored.spec, spec) ? { ...fields, payload_base64: stored.spec.payload?.toString("base64") } : fields;
+      const kept =
+        stored && haveSamePayload(stored.spec, spec) ? { ...fields, payload_base64: stored.spec.payload?.toString("base64") } : fields;
+      if (await this.#hasFinished(kept, spec, stored, signal)) throw new ScheduleFinished("it has reached its count or end time");
+      return kept;
     };
     try {
       await this.submitter.one(job, { signal }, reconcile);
@@ -109,6 +112,15 @@ export class Schedules {
   /** Whether a new token file would solve the problem. A missing role is a mistake in the deployment, which waiting would hide. */
   mayBeRotation(error: CallError): boolean {
     return this.api.transport.hasTokenFile && error.reason === "UNAUTHENTICATED";
+  }
+
+  /** Whether a submit would start a repeat job again that has had all its occurrences. The cluster itself rejects such a cron job. */
+  async #hasFinished(fields: Fields, spec: Spec, stored: StoredJob | undefined, signal: AbortSignal): Promise<boolean> {
+    if (!spec.repeat || (stored && !stored.endTime)) return false;
+    if (spec.endTime && spec.endTime.getTime() < Date.now()) return true;
+    if (!stored) return false;
+    const planned = await this.api.planSubmit(fields, { signal });
+    return planned ? warningsOf(planned).some(({ code }) => code === "REPEATS_FINISHED_SCHEDULE") : hasFinishedAs(spec, stored);
   }
 
   /** A failure is ignored if the stored job matters only for a warning. */
@@ -159,12 +171,10 @@ function haveSameSteps({ steps: first = [] }: Work, { steps: second = [] }: Work
   return first.length === second.length && first.every((a) => second.some((b) => isSame(a, b)));
 }
 
-/** Whether a submit would start a repeat job again that has had all its occurrences. The cluster itself rejects such a cron job. */
-function hasFinished(spec: Spec, stored?: StoredJob): boolean {
+/** Whether an ended job is this schedule after its last occurrence, on a cluster that has no dry runs. */
+function hasFinishedAs(spec: Spec, stored: StoredJob): boolean {
   const { repeat, endTime } = spec;
-  if (!repeat || (stored && !stored.endTime)) return false;
-  if (endTime && endTime.getTime() < Date.now()) return true;
-  if (!stored?.spec.repeat || !haveSamePayload(stored.spec, spec) || !haveSameSteps(stored.spec, spec)) return false;
+  if (!repeat || !stored.spec.repeat || !haveSamePayload(stored.spec, spec) || !haveSameSteps(stored.spec, spec)) return false;
   const essence = ({ kind, params = {}, repeat: { interval, count = 0, firstTime, fixedDelay = false } = repeat }: Spec) => [
     { kind, params, count, fixedDelay },
     milliseconds(interval),

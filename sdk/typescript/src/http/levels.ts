@@ -14,6 +14,7 @@ export const GATES: Feature = { level: 10, name: "gates, debounce, calendars, st
 export const COMPOSITION: Feature = { level: 13, name: "on-demand jobs, step options and stopping with cleanup" };
 export const HEALTH: Feature = { level: 15, name: "approvers and notify.finishWithin" };
 export const CHECKPOINTS: Feature = { level: 16, name: "checkpoints, waits, signals, atMostOnce and fixedDelay" };
+export const PLANS: Feature = { level: 17, name: "dry runs" };
 
 const UPGRADE = "upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`";
 const WORKFLOW_FIELDS = ["steps", "shards", "auto_shards", "broadcast", "parallel", "tolerate", "labels", "sticky_key", "may_spawn"];
@@ -53,6 +54,14 @@ export class FeatureLevel {
   #level = 0;
 
   constructor(private readonly transport: Transport) {}
+
+  /** Returns whether the cluster is known to support the feature. */
+  async supports(feature: Feature, limits: Pick<Request, "signal" | "timeoutMs">): Promise<boolean> {
+    await this.require(feature, limits).catch((error) => {
+      if (!lacksCall(error)) throw error;
+    });
+    return this.#level >= feature.level;
+  }
 
   /** Throws unless the cluster supports the feature. The level never decreases, so it is read again only while it is too low. */
   async require(feature: Feature | undefined, limits: Pick<Request, "signal" | "timeoutMs">): Promise<void> {

@@ -31,7 +31,7 @@ const GATES = "groups/[^/]+/gates";
 const REQUIRED_FIELDS = Object.entries({
   "POST poll": "stop_working_after",
   "POST complete": "answers",
-  "POST jobs": "job_id",
+  "POST jobs": "outcome",
   "POST jobs/batch": "results",
   "POST report": "logs",
   "POST hear": "feedback",

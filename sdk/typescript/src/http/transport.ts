@@ -2,10 +2,12 @@
 import * as http from "node:http";
 import * as https from "node:https";
 import { CallError, isDenied } from "../errors.js";
+import { Log, type Logger } from "../logger.js";
 import { onAbort, pause } from "../time.js";
 import { Access, type Address, type ConnectionOptions } from "./access.js";
 import { type Cluster, ElectionWatch, SUBSCRIBE_TIMEOUT_MS } from "./election.js";
 import { type Exchange, exchange, type HttpResponse, LEADER_HEADER, SetupError } from "./exchange.js";
+import { type Planned, WarningLog } from "./plans.js";
 import { type Call, isOutage, readResponse } from "./response.js";
 import { BACKOFF_MS_MAX, BACKOFF_MS_MIN, delayAfter } from "./retry.js";
 
@@ -50,9 +52,11 @@ export class Transport {
   readonly #attempts = new Map<AbortController, number>();
   readonly #elections: ElectionWatch;
   #current = 0;
+  readonly #warnings: WarningLog;
   #isClosed = false;
 
-  constructor(options: ConnectionOptions) {
+  constructor(options: ConnectionOptions & { logger?: Logger }) {
+    this.#warnings = new WarningLog(new Log(options.logger));
     this.#access = new Access(options);
     const { addresses } = this.#access;
     this.#elections = new ElectionWatch({
@@ -111,6 +115,7 @@ export class Transport {
         const response = await this.#watched(index, attempt, { method, path, body, requestId, isShared, timeoutMs, signal });
         const value = readResponse(request, response) as T;
         this.#current = this.#findLeader(String(response.headers[LEADER_HEADER])) ?? this.#current;
+        if (requestId !== undefined) this.#warnings.add(value as Planned);
         return { value, sentAt };
       } catch (error) {
         signal.throwIfAborted();

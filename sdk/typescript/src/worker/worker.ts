@@ -280,7 +280,7 @@ export class Worker extends EventEmitter<WorkerEvents> {
     const { registerSchedules, scheduleSet, pruneAfter, logger } = this.#options;
     if (registerSchedules === false || (this.#schedules.size === 0 && !scheduleSet)) return;
     const connection = Object.entries(this.#options).filter(([name]) => name in CONNECTION_CHECKS);
-    const client = this.#options.client ?? new JobClient(Object.fromEntries(connection));
+    const client = this.#options.client ?? new JobClient({ ...Object.fromEntries(connection), logger });
     const stopped = new AbortController();
     void ended.then(() => {
       stopped.abort();

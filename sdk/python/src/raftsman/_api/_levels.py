@@ -25,6 +25,8 @@ _COMPOSITION_FIELDS = ("on_demand", "only_if", "optional", "secrets")
 HEALTH_LEVEL = 15
 #: The feature level that introduced checkpoints, signals, at most once and fixed delays.
 CHECKPOINTS_LEVEL = 16
+#: The feature level that introduced dry runs.
+PLANS_LEVEL = 17
 #: The reasons with which a JobTracker rejects a call that it, or its cluster, is too old for.
 UNSUPPORTED_REASONS = ("PATH_UNKNOWN", "NODE_BEHIND")
 

@@ -18,6 +18,7 @@ from ._batching import Batcher
 from ._connection import SLOW_AFTER, Connection
 from ._http import HttpResponse
 from ._leader_watch import Attempt, LeaderWatch, News
+from ._plans import warning_log
 from ._request import Request, Sender
 from ._responses import AttemptFailed, is_complete, response_error
 
@@ -105,6 +106,8 @@ class Router:
         value = response.value()
         if response.status >= 300 or not isinstance(value, dict) or not is_complete(request, value):
             raise response_error(request.sender, response, value)
+        if request.mutates:
+            warning_log.add(value)
         # Later requests go straight to the leader that a follower has named, if it has a configured address.
         self._move_to_leader(response.headers.get("x-raftsman-leader", ""))
         return value

@@ -11,8 +11,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from .._api import _submit
-from .._api._levels import FeatureLevel
+from .._api._levels import PLANS_LEVEL, FeatureLevel, read_level
 from .._api._operation import get, perform
+from .._api._plans import DRY_RUN_TARGET, warnings_of
 from .._api._request import Request, Sender
 from .._api._transport import RequestAborted, Transport, path
 from .._encoding._serialization import decode_field
@@ -92,15 +93,23 @@ class ScheduleRegistration(Middleware):
                 text = "schedule %r is also in the files of job set %r, and each overwrites the other; define it in one place"
                 logger.warning(text, self._current, job_set)
             keep_stored_payloads(job, stored["spec"])
-            # Only the declared params count, because middleware can add one that differs in every submit.
-            params = self._schedules[self._current].options.get("params") or {}
-            encoded = _submit.encode_job(job)
-            has_same_params = all(
-                encoded.get("params", {}).get(name) == stored["spec"].get("params", {}).get(name) for name in params
-            )
-            if self._current not in self._pruned and has_same_params and _has_finished(encoded, stored):
+            if self._current not in self._pruned and self._would_repeat(_submit.encode_job(job), stored):
                 raise _ScheduleFinished
         yield
+
+    def _would_repeat(self, job: dict[str, Any], stored: dict[str, Any]) -> bool:
+        """Whether a submit would start a finished schedule again. The cluster itself rejects such a cron job."""
+        if not (stored.get("end_time") and job.get("repeat")):
+            return False
+        # Only the declared params count, because middleware can add one that differs in every submit.
+        declared = self._schedules[self._current].options.get("params") or {}
+        params, stored_params = job.get("params", {}), stored["spec"].get("params", {})
+        if perform(read_level(), self._send) < PLANS_LEVEL:
+            return all(params.get(name) == stored_params.get(name) for name in declared) and _has_finished(job, stored)
+        compared = {name: value for name, value in stored_params.items() if name in params}
+        compared.update((name, value) for name, value in params.items() if name in declared)
+        response = self._send(Request("POST", DRY_RUN_TARGET, {**job, "params": compared}))
+        return any(warning.get("code") == "REPEATS_FINISHED_SCHEDULE" for warning in warnings_of(response))
 
     def _run(self) -> None:
         try:
@@ -218,7 +227,7 @@ def _has_no_occurrence(error: Rejected) -> bool:
 
 
 def _has_finished(job: dict[str, Any], stored: dict[str, Any]) -> bool:
-    """Whether `stored` is this schedule after its last occurrence. A submit would then create a new job."""
+    """Whether `stored` is this schedule after its last occurrence, on a cluster that has no dry runs."""
     spec = stored["spec"]
     repeat, stored_repeat = job.get("repeat", {}), spec.get("repeat", {})
     ended_at, end_time = parse_timestamp(stored.get("end_time")), parse_timestamp(job.get("end_time"))

@@ -24,6 +24,7 @@ final class ApiClient implements Closeable {
 
     private final ConnectionPool pool;
     private final Duration requestTimeout;
+    private final PlanWarnings warnings = new PlanWarnings();
 
     ApiClient(Access access, Duration requestTimeout) {
         this.pool = new ConnectionPool(access);
@@ -193,6 +194,9 @@ final class ApiClient implements Closeable {
                 HttpConnection.Response response =
                         pool.send(attempt, request.method, request.path, request.headers(), body, request.readTimeout);
                 if (response.status < 300 && request.accept(response.body)) {
+                    if (request.key != null && request.parsedResponse != null) {
+                        warnings.log(request.parsedResponse);
+                    }
                     return response.body;
                 }
                 ErrorMapper.ErrorResponse error = new ErrorMapper.ErrorResponse(response);

@@ -15,6 +15,8 @@ final class FeatureLevels {
     static final int HEALTH = 15;
     /** The feature level that introduced checkpoints, signals, at-most-once jobs and fixed delays. */
     static final int CHECKPOINTS = 16;
+    /** The feature level that introduced dry runs. */
+    static final int PLANS = 17;
 
     private static final List<String> GATE_FIELDS =
             Arrays.asList("gate", "debounce", "start_time", "end_time", "spread");

@@ -480,13 +480,17 @@ public final class JobClient implements AutoCloseable {
     }
 
     /** The level never decreases, so it is read again only while it is too low. */
-    private void requireLevel(int required, String feature) {
+    boolean hasLevel(int required) {
         if (knownLevel >= required) {
-            return;
+            return true;
         }
         long level = FeatureLevels.read((path, body) -> api.rawUnkeyed(body == null ? "GET" : "POST", path, body));
         knownLevel = level;
-        if (level < required) {
+        return level >= required;
+    }
+
+    private void requireLevel(int required, String feature) {
+        if (!hasLevel(required)) {
             throw FeatureLevels.tooLowFor(feature);
         }
     }

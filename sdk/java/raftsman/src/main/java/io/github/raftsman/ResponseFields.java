@@ -17,6 +17,7 @@ final class ResponseFields {
 
     static {
         BY_POST_PATH.put("/v1/jobs", "outcome");
+        BY_POST_PATH.put(ScheduleRegistrar.DRY_RUN_PATH, "outcome");
         BY_POST_PATH.put("/v1/jobs/batch", "results");
         BY_POST_PATH.put("/v1/poll", "session_id");
         BY_POST_PATH.put("/v1/complete", "answers");

@@ -38,7 +38,7 @@ final class Schedule {
         return (wasUnlabelled ? job.contentType(stored.contentType()) : job).payload(stored.payload());
     }
 
-    /** Returns whether this interval schedule has run to its end. The cluster would start it again from now. */
+    /** Returns whether this interval schedule has run to its end, on a cluster that has no dry runs. */
     boolean hasFinishedAs(JobStatus status, Payloads payloads) {
         Job stored = status.job();
         return job.json().containsKey("repeat")

@@ -14,6 +14,8 @@ import java.util.function.Function;
 
 /** Registers a TaskTracker's schedules in the background. With a schedule set, it then keeps declaring them. */
 final class ScheduleRegistrar {
+    static final String DRY_RUN_PATH = "/v1/jobs?dry_run=true";
+
     private static final Log LOG = Log.of(TaskTracker.class);
     /** How long one round of attempts lasts. */
     private static final Duration REQUEST_TIMEOUT = Duration.ofSeconds(30);
@@ -118,8 +120,7 @@ final class ScheduleRegistrar {
         if (stored == null) {
             return submit(declared, job);
         }
-        // The declared form also counts, because middleware can add a param that differs in every submit.
-        if (changed.hasFinishedAs(stored, payloads) || declared.hasFinishedAs(stored, payloads)) {
+        if (wouldRepeat(declared, changed, stored)) {
             skip(declared, "job " + stored.jobId() + " has finished");
             return new SubmittedJob(client, stored.jobId(), Outcome.EXISTS, stored.revision(), true, null);
         }
@@ -133,6 +134,29 @@ final class ScheduleRegistrar {
                     null);
         }
         return submitted;
+    }
+
+    /** Ignores the params that middleware has added, because they can differ in every submit. */
+    private boolean wouldRepeat(Schedule declared, Schedule changed, JobStatus stored) {
+        if (stored.json().get("end_time") == null || !changed.job.json().containsKey("repeat")) {
+            return false;
+        }
+        if (!client.hasLevel(FeatureLevels.PLANS)) {
+            return changed.hasFinishedAs(stored, payloads) || declared.hasFinishedAs(stored, payloads);
+        }
+        Map<String, String> params = new LinkedHashMap<>();
+        for (String name : changed.job.params().keySet()) {
+            Job source = declared.job.params().containsKey(name) ? changed.job : stored.job();
+            params.computeIfAbsent(name, source.params()::get);
+        }
+        Job compared = changed.keepingEncodingOf(stored.job(), payloads).params(params);
+        return PlanWarnings.of(client.api()
+                        .post(
+                                DRY_RUN_PATH,
+                                compared.withDefaults(compared.nodeGroup()).json(),
+                                null))
+                .stream()
+                .anyMatch(warning -> "REPEATS_FINISHED_SCHEDULE".equals(warning.get("code")));
     }
 
     private SubmittedJob submit(Schedule schedule, Job job) {

@@ -159,6 +159,7 @@ class SchedulesTest {
     @Test
     void scheduleIsComparedAndDeclaredAsTheMiddlewareChangedIt() throws Exception {
         try (FakeJobTracker cluster = new FakeJobTracker()) {
+            cluster.on("GET /v1/cluster", any -> FakeJobTracker.Response.ok("{\"feature_level\":16}"));
             cluster.on(
                     "GET /v1/groups/eu/tasks/prod-once",
                     any -> FakeJobTracker.Response.ok(("{'job':{'job_id':'1.0','end_time':'2031-01-01T00:00:00Z',"

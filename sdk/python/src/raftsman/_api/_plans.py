@@ -1,0 +1,40 @@
+"""The coded warnings in the plans of the cluster's responses."""
+
+from __future__ import annotations
+
+import logging
+import time
+from typing import Any
+
+logger = logging.getLogger("raftsman")
+
+#: A submit to this target only returns its plan. A cluster below `PLANS_LEVEL` may create the job instead.
+DRY_RUN_TARGET = "/v1/jobs?dry_run=true"
+#: A loop of submits logs at most this many different warnings in each period of this many seconds.
+_WARNINGS_MAX, _PERIOD = 20, 60.0
+
+
+def warnings_of(response: dict[str, Any]) -> list[dict[str, str]]:
+    """Includes the warnings of each result of a batch."""
+    return [warning for part in (response, *response.get("results", ())) for warning in part.get("plan", {}).get("warnings", ())]
+
+
+class WarningLog:
+    """It has no lock, because a race only repeats a line."""
+
+    def __init__(self) -> None:
+        self._logged, self._period_end = set[str](), 0.0
+
+    def add(self, response: dict[str, Any]) -> None:
+        """Logs the warnings of a response that are new in this period."""
+        for warning in warnings_of(response):
+            if time.monotonic() >= self._period_end:
+                self._logged, self._period_end = set(), time.monotonic() + _PERIOD
+            text = f"{warning.get('code')}: {warning.get('message')}"
+            if text not in self._logged and len(self._logged) < _WARNINGS_MAX:
+                self._logged.add(text)
+                logger.warning("%s", text)
+
+
+#: All clients share it, because some programs create one for each submit.
+warning_log = WarningLog()
