@@ -41,6 +41,11 @@ impl<'a> Planning<'a> {
         plan_field(self.plan_at(0).unwrap_or_default(), self.is_dry_run, 1)
     }
 
+    /// Returns a job's revision after a command that creates the revision `new`. It becomes the ETag, so a dry run must not advance it.
+    pub(crate) fn stored_revision(&self, new: u32) -> u32 {
+        new - u32::from(self.is_dry_run)
+    }
+
     async fn plan_and_commit(&self, command: Command) -> Result<Committed, Status> {
         let backend = self.backend;
         // The plan of a real request only adds warnings, which is not worth a round trip on the leader or for a submit.

@@ -6,6 +6,7 @@ mod checkpoints;
 mod diagnosis;
 mod metadata;
 mod on_demand;
+mod plans;
 
 use crate::support::DevCluster;
 

@@ -92,8 +92,14 @@ pub(crate) async fn submit(
             }
             _ => {}
         }
-        if planning.is_dry_run && matches!(reply, SubmitReply::Accepted(_)) {
-            result.job_id.clear();
+        match reply {
+            SubmitReply::Accepted(_) if planning.is_dry_run && !done.replayed => {
+                (result.job_id, result.revision) = (String::new(), 0)
+            }
+            SubmitReply::Replaced(_, revision) => {
+                result.revision = planning.stored_revision(*revision).into()
+            }
+            _ => {}
         }
         results.push(result);
     }

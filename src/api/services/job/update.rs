@@ -100,9 +100,7 @@ pub(crate) async fn update(
         Update { request: key, job, expected_revision, patch: patch.map(Box::new), reason: reason_text };
     let done = propose_command(tracker, Command::Update(update)).await?;
     match &done.reply {
-        Reply::Updated(result) => {
-            Ok(pb::UpdateResponse { plan: planning.field(), ..to_response(&done, result, violations)? })
-        }
+        Reply::Updated(result) => to_response(planning, &done, result, violations),
         _ => Err(reply_error(&done)),
     }
 }
@@ -112,6 +110,7 @@ fn is_metadata(path: &str) -> bool {
 }
 
 pub(crate) fn to_response(
+    planning: &Planning<'_>,
     done: &Committed,
     result: &UpdateReply,
     violations: Option<Vec<FieldError>>,
@@ -121,10 +120,13 @@ pub(crate) fn to_response(
         job_id: job.map(ToString::to_string).unwrap_or_default(),
         revision: revision.into(),
         committed: commit_info(done),
+        plan: planning.field(),
         ..pb::UpdateResponse::default()
     };
     Ok(match result {
-        UpdateReply::Updated(job, revision) => response(pb::UpdateOutcome::Updated, Some(job), *revision),
+        UpdateReply::Updated(job, revision) => {
+            response(pb::UpdateOutcome::Updated, Some(job), planning.stored_revision(*revision))
+        }
         UpdateReply::RevisionConflict(job, revision) => {
             response(pb::UpdateOutcome::RevisionConflict, Some(job), *revision)
         }

@@ -56,12 +56,7 @@ pub(crate) async fn rollback_job(
     }
     let done = propose_command(tracker, Command::Update(command)).await?;
     let Reply::Updated(result) = &done.reply else { return Err(reply_error(&done)) };
-    Ok(pb::RollbackJobResponse {
-        update: Some(pb::UpdateResponse {
-            plan: planning.field(),
-            ..update::to_response(&done, result, None)?
-        }),
-    })
+    Ok(pb::RollbackJobResponse { update: Some(update::to_response(planning, &done, result, None)?) })
 }
 
 fn reason(request: &pb::RollbackJobRequest) -> Result<String, Status> {

@@ -1,0 +1,70 @@
+//! Tests dry runs, warnings and the choice among several runs.
+
+use std::fs;
+
+use crate::support::DevCluster;
+
+/// Submits a workflow from the text of its steps, and returns the job's id.
+fn submit(dev: &DevCluster, steps: &str, fields: &str) -> String {
+    let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
+    fs::write(&file, format!("task_id: payout\nnode_group: default\n{fields}\nsteps:\n{steps}")).unwrap();
+    dev.ok(&format!("job submit --file {} -o id", file.path().display())).trim().to_owned()
+}
+
+fn effects(dev: &DevCluster, line: &str) -> Vec<String> {
+    let plan = dev.json(&format!("{line} --dry-run"));
+    let items = plan["items"].as_array().unwrap().iter();
+    items
+        .map(|item| format!("{} {}", item["effect"].as_str().unwrap(), item["step"].as_str().unwrap()))
+        .collect()
+}
+
+#[test]
+fn dry_runs_show_the_plan_and_change_nothing() {
+    let (dev, directory) = (DevCluster::start(), tempfile::tempdir().unwrap());
+    let ledger = directory.path().join("ledger");
+    let steps = format!(
+        "- {{name: pay, kind: sh, payload: echo paid >> {}}}\n- {{name: mail, kind: sh, payload: exit 1, after: [pay]}}",
+        ledger.display()
+    );
+    let job = submit(&dev, &steps, "");
+    assert_eq!(dev.run_line(&format!("job wait {job}")).0, 7);
+    dev.ok("job update payout --priority 5");
+    let before = dev.json("job list");
+    assert_eq!(effects(&dev, "job retry payout"), ["KEEP pay", "RUN mail"]);
+    assert_eq!(effects(&dev, "job retry payout --rerun pay --skip mail"), ["REPEAT pay", "DROP mail"]);
+    assert_eq!(effects(&dev, "job trigger payout"), ["REPEAT pay", "RUN mail"]);
+    for line in
+        ["update payout --priority 6", "rollback payout --to 1", "submit echo", "bulk retry --queue dead"]
+    {
+        dev.ok(&format!("job {line} --dry-run"));
+    }
+    assert_eq!(dev.json("job list"), before);
+
+    let (_, _, stderr) = dev.run_line("job trigger payout --wait");
+    assert!(stderr.contains("pay [REPEATS_SUCCESS]"), "{stderr}");
+    assert_eq!(fs::read_to_string(ledger).unwrap(), "paid\npaid\n");
+}
+
+#[test]
+fn approval_of_a_job_names_the_other_waiting_run() {
+    let dev = DevCluster::start();
+    let job = submit(&dev, "- {name: review, approval: true}", "on_demand: true");
+    for _ in 0..2 {
+        dev.ok(&format!("job trigger {job}"));
+    }
+    let (code, _, stderr) = dev.run_line(&format!("job approve {job} review"));
+    assert!(
+        code == 0 && stderr.contains(&format!("run {job}/1 was chosen, but the request also fits {job}/0")),
+        "{stderr}"
+    );
+}
+
+#[test]
+fn rejection_in_a_suspended_workflow_passes_over_an_approved_child() {
+    let dev = DevCluster::start();
+    let job = submit(&dev, "- {name: pay, kind: unserved, node_group: idle, approval: true, shards: 2}", "");
+    let approved = dev.ok(&format!("job approve {job} pay -o id"));
+    dev.ok(&format!("job suspend {job}"));
+    assert_ne!(dev.ok(&format!("job approve {job} pay --reject -o id")), approved);
+}
