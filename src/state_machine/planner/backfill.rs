@@ -48,11 +48,11 @@ impl BackfillSource<'_> {
                 (PlanEffect::MayRepeat, Some(&mut in_doubt))
             } else if is_active || covered.partly_done.contains(&time) {
                 (PlanEffect::MayRepeat, Some(&mut started))
-            } else if covered.is_unrecorded(time) {
+            } else if covered.is_unrecorded(time) || missing && time < self.job.created {
+                // An earlier job with the same task id has taken its record with it.
                 (PlanEffect::MayRepeat, Some(&mut unrecorded))
             } else {
-                // An earlier job with the same task id has taken its record with it.
-                (PlanEffect::Run, (missing && time < self.job.created).then_some(&mut unrecorded))
+                (PlanEffect::Run, None)
             };
             if let Some(list) = list {
                 list.push(time);

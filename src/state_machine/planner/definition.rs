@@ -3,9 +3,11 @@
 use raftsman_domain::{JobId, JobSpec, RunId, Schedule, WarningCode};
 
 use super::manual_run::{add_new_work, add_run};
+use super::steps::CHILDREN_MAX;
 use super::{Plan, PlanEffect, Work, some_of};
 use crate::lifecycle::checkpoints::changed_input::has_same_input;
 use crate::lifecycle::revision::{self, applied_work};
+use crate::lifecycle::workflow::replacement;
 use crate::query::job_set::{continuing, work_hash};
 use crate::query::resolution::Purpose;
 use crate::query::work_changes::changed_work;
@@ -84,7 +86,15 @@ fn revised(
     let has_new_work = !changed_work(old, new).is_empty() || old.secret_params != new.secret_params;
     let mut runs_afterwards =
         change.periodic(id)?.is_some_and(|row| row.recurrence == Recurrence::Stopped { restart: true });
+    let mut with_same_input = None;
     for (run, earlier) in &before {
+        if !old.is_periodic()
+            && !new.is_periodic()
+            && (earlier.is_in_flight() || earlier.extension.has_checkpoints)
+        {
+            let used = change.rows_before().spec_of(*run, earlier)?;
+            with_same_input = with_same_input.or(has_same_input(used.as_deref(), new).then_some(*run));
+        }
         let work = Work::of(Some(*run), Some(earlier.planned()).filter(|_| old.is_periodic()));
         let Some(live) = change.active_run(*run)? else {
             // Replacing the unstarted run of a one-shot job is what a replacement is for.
@@ -94,6 +104,11 @@ fn revised(
         };
         if !live.is_in_flight() && live.extension.input_revision.is_none() {
             add_run(change, plan, *run, None)?;
+            continue;
+        }
+        if live.superseded && !earlier.superseded && loses_a_child(change, *run)? {
+            dropped.push(*run);
+            plan.items.push((PlanEffect::Drop, work));
             continue;
         }
         plan.items.push((PlanEffect::Keep, work));
@@ -108,6 +123,7 @@ fn revised(
             outdated.push(*run);
         }
     }
+    let first_new = plan.items.len();
     for (run, _) in change.active_runs(id)? {
         if before.binary_search_by_key(&run, |(run, _)| *run).is_err() {
             add_run(change, plan, run, None)?;
@@ -120,6 +136,13 @@ fn revised(
     }
     if runs_afterwards {
         add_new_work(change, plan, new, Work::of(None, None))?;
+    }
+    if let Some(run) = with_same_input
+        && plan.doubt_from(first_new)
+    {
+        let message =
+            format!("run {run} has already started with the same input, and a new run does its work again");
+        plan.warn(WarningCode::RepeatsStartedWork, message);
     }
     if !dropped.is_empty() {
         plan.warn(
@@ -138,6 +161,22 @@ fn revised(
         plan.warn(WarningCode::RunKeepsOldDefinition, message);
     }
     Ok(())
+}
+
+/// Whether a replaced workflow is going to fail, because a child waits for an approval, a retry or the end of a wait.
+fn loses_a_child(change: &Change<'_>, root: RunId) -> Result<bool, BaseError> {
+    let (mut parents, mut left) = (vec![root], CHILDREN_MAX as usize);
+    while let Some(parent) = parents.pop() {
+        for child in change.indexes().workflows().children_after(parent, RunId::default()).take(left) {
+            let Some(live) = change.active_run(child)? else { continue };
+            if live.awaits_approval() || replacement::ends_wait(change, &live)? {
+                return Ok(true);
+            }
+            parents.push(child);
+            left -= 1;
+        }
+    }
+    Ok(false)
 }
 
 fn warn_of_removed_schedule(plan: &mut Plan, old: &JobSpec, new: &JobSpec) {

@@ -111,7 +111,14 @@ pub(super) fn add_run(
     });
     let mut steps = StepPlanner::new(plan, run, effect);
     steps.add(change, (&spec, &definition), earlier, &work)?;
-    let StepPlanner { repeated, in_doubt, .. } = steps;
+    let StepPlanner { repeated, in_doubt, renamed, .. } = steps;
+    if !renamed.is_empty() {
+        let message = format!(
+            "these steps are new, and repeat work of run {owner} if they were only renamed: {}",
+            some_of(&renamed)
+        );
+        plan.warn(WarningCode::RepeatsStartedWork, message);
+    }
     if !repeated.is_empty() {
         let message = format!(
             "these steps run again, although they did their work in run {owner}: {}",

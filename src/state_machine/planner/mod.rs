@@ -154,6 +154,15 @@ impl Plan {
         Plan { items: vec![(PlanEffect::Keep, Work::of(Some(run), None))], warnings: Vec::new() }
     }
 
+    /// Marks the new work from this item on as a possible repeat. Returns whether there is any.
+    fn doubt_from(&mut self, first: usize) -> bool {
+        let mut has_any = false;
+        for (effect, _) in self.items[first..].iter_mut().filter(|(effect, _)| *effect == PlanEffect::Run) {
+            (*effect, has_any) = (PlanEffect::MayRepeat, true);
+        }
+        has_any
+    }
+
     fn warn(&mut self, code: WarningCode, message: String) {
         self.warnings.push(Warning::new(code, message));
     }

@@ -10,7 +10,7 @@ use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
 /// The children that one plan examines for unknown outcomes and partial work.
-const CHILDREN_MAX: u32 = 4096;
+pub(super) const CHILDREN_MAX: u32 = 4096;
 
 /// The steps of the run whose work is done again.
 #[derive(Clone, Copy)]
@@ -31,6 +31,8 @@ pub(super) struct StepPlanner<'a> {
     pub(super) repeated: Vec<String>,
     /// The steps that run again after an unknown outcome.
     pub(super) in_doubt: Vec<String>,
+    /// The new steps that may be other names for removed steps which have done work.
+    pub(super) renamed: Vec<String>,
 }
 
 impl<'a> StepPlanner<'a> {
@@ -42,6 +44,7 @@ impl<'a> StepPlanner<'a> {
             children_left: CHILDREN_MAX,
             repeated: Vec::new(),
             in_doubt: Vec::new(),
+            renamed: Vec::new(),
         }
     }
 
@@ -63,7 +66,15 @@ impl<'a> StepPlanner<'a> {
         };
         let path =
             |name| if parent.step.is_empty() { format!("{name}") } else { format!("{}/{name}", parent.step) };
+        let mut has_removed_work = false;
+        if let Some((earlier, old)) = earlier.zip(old.as_ref()) {
+            for row in old.steps.iter().filter(|row| definition.position(&row.name).is_none()) {
+                let children = self.unsuccessful_children(change, earlier.id, row)?;
+                has_removed_work |= row.succeeded > 0 || children.have_partial_work || children.are_in_doubt;
+            }
+        }
         for step in &definition.steps {
+            let first_item = self.plan.items.len();
             let new = resumed.as_ref().and_then(|row| row.step(&step.name));
             let old = earlier.map(|it| it.id).zip(old.as_ref().and_then(|row| row.step(&step.name)));
             let conditional = parent.conditional || is_conditional(definition, step);
@@ -101,6 +112,13 @@ impl<'a> StepPlanner<'a> {
             } else {
                 self.add_children(change, step, (old, new.filter(|_| continues)), work)?;
             }
+            if has_removed_work
+                && old.is_none()
+                && step.when == When::Success
+                && self.plan.doubt_from(first_item)
+            {
+                self.renamed.push(path(&step.name));
+            }
         }
         for row in old.iter().flat_map(|old| &old.steps) {
             if row.state.is_failure() && definition.position(&row.name).is_none() {
@@ -118,26 +136,18 @@ impl<'a> StepPlanner<'a> {
         (old, continued): (Option<(WorkflowId, &StepRow)>, Option<&StepRow>),
         mut work: Work,
     ) -> Result<(), BaseError> {
-        let (rows, mut effect) = (change.rows_before(), self.unfinished);
+        let mut effect = self.unfinished;
         if let Some(row) = continued.filter(|row| row.succeeded > 0) {
             self.plan.items.push((PlanEffect::Keep, Work { count: row.succeeded, ..work.clone() }));
             work.count = work.count.saturating_sub(row.succeeded);
         }
         if let Some((id, row)) = old.filter(|_| !step.only_waits()) {
-            let (mut repeats, mut is_in_doubt) = (continued.is_none() && row.succeeded > 0, false);
-            let count = if row.succeeded < row.created { row.created.min(self.children_left) } else { 0 };
-            self.children_left -= count;
-            for index in 0..count {
-                if let Some(child) = rows.child(id, row.slot, index)?.filter(|child| !child.has_succeeded()) {
-                    is_in_doubt = is_in_doubt || rows.is_child_in_doubt(&child)?;
-                    repeats = repeats || continued.is_none() && rows.child_has_partial_work(id, &child)?;
-                }
-            }
-            if is_in_doubt {
+            let children = self.unsuccessful_children(change, id, row)?;
+            if children.are_in_doubt {
                 effect = PlanEffect::MayRepeat;
                 self.in_doubt.push(work.step.clone());
             }
-            if repeats {
+            if continued.is_none() && (row.succeeded > 0 || children.have_partial_work) {
                 effect = PlanEffect::Repeat;
                 self.repeated.extend((step.when == When::Success).then(|| work.step.clone()));
             }
@@ -145,6 +155,31 @@ impl<'a> StepPlanner<'a> {
         self.plan.items.push((effect, work));
         Ok(())
     }
+
+    fn unsuccessful_children(
+        &mut self,
+        change: &Change<'_>,
+        id: WorkflowId,
+        row: &StepRow,
+    ) -> Result<UnsuccessfulChildren, BaseError> {
+        let (rows, mut found) = (change.rows_before(), UnsuccessfulChildren::default());
+        let count = if row.succeeded < row.created { row.created.min(self.children_left) } else { 0 };
+        self.children_left -= count;
+        for index in 0..count {
+            if let Some(child) = rows.child(id, row.slot, index)?.filter(|child| !child.has_succeeded()) {
+                found.are_in_doubt = found.are_in_doubt || rows.is_child_in_doubt(&child)?;
+                found.have_partial_work =
+                    found.have_partial_work || rows.child_has_partial_work(id, &child)?;
+            }
+        }
+        Ok(found)
+    }
+}
+
+#[derive(Default)]
+struct UnsuccessfulChildren {
+    are_in_doubt: bool,
+    have_partial_work: bool,
 }
 
 fn declared_children(step: &Step) -> u32 {

@@ -30,6 +30,12 @@ pub(super) fn is_replaced(change: &Change<'_>, live: &ActiveRun) -> Result<bool,
         })
 }
 
+/// Whether the run is a child that waits to continue, but must not because its workflow was replaced.
+pub(crate) fn ends_wait(change: &Change<'_>, live: &ActiveRun) -> Result<bool, BaseError> {
+    let would_continue = live.retries > 0 || live.extension.wait.is_some();
+    Ok(would_continue && !live.is_in_flight() && forbids_retry(change, live)?)
+}
+
 /// Whether the run is a child of a replaced workflow, and belongs to no cleanup step.
 pub(crate) fn forbids_retry(change: &Change<'_>, live: &ActiveRun) -> Result<bool, BaseError> {
     let mut next = live.extension.child.clone();
