@@ -162,7 +162,7 @@ impl JobService for FakeJobs {
             None => String::new(),
         };
         let (outcome, finished_as) = (pb::CancelOutcome::AlreadyFinished.into(), pb::JobState::Dead.into());
-        Ok(Response::new(pb::CancelResponse { outcome, job_id, finished_as, committed: None }))
+        Ok(Response::new(pb::CancelResponse { outcome, job_id, finished_as, committed: None, plan: None }))
     }
 
     async fn update(

@@ -8,7 +8,7 @@ use raftsman_domain::{JobSpec, OnConflict, Timestamp, Warning};
 use raftsman_jobtracker::{CallerContext, Committed};
 use raftsman_protocol::{pb, timestamp};
 use raftsman_state_machine::planner::{Plan, PlanEffect, Trial, Work};
-use raftsman_state_machine::schema::command::{Audited, Guarded, TriggerWith};
+use raftsman_state_machine::schema::command::{Audited, Cancel, Guarded, JobOperation, JobRef, TriggerWith};
 use raftsman_state_machine::schema::level;
 use raftsman_state_machine::{BaseError, Command, Reply, StateMachine};
 use tonic::Status;
@@ -75,19 +75,24 @@ impl<'a> Planning<'a> {
     fn may_warn(&self, command: &Command) -> bool {
         let may_replace =
             |job: &JobSpec| job.on_conflict == OnConflict::Replace && job.extension.debounce.is_none();
+        let is_periodic = |job: &JobRef| {
+            let row = self.backend.with_state(|machine| {
+                machine.tables().job_row(machine.tables().resolve_job(job).ok()??).ok()?
+            });
+            row.is_some_and(|row| row.spec.is_periodic())
+        };
         match command {
             Command::Submit(submit) => submit.jobs.iter().any(|job| job.is_periodic() || may_replace(job)),
             Command::Trigger(operation) | Command::TriggerWith(TriggerWith { operation, .. }) => {
-                let job = self.backend.with_state(|machine| {
-                    machine.tables().job_row(machine.tables().resolve_job(&operation.job).ok()??).ok()?
-                });
-                job.is_none_or(|job| !job.spec.is_periodic())
+                !is_periodic(&operation.job)
             }
-            Command::Retry(_)
-            | Command::RetrySteps(_)
-            | Command::RetryFromStart(_)
-            | Command::Update(_)
-            | Command::Suspend(_) => true,
+            // Only a periodic job can have a backfill.
+            Command::Cancel(Cancel { job, .. }) | Command::Suspend(JobOperation { job, .. }) => {
+                is_periodic(job)
+            }
+            Command::Retry(_) | Command::RetrySteps(_) | Command::RetryFromStart(_) | Command::Update(_) => {
+                true
+            }
             _ => false,
         }
     }

@@ -164,7 +164,12 @@ impl Bulk {
                 .await
             {
                 // A viewer may list the matches, but may not plan an action.
-                Err(error) if error.reason() == Some(Reason::PermissionDenied) => return Ok(None),
+                Err(error) if error.reason() == Some(Reason::PermissionDenied) => {
+                    print_stderr(
+                        "this token may not act on jobs, so the plan and its warnings are not shown",
+                    );
+                    return Ok(None);
+                }
                 response => response?,
             };
             if self.dry_run {

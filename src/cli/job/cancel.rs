@@ -36,6 +36,7 @@ impl Cancel {
         let target = target!(cancel_request, self.target.job_ref(&client).await?);
         let request = pb::CancelRequest { target, idempotency: new_idempotency(), reason: self.reason };
         let response = client.call(request, async |via, request| jobs(via).cancel(request).await).await?;
+        super::plan::print_warnings(response.plan.as_ref());
         let (outcome, final_state) = (response.outcome(), job_state(response.finished_as()));
         if outcome != pb::CancelOutcome::NotFound {
             print(

@@ -50,7 +50,7 @@ codes! {
     HistoryIncomplete "HISTORY_INCOMPLETE" "No record shows whether some backfilled times succeeded."
     BackfillOverlaps "BACKFILL_OVERLAPS" "A backfill ignores that its job forbids overlap."
     BackfillSendsNoFeedback "BACKFILL_SENDS_NO_FEEDBACK" "A backfill omits the job's feedback."
-    BackfillContinues "BACKFILL_CONTINUES" "A suspension does not stop the job's backfill."
+    BackfillContinues "BACKFILL_CONTINUES" "Stopping a job does not stop its backfill."
     StepExecutesNothing "STEP_EXECUTES_NOTHING" "A step has input but no kind."
     StepWillFail "STEP_WILL_FAIL" "A step uses a secret that it cannot use."
     PayloadIgnored "PAYLOAD_IGNORED" "Items replace a step's payload."

@@ -1506,7 +1506,7 @@ pub mod cancel_request {
     }
 }
 /// Response message for JobService.Cancel.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CancelResponse {
     /// The result of the cancellation.
     #[prost(enumeration = "CancelOutcome", tag = "1")]
@@ -1520,6 +1520,9 @@ pub struct CancelResponse {
     /// The log position at which the command was committed.
     #[prost(message, optional, tag = "4")]
     pub committed: ::core::option::Option<Committed>,
+    /// The affected work and the warnings. Set only if there are warnings.
+    #[prost(message, optional, tag = "5")]
+    pub plan: ::core::option::Option<Plan>,
 }
 /// Request message for JobService.Terminate.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -7,17 +7,18 @@ use std::sync::Arc;
 use raftsman_domain::{JobId, JobSpec, Millis, Schedule, TaskId};
 
 use super::common::idempotency;
-use super::{change_gate, resume, submit, suspend, update};
+use super::{change_gate, resume, retry, submit, suspend, update};
 use crate::lifecycle::active::is_active;
 use crate::lifecycle::{end, revision_history, start};
 use crate::query::job_set::{Decision, JobPlan, Planner, Step, has_same_work, pending_gates};
-use crate::schema::command::{JobOperation, JobRef, RequestKey};
+use crate::schema::command::{JobOperation, JobRef, RequestKey, Retry};
 use crate::schema::job_set::{
     AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, JobDefinition, SetMemberRow,
 };
 use crate::schema::key::Key;
 use crate::schema::reply::Reply;
 use crate::schema::row::{JobRow, LoggedOperation, Recurrence, Requester, Row, StoredReply};
+use crate::schema::workflow::StepChoices;
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -140,6 +141,16 @@ fn execute(
             record(change, command, (id, old.as_ref()), spec)?;
             update::revise(change, id, old, spec)?;
             restart_schedule(change, id, &old.spec)?;
+            (ApplyOutcome::Updated, id)
+        }
+        (Step::Continue(id, target), Some(old)) => {
+            record(change, command, (id, old.as_ref()), spec)?;
+            update::revise(change, id, old, spec)?;
+            // If the retry needs a choice, the run stays in the dead queue, and the plan warns that nothing has started.
+            if let Some(target) = target {
+                let request = Retry { request: RequestKey::None, target, reason: reason(command) };
+                retry::apply(change, &request, Some(&StepChoices::default()))?;
+            }
             (ApplyOutcome::Updated, id)
         }
         (Step::Create, _) | (_, None) => (ApplyOutcome::Created, create(change)?),

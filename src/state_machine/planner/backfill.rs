@@ -117,12 +117,16 @@ impl BackfillSource<'_> {
     }
 }
 
-/// A backfill is a job of its own, so the suspension of its periodic job does not reach it.
-pub(super) fn suspension(rows: &Rows<'_>, id: JobId) -> Result<Plan, BaseError> {
-    let mut plan = Plan::default();
+/// A backfill is a job of its own, so stopping its periodic job does not reach it. `verb` is the command that does.
+pub(super) fn add_continuing(
+    rows: &Rows<'_>,
+    mut plan: Plan,
+    id: JobId,
+    verb: &str,
+) -> Result<Plan, BaseError> {
     for run in running_backfills(rows, id)? {
         plan.items.push((PlanEffect::Keep, Work::of(Some(run), None)));
-        let message = format!("backfill {0} continues; suspend it with `raftsman job suspend {0}`", run.job);
+        let message = format!("backfill {0} continues; stop it with `raftsman job {verb} {0}`", run.job);
         plan.warn(WarningCode::BackfillContinues, message);
     }
     Ok(plan)

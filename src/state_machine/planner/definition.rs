@@ -129,7 +129,7 @@ fn revised(
             add_run(change, plan, run, None)?;
         }
     }
-    if has_new_work {
+    if has_new_work || !new.is_periodic() {
         let backfills = super::backfill::running_backfills(change.rows_before(), id)?;
         plan.items.extend(backfills.iter().map(|run| (PlanEffect::Keep, Work::of(Some(*run), None))));
         outdated.extend(backfills);
@@ -143,6 +143,16 @@ fn revised(
         let message =
             format!("run {run} has already started with the same input, and a new run does its work again");
         plan.warn(WarningCode::RepeatsStartedWork, message);
+    }
+    if !new.is_periodic()
+        && plan.items.is_empty()
+        && change.revision(id, job.revision)?.is_some_and(|row| row.set.is_some())
+        && has_new_work
+    {
+        let message = format!(
+            "the edited steps start no run, because none is left to do or a person must decide; see `raftsman job retry {id} --dry-run`"
+        );
+        plan.warn(WarningCode::RunKeepsOldDefinition, message);
     }
     if !dropped.is_empty() {
         plan.warn(

@@ -50,7 +50,11 @@ pub(super) fn trigger(change: &mut Change<'_>, run: RunId) -> Result<Plan, BaseE
         && rows.active_run(run)?.is_none()
         && let Some(last) = rows.resolve_run(run.job, Purpose::Inspect)?
         && let Some(row) = rows.finished_run(last)?
-        && (row.final_state != FinalState::Succeeded || row.extension.overrides == live.extension.overrides)
+        && (row.final_state != FinalState::Succeeded
+            || changed_input::has_same_input(
+                rows.finished_spec(last, &row)?.as_ref(),
+                &*revision::effective_spec(change, run, &live)?,
+            ))
     {
         original = Some(last);
     }

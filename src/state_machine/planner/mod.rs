@@ -114,13 +114,17 @@ fn describe(change: &mut Change<'_>, command: &Command, reply: &Reply) -> Result
         }
         (_, Reply::Operation(OperationReply::Triggered(run))) => manual_run::trigger(change, *run)?,
         (_, Reply::Operation(OperationReply::Suspended(job) | OperationReply::AlreadySuspended(job))) => {
-            backfill::suspension(change.rows_before(), *job)?
+            backfill::add_continuing(change.rows_before(), Plan::default(), *job, "suspend")?
         }
         (
             _,
             Reply::Cancelled(CancelReply::Cancelled(job) | CancelReply::CancelRequested(job))
             | Reply::Operation(OperationReply::Deleted(job)),
-        ) => Plan::dropping(change.rows_before().active_rows(*job)?.into_iter().map(|(run, _)| run)),
+        ) => {
+            let plan =
+                Plan::dropping(change.rows_before().active_rows(*job)?.into_iter().map(|(run, _)| run));
+            backfill::add_continuing(change.rows_before(), plan, *job, "cancel")?
+        }
         (Command::Terminate(it), Reply::Terminating(_)) => Plan::dropping([it.run]),
         (_, Reply::Operation(OperationReply::Dismissed(run))) => Plan::dropping([*run]),
         (_, Reply::Updated(UpdateReply::Updated(job, _))) => definition::changed(change, *job)?,

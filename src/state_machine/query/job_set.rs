@@ -3,6 +3,7 @@
 
 mod gate_users;
 mod gates;
+mod graph_edit;
 mod used_count;
 mod work_hash;
 
@@ -15,6 +16,7 @@ use raftsman_domain::{
     Timestamp,
 };
 
+use crate::schema::command::RetryTarget;
 use crate::schema::job_set::{
     AppliedJob, ApplyOutcome, ApplyRefusal, JobDefinition, MemberExtension, SetMemberRow,
 };
@@ -87,6 +89,8 @@ pub(crate) enum Step {
     Replace(JobId),
     /// The job was pruned, and its last runs are still finishing.
     Restart(JobId),
+    /// An ended workflow gets the edited steps, and this retry runs those that have not succeeded.
+    Continue(JobId, Option<RetryTarget>),
 }
 
 /// Plans the definitions of one request.
@@ -145,6 +149,15 @@ impl Planner<'_, '_> {
     ) -> Result<Decision, BaseError> {
         let situation = Situation::read(self.rows, definition, is_claimed)?;
         let mut decided = self.step(&situation);
+        if matches!(decided, Ok((_, Step::Create)))
+            && !definition.extension.suspended
+            && let Some((job, member)) = situation.stored.as_ref().zip(situation.member.as_ref())
+            && member.set.is_some()
+            && member.job == job.id
+            && let Some(step) = graph_edit::continuation(self.rows, job, &situation.continued)?
+        {
+            decided = Ok((ApplyOutcome::Updated, step));
+        }
         let restores_gate = matches!(decided, Ok((ApplyOutcome::Unchanged, _)))
             && !self.pending_gates(definition)?.is_empty();
         if (restores_gate || matches!(decided, Ok((ApplyOutcome::Created | ApplyOutcome::Updated, _))))
@@ -168,7 +181,7 @@ impl Planner<'_, '_> {
         let needs_write = match &step {
             Step::Refuse => false,
             Step::Keep(row) => restores_gate || acts_on_job || member.as_deref() != Some(row),
-            Step::Create | Step::Revise(_) | Step::Replace(_) | Step::Restart(_) => true,
+            Step::Create | Step::Revise(_) | Step::Replace(_) | Step::Restart(_) | Step::Continue(..) => true,
         };
         let existing = stored.as_ref().filter(|_| !matches!(step, Step::Refuse | Step::Create));
         let result = AppliedJob {

@@ -27,7 +27,7 @@ use crate::common::handler_support::{
 use crate::common::planning::{Planning, plan_field};
 
 pub(crate) async fn cancel(
-    tracker: &dyn Backend,
+    tracker: &Planning<'_>,
     mut request: pb::CancelRequest,
 ) -> Result<pb::CancelResponse, Status> {
     let reason = parse_reason(&request.reason)?;
@@ -49,6 +49,7 @@ pub(crate) async fn cancel(
         CancelReply::NotFound => (pb::CancelOutcome::NotFound, None, None),
     };
     Ok(pb::CancelResponse {
+        plan: tracker.field(),
         outcome: outcome.into(),
         job_id: job.map(ToString::to_string).unwrap_or_default(),
         finished_as: final_state.map_or(0, |final_state| views::final_job_state(final_state).into()),

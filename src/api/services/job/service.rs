@@ -88,7 +88,7 @@ impl JobService for JobHandler {
         &self,
         request: Request<pb::CancelRequest>,
     ) -> Result<Response<pb::CancelResponse>, Status> {
-        operations::cancel(&self.0, request.into_inner()).await.map(Response::new)
+        operations::cancel(&Planning::new(&self.0, false), request.into_inner()).await.map(Response::new)
     }
 
     async fn terminate(

@@ -1,9 +1,9 @@
 //! Recognises unsuccessful runs that have nevertheless done some of their work.
 
-use raftsman_domain::When;
+use raftsman_domain::{RunId, Step, When};
 
 use crate::schema::checkpoint::StoreId;
-use crate::schema::workflow::{ChildRow, WorkflowId};
+use crate::schema::workflow::{ChildRow, StepRow, WorkflowId};
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
 
@@ -22,19 +22,26 @@ impl Rows<'_> {
             return Ok(false);
         };
         for (step, row) in definition.steps.iter().zip(&progress.steps) {
-            if step.when != When::Success || step.only_waits() || row.created == 0 {
-                continue;
-            }
-            if row.succeeded > 0 || row.created > 1 && step.workflow.is_some() {
-                return Ok(true);
-            }
-            if let Some(child) = self.child(id, row.slot, 0)?
-                && self.child_has_partial_work(id, &child)?
-            {
+            if self.step_has_partial_work(id, step, row)? {
                 return Ok(true);
             }
         }
         Ok(progress.returned.is_some())
+    }
+
+    pub(crate) fn step_has_partial_work(
+        &self,
+        id: WorkflowId,
+        step: &Step,
+        row: &StepRow,
+    ) -> Result<bool, BaseError> {
+        if step.when != When::Success || step.only_waits() || row.created == 0 {
+            return Ok(false);
+        }
+        if row.succeeded > 0 || row.created > 1 && step.workflow.is_some() {
+            return Ok(true);
+        }
+        self.child(id, row.slot, 0)?.map_or(Ok(false), |child| self.child_has_partial_work(id, &child))
     }
 
     pub(crate) fn child_has_partial_work(
@@ -51,7 +58,7 @@ impl Rows<'_> {
 
     /// Whether the child's run is retained and has an unknown outcome.
     pub(crate) fn is_child_in_doubt(&self, child: &ChildRow) -> Result<bool, BaseError> {
-        let run = self.finished_run(raftsman_domain::RunId { job: child.job, number: 0 })?;
+        let run = self.finished_run(RunId { job: child.job, number: 0 })?;
         Ok(run.is_some_and(|run| run.extension.outcome_unknown))
     }
 }

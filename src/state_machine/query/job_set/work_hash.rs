@@ -74,7 +74,7 @@ fn work_of_workflow(workflow: &Workflow) -> Arc<Workflow> {
     Arc::new(Workflow { steps, on_failure: Workflow::default().on_failure })
 }
 
-fn work_of_step(step: Step) -> Step {
+pub(super) fn work_of_step(step: Step) -> Step {
     Step {
         name: step.name,
         kind: step.kind,

@@ -120,3 +120,34 @@ fn an_update_amends_applied_work_but_adds_no_run_by_itself() {
         assert_eq!(it.is_active(job), runs_again);
     }
 }
+
+#[test]
+fn a_file_that_adds_a_step_to_an_ended_workflow_repeats_no_success() {
+    let payout = |steps| {
+        let mut spec = JobSpec { retry: Default::default(), ..real_time() };
+        spec.extension.workflow = Some(workflow(steps));
+        spec
+    };
+    let (pay, mail) = (step("pay", &[]), step("mail", &["pay"]));
+    let checked = vec![step("check", &[]), step("pay", &["check"]), mail.clone()];
+    let corrected = vec![Step { payload: Some("42".into()), ..pay.clone() }, mail.clone()];
+    let renamed = vec![Step { name: "wire".parse().unwrap(), ..pay.clone() }, step("mail", &["wire"])];
+    for (action, edited, expected) in [
+        (Action::ExecuteException, checked.clone(), &["check", "mail"][..]),
+        (Action::ExecuteSuccess, checked, &["check"]),
+        (Action::ExecuteException, corrected, &["pay", "mail"]),
+        (Action::ExecuteException, renamed, &[]),
+    ] {
+        let mut it = Fixture::with_tracker();
+        it.create(&payout(vec![pay.clone(), mail.clone()]));
+        it.succeed();
+        let push = it.only_push();
+        it.end_execution(&push, action);
+        let (job, mut ran) = (it.apply_job(&payout(edited.clone())).job.unwrap(), Vec::new());
+        while it.is_active(job) {
+            ran.push(it.succeed().spec.extension.parent.as_ref().unwrap().step.to_string());
+        }
+        assert_eq!(ran, expected);
+        assert_eq!(it.apply_without_writes(&payout(edited)), ApplyOutcome::Ended);
+    }
+}
