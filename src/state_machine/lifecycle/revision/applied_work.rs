@@ -6,8 +6,9 @@
 use raftsman_domain::{JobId, JobSpec, RunId};
 
 use crate::query::job_set::work_hash;
+use crate::schema::key::Key;
 use crate::schema::level::Rule;
-use crate::schema::row::{ActiveRun, FinalState, JobRow, StopReason};
+use crate::schema::row::{ActiveRun, FinalState, JobRow, Row, StopReason};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -44,10 +45,10 @@ pub(crate) fn is_pending(
         let Some(member) = member.filter(|row| row.set.is_some() && row.job == id) else { continue };
         let Some(declared) = member.extension.work.filter(|_| is_new(&job.spec)) else { return Ok(false) };
         // An update after the apply amends the applied work. An update alone adds no run.
-        let update = change.rows_before().revision(id, member.revision + 1)?;
+        let update = change.get(&Key::Revision(id, member.revision + 1))?;
         let is_amended = member.revision > used
             && declared != work_hash(&done)
-            && update.is_none_or(|update| is_new(&update.previous));
+            && !matches!(update, Some(Row::Revision(update)) if !is_new(&update.previous));
         return Ok(declared == work_hash(&job.spec) || is_amended);
     }
     Ok(false)

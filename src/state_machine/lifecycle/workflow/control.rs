@@ -136,8 +136,7 @@ fn revisit(change: &mut Change<'_>, run: RunId, live: &ActiveRun, control: Contr
     if live.awaits_approval() && replacement::is_replaced(change, live)? {
         return approval::expire(change, run, live.clone());
     }
-    let would_continue = live.retries > 0 || live.extension.wait.is_some();
-    if would_continue && !live.is_in_flight() && replacement::forbids_retry(change, live)? {
+    if replacement::ends_wait(change, live)? {
         let failed = RunEnd::without_result(FinalState::Failed, replacement::REPLACED);
         return end::end_run(change, run, live.clone(), failed);
     }
