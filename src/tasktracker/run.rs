@@ -30,6 +30,8 @@ const FINISHED_BATCH_MAX: usize = 256;
 /// How long to wait for a direct connection to the leader before opening a session through a follower. After
 /// a failover the new leader is usually known sooner, and moving a session costs two log entries.
 const RELAY_AFTER: Duration = Duration::from_millis(100);
+/// How long a relayed stream may take to deliver its last pushes before the session moves to the leader.
+const MOVE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The period of one monitoring sample.
 const MINUTE: Millis = Millis::from_secs(60);
 const HALF_A_MINUTE: Millis = Millis::from_secs(30);
@@ -175,6 +177,8 @@ pub(super) async fn run(
     view.mark_changed();
     while !tracker.finished {
         let wake_at = tracker.wake_at();
+        // A stream that is ending cannot return pushes, so a shutdown waits for the next one.
+        let is_moving = tracker.stream.as_ref().is_some_and(|stream| stream.drop_at.is_some());
         let mut effects = Vec::new();
         tokio::select! {
             () = collect_finished(&mut ends, &mut ended) => {}
@@ -184,7 +188,7 @@ pub(super) async fn run(
             Some(order) = orders.recv() => tracker.on_request(order, &mut effects),
             _ = load_checks.tick(), if gate.is_some() => tracker.check_host_load(gate.as_mut(), &mut effects),
             () = tokio::time::sleep_until(wake_at) => {}
-            () = &mut shutdown, if !draining => {
+            () = &mut shutdown, if !draining && !is_moving => {
                 draining = true;
                 tracker.on(Event::Drain { timeout: drain_timeout }, &mut effects);
             }
@@ -223,7 +227,7 @@ impl EventLoop {
             .session
             .wake_at()
             .and_then(|at| self.started_at.checked_add(Duration::from_millis(at.get())));
-        let open = self.next_stream().map(|(at, _)| at);
+        let open = self.next_stream().map(|(at, _)| at).or_else(|| self.stream.as_ref()?.drop_at);
         let minute = Some(self.sampler.due_at);
         [session, open, self.syncs.next_check(), minute].into_iter().flatten().min().unwrap_or(far).min(far)
     }
@@ -242,6 +246,7 @@ impl EventLoop {
         if self.session.is_stalled(self.received_at, now) {
             self.drop_stream("the cluster stopped acknowledging heartbeats", &mut effects);
         }
+        self.continue_move(&mut effects);
         self.open_if_due(&mut effects);
         self.session.flush(now, &mut effects);
         // A send can lose the stream, which produces further effects.
@@ -331,6 +336,16 @@ impl EventLoop {
         Some((at, target))
     }
 
+    /// Ends a stream from which the session is moving. The leader notices the end of the requests only after its welcome.
+    fn continue_move(&mut self, effects: &mut Vec<Effect>) {
+        let Some(stream) = &mut self.stream else { return };
+        match stream.drop_at {
+            Some(at) if at <= Instant::now() => self.drop_stream("the leader changed", effects),
+            Some(_) if stream.term.is_some() => stream.end_requests(),
+            Some(_) | None => {}
+        }
+    }
+
     fn open_if_due(&mut self, effects: &mut Vec<Effect>) {
         let due = self.next_stream().filter(|(at, _)| *at <= Instant::now());
         let Some((_, target)) = due else { return };
@@ -372,6 +387,11 @@ impl EventLoop {
         match event {
             StreamEvent::Received(number, message) if Some(number) == current => {
                 let is_welcome = matches!(message, pb::session_response::Message::Welcome(_));
+                if let (pb::session_response::Message::Welcome(welcome), Some(stream)) =
+                    (&message, &mut self.stream)
+                {
+                    stream.term = Some(welcome.term);
+                }
                 self.received_at = self.now();
                 self.session.on(Event::Received(message), self.received_at, effects);
                 // The session rejects a welcome from a lower term, and the next stream would get the same one.
@@ -382,6 +402,11 @@ impl EventLoop {
             }
             StreamEvent::Lost(number, status) if Some(number) == current => {
                 let Some(stream) = &self.stream else { return };
+                if stream.drop_at.is_some() {
+                    self.drop_stream("the leader changed", effects);
+                    self.open_at = Instant::now();
+                    return;
+                }
                 let error = self.link.report_failure(&stream.target, status);
                 self.drop_stream(&error.to_string(), effects);
                 // Only an invalid hello or an incompatible version is permanent.
@@ -409,9 +434,15 @@ impl EventLoop {
             leader.as_ref().map(|leader| leader.term) != self.leader.as_ref().map(|leader| leader.term);
         self.leader = leader;
         let Some(target) = target else { return };
-        let elsewhere = self.stream.as_ref().is_some_and(|stream| !stream.target.is_same(&target));
-        if target.leads && elsewhere {
-            self.drop_stream("the leader changed", effects);
+        if let Some(stream) =
+            self.stream.as_mut().filter(|stream| target.leads && !stream.target.is_same(&target))
+        {
+            if stream.term.zip(self.leader.as_ref()).is_some_and(|(term, leader)| term < leader.term) {
+                self.drop_stream("the leader changed", effects);
+            } else {
+                // A follower may be relaying the stream to the new leader, which pushes an at-most-once job only once.
+                stream.drop_at.get_or_insert(Instant::now() + MOVE_TIMEOUT);
+            }
         }
         if new_leader {
             self.open_at = Instant::now();

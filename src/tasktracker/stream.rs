@@ -8,6 +8,7 @@ use raftsman_connection::{MESSAGE_BYTES_MAX, Target};
 use raftsman_protocol::{Reason, RpcError, pb};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
@@ -27,7 +28,11 @@ pub(super) enum StreamEvent {
 pub(super) struct Stream {
     pub(super) number: u64,
     pub(super) target: Target,
-    queue: mpsc::Sender<pb::SessionRequest>,
+    /// The term of the leader that sent the welcome.
+    pub(super) term: Option<u64>,
+    /// Set while the session is moving to another stream: when this one is dropped at the latest.
+    pub(super) drop_at: Option<Instant>,
+    queue: Option<mpsc::Sender<pb::SessionRequest>>,
     reader: JoinHandle<()>,
 }
 
@@ -35,20 +40,25 @@ impl Stream {
     pub(super) fn open(number: u64, target: Target, events: mpsc::Sender<StreamEvent>) -> Stream {
         let (queue, requests) = mpsc::channel(QUEUE_MAX);
         let reader = tokio::spawn(read(number, target.clone(), requests, events));
-        Stream { number, target, queue, reader }
+        Stream { number, target, term: None, drop_at: None, queue: Some(queue), reader }
     }
 
     /// # Errors
     /// Fails if the queue is full or the stream has ended. In both cases the stream must be replaced.
     pub(super) fn send(&self, message: ToCluster) -> Result<(), String> {
-        let sent = self.queue.try_send(pb::SessionRequest { message: Some(message) });
+        let Some(queue) = &self.queue else { return Ok(()) };
+        let sent = queue.try_send(pb::SessionRequest { message: Some(message) });
         sent.map_err(|error| format!("cannot send on the session stream: {error}"))
+    }
+
+    /// Makes the leader end the stream behind its last push. Later messages are discarded, as on a lost stream.
+    pub(super) fn end_requests(&mut self) {
+        self.queue = None;
     }
 
     /// Sends the queued messages and waits until the cluster ends the stream.
     pub(super) async fn close(mut self) {
-        // Replacing the only sender closes the queue.
-        self.queue = mpsc::channel(1).0;
+        self.end_requests();
         let _ = (&mut self.reader).await;
     }
 }
