@@ -7,6 +7,7 @@ mod child_spec;
 mod condition;
 mod graph;
 mod nesting;
+mod normal_form;
 mod stored_step;
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,6 @@
 //! Plans a new or changed definition, whether it comes from a submit, an update, a rollback or a job file.
 
-use raftsman_domain::{JobId, JobSpec, RunId, Schedule, WarningCode};
+use raftsman_domain::{JobId, JobSpec, RunId, Schedule, WarningCode, Workflow};
 
 use super::manual_run::{add_new_work, add_run};
 use super::steps::CHILDREN_MAX;
@@ -43,8 +43,9 @@ fn created(change: &mut Change<'_>, plan: &mut Plan, id: JobId, spec: &JobSpec) 
         if is_applied {
             warn_of_removed_schedule(plan, &old.spec, spec);
         }
-        if work_hash(&old.spec) == work_hash(&continuing(spec, &old.spec, change.now()))
-            && has_run_out(rows, previous, &old)?
+        if has_run_out(rows, previous, &old)?
+            && unordered_work_hash(&old.spec)
+                == unordered_work_hash(&continuing(spec, &old.spec, change.now()))
         {
             let message =
                 format!("job {previous} has already finished this schedule, and the new job starts it again");
@@ -195,4 +196,13 @@ fn warn_of_removed_schedule(plan: &mut Plan, old: &JobSpec, new: &JobSpec) {
                        schedule, keep it and suspend the job";
         plan.warn(WarningCode::ScheduleRemoved, message.into());
     }
+}
+
+/// A worker that builds its steps from a map declares them in another order at each start.
+fn unordered_work_hash(spec: &JobSpec) -> u64 {
+    let mut spec = spec.clone();
+    if let Some(workflow) = spec.extension.workflow.as_deref().map(Workflow::normal_form) {
+        spec.extension.workflow = Some(workflow);
+    }
+    work_hash(&spec)
 }
