@@ -60,7 +60,20 @@ fn created(change: &mut Change<'_>, plan: &mut Plan, id: JobId, spec: &JobSpec) 
             original = rows.resolve_run(previous, Purpose::Inspect)?;
         }
     }
-    change.active_runs(id)?.into_iter().try_for_each(|(run, _)| add_run(change, plan, run, original))
+    change.active_runs(id)?.into_iter().try_for_each(|(run, _)| add_run(change, plan, run, original))?;
+    // A set remembers only a hash of the work, which does not show whether more than the steps have changed.
+    if spec.extension.workflow.is_some()
+        && !spec.is_periodic()
+        && let Some(member) =
+            rows.set_member(&spec.node_group, &spec.task_id)?.filter(|row| row.set.is_some())
+        && change.set_member(&spec.node_group, &spec.task_id)?.is_some_and(|row| row.job == id)
+        && rows.job_row(member.job)?.is_none()
+        && plan.doubt_from(0)
+    {
+        let message = "the job's earlier run is no longer retained, so all steps run, including any that succeeded in it";
+        plan.warn(WarningCode::HistoryIncomplete, message.into());
+    }
+    Ok(())
 }
 
 /// Whether a repeat job has ended by reaching its count or its end, and not by being cancelled or pruned.

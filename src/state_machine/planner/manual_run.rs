@@ -113,7 +113,10 @@ pub(super) fn add_run(
         resumed_with: choices.as_ref(),
         preceding: Preceding::Nothing,
     });
-    let mut steps = StepPlanner::new(plan, run, effect);
+    // The other run that succeeded may have had other steps.
+    let unfinished = if effect == PlanEffect::Repeat { PlanEffect::MayRepeat } else { effect };
+    let mut steps = StepPlanner::new(plan, run, unfinished);
+    steps.has_unknown_outcome = row.extension.outcome_unknown;
     steps.add(change, (&spec, &definition), earlier, &work)?;
     let StepPlanner { repeated, in_doubt, renamed, .. } = steps;
     if !renamed.is_empty() {
@@ -193,6 +196,13 @@ fn other_runs(
         return Ok(PlanEffect::Run);
     }
     let (rows, planned) = (change.rows_before(), original.planned());
+    if let Some(time) = backfill::remaining_time_begun_elsewhere(change, run.job, original)? {
+        let message = format!(
+            "another run or backfill may have done some or all of the work of the scheduled time {time}"
+        );
+        plan.warn(WarningCode::RepeatsStartedWork, message);
+        return Ok(PlanEffect::MayRepeat);
+    }
     let mut covered = CoveredTimes::default();
     if time.is_some() && original.extension.overrides.is_none() {
         covered = backfill::coverage_of(change, (run.job, spec), planned)?;
@@ -240,6 +250,15 @@ fn other_runs(
         plan.warn(
             WarningCode::RepeatsStartedWork,
             format!("another run or a backfill is doing {subject}, or has done part of it"),
+        );
+    } else if let Some(job) =
+        rows.job_row(run.job)?.filter(|_| time.is_none() && !original.extension.retry_withdrawn)
+        && rows.run(RunId { number: job.next_number.saturating_sub(1), ..run })?.is_none()
+    {
+        // Dead runs are retained for longer than successful ones.
+        plan.warn(
+            WarningCode::HistoryIncomplete,
+            format!("a later run is no longer retained, and may have done {subject}"),
         );
     } else {
         return Ok(PlanEffect::Run);

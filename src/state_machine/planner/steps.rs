@@ -27,6 +27,8 @@ pub(super) struct StepPlanner<'a> {
     /// The effect of work that the earlier run has not done. Another run may have.
     unfinished: PlanEffect,
     children_left: u32,
+    /// Whether the earlier run has an unknown outcome. It is retained for longer than the child that caused it.
+    pub(super) has_unknown_outcome: bool,
     /// The steps that repeat their work, except for cleanup.
     pub(super) repeated: Vec<String>,
     /// The steps that run again after an unknown outcome.
@@ -42,6 +44,7 @@ impl<'a> StepPlanner<'a> {
             run,
             unfinished,
             children_left: CHILDREN_MAX,
+            has_unknown_outcome: false,
             repeated: Vec::new(),
             in_doubt: Vec::new(),
             renamed: Vec::new(),
@@ -167,7 +170,8 @@ impl<'a> StepPlanner<'a> {
         self.children_left -= count;
         for index in 0..count {
             if let Some(child) = rows.child(id, row.slot, index)?.filter(|child| !child.has_succeeded()) {
-                found.are_in_doubt = found.are_in_doubt || rows.is_child_in_doubt(&child)?;
+                found.are_in_doubt =
+                    found.are_in_doubt || rows.is_child_in_doubt(&child)?.unwrap_or(self.has_unknown_outcome);
                 found.have_partial_work =
                     found.have_partial_work || rows.child_has_partial_work(id, &child)?;
             }

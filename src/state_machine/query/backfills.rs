@@ -267,6 +267,9 @@ impl Rows<'_> {
         }
         let Some(id) = runs.iter().find_map(RunView::workflow) else { return Ok(work) };
         let Some(children) = self.backfill_children(id)? else { return Ok(work) };
+        let has_unknown_outcome = runs
+            .iter()
+            .any(|run| matches!(&run.state, RunState::Ended(row) if row.extension.outcome_unknown));
         let [from, to] = [first, end].map(|index| children.key(index));
         for child in self.scan(Bound::Included(&from), &to) {
             let (Key::Tree(_, TreePart::Child(_, _, index)), Row::Child(child)) = child? else { continue };
@@ -282,7 +285,7 @@ impl Rows<'_> {
                     // The child failed in the active run, which will not repeat it.
                     covered.in_progress.remove(time);
                 }
-                if self.is_child_in_doubt(&child)? {
+                if self.is_child_in_doubt(&child)?.unwrap_or(has_unknown_outcome) {
                     covered.in_doubt.insert(*time);
                 } else if self.child_has_partial_work(id, &child)? {
                     covered.partly_done.insert(*time);

@@ -92,6 +92,43 @@ pub(crate) fn coverage_of(
     Ok(all)
 }
 
+/// For the run of a backfill: returns a time that it has not completed, and that has succeeded or was begun elsewhere since.
+pub(crate) fn remaining_time_begun_elsewhere(
+    change: &Change<'_>,
+    id: JobId,
+    original: &HistoryRow,
+) -> Result<Option<Timestamp>, BaseError> {
+    let rows = change.rows_before();
+    let (Some((source, job)), Some(backfill), Some(steps)) =
+        (source_of(change, id)?, change.job(id)?, original.extension.workflow)
+    else {
+        return Ok(None);
+    };
+    let Some(children) = rows.backfill_children(steps)? else { return Ok(None) };
+    let mut covered = CoveredTimes { record: rows.successful_times(source)?, ..CoveredTimes::default() };
+    let Some((first, last)) = children.times.first().zip(children.times.last()) else { return Ok(None) };
+    let range = *first..*last + Millis::new(1);
+    visit_backfills(change, (source, &job.spec), &range, |other, _, times| {
+        if other > id {
+            covered.add(times);
+        }
+    })?;
+    for row in rows.newest_finished_runs(source, RUNS_MAX)? {
+        if row.ended > backfill.created && range.contains(&row.planned()) {
+            covered.add_run(rows, row.planned(), &row)?;
+        }
+    }
+    for &time in children.times.iter() {
+        let is_begun = covered.has_succeeded(time)
+            || covered.partly_done.contains(&time)
+            || covered.in_doubt.contains(&time);
+        if is_begun && !children.has_completed(rows, time)? {
+            return Ok(Some(time));
+        }
+    }
+    Ok(None)
+}
+
 fn backfill_conflict(
     change: &Change<'_>,
     (id, backfill): (JobId, &JobRow),

@@ -56,10 +56,10 @@ impl Rows<'_> {
         Ok(store.map(|id| self.store(id)).transpose()?.flatten().map_or(0, |row| row.names))
     }
 
-    /// Whether the child's run is retained and has an unknown outcome.
-    pub(crate) fn is_child_in_doubt(&self, child: &ChildRow) -> Result<bool, BaseError> {
+    /// Whether the child's run has an unknown outcome, or `None` if it is no longer retained.
+    pub(crate) fn is_child_in_doubt(&self, child: &ChildRow) -> Result<Option<bool>, BaseError> {
         let run = self.finished_run(RunId { job: child.job, number: 0 })?;
-        Ok(run.is_some_and(|run| run.extension.outcome_unknown))
+        Ok(run.map(|run| run.extension.outcome_unknown))
     }
 }
 
