@@ -24,15 +24,14 @@ use super::schema::key::Key;
 use super::schema::level::{CHECKPOINTS, Rule};
 use super::schema::limits::DUE_PER_ENTRY_MAX;
 use super::schema::row::{
-    ActiveRun, FinalState, HistoryRow, LoggedOperation, Recurrence, Requester, Row, SkipReason,
+    ActiveRun, FinalState, HistoryRow, LoggedOperation, Recurrence, Requester, Row, SKIPPED_BY_RESTORE,
+    SkipReason,
 };
 use super::tables::base_store::BaseError;
 use super::tables::digest::Digest;
 use super::tables::row_reader::Rows;
 use super::tables::transaction::{Change, IdGenerator};
 
-/// The stored error of a run that a restore skipped.
-pub const SKIPPED_BY_RESTORE: &str = "it was due before its cluster was restored from a snapshot";
 /// The stored reason in the job log of a periodic job whose occurrences a restore skipped.
 const CONTINUED_BY_RESTORE: &str = "the cluster was restored from a snapshot";
 

@@ -10,6 +10,7 @@ use raftsman_protocol::{pb, timestamp};
 use raftsman_state_machine::planner::{Plan, PlanEffect, Trial, Work};
 use raftsman_state_machine::schema::command::{Audited, Cancel, Guarded, JobOperation, JobRef, TriggerWith};
 use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::row::FinalState;
 use raftsman_state_machine::{BaseError, Command, Reply, StateMachine};
 use tonic::Status;
 
@@ -71,7 +72,7 @@ impl<'a> Planning<'a> {
         Ok(done)
     }
 
-    /// Plain submits and the triggers of periodic jobs are frequent and always start new work, so they are not planned.
+    /// Plain submits and the triggers of healthy periodic jobs are frequent and always start new work, so they are not planned.
     fn may_warn(&self, command: &Command) -> bool {
         let may_replace =
             |job: &JobSpec| job.on_conflict == OnConflict::Replace && job.extension.debounce.is_none();
@@ -84,7 +85,13 @@ impl<'a> Planning<'a> {
         match command {
             Command::Submit(submit) => submit.jobs.iter().any(|job| job.is_periodic() || may_replace(job)),
             Command::Trigger(operation) | Command::TriggerWith(TriggerWith { operation, .. }) => {
+                let summary = self.backend.with_state(|machine| {
+                    machine.tables().run_summary(machine.tables().resolve_job(&operation.job).ok()??).ok()?
+                });
                 !is_periodic(&operation.job)
+                    || summary.is_some_and(|it| {
+                        it.recent.iter().any(|run| run.final_state != FinalState::Succeeded)
+                    })
             }
             // Only a periodic job can have a backfill.
             Command::Cancel(Cancel { job, .. }) | Command::Suspend(JobOperation { job, .. }) => {

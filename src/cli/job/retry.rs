@@ -123,7 +123,7 @@ fn retry_result(outcome: pb::RetryOutcome, id: &str) -> CommandResult {
             Err(Failure::Conflict(format!("run {id} or its job has not finished; nothing changed")))
         }
         pb::RetryOutcome::NotDead => Err(Failure::Conflict(format!(
-            "job {id} has no dead run, or its last one was already retried or dismissed; `raftsman job trigger {id}` runs it now"
+            "job {id} has no dead run, or its last one was already retried or dismissed; `raftsman job trigger {id} --dry-run` shows what a new run would do"
         ))),
         pb::RetryOutcome::NotFound | pb::RetryOutcome::Unspecified => Err(Failure::NotFound(format!(
             "{id} was not found; see `raftsman job runs`. Retention removes finished runs after \

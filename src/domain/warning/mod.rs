@@ -47,7 +47,7 @@ codes! {
     ScheduleRemoved "SCHEDULE_REMOVED" "A periodic job becomes a one-shot job."
     StateNotMoved "STATE_NOT_MOVED" "A job is new in its node group, but suspended or ended in another."
     DeclarationIgnored "DECLARATION_IGNORED" "A part of a definition has no effect."
-    HistoryIncomplete "HISTORY_INCOMPLETE" "No record shows whether some backfilled times succeeded."
+    HistoryIncomplete "HISTORY_INCOMPLETE" "No record shows whether some of the work has succeeded."
     BackfillOverlaps "BACKFILL_OVERLAPS" "A backfill ignores that its job forbids overlap."
     BackfillSendsNoFeedback "BACKFILL_SENDS_NO_FEEDBACK" "A backfill omits the job's feedback."
     BackfillContinues "BACKFILL_CONTINUES" "Stopping a job does not stop its backfill."

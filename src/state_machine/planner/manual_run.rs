@@ -11,7 +11,7 @@ use crate::lifecycle::{backfill, revision};
 use crate::query::backfills::CoveredTimes;
 use crate::query::resolution::Purpose;
 use crate::schema::command::RetryTarget;
-use crate::schema::row::{ActiveRun, FinalState, HistoryRow, Row};
+use crate::schema::row::{ActiveRun, FinalState, HistoryRow, Row, SKIPPED_BY_RESTORE};
 use crate::schema::workflow::StepChoices;
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
@@ -59,7 +59,47 @@ pub(super) fn trigger(change: &mut Change<'_>, run: RunId) -> Result<Plan, BaseE
         original = Some(last);
     }
     add_run(change, &mut plan, run, original)?;
+    if let Some(live) = change.active_run(run)?.filter(|_| original.is_none()) {
+        warn_of_open_run(change, &mut plan, run, &live)?;
+    }
     Ok(plan)
+}
+
+/// The trigger of a periodic job is often meant to make up for its last run with that input, which may have done the work.
+fn warn_of_open_run(
+    change: &Change<'_>,
+    plan: &mut Plan,
+    run: RunId,
+    live: &ActiveRun,
+) -> Result<(), BaseError> {
+    let rows = change.rows_before();
+    let (Some(summary), Some(job)) = (rows.run_summary(run.job)?, rows.job_row(run.job)?) else {
+        return Ok(());
+    };
+    for earlier in summary.recent.iter().map(|recent| RunId { number: recent.number, ..run }) {
+        let row = rows.finished_run(earlier)?;
+        let Some(row) = row.filter(|row| row.extension.overrides == live.extension.overrides) else {
+            continue;
+        };
+        if row.final_state == FinalState::Succeeded || row.extension.retried_by.is_some() {
+            break;
+        }
+        if row.extension.outcome_unknown {
+            warn_of_unknown_outcome(plan, &format!("run {earlier}"));
+        } else if job.spec.is_on_demand()
+            && rows.has_partial_work(row.extension.workflow, row.extension.store)?
+        {
+            let message = format!(
+                "run {earlier} has done part of the same work; a trigger starts from nothing, whereas a retry continues"
+            );
+            plan.warn(WarningCode::RepeatsStartedWork, message);
+        }
+        break;
+    }
+    if job.spec.is_on_demand() && !plan.warnings.is_empty() {
+        plan.doubt_from(0);
+    }
+    Ok(())
 }
 
 /// Adds the work of an active run. `original` is the finished run that was to do the same work.
@@ -82,6 +122,13 @@ pub(super) fn add_run(
     let mut effect = other_runs(change, plan, (owner, &row), &spec, time)?;
     if row.extension.outcome_unknown && live.extension.resumption.is_none() {
         warn_of_unknown_outcome(plan, &format!("run {owner}"));
+    }
+    if row.error == SKIPPED_BY_RESTORE {
+        effect = PlanEffect::MayRepeat;
+        plan.warn(
+            WarningCode::HistoryIncomplete,
+            format!("a restore skipped run {owner}, which may have executed after the backup"),
+        );
     }
     let returned = row.extension.workflow.filter(|_| resumed.is_some()).map(|id| change.definition(id));
     let Some(definition) = spec.definition().or(returned.transpose()?) else {

@@ -32,6 +32,9 @@ use super::target::TargetRow;
 use super::token::TokenRow;
 use super::workflow::{ChildRow, ParentState, WorkflowId, WorkflowRow};
 
+/// The stored error of a run that a restore skipped.
+pub const SKIPPED_BY_RESTORE: &str = "it was due before its cluster was restored from a snapshot";
+
 /// A value in one of the tables. Its variant matches the variant of its key.
 ///
 /// Large values are behind a pointer, because write buffers and write sets keep rows in maps that move them

@@ -47,6 +47,22 @@ fn dry_runs_show_the_plan_and_change_nothing() {
 }
 
 #[test]
+fn trigger_warns_only_if_a_failed_run_has_begun_the_same_work() {
+    let dev = DevCluster::start();
+    submit(
+        &dev,
+        "- {name: pay, kind: echo}\n- {name: mail, kind: sh, payload: exit 1, after: [pay]}",
+        "on_demand: true",
+    );
+    let warns = |order| {
+        dev.run_line(&format!("job trigger payout --param order={order} --wait"))
+            .2
+            .contains("[REPEATS_STARTED_WORK]")
+    };
+    assert_eq!([1, 2, 1].map(warns), [false, false, true]);
+}
+
+#[test]
 fn approval_of_a_job_names_the_other_waiting_run() {
     let dev = DevCluster::start();
     let job = submit(&dev, "- {name: review, approval: true}", "on_demand: true");
