@@ -55,11 +55,11 @@ impl OpenWait {
     pub(crate) fn new(context: &JobContext, kind: WaitKind) -> OpenWait {
         let mut waits = context.stop.checkpoints.state().waits.lock();
         waits.open.push(kind);
-        if waits.open.contains(&WaitKind::Timer) && waits.has_receive() && !waits.has_warned {
+        if waits.open.len() > 1 && !waits.has_warned {
             waits.has_warned = true;
-            context
-                .biz_logger()
-                .warn(format_args!("the run waits for both a timer and a signal; {RACE_ADVICE}"));
+            context.biz_logger().warn(format_args!(
+                "the run has concurrent waits; {RACE_ADVICE}; to race two signals, give them one name"
+            ));
         }
         OpenWait { context: context.clone(), kind, timers_ended_before: waits.timers_ended, has_ended: false }
     }
