@@ -9,10 +9,13 @@ use anyhow::bail;
 
 use super::calls::Checkpoints;
 use super::waits::RACE_ADVICE;
-use crate::{JobContext, JobError, JobResult};
+use crate::session::CUT_OFF_GRACE;
+use crate::{JobContext, JobError, JobResult, StopCause};
 
 /// How often a pause checks its condition.
 const TICK: Duration = Duration::from_millis(10);
+/// The part of the grace period for which a running `once` delays the stop of a script. The rest is for cleanup.
+const ONCE_SHARE_OF_GRACE: f64 = 0.8;
 
 impl JobContext {
     /// Returns the runner's result, or an error if its calls are incomplete. A failure waits for running work.
@@ -41,6 +44,17 @@ impl Checkpoints<'_> {
             let _halted = self.store_dropped_results().await;
         };
         let _expired = tokio::time::timeout(grace, settling).await;
+    }
+
+    /// Pauses after a stop request until no `once` runs, because an interrupted one would repeat.
+    pub(crate) async fn delay_stop(self) {
+        let grace = match self.context.stop_cause() {
+            None | Some(StopCause::CutOff) => return,
+            Some(StopCause::Draining) => self.context.stop.grace.min(Duration::from(CUT_OFF_GRACE)),
+            Some(StopCause::Terminated(_) | StopCause::TimedOut) => self.context.stop.grace,
+        };
+        let limit = grace.mul_f64(ONCE_SHARE_OF_GRACE);
+        pause_while(|| self.state.names.lock().running_once().is_some(), limit).await;
     }
 
     pub(crate) fn has_job_failed(self) -> bool {

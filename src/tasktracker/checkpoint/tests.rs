@@ -1,9 +1,12 @@
 //! Tests the checkpoint methods of a job context without a cluster.
 
+use futures_util::FutureExt as _;
 use raftsman_domain::Action;
 use raftsman_protocol::Payload;
 
 use super::*;
+use crate::StopCause;
+use crate::context::StopSignal;
 use crate::testing::{TestJob, TestOutcome, Tester};
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -150,4 +153,19 @@ async fn result_whose_write_was_dropped_is_stored_before_a_failure_is_reported()
     let run = TestCheckpoints::new();
     execute(charge, "dropped", &run).await;
     assert_eq!(execute(charge, "", &run).await.result, "5");
+}
+
+#[tokio::test]
+async fn hung_once_delays_a_stop_for_a_limited_time_unless_the_lease_is_lost() {
+    async fn is_delayed(mut context: JobContext, case: Case) -> JobResult<bool> {
+        context.stop = StopSignal::new(Duration::from_secs(1)).into();
+        let _running = context.checkpoints().begin_once("hung").await?;
+        context.stop.request_stop(if case.0 == "drain" { StopCause::Draining } else { StopCause::CutOff });
+        let is_pending = context.checkpoints().delay_stop().now_or_never().is_none();
+        context.checkpoints().delay_stop().await;
+        Ok(is_pending)
+    }
+    for (case, expected) in [("drain", "true"), ("cut off", "false")] {
+        assert_eq!(execute(is_delayed, case, &TestCheckpoints::new()).await.result, expected, "{case}");
+    }
 }

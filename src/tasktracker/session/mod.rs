@@ -39,6 +39,7 @@ use samples::Samples;
 
 pub(super) use events::{Effect, Event, TaskTrackerInfo};
 pub(super) use samples::ProcessUsage as MinuteStanding;
+pub(super) use stopping::CUT_OFF_GRACE;
 
 /// Defaults that apply until the cluster's welcome overrides them.
 const HEARTBEAT_DEFAULT: Millis = Millis::from_secs(1);

@@ -10,7 +10,7 @@ use crate::StopCause;
 
 /// The grace period after a partition. It is short because the execution must end before the cluster runs the
 /// job elsewhere.
-const CUT_OFF_GRACE: Millis = Millis::from_secs(1);
+pub(crate) const CUT_OFF_GRACE: Millis = Millis::from_secs(1);
 
 impl Session {
     /// Asks an execution to stop and schedules its kill. A second request has no effect.

@@ -57,6 +57,7 @@ impl CommandRun {
             }
             handle_background(processes, &self.logger, grace, background).await
         } else {
+            output.during(self.context.checkpoints().delay_stop()).await;
             output.during(processes.stop(grace)).await
         };
         Ok(self.end(&stuck, output).await)

@@ -68,6 +68,8 @@ async fn serve_connection(stream: UnixStream, context: &JobContext) -> Option<Ha
         Ok(value) => caller.send(&value).await.context(CALLER_LOST).err()?,
         Err(error) => error,
     };
+    // A call that a stop has rejected must not block the calls of the `once` commands that still run.
+    context.checkpoints().delay_stop().await;
     context.checkpoints().settle().await;
     Some(Halted { error, _caller: Some(caller) })
 }
