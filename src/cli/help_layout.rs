@@ -50,7 +50,7 @@ const JOB_OPTIONS: &Sections = &[
     ),
     (
         "Request",
-        "wait* wait-timeout raw on-conflict expected-revision reason request-id fail-store traceparent",
+        "wait* wait-timeout raw on-conflict expected-revision reason dry-run request-id fail-store traceparent",
     ),
 ];
 

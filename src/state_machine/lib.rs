@@ -49,6 +49,7 @@ use parking_lot::RwLock;
 use raftsman_domain::Timestamp;
 
 use lifecycle::workflow::budget::Budget;
+use query::job_set::GateUsers;
 use schema::command::{Dispatch, Purge, RunClass};
 use schema::row::{MetaRow, Row};
 use tables::digest::Digest;
@@ -102,6 +103,7 @@ const PURGE_SEARCH_ATTEMPTS: usize = 3;
 pub struct StateMachine {
     tables: Tables,
     feed: Feed,
+    gate_users: Arc<GateUsers>,
     /// The write set that every command reuses. It is empty between commands and keeps its capacity to avoid
     /// allocations.
     writes: WriteSet,
@@ -125,7 +127,7 @@ impl StateMachine {
     pub fn open(base: Arc<dyn BaseStore>) -> Result<StateMachine, BaseError> {
         let tables = Tables::open(base)?;
         let feed = Feed::since(tables.meta().applied);
-        Ok(StateMachine { tables, feed, writes: WriteSet::default() })
+        Ok(StateMachine { tables, feed, gate_users: Arc::default(), writes: WriteSet::default() })
     }
 
     /// Applies the commands of one log entry in order, each atomically.
@@ -258,6 +260,7 @@ impl StateMachine {
         for (key, write) in self.writes.drain() {
             digest.add(&key, write.new.as_ref());
             watch.observe(&key, &write);
+            self.gate_users.on_write(index, &key, write.new.as_ref());
             self.tables.commit(index, key, write);
         }
         if let Some(meta) = meta {
@@ -283,6 +286,10 @@ impl StateMachine {
     /// The newest lines of the job log, in the order in which they were written.
     pub fn feed(&self) -> &Feed {
         &self.feed
+    }
+
+    pub fn gate_users(&self) -> Arc<GateUsers> {
+        Arc::clone(&self.gate_users)
     }
 
     pub fn tables(&self) -> &Tables {

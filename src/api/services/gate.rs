@@ -135,7 +135,7 @@ impl GateService for GateHandler {
         let change = match parse_owner(&request.job_set)? {
             None => GateChange::Delete,
             Some(set) => {
-                let users = |machine: &StateMachine| machine.tables().gate_users();
+                let users = |machine: &StateMachine| machine.gate_users();
                 let (is_named, _) =
                     read_rows(&self.0, pb::Consistency::Linearizable.into(), users, |rows, users| {
                         users.is_named(rows, &gate)

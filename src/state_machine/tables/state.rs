@@ -18,7 +18,6 @@ use super::write_buffer::WriteBuffer;
 use super::write_set::Write;
 use crate::index::active::Indexes;
 use crate::index::retained_runs::RetainedRuns;
-use crate::query::job_set::GateUsers;
 use crate::schema::codec::{self, CodecError};
 use crate::schema::key::Key;
 use crate::schema::level::NEWEST;
@@ -38,7 +37,6 @@ pub struct Tables {
     pub(crate) log_ages_from: Mutex<Position>,
     pub(crate) indexes: Indexes,
     secondary_index: Arc<SecondaryIndex>,
-    gate_users: Arc<GateUsers>,
 }
 
 /// Every read method of [`Rows`] works on the current tables as well as on a snapshot.
@@ -62,7 +60,6 @@ impl Tables {
             log_ages_from: Mutex::new(Position::MIN),
             indexes,
             secondary_index,
-            gate_users: Arc::default(),
         };
         match tables.get(&Key::Meta)? {
             Some(Row::Meta(meta)) if meta.feature_level > NEWEST => {
@@ -129,10 +126,6 @@ impl Tables {
         }
     }
 
-    pub fn gate_users(&self) -> Arc<GateUsers> {
-        Arc::clone(&self.gate_users)
-    }
-
     pub fn indexes(&self) -> &Indexes {
         &self.indexes
     }
@@ -172,7 +165,6 @@ impl Tables {
         if let Key::Group(group) = &key {
             self.retained_runs.update(group, write.new.as_ref(), self.meta.now);
         }
-        self.gate_users.on_write(index, &key, write.new.as_ref());
         self.rows.active.put(index, key, write.new, write.is_new);
     }
 

@@ -288,7 +288,7 @@ impl InMemoryCluster {
         let (node_group, name) = gate::parse_gate(&request.node_group, &request.name).expect(VALID);
         let tables = self.machine.tables();
         let is_named =
-            tables.gate_users().is_named(tables, &(node_group.clone(), name.clone())).expect(READABLE);
+            self.machine.gate_users().is_named(tables, &(node_group.clone(), name.clone())).expect(READABLE);
         let change = parse_owner(&request.job_set)
             .expect(VALID)
             .map_or(GateChange::Delete, |set| GateChange::Prune { set, is_named });

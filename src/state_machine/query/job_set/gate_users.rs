@@ -28,7 +28,7 @@ pub struct GateUsers {
 }
 
 impl GateUsers {
-    /// Whether the gate has a user. `rows` must come from the tables that own this cache.
+    /// Whether the gate has a user. `rows` must come from the state machine that owns this cache.
     ///
     /// # Errors
     /// Fails if the disk fails.

@@ -55,7 +55,7 @@ fn another_count_gives_an_ended_job_only_the_missing_runs() {
 fn the_users_of_gates_are_scanned_once_and_stay_current() {
     let is_named = |it: &Fixture, name: &str| {
         let tables = it.machine.tables();
-        tables.gate_users().is_named(tables, &(group("trade"), name.parse().unwrap())).unwrap()
+        it.machine.gate_users().is_named(tables, &(group("trade"), name.parse().unwrap())).unwrap()
     };
     let mut gated = cron();
     let limits = Some(GateLimits { concurrency: Some(1), ..GateLimits::default() });
