@@ -28,7 +28,8 @@ CAUSES = ("cancel", "timeout", "drain", "failure")
 STAGES = (("a",), ("bc", "d"), ("e",))
 # On a slow host, the timeout stops a job before its point. The same rules apply there.
 RUN_TIMEOUT = "3s"
-DRAIN_GRACE_MS = 1000
+# The part of a drain's grace period in which no worker interrupts a `once`.
+DRAIN_GRACE_MS = 800
 PAUSED = "key="
 
 
