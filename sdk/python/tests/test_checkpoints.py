@@ -89,7 +89,34 @@ def test_an_async_job_resumes_and_its_once_calls_overlap() -> None:
         run(job, resume=last)
 
 
-def test_a_cancelled_once_frees_its_name() -> None:
+def test_a_once_outlasts_the_cancellation_by_a_failed_sibling() -> None:
+    effects = list[int]()
+
+    async def job(ctx: JobContext) -> None:
+        started, cancelled = asyncio.Event(), asyncio.Event()
+
+        async def send() -> None:
+            effects.append(1)
+            started.set()
+            await cancelled.wait()
+
+        sending = asyncio.ensure_future(ctx.once_async("a", send))
+        await started.wait()
+        for _ in range(2):  # Nested task groups can cancel a task repeatedly. Python 3.9 has none.
+            sending.cancel()
+            await asyncio.sleep(0)
+        cancelled.set()
+        await asyncio.wait([sending])
+        assert sending.cancelled()
+        await ctx.once_async("a", send)
+
+    run(job).result()
+    assert effects == [1]
+
+
+def test_a_hung_once_is_cancelled_and_frees_its_name(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftsman._runtime._execution.GRACE_DEFAULT", 0.05)
+
     async def job(ctx: JobContext) -> None:
         with contextlib.suppress(asyncio.TimeoutError):
             await asyncio.wait_for(ctx.once_async("a", asyncio.Event().wait), 0.01)

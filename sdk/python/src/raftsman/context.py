@@ -72,6 +72,8 @@ class JobContext:
     def __init__(self, push: dict[str, Any], log_buffer: JobLogBuffer) -> None:
         self._push, self._job_log = push, log_buffer
         self._stop = threading.Event()
+        #: For how many seconds, and until which monotonic time at the latest, a running `once` delays its cancellation.
+        self._once_grace, self._once_deadline = 0.0, float("inf")
         self._reason = ""
         self._stop_observed = False
         self._result_bytes_max = 64 << 10

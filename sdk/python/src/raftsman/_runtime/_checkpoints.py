@@ -23,7 +23,7 @@ from typing import Any, Callable, NoReturn
 from .._api._levels import UNSUPPORTED_REASONS, level_error
 from .._api._transport import RequestAborted
 from .._encoding import _serialization
-from .._support._open_calls import RACE_ADVICE, OpenCalls, Wait, sleep, sleep_async
+from .._support._open_calls import RACE_ADVICE, TICK, OpenCalls, Wait, sleep, sleep_async
 from ..context import Failed, JobContext, Parked, SignalTimeout, Stopped
 from ..errors import Rejected, UnreadableValue
 from ._job_function import result_type
@@ -79,13 +79,9 @@ class Checkpoints:
         if checkpoint is None:
             with self._inside_once(name):
                 value = function()
-                fields = self.encode(name, await value if inspect.isawaitable(value) else value)
-                storing = asyncio.get_running_loop().run_in_executor(None, self._store_result, name, fields)
-                try:
-                    checkpoint = await asyncio.shield(storing)
-                except asyncio.CancelledError:
-                    await asyncio.wait([storing])  # The effect has happened, so the call stays open until it is stored.
-                    raise
+                if inspect.isawaitable(value):
+                    value = await self._await_work(name, asyncio.ensure_future(value))
+                checkpoint = await self._store_result_async(name, value)
         return self._decode(name, checkpoint, returns)
 
     def save(self, name: str, value_fields: dict[str, str]) -> None:
@@ -179,6 +175,29 @@ class Checkpoints:
                     self._end(Failed, f"checkpoint {name!r} exceeds the maximum of {NAMES_MAX} checkpoints of a run; {fix}")
                 self._running[name] = threading.get_ident()
             return checkpoint
+
+    async def _await_work(self, name: str, work: asyncio.Future[Any]) -> Any:
+        """Delays a cancellation, because cancelled work would repeat. The work has its own task, so its own timeouts apply."""
+        try:
+            await asyncio.wait([work])
+        except asyncio.CancelledError:
+            deadline = time.monotonic() + self._job._once_grace
+            while not work.done() and time.monotonic() < min(deadline, self._job._once_deadline):
+                with contextlib.suppress(asyncio.CancelledError):
+                    await asyncio.wait([work], timeout=TICK)
+            work.cancel()
+            with contextlib.suppress(Exception):  # The caller expects the cancellation, even if the work has failed.
+                await self._store_result_async(name, await work)
+            raise
+        return work.result()
+
+    async def _store_result_async(self, name: str, value: Any) -> dict[str, Any]:
+        storing = asyncio.get_running_loop().run_in_executor(None, self._store_result, name, self.encode(name, value))
+        try:
+            return await asyncio.shield(storing)
+        except asyncio.CancelledError:
+            await asyncio.wait([storing])  # The effect has happened, so the call stays open until it is stored.
+            raise
 
     def _check_can_start(self) -> None:
         self._check_has_not_failed()

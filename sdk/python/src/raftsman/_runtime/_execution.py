@@ -144,6 +144,7 @@ class Execution:
         for variable, value in self.variables.items():
             variable.set(value)
         decimal.setcontext(decimal.getcontext().copy())  # It is changed in place, so a copy of the variable is not enough.
+        self.job._once_grace = _ONCE_SHARE_OF_GRACE * self.grace
         current.set(self.job)
 
     def stop(self, cause: StopCause, reason: str, grace: float) -> None:
@@ -156,6 +157,7 @@ class Execution:
     def request_stop(self, cause: StopCause, reason: str, grace: float = GRACE_DEFAULT) -> None:
         """Makes the stop request visible to the job, and cancels an async one."""
         self.job._reason, self.grace, self._stopped_at = reason, grace, time.monotonic()
+        self.job._once_deadline = self._stopped_at + (0 if cause is StopCause.CUT_OFF else _ONCE_SHARE_OF_GRACE * grace)
         with self._lock:
             self.cause = cause
             self.job._stop.set()
@@ -305,7 +307,7 @@ class Execution:
         if self._task is None:
             return
         (loop, task), checkpoints = self._task, self._channel.checkpoints
-        can_wait = self.cause is not StopCause.CUT_OFF and time.monotonic() < self._stopped_at + _ONCE_SHARE_OF_GRACE * self.grace
+        can_wait = time.monotonic() < self.job._once_deadline
         if can_wait and checkpoints and (checkpoints.open_calls.onces or checkpoints.has_skipped_work):
             loop.call_later(TICK, self._cancel_on_loop)
         else:
