@@ -69,14 +69,16 @@ func (e *Execution) checkCanStart(ctx context.Context) error {
 // await returns a named wait that has ended. It holds back a timer, so that a signal that arrived in the meantime comes first.
 func (e *Execution) await(ctx context.Context, kind CheckpointKind, write checkpointWrite) (Checkpoint, error) {
 	open := &e.checkpoints.open
-	own, other := &open.timers, &open.receives
+	own := &open.timers
 	if kind == CheckpointSignal {
-		own, other = other, own
+		own = &open.receives
 	}
 	own.Add(1)
 	defer own.Add(-1)
-	if other.Load() > 0 {
-		open.warning.Do(func() { e.Log("WARN", "the run waits for both a timer and a signal; "+raceAdvice) })
+	if open.timers.Load()+open.receives.Load() > 1 {
+		open.warning.Do(func() {
+			e.Log("WARN", "the run has concurrent waits; "+raceAdvice+"; to race two signals, give them one name")
+		})
 	}
 	stored, err := e.finishOrPark(ctx, kind, write)
 	if kind == CheckpointSignal && err != nil && open.hasTimerEnded.Load() && e.ctx.Err() == nil {

@@ -28,9 +28,9 @@ export class OpenCalls {
   /** Runs a wait. A timer that is over is held back, so that a signal that arrived in the meantime comes first. */
   async waiting<T>(kind: "WAIT" | "SIGNAL", wait: () => Promise<T>): Promise<T> {
     this.#waits[kind]++;
-    if (this.#waits.WAIT && this.#waits.SIGNAL && !this.#hasWarned) {
+    if (this.#waits.WAIT + this.#waits.SIGNAL > 1 && !this.#hasWarned) {
       this.#hasWarned = true;
-      this.log.add("WARN", `the run waits for both a timer and a signal; ${RACE_ADVICE}`);
+      this.log.add("WARN", `the run has concurrent waits; ${RACE_ADVICE}; to race two signals, give them one name`);
     }
     try {
       const value = await wait();

@@ -64,9 +64,9 @@ class OpenCalls:
         """Surrounds a `Wait` of this kind."""
         self._waits.append(kind)
         try:
-            if "WAIT" in self._waits and "SIGNAL" in self._waits and not self._has_warned:
+            if len(self._waits) > 1 and not self._has_warned:
                 self._has_warned = True
-                self._log("WARN", f"the run waits for both a timer and a signal; {RACE_ADVICE}")
+                self._log("WARN", f"the run has concurrent waits; {RACE_ADVICE}; to race two signals, give them one name")
             yield
             self._has_timer_ended |= kind == "WAIT"
         except asyncio.CancelledError:

@@ -43,8 +43,8 @@ final class OpenCalls {
         AtomicInteger count = kind == CheckpointKind.WAIT ? timers : receives;
         count.incrementAndGet();
         try {
-            if (timers.get() > 0 && receives.get() > 0 && !hasWarned.getAndSet(true)) {
-                log.warn("the run waits for both a timer and a signal; " + RACE_ADVICE);
+            if (timers.get() + receives.get() > 1 && !hasWarned.getAndSet(true)) {
+                log.warn("the run has concurrent waits; " + RACE_ADVICE + "; to race two signals, give them one name");
             }
             Checkpoint finished = wait.get();
             if (kind == CheckpointKind.WAIT) {
