@@ -8,24 +8,24 @@
 mod at_most_once;
 mod audit;
 mod hold;
-pub(crate) mod lost_signals;
+mod lost_signals;
 mod workflows;
 
 use raftsman_domain::{JobId, Millis, Position, RunId, SessionId, Timestamp};
 
 use super::StateMachine;
 use super::index::active::Waiter;
-use super::lifecycle::end::{self, RunEnd};
+use super::lifecycle::checkpoints::review::{finish_missed_run, stop_workflow};
+use super::lifecycle::end;
 use super::lifecycle::occurrences;
+use super::lifecycle::workflow::advance;
 use super::lifecycle::workflow::budget::Budget;
-use super::lifecycle::workflow::{advance, control};
 use super::schema::command::{Command, LogEntry, OfflineReason, TrackerOffline};
 use super::schema::key::Key;
 use super::schema::level::{CHECKPOINTS, Rule};
 use super::schema::limits::DUE_PER_ENTRY_MAX;
 use super::schema::row::{
-    ActiveRun, FinalState, HistoryRow, LoggedOperation, Recurrence, Requester, Row, SKIPPED_BY_RESTORE,
-    SkipReason,
+    FinalState, HistoryRow, LoggedOperation, Recurrence, Requester, Row, SKIPPED_BY_RESTORE, SkipReason,
 };
 use super::tables::base_store::BaseError;
 use super::tables::digest::Digest;
@@ -332,30 +332,6 @@ fn disconnect(machine: &mut StateMachine, at: Timestamp, sessions: Vec<SessionId
     let entry = LogEntry { at, commands: sessions.into_iter().map(offline).collect() };
     // No workflow may start or create children before the restore has handled the missed runs.
     machine.apply_within(machine.applied_index() + 1, &entry, Budget::exhausted()).map(drop)
-}
-
-/// Skips a workflow that has not started, and stops one that has.
-fn stop_workflow(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
-    match change.active_run(run)? {
-        Some(live) if live.parent_state().is_some() => advance::stop_for_restore(change, run),
-        Some(_) | None => finish_missed_run(change, run),
-    }
-}
-
-/// Finishes a missed run. The error texts are stored in the run's row, so they must not change.
-fn finish_missed_run(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
-    let Some(active) = change.active_run(run)? else { return Ok(()) };
-    if control::follow_suspension(change, run, &active)? {
-        return Ok(());
-    }
-    lost_signals::discard_wait(change, &active)?;
-    let (final_state, error) = if active.executions == 0 {
-        let skipped = FinalState::Skipped { reason: SkipReason::Suspended, last: active.due, count: 1 };
-        (skipped, SKIPPED_BY_RESTORE)
-    } else {
-        (FinalState::Dead, "it was under way when the snapshot was made from which its cluster was restored")
-    };
-    end::end_run(change, run, ActiveRun::clone(&active), RunEnd::without_result(final_state, error))
 }
 
 /// Makes a periodic job continue from now, as if it had been suspended since the snapshot. The occurrences up

@@ -5,10 +5,9 @@
 use raftsman_domain::RunId;
 
 use crate::index::active::Waiter;
-use crate::lifecycle::checkpoints::deadlines;
+use crate::lifecycle::checkpoints::{deadlines, review};
 use crate::lifecycle::workflow::approval;
 use crate::lifecycle::{due, end, gates, occurrences, routing};
-use crate::restore::lost_signals;
 use crate::schema::limits::DUE_PER_ENTRY_MAX;
 use crate::schema::reply::Reply;
 use crate::schema::row::{ActiveRun, ActiveState};
@@ -60,7 +59,7 @@ fn process_due_run(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError>
     match change.active_run(run)? {
         // The timeout of an earlier run in this tick has held the job.
         Some(live) if matches!(live.state, ActiveState::Suspended { .. }) => Ok(()),
-        Some(live) if deadlines::is_in_doubt(change, &live)? => lost_signals::on_timeout(change, run, &live),
+        Some(live) if deadlines::is_in_doubt(change, &live)? => review::on_timeout(change, run, &live),
         Some(live) => due::make_ready_or_skip(change, run, ActiveRun::clone(&live)),
         None => Ok(()),
     }

@@ -3,7 +3,8 @@
 
 use raftsman_domain::{JobId, Position, RunId, Timestamp};
 
-use super::{MissedPolicy, hold, skip_missed_occurrences, stop_workflow};
+use super::{MissedPolicy, skip_missed_occurrences};
+use crate::lifecycle::checkpoints::review::{stop_workflow, suspend_job};
 use crate::lifecycle::suspension;
 use crate::query::overdue::SnapshotState;
 use crate::schema::key::Key;
@@ -92,6 +93,6 @@ fn protect(change: &mut Change<'_>, root: RunId, stops_periodic: bool) -> Result
     } else if job.spec.is_periodic() && !job.spec.is_on_demand() {
         if stops_periodic { stop_workflow(change, root) } else { Ok(()) }
     } else {
-        hold::suspend_job(change, root.job, &job)
+        suspend_job(change, root.job, &job)
     }
 }

@@ -5,30 +5,12 @@
 
 use raftsman_domain::{JobId, Position, RunId, Timestamp};
 
-use super::{hold, stop_workflow};
-use crate::lifecycle::checkpoints::store;
-use crate::lifecycle::stop;
 use crate::lifecycle::workflow::control;
 use crate::schema::key::Key;
 use crate::schema::limits::DUE_PER_ENTRY_MAX;
 use crate::schema::row::{ActiveRun, ActiveState, Row};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
-
-/// Handles a run whose deadline is in doubt and has passed. A hold would stop a whole schedule, so a scheduled run becomes dead.
-pub(crate) fn on_timeout(change: &mut Change<'_>, run: RunId, live: &ActiveRun) -> Result<(), BaseError> {
-    let root = live.extension.child.as_ref().map_or(run, |link| link.root);
-    hold::hold(change, root)?;
-    let Some(live) = change.active_run(run)?.filter(|live| matches!(live.state, ActiveState::Waiting { .. }))
-    else {
-        return Ok(());
-    };
-    if !control::admit(change, run, &live)? {
-        return Ok(());
-    }
-    stop_workflow(change, root)?;
-    if run == root { Ok(()) } else { stop::cancel_run(change, run, &live) }
-}
 
 /// Marks a batch of active runs that starts at `from`. Returns the start of the next batch.
 pub(super) fn next_batch(
@@ -66,12 +48,4 @@ pub(super) fn next_batch(
         next = Some(RunId { number: run.number + 1, ..run });
     }
     Ok(next)
-}
-
-/// Removes the pending wait of a run that a restore ends, so that a retry waits again instead of timing out at once.
-pub(super) fn discard_wait(change: &mut Change<'_>, live: &ActiveRun) -> Result<(), BaseError> {
-    match (live.extension.store, &live.extension.wait) {
-        (Some(id), Some(wait)) if wait.signal.is_some() => store::remove_checkpoint(change, id, &wait.name),
-        _ => Ok(()),
-    }
 }

@@ -8,6 +8,7 @@ pub(crate) mod changed_input;
 pub(crate) mod deadlines;
 pub(crate) mod inheritance;
 pub(crate) mod parking;
+pub(crate) mod review;
 pub(crate) mod signal_reports;
 pub(crate) mod signals;
 pub(crate) mod store;
