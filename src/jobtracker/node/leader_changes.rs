@@ -1,8 +1,38 @@
 //! Waits for a change of leader without missing one that happens between attempts.
+//!
+//! It also prepares the planned changes of the leader.
 
 use std::time::Duration;
 
 use tokio::sync::watch;
+
+use super::JobTracker;
+use crate::leader::ToLeader;
+
+/// Three heartbeats of the default interval. A TaskTracker that hangs must not prevent a transfer.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Keeps the leader from dispatching until it is dropped.
+#[derive(Debug)]
+#[must_use]
+pub struct DispatchPause(watch::Receiver<bool>);
+
+impl JobTracker {
+    /// Stops dispatching, and waits until the TaskTrackers have confirmed their at-most-once executions. Keep the result
+    /// until the leadership has been transferred. On a follower, this returns at once.
+    pub async fn deliver_dispatches(&self) -> DispatchPause {
+        let (sender, receiver) = watch::channel(false);
+        let mut pause = DispatchPause(receiver);
+        if self.leader().is_some_and(|leader| leader.messages.send(ToLeader::PauseDispatch(sender)).is_ok())
+            && tokio::time::timeout(DELIVERY_TIMEOUT, pause.0.changed()).await.is_err()
+        {
+            raftsman_log::warn!(
+                "not all dispatches were confirmed in time; at-most-once runs among them may end with an unknown outcome"
+            );
+        }
+        pause
+    }
+}
 
 /// How long a command that found no leader waits before it retries, unless leadership changes first.
 pub(super) const LEADER_POLL: Duration = Duration::from_millis(20);

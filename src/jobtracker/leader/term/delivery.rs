@@ -5,7 +5,7 @@
 //! before a planned transfer.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use raftsman_dispatch::Event;
 use raftsman_domain::{ExecutionId, SessionId};
@@ -14,47 +14,21 @@ use raftsman_state_machine::schema::command::{OfflineReason, Return};
 use raftsman_state_machine::schema::reply::Push;
 use tokio::sync::watch;
 
+use super::LeaderState;
 use super::proposal::Origin;
 use super::sessions::send;
-use super::{LeaderState, ToLeader};
-use crate::JobTracker;
 use crate::leader::admission::controller::AdmissionQueue;
 use crate::session_messages::ToTracker;
-
-/// Three heartbeats of the default interval. A TaskTracker that hangs must not prevent a transfer.
-const DELIVERY_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// Keeps the leader from dispatching until it is dropped.
-#[derive(Debug)]
-#[must_use]
-pub struct DispatchPause(watch::Receiver<bool>);
 
 /// The leader's view of the dispatches that have not reached their TaskTrackers. Each stream lists its own pushes.
 #[derive(Debug, Default)]
 pub(super) struct Deliveries {
-    /// The other ends of the [`DispatchPause`] values, which receive `true` once nothing is pending.
+    /// The other ends of the `DispatchPause` values, which receive `true` once nothing is pending.
     pub(super) pauses: Vec<watch::Sender<bool>>,
     /// The executions whose return the leader has queued.
     returning: BTreeSet<ExecutionId>,
     /// The sessions that go offline once their dispatches in flight have been returned.
     leaving: BTreeSet<SessionId>,
-}
-
-impl JobTracker {
-    /// Stops dispatching, and waits until the TaskTrackers have confirmed their at-most-once executions. Keep the result
-    /// until the leadership has been transferred. On a follower, this returns at once.
-    pub async fn deliver_dispatches(&self) -> DispatchPause {
-        let (sender, receiver) = watch::channel(false);
-        let mut pause = DispatchPause(receiver);
-        if self.leader().is_some_and(|leader| leader.messages.send(ToLeader::PauseDispatch(sender)).is_ok())
-            && tokio::time::timeout(DELIVERY_TIMEOUT, pause.0.changed()).await.is_err()
-        {
-            raftsman_log::warn!(
-                "not all dispatches were confirmed in time; at-most-once runs among them may end with an unknown outcome"
-            );
-        }
-        pause
-    }
 }
 
 impl LeaderState {
