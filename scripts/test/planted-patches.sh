@@ -42,7 +42,7 @@ check_patch() {
         [[ $command != "cargo test "* ]] || grep -rqF --include='*.rs' "fn ${command##* }()" src ||
             fail "the test ${command##* } does not exist in src; correct the 'Command:' line of $patch"
     done
-    [[ -z $(header Guarantee) ]] || entry="| $entry | $(header Guarantee) | $(header LTS) | $suite | $(header Checker) | $(head -n 1 "$patch") |"
+    [[ -z $(header Guarantee) ]] || entry="| $entry | $(header Guarantee) | $(header LTS) | $suite | $(header Checker) |"
     grep -qF -- "$entry" "$PAGE" || fail "$PAGE does not list $patch; add: $entry"
 }
 
