@@ -78,7 +78,7 @@ impl Load {
         // A worker on a busy machine must keep its session.
         let cluster =
             JobTrackers::start(&["scheduler.stop_working_after=15s", "scheduler.reclaim_after=20s"]);
-        fs::write(cluster.directory().join("starts"), "").unwrap();
+        fs::write(cluster.directory().join("starts"), "").expect("the directory is writable");
         Load { workers: [0, 1].map(|number| worker(&cluster, number)), cluster, batches: Vec::new() }
     }
 
@@ -87,7 +87,7 @@ impl Load {
         let before = self.ledger().len();
         wait::until("both workers to start a job", || {
             let ready = self.cluster.json(&words("job list -g pay --state ready --limit 100"));
-            if ready.as_array().unwrap().len() < BATCH / 2 {
+            if ready.as_array().expect("a list").len() < BATCH / 2 {
                 let task = format!("batch-{}", self.batches.len());
                 let flags =
                     format!("--task-id {task} --request-id {task} --shards {BATCH} --parallel {BATCH}");
@@ -126,7 +126,7 @@ impl Load {
     }
 
     fn ledger(&self) -> String {
-        fs::read_to_string(self.cluster.directory().join("starts")).unwrap()
+        fs::read_to_string(self.cluster.directory().join("starts")).expect("the ledger exists")
     }
 }
 

@@ -6,16 +6,19 @@ use crate::support::DevCluster;
 
 /// Submits a workflow from the text of its steps, and returns the job's id.
 fn submit(dev: &DevCluster, steps: &str, fields: &str) -> String {
-    let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
-    fs::write(&file, format!("task_id: payout\nnode_group: default\n{fields}\nsteps:\n{steps}")).unwrap();
+    let file = tempfile::Builder::new().suffix(".yaml").tempfile().expect("a temporary file");
+    fs::write(&file, format!("task_id: payout\nnode_group: default\n{fields}\nsteps:\n{steps}"))
+        .expect("the file is writable");
     dev.ok(&format!("job submit --file {} -o id", file.path().display())).trim().to_owned()
 }
 
 fn effects(dev: &DevCluster, line: &str) -> Vec<String> {
     let plan = dev.json(&format!("{line} --dry-run"));
-    let items = plan["items"].as_array().unwrap().iter();
+    let items = plan["items"].as_array().expect("a list").iter();
     items
-        .map(|item| format!("{} {}", item["effect"].as_str().unwrap(), item["step"].as_str().unwrap()))
+        .map(|item| {
+            format!("{} {}", item["effect"].as_str().expect("text"), item["step"].as_str().expect("text"))
+        })
         .collect()
 }
 

@@ -25,10 +25,10 @@ type Example = (Code, [Response; 2]);
 fn every_warning_appears_only_with_its_cause() {
     let examples = [about_runs(), about_changes(), about_backfills(), about_definitions()].concat();
     let wrong = Vec::from_iter(examples.iter().filter(|(code, [with, without])| {
-        !(with.warns_of(&[*code])
-            && without.error.is_empty()
-            && !without.outcome.is_empty()
-            && !without.warns_of(&[*code]))
+        !with.warns_of(&[*code])
+            || !without.error.is_empty()
+            || without.outcome.is_empty()
+            || without.warns_of(&[*code])
     }));
     assert!(wrong.is_empty(), "{wrong:#?}");
     let covered = BTreeSet::from_iter(examples.iter().map(|(code, _)| code.as_str()));
