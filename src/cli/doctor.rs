@@ -31,7 +31,7 @@ const CERTIFICATE_DAYS_MIN: f64 = 14.0;
 /// From a day after a token expires to a week before, like the default of the alarm `token_expiry`.
 const TOKEN_SECONDS_LEFT: RangeInclusive<i64> = -86_400..=7 * 86_400;
 const DISK_FREE_MIN: f64 = 0.15;
-const DISK_FIX: &str = "free up disk space; submits are rejected below limits.disk_free_min_percent";
+const DISK_FIX: &str = "free up disk space; submits are rejected if the leader or a majority is below limits.disk_free_min_percent";
 const CLOCK_SKEW_MAX: f64 = 1.0;
 /// The maximum number of invariant violations that are listed. One bug often causes thousands.
 const VIOLATIONS_MAX: usize = 20;

@@ -1,12 +1,13 @@
 //! Asks other members for their fitness, and chooses the target of a leadership transfer.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesOrdered, Stream, StreamExt as _};
 use raftsman_domain::Millis;
 use raftsman_storage::{Node, NodeId};
 
-use super::error::Member;
+use super::error::{Member, MembershipError};
 use super::fast_failover::request_election_state;
 use super::health::{Fitness, Space};
 use super::node::RaftNode;
@@ -45,9 +46,10 @@ impl RaftNode {
     }
 
     /// Returns the fit voter to which a leader that is low on disk space should hand over, if there is one.
-    pub async fn successor_with_space(&self) -> Option<NodeId> {
-        let is_held_down =
-            self.shared.health.last_transfer_for_space.lock().is_some_and(|at| at.elapsed() < HOLD_DOWN);
+    /// A disk with at most half of the required space is not hovering around the limit, so the hold-down does not apply to it.
+    pub async fn successor_with_space(&self, free_percent: u64, free_min_percent: u64) -> Option<NodeId> {
+        let is_held_down = 2 * free_percent > free_min_percent
+            && self.shared.health.last_transfer_for_space.lock().is_some_and(|at| at.elapsed() < HOLD_DOWN);
         let (mut willing, mut sufficient) = (self.willing_successors(), None);
         while let Some(Successor { id, space, is_impaired }) = willing.next().await {
             match space {
@@ -57,6 +59,18 @@ impl RaftNode {
             }
         }
         sufficient
+    }
+
+    /// Transfers the leadership for lack of disk space, which starts the hold-down on every voter.
+    ///
+    /// # Errors
+    /// As for [`RaftNode::transfer_leader`].
+    pub async fn transfer_for_space(&self, to: NodeId) -> Result<(), MembershipError> {
+        let is_transferring = &self.shared.health.is_transferring_for_space;
+        is_transferring.store(true, Ordering::Relaxed);
+        let transferred = self.transfer_leader(to).await;
+        is_transferring.store(false, Ordering::Relaxed);
+        transferred
     }
 
     /// Describes why this leader should not hand over to `member`. Low disk space is no reason if this node is low too.

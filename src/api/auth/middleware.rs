@@ -161,7 +161,9 @@ async fn check_call(tracker: &JobTracker, request: Request) -> Result<Request, (
     }
     if let Some(validity) = request.extensions().get::<Caller>().and_then(|caller| caller.validity.as_ref())
         && token_revocation::may_have_missed_revocations(tracker)
-        && call.is_some_and(|(service, method)| !permissions::tolerates_stale_tables(service, method))
+        && let Some((service, method)) = call
+        && !permissions::tolerates_stale_tables(service, method)
+        && !(permissions::is_needed_without_a_leader(method) && tracker.raft().is_leader_silent())
     {
         let checked = Box::pin(token_revocation::check_after_catching_up(tracker, validity)).await;
         if let Err(rpc_error) = checked {

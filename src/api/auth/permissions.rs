@@ -127,12 +127,17 @@ fn listed_requirement(service: &str, method: &str) -> Option<Requirement> {
 }
 
 /// Whether a node with stale tables may authorize the call: reads, which wait for current tables unless the caller asks for
-/// stale data, and local diagnostics.
+/// stale data.
 pub(crate) fn tolerates_stale_tables(service: &str, method: &str) -> bool {
     matches!(
         requirement_of(service, method),
         Requirement::Public | Requirement::Token | Requirement::Right(Right::See)
-    ) || matches!(method, "SaveSnapshot" | "ListAudit" | "SetLogLevel")
+    )
+}
+
+/// Whether a node with stale tables may authorize this privileged call as long as it hears from no leader.
+pub(crate) fn is_needed_without_a_leader(method: &str) -> bool {
+    matches!(method, "SaveSnapshot" | "ListAudit" | "SetLogLevel")
 }
 
 /// Whether the call concerns no node group, so that a scoped token may make it too.

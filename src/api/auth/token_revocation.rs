@@ -38,7 +38,7 @@ pub(crate) async fn check_after_catching_up(
     validity: &CredentialValidity,
 ) -> Result<(), RpcError> {
     if tracker.linearize(CATCH_UP_TIMEOUT).await.is_err() {
-        let text = "this JobTracker is behind the cluster and cannot verify the token; use another one";
+        let text = AuthError::Unverified.to_string();
         return Err(RpcError::not_applied(Reason::NotLeader, text).retry_after(Duration::from_millis(50)));
     }
     validity.check(tracker).map_err(|why| RpcError::not_applied(why.reason(), why.to_string()))

@@ -354,8 +354,8 @@ pub(super) fn evaluate_node(local: &LocalReadings, options: &AlarmOptions) -> Ve
         && free < minimum
     {
         let text = format!(
-            "JobTracker {node} has {free}% free disk space (minimum: {minimum}%), so submissions are \
-         rejected; free up space or enlarge the disk"
+            "JobTracker {node} has {free}% free disk space (minimum: {minimum}%); submissions are \
+             rejected unless the leader and a majority have space; free up space or enlarge the disk"
         );
         findings.add(
             AlarmRule::DiskLow,

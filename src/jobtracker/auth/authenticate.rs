@@ -105,6 +105,9 @@ pub enum AuthError {
     Unknown(TokenId),
     #[error(fmt = describe_expired)]
     Expired(TokenId),
+    /// The node could not catch up to learn whether the token is valid. The caller should retry.
+    #[error("this JobTracker is behind the cluster and cannot verify the token; use another one")]
+    Unverified,
     /// A proxy has identified a person who gets no session.
     #[error("{1}")]
     Login(Reason, String),
@@ -112,7 +115,13 @@ pub enum AuthError {
 
 impl AuthError {
     pub fn reason(&self) -> Reason {
-        if let AuthError::Login(reason, _) = self { *reason } else { Reason::Unauthenticated }
+        match self {
+            AuthError::Login(reason, _) => *reason,
+            AuthError::Unverified => Reason::NotLeader,
+            AuthError::Missing | AuthError::Malformed | AuthError::Unknown(_) | AuthError::Expired(_) => {
+                Reason::Unauthenticated
+            }
+        }
     }
 }
 
@@ -157,10 +166,18 @@ impl JobTracker {
                 self.caller(presented)
             }
             // A new token may be used before this node has applied it, and a client does not retry a rejection.
-            Err(AuthError::Unknown(_)) if self.leadership().borrow().leader.is_some() => {
+            Err(AuthError::Unknown(_))
+                if self.leadership().borrow().leader.is_some()
+                    || self.raft().fitness().has_stale_tables() =>
+            {
                 // Boxed, because every request would otherwise copy this future.
-                let _no_leader = Box::pin(self.linearize(CATCH_UP_TIMEOUT)).await;
-                self.caller(presented)
+                let is_current = Box::pin(self.linearize(CATCH_UP_TIMEOUT)).await.is_ok();
+                match self.caller(presented) {
+                    Err(AuthError::Unknown(_)) if !is_current && self.leader().is_none() => {
+                        Err(AuthError::Unverified)
+                    }
+                    known => known,
+                }
             }
             known => known,
         }

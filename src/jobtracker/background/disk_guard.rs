@@ -67,10 +67,12 @@ async fn hand_over_when_low(tracker: &JobTracker, measured: &Notify) {
         if !tracker.is_disk_low() || tracker.leader().is_none() {
             continue;
         }
-        let Some(to) = tracker.raft().successor_with_space().await else { continue };
+        let Ok(space) = tracker.disk_space() else { continue };
+        let (free, free_min) = (space.free_percent(), tracker.options().disk_free_min_percent);
+        let Some(to) = tracker.raft().successor_with_space(free, free_min).await else { continue };
         raftsman_log::warn!(to, "this leader is low on disk space; transferring the leadership");
         let pause = tracker.deliver_dispatches().await;
-        let transferred = tracker.raft().transfer_leader(to).await;
+        let transferred = tracker.raft().transfer_for_space(to).await;
         drop(pause);
         match transferred {
             Ok(()) => failures = 0,

@@ -11,8 +11,8 @@ use crate::pb;
 /// A node is behind if it has more committed entries than this to apply, or has needed longer than `BEHIND_MAX` for them.
 const LAG_MAX: u64 = 100_000;
 const BEHIND_MAX: Duration = Duration::from_secs(10);
-/// Space is ample from this many percentage points above the limit. Compactions move it by less.
-const AMPLE_MARGIN_PERCENT: u64 = 10;
+/// Space is ample from this many percentage points above the limit.
+const AMPLE_MARGIN_PERCENT: u64 = 5;
 
 /// A node's judgement of itself. Each duration is set only while the node has that problem.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -45,8 +45,10 @@ pub(crate) struct Health {
     pub(crate) is_stopping: AtomicBool,
     /// When this node last learned of a leadership transfer.
     last_transfer: Mutex<Option<Instant>>,
-    /// When this node last learned of a transfer by a leader that was low on disk space.
+    /// When this node last learned of a transfer for lack of disk space.
     pub(crate) last_transfer_for_space: Mutex<Option<Instant>>,
+    /// Set while this node hands over for lack of space, as opposed to on request.
+    pub(crate) is_transferring_for_space: AtomicBool,
     pub(crate) space: Mutex<Space>,
     pub(crate) watchdog: Watchdog,
     pub(crate) snapshots: SnapshotFailures,
@@ -74,6 +76,7 @@ impl Health {
             is_stopping: AtomicBool::new(false),
             last_transfer: Mutex::default(),
             last_transfer_for_space: Mutex::default(),
+            is_transferring_for_space: AtomicBool::new(false),
             space: Mutex::default(),
             watchdog: Watchdog::default(),
             snapshots: SnapshotFailures::default(),

@@ -34,7 +34,7 @@ use super::convert::{self, MalformedMessage};
 use super::peers::{CallError, ConnectionKind, PeerClient, Peers};
 use super::snapshot_traits::{SendableSnapshot, part_out};
 use crate::error::Member;
-use crate::health::{CANNOT_RECEIVE, Health, LOG_HUNG, Space, millis};
+use crate::health::{CANNOT_RECEIVE, Health, LOG_HUNG, millis};
 use crate::pb;
 
 /// The minimum and maximum backoff for an unreachable peer.
@@ -236,7 +236,7 @@ impl<P: SendableSnapshot> RaftNetworkV2<Types> for RaftClient<P> {
         request: TransferLeaderRequest<Types>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
-        let disk_low = *self.health.space.lock() == Space::Low;
+        let disk_low = self.health.is_transferring_for_space.load(Ordering::Relaxed);
         let message = pb::TransferLeaderRequest { disk_low, ..convert::transfer_out(&request) };
         self.health.record_transfer(&message);
         let mut client = self.control_client();

@@ -214,7 +214,7 @@ impl ClusterHandler {
             })?;
             self.check_connections(learner).await?;
             let fitness = self.0.raft().fitness_of(node, UNREACHABLE_AFTER).await;
-            if let Some(problem) = fitness.filter(|it| it.behind_for.is_some()).and_then(|it| it.problem()) {
+            if let Some(problem) = fitness.and_then(|it| it.problem_ignoring_space()) {
                 return Err(RpcError::not_applied(
                     Reason::NodeBehind,
                     format!("cannot promote {name}: {problem}"),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use raftsman::jobtracker::alarm::WebhookOptions;
+use raftsman::raft::Space;
 use raftsman::state_machine::Command;
 use raftsman_test_kit::wait;
 use tokio::runtime::Runtime;
@@ -62,6 +63,14 @@ fn check_unfit_leader(fault: Fault, cause: &str) {
     if fault != Fault::HungRead {
         assert!(!submit(&runtime, &sick, &leaver).is_success());
         assert_eq!(submit(&runtime, &sick, &admin).is_success(), fault != Fault::HungSync);
+        if fault == Fault::HungSync {
+            let new_token = create_token(&healthy, &admin);
+            assert_eq!(submit(&runtime, &sick, &new_token), StatusCode::SERVICE_UNAVAILABLE);
+            let audit =
+                http().get(format!("http://{}/v1/audit?consistency=STALE", sick.tracker.client_addr()));
+            let response = runtime.block_on(async { audit.bearer_auth(&leaver).send().await });
+            assert_eq!(response.expect("the node responds").status(), StatusCode::SERVICE_UNAVAILABLE);
+        }
         let (_, readiness) = runtime.block_on(get_text(sick.tracker.client_addr(), "/readyz"));
         assert!(readiness.contains(if is_working { "ok" } else { cause }), "{readiness}");
     }
@@ -77,6 +86,28 @@ fn check_unfit_leader(fault: Fault, cause: &str) {
     new.eventually(&admin, "job submit report");
     // The remaining majority may include a node whose only problem is its space.
     healthy.eventually(&admin, "cluster remove n3 --yes");
+}
+
+#[test]
+fn leader_hands_over_again_only_if_another_disk_is_clearly_emptier() {
+    let (nodes, admin) = cluster::<2>(|_| ());
+    let set_free = |number: usize, percent| {
+        nodes[number].set_free_percent(percent);
+        wait::until("the measurement", || {
+            nodes[number].tracker.raft().fitness().space == Space::of(percent, 10)
+        });
+    };
+    // A requested transfer between low disks does not count as the first one.
+    set_free(1, 9);
+    set_free(0, 9);
+    nodes[0].eventually(&admin, "cluster transfer-leader --to n1");
+    for (successor, its_percent, leader_percent) in [(0, 11, 9), (1, 18, 9), (0, 11, 3)] {
+        set_free(successor, its_percent);
+        set_free(1 - successor, leader_percent);
+        wait::until("the handover", || nodes[successor].tracker.leader());
+    }
+    set_free(1, 11);
+    assert_eq!(Runtime::new().unwrap().block_on(nodes[0].tracker.raft().successor_with_space(9, 10)), None);
 }
 
 /// The follower does not know yet that its tables are stale, so only the leader can reject the token.
@@ -121,7 +152,7 @@ fn learner_is_not_promoted_while_its_snapshot_does_not_fit_or_its_disk_hangs() {
     learner.inject(Fault::HungSync);
     leader.eventually(&admin, "job submit report");
     wait::until("the disk to stall", || learner.tracker.raft().disk_health().is_stalled());
-    leader.assert_fails(&admin, "cluster promote n1", "its disk has been stalled");
+    leader.assert_fails(&admin, "cluster promote n1", "cannot promote n1: its disk has been stalled");
 }
 
 #[test]
