@@ -179,9 +179,14 @@ fn visit_backfills(
     mut visit: impl FnMut(JobId, &JobRow, CoveredTimes),
 ) -> Result<(), BaseError> {
     let (rows, mut read) = (change.rows_before(), 0);
+    // A backfill continues after its job has got another node group or kind.
+    let revisions =
+        rows.job_row(id)?.map(|job| rows.revisions_since(id, &job, 1)).transpose()?.unwrap_or_default();
     for backfill in rows.backfill_candidates((id, spec), BACKFILLS_MAX)? {
         let Some(job) = change.job(backfill)? else { continue };
-        if named_source(&job.spec) != Some(id) || !shares_scope(&job.spec, spec) {
+        if named_source(&job.spec) != Some(id)
+            || !revisions.iter().any(|old| shares_scope(&job.spec, &old.spec))
+        {
             continue;
         }
         let mut times = CoveredTimes::default();

@@ -111,6 +111,18 @@ fn backfill_does_not_follow_its_job_into_another_scope() {
 }
 
 #[test]
+fn retry_yields_to_a_backfill_from_before_a_change_of_scope() {
+    let (mut it, job, times) = with_dead_runs(NEWEST);
+    backfill(&mut it, job, &times);
+    it.update(job, JobPatch { kind: Some("other".parse().unwrap()), ..JobPatch::default() });
+    let reply = bulk_retry(&mut it, RunId { job, number: 0 });
+    assert!(
+        matches!(&reply, Reply::Rejected(Rejection::Workflow(text)) if text.contains("already covers")),
+        "{reply:?}"
+    );
+}
+
+#[test]
 fn active_runs_and_backfills_cover_their_times_even_after_a_move() {
     let (mut it, job, times) = with_dead_runs(NEWEST);
     let covered = |it: &Fixture| {
