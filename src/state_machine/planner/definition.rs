@@ -164,7 +164,8 @@ fn revised(
         && has_new_work
     {
         let message = format!(
-            "the edited steps start no run, because none is left to do or a person must decide; see `raftsman job retry {id} --dry-run`"
+            "the edited steps start no run, because none is left to do or a person must decide; see `raftsman job retry {} --dry-run`",
+            RunId { job: id, number: job.next_number.saturating_sub(1) }
         );
         plan.warn(WarningCode::RunKeepsOldDefinition, message);
     }

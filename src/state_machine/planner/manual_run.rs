@@ -250,6 +250,13 @@ fn other_runs(
         plan.warn(WarningCode::RepeatsStartedWork, message);
         return Ok(PlanEffect::MayRepeat);
     }
+    let member = rows.set_member(&spec.node_group, &spec.task_id)?;
+    if time.is_none() && member.is_some_and(|row| row.set.is_some() && row.job > run.job) {
+        let message =
+            format!("a job file has replaced the job of run {run}, and the newer job may have done its work");
+        plan.warn(WarningCode::RepeatsStartedWork, message);
+        return Ok(PlanEffect::MayRepeat);
+    }
     let mut covered = CoveredTimes::default();
     if time.is_some() && original.extension.overrides.is_none() {
         covered = backfill::coverage_of(change, (run.job, spec), planned)?;

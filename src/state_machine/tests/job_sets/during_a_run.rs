@@ -1,6 +1,6 @@
 //! Work that is applied while a one-shot job executes runs exactly once.
 
-use raftsman_domain::{Action, JobPatch, JobSpec, RunId, Step};
+use raftsman_domain::{Action, JobPatch, JobSpec, RunId, Step, WarningCode};
 
 use super::{real_time, with_priority, with_secret};
 use crate::fixture::Fixture;
@@ -150,4 +150,22 @@ fn a_file_that_adds_a_step_to_an_ended_workflow_repeats_no_success() {
         assert_eq!(ran, expected);
         assert_eq!(it.apply_without_writes(&payout(edited)), ApplyOutcome::Ended);
     }
+}
+
+#[test]
+fn retry_of_a_job_that_a_file_has_replaced_warns() {
+    let mut it = Fixture::with_tracker();
+    it.create(&JobSpec { retry: Default::default(), ..version("41") });
+    let push = it.only_push();
+    it.end_execution(&push, Action::ExecuteException);
+    let retry = Command::Retry(Retry {
+        request: RequestKey::None,
+        target: RetryTarget::Run(push.run),
+        reason: String::new(),
+    });
+    let warnings = |it: &Fixture| it.machine.tables().plan(&retry, it.now).unwrap().plans.remove(0).warnings;
+    assert!(warnings(&it).is_empty());
+    it.create(&version("42"));
+    it.succeed();
+    assert_eq!(warnings(&it)[0].code, WarningCode::RepeatsStartedWork);
 }
