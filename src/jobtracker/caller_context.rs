@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use raftsman_domain::{Actor, Principal, Scope, TokenId};
+use raftsman_raft::Submitter;
 use raftsman_state_machine::Command;
 use raftsman_state_machine::schema::guard::Guard;
 use tokio_util::sync::CancellationToken;
@@ -26,6 +27,8 @@ pub struct CallerContext {
     pub guard: Option<Arc<Guard>>,
     /// Cancelled when the caller's token is revoked or expires.
     pub token_ended: Option<CancellationToken>,
+    /// The running execution that the request claims to come from.
+    pub submitter: Option<Arc<Submitter>>,
 }
 
 impl CallerContext {
@@ -74,6 +77,10 @@ pub fn with_current_caller<F: Future>(future: F) -> impl Future<Output = F::Outp
 /// Returns the caller to record for `command`, if the command is audited.
 pub(super) fn actor_of(command: &Command) -> Option<Actor> {
     if command.is_auditable() { CallerContext::current().map(CallerContext::actor) } else { None }
+}
+
+pub(super) fn current_submitter() -> Option<Arc<Submitter>> {
+    CALLER_CONTEXT.try_with(|context| context.submitter.clone()).ok().flatten()
 }
 
 /// Returns the token that must still be valid when the leader receives `command`. The audit record of a finished operation needs

@@ -65,6 +65,10 @@ pub const FRAME_HEADER_BYTES: usize = 5;
 /// The header of a batch of submits that an SDK has combined by itself. If the batch is rejected, the SDK sends each job alone.
 pub const SHARED_HEADER: &str = "x-raftsman-shared";
 
+/// The header of a submit from a running execution: `EXECUTION,NODE_GROUP,IDENTITY`, with the TaskTracker's names percent-encoded.
+/// Such a submit gets headroom while its node group is full or disk space is low.
+pub const SUBMITTER_HEADER: &str = "x-raftsman-submitter";
+
 /// The public protocol, generated from `proto/raftsman/v1`.
 #[rustfmt::skip]
 #[path = "generated/raftsman.v1.rs"]

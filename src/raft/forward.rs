@@ -4,11 +4,12 @@
 //! unknown" is preserved all the way back to the client.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use raftsman_domain::{Actor, RequestId, TokenId};
+use raftsman_domain::{Actor, ExecutionId, Identity, NodeGroup, RequestId, TokenId};
 use raftsman_state_machine::schema::codec;
 use raftsman_state_machine::schema::command::{Fingerprint, RequestKey};
 use raftsman_state_machine::{Command, Reply};
@@ -36,6 +37,31 @@ pub struct ForwardedCaller {
     pub actor: Option<Actor>,
     /// The token that the follower accepted. Its tables may be stale, so the leader checks the token again.
     pub token: Option<TokenId>,
+    pub submitter: Option<Arc<Submitter>>,
+}
+
+/// The execution on whose behalf a caller claims to submit jobs. The leader checks the claim.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Submitter {
+    pub execution: ExecutionId,
+    pub tasktracker: (NodeGroup, Identity),
+}
+
+impl Submitter {
+    fn to_wire(&self) -> pb::Submitter {
+        let (group, identity) = &self.tasktracker;
+        pb::Submitter {
+            execution: self.execution.as_u64(),
+            node_group: group.to_string(),
+            identity: identity.to_string(),
+        }
+    }
+
+    fn from_wire(wire: &pb::Submitter) -> Option<Submitter> {
+        let tasktracker =
+            (NodeGroup::new(wire.node_group.as_str()).ok()?, Identity::new(wire.identity.as_str()).ok()?);
+        Some(Submitter { execution: ExecutionId::from_u64(wire.execution), tasktracker })
+    }
 }
 
 /// The hash of all tables at a log index.
@@ -97,6 +123,7 @@ pub(super) fn encode_request(
         asks: fingerprint,
         actor: actor.unwrap_or_default(),
         token_id: caller.token.as_ref().map(ToString::to_string).unwrap_or_default(),
+        submitter: caller.submitter.as_deref().map(Submitter::to_wire),
     }
 }
 
@@ -118,6 +145,7 @@ fn decode_request(
     let caller = ForwardedCaller {
         actor: actor.map_err(|error| error.to_string())?,
         token: token.map_err(|error| error.to_string())?,
+        submitter: encode_request.submitter.as_ref().and_then(Submitter::from_wire).map(Arc::new),
     };
     Ok((key, caller, command))
 }
@@ -273,7 +301,9 @@ mod tests {
         let id = RequestId::new("r 1").unwrap();
         let actor = Actor { who: Principal::Owner, from: "::1".into() };
         let with_id = RequestKey::Id { id, fingerprint: Fingerprint::of("x", b"y") };
-        let caller = ForwardedCaller { actor: Some(actor), token: TokenId::new("t1").ok() };
+        let tasktracker = (NodeGroup::new("trade").unwrap(), Identity::new("w1").unwrap());
+        let submitter = Some(Arc::new(Submitter { execution: ExecutionId::from_u64(7), tasktracker }));
+        let caller = ForwardedCaller { actor: Some(actor), token: TokenId::new("t1").ok(), submitter };
         for (key, caller) in [(RequestKey::None, ForwardedCaller::default()), (with_id, caller)] {
             let sent = encode_request(&key, &caller, &Command::Tick, Duration::from_secs(1));
             assert_eq!(decode_request(sent), Ok((key, caller, Command::Tick)));

@@ -58,7 +58,7 @@ mod pb;
 pub use clock::{LocalTime, MajorityClock, Skew};
 pub use config::RaftConfig;
 pub use error::{ForwardError, Member, MembershipError, NotApplied, ProposeError, ReadError, StartError};
-pub use forward::{Digest, ForwardTarget, Forwarded, ForwardedCaller};
+pub use forward::{Digest, ForwardTarget, Forwarded, ForwardedCaller, Submitter};
 pub use health::{DiskHealth, Fitness, Space};
 pub use identity::{IdentityError, PeerIdentity, PersistClusterId};
 pub use leadership::{Leader, Leadership};

@@ -48,14 +48,14 @@ impl RaftNode {
     /// Returns the fit voter to which a leader that is low on disk space should hand over, if there is one.
     /// A disk with at most half of the required space is not hovering around the limit, so the hold-down does not apply to it.
     pub async fn successor_with_space(&self, free_percent: u64, free_min_percent: u64) -> Option<NodeId> {
-        let is_held_down = 2 * free_percent > free_min_percent
+        let is_held_down = Space::of(free_percent, free_min_percent) > Space::Critical
             && self.shared.health.last_transfer_for_space.lock().is_some_and(|at| at.elapsed() < HOLD_DOWN);
         let (mut willing, mut sufficient) = (self.willing_successors(), None);
         while let Some(Successor { id, space, is_impaired }) = willing.next().await {
             match space {
                 Space::Ample if !is_impaired => return Some(id),
                 Space::Sufficient if !is_impaired && !is_held_down => sufficient = sufficient.or(Some(id)),
-                Space::Ample | Space::Sufficient | Space::Low => {}
+                Space::Ample | Space::Sufficient | Space::Low | Space::Critical => {}
             }
         }
         sufficient

@@ -24,7 +24,7 @@ use tonic::Status;
 use super::cookies;
 use super::permissions::{self, Requirement};
 use super::request_targets::RequestTargets;
-use super::token_revocation;
+use super::{submitter, token_revocation};
 use crate::common::handler_support;
 use crate::common::http_errors;
 use crate::common::request_limits::IdentityHeader;
@@ -68,8 +68,15 @@ pub(crate) async fn authenticate<F: Future<Output = Response>>(
     let guard = authenticated.as_ref().ok().and_then(|caller| tracker.guard_of(caller)).map(Arc::new);
     let token_ended =
         authenticated.as_ref().ok().and_then(|caller| Some(caller.validity.as_ref()?.ended().clone()));
-    let context =
-        CallerContext { who, from: announced.or(own), is_forwarded: announced.is_some(), guard, token_ended };
+    let submitter = submitter::from_headers(request.headers(), guard.as_deref()).map(Arc::new);
+    let context = CallerContext {
+        who,
+        from: announced.or(own),
+        is_forwarded: announced.is_some(),
+        guard,
+        token_ended,
+        submitter,
+    };
     match authenticated {
         Ok(caller) => drop(request.extensions_mut().insert(caller)),
         Err(why) => drop(request.extensions_mut().insert(why)),

@@ -239,7 +239,7 @@ impl JobTracker {
 /// The request that logs a person in has no caller yet, but the audit log must name them.
 fn on_behalf_of(id: &TokenId, session: &NewToken, from: Option<IpAddr>) -> CallerContext {
     let who = Principal::Token { id: id.clone(), name: session.name.to_string(), role: session.role };
-    CallerContext { who, from, is_forwarded: false, guard: None, token_ended: None }
+    CallerContext { who, from, is_forwarded: false, guard: None, token_ended: None, submitter: None }
 }
 
 /// Returns all stored sessions, including expired ones that no login has deleted yet.

@@ -90,19 +90,19 @@ async fn watch_quorum(tracker: &JobTracker) {
     ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         ticker.tick().await;
-        let is_low = tracker.leader().is_some() && quorum_is_low(tracker).await;
-        tracker.set_quorum_disk_low(is_low);
+        let space = if tracker.leader().is_some() { quorum_space(tracker).await } else { Space::Sufficient };
+        tracker.set_quorum_space(space);
     }
 }
 
-/// Whether the voters that respond and have space are too few to commit without one whose disk is low.
-async fn quorum_is_low(tracker: &JobTracker) -> bool {
+/// Returns the least space among the emptiest responding voters that form a majority with the leader, whose own disk is checked
+/// separately.
+async fn quorum_space(tracker: &JobTracker) -> Space {
     let raft = tracker.raft();
     let voters = raft.metrics().voters;
     let others = voters.iter().filter(|voter| voter.id != raft.id());
     let statuses = join_all(others.map(|voter| raft.peer_status(voter, POLL_INTERVAL))).await;
-    let (low, with_space): (Vec<_>, Vec<_>) =
-        statuses.into_iter().flatten().partition(|status| status.fitness.space == Space::Low);
-    // The leader counts as having space: its own disk is checked separately.
-    !low.is_empty() && 2 * (with_space.len() + 1) <= voters.len()
+    let mut spaces: Vec<_> = statuses.into_iter().flatten().map(|status| status.fitness.space).collect();
+    spaces.sort_unstable();
+    spaces.into_iter().rev().take(voters.len() / 2).min().unwrap_or(Space::Sufficient)
 }

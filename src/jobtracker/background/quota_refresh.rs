@@ -15,7 +15,10 @@ pub(crate) async fn watch(tracker: JobTracker) {
     ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
-            _ = ticker.tick() => tracker.with_state(|machine| tracker.quotas().refresh(Instant::now(), machine)),
+            _ = ticker.tick() => {
+                let is_disk_low = tracker.lacks_disk_space();
+                tracker.with_state(|machine| tracker.quotas().refresh(Instant::now(), machine, is_disk_low));
+            }
             () = tracker.stopping().cancelled() => return,
         }
     }

@@ -2,12 +2,13 @@
 //! deadline.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt};
 use raftsman_domain::{JobSpec, TokenId};
 use raftsman_raft::{
-    Digest, ForwardError, ForwardTarget, Forwarded, ForwardedCaller, Leadership, NotApplied,
+    Digest, ForwardError, ForwardTarget, Forwarded, ForwardedCaller, Leadership, NotApplied, Submitter,
 };
 use raftsman_state_machine::schema::command::RequestKey;
 use raftsman_state_machine::{Command, JobState, Reply};
@@ -19,7 +20,7 @@ use super::leader_changes::{LEADER_POLL, LeaderChanges};
 use crate::caller_context::token_of;
 use crate::leader::admission::messages;
 use crate::leader::admission::queues::{group_of, jobs_of, weight};
-use crate::leader::admission::rate_limits::QuotaExceeded;
+use crate::leader::admission::rate_limits::{QuotaExceeded, Source};
 use crate::leader::{AdmissionPermit, AdmissionQueue, LeaderHandle, ProposalOutcome, ToLeader};
 
 /// The retry delay that is suggested to a caller when an admission queue is full.
@@ -143,10 +144,11 @@ impl JobTracker {
         &self,
         leader: &LeaderHandle,
         queue: AdmissionQueue,
+        submitter: Option<Arc<Submitter>>,
         command: Command,
         timeout: Duration,
     ) -> Result<Committed, CommandError> {
-        let permit = match self.admit(leader, queue, &command) {
+        let permit = match self.admit(leader, queue, submitter.as_deref(), &command) {
             Ok(permit) => permit,
             // "Not applied" would be false for the retry of a request that was applied.
             Err(rejection) => return self.first_reply(leader, &command).ok_or(rejection),
@@ -184,6 +186,7 @@ impl JobTracker {
         &self,
         leader: &LeaderHandle,
         queue: AdmissionQueue,
+        submitter: Option<&Submitter>,
         command: &Command,
     ) -> Result<AdmissionPermit, CommandError> {
         let adds_jobs = matches!(command.innermost(), Command::Submit(_) | Command::ApplyJobs(_));
@@ -191,13 +194,18 @@ impl JobTracker {
         // A checkpoint is accepted like a result, because rejecting it would repeat finished work.
         let adds_output =
             matches!(command.innermost(), Command::BizLog(_) | Command::Emit(_) | Command::Signal(_));
-        if self.lacks_disk_space() && (adds_jobs || adds_output) {
+        let is_disk_low = (adds_jobs || adds_output) && self.lacks_disk_space();
+        let has_headroom = matches!(command.innermost(), Command::Submit(_))
+            && submitter.is_some_and(|submitter| self.is_running(submitter));
+        if is_disk_low && (!has_headroom || self.is_disk_space_critical()) {
             let message = messages::disk_low(self.shared.options.disk_free_min_percent);
             return Err(CommandError::DiskLow { message });
         }
         if adds_jobs {
+            let source = if has_headroom { Source::Execution { is_disk_low } } else { Source::Client };
             let jobs = jobs_of(command);
-            let taken = self.quotas().charge(tokio::time::Instant::now(), jobs, |job| self.is_active(job));
+            let taken =
+                self.quotas().charge(tokio::time::Instant::now(), source, jobs, |job| self.is_active(job));
             taken.map_err(|QuotaExceeded { retry_after, message }| CommandError::Busy {
                 retry_after,
                 message,
@@ -211,6 +219,16 @@ impl JobTracker {
         permit.map_err(|_| {
             let message = messages::queue_full(queue, leader.admission.capacity(queue), group, BUSY_RETRY);
             CommandError::Busy { retry_after: BUSY_RETRY, message }
+        })
+    }
+
+    /// Returns whether the named TaskTracker currently holds the execution.
+    fn is_running(&self, Submitter { execution, tasktracker }: &Submitter) -> bool {
+        self.with_state(|machine| {
+            let indexes = machine.tables().indexes();
+            indexes
+                .execution(*execution)
+                .is_some_and(|(_, holder)| indexes.session(holder) == Some(tasktracker))
         })
     }
 
@@ -233,8 +251,9 @@ impl JobTracker {
     }
 
     async fn forward(&self, proposal: &Proposal, timeout: Duration) -> Result<Committed, CommandError> {
-        let Proposal { request, actor, command, .. } = proposal;
-        let caller = ForwardedCaller { actor: actor.clone(), token: token_of(command) };
+        let Proposal { request, actor, submitter, command, .. } = proposal;
+        let caller =
+            ForwardedCaller { actor: actor.clone(), token: token_of(command), submitter: submitter.clone() };
         match self.shared.raft.forward(request, &caller, command, timeout).await {
             Ok(Forwarded { index, term, reply }) => Ok(Committed::of(index, term, reply)),
             Err(ForwardError::NotApplied { cause, reason }) => Err(match cause {
@@ -270,7 +289,7 @@ impl ForwardTarget for JobTracker {
     fn forward(
         &self,
         request: RequestKey,
-        ForwardedCaller { actor, token }: ForwardedCaller,
+        ForwardedCaller { actor, token, submitter }: ForwardedCaller,
         command: Command,
         deadline: Duration,
     ) -> BoxFuture<'static, Result<Forwarded, ForwardError>> {
@@ -282,7 +301,7 @@ impl ForwardTarget for JobTracker {
             if let Some(token) = &token {
                 tracker.check_token(token, deadline).await?;
             }
-            let proposal = Proposal { queue: command.admission_queue(), request, actor, command };
+            let proposal = Proposal { queue: command.admission_queue(), request, actor, submitter, command };
             match tracker.propose_deduplicated(&leader, proposal, deadline).await {
                 Ok(committed) => {
                     let (index, term) = (committed.index, committed.term);

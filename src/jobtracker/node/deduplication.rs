@@ -6,15 +6,17 @@
 //! leader caches their results in memory instead, so a new leader does not know them. Audited commands are
 //! wrapped in [`Command::Audited`]. Request ids are created in `api` and forwarded by `raft::forward`.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use raftsman_domain::Actor;
+use raftsman_raft::Submitter;
 use raftsman_state_machine::schema::command::{Audited, Deduplicated, RequestKey};
 use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::reply::Rejection;
 use raftsman_state_machine::{Command, Reply, StateMachine};
 
-use super::super::caller_context::actor_of;
+use super::super::caller_context::{actor_of, current_submitter};
 use super::JobTracker;
 use super::commands::{CommandError, Committed};
 use super::response_cache::{CachedResponse, ResponseCacheKey};
@@ -33,13 +35,14 @@ pub(super) struct Proposal {
     pub(super) request: RequestKey,
     /// The caller, if the command is audited.
     pub(super) actor: Option<Actor>,
+    pub(super) submitter: Option<Arc<Submitter>>,
     pub(super) command: Command,
 }
 
 impl Proposal {
     /// Creates a proposal on behalf of the current task's caller.
     pub(super) fn of(queue: AdmissionQueue, request: RequestKey, command: Command) -> Proposal {
-        Proposal { queue, request, actor: actor_of(&command), command }
+        Proposal { queue, request, actor: actor_of(&command), submitter: current_submitter(), command }
     }
 }
 
@@ -50,25 +53,25 @@ impl JobTracker {
         proposal: Proposal,
         timeout: Duration,
     ) -> ProposalResult {
-        let Proposal { queue, request, actor, command } = proposal;
+        let Proposal { queue, request, actor, submitter, command } = proposal;
         let actor = actor.filter(|_| self.with_state(StateMachine::feature_level) >= level::AUDIT);
         let audited = |operation: Command| match actor {
             Some(actor) => Command::Audited(Audited { actor, inner: Box::new(operation) }),
             None => operation,
         };
         let RequestKey::Id { id, fingerprint } = request else {
-            return self.propose(leader, queue, audited(command), timeout).await;
+            return self.propose(leader, queue, submitter, audited(command), timeout).await;
         };
         if command.is_deduplicated_by_wrapper()
             && self.with_state(StateMachine::feature_level) >= level::DEDUP
         {
             let deduplicated =
                 Command::Deduplicated(Deduplicated { id, fingerprint, inner: Box::new(command) });
-            return self.propose(leader, queue, audited(deduplicated), timeout).await;
+            return self.propose(leader, queue, submitter, audited(deduplicated), timeout).await;
         }
         let window = self.with_state(|machine| machine.tables().meta().limits.request_window).into();
         let (tracker, to) = (self.clone(), leader.clone());
-        let operation = async move { tracker.propose(&to, queue, command, NO_TIMEOUT).await };
+        let operation = async move { tracker.propose(&to, queue, submitter, command, NO_TIMEOUT).await };
         let result = self.shared.command_results.run_once(
             ResponseCacheKey { id, fingerprint, window },
             operation,

@@ -116,8 +116,8 @@ struct Shared {
     process: Option<Arc<Probe>>,
     started: Instant,
     disk_low: Arc<AtomicBool>,
-    /// On the leader: every majority that can commit includes a JobTracker whose disk is low.
-    quorum_disk_low: AtomicBool,
+    /// On the leader: every majority that can commit includes a JobTracker with no more space than this.
+    quorum_space: Mutex<Space>,
     is_loop_stuck: Arc<AtomicBool>,
     disk_monitor: DiskMonitor,
     slow_entries: Arc<SlowEntries>,
@@ -274,7 +274,7 @@ impl JobTracker {
             process,
             started,
             disk_low,
-            quorum_disk_low: AtomicBool::new(false),
+            quorum_space: Mutex::default(),
             is_loop_stuck: Arc::clone(&context.is_stuck),
             disk_monitor,
             slow_entries: Arc::clone(&context.slow_entries),
@@ -426,11 +426,16 @@ impl JobTracker {
 
     /// Whether this node, as the leader, rejects submits and log lines to save disk space.
     pub fn lacks_disk_space(&self) -> bool {
-        self.is_disk_low() || self.shared.quorum_disk_low.load(Ordering::Relaxed)
+        self.is_disk_low() || *self.shared.quorum_space.lock() <= Space::Low
     }
 
-    pub(super) fn set_quorum_disk_low(&self, is_low: bool) {
-        self.shared.quorum_disk_low.store(is_low, Ordering::Relaxed);
+    /// Whether this node, as the leader, rejects even the submits of running executions.
+    fn is_disk_space_critical(&self) -> bool {
+        self.raft().fitness().space == Space::Critical || *self.shared.quorum_space.lock() == Space::Critical
+    }
+
+    pub(super) fn set_quorum_space(&self, space: Space) {
+        *self.shared.quorum_space.lock() = space;
     }
 
     #[cfg(feature = "server")]
@@ -499,7 +504,7 @@ impl JobTracker {
         let free_percent = self.disk_space()?.free_percent();
         let space = Space::of(free_percent, self.shared.options.disk_free_min_percent);
         self.shared.raft.record_space(space);
-        self.shared.disk_low.store(space == Space::Low, Ordering::Relaxed);
+        self.shared.disk_low.store(space <= Space::Low, Ordering::Relaxed);
         Ok(free_percent)
     }
 

@@ -477,6 +477,22 @@ pub struct ForwardRequest {
     /// The id of the caller's token, which the leader checks against its own tables. Empty without a token and in older releases.
     #[prost(string, tag = "6")]
     pub token_id: ::prost::alloc::string::String,
+    /// The execution on whose behalf the caller claims to submit. Older releases do not send it.
+    #[prost(message, optional, tag = "7")]
+    pub submitter: ::core::option::Option<Submitter>,
+}
+/// An execution and the TaskTracker that runs it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Submitter {
+    /// The execution id.
+    #[prost(uint64, tag = "1")]
+    pub execution: u64,
+    /// The TaskTracker's node group.
+    #[prost(string, tag = "2")]
+    pub node_group: ::prost::alloc::string::String,
+    /// The TaskTracker's identity.
+    #[prost(string, tag = "3")]
+    pub identity: ::prost::alloc::string::String,
 }
 /// The result of a forwarded command that was applied.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -691,6 +707,9 @@ pub struct FitnessReport {
     /// Why the node could not receive the snapshot that it needs.
     #[prost(string, optional, tag = "6")]
     pub snapshot_error: ::core::option::Option<::prost::alloc::string::String>,
+    /// True if the node's free disk space is at most half of its limit.
+    #[prost(bool, tag = "7")]
+    pub space_critical: bool,
 }
 /// The latencies of a node's disk, in milliseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -28,6 +28,8 @@ pub struct Fitness {
 /// A node's free disk space, compared with its limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Space {
+    /// At most half of the limit is free.
+    Critical,
     Low,
     #[default]
     Sufficient,
@@ -37,6 +39,7 @@ pub enum Space {
 impl Space {
     pub fn of(free_percent: u64, free_min_percent: u64) -> Space {
         match free_percent.checked_sub(free_min_percent) {
+            None if 2 * free_percent <= free_min_percent => Space::Critical,
             None => Space::Low,
             Some(..AMPLE_MARGIN_PERCENT) => Space::Sufficient,
             Some(_) => Space::Ample,
@@ -48,7 +51,7 @@ impl Fitness {
     /// Describes the first of the four facts that does not hold.
     pub fn problem(&self) -> Option<String> {
         let space = "it has less free disk space than limits.disk_free_min_percent";
-        self.problem_ignoring_space().or_else(|| (self.space == Space::Low).then(|| space.to_owned()))
+        self.problem_ignoring_space().or_else(|| (self.space <= Space::Low).then(|| space.to_owned()))
     }
 
     pub fn problem_ignoring_space(&self) -> Option<String> {
@@ -72,7 +75,8 @@ impl Fitness {
             disk_stalled_ms: self.disk_stalled_for.map(millis),
             behind_ms: self.behind_for.map(millis),
             loop_stalled_ms: self.loop_stalled_for.map(millis),
-            space_low: self.space == Space::Low,
+            space_low: self.space <= Space::Low,
+            space_critical: self.space == Space::Critical,
             space_ample: self.space == Space::Ample,
             snapshot_error: self.snapshot_error.clone(),
         }
@@ -82,6 +86,7 @@ impl Fitness {
         Fitness {
             disk_stalled_for: report.disk_stalled_ms.map(Duration::from_millis),
             space: match (report.space_low, report.space_ample) {
+                _ if report.space_critical => Space::Critical,
                 (true, _) => Space::Low,
                 (false, false) => Space::Sufficient,
                 (false, true) => Space::Ample,

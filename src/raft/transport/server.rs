@@ -396,7 +396,7 @@ impl PeerService for PeerPort {
         status.disk = Some(shared.health.disk_report());
         status.damage = self.node.awaits_repair().unwrap_or_default().to_owned();
         let fitness = self.node.fitness();
-        (status.disk_low, status.fitness) = (fitness.space == Space::Low, Some(fitness.to_wire()));
+        (status.disk_low, status.fitness) = (fitness.space <= Space::Low, Some(fitness.to_wire()));
         Ok(Response::new(status))
     }
 

@@ -82,7 +82,14 @@ fn dry_run_shows_nothing_outside_the_callers_scope() {
 fn limited_to(node_group: &str) -> CallerContext {
     let scope = Scope { groups: vec![node_group.parse().unwrap()], kinds: Vec::new() };
     let guard = Some(Arc::new(Guard { scope, script_kinds: Vec::new() }));
-    CallerContext { who: Principal::Anybody, from: None, is_forwarded: false, guard, token_ended: None }
+    CallerContext {
+        who: Principal::Anybody,
+        from: None,
+        is_forwarded: false,
+        guard,
+        token_ended: None,
+        submitter: None,
+    }
 }
 
 #[test]

@@ -3,6 +3,7 @@
 pub(crate) mod backlog_pacing;
 pub(crate) mod controller;
 pub(crate) mod fair_queue;
+mod headroom;
 pub(crate) mod isolation;
 pub(crate) mod messages;
 pub mod queues;

@@ -14,6 +14,8 @@ use raftsman_state_machine::StateMachine;
 use raftsman_state_machine::schema::limits::Limits;
 use tokio::time::Instant;
 
+use super::headroom::{HEADROOM_RUNS, Headroom};
+
 /// An idle submitter may send this much time's worth of jobs at once. A single request may be of any size.
 const BURST: Duration = Duration::from_secs(1);
 /// The retry delay for a group that has too many waiting runs. They have been counted again by then.
@@ -27,9 +29,19 @@ pub(crate) struct QuotaExceeded {
     pub(crate) message: String,
 }
 
+/// Where the jobs of a request come from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Source {
+    Client,
+    /// A running execution. It uses the headroom of a full node group, or of any group while disk space is low.
+    Execution {
+        is_disk_low: bool,
+    },
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Quotas {
-    /// Whether any limit is set. Most clusters have none, and then nothing is counted.
+    /// Whether any limit is set or disk space is low. Otherwise nothing is counted.
     enabled: AtomicBool,
     state: Mutex<QuotaState>,
 }
@@ -40,6 +52,7 @@ struct QuotaState {
     token_rate: u64,
     waiting_max: u64,
     full: BTreeSet<NodeGroup>,
+    headroom: Headroom,
     /// The theoretical arrival time per group and token: when its submissions so far would be complete at the
     /// allowed rate.
     charged_until: BTreeMap<QuotaKey, Instant>,
@@ -53,21 +66,22 @@ enum QuotaKey {
 
 impl Quotas {
     /// Reloads the limits and determines which groups have too many waiting runs. Called once a second.
-    pub(crate) fn refresh(&self, now: Instant, machine: &StateMachine) {
+    pub(crate) fn refresh(&self, now: Instant, machine: &StateMachine, is_disk_low: bool) {
         let limits = &machine.tables().meta().limits;
-        let any = has_any_quota(limits);
+        let any = is_disk_low || has_any_quota(limits);
         if any || self.enabled.load(Ordering::Relaxed) {
-            let full = match limits.group_waiting_max {
-                0 => BTreeSet::new(),
-                limit => {
-                    let waiting = machine.tables().backlogs().into_iter();
-                    waiting.filter(|(_, runs)| *runs >= limit).map(|(group, _)| group).collect()
-                }
-            };
+            let limit = limits.group_waiting_max;
+            let backlogs =
+                if limit > 0 || is_disk_low { machine.tables().backlogs() } else { BTreeMap::new() };
+            let full = backlogs.iter().filter(|(_, runs)| limit > 0 && **runs >= limit);
+            let full: BTreeSet<_> = full.map(|(group, _)| group.clone()).collect();
             let mut state = self.state.lock();
+            state
+                .headroom
+                .recount(backlogs.into_iter().filter(|(group, _)| is_disk_low || full.contains(group)));
             state.charged_until.retain(|_, until| *until > now);
             (state.group_rate, state.token_rate) = (limits.group_submits_max, limits.token_submits_max);
-            (state.waiting_max, state.full) = (limits.group_waiting_max, full);
+            (state.waiting_max, state.full) = (limit, full);
         }
         self.enabled.store(any, Ordering::Relaxed);
     }
@@ -80,6 +94,7 @@ impl Quotas {
     pub(crate) fn charge<'a>(
         &self,
         now: Instant,
+        source: Source,
         jobs: impl Iterator<Item = &'a JobSpec> + Clone,
         is_active: impl Fn(&JobSpec) -> bool,
     ) -> Result<(), QuotaExceeded> {
@@ -92,7 +107,12 @@ impl Quotas {
             let state = self.state.lock();
             (state.waiting_max, state.full.clone())
         };
-        if let Some(job) = jobs.clone().find(|job| full.contains(&job.node_group) && !is_active(job)) {
+        let is_disk_low = source == Source::Execution { is_disk_low: true };
+        let mut excess =
+            jobs.clone().filter(|job| (is_disk_low || full.contains(&job.node_group)) && !is_active(job));
+        if source == Source::Client
+            && let Some(job) = excess.next()
+        {
             let message = format!(
                 "node group \"{}\" is full (`group_waiting_max` = {waiting_max} runs); retry after {} ms, or \
                  raise the limit with `raftsman cluster limits`",
@@ -101,18 +121,47 @@ impl Quotas {
             );
             return Err(QuotaExceeded { retry_after: GROUP_FULL_RETRY, message });
         }
-        let state = &mut *self.state.lock();
+        let mut from_headroom = BTreeMap::<&NodeGroup, u64>::new();
+        for job in excess {
+            *from_headroom.entry(&job.node_group).or_default() += 1;
+        }
+        let mut state = self.state.lock();
+        if let Some((group, _)) =
+            from_headroom.iter().find(|(group, runs)| !state.headroom.fits(group, **runs))
+        {
+            let remedy = if is_disk_low { "free up disk space" } else { "raise `group_waiting_max`" };
+            let message = format!(
+                "node group \"{group}\" is full, and running jobs have used its headroom of {HEADROOM_RUNS} runs; \
+                 retry after {} ms, or {remedy}",
+                GROUP_FULL_RETRY.as_millis()
+            );
+            return Err(QuotaExceeded { retry_after: GROUP_FULL_RETRY, message });
+        }
+        state.charge_rates(now, jobs)?;
+        for (group, runs) in from_headroom {
+            state.headroom.take(group, runs);
+        }
+        Ok(())
+    }
+}
+
+impl QuotaState {
+    fn charge_rates<'a>(
+        &mut self,
+        now: Instant,
+        jobs: impl Iterator<Item = &'a JobSpec>,
+    ) -> Result<(), QuotaExceeded> {
         let mut wanted = BTreeMap::<QuotaKey, u64>::new();
         for job in jobs {
-            if state.group_rate > 0 {
+            if self.group_rate > 0 {
                 *wanted.entry(QuotaKey::Group(job.node_group.clone())).or_default() += 1;
             }
-            if state.token_rate > 0 && !job.submitted_by.is_empty() {
+            if self.token_rate > 0 && !job.submitted_by.is_empty() {
                 *wanted.entry(QuotaKey::Token(job.submitted_by.clone())).or_default() += 1;
             }
         }
         let ahead = |key: &QuotaKey| {
-            state.charged_until.get(key).map_or(Duration::ZERO, |until| until.saturating_duration_since(now))
+            self.charged_until.get(key).map_or(Duration::ZERO, |until| until.saturating_duration_since(now))
         };
         if let Some(key) = wanted.keys().max_by_key(|key| ahead(key))
             && let Some(excess) = ahead(key).checked_sub(BURST)
@@ -120,10 +169,10 @@ impl Quotas {
             let retry_after = excess + Duration::from_millis(1);
             let (subject, limit, rate) = match key {
                 QuotaKey::Group(group) => {
-                    (format!("node group \"{group}\""), "group_submits_max", state.group_rate)
+                    (format!("node group \"{group}\""), "group_submits_max", self.group_rate)
                 }
                 QuotaKey::Token(token) => {
-                    (format!("token \"{token}\""), "token_submits_max", state.token_rate)
+                    (format!("token \"{token}\""), "token_submits_max", self.token_rate)
                 }
             };
             let message = format!(
@@ -134,10 +183,10 @@ impl Quotas {
         }
         for (key, jobs) in wanted {
             let rate = match key {
-                QuotaKey::Group(_) => state.group_rate,
-                QuotaKey::Token(_) => state.token_rate,
+                QuotaKey::Group(_) => self.group_rate,
+                QuotaKey::Token(_) => self.token_rate,
             };
-            let until = state.charged_until.entry(key).or_insert(now);
+            let until = self.charged_until.entry(key).or_insert(now);
             *until = (*until).max(now) + Duration::from_secs(1).mul_f64(jobs as f64 / rate as f64);
         }
         Ok(())
@@ -180,18 +229,21 @@ mod tests {
         let mut rejected = 0;
         for _ in 0..1000 {
             if let Err(QuotaExceeded { retry_after: pause, .. }) =
-                quotas.charge(now, jobs("trade", "", 1).iter(), |_| false)
+                quotas.charge(now, Source::Client, jobs("trade", "", 1).iter(), |_| false)
             {
                 rejected += 1;
                 now += pause;
-                assert_eq!(quotas.charge(now, jobs("trade", "", 1).iter(), |_| false), Ok(()));
+                assert_eq!(
+                    quotas.charge(now, Source::Client, jobs("trade", "", 1).iter(), |_| false),
+                    Ok(())
+                );
             }
         }
         assert!(rejected > 800, "{rejected}");
         let seconds = (now - begun).as_secs_f64();
         assert!((8.8..=9.2).contains(&seconds), "a thousand took {seconds} s");
         assert_eq!(
-            quotas.charge(now, jobs("shop", "", 1).iter(), |_| false),
+            quotas.charge(now, Source::Client, jobs("shop", "", 1).iter(), |_| false),
             Ok(()),
             "other groups are not limited"
         );
@@ -201,7 +253,7 @@ mod tests {
     fn each_limit_has_its_own_message() {
         let message = |quotas: Quotas| {
             let now = Instant::now();
-            let charge = || quotas.charge(now, jobs("trade", "ann", 200).iter(), |_| false);
+            let charge = || quotas.charge(now, Source::Client, jobs("trade", "ann", 200).iter(), |_| false);
             charge().and_then(|()| charge()).unwrap_err().message
         };
         assert_eq!(
@@ -222,6 +274,27 @@ mod tests {
     }
 
     #[test]
+    fn executions_share_one_headroom_per_group_and_obey_rate_limits() {
+        let charge = |quotas: &Quotas, is_disk_low, group, count| {
+            let jobs = jobs(group, "ann", count);
+            let charged =
+                quotas.charge(Instant::now(), Source::Execution { is_disk_low }, jobs.iter(), |_| false);
+            charged.map_err(|exceeded| exceeded.message)
+        };
+        let unlimited = quotas(0, 0, &["full"]);
+        for (is_disk_low, group) in [(false, "full"), (true, "shop")] {
+            assert_eq!(charge(&unlimited, is_disk_low, group, 9_999), Ok(()));
+            assert!(
+                charge(&unlimited, is_disk_low, group, 2).unwrap_err().contains("headroom of 10000 runs")
+            );
+            assert_eq!(charge(&unlimited, is_disk_low, group, 1), Ok(()));
+        }
+        let limited = quotas(0, 1, &["full"]);
+        assert_eq!(charge(&limited, false, "full", 1000), Ok(()));
+        assert!(charge(&limited, false, "full", 1).unwrap_err().contains("token_submits_max"));
+    }
+
+    #[test]
     fn the_largest_limit_does_not_hide_the_others() {
         assert!(!has_any_quota(&Limits::default()));
         assert!(has_any_quota(&Limits {
@@ -235,17 +308,20 @@ mod tests {
     fn large_request_is_accepted_and_delays_later_ones() {
         let quotas = quotas(0, 100, &["full"]);
         let now = Instant::now();
-        assert_eq!(quotas.charge(now, jobs("trade", "ann", 1000).iter(), |_| false), Ok(()));
+        assert_eq!(quotas.charge(now, Source::Client, jobs("trade", "ann", 1000).iter(), |_| false), Ok(()));
         let QuotaExceeded { retry_after: pause, message } =
-            quotas.charge(now, jobs("shop", "ann", 1).iter(), |_| false).unwrap_err();
+            quotas.charge(now, Source::Client, jobs("shop", "ann", 1).iter(), |_| false).unwrap_err();
         assert!(
             message.starts_with("token \"ann\" exceeded its rate limit (`token_submits_max` = 100"),
             "{message}"
         );
         assert_eq!(pause.as_secs(), 9, "ten seconds were charged, minus one second of burst");
-        assert_eq!(quotas.charge(now, jobs("shop", "bob", 1).iter(), |_| false), Ok(()));
+        assert_eq!(quotas.charge(now, Source::Client, jobs("shop", "bob", 1).iter(), |_| false), Ok(()));
         assert_eq!(
-            quotas.charge(now, jobs("full", "bob", 1).iter(), |_| false).unwrap_err().retry_after,
+            quotas
+                .charge(now, Source::Client, jobs("full", "bob", 1).iter(), |_| false)
+                .unwrap_err()
+                .retry_after,
             GROUP_FULL_RETRY
         );
     }

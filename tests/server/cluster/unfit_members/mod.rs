@@ -1,6 +1,7 @@
 //! Crosses each kind of unfit member with the administrative commands and with token revocation.
 
 mod fixture;
+mod headroom;
 
 use std::time::Duration;
 
@@ -119,7 +120,8 @@ fn leader_rejects_a_revoked_token_that_a_follower_has_accepted() {
     let (runtime, leaver) = (Runtime::new().unwrap(), create_token(&leader, &admin));
     let who = runtime.block_on(follower.tracker.authenticate(&leaver)).unwrap().who;
     let token_ended = Some(tokio_util::sync::CancellationToken::new());
-    let caller = CallerContext { who, from: None, is_forwarded: false, guard: None, token_ended };
+    let caller =
+        CallerContext { who, from: None, is_forwarded: false, guard: None, token_ended, submitter: None };
     let forward = || {
         let command = follower.tracker.command(Command::Tick.admission_queue(), Command::Tick, wait::TIMEOUT);
         runtime.block_on(caller.clone().run(command)).err()
