@@ -74,10 +74,11 @@ pub fn check_schedule(
     match (fields.start, fields.end) {
         (_, Some(end)) if !has_occurrence => Err(FieldError::new(
             "end_time",
-            format!("is {end}, which leaves no occurrence; give a later time"),
+            format!("is {end}, which {}; give a later time", FieldError::LEAVES_NO_OCCURRENCE),
         )),
         (Some(start), None) if !has_occurrence => {
-            let problem = format!("is {start}, which leaves no occurrence; give an earlier time");
+            let problem =
+                format!("is {start}, which {}; give an earlier time", FieldError::LEAVES_NO_OCCURRENCE);
             Err(FieldError::new("start_time", problem))
         }
         _ => Ok(()),

@@ -160,8 +160,9 @@ impl PreparedCron {
             None => Err(FieldError::new(
                 "cron.expression",
                 format!(
-                    "{:?} never fires after {now}; use a date that exists and is in the future",
-                    self.expression.as_str()
+                    "{:?} {} {now}; use a date that exists and is in the future",
+                    self.expression.as_str(),
+                    FieldError::NEVER_FIRES_AFTER
                 ),
             )),
         }

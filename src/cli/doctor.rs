@@ -14,7 +14,7 @@ use raftsman_client::{ClientError, JobClient};
 use raftsman_jobtracker::backup::{DataDirCheckError, DataDirReport, check_data_dir};
 use raftsman_protocol::pb::access_service_client::AccessServiceClient;
 use raftsman_protocol::pb::alarm_service_client::AlarmServiceClient;
-use raftsman_protocol::{pb, read_timestamp};
+use raftsman_protocol::{Reason, pb, read_timestamp};
 use serde_json::json;
 
 use super::GlobalOptions;
@@ -129,14 +129,25 @@ fn row(finding: &Finding) -> Row {
 
 async fn check_running(global: &GlobalOptions) -> Result<Vec<Finding>, Failure> {
     let client = global.connect.client().await?;
-    let mut status = members::status(&global.connect, &client).await?;
+    let mut status = match members::status(&global.connect, &client).await {
+        Err(Failure::Cluster(ClientError::Refused(error))) if error.reason == Reason::PermissionDenied => {
+            return check_scope(&client).await;
+        }
+        status => status?,
+    };
     builds::fill_in_missing(&global.connect, &mut status).await;
     let mut findings = check_cluster(&status);
     if !status.nodes.is_empty() {
         findings.push(headroom::check_voters(&status.nodes));
     }
+    let state = async {
+        if status.leader_id.is_empty() {
+            return Ok((Vec::new(), None));
+        }
+        check_state(&client, status.time.map_or(0, |time| time.seconds)).await
+    };
     let ((of_members, local_alarms), of_state) =
-        tokio::join!(members::findings(&global.connect, &status), check_state(&client, &status));
+        tokio::join!(members::findings(&global.connect, &status), state);
     findings.extend(of_members);
     let cluster_alarms = match of_state {
         Ok((found, alarms)) => {
@@ -155,14 +166,18 @@ async fn check_running(global: &GlobalOptions) -> Result<Vec<Finding>, Failure> 
     Ok(findings)
 }
 
-/// Checks the replicated state. The reads are concurrent, so together they take at most one request timeout.
-async fn check_state(
-    client: &JobClient,
-    status: &pb::StatusResponse,
-) -> Result<(Vec<Finding>, RaisedAlarms), ClientError> {
-    if status.leader_id.is_empty() {
-        return Ok((Vec::new(), None));
-    }
+/// Checks what a token that is limited to some node groups or kinds may read.
+async fn check_scope(client: &JobClient) -> Result<Vec<Finding>, Failure> {
+    // Only the check of tokens needs the time, and this caller may not list them.
+    let (findings, raised) = check_state(client, 0).await?;
+    let note =
+        Finding::passed("scope", "", "the JobTrackers were not checked; that needs a token without a scope");
+    Ok([vec![note], findings, alarms::findings(&[raised])].concat())
+}
+
+/// Checks the replicated state. The reads are concurrent, so together they take at most one request timeout. `now` is in
+/// seconds since 1970.
+async fn check_state(client: &JobClient, now: i64) -> Result<(Vec<Finding>, RaisedAlarms), ClientError> {
     let consistency = pb::Consistency::Stale.into();
     let request = pb::ListNodeGroupsRequest { consistency, ..Default::default() };
     let groups = client.read(request, async |via, request| nodes(via).list_node_groups(request).await);
@@ -177,10 +192,23 @@ async fn check_state(
     let jobs = client.read(pb::ListProblemsRequest::default(), call);
     let (groups, gates, tokens, alarms, jobs, lacks_history_limit) =
         tokio::join!(groups, gates, tokens, alarms, jobs, super::limits::lacks_history_limit(client));
-    let (groups, mut alarms) = (groups?.node_groups, alarms?.alarms);
+    let mut alarms = alarms?.alarms;
 
-    let mut findings: Vec<Finding> = groups.iter().map(check_group).collect();
-    findings.extend(headroom::check_groups(groups.len()));
+    let listed = jobs.as_ref().map_or(&[][..], |listed| &listed.problems[..]);
+    let mut findings: Vec<Finding> = match groups {
+        // A token with a scope may not list all node groups.
+        Err(ClientError::Refused(error)) if error.reason == Reason::PermissionDenied => {
+            problems::unserved_groups(listed)
+        }
+        groups => {
+            let groups = groups?.node_groups;
+            groups
+                .iter()
+                .map(|group| check_group(group, listed))
+                .chain(headroom::check_groups(groups.len()))
+                .collect()
+        }
+    };
     let jobs = problems::findings(jobs);
     // A problem that has just been resolved keeps its alarm for a minute, and a pending approval is no fault.
     alarms.retain(|alarm| jobs.is_empty() || !problems::covers(alarm));
@@ -193,7 +221,6 @@ async fn check_state(
     }
     // Only admins may list tokens, and the first release has none. Other callers see the alarm.
     if let Ok(listed) = tokens {
-        let now = status.time.map_or(0, |time| time.seconds);
         findings.extend(listed.tokens.iter().filter_map(|token| check_token(token, now)));
     }
     Ok((findings, Some(alarms)))
@@ -339,7 +366,7 @@ fn max_sample(metrics: &str, name: &str) -> Option<f64> {
     samples.map(f64::abs).reduce(f64::max)
 }
 
-fn check_group(group: &pb::NodeGroup) -> Finding {
+fn check_group(group: &pb::NodeGroup, problems: &[pb::Problem]) -> Finding {
     let ready = group.counts.as_ref().map_or(0, |counts| counts.ready);
     let found = format!(
         "{} online, {} ready",
@@ -347,13 +374,12 @@ fn check_group(group: &pb::NodeGroup) -> Finding {
         counted(ready, "run is", "runs are")
     );
     let is_served = ready == 0 || group.tasktrackers_online > 0 || group.paused.is_some();
-    Finding::subject(
-        is_served,
-        "node group",
-        &group.name,
-        found,
-        "start a TaskTracker: `raftsman tasktracker run --help`",
-    )
+    let starts_worker =
+        |advice: &pb::Advice| advice.code == "start_tasktracker" && advice.node_group == group.name;
+    let problem = problems.iter().find(|problem| problem.advice.as_ref().is_some_and(starts_worker));
+    let fix =
+        problem.map_or("start a TaskTracker: `raftsman tasktracker run --help`", |problem| &problem.remedy);
+    Finding::subject(is_served, "node group", &group.name, found, fix)
 }
 
 /// A finding for a token that has been used and is about to expire. `now` is in seconds since 1970.
@@ -486,7 +512,7 @@ mod tests {
             ..Default::default()
         };
         let findings =
-            [check_cluster(&status), check_node("n1", metrics), vec![check_group(&group)]].concat();
+            [check_cluster(&status), check_node("n1", metrics), vec![check_group(&group, &[])]].concat();
         expect_test::expect![[r#"
             leader |  | ok | n1 is the leader in term 3
             node | n1 | ok | up, 0 entries behind

@@ -37,6 +37,7 @@ const PAGES: &[Page] = pages! {
     "backup" "operations/backup" "saving and restoring snapshots; recovering from lost or damaged disks"
     "calendars" "guides/calendars" + "reference/schedules" "holidays and working days for cron jobs"
     "changing-jobs" "guides/changing-jobs" "updating and replacing active jobs"
+    "checkpoints" "guides/checkpoints" "resuming long jobs, waiting for signals and running at most once"
     "configuration" "reference/configuration" "JobTracker settings and cluster limits"
     "cron" "guides/cron" "expressions, time zones and daylight saving"
     "errors" "reference/errors" "error reasons, their meanings and fixes"

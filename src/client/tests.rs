@@ -73,7 +73,11 @@ impl Cluster {
 
     fn take(&mut self, job: &pb::Job) -> pb::SubmitResult {
         if job.kind == "bad" {
-            let violations = vec![pb::FieldViolation { field: "kind".into(), problem: "is bad".into() }];
+            let violations = vec![pb::FieldViolation {
+                field: "kind".into(),
+                problem: "is bad".into(),
+                ..Default::default()
+            }];
             let rejection =
                 pb::Refusal { reason: "INVALID_ARGUMENT".into(), message: "kind: is bad".into(), violations };
             let outcome = pb::SubmitOutcome::Refused.into();

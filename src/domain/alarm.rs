@@ -102,6 +102,8 @@ rules! {
     JobSkipped 28 "job_skipped" "runs";
     /// A run has ended without receiving a signal that was acknowledged to its sender.
     SignalUnread 29 "signal_unread" "runs";
+    /// The leader cannot reach a notification target.
+    TargetFailing 30 "target_failing" "attempts";
 }
 
 impl AlarmRule {

@@ -24,6 +24,22 @@ impl FieldError {
     }
 }
 
+/// The codes of violations. The released struct cannot get a field, so within a process a fixed phrase marks the code.
+#[doc(hidden)]
+impl FieldError {
+    /// The schedule is valid, but has no occurrence left.
+    pub const NO_OCCURRENCE: &str = "NO_OCCURRENCE";
+    /// Released SDKs also match these two phrases, so they must not change.
+    pub const LEAVES_NO_OCCURRENCE: &str = "leaves no occurrence";
+    pub const NEVER_FIRES_AFTER: &str = "never fires after";
+
+    /// Returns the code that the API sends as the violation's `reason`.
+    pub fn reason(&self) -> Option<&'static str> {
+        let phrases = [Self::LEAVES_NO_OCCURRENCE, Self::NEVER_FIRES_AFTER];
+        phrases.iter().any(|phrase| self.problem.contains(phrase)).then_some(Self::NO_OCCURRENCE)
+    }
+}
+
 impl fmt::Display for FieldError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.field, self.problem)

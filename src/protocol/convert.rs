@@ -162,6 +162,12 @@ pub fn truncate_utf8(mut text: String, bytes_max: usize) -> String {
     text
 }
 
+impl From<raftsman_domain::Warning> for pb::Warning {
+    fn from(warning: raftsman_domain::Warning) -> pb::Warning {
+        pb::Warning { code: warning.code.as_str().into(), message: warning.message, field: warning.field }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -91,6 +91,7 @@ impl RpcError {
     /// Converts the error into the form that reports the rejection of one element of a batch.
     pub fn into_refusal(self) -> pb::Refusal {
         let violation = |invalid: FieldError| pb::FieldViolation {
+            reason: invalid.reason().unwrap_or_default().to_owned(),
             field: invalid.field.into(),
             problem: invalid.problem,
         };

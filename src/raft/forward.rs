@@ -101,6 +101,11 @@ pub trait ForwardTarget: Send + Sync + 'static {
     fn encoded_local_alarms(&self) -> Bytes {
         Bytes::new()
     }
+
+    /// Returns the name and the last error of each notification target that fails on this node.
+    fn target_errors(&self) -> Vec<(String, String)> {
+        Vec::new()
+    }
 }
 
 pub(super) fn encode_request(

@@ -445,15 +445,20 @@ impl RaftNode {
         peers.call(member.id, timeout, call).await.map(PeerStatus::from)
     }
 
-    /// Requests the encoded local alarms of another member. Older releases report none.
+    /// Requests the encoded local alarms of another member, and its delivery errors by target. Older releases report none.
     ///
     /// # Errors
     /// If the member does not respond in time.
-    pub async fn local_alarms_of(&self, member: &Member, timeout: Duration) -> Result<Bytes, CallError> {
+    pub async fn local_alarms_of(
+        &self,
+        member: &Member,
+        timeout: Duration,
+    ) -> Result<(Bytes, Vec<(String, String)>), CallError> {
         let peers = &self.shared.peers;
         let mut client = peers.client(member.id, &member.node.peer_addr, ConnectionKind::Control);
         let call = client.standing(peers.request(member.id, pb::StandingRequest { with_local_alarms: true }));
-        Ok(peers.call(member.id, timeout, call).await?.local_alarms)
+        let response = peers.call(member.id, timeout, call).await?;
+        Ok((response.local_alarms, response.target_errors.into_iter().collect()))
     }
 
     /// The hash of the secret in a member's `admin-token` file; `None` if it has none or runs an older release.

@@ -1,4 +1,4 @@
-//! Tests that stuck work notifies, that the command in the notification runs as printed and releases the work, and that
+//! Tests that stuck work notifies, that the command in the notification runs in a shell and releases the work, and that
 //! the recovery is sent.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -95,6 +95,7 @@ fn the_command_in_each_notification_releases_the_work() {
         } else if expected.remove(&(text(&body["rule"]), task)) {
             let advice = text(&body["text"]);
             let command = advice.rsplit('`').nth(1).unwrap().replacen("raftsman", RAFTSMAN, 1);
+            let command = command.replace("<new limit>", "2");
             let mut shell = isolated_command("bash");
             let (code, _, error) =
                 capture(shell.args(["-c", &command]).env("RAFTSMAN_ADDR", cluster.addresses()));

@@ -111,7 +111,7 @@ fn listed_requirement(service: &str, method: &str) -> Option<Requirement> {
             | "TailLogs",
         )
         | ("SelectionService", "SelectJobs")
-        | ("WorkflowService", "GetSteps" | "ListChildren" | "Explain" | "ListCheckpoints")
+        | ("WorkflowService", "GetSteps" | "ListChildren" | "GetApproval" | "Explain" | "ListCheckpoints")
         | ("GateService", "ListGates" | "GetGate")
         | ("CalendarService", "ListCalendars" | "GetCalendar" | "GetCalendarMonth")
         // The handler of `ApplyJobs` requires the right to submit unless the call is a dry run.

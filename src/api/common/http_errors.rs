@@ -60,7 +60,13 @@ pub(crate) fn error_json(rpc_error: &RpcError) -> Value {
     let reason = rpc_error.reason;
     let mut details = vec![error_info(reason.as_str(), &reason.is_retryable().to_string())];
     if !rpc_error.violations.is_empty() {
-        let violation = |invalid: &raftsman_domain::FieldError| json!({ "field": invalid.field, "description": invalid.problem });
+        let violation = |invalid: &raftsman_domain::FieldError| {
+            let mut violation = json!({ "field": invalid.field, "description": invalid.problem });
+            if let Some(reason) = invalid.reason() {
+                violation["reason"] = reason.into();
+            }
+            violation
+        };
         let violations: Vec<Value> = rpc_error.violations.iter().map(violation).collect();
         details.push(
             json!({ "@type": "type.googleapis.com/google.rpc.BadRequest", "field_violations": violations }),
@@ -110,6 +116,17 @@ mod tests {
             assert_eq!(response.status().as_u16(), reason.http_status());
             assert!(response.status().is_client_error() || response.status().is_server_error(), "{reason}");
         }
+    }
+
+    #[test]
+    fn schedule_without_an_occurrence_has_a_code() {
+        let error =
+            RpcError::invalid_fields(vec![FieldError::new("end_time", FieldError::LEAVES_NO_OCCURRENCE)]);
+        assert_eq!(
+            error_json(&error)["error"]["details"][1]["field_violations"][0]["reason"],
+            "NO_OCCURRENCE"
+        );
+        assert_eq!(error.into_refusal().violations[0].reason, "NO_OCCURRENCE");
     }
 
     #[test]

@@ -4,7 +4,7 @@
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use prost::Message as _;
-use raftsman_domain::{JobSpec, OnConflict, Timestamp, Warning};
+use raftsman_domain::{JobSpec, OnConflict, Timestamp};
 use raftsman_jobtracker::{CallerContext, Committed};
 use raftsman_protocol::{pb, timestamp};
 use raftsman_state_machine::planner::{Plan, PlanEffect, Trial, Work};
@@ -170,15 +170,12 @@ pub(crate) fn plan_field(plan: Plan, is_dry_run: bool, count: usize) -> Option<p
         bytes += more;
         bytes <= PLANS_BYTES_MAX / count
     };
-    let warnings =
-        Vec::from_iter(plan.warnings.into_iter().map(warning).take_while(|it| fits(it.encoded_len())));
+    let warnings = Vec::from_iter(
+        plan.warnings.into_iter().map(pb::Warning::from).take_while(|it| fits(it.encoded_len())),
+    );
     let items = Vec::from_iter(plan.items.into_iter().map(item).take_while(|it| fits(it.encoded_len())));
     let omitted = u32::try_from(total - items.len() - warnings.len()).unwrap_or(u32::MAX);
     Some(pb::Plan { items, warnings, omitted })
-}
-
-fn warning(Warning { code, message, field }: Warning) -> pb::Warning {
-    pb::Warning { code: code.as_str().into(), message, field }
 }
 
 fn item((effect, work): (PlanEffect, Work)) -> pb::PlanItem {

@@ -23,6 +23,9 @@ use crate::common::handler_support::{
 use crate::common::idempotency::IdempotencyKey;
 use crate::common::local_operations;
 
+/// How many failures in one list get advice, starting with the newest. Each piece of advice plans a retry.
+const ADVISED_ALARMS_MAX: usize = 100;
+
 pub(crate) struct AlarmHandler(pub(crate) JobTracker);
 
 impl AlarmService for AlarmHandler {
@@ -35,7 +38,7 @@ impl AlarmService for AlarmHandler {
         let only =
             only.map(str::parse::<AlarmRule>).transpose().map_err(|error| invalid_argument(vec![error]))?;
         let (now, scope) = (self.0.now(), CallerContext::scope());
-        let read = |rows: &Rows<'_>, ()| {
+        let read = |rows: &Rows<'_>, load| {
             let (mut alarms, silences) = self.0.alarms_of(rows, now)?;
             let mut visible = Vec::new();
             for it in &silences {
@@ -44,16 +47,25 @@ impl AlarmService for AlarmHandler {
                 }
             }
             alarms.extend(self.0.local_alarms(&silences));
+            alarms.retain(|alarm| {
+                only.is_none_or(|rule| rule == alarm.rule)
+                    && (!request.raised_only || alarm.row.is_raised())
+                    && alarm_scope::has_alarm(&scope, alarm)
+            });
+            let indexes = self.0.index_reader();
+            let health = self.0.health(rows, &load, &indexes);
+            let is_failure =
+                |alarm: &&mut AlarmView| matches!(alarm.rule, AlarmRule::JobFailed | AlarmRule::RunFailures);
+            let mut failures: Vec<_> = alarms.iter_mut().filter(is_failure).collect();
+            failures.sort_by_key(|alarm| (alarm.row.is_raised(), alarm.row.seen));
+            for alarm in failures.into_iter().rev().take(ADVISED_ALARMS_MAX) {
+                alarm.add_advice(rows, &health)?;
+            }
             Ok((alarms, visible, self.0.describe_targets(rows, now)?))
         };
-        let ((mut alarms, silences, mut targets), mark) =
-            read_rows(&self.0, request.consistency, |_| (), read).await?;
+        let ((alarms, silences, mut targets), mark) =
+            read_rows(&self.0, request.consistency, |machine| machine.tables().load_snapshot(), read).await?;
         targets.retain(|target| alarm_scope::has_target(&scope, target));
-        alarms.retain(|alarm| {
-            only.is_none_or(|rule| rule == alarm.rule)
-                && (!request.raised_only || alarm.row.is_raised())
-                && alarm_scope::has_alarm(&scope, alarm)
-        });
         let mut alarms: Vec<pb::Alarm> = alarms.iter().map(|alarm| self.alarm(alarm)).collect();
         for alarm in alarms.iter_mut().filter(|_| !scope.is_all()) {
             alarm.told.retain(|told| targets.iter().any(|target| target.name == told.target));

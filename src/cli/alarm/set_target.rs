@@ -39,6 +39,9 @@ pub(super) struct SetTarget {
     /// Remove the target's secret. Overrides --secret
     #[arg(long, conflicts_with = "secret_file")]
     no_secret: bool,
+    /// Send a webhook one notification per incident instead of one per alarm. The other types always get incidents
+    #[arg(long)]
+    incidents: bool,
     /// Recipient of an email target
     #[arg(long = "to", value_name = "ADDRESS")]
     recipients: Vec<String>,
@@ -103,6 +106,7 @@ impl SetTarget {
             secret,
             recipients: self.recipients,
             route: Some(route),
+            incidents: self.incidents,
             idempotency: new_idempotency(),
         };
         let client = global.connect.client().await?;

@@ -6,6 +6,7 @@
 use std::ffi::OsString;
 use std::io::Write as _;
 
+use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command, Error, FromArgMatches as _};
 use raftsman_domain::{FieldError, nearest_name, redact_tokens};
@@ -69,6 +70,13 @@ pub(crate) fn parse() -> Result<Cli, Failure> {
 
 /// Prints clap's message and exits: with 2 for a wrong command, with 0 for help.
 fn exit(mut error: Error, words: &[OsString]) -> ! {
+    // clap shows the help by itself only if no option is set, not even by an environment variable.
+    if error.kind() == ErrorKind::MissingSubcommand
+        && let Err(help) = command().try_get_matches_from(words.iter().cloned().chain(["-h".into()]))
+    {
+        let _closed = write!(std::io::stderr(), "{}", redact_tokens(&help.to_string()));
+        std::process::exit(error.exit_code());
+    }
     let typed: Vec<String> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
     error_tips::improve_tip(&mut error, &command(), &typed);
     let message = error.to_string();
@@ -147,7 +155,7 @@ fn resembles_flag(command: &Command, word: &str) -> bool {
 }
 
 /// The subcommand with this name or alias, or the first one that it abbreviates. clap rejects an ambiguous abbreviation.
-fn subcommand<'a>(command: &'a Command, word: &str) -> Option<&'a Command> {
+pub(super) fn subcommand<'a>(command: &'a Command, word: &str) -> Option<&'a Command> {
     let abbreviates = |inner: &&Command| {
         inner.get_all_aliases().chain([inner.get_name()]).any(|name| name.starts_with(word))
     };

@@ -3,12 +3,34 @@
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Command, Error};
 
+use super::arguments::subcommand;
+
+/// Words that other tools use for the same operation. A tip names the first one that the command has.
+const SYNONYMS: [&[&str]; 7] = [
+    &["get", "show", "status", "info", "inspect", "view"],
+    &["submit", "create", "add", "set", "new", "enqueue"],
+    &["suspend", "pause", "disable"],
+    &["resume", "unpause", "enable"],
+    &["update", "set", "edit"],
+    &["delete", "remove"],
+    &["trigger", "start", "execute"],
+];
+
+/// Options that other tools have, each with an option that the command must have, and the tip.
+const OPTION_TIPS: [(&str, &str, &str); 2] = [
+    ("--name", "task-id", "a job's name is its task id: use --task-id"),
+    ("--schedule", "cron", "use --cron EXPR or --every DURATION, or --at TIME for a single run"),
+];
+
 /// Replaces clap's tip where it misleads. For example, clap suggests `-- --wiat` when the user means
 /// `--payload=--wiat`.
 pub(crate) fn improve_tip(error: &mut Error, command: &Command, typed: &[String]) {
     if let Some(option) = option_without_value(error, typed) {
         let advice = format!("to pass a value that looks like a flag, use an equals sign: {option}=VALUE");
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![advice.into()]));
+    }
+    if error.kind() == ErrorKind::InvalidSubcommand {
+        suggest_subcommands(error, command, typed);
     }
     if error.kind() != ErrorKind::UnknownArgument {
         return;
@@ -25,6 +47,35 @@ pub(crate) fn improve_tip(error: &mut Error, command: &Command, typed: &[String]
     }
 }
 
+/// Suggests a synonym, or otherwise clap's similar names without the hidden aliases.
+fn suggest_subcommands(error: &mut Error, root: &Command, typed: &[String]) {
+    let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand).cloned() else { return };
+    let parent = command_before(&word, root, typed);
+    let is_visible = |name: &str| {
+        parent
+            .get_subcommands()
+            .any(|it| it.get_name() == name || it.get_visible_aliases().any(|alias| alias == name))
+    };
+    let mut names = match error.remove(ContextKind::SuggestedSubcommand) {
+        Some(ContextValue::Strings(similar)) => similar,
+        Some(_) | None => Vec::new(),
+    };
+    names.retain(|name| is_visible(name));
+    let mut synonyms = SYNONYMS.into_iter().filter(|words| words.contains(&word.as_str())).flatten();
+    if let Some(synonym) = synonyms.find(|name| is_visible(name)) {
+        names = vec![(*synonym).to_owned()];
+    }
+    if !names.is_empty() {
+        error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(names));
+    }
+}
+
+/// Returns the subcommand that the words before `wrong` select.
+fn command_before<'a>(wrong: &str, root: &'a Command, typed: &[String]) -> &'a Command {
+    let words = typed.iter().skip(1).take_while(|word| *word != wrong);
+    words.fold(root, |above, word| subcommand(above, word).unwrap_or(above))
+}
+
 /// Returns the option that has no value because a flag follows it.
 fn option_without_value(error: &Error, typed: &[String]) -> Option<String> {
     let Some(ContextValue::String(option)) = error.get(ContextKind::InvalidArg) else { return None };
@@ -36,6 +87,11 @@ fn option_without_value(error: &Error, typed: &[String]) -> Option<String> {
 }
 
 fn tip(unexpected: &str, command: &Command, typed: &[String]) -> Option<String> {
+    if let Some((_, option, advice)) = OPTION_TIPS.into_iter().find(|(wrong, ..)| *wrong == unexpected)
+        && takes_value(command_before(unexpected, command, typed), option)
+    {
+        return Some(advice.into());
+    }
     // For `-la`, clap reports only the first letter.
     let is_match =
         |word: &&String| *word == unexpected || (unexpected.len() == 2 && word.starts_with(unexpected));

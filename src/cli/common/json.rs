@@ -47,7 +47,7 @@ records! {
     ApplyJobsResponse ApplyResult FieldChange JobSetMember ListJobSetResponse ListRevisionsResponse ListSchedulesResponse
     Plan Problem PruneJobsResponse Revision RollbackJobResponse ScheduleStatus
     // Workflows.
-    BackfillResponse Child ExplainResponse GetStepsResponse
+    Approval BackfillResponse Child ExplainResponse GetStepsResponse
     // Checkpoints.
     ListCheckpointsResponse SignalResponse
     // Gates.

@@ -15,6 +15,11 @@ pub(super) fn covers(alarm: &pb::Alarm) -> bool {
     RULES.contains(&alarm.rule.as_str())
 }
 
+pub(super) fn unserved_groups(problems: &[pb::Problem]) -> Vec<Finding> {
+    let unserved = problems.iter().filter(|problem| problem.rule == "no_tasktracker");
+    unserved.map(|it| Finding::failed("node group", &it.node_group, &it.description, &it.remedy)).collect()
+}
+
 pub(super) fn findings(response: Result<pb::ListProblemsResponse, ClientError>) -> Vec<Finding> {
     let mut listed = match response {
         Ok(listed) => listed,
@@ -28,7 +33,9 @@ pub(super) fn findings(response: Result<pb::ListProblemsResponse, ClientError>) 
             return vec![Finding::failed("jobs", "", found, "run `raftsman job problems`")];
         }
     };
-    listed.problems.retain(|problem| RULES.contains(&problem.rule.as_str()));
+    listed
+        .problems
+        .retain(|problem| RULES.contains(&problem.rule.as_str()) && problem.failure_group.is_empty());
     // A pending approval is no fault, so it must neither change the exit status nor hide a fault.
     let (approvals, faults): (Vec<_>, Vec<_>) =
         listed.problems.iter().partition(|problem| problem.rule == APPROVAL);
@@ -53,5 +60,28 @@ pub(super) fn findings(response: Result<pb::ListProblemsResponse, ClientError>) 
         let found = format!("{} pending; `raftsman job approvals` lists them", approvals.len());
         findings.push(Finding::passed("approvals", "", found));
     }
+    // Failures stay open for days, so they do not change the exit status.
+    if listed.open_failures > 0 {
+        let found = format!("{} open; `raftsman job problems` lists them", listed.open_failures);
+        findings.push(Finding::passed("failures", "", found));
+    }
     findings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::shown;
+    use super::*;
+
+    #[test]
+    fn open_failures_are_counted_and_fail_no_check() {
+        let problem =
+            pb::Problem { rule: "job_skipped".into(), failure_group: "7".into(), ..Default::default() };
+        let listed =
+            pb::ListProblemsResponse { problems: vec![problem], open_failures: 3, ..Default::default() };
+        assert_eq!(
+            shown(&findings(Ok(listed))),
+            "jobs |  | ok | no job is blocked\nfailures |  | ok | 3 open; `raftsman job problems` lists them"
+        );
+    }
 }

@@ -8,13 +8,13 @@ use super::super::GlobalOptions;
 use super::super::common::connect::{jobs, new_idempotency};
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::{JsonObject, to_json};
-use super::super::common::output::{printable, warn};
+use super::super::common::output::{print_stderr, printable, warn};
 use super::explain::older_revision;
 use super::outcome::OutcomeRow;
-use super::run_choice;
 use super::step_tree::{list_children, step_state};
 use super::steps::{FoundStep, find_step};
 use super::target::RunTarget;
+use super::{approval_details, run_choice};
 
 /// Approve or reject a step that waits for an approval
 ///
@@ -64,6 +64,11 @@ impl Approve {
             let state = step_state(&step.status);
             return Err(conflict(&format!("is {state}, and no child{which} is waiting for an approval")));
         };
+        if run_choice::is_interactive()
+            && let Some(approval) = approval_details::read(&client, &format!("{job_id}/0")).await?
+        {
+            print_stderr(approval_details::text(&approval).trim_end());
+        }
         self.check_run(&client, &id, &step).await?;
         let Some(json) = self.decide(&client, job_id.clone()).await? else {
             return Err(conflict("has already been decided"));

@@ -63,7 +63,7 @@ enum BulkAction {
     #[value(alias = "kill")]
     Terminate,
     Retry,
-    /// Dismiss dead runs
+    /// Dismiss dead runs or open failures
     Dismiss,
     Suspend,
     Resume,
@@ -181,7 +181,7 @@ impl Bulk {
         Ok(Some(refused))
     }
 
-    /// Builds the filter. Terminate is restricted to executing runs, and dismiss to dead runs.
+    /// Builds the filter. Terminate is restricted to executing runs, and dismiss to dead runs or open failures.
     fn filter(&self) -> Result<pb::ListJobsRequest, Failure> {
         let mut filter = self.filter.clone().request()?;
         if filter == pb::ListJobsRequest::default() && !self.all {
@@ -202,14 +202,14 @@ impl Bulk {
                 }
             }
         }
-        if self.act == BulkAction::Dismiss {
+        if self.act == BulkAction::Dismiss && !filter.open_failures {
             match filter.queue() {
                 pb::Queue::Unspecified => filter.set_queue(pb::Queue::Dead),
                 pb::Queue::Dead => {}
                 _ => {
                     return Err(Failure::usage(
                         "--queue",
-                        "must be `dead`, because only dead runs can be dismissed",
+                        "must be `dead`; select other failed runs with --open-failures",
                     ));
                 }
             }

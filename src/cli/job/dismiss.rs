@@ -9,10 +9,10 @@ use super::super::common::json::enum_name;
 use super::outcome::print;
 use super::target::RunTarget;
 
-/// Remove a run from the dead queue without retrying it
+/// Close a run's failure without retrying it
 ///
 /// The run stays in the history, and its job is unchanged. Given a job id, the job's last dead
-/// run is dismissed. Exits 6 if the run is not dead, or 3 if it does not exist.
+/// or else failed run is dismissed. Exits 6 if the run has not failed, or 3 if it does not exist.
 ///
 /// Example:
 ///   raftsman job list --queue dead -o id | xargs -rn1 raftsman job dismiss
@@ -43,7 +43,15 @@ impl Dismiss {
         let response =
             client.call(request, async |via, request| jobs(via).dismiss_run(request).await).await?;
         let outcome = response.outcome();
-        let (run, state) = if response.run_id.is_empty() { (&id, "") } else { (&response.run_id, "DEAD") };
+        let (run, state) = if response.run_id.is_empty() {
+            (&id, "")
+        } else {
+            let request = pb::GetRunRequest { run_id: response.run_id.clone(), wait: None };
+            let found = client.read(request, async |via, request| jobs(via).get_run(request).await).await;
+            // Retention may remove a dead run as soon as it has left the dead queue.
+            let state = found.ok().and_then(|found| found.run).map_or(pb::RunState::Dead, |run| run.state());
+            (&response.run_id, enum_name(state.as_str_name(), "RUN_STATE_"))
+        };
         print(global, &response, run, enum_name(outcome.as_str_name(), "DISMISS_OUTCOME_"), state)?;
         dismiss_result(outcome, &id)
     }
@@ -54,7 +62,7 @@ fn dismiss_result(outcome: pb::DismissOutcome, id: &str) -> CommandResult {
     match outcome {
         Dismissed | AlreadyDismissed | AlreadyRetried => Ok(()),
         NotDead if id.contains('/') => {
-            Err(Failure::Conflict(format!("run {id} is not dead; nothing changed")))
+            Err(Failure::Conflict(format!("run {id} is not dead, failed or skipped; nothing changed")))
         }
         NotDead => Err(Failure::Conflict(format!("job {id} has no recent dead run; nothing changed"))),
         NotFound | Unspecified => {

@@ -91,17 +91,17 @@ fn text(response: &pb::ExplainResponse) -> String {
     }
     for problem in response.problems.iter().filter(|problem| !is_explained(problem, response)) {
         lines.push(format!("- {}", display_message(&problem.description)));
-        if !problem.command.starts_with("raftsman job explain ") {
+        if problem.advice.as_ref().is_none_or(|advice| advice.code != "inspect") {
             lines.push(format!("  Fix: {}", problem.remedy));
         }
     }
     lines.iter().map(|line| printable(line) + "\n").collect()
 }
 
-/// Whether a cause already gives the problem's command, or describes the same condition of the same run.
+/// Whether a cause already gives the problem's advice, or describes the same condition of the same run.
 fn is_explained(problem: &pb::Problem, response: &pb::ExplainResponse) -> bool {
     response.causes.iter().any(|cause| {
-        cause.remedy.contains(&format!("`{}`", problem.command))
+        cause.advice.is_some() && cause.advice == problem.advice
             || problem.run_id == response.run_id && problem.code == cause.code
     })
 }
@@ -112,7 +112,9 @@ mod tests {
 
     #[test]
     fn causes_and_further_problems_have_their_remedies_and_are_escaped() {
+        let advice = |command: &str| Some(pb::Advice { command: command.into(), ..Default::default() });
         let waiting = pb::Cause {
+            advice: advice("raftsman worker run"),
             step: "settle".into(),
             description: "No TaskTracker is online.".into(),
             remedy: "Start one with `raftsman worker run`.".into(),
@@ -122,7 +124,7 @@ mod tests {
         let failed = pb::Cause { description: "It said \u{1b}[2J\nno.".into(), ..Default::default() };
         let problem = |command: &str| pb::Problem {
             description: "An earlier run is dead.".into(),
-            command: command.into(),
+            advice: advice(command),
             remedy: format!("run `{command}`"),
             ..Default::default()
         };

@@ -1,5 +1,6 @@
 //! `raftsman job`: its subcommands, and the table rows for jobs and runs that they share.
 
+mod approval_details;
 mod approve;
 mod backfill;
 mod bulk;
@@ -202,7 +203,7 @@ const RUN_COLUMNS: [Column; 10] = [
     column("ENDED"),
     column("RESULT"),
     wide("OCCURRENCES"),
-    wide("ERROR"),
+    column("ERROR"),
 ];
 
 /// Results are truncated to this length in tables. `-o json` prints them in full.

@@ -11,6 +11,7 @@ use super::super::common::output::{
     Column, Format, Row, Shape, column, print_stderr, printable, warn, write_raw,
 };
 use super::super::group::warn_if_unknown;
+use super::approval_details;
 
 const AWAITING_APPROVAL: &str = "awaiting_approval";
 
@@ -34,6 +35,8 @@ pub(super) struct Problems {
 }
 
 /// List the steps that wait for an approval
+///
+/// Each entry shows the run, its params, the results so far and the steps that it releases.
 ///
 /// Example:
 ///   raftsman job approvals -g trade
@@ -77,16 +80,28 @@ impl Approvals {
 /// `none` is the message for a list that is both empty and complete.
 async fn list(global: &GlobalOptions, group: Option<String>, code: String, none: &str) -> CommandResult {
     let client = global.connect.client().await?;
+    let shows_approvals = code == AWAITING_APPROVAL;
     let request =
         pb::ListProblemsRequest { node_group: group.clone().unwrap_or_default(), code, ..Default::default() };
     let response =
         client.read(request, async |via, request| schedules(via).list_problems(request).await).await?;
+    let (mut entries, mut rows) = (Vec::new(), Vec::new());
+    for problem in &response.problems {
+        let (mut entry, mut row) = (entry(problem), row(problem));
+        if shows_approvals
+            && let Some(approval) = approval_details::read(&client, &problem.child_run_id).await?
+        {
+            entry += &approval_details::text(&approval);
+            row.json = row.json.with("approval", json::to_json(&approval));
+        }
+        entries.push(entry);
+        rows.push(row);
+    }
     let output = global.output();
     if output.format == Format::Table && output.headers {
-        let entries: Vec<String> = response.problems.iter().map(entry).collect();
         write_raw(entries.join("\n").as_bytes())?;
     } else {
-        output.print(Shape::Many, &COLUMNS, &response.problems.iter().map(row).collect::<Vec<_>>())?;
+        output.print(Shape::Many, &COLUMNS, &rows)?;
     }
     if response.incomplete {
         warn(
@@ -120,6 +135,10 @@ fn entry(problem: &pb::Problem) -> String {
         Some(details.into_iter().flatten().collect::<Vec<_>>().join(", ")),
         Some(format!("  {}", display_message(&problem.description))),
         (!problem.remedy.is_empty()).then(|| format!("  Fix: {}", problem.remedy)),
+        (!problem.failure_group.is_empty()).then(|| {
+            let group = &problem.failure_group;
+            format!("  Or close without running: `raftsman job bulk dismiss --failure-group {group} --reason <why>`")
+        }),
     ];
     lines.into_iter().flatten().map(|line| printable(&line) + "\n").collect()
 }

@@ -2,10 +2,10 @@
 
 use clap::ValueEnum;
 use raftsman_client::{JobClient, JobRef};
-use raftsman_protocol::{Reason, pb};
+use raftsman_protocol::{Reason, display_message, pb};
 
 use super::super::GlobalOptions;
-use super::super::common::connect::cluster;
+use super::super::common::connect::{cluster, jobs};
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::{self, JsonObject};
 use super::super::common::output::{Column, Format, Output, Row, Shape, column, wide, write_raw};
@@ -13,15 +13,20 @@ use super::super::common::pagination::{Limit, page_size, wants_more};
 use super::super::common::time_args::{TimeBound, time_range};
 use super::super::group::warn_if_unknown;
 use super::metadata_flags::MetadataFilter;
-use super::target::{Target, job_id, target};
-use super::{JOB_COLUMNS, RUN_COLUMNS, details, job_row, run_counts, run_row, run_status, task_cell};
+use super::target::{RunTarget, Target, job_id, target};
+use super::{
+    JOB_COLUMNS, RUN_COLUMNS, details, job_row, run_counts, run_row, run_status, shortened, task_cell,
+};
 
 /// The feature level from which every JobTracker knows the filter `held`.
 const HELD_FILTER_LEVEL: u32 = 12;
+/// The feature level from which every JobTracker knows the filters of open failures.
+const OPEN_FAILURES_LEVEL: u32 = 17;
 
 /// Show a job with its payload, result, wait reason and problems
 ///
-/// A task id is looked up in all node groups. If several have it, choose one with -g.
+/// A task id is looked up in all node groups. If several have it, choose one with -g. A run id
+/// shows the job with that run.
 ///
 /// -o json includes the whole specification and the active or last run. --no-headers prints only
 /// the job's row.
@@ -34,7 +39,7 @@ const HELD_FILTER_LEVEL: u32 = 12;
 #[command(visible_alias = "describe", verbatim_doc_comment)]
 pub(super) struct Get {
     #[command(flatten)]
-    target: Target,
+    target: RunTarget,
     /// Write only this field to stdout, as raw bytes
     #[arg(long, value_enum, ignore_case = true, value_name = "FIELD")]
     raw: Option<RawField>,
@@ -44,7 +49,7 @@ pub(super) struct Get {
 enum RawField {
     /// The job's payload
     Payload,
-    /// The result of the job's last run
+    /// The result of the named run, or of the job's last run
     Result,
 }
 
@@ -96,6 +101,12 @@ pub(super) struct Filter {
     /// Only jobs that `snapshot restore` suspended for review
     #[arg(long)]
     held: bool,
+    /// Only runs whose failure is open
+    #[arg(long, conflicts_with = "queue")]
+    open_failures: bool,
+    /// Only the open failures of one entry of `job problems`
+    #[arg(long, value_name = "ID", conflicts_with = "queue", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    failure_group: Option<String>,
     /// Only jobs of this type
     #[arg(long = "type", value_enum, ignore_case = true)]
     job_type: Option<JobType>,
@@ -266,7 +277,12 @@ impl From<JobType> for pb::JobType {
 impl Get {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
-        let job = self.target.get(&client).await?;
+        let mut job = self.target.job(&client).await?;
+        if let Some(run) = self.target.run() {
+            let request = pb::GetRunRequest { run_id: run.to_string(), wait: None };
+            let call = async |via, request| jobs(via).get_run(request).await;
+            select_run(&mut job, client.read(request, call).await?.run.unwrap_or_default());
+        }
         match self.raw {
             Some(RawField::Payload) => return Ok(write_raw(&job.spec.unwrap_or_default().payload)?),
             Some(RawField::Result) => return Ok(write_raw(&job.run.unwrap_or_default().result)?),
@@ -279,7 +295,8 @@ impl Get {
             cells: vec![label.into(), value],
             json: (),
         };
-        let lines: Vec<Row<()>> = details::lines(&job).into_iter().map(row).collect();
+        let named = job.run.iter().filter(|_| self.target.run().is_some()).flat_map(named_run_lines);
+        let lines: Vec<Row<()>> = named.chain(details::lines(&job)).map(row).collect();
         if matches!(output.format, Format::Table | Format::Wide) && output.headers && !lines.is_empty() {
             write_raw(b"\n")?;
             Output { headers: false, ..output }.print(
@@ -292,12 +309,34 @@ impl Get {
     }
 }
 
+/// Makes `run` the job's run, and removes what describes other runs.
+fn select_run(job: &mut pb::StoredJob, run: pb::Run) {
+    if job.run.as_ref().is_none_or(|own| own.run_id != run.run_id) {
+        job.why_waiting.clear();
+        job.waiting = None;
+    }
+    job.summary = None;
+    job.problems.retain(|problem| [&problem.run_id, &problem.child_run_id].contains(&&run.run_id));
+    job.run = Some(run);
+}
+
+/// Returns the state of a run, and the input that its trigger replaced.
+fn named_run_lines(run: &pb::Run) -> Vec<(&'static str, String)> {
+    let mut lines = vec![("Run:", run_status::summary(Some(run)))];
+    if let Some(input) = &run.overrides {
+        lines.extend(input.params.iter().map(|(name, value)| ("Run param:", format!("{name}={value}"))));
+        lines.extend(input.payload.as_ref().map(|payload| ("Run payload:", shortened(payload))));
+    }
+    lines
+}
+
 impl List {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         self.filter.require_support(&client).await?;
         let (shown, limit) = (self.limit.clone(), self.limit.rows_to_request());
-        let rows_are_runs = self.filter.queue.is_some_and(Queue::contains_runs);
+        let rows_are_runs =
+            self.filter.queue.is_some_and(Queue::contains_runs) || self.filter.selects_failures();
         // Only these formats show run counts, which can cost one request to the leader per job.
         let needs_counts =
             matches!(global.output, Format::Json | Format::Jsonl | Format::Wide) && !self.stale;
@@ -364,10 +403,17 @@ impl Filter {
         if self.job_type == Some(JobType::OnDemand) {
             client.require_feature_level(crate::gate::ON_DEMAND_LEVEL, "on-demand jobs").await?;
         }
+        if self.selects_failures() {
+            client.require_feature_level(OPEN_FAILURES_LEVEL, "open failures").await?;
+        }
         if self.held && !all_members_support(client, HELD_FILTER_LEVEL).await? {
             client.require_feature_level(HELD_FILTER_LEVEL, "--held").await?;
         }
         Ok(())
+    }
+
+    fn selects_failures(&self) -> bool {
+        self.open_failures || self.failure_group.is_some()
     }
 
     /// Returns the queue to request. Suspension applies to whole jobs, so the suspended queue is really a
@@ -384,6 +430,7 @@ impl Filter {
                 self.states = vec![State::Suspended];
                 Ok(pb::Queue::Unspecified)
             }
+            None if self.selects_failures() => Ok(pb::Queue::Finished),
             queue => Ok(queue.map_or(pb::Queue::Unspecified, Into::into)),
         }
     }
@@ -392,6 +439,8 @@ impl Filter {
     pub(super) fn request(mut self) -> Result<pb::ListJobsRequest, Failure> {
         Ok(pb::ListJobsRequest {
             queue: self.queue()?.into(),
+            open_failures: self.selects_failures(),
+            failure_group: self.failure_group.unwrap_or_default(),
             job_ids: self.ids,
             held: self.held,
             on_demand: self.job_type.map(|job_type| job_type == JobType::OnDemand),
@@ -485,6 +534,11 @@ impl Runs {
                 break;
             }
             request.page_token = page.next_page_token;
+        }
+        if global.output == Format::Table {
+            for run in &mut runs {
+                run.error = shortened(display_message(&run.error).as_bytes());
+            }
         }
         let mut rows: Vec<_> = runs.iter().rev().map(run_row).collect();
         self.limit.truncate(&mut rows);

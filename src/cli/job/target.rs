@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use clap::ArgGroup;
 use raftsman_client::{ClientError, JobClient, JobRef};
 use raftsman_domain::{JobId, RunId, TaskId};
-use raftsman_protocol::{Reason, RpcError, pb};
+use raftsman_protocol::{Reason, pb};
 
 use super::super::common::connect::access_service;
 use super::super::common::failure::Failure;
@@ -59,28 +59,6 @@ impl Target {
     pub(super) async fn job_ref(&self, client: &JobClient) -> Result<JobRef, Failure> {
         self.task.job_ref(self.job.as_deref(), client).await
     }
-
-    /// Reads the job. If `--task-id` finds none in the default node group, the error names the groups that have one.
-    pub(super) async fn get(&self, client: &JobClient) -> Result<pb::StoredJob, Failure> {
-        let error = match client.get(self.job_ref(client).await?).await {
-            Ok(job) => return Ok(job),
-            Err(error) => error,
-        };
-        if error.reason() == Some(Reason::JobNotFound)
-            && self.task.node_group.is_none()
-            && let Some(task_id) = &self.task.task_id
-            && let Ok(groups) = visible_groups_of(client, task_id).await
-            && !groups.is_empty()
-        {
-            let names = printable(&Vec::from_iter(groups).join(", "));
-            let problem = format!(
-                "node group {NODE_GROUP_DEFAULT} has no job with the task id {task_id:?}, but these node groups \
-                 do: {names}; choose one with -g"
-            );
-            return Err(ClientError::Refused(RpcError::not_applied(Reason::JobNotFound, problem)).into());
-        }
-        Err(error.into())
-    }
 }
 
 impl RunTarget {
@@ -88,14 +66,26 @@ impl RunTarget {
     pub(super) async fn id(&self, client: &JobClient) -> Result<String, Failure> {
         self.task.id(self.job.as_deref(), client).await
     }
+
+    /// Returns the run, if the argument is a run id.
+    pub(super) fn run(&self) -> Option<RunId> {
+        self.job.as_deref()?.parse().ok()
+    }
+
+    /// Reads the job, or the job of the run.
+    pub(super) async fn job(&self, client: &JobClient) -> Result<pb::StoredJob, Failure> {
+        let of_run = self.run().map(|run| run.job.to_string());
+        let job = self.task.job_ref(of_run.as_deref().or(self.job.as_deref()), client).await?;
+        get(job, client).await
+    }
 }
 
-/// In both methods, `job` is the positional argument.
+/// An optional `job` is the positional argument.
 impl TaskSelector {
     pub(super) async fn id(&self, job: Option<&str>, client: &JobClient) -> Result<String, Failure> {
         match self.job_ref(job, client).await? {
             JobRef::Id(id) => Ok(id),
-            task @ JobRef::Task { .. } => Ok(client.get(task).await?.job_id),
+            task @ JobRef::Task { .. } => Ok(get(task, client).await?.job_id),
         }
     }
 
@@ -116,6 +106,27 @@ impl TaskSelector {
             )),
         }
     }
+}
+
+/// Reads the job. If the node group has none with the task id, the error names the groups that have one.
+async fn get(job: JobRef, client: &JobClient) -> Result<pb::StoredJob, Failure> {
+    let error = match client.get(job.clone()).await {
+        Ok(found) => return Ok(found),
+        Err(error) => error,
+    };
+    if error.reason() == Some(Reason::JobNotFound)
+        && let JobRef::Task { node_group, task_id } = &job
+        && let Ok(groups) = visible_groups_of(client, task_id).await
+        && !groups.is_empty()
+    {
+        let names = Vec::from_iter(groups).join(", ");
+        return Err(Failure::NotFound(printable(&format!(
+            "node group {node_group} has no job with the task id {task_id:?}, but these node groups do: \
+                 {names}; choose one with -g [{}]",
+            Reason::JobNotFound
+        ))));
+    }
+    Err(error.into())
 }
 
 /// Returns the one node group within the caller's scope that has a job with this task id.

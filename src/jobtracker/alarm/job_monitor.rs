@@ -47,6 +47,8 @@ pub(super) struct JobMonitor {
     /// For each job that the leader has seen suspended or in a paused node group, the time until which it raises no
     /// `job_stale`. A resumed job thereby has its whole `no_success_for` to succeed.
     grace: BTreeMap<JobId, Timestamp>,
+    /// The same for `job_late` and the runs that the leader has seen miss their deadline because of a drain.
+    excused: BTreeMap<RunId, Timestamp>,
 }
 
 impl JobMonitor {
@@ -61,6 +63,7 @@ impl JobMonitor {
             last_waiting: None,
             troubled: BTreeSet::new(),
             grace: BTreeMap::new(),
+            excused: BTreeMap::new(),
         }
     }
 
@@ -101,7 +104,7 @@ impl JobMonitor {
         if rows.meta().feature_level < JOB_SETS {
             return Ok(Vec::new());
         }
-        let rules = JobRules { rows, options, now: now.time };
+        let rules = JobRules { rows, health, options, now: now.time };
         let known = view::job_rows(rows)?;
         self.log_new_failures(&known);
         let (mut changes, mut watched) = (Vec::new(), AlarmRows::new());
@@ -126,6 +129,7 @@ impl JobMonitor {
         problems.retain(|problem| {
             problem.condition != Condition::Stale || !self.grace.contains_key(&problem.job)
         });
+        self.excuse_drained_runs(&mut problems, now.time, options);
         let found = job_findings::of(&rules, problems, &watched);
         let findings = found.values().map(|(finding, _)| finding.clone()).collect();
         changes.extend(self.evaluator.step(now, options, findings, &watched));
@@ -140,6 +144,20 @@ impl JobMonitor {
             (change, job.cloned())
         };
         Ok(changes.into_iter().map(with_job).collect())
+    }
+
+    /// Gives a run its whole `finish_within` after a drain, plus the time for which a late finish remains a problem.
+    fn excuse_drained_runs(&mut self, problems: &mut Vec<Problem>, now: Timestamp, options: &AlarmOptions) {
+        self.excused.retain(|_, until| *until >= now);
+        problems.retain(|problem| {
+            let Some(run) = problem.run.filter(|_| problem.condition == Condition::DeadlineMissed) else {
+                return true;
+            };
+            if problem.rule.is_none() {
+                self.excused.insert(run, now + problem.threshold + options.thresholds.cron_lateness_max);
+            }
+            !self.excused.contains_key(&run)
+        });
     }
 
     /// Searches the ready runs, the jobs that are known to have a problem, and the next pages.

@@ -12,12 +12,13 @@ use raftsman_state_machine::{BaseError, Rows};
 use super::AlarmOptions;
 use super::evaluate::{Finding, FindingLevel};
 use super::rules::ms;
-use crate::health::{Condition, Problem};
+use crate::health::{Condition, Health, Problem};
 use crate::node_state::alarms::AlarmKey;
 
 /// Evaluates the rules on one snapshot.
 pub(super) struct JobRules<'a> {
     pub(super) rows: &'a Rows<'a>,
+    pub(super) health: &'a Health<'a>,
     pub(super) options: &'a AlarmOptions,
     pub(super) now: Timestamp,
 }
@@ -51,10 +52,13 @@ impl JobRules<'_> {
             severity: self.options.severity(rule),
             value,
             threshold,
-            text: problem.alarm_text(),
+            text: problem.alarm_text(&self.health.advice(problem)),
         };
-        let delay =
-            if problem.lacks_worker { self.options.thresholds.no_tasktracker_after } else { Duration::ZERO };
+        let delay = if problem.lacks_worker || problem.condition == Condition::Late {
+            self.options.thresholds.no_tasktracker_after
+        } else {
+            Duration::ZERO
+        };
         Finding { rule, subject, level: FindingLevel::Breached, reading, delay }
     }
 

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use raftsman_domain::{AlarmRule, Scope, Timestamp};
 use raftsman_state_machine::schema::job_alarm::SetJobAlarms;
-use raftsman_state_machine::{Command, Indexes, StateMachine};
+use raftsman_state_machine::{Command, StateMachine, Tables};
 
 use super::evaluate::EvaluationTime;
 use super::job_monitor::JobMonitor;
@@ -62,6 +62,6 @@ fn with_health<T>(
     read: impl FnOnce(&Health<'_>) -> T,
 ) -> T {
     let tables = machine.tables();
-    let (load, indexes) = (tables.load_snapshot(), |read: &mut dyn FnMut(&Indexes)| read(tables.indexes()));
+    let (load, indexes) = (tables.load_snapshot(), |read: &mut dyn FnMut(&Tables)| read(tables));
     read(&Health::new(tables, &load, &indexes, now, options.thresholds.cron_lateness_max))
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::time::Duration;
 
-use raftsman_domain::{Identity, Millis, NodeGroup, RunId, TaskId, Timestamp};
+use raftsman_domain::{AlarmTarget, Identity, Millis, NodeGroup, RunId, TaskId, Timestamp};
 use raftsman_state_machine::schema::command::OfflineReason;
 use raftsman_state_machine::schema::level::HEALTH;
 use raftsman_state_machine::schema::row::{ActiveState, Row, TrackerRow, TrackerState};
@@ -15,7 +15,7 @@ use super::calendar_expiry::{self, FiniteCalendar};
 use super::member_ages::MemberAges;
 use super::token_expiry::{self, ExpiringToken};
 use crate::JobTracker;
-use crate::health::{IndexReader, read_indexes};
+use crate::health::{Health, IndexReader, read_indexes};
 
 /// How many ready runs of a group are examined to find the oldest. There is one candidate per kind and
 /// priority.
@@ -42,6 +42,8 @@ pub(super) struct ClusterReadings {
     pub(super) time_paused_for: Option<Millis>,
     pub(super) tokens: Vec<ExpiringToken>,
     pub(super) calendars: Vec<FiniteCalendar>,
+    /// The notification targets that cannot be reached, each with its failed attempts and its last error.
+    pub(super) failing_targets: Vec<(AlarmTarget, u32, String)>,
 }
 
 /// The ready runs of a group.
@@ -52,8 +54,10 @@ pub(super) struct Backlog {
     pub(super) oldest: Option<Timestamp>,
     /// The earliest occurrence of a periodic job that is due and has not started, although no gate holds it back.
     pub(super) late: Option<(RunId, Timestamp)>,
-    /// The task id of a job that waits.
+    /// The task id of the job that has waited longest.
     pub(super) example: Option<TaskId>,
+    /// What would let that job start.
+    pub(super) remedy: String,
 }
 
 /// The ready runs of a group that are read to complete its [`Backlog`].
@@ -73,27 +77,51 @@ pub(super) struct FinishedCounts {
 
 impl ClusterReadings {
     pub(super) async fn read(tracker: &JobTracker, ages: &MemberAges) -> Result<ClusterReadings, BaseError> {
-        let heads = |machine: &StateMachine| ready(machine.tables().indexes());
-        let read = |rows: &Rows<'_>, ready| -> Result<ClusterReadings, BaseError> {
-            let mut readings = ClusterReadings {
-                groups: backlogs(rows, &tracker.index_reader(), ready)?,
-                feedback: feedback(rows)?,
-                ..ClusterReadings::default()
-            };
-            for row in rows.scan(Bound::Included(&Key::first_tracker()), &Key::first_group()) {
-                if let (key, Row::Tracker(row)) = row? {
-                    readings.add_tracker(key, &row);
-                }
-            }
-            Ok(readings)
+        let read = |rows: &Rows<'_>, load| {
+            let indexes = tracker.index_reader();
+            ClusterReadings::of_tables(rows, &tracker.health(rows, &load, &indexes), &indexes)
         };
-        let mut readings = tracker.read_rows(heads, read).await?;
+        let mut readings = tracker.read_rows(|machine| machine.tables().load_snapshot(), read).await?;
+        #[cfg(feature = "server")]
+        readings.add_targets(tracker);
         readings.now = tracker.now();
         readings.time_paused_for = tracker.time_paused_for();
         readings.tokens = tracker.with_state(token_expiry::expiring);
         readings.calendars = tracker.with_state(calendar_expiry::in_use);
         readings.add_jobtrackers(tracker, ages);
         Ok(readings)
+    }
+
+    /// Returns the readings about node groups and TaskTrackers.
+    pub(super) fn of_tables(
+        rows: &Rows<'_>,
+        health: &Health<'_>,
+        indexes: IndexReader<'_>,
+    ) -> Result<ClusterReadings, BaseError> {
+        let mut readings = ClusterReadings {
+            groups: backlogs(rows, health, indexes)?,
+            feedback: feedback(rows)?,
+            ..ClusterReadings::default()
+        };
+        for row in rows.scan(Bound::Included(&Key::first_tracker()), &Key::first_group()) {
+            if let (key, Row::Tracker(row)) = row? {
+                readings.add_tracker(key, &row);
+            }
+        }
+        Ok(readings)
+    }
+
+    #[cfg(feature = "server")]
+    fn add_targets(&mut self, tracker: &JobTracker) {
+        use raftsman_state_machine::schema::level::Rule;
+
+        if Rule::AlarmsFormIncidents.applies_at(tracker.with_state(StateMachine::feature_level)) {
+            let statistics = tracker.alarms().statistics.lock();
+            let failing = statistics.iter().filter(|(_, it)| it.failures_in_a_row > 0);
+            self.failing_targets = failing
+                .map(|(name, it)| (name.clone(), it.failures_in_a_row, it.error.clone().unwrap_or_default()))
+                .collect();
+        }
     }
 
     fn add_tracker(&mut self, key: Key, row: &TrackerRow) {
@@ -141,15 +169,34 @@ fn ready(indexes: &Indexes) -> Vec<(NodeGroup, Backlog, Candidates)> {
     open.map(of_group).filter(|(_, backlog, _)| backlog.count > 0).collect()
 }
 
+/// Runs that wait for drained TaskTrackers do so on purpose, and are left out.
 fn backlogs(
     rows: &Rows<'_>,
+    health: &Health<'_>,
     indexes: IndexReader<'_>,
-    ready: Vec<(NodeGroup, Backlog, Candidates)>,
 ) -> Result<BTreeMap<NodeGroup, Backlog>, BaseError> {
     let mut backlogs = BTreeMap::new();
-    for (group, mut backlog, candidates) in ready {
+    let waits = health.waits();
+    for (group, mut backlog, candidates) in read_indexes(indexes, ready) {
+        let (mut waiting, mut has_deliberate_wait) = (Vec::new(), false);
+        for run in candidates.first_due {
+            let Some(live) = rows.active_run(run)? else { continue };
+            if waits.is_deliberate(run, &live)? {
+                has_deliberate_wait = true;
+            } else if let ActiveState::Ready { since } = live.state {
+                waiting.push((since, run));
+            }
+        }
+        let oldest = waiting.into_iter().min();
+        if has_deliberate_wait && oldest.is_none() {
+            continue;
+        }
+        backlog.oldest = oldest.map(|(since, _)| since);
         for (due, run) in candidates.occurrences {
             let Some(live) = rows.active_run(run)? else { continue };
+            if waits.is_deliberate(run, &live)? {
+                continue;
+            }
             // Until an upgrade is finished, `job_blocked` cannot report the runs at gates.
             if rows.meta().feature_level < HEALTH
                 || read_indexes(indexes, |indexes| indexes.gates().wait_of(run, &live)).is_none()
@@ -158,7 +205,7 @@ fn backlogs(
                 break;
             }
         }
-        if let Some(run) = candidates.first
+        if let Some(run) = oldest.map(|(_, run)| run).or(candidates.first)
             && let Some(job) = rows.job_row(run.job)?
         {
             let root = job.spec.extension.parent.as_ref().map(|parent| rows.job_row(parent.root.job));
@@ -166,13 +213,7 @@ fn backlogs(
             let root =
                 Some(root.transpose()?.flatten().unwrap_or(job)).filter(|root| root.spec.node_group == group);
             backlog.example = root.map(|root| root.spec.task_id.clone());
-        }
-        for run in candidates.first_due {
-            if let Some(live) = rows.active_run(run)?
-                && let ActiveState::Ready { since } = live.state
-            {
-                backlog.oldest = Some(backlog.oldest.map_or(since, |oldest| oldest.min(since)));
-            }
+            backlog.remedy = health.advice_for_waiting_run(run).remedy();
         }
         backlogs.insert(group, backlog);
     }

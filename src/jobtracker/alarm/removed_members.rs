@@ -2,6 +2,7 @@
 //!
 //! Every node keeps a recent copy of the other members' local alarms in memory, because any node may lead at the removal. The
 //! leader then adds them to its own as recovered, so that they are saved and delivered like those.
+//! The same poll copies the leader's delivery errors, so that every node can show them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -44,7 +45,11 @@ async fn poll(tracker: &JobTracker) {
     let mut calls = Vec::new();
     for member in members.iter().filter(|member| member.id != raft.id()) {
         calls.push(async move {
-            Some((member.id, LocalAlarms::decode(raft.local_alarms_of(member, POLL_INTERVAL).await.ok()?)?))
+            let (alarms, errors) = raft.local_alarms_of(member, POLL_INTERVAL).await.ok()?;
+            if raft.live_leader().is_some_and(|leader| leader.id == member.id) {
+                *tracker.alarms().leader_errors.lock() = errors.into_iter().collect();
+            }
+            Some((member.id, LocalAlarms::decode(alarms)?))
         });
     }
     let responses = join_all(calls).await;
@@ -56,6 +61,7 @@ async fn poll(tracker: &JobTracker) {
     let removed: Copies;
     (*copies, removed) = std::mem::take(copies).into_iter().partition(|(id, _)| is_member(*id));
     if leader.id == raft.id() {
+        tracker.alarms().leader_errors.lock().clear();
         for alarms in removed.values() {
             tracker.alarms().local.send_modify(|own| close(own, alarms, copies, tracker.now()));
             tracker.alarms().wake_targets();

@@ -7,12 +7,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use raftsman_domain::{AlarmRule, AlarmSubject, Millis, NodeGroup};
+use raftsman_protocol::truncate_utf8;
 use raftsman_state_machine::schema::alarm::AlarmReading;
+use raftsman_state_machine::schema::limits::ALARM_TEXT_BYTES_MAX;
 
 use super::AlarmOptions;
 use super::evaluate::{Finding, FindingLevel};
 use super::readings::{Backlog, ClusterReadings, FinishedCounts};
-use crate::health::{format_duration, shell_word};
+use crate::health::format_duration;
 use crate::node_state::backups::BackupAge;
 
 /// The subject of a `clock_skew` alarm when cluster time is ahead of the clocks, as opposed to one clock
@@ -113,6 +115,7 @@ pub(super) fn evaluate_cluster(
     feedback(&mut findings, numbers);
     tokens(&mut findings, numbers);
     calendars(&mut findings, numbers);
+    targets(&mut findings, numbers);
     findings.found
 }
 
@@ -127,16 +130,11 @@ fn backlog_rules(
     let (late_max, name) = (limits.cron_lateness_max, group.as_str());
     let count = integer(backlog.count as u64);
     if numbers.online.get(group).copied().unwrap_or_default() == 0 {
-        let example = backlog.example.iter().map(|task| {
-            format!(
-                "; job {task} is waiting, and `raftsman tasktracker list -g {}` lists the known ones",
-                shell_word(name)
-            )
-        });
-        let text = format!(
-            "node group {name} has {count} ready runs and no TaskTracker online; start or reconnect one{}",
-            String::from_iter(example)
-        );
+        let advice = match &backlog.example {
+            Some(task) => format!("job {task} is waiting; {}", backlog.remedy),
+            None => "start or reconnect one".to_owned(),
+        };
+        let text = format!("node group {name} has {count} ready runs and no TaskTracker online; {advice}");
         findings.add(AlarmRule::NoTaskTracker, name, FindingLevel::Breached, (count, 1), text);
     }
     let text = format!(
@@ -148,9 +146,10 @@ fn backlog_rules(
         let age = numbers.now.since(oldest);
         let text = format!(
             "the oldest of {count} ready runs in node group {name} has waited {} (threshold: {}); \
-             check that the group has free TaskTrackers for the job's kind",
+             check that the group has free TaskTrackers for the job's kind{}",
             format_duration(age),
-            format_duration(age_max)
+            format_duration(age_max),
+            String::from_iter(backlog.example.iter().map(|task| format!("; job {task} has waited longest")))
         );
         findings.check_threshold(AlarmRule::BacklogAge, name, (ms(age), ms(age_max)), text);
     }
@@ -305,6 +304,20 @@ fn calendars(findings: &mut Findings<'_>, numbers: &ClusterReadings) {
         );
         let values = (ms(left), ms(CALENDAR_EXPIRY_WITHIN));
         findings.add(AlarmRule::CalendarExpiry, name.as_str(), FindingLevel::Breached, values, text);
+    }
+}
+
+fn targets(findings: &mut Findings<'_>, numbers: &ClusterReadings) {
+    for (name, attempts, error) in &numbers.failing_targets {
+        let error = truncate_utf8(error.replace(char::is_control, " "), ALARM_TEXT_BYTES_MAX / 2);
+        let text = format!("notification target {name} cannot be reached: {error}; repair it, or delete it");
+        findings.add(
+            AlarmRule::TargetFailing,
+            name.as_str(),
+            FindingLevel::Breached,
+            (i64::from(*attempts), 1),
+            text,
+        );
     }
 }
 

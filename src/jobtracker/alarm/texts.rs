@@ -2,11 +2,13 @@
 //! end, so these texts are built when the row is read.
 
 use raftsman_domain::AlarmRule;
+use raftsman_state_machine::query::failures::FailureState;
 use raftsman_state_machine::schema::alarm::AlarmTransition;
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
+use raftsman_state_machine::{BaseError, Rows};
 
 use super::AlarmView;
-use crate::health::{CHECK_BEFORE_RETRY, reports_unknown_outcome};
+use crate::health::Health;
 
 impl AlarmView {
     /// Returns the text for a list of alarms. A failed run can still be retried after its alarm has recovered.
@@ -24,19 +26,23 @@ impl AlarmView {
         }
     }
 
-    fn problem(&self) -> String {
-        let (text, run) = (&self.row.reading.text, self.row.extension.job.as_ref().and_then(|job| job.run));
-        match (self.rule, run) {
-            (AlarmRule::JobFailed | AlarmRule::RunFailures, Some(run)) => {
-                let action = if reports_unknown_outcome(text) {
-                    CHECK_BEFORE_RETRY
-                } else {
-                    "retry the failed run with"
-                };
-                format!("{text}; {action} `raftsman job retry {run}`")
-            }
-            _ => text.clone(),
+    /// Looks up the advice for a failed run, unless the failure has been settled.
+    ///
+    /// # Errors
+    /// Fails if the disk cannot be read.
+    pub fn add_advice(&mut self, rows: &Rows<'_>, health: &Health<'_>) -> Result<(), BaseError> {
+        if matches!(self.rule, AlarmRule::JobFailed | AlarmRule::RunFailures)
+            && let Some(run) = self.row.extension.job.as_ref().and_then(|job| job.run)
+            && rows.failure_state(run)? != FailureState::Closed
+        {
+            self.advice = Some(health.advice_for_failure(run).remedy());
         }
+        Ok(())
+    }
+
+    fn problem(&self) -> String {
+        let text = &self.row.reading.text;
+        self.advice.as_ref().map_or_else(|| text.clone(), |advice| format!("{text}; {advice}"))
     }
 
     /// Says that the condition is over, for the rules whose text would only give outdated advice.

@@ -4,6 +4,7 @@ use std::ops::Bound;
 
 use raftsman_domain::{AlarmRule, AlarmSubject, AlarmTarget, NodeGroup, Timestamp};
 use raftsman_state_machine::schema::alarm::{AlarmRow, SilenceRow};
+use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use raftsman_state_machine::schema::row::Row;
 use raftsman_state_machine::{BaseError, Key};
 
@@ -22,6 +23,8 @@ pub struct AlarmView {
     pub row: AlarmRow,
     /// No notifications are sent for the alarm until this time.
     pub silenced_until: Option<Timestamp>,
+    /// What to do about the failed run. It is not stored, because it changes when somebody acts.
+    pub advice: Option<String>,
 }
 
 impl AlarmView {
@@ -35,6 +38,13 @@ impl AlarmView {
             SubjectForm::TaskTracker => NodeGroup::new(offline_group(subject, &self.row.reading.text)?).ok(),
             SubjectForm::Other => None,
         }
+    }
+
+    /// Whether the alarm collects the jobs or errors for which its rule has no more room.
+    pub fn has_mixed_causes(&self) -> bool {
+        let subject = self.subject.as_str();
+        subject == AlarmJob::OVERFLOW_SUBJECT
+            || self.rule == AlarmRule::RunFailures && subject.ends_with("-other")
     }
 
     /// Whether both are occasions of one alarm.
@@ -87,6 +97,7 @@ impl SubjectForm {
             | AlarmRule::CalendarExpiry
             | AlarmRule::SlowDisk
             | AlarmRule::BackupStale
+            | AlarmRule::TargetFailing
             | AlarmRule::TokenExpiry => SubjectForm::Other,
         }
     }
@@ -207,7 +218,7 @@ pub(super) fn views(
             row.dead_run_subject(rule).and_then(|group| silenced_until(silences, AlarmRule::DeadRun, &group));
         let as_group = row.group_subject(&subject).and_then(|group| silenced_until(silences, rule, &group));
         let silenced_until = silenced_until(silences, rule, &subject).max(as_group).max(as_dead_run);
-        AlarmView { rule, subject, local, row, silenced_until }
+        AlarmView { rule, subject, local, row, silenced_until, advice: None }
     })
 }
 

@@ -3,7 +3,9 @@
 //!
 //! `docs/decisions/job-alarms.md` explains the design.
 
-mod commands;
+mod advice;
+mod failures;
+mod outcomes;
 mod problem;
 mod runs;
 mod schedules;
@@ -12,40 +14,40 @@ pub mod wait_reasons;
 mod waits;
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use raftsman_domain::{JobId, Millis, RunId, Timestamp};
 use raftsman_protocol::pb;
 use raftsman_state_machine::schema::row::{JobRow, PeriodicRow};
-use raftsman_state_machine::{BaseError, Indexes, LoadSnapshot, Rows, RunState};
+use raftsman_state_machine::{BaseError, Indexes, LoadSnapshot, Rows, RunState, Tables};
 
 use crate::JobTracker;
 use wait_reasons::WaitExplainer;
 
-pub use commands::{shell_word, signal_command};
+pub use advice::{Action, Advice, option, shell_word};
 pub(crate) use problem::format_duration;
-pub use problem::{CHECK_BEFORE_RETRY, Condition, Problem, reports_unknown_outcome};
+pub use problem::{Cause, Condition, Problem};
+pub use raftsman_state_machine::query::listing::open_failures::{OpenFailure, OpenFailures};
 pub use search::{Found, Search};
 
 /// How many active runs of one job are examined, starting with the oldest.
 const ACTIVE_RUNS_MAX: usize = 128;
 
-/// Gives brief access to the in-memory indexes, which a snapshot of the rows does not have. They may be a moment newer
-/// than the rows.
-pub type IndexReader<'a> = &'a dyn Fn(&mut dyn FnMut(&Indexes));
+/// Gives brief access to the in-memory indexes and to the planner, which a snapshot of the rows does not have. They may
+/// be a moment newer than the rows.
+pub type IndexReader<'a> = &'a dyn Fn(&mut dyn FnMut(&Tables));
 
 /// Returns what `read` finds in the indexes.
 pub fn read_indexes<T: Default>(reader: IndexReader<'_>, read: impl Fn(&Indexes) -> T) -> T {
     let mut found = T::default();
-    reader(&mut |indexes| found = read(indexes));
+    reader(&mut |tables| found = read(tables.indexes()));
     found
 }
 
 impl JobTracker {
     /// Returns an [`IndexReader`] that locks the state machine for each read. Do not use it while holding that lock.
-    pub fn index_reader(&self) -> impl Fn(&mut dyn FnMut(&Indexes)) {
-        |read| self.with_state(|machine| read(machine.tables().indexes()))
+    pub fn index_reader(&self) -> impl Fn(&mut dyn FnMut(&Tables)) {
+        |read| self.with_state(|machine| read(machine.tables()))
     }
 
     /// Returns the health of jobs as of now, with this node's threshold for lateness.
@@ -79,6 +81,8 @@ pub struct Assessment {
     pub problems: Vec<Problem>,
     /// Whether an operator has suspended the job or paused its node group.
     pub is_paused: bool,
+    /// Whether the job's runs wait only for something that an operator has drained, paused or suspended.
+    pub is_held_back: bool,
 }
 
 impl<'a> Health<'a> {
@@ -130,14 +134,25 @@ impl<'a> Health<'a> {
                 Vec::from_iter(last.map(|run| self.rows.run(run)).transpose()?.flatten())
             }
         };
+        let mut is_held_back = !runs.is_empty();
         for run in runs {
             match &run.state {
-                RunState::Active(live) => problems.extend(self.run_problems(run.id, live)?),
-                RunState::Ended(row) => problems.extend(self.unresolved_failure(job, run.id, row)),
+                RunState::Active(live) => {
+                    is_held_back &= self.add_run_problems((run.id, live), &mut problems)?
+                }
+                RunState::Ended(row) => {
+                    is_held_back = false;
+                    problems.extend(self.open_failure((run.id, &job.spec), row)?);
+                    problems.extend(self.late_finish(job, run.id, row));
+                }
             }
         }
         problems.sort_by_key(|problem| problem.condition);
-        Ok(Assessment { problems, is_paused })
+        let mut assessment = Assessment { problems, is_paused, is_held_back };
+        if periodic.is_some() && !assessment.problems.is_empty() {
+            self.explain_missing_success(&job.spec, &mut assessment)?;
+        }
+        Ok(assessment)
     }
 
     /// Summarizes an assessment in the released values, which cannot express every problem.
@@ -155,20 +170,5 @@ impl<'a> Health<'a> {
         } else {
             pb::ScheduleHealth::Healthy
         }
-    }
-}
-
-impl Assessment {
-    /// Returns the problems that the API reports. Of the runs that one command releases, it names the oldest.
-    pub fn to_wire(&self) -> Vec<pb::Problem> {
-        let mut seen = BTreeSet::new();
-        self.problems
-            .iter()
-            .filter(|problem| {
-                !problem.is_consequence
-                    && (problem.shared_cause.is_none() || seen.insert((problem.code, problem.subject())))
-            })
-            .map(pb::Problem::from)
-            .collect()
     }
 }

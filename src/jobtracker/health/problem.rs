@@ -1,28 +1,20 @@
 //! A condition that needs a person, with its wire form and the subject and text of its alarm.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use raftsman_domain::{AlarmRule, AlarmSubject, JobId, JobSpec, Millis, RunId, Timestamp};
+use raftsman_domain::{AlarmRule, AlarmSubject, JobId, JobSpec, Millis, NodeGroup, RunId, Timestamp};
 use raftsman_protocol::{pb, timestamp, truncate_utf8};
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use raftsman_state_machine::schema::limits::ALARM_TEXT_BYTES_MAX;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::commands::option;
+use super::{Advice, Assessment, Health, option};
 
 /// How much of a long subject is kept before its hash. It exceeds the length of a node group.
 const SUBJECT_CHARS_KEPT: usize = 120;
 /// How much of the description an alarm keeps even if its command is very long.
 const DESCRIPTION_BYTES_MIN: usize = 128;
-
-/// The words that introduce the retry of a run whose outcome is unknown.
-pub const CHECK_BEFORE_RETRY: &str = "check whether the work was done, and only if it was not, retry it with";
-
-/// Whether the error is that of a lost at-most-once execution, or of a step or workflow that failed because of one. Alarms,
-/// run summaries and steps store only the error's text.
-pub fn reports_unknown_outcome(error: &str) -> bool {
-    error.contains("the outcome is unknown")
-}
 
 /// The kinds of problems, the most urgent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,7 +25,7 @@ pub enum Condition {
     Blocked,
     NoTaskTracker,
     Approval,
-    /// The last run failed.
+    /// A failure is open, and its job has not recovered.
     Failed,
     DeadlineMissed,
     /// The latest occurrence was dropped.
@@ -42,6 +34,25 @@ pub enum Condition {
     Slow,
     /// A scheduled run is waiting for longer than usual, for a reason that is not a problem itself.
     Late,
+    /// A failure is open, although its schedule is no longer failing.
+    FailedEarlier,
+}
+
+/// What a person has to repair. Problems of different conditions and jobs can have one cause.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Cause {
+    /// The node group lacks suitable TaskTrackers or slots.
+    Workers(NodeGroup),
+    Gate(NodeGroup, String),
+    /// An error without its ids.
+    Error(String),
+    Approval(RunId),
+    Restore,
+    Calendar(String),
+    /// The cluster has not created runs in time.
+    Cluster,
+    /// Nothing outside the job is known to be wrong.
+    Job(JobId),
 }
 
 /// A condition of one job that needs a person.
@@ -62,9 +73,9 @@ pub struct Problem {
     /// The path of a waiting child, with its indexes.
     pub child_path: String,
     pub description: String,
-    /// The words that introduce `command`, such as "release the key with".
-    pub action: String,
-    pub command: String,
+    /// For a run that takes too long: the run of its tree whose wait explains that.
+    pub awaited: Option<RunId>,
+    pub(super) cause: Cause,
     pub since: Timestamp,
     /// The alarm is raised only once the problem is older than this.
     pub threshold: Millis,
@@ -76,12 +87,14 @@ pub struct Problem {
     pub error: String,
     /// What the problem has in common with those of other jobs, such as a gate. They then share one alarm.
     pub shared_cause: Option<String>,
+    /// Set if the problem stands for open failures.
+    pub failure_group: Option<String>,
+    pub outcome_unknown: bool,
     /// The number of runs that the problem stands for.
     pub runs: u64,
 }
 
 impl Problem {
-    /// Returns a problem whose advice is to explain the job.
     pub(super) fn new(
         (condition, code): (Condition, &'static str),
         (job, spec): (JobId, &Arc<JobSpec>),
@@ -100,7 +113,7 @@ impl Problem {
             Condition::Skipped => on_failure(AlarmRule::JobSkipped),
             Condition::Stale => Some(AlarmRule::JobStale),
             Condition::Slow => Some(AlarmRule::JobSlow),
-            Condition::Late => None,
+            Condition::Late | Condition::FailedEarlier => None,
         };
         Problem {
             condition,
@@ -113,8 +126,8 @@ impl Problem {
             child: None,
             child_path: String::new(),
             description,
-            action: "see the details with".to_owned(),
-            command: format!("raftsman job explain {job}"),
+            awaited: None,
+            cause: Cause::Job(job),
             since,
             threshold: Millis::ZERO,
             lacks_worker: false,
@@ -122,20 +135,18 @@ impl Problem {
             waiting: None,
             error: String::new(),
             shared_cause: None,
+            failure_group: None,
+            outcome_unknown: false,
             runs: 1,
         }
-    }
-
-    pub(super) fn advise(self, action: impl Into<String>, command: String) -> Problem {
-        Problem { action: action.into(), command, ..self }
     }
 
     pub(super) fn shared(self, cause: impl ToString) -> Problem {
         Problem { shared_cause: Some(cause.to_string()), ..self }
     }
 
-    pub fn remedy(&self) -> String {
-        format!("{} `{}`", self.action, self.command)
+    pub fn cause(&self) -> Cause {
+        self.cause.clone()
     }
 
     pub fn alarm_job(&self) -> AlarmJob {
@@ -192,7 +203,11 @@ impl Problem {
     }
 
     /// Returns the text of the problem's alarm. A long description is cut, so that the command stays whole.
-    pub fn alarm_text(&self) -> String {
+    pub fn alarm_text(&self, advice: &Advice) -> String {
+        self.text_with(&advice.remedy())
+    }
+
+    fn text_with(&self, remedy: &str) -> String {
         let others = match self.runs {
             0 | 1 => String::new(),
             runs => format!(", one of {runs} runs with this problem"),
@@ -205,7 +220,7 @@ impl Problem {
                 format!("; `raftsman job problems {}` lists what remains", option("-g", node_group.as_str()))
             }
         };
-        let remedy = format!("{list}; {}", self.remedy());
+        let remedy = format!("{list}; {remedy}");
         let room = ALARM_TEXT_BYTES_MAX.saturating_sub(remedy.len());
         if room < DESCRIPTION_BYTES_MIN {
             let remedy = format!("; see the command with `raftsman job get {}`", self.job);
@@ -215,8 +230,20 @@ impl Problem {
     }
 }
 
-impl From<&Problem> for pb::Problem {
-    fn from(problem: &Problem) -> pb::Problem {
+impl Health<'_> {
+    /// Returns the problems that the API reports. Of the runs that one command releases, it names the oldest.
+    pub fn problems_to_wire(&self, assessment: &Assessment) -> Vec<pb::Problem> {
+        let mut seen = BTreeSet::new();
+        let shown = assessment.problems.iter().filter(|problem| {
+            !problem.is_consequence
+                && (problem.shared_cause.is_none() || seen.insert((problem.code, problem.subject())))
+        });
+        shown.map(|problem| self.to_wire(problem)).collect()
+    }
+
+    /// Returns a problem with its advice.
+    pub fn to_wire(&self, problem: &Problem) -> pb::Problem {
+        let advice = self.advice(problem);
         let id = |run: Option<RunId>| run.map(|run| run.to_string()).unwrap_or_default();
         pb::Problem {
             code: problem.code.to_owned(),
@@ -228,8 +255,11 @@ impl From<&Problem> for pb::Problem {
             child_run_id: id(problem.child),
             child_path: problem.child_path.clone(),
             description: problem.description.clone(),
-            command: problem.command.clone(),
-            remedy: problem.remedy(),
+            command: advice.command(),
+            remedy: advice.remedy(),
+            advice: Some(pb::Advice::from(&advice)),
+            failure_group: problem.failure_group.clone().unwrap_or_default(),
+            outcome_unknown: problem.outcome_unknown,
             since_time: Some(timestamp(problem.since)),
             waiting: problem.waiting.clone(),
             error: problem.error.clone(),
@@ -254,28 +284,27 @@ pub(crate) fn format_duration(duration: Millis) -> String {
 mod tests {
     use super::*;
 
-    fn problem(group: &str, description: &str, command: &str) -> Problem {
+    fn problem(group: &str, description: &str) -> Problem {
         let spec = JobSpec::new(group.parse().unwrap(), "t".parse().unwrap(), "k".parse().unwrap());
         let (kind, job) = ((Condition::Blocked, "gate_halted"), (JobId::from_u64(1), &Arc::new(spec)));
-        Problem::new(kind, job, Timestamp::ZERO, description.to_owned()).advise("run", command.to_owned())
+        Problem::new(kind, job, Timestamp::ZERO, description.to_owned())
     }
 
     #[test]
     fn alarm_text_never_ends_in_a_partial_command() {
-        let text = problem("g", &"长".repeat(400), "raftsman gate release g").alarm_text();
+        let text = problem("g", &"长".repeat(400)).text_with("run `raftsman gate release g`");
         assert!(
             text.len() <= ALARM_TEXT_BYTES_MAX && text.ends_with("; run `raftsman gate release g`"),
             "{text}"
         );
-        let text = problem("g", "it is halted", &"x".repeat(600)).alarm_text();
+        let text = problem("g", "it is halted").text_with(&"x".repeat(600));
         assert!(text.contains("it is halted; see the command with `raftsman job get "), "{text}");
     }
 
     #[test]
     fn long_subjects_stay_distinct_and_begin_with_the_node_group() {
         let group = "g".repeat(64);
-        let subject =
-            |last: char| problem(&group, "", "").shared(format!("{}{last}", "n".repeat(63))).subject();
+        let subject = |last: char| problem(&group, "").shared(format!("{}{last}", "n".repeat(63))).subject();
         assert_ne!(subject('a'), subject('b'));
         assert!(subject('a').as_str().starts_with(&format!("{group}/gate_halted/")));
     }

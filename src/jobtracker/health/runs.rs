@@ -1,4 +1,4 @@
-//! Finds the problems of an active run and of its descendants, and of a one-shot job's failed run.
+//! Finds the problems of an active run and of its descendants.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,15 +8,14 @@ use raftsman_protocol::pb::WaitReason;
 use raftsman_protocol::truncate_utf8;
 use raftsman_state_machine::BaseError;
 use raftsman_state_machine::query::steps::ChildOutcome;
-use raftsman_state_machine::schema::row::{
-    ActiveRun, ActiveState, FinalState, HistoryRow, JobRow, SkipReason,
-};
+use raftsman_state_machine::schema::row::{ActiveRun, ActiveState, FinalState, HistoryRow, JobRow};
 use raftsman_state_machine::schema::run_summary::ERROR_EXCERPT_BYTES_MAX;
 use raftsman_state_machine::schema::workflow::{Halt, StepRow, StepState, WorkflowId};
 
-use super::wait_reasons::{WaitDetail, WaitExplanation};
+use super::outcomes::{Overdue, has_restarted, running_since};
+use super::wait_reasons::WaitExplanation;
 use super::waits::Wait;
-use super::{Condition, Health, Problem, format_duration, read_indexes, signal_command};
+use super::{Condition, Health, Problem, format_duration, read_indexes};
 
 /// How many descendants of one run are examined.
 const DESCENDANTS_MAX: usize = 1_000;
@@ -31,8 +30,7 @@ pub(super) struct Root {
     job: Arc<JobRow>,
     /// Whether a later occurrence of the job has become due.
     pub(super) is_overtaken: bool,
-    /// Whether the job's latest occurrence was skipped because this run had not finished.
-    pub(super) blocks_schedule: bool,
+    overdue: Option<Overdue>,
 }
 
 impl Root {
@@ -43,7 +41,7 @@ impl Root {
         description: String,
     ) -> Problem {
         let problem = Problem::new(kind, (self.run.job, &self.job.spec), since, description);
-        Problem { run: Some(self.run), command: format!("raftsman job explain {}", self.run), ..problem }
+        Problem { run: Some(self.run), ..problem }
     }
 
     /// Names a cause in a node group, which is not the root's own if a step runs elsewhere.
@@ -56,8 +54,16 @@ impl Root {
         *group == self.job.spec.node_group && self.job.spec.extension.owner.is_none()
     }
 
+    pub(super) fn node_group(&self) -> &NodeGroup {
+        &self.job.spec.node_group
+    }
+
+    fn blocks_schedule(&self) -> bool {
+        self.overdue == Some(Overdue::BlocksSchedule)
+    }
+
     pub(super) fn effect_on_schedule(&self) -> &'static str {
-        if self.blocks_schedule { ", and its later occurrences are skipped" } else { "" }
+        if self.blocks_schedule() { ", and its later occurrences are skipped" } else { "" }
     }
 }
 
@@ -73,11 +79,18 @@ struct Tree {
 }
 
 impl Tree {
-    /// Returns the command that releases the waiting run, if it waits for a signal and nothing executes.
-    fn signal_command(&self) -> Option<String> {
-        let (run, why, _) = self.waiting.as_ref().filter(|_| self.executing.is_none())?;
-        let Some(WaitDetail::Signal(signal)) = &why.detail else { return None };
-        Some(signal_command(*run, signal))
+    /// Whether the tree waits only for something that an operator has paused, drained or suspended.
+    fn is_held_back(&self) -> bool {
+        self.executing.is_none() && self.waiting.as_ref().is_some_and(|waiting| waiting.2)
+    }
+
+    /// Adds what the tree waits for to a problem of its root.
+    fn explain(&self, problem: Problem) -> Problem {
+        if let Some(first) = self.problems.first() {
+            return Problem { awaited: first.child.or(first.run), cause: first.cause(), ..problem };
+        }
+        let waiting = self.waiting.as_ref().filter(|_| self.executing.is_none());
+        Problem { awaited: waiting.map(|waiting| waiting.0), ..problem }
     }
 }
 
@@ -91,16 +104,13 @@ impl Health<'_> {
         };
         let Some(job) = job else { return Ok(None) };
         let periodic = if job.spec.is_periodic() { self.rows.periodic_row(run.job)? } else { None };
-        let (mut is_overtaken, mut blocks_schedule) = (false, false);
-        if let Some(row) = periodic.filter(|row| !row.suspended) {
-            is_overtaken = self.rows.active_run(run)?.is_some_and(|live| row.settled > live.due);
-            blocks_schedule = is_overtaken
-                && matches!(
-                    row.last_skip,
-                    Some((_, SkipReason::PreviousStillActive | SkipReason::TooManyActive))
-                );
+        let (mut is_overtaken, mut overdue) = (false, None);
+        if let Some(row) = periodic.filter(|row| !row.suspended)
+            && let Some(live) = self.rows.active_run(run)?
+        {
+            (is_overtaken, overdue) = (row.settled > live.due, self.overdue((run.job, &row), &live)?);
         }
-        Ok(Some(Root { run, job, is_overtaken, blocks_schedule }))
+        Ok(Some(Root { run, job, is_overtaken, overdue }))
     }
 
     /// Returns the names of the steps that lead from the root to a run, such as `deploy/confirm`.
@@ -146,8 +156,13 @@ impl Health<'_> {
         })
     }
 
-    pub(super) fn run_problems(&self, run: RunId, live: &ActiveRun) -> Result<Vec<Problem>, BaseError> {
-        let Some(root) = self.root_of(run)? else { return Ok(Vec::new()) };
+    /// Returns whether the run waits only because an operator wants it to.
+    pub(super) fn add_run_problems(
+        &self,
+        (run, live): (RunId, &ActiveRun),
+        problems: &mut Vec<Problem>,
+    ) -> Result<bool, BaseError> {
+        let Some(root) = self.root_of(run)? else { return Ok(false) };
         let mut tree = Tree::default();
         self.examine(&root, (run, live), true, &mut tree)?;
         if run == root.run {
@@ -157,7 +172,8 @@ impl Health<'_> {
             let missed = if is_paused { None } else { self.missed_deadline(&root, live, &tree)? };
             tree.problems.extend(delay.into_iter().chain(missed));
         }
-        Ok(tree.problems)
+        problems.append(&mut tree.problems);
+        Ok(tree.is_held_back())
     }
 
     /// `is_required` says whether a failure of this run makes the root fail.
@@ -193,7 +209,10 @@ impl Health<'_> {
         for (step, row) in steps.definition.steps.iter().zip(&workflow.steps) {
             let is_required = is_required && !step.optional;
             let is_lost = row.state == StepState::Running && row.failed > step.fan_out.tolerate;
-            if is_required && (row.state == StepState::Failed || is_lost) {
+            if is_required
+                && (row.state == StepState::Failed || is_lost)
+                && !self.rows.has_failed_by_decision(id, row)?
+            {
                 tree.problems.push(self.failed_step(root, run, (id, row))?);
             }
             for child in self.children_to_examine((id, row), step, &oldest, tree.examined)? {
@@ -248,19 +267,11 @@ impl Health<'_> {
         let problem =
             root.problem((Condition::StepFailed, "step_failed"), since.unwrap_or(self.now), description);
         // A run that ends soon reports its failure itself.
-        let problem = Problem {
-            step,
-            child: child.map(|child| child.run()),
-            error,
-            threshold: self.late_after,
-            ..problem
-        };
-        let action = "retry the run once its other steps have ended, or end them now with";
-        Ok(problem.advise(action, format!("raftsman job terminate {run} --cleanup")))
+        let child = child.map(|child| child.run());
+        Ok(Problem { step, child, threshold: self.late_after, ..problem }.with_error(error))
     }
 
-    /// Reports a root that runs for too long, or a scheduled run that waits for too long. A job's own limit replaces
-    /// the default one, so that a job that is meant to outlast its interval can say so.
+    /// Reports a root that takes too long. A late start stands for that if another rule reports it, or if it is deliberate.
     fn delay(
         &self,
         root: &Root,
@@ -268,51 +279,62 @@ impl Health<'_> {
         tree: &Tree,
         is_paused: bool,
     ) -> Result<Option<Problem>, BaseError> {
-        let (run, is_explained) = (root.run, !tree.problems.is_empty());
-        // A run that snoozes again and again has only short executions and waits, so its whole age counts.
-        let blocks_by_parking =
-            (live.extension.parks > 0 || live.parked().is_some()) && root.blocks_schedule && !is_paused;
-        let since = match &live.state {
-            _ if blocks_by_parking => live.created,
-            ActiveState::Executing { since, .. } => *since,
-            ActiveState::Parent(parent) => parent.since,
-            ActiveState::Ready { since } if live.periodic && !is_paused => {
-                return self.late_start(root, (live, *since), tree);
-            }
-            ActiveState::Ready { .. } | ActiveState::Waiting { .. } | ActiveState::Suspended { .. } => {
-                return Ok(None);
-            }
-        };
-        let (running, own_limit) =
-            (self.now.since(since), root.job.spec.extension.notify.running_longer_than);
-        let code = match own_limit {
-            Some(limit) if running > limit => "running_too_long",
-            None if root.blocks_schedule && !is_paused => "blocks_schedule",
-            Some(_) | None => return Ok(None),
-        };
-        let threshold = own_limit.unwrap_or(self.late_after);
-        let description = format!(
-            "run {run} has been {} for {} (threshold: {}){}{}",
-            if blocks_by_parking { "active" } else { "running" },
-            format_duration(running),
-            format_duration(threshold),
-            root.effect_on_schedule(),
-            self.position(tree)?,
-        );
-        let mut problem = Problem { threshold, ..root.problem((Condition::Slow, code), since, description) };
-        problem.child = tree.executing;
-        problem.step = tree.executing.map(|child| self.step_path(child)).transpose()?.unwrap_or_default();
-        if own_limit.is_none() {
-            problem.is_consequence = is_explained;
-            let is_deliberate =
-                tree.executing.is_none() && tree.waiting.as_ref().is_some_and(|waiting| waiting.2);
-            if is_deliberate {
-                return Ok(Some(Problem { rule: None, ..problem }));
+        let mut late = None;
+        if let ActiveState::Ready { since } = live.state
+            && live.periodic
+            && !is_paused
+        {
+            late = self.late_start(root, (live, since), tree)?;
+            let is_reported = late.as_ref().map_or(!has_restarted(live), |late| late.rule.is_some());
+            if is_reported || !tree.problems.is_empty() || tree.is_held_back() {
+                return Ok(late);
             }
         }
-        Ok(Some(match tree.signal_command() {
-            Some(command) => problem.advise("terminate the run, or send the signal with", command),
-            None => problem.advise("check its log, or stop it with", format!("raftsman job terminate {run}")),
+        Ok(self.slowness(root, live, tree, root.overdue.filter(|_| !is_paused))?.or(late))
+    }
+
+    /// A job's own limit replaces the default one, so that a job that is meant to outlast its interval can say so.
+    fn slowness(
+        &self,
+        root: &Root,
+        live: &ActiveRun,
+        tree: &Tree,
+        overdue: Option<Overdue>,
+    ) -> Result<Option<Problem>, BaseError> {
+        let running = running_since(live).filter(|_| overdue.is_none() || !has_restarted(live));
+        let Some(since) = running.or(overdue.map(|_| live.created)) else { return Ok(None) };
+        let (age, own_limit) = (self.now.since(since), root.job.spec.extension.notify.running_longer_than);
+        let code = match (own_limit, overdue) {
+            (Some(limit), _) if age > limit => "running_too_long",
+            (None, Some(overdue)) if root.blocks_schedule() || age > self.late_after => overdue.code(),
+            _ => return Ok(None),
+        };
+        let threshold = own_limit.unwrap_or(self.late_after);
+        let error = live.attempts.last().map(|attempt| attempt.error.clone()).unwrap_or_default();
+        let error = truncate_utf8(error, ERROR_EXCERPT_BYTES_MAX);
+        let description = format!(
+            "run {} has been {} for {} (threshold: {}){}{}{}{error}",
+            root.run,
+            if running.is_some() { "running" } else { "active" },
+            format_duration(age),
+            format_duration(threshold),
+            if code == Overdue::NoSuccess.code() {
+                ", and no run has succeeded meanwhile"
+            } else {
+                root.effect_on_schedule()
+            },
+            self.position(tree)?,
+            if error.is_empty() { "" } else { "; its last attempt failed: " },
+        );
+        let problem =
+            tree.explain(root.problem((Condition::Slow, code), since, description).with_error(error));
+        Ok(Some(Problem {
+            threshold,
+            child: tree.executing,
+            step: tree.executing.map(|child| self.step_path(child)).transpose()?.unwrap_or_default(),
+            is_consequence: own_limit.is_none() && !tree.problems.is_empty(),
+            rule: problem.rule.filter(|_| own_limit.is_some() || !tree.is_held_back()),
+            ..problem
         }))
     }
 
@@ -322,15 +344,15 @@ impl Health<'_> {
         (live, since): (&ActiveRun, Timestamp),
         tree: &Tree,
     ) -> Result<Option<Problem>, BaseError> {
-        if !root.blocks_schedule && self.now.since(since) <= self.late_after {
+        if !root.blocks_schedule() && self.now.since(since) <= self.late_after {
             return Ok(None);
         }
         let kind = (Condition::Late, "late");
         let Some((_, why, _)) = &tree.waiting else {
             let problem = root.problem(kind, since, format!("run {} is late", root.run));
-            return Ok(Some(Problem { is_consequence: !tree.problems.is_empty(), ..problem }));
+            return Ok(Some(tree.explain(Problem { is_consequence: !tree.problems.is_empty(), ..problem })));
         };
-        let problem = self.wait_problem(root, (root.run, since), kind, why)?;
+        let problem = self.wait_problem(root, (root.run, live, since), kind, why)?;
         let gate = why.details.gate.as_ref().map(|gate| gate.name.clone());
         let lacks_slots = gate.is_none() && why.details.reason() == WaitReason::SlotsBusy;
         let rule = (lacks_slots && live.is_unstarted_occurrence()).then_some(AlarmRule::CronLateness);
@@ -353,17 +375,12 @@ impl Health<'_> {
             self.position(tree)?
         );
         let problem = root.problem((Condition::DeadlineMissed, "deadline_missed"), due, description);
-        let problem = Problem { threshold: limit, ..problem };
-        Ok(Some(match tree.problems.first() {
-            Some(cause) => {
-                Problem { description: format!("{}; {}", problem.description, cause.description), ..problem }
-                    .advise(cause.action.clone(), cause.command.clone())
-            }
-            None => match tree.signal_command() {
-                Some(command) => problem.advise("send the signal with", command),
-                None => problem,
-            },
-        }))
+        let rule = problem.rule.filter(|_| !tree.is_held_back() || !tree.problems.is_empty());
+        let mut problem = tree.explain(Problem { threshold: limit, rule, ..problem });
+        if let Some(cause) = tree.problems.first() {
+            problem.description = format!("{}; {}", problem.description, cause.description);
+        }
+        Ok(Some(problem))
     }
 
     /// Reports a run that has just succeeded after its deadline. It may have done so between two evaluations, or while the
@@ -371,6 +388,8 @@ impl Health<'_> {
     pub(super) fn late_finish(&self, job: &JobRow, run: RunId, row: &HistoryRow) -> Option<Problem> {
         let (limit, took) = (job.spec.extension.finish_within?, row.ended.since(row.due));
         if took <= limit
+            || row.resolution().is_some()
+            || job.spec.extension.parent.is_some()
             || row.final_state != FinalState::Succeeded
             || self.now.since(row.ended) > self.late_after
         {
@@ -388,12 +407,7 @@ impl Health<'_> {
             row.due,
             description,
         );
-        Some(Problem {
-            run: Some(run),
-            threshold: limit,
-            command: format!("raftsman job explain {run}"),
-            ..problem
-        })
+        Some(Problem { run: Some(run), threshold: limit, ..problem })
     }
 
     /// Says what a run is doing, as the continuation of a sentence.
@@ -407,47 +421,4 @@ impl Health<'_> {
             (None, None) => String::new(),
         })
     }
-
-    /// Reports the last run of a job without a schedule, if it failed, was dropped or was late, and nobody has retried or
-    /// dismissed it.
-    pub(super) fn unresolved_failure(&self, job: &JobRow, run: RunId, row: &HistoryRow) -> Option<Problem> {
-        if row.resolution().is_some() || job.spec.extension.parent.is_some() {
-            return None;
-        }
-        match row.final_state {
-            FinalState::Failed | FinalState::Dead => {}
-            FinalState::Skipped { reason: SkipReason::DeadlinePassed, .. } => {
-                let description =
-                    format!("run {run} was skipped, because it could not start before its start deadline");
-                let kind = (Condition::Skipped, "skipped_start_deadline");
-                let problem = Problem {
-                    run: Some(run),
-                    ..Problem::new(kind, (run.job, &job.spec), row.ended, description)
-                };
-                return Some(problem.advise("run it now with", format!("raftsman job retry {run}")));
-            }
-            FinalState::Succeeded => return self.late_finish(job, run, row),
-            FinalState::Cancelled | FinalState::Skipped { .. } => return None,
-        }
-        let error = truncate_utf8(row.error.clone(), ERROR_EXCERPT_BYTES_MAX);
-        let problem = Problem::failure((run, &job.spec), row.ended, 1, error);
-        // Each workflow is resumed by itself, whereas plain jobs often fail by the thousand.
-        Some(if row.extension.workflow.is_some() {
-            problem
-        } else {
-            problem.shared(similar_errors(job, &row.error))
-        })
-    }
-}
-
-/// Returns the same text for failures of one kind whose errors differ only in their ids.
-fn similar_errors(job: &JobRow, error: &str) -> String {
-    const WORDS_MAX: usize = 20;
-    /// Exit codes and HTTP statuses tell errors apart, whereas longer numbers are usually ids.
-    const CODE_DIGITS_MAX: usize = 3;
-    let words = error
-        .split_whitespace()
-        .take(WORDS_MAX)
-        .filter(|word| word.matches(|c: char| c.is_ascii_digit()).count() <= CODE_DIGITS_MAX);
-    std::iter::once(job.spec.kind.as_str()).chain(words).collect::<Vec<_>>().join(" ")
 }

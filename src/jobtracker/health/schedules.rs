@@ -1,49 +1,19 @@
 //! Finds the problems of a periodic job that concern no active run.
 
-use std::sync::Arc;
-
 use jiff::ToSpan as _;
 use jiff::tz::{TimeZone, TimeZoneDatabase};
-use raftsman_domain::{JobId, JobSpec, Millis, RunId, Schedule, Timestamp, WorkCalendar};
+use raftsman_domain::{AlarmRule, JobId, Millis, RunId, Schedule, Timestamp, WorkCalendar};
 use raftsman_state_machine::schema::row::{FinalState, JobRow, PeriodicRow, Recurrence, SkipReason};
 use raftsman_state_machine::schema::run_summary::RunSummaryRow;
 use raftsman_state_machine::{BaseError, Order, RunState};
 
-use super::commands::shell_word;
-use super::{
-    CHECK_BEFORE_RETRY, Condition, Health, Problem, format_duration, read_indexes, reports_unknown_outcome,
-};
+use super::failures::{BECAUSE_OF_DEADLINE, BECAUSE_OF_RESTORE};
+use super::{Cause, Condition, Health, Problem, format_duration, read_indexes};
 
 /// How many of a job's newest runs are searched for its last outcome.
 const NEWEST_RUNS_MAX: usize = 4;
 /// How many days after a job's last success are looked up in its calendar.
 const CALENDAR_DAYS_MAX: usize = 800;
-
-impl Problem {
-    pub(super) fn failure(
-        (run, spec): (RunId, &Arc<JobSpec>),
-        at: Timestamp,
-        in_a_row: u32,
-        error: String,
-    ) -> Problem {
-        let times =
-            if in_a_row > 1 { format!(", the last of {in_a_row} failures in a row") } else { String::new() };
-        let detail = if error.is_empty() { String::new() } else { format!(": {error}") };
-        let description = format!("run {run} failed{times}{detail}");
-        let problem = Problem::new((Condition::Failed, "failed"), (run.job, spec), at, description);
-        let action = if reports_unknown_outcome(&error) {
-            CHECK_BEFORE_RETRY
-        } else {
-            "fix the cause, and retry it with"
-        };
-        Problem { run: Some(run), error, ..problem }.advise(action, format!("raftsman job retry {run}"))
-    }
-
-    fn advise_trigger(self) -> Problem {
-        let command = format!("raftsman job trigger {}", self.job);
-        self.advise("start a run now with", command)
-    }
-}
 
 impl Health<'_> {
     pub(super) fn schedule_problems(
@@ -54,7 +24,7 @@ impl Health<'_> {
         is_paused: bool,
     ) -> Result<Vec<Problem>, BaseError> {
         let summary = self.rows.run_summary(id)?.unwrap_or_default();
-        let mut problems = Vec::from_iter(self.last_failure((id, job), periodic, &summary)?);
+        let mut problems = Vec::from_iter(self.current_failure((id, job), &summary)?);
         if !is_paused {
             problems.extend(self.dropped_occurrence((id, job), periodic, &summary)?);
             problems.extend(self.staleness((id, job), periodic, &summary));
@@ -76,36 +46,14 @@ impl Health<'_> {
             let description =
                 "a restore holds it for review, because the old cluster may already have run it";
             let kind = (Condition::Blocked, "held_by_restore");
-            Problem::new(kind, (id, &job.spec), job.updated.min(self.now), description.to_owned())
-                .advise(
-                    "cancel it, or send any lost signals again and release it with",
-                    format!("raftsman job resume {id}"),
-                )
-                .shared("")
+            let problem =
+                Problem::new(kind, (id, &job.spec), job.updated.min(self.now), description.to_owned());
+            Problem { cause: Cause::Restore, ..problem }.shared("")
         })
     }
 
-    fn last_failure(
-        &self,
-        (id, job): (JobId, &JobRow),
-        periodic: &PeriodicRow,
-        summary: &RunSummaryRow,
-    ) -> Result<Option<Problem>, BaseError> {
-        let Some(last) = summary.last_failure.filter(|_| summary.failures_in_a_row > 0) else {
-            return Ok(None);
-        };
-        let (run, error) = (RunId { job: id, number: last.number }, summary.last_error.clone());
-        let problem = Problem::failure((run, &job.spec), last.ended, summary.failures_in_a_row, error);
-        Ok(Some(match self.rows.run(run)?.map(|run| run.state) {
-            Some(RunState::Ended(row)) if row.resolution().is_none() => problem,
-            _ if periodic.active_runs > 0 => {
-                problem.advise("follow the active run with", format!("raftsman job explain {id}"))
-            }
-            _ => problem.advise_trigger(),
-        }))
-    }
-
-    /// Reports a job whose latest occurrence was skipped for lateness, until a later run starts.
+    /// Reports a job whose latest occurrence was skipped although no operator wanted that, until a later run starts or the skip
+    /// is resolved.
     fn dropped_occurrence(
         &self,
         (id, job): (JobId, &JobRow),
@@ -123,35 +71,38 @@ impl Health<'_> {
                 RunState::Active(_) => break,
                 RunState::Ended(row) => row,
             };
-            let (code, why, last) = match row.final_state {
-                FinalState::Skipped { reason: SkipReason::Misfired, last, .. } => {
-                    ("skipped_misfire", format!("it was more than {} overdue", job.spec.misfire_after), last)
-                }
-                FinalState::Skipped { reason: SkipReason::DeadlinePassed, last, .. } => (
-                    "skipped_start_deadline",
-                    match &job.spec.extension.gate {
-                        Some(gate) => format!(
-                            "it got no slot, or no permit of gate {}, before its start deadline",
-                            gate.name
-                        ),
-                        None => "it could not start before its start deadline".to_owned(),
-                    },
-                    last,
+            let FinalState::Skipped { reason, last, .. } = row.final_state else { break };
+            if row.resolution().is_some() || summary.successful_times().contains(last) {
+                break;
+            }
+            let (code, why, cause) = match reason {
+                SkipReason::Misfired => (
+                    "skipped_misfire",
+                    format!("it was more than {} overdue", job.spec.misfire_after),
+                    Cause::Cluster,
                 ),
+                SkipReason::DeadlinePassed => {
+                    let why = job.spec.extension.gate.as_ref().map_or_else(
+                        || BECAUSE_OF_DEADLINE.to_owned(),
+                        |gate| {
+                            format!(
+                                "it got no slot, or no permit of gate {}, before its start deadline",
+                                gate.name
+                            )
+                        },
+                    );
+                    ("skipped_start_deadline", why, Cause::Workers(job.spec.node_group.clone()))
+                }
+                SkipReason::Suspended if self.rows.is_skipped_by_restore(id, row)? => {
+                    ("skipped_by_restore", BECAUSE_OF_RESTORE.to_owned(), Cause::Restore)
+                }
                 // The run that was active then may itself have been dropped.
-                FinalState::Skipped {
-                    reason: SkipReason::PreviousStillActive | SkipReason::TooManyActive,
-                    ..
-                } => continue,
-                FinalState::Skipped { reason: SkipReason::Superseded | SkipReason::Suspended, .. }
-                | FinalState::Succeeded
-                | FinalState::Failed
-                | FinalState::Dead
-                | FinalState::Cancelled => break,
+                SkipReason::PreviousStillActive | SkipReason::TooManyActive => continue,
+                SkipReason::Superseded | SkipReason::Suspended => break,
             };
             let description = format!("the scheduled time {last} was skipped, because {why}");
             let problem = Problem::new((Condition::Skipped, code), (id, &job.spec), row.ended, description);
-            return Ok(Some(Problem { run: Some(run.id), ..problem }.advise_trigger()));
+            return Ok(Some(Problem { run: Some(run.id), cause, ..problem }));
         }
         Ok(None)
     }
@@ -188,7 +139,7 @@ impl Health<'_> {
             problem.error.clone_from(&summary.last_error);
         }
         problem.threshold = limit;
-        Some(if periodic.active_runs == 0 { problem.advise_trigger() } else { problem })
+        Some(problem)
     }
 
     /// Returns how much of the time since `since` fell on days that the job's calendar excludes.
@@ -209,19 +160,18 @@ impl Health<'_> {
             let description = format!("no run has been created for the time {due}");
             let problem = (self.now.since(due) > self.late_after)
                 .then(|| Problem::new((Condition::Late, "not_planned"), (id, &job.spec), due, description))?;
-            return Some(problem.advise("check the cluster with", "raftsman doctor".to_owned()).shared(""));
+            // A cluster that applies no entries at all has its own alarms.
+            let rule = (self.rows.meta().now.since(due) > self.late_after).then_some(AlarmRule::JobLate);
+            return Some(Problem { rule, cause: Cause::Cluster, ..problem }.shared(""));
         }
         // A job with an end time is not stuck if only days off remain before that.
         let is_idle = periodic.extension.idle_until == Some(Timestamp::MAX);
         let calendar = job.spec.extension.calendar.as_ref().filter(|_| is_idle)?;
         let description = format!("its calendar {calendar} has no working day that fits its schedule");
         let since = periodic.settled.min(self.now);
-        let command = format!("raftsman calendar show {}", shell_word(calendar.as_str()));
         let problem =
             Problem::new((Condition::Blocked, "no_working_day"), (id, &job.spec), since, description);
-        Some(
-            problem.advise("change the schedule, or the calendar that is shown by", command).shared(calendar),
-        )
+        Some(Problem { cause: Cause::Calendar(calendar.to_string()), ..problem }.shared(calendar))
     }
 }
 

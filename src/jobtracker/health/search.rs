@@ -10,7 +10,7 @@ use raftsman_domain::{AlarmRule, JobId, NodeGroup, RunId, Scope, Timestamp};
 use raftsman_state_machine::schema::row::{ActiveState, PeriodicRow, Row};
 use raftsman_state_machine::{BaseError, Key};
 
-use super::{Condition, Health, Problem, read_indexes};
+use super::{Condition, Health, OpenFailure, Problem, read_indexes};
 
 /// How many classes of ready runs, and how many halted keys, one search examines.
 const CLASSES_MAX: usize = 5_000;
@@ -18,8 +18,6 @@ const CLASSES_MAX: usize = 5_000;
 const IN_FLIGHT_MAX: usize = 2_000;
 /// How many periodic jobs and active runs a complete search examines.
 const SCANNED_MAX: usize = 10_000;
-/// How many dead runs of a node group a complete search examines, starting with the newest.
-const DEAD_RUNS_MAX: usize = 100;
 
 /// The result of a search.
 #[derive(Debug, Default)]
@@ -30,12 +28,14 @@ pub struct Found {
     pub jobs: BTreeSet<JobId>,
     /// The paused jobs that have a `no_success_for`, each with the time at which it would end if it started now.
     pub grace: Vec<(JobId, Timestamp)>,
+    /// The number of open failures. Only a complete search counts them.
+    pub open_failures: u64,
     /// Whether a limit has left candidates unexamined that no later page is going to cover.
     pub is_incomplete: bool,
 }
 
 /// The problems with one cause.
-struct Cause {
+struct Merged {
     first: Problem,
     /// The runs that the indexes count. They may include the runs that were found one by one.
     indexed: u64,
@@ -48,7 +48,7 @@ pub struct Search<'a> {
     health: &'a Health<'a>,
     scope: &'a Scope,
     examined: BTreeSet<JobId>,
-    causes: BTreeMap<String, Cause>,
+    causes: BTreeMap<String, Merged>,
     found: Found,
 }
 
@@ -61,22 +61,17 @@ impl<'a> Search<'a> {
     /// Examines everything that may have a problem. Beyond the limits of the scans, it relies on the raised alarms.
     pub fn complete(mut self) -> Result<Found, BaseError> {
         self.add_ready_runs()?;
-        let (workflows, executing, dead): (Vec<RunId>, Vec<RunId>, Vec<RunId>) =
-            read_indexes(self.health.indexes, |indexes| {
-                let in_scope = |group: &&NodeGroup| self.scope.has_group(group);
-                let parents = indexes.workflows().parents().iter().filter(|(group, _)| in_scope(group));
-                let dead = indexes.groups_with_dead_runs().filter(in_scope);
-                let dead =
-                    dead.flat_map(|group| indexes.dead_since(group, Timestamp::ZERO).take(DEAD_RUNS_MAX));
-                (
-                    parents.flat_map(|(_, runs)| runs).take(IN_FLIGHT_MAX + 1).copied().collect(),
-                    indexes.executing_after(None).take(IN_FLIGHT_MAX).map(|(_, run)| run).collect(),
-                    dead.take(SCANNED_MAX).collect(),
-                )
-            });
+        let (workflows, executing): (Vec<RunId>, Vec<RunId>) = read_indexes(self.health.indexes, |indexes| {
+            let in_scope = |group: &&NodeGroup| self.scope.has_group(group);
+            let parents = indexes.workflows().parents().iter().filter(|(group, _)| in_scope(group));
+            (
+                parents.flat_map(|(_, runs)| runs).take(IN_FLIGHT_MAX + 1).copied().collect(),
+                indexes.executing_after(None).take(IN_FLIGHT_MAX).map(|(_, run)| run).collect(),
+            )
+        });
         self.found.is_incomplete |= workflows.len() > IN_FLIGHT_MAX;
         self.add_periodic_jobs(None, SCANNED_MAX)?;
-        for run in [workflows, executing, dead].concat() {
+        for run in [workflows, executing].concat() {
             self.add_job(run.job)?;
         }
         self.add_waiting_runs(None, SCANNED_MAX)?;
@@ -90,7 +85,29 @@ impl<'a> Search<'a> {
                 }
             }
         }
+        self.add_open_failures()?;
         Ok(self.finish())
+    }
+
+    /// Counts the open failures by job and cause. The oldest one is named, unless it belongs to a failing schedule.
+    fn add_open_failures(&mut self) -> Result<(), BaseError> {
+        let open = self.health.open_failures(self.scope)?;
+        self.found.is_incomplete |= open.is_incomplete;
+        let mut groups = BTreeMap::<&str, Vec<&OpenFailure>>::new();
+        for failure in open.runs.iter().filter(|failure| !failure.is_retrying) {
+            groups.entry(&failure.group).or_default().push(failure);
+            self.found.open_failures += 1;
+        }
+        for (group, failures) in groups {
+            if let Some(known) = self.causes.get_mut(group).filter(|known| known.first.spec.is_periodic()) {
+                known.indexed = failures.len() as u64;
+            } else if let Some(oldest) = failures.iter().min_by_key(|failure| (failure.ended, failure.run))
+                && let Some(problem) = self.health.listed_failure(oldest)?
+            {
+                self.add(problem, Some(failures.len() as u64));
+            }
+        }
+        Ok(())
     }
 
     /// Examines one run of each class of ready runs, and the halted keys.
@@ -175,7 +192,12 @@ impl<'a> Search<'a> {
         }
         let read = if periodic.is_none() && job.spec.is_periodic() { rows.periodic_row(id)? } else { None };
         let assessment = self.health.assess(id, &job, periodic.or(read.as_deref()))?;
-        let limit = job.spec.extension.notify.no_success_for.filter(|_| assessment.is_paused);
+        let limit = job
+            .spec
+            .extension
+            .notify
+            .no_success_for
+            .filter(|_| assessment.is_paused || assessment.is_held_back);
         self.found.grace.extend(limit.map(|limit| (id, self.health.now + limit)));
         for problem in assessment.problems {
             if !matches!(problem.condition, Condition::Failed | Condition::Late) {
@@ -191,14 +213,15 @@ impl<'a> Search<'a> {
             return;
         }
         let Problem { code, job, run, step, child, spec, .. } = &problem;
-        let key = match &problem.shared_cause {
-            Some(cause) => {
+        let key = match (&problem.failure_group, &problem.shared_cause) {
+            (Some(group), _) => group.clone(),
+            (None, Some(cause)) => {
                 format!("{:?}", (code, &spec.node_group, &spec.extension.owner, cause, problem.gate_key()))
             }
-            None => format!("{:?}", (code, job, run, step, child)),
+            (None, None) => format!("{:?}", (code, job, run, step, child)),
         };
         let cause =
-            self.causes.entry(key).or_insert_with(|| Cause { first: problem.clone(), indexed: 0, found: 0 });
+            self.causes.entry(key).or_insert_with(|| Merged { first: problem.clone(), indexed: 0, found: 0 });
         match indexed {
             Some(runs) => cause.indexed += runs,
             None => cause.found += 1,
@@ -211,7 +234,7 @@ impl<'a> Search<'a> {
 
     pub fn finish(mut self) -> Found {
         self.found.is_incomplete |= self.health.has_reached_a_limit.get();
-        let merged = |cause: Cause| Problem { runs: cause.indexed.max(cause.found).max(1), ..cause.first };
+        let merged = |cause: Merged| Problem { runs: cause.indexed.max(cause.found).max(1), ..cause.first };
         self.found.problems = self.causes.into_values().map(merged).collect();
         self.found.problems.sort_by_key(|problem| (problem.condition, problem.since));
         self.found

@@ -6,7 +6,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use raftsman_domain::{Identity, Kind, Labels, NodeGroup, RunId, Timestamp};
+use raftsman_domain::{Identity, JobSpec, Kind, Labels, NodeGroup, RunId, Timestamp};
 use raftsman_protocol::{pb, timestamp};
 use raftsman_state_machine::schema::checkpoint::RunWait;
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState, Hold};
@@ -54,7 +54,7 @@ struct Demand {
 }
 
 impl WaitExplanation {
-    fn new(reason: pb::WaitReason, sentence: String) -> WaitExplanation {
+    pub(super) fn new(reason: pb::WaitReason, sentence: String) -> WaitExplanation {
         WaitExplanation {
             details: pb::Waiting { reason: reason.into(), ..pb::Waiting::default() },
             sentence,
@@ -166,6 +166,21 @@ impl<'a> WaitExplainer<'a> {
         })
     }
 
+    /// Whether a run waits because an operator has paused its node group, or drained every TaskTracker that could take it.
+    ///
+    /// # Errors
+    /// Fails if the disk cannot be read.
+    pub fn is_deliberate(&self, run: RunId, active: &ActiveRun) -> Result<bool, BaseError> {
+        let Some(view) = self.rows.job_view(run.job)? else { return Ok(false) };
+        let reason = self.explain_run(&view, run, active)?.map(|why| why.details.reason());
+        Ok(matches!(reason, Some(pb::WaitReason::GroupPaused | pb::WaitReason::Drained)))
+    }
+
+    /// Whether a new run of the job would wait for drained TaskTrackers.
+    pub(super) fn is_drained(&self, spec: &JobSpec) -> Result<bool, BaseError> {
+        Ok(self.of_demand(&spec.node_group, &spec.kind, spec)?.details.reason() == pb::WaitReason::Drained)
+    }
+
     fn gate_wait(&self, run: RunId, active: &ActiveRun) -> Option<GateWait> {
         active.extension.gate.as_ref()?;
         read_indexes(self.indexes, |indexes| indexes.gates().wait_of(run, active))
@@ -217,10 +232,19 @@ impl<'a> WaitExplainer<'a> {
     fn ready(&self, view: &JobView, run: RunId, active: &ActiveRun) -> Result<WaitExplanation, BaseError> {
         let older =
             if active.revision == view.row.revision { None } else { self.rows.spec_of(run, active)? };
-        let route = older.as_ref().unwrap_or(&view.row.spec).extension.route.as_deref();
+        self.of_demand(&active.node_group, &active.kind, older.as_ref().unwrap_or(&view.row.spec))
+    }
+
+    fn of_demand(
+        &self,
+        group: &NodeGroup,
+        kind: &Kind,
+        spec: &JobSpec,
+    ) -> Result<WaitExplanation, BaseError> {
+        let route = spec.extension.route.as_deref();
         let demand = Demand {
-            group: active.node_group.clone(),
-            kind: active.kind.clone(),
+            group: group.clone(),
+            kind: kind.clone(),
             labels: route.map(|route| route.labels.clone()).unwrap_or_default(),
             pin: route.and_then(|route| route.pin.clone()),
             is_sticky: route.is_some_and(|route| route.sticky_key.is_some()),

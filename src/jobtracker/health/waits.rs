@@ -7,10 +7,9 @@ use raftsman_protocol::pb::WaitReason;
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState};
 use raftsman_state_machine::{BaseError, GateCause, HaltedKey, RunState};
 
-use super::commands::{self, option, shell_word};
 use super::runs::Root;
 use super::wait_reasons::{WaitDetail, WaitExplanation, label_list, parked};
-use super::{Condition, Health, Problem};
+use super::{Cause, Condition, Health, Problem};
 
 /// What a run that is ready, parked or suspended waits for.
 pub(super) enum Wait {
@@ -35,11 +34,9 @@ impl Health<'_> {
         let Some(why) = self.waits.explain_run(&view, run, live)? else { return Ok(None) };
         let why = self.waits.prefer_closed_gate(why, run, live);
         let (group, kind) = (&live.node_group, &live.kind);
-        let problem = |condition, code| self.wait_problem(root, (run, since), (condition, code), &why);
-        let lacks_worker = |condition, code, cause: String, action: String| -> Result<Problem, BaseError> {
-            let command = format!("raftsman tasktracker list {}", option("-g", group.as_str()));
-            let problem = problem(condition, code)?.advise(action + "; list the known ones with", command);
-            Ok(Problem { lacks_worker: true, ..problem.shared(root.qualify(group, &cause)) })
+        let problem = |condition, code| self.wait_problem(root, (run, live, since), (condition, code), &why);
+        let lacks_worker = |condition, code, cause: &str| -> Result<Problem, BaseError> {
+            Ok(Problem { lacks_worker: true, ..problem(condition, code)?.shared(root.qualify(group, cause)) })
         };
         let found = match (&why.detail, why.details.reason()) {
             (Some(WaitDetail::Approval), _) if self.rows.suspended_ancestor(live)?.is_none() => {
@@ -59,37 +56,29 @@ impl Health<'_> {
                     | GateCause::Rate(_)
                     | GateCause::TotalRate(_) => return Ok(Some(Wait::Ordinary(why))),
                 };
-                let ahead = gate.runs.first().map(|run| self.rows.active_run(*run)).transpose()?.flatten();
-                let (action, command) = commands::for_gate(group, gate, ahead.as_deref());
                 Problem { threshold, ..problem(Condition::Blocked, gate.cause.code())? }
-                    .advise(action, command)
                     .shared(root.qualify(group, gate.name.as_str()))
             }
             (Some(WaitDetail::LabelsNotOffered(labels)), _) => {
-                let labels = label_list(labels, ",");
-                let action = format!("start a TaskTracker with the labels {labels}");
-                lacks_worker(Condition::Blocked, "labels_not_offered", labels, action)?
+                lacks_worker(Condition::Blocked, "labels_not_offered", &label_list(labels, ","))?
             }
             (Some(WaitDetail::PinnedUnavailable(identity)), _) => {
-                let action = format!("start {identity} again, or give up this child with");
-                lacks_worker(
-                    Condition::Blocked,
-                    "pinned_tasktracker_offline",
-                    identity.to_string(),
-                    String::new(),
-                )?
-                .advise(action, format!("raftsman job cancel {}", run.job))
+                lacks_worker(Condition::Blocked, "pinned_tasktracker_offline", identity.as_str())?
             }
             (_, WaitReason::KindNotTaken) => {
-                let action = format!("start a TaskTracker that accepts kind {kind}");
-                lacks_worker(Condition::Blocked, "kind_not_accepted", kind.to_string(), action)?
+                lacks_worker(Condition::Blocked, "kind_not_accepted", kind.as_str())?
             }
             (detail, WaitReason::NoTasktracker) => {
                 // The rule `no_tasktracker` counts a TaskTracker that is shutting down as online. It reaches neither the
                 // job's owner nor the team of a workflow in another node group.
                 let is_covered = detail.is_none() && root.is_routed_like(group);
                 let condition = if is_covered { Condition::NoTaskTracker } else { Condition::Blocked };
-                lacks_worker(condition, "no_tasktracker", String::new(), "start a TaskTracker".into())?
+                lacks_worker(condition, "no_tasktracker", "")?
+            }
+            // Who paused another team's node group, and why, is not for everyone who may read the root.
+            (_, WaitReason::GroupPaused) if group != root.node_group() => {
+                let sentence = format!("node group {group} is paused");
+                return Ok(Some(Wait::Deliberate(WaitExplanation::new(WaitReason::GroupPaused, sentence))));
             }
             (_, WaitReason::Suspended | WaitReason::GroupPaused | WaitReason::Drained) => {
                 return Ok(Some(Wait::Deliberate(why)));
@@ -111,7 +100,7 @@ impl Health<'_> {
     pub(super) fn wait_problem(
         &self,
         root: &Root,
-        (run, since): (RunId, Timestamp),
+        (run, live, since): (RunId, &ActiveRun, Timestamp),
         kind: (Condition, &'static str),
         why: &WaitExplanation,
     ) -> Result<Problem, BaseError> {
@@ -126,7 +115,12 @@ impl Health<'_> {
             _ => format!("{what} cannot start{}: {}", root.effect_on_schedule(), why.sentence),
         };
         let child = Some(run).filter(|run| *run != root.run);
+        let cause = match &why.details.gate {
+            Some(gate) => Cause::Gate(live.node_group.clone(), gate.name.clone()),
+            None => Cause::Workers(live.node_group.clone()),
+        };
         Ok(Problem {
+            cause,
             step,
             child,
             child_path,
@@ -135,16 +129,12 @@ impl Health<'_> {
         })
     }
 
-    /// Adds the approvers, the deadline and the command.
+    /// Adds the approvers and the deadline.
     fn approval(&self, mut problem: Problem, run: RunId, live: &ActiveRun) -> Result<Problem, BaseError> {
-        let mut command = format!("raftsman job resume {}", run.job);
         if let Some(link) = live.extension.child.as_deref()
             && let Some((steps, position)) = self.rows.step_of_child(link)?
         {
             let step = &steps.definition.steps[position];
-            if steps.progress.as_ref().is_some_and(|(_, row)| row.steps[position].total == Some(1)) {
-                command = format!("raftsman job approve {} {}", link.parent, shell_word(step.name.as_str()));
-            }
             if !step.approvers.is_empty() {
                 problem.description = format!("{} by {}", problem.description, step.approvers.join(" or "));
             }
@@ -152,7 +142,7 @@ impl Health<'_> {
         if let Some(deadline) = live.approval_deadline() {
             problem.description = format!("{} until {deadline}", problem.description);
         }
-        Ok(problem.advise("grant it with", command))
+        Ok(Problem { cause: Cause::Approval(run), ..problem })
     }
 
     /// Reports a halted key to the node group of its gate, as a problem of the run that halted it.
@@ -178,9 +168,7 @@ impl Health<'_> {
         let WaitExplanation { sentence, details, .. } = WaitExplanation::of_gate(wait.clone());
         let problem =
             Problem::new((Condition::Blocked, wait.cause.code()), (failed.job, &spec), since, sentence);
-        let (action, command) = commands::for_gate(node_group, wait, None);
-        Ok(Problem { run: Some(failed), waiting: Some(details), ..problem }
-            .advise(action, command)
-            .shared(&wait.name))
+        let cause = Cause::Gate(node_group.clone(), wait.name.to_string());
+        Ok(Problem { run: Some(failed), waiting: Some(details), cause, ..problem }.shared(&wait.name))
     }
 }

@@ -333,6 +333,12 @@ impl ForwardTarget for JobTracker {
     }
 
     #[cfg(feature = "server")]
+    fn target_errors(&self) -> Vec<(String, String)> {
+        let statistics = self.alarms().statistics.lock();
+        statistics.iter().filter_map(|(name, it)| Some((name.to_string(), it.error.clone()?))).collect()
+    }
+
+    #[cfg(feature = "server")]
     fn admin_secret_hash(&self) -> Option<[u8; 32]> {
         self.auth().admin_secret_hash()
     }

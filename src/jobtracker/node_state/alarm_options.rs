@@ -218,6 +218,7 @@ pub const fn default_severity(rule: AlarmRule) -> AlarmSeverity {
         | AlarmRule::StepFailed
         | AlarmRule::JobLate
         | AlarmRule::JobSkipped
+        | AlarmRule::TargetFailing
         | AlarmRule::SignalUnread => AlarmSeverity::Warning,
     }
 }
@@ -256,6 +257,8 @@ impl AlarmOptions {
             AlarmRule::NoTaskTracker => self.thresholds.no_tasktracker_after,
             AlarmRule::BacklogCount => self.thresholds.backlog_count_after,
             AlarmRule::SlowDisk => self.thresholds.slow_disk_after,
+            // As with a recovery, a shorter change is taken for noise.
+            AlarmRule::TargetFailing => self.recover_after,
             AlarmRule::BacklogAge
             | AlarmRule::FailureRatio
             | AlarmRule::DeadRun
@@ -292,6 +295,7 @@ impl AlarmOptions {
             AlarmRule::FailureRatio => self.thresholds.failure_window,
             AlarmRule::DeadRun => self.thresholds.dead_run_window,
             AlarmRule::NoTaskTracker
+            | AlarmRule::TargetFailing
             | AlarmRule::BacklogAge
             | AlarmRule::BacklogCount
             | AlarmRule::CronLateness

@@ -15,6 +15,13 @@ pub(crate) struct Target {
     pub(crate) origin: Origin,
 }
 
+impl Target {
+    /// Whether the target gets one notification per incident instead of one per alarm.
+    pub(crate) fn takes_incidents(&self) -> bool {
+        self.settings.format != TargetFormat::Webhook
+    }
+}
+
 /// Where a target is defined.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Origin {
@@ -29,6 +36,8 @@ pub(crate) struct DeliveryStats {
     pub(crate) sent: u64,
     pub(crate) failed: u64,
     pub(crate) error: Option<String>,
+    /// How many attempts in a row have failed to reach the target. Rejections of single messages do not count.
+    pub(crate) failures_in_a_row: u32,
     /// The target does not need the alarms that recovered before this time.
     pub(crate) since: Timestamp,
 }

@@ -27,6 +27,9 @@ pub(crate) struct Alarms {
     /// Recent copies of the local alarms of the other members.
     #[cfg(feature = "server")]
     pub(crate) of_members: Mutex<BTreeMap<raftsman_storage::NodeId, LocalAlarms>>,
+    /// On a follower, a recent copy of the leader's delivery errors by target.
+    #[cfg(feature = "server")]
+    pub(crate) leader_errors: Mutex<BTreeMap<String, String>>,
     /// Changes whenever a target may have a notification to send.
     pub(crate) changed: watch::Sender<u64>,
     #[cfg(feature = "server")]
@@ -41,6 +44,8 @@ impl Alarms {
             local: watch::Sender::new(LocalAlarms::default()),
             #[cfg(feature = "server")]
             of_members: Mutex::default(),
+            #[cfg(feature = "server")]
+            leader_errors: Mutex::default(),
             changed: watch::Sender::new(0),
             #[cfg(feature = "server")]
             statistics: Mutex::new(

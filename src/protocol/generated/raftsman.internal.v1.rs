@@ -641,12 +641,12 @@ pub struct PeerStatusResponse {
 /// Request message for PeerService.Standing.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StandingRequest {
-    /// Requests `local_alarms`.
+    /// Requests `local_alarms` and `target_errors`.
     #[prost(bool, tag = "1")]
     pub with_local_alarms: bool,
 }
 /// Response message for PeerService.Standing.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StandingResponse {
     /// The responding node's wall clock, in milliseconds since the Unix epoch.
     #[prost(uint64, tag = "1")]
@@ -685,6 +685,12 @@ pub struct StandingResponse {
     /// The responding node's local alarms, in the encoding of its `alarms` file. Empty unless they were requested.
     #[prost(bytes = "bytes", tag = "15")]
     pub local_alarms: ::prost::bytes::Bytes,
+    /// The error of the node's last delivery to each notification target that failed, by the target's name.
+    #[prost(btree_map = "string, string", tag = "16")]
+    pub target_errors: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// A node's judgement of itself. Each duration is in milliseconds, and is set only while the node has that problem.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -1262,6 +1262,50 @@ pub struct Warning {
     #[prost(string, tag = "3")]
     pub field: ::prost::alloc::string::String,
 }
+/// What a person should do next. A command that starts work is advised only if its plan repeats nothing.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Advice {
+    /// A stable name for programs. Later releases may add names.
+    ///
+    /// About `run_id`: `retry`, `dismiss`, `terminate`, `clean_up` (terminate with cleanup), `signal`, `approve`,
+    /// `check_outcome` (a person must find out whether the work was done) and `review` (a retry may repeat work).
+    /// About `job_id`: `trigger`, `backfill`, `resume` and `cancel`.
+    /// About `node_group`: `start_tasktracker`, `undrain`, `add_slots`, `resume_group`, `create_gate`, `set_gate` and
+    /// `release_key`.
+    /// Without an effect: `inspect` (a run or job), `show_calendar` and `check_cluster`.
+    #[prost(string, tag = "1")]
+    pub code: ::prost::alloc::string::String,
+    /// The shell command.
+    #[prost(string, tag = "2")]
+    pub command: ::prost::alloc::string::String,
+    /// True if the command has a placeholder, such as `<your data>`, and cannot run until a person replaces it.
+    #[prost(bool, tag = "3")]
+    pub needs_input: bool,
+    /// The job to act on, if any. For `approve`, it is the waiting child.
+    #[prost(string, tag = "4")]
+    pub job_id: ::prost::alloc::string::String,
+    /// The run to act on, if any. It can differ from the run that has the problem.
+    #[prost(string, tag = "5")]
+    pub run_id: ::prost::alloc::string::String,
+    /// The node group to act on, if any.
+    #[prost(string, tag = "6")]
+    pub node_group: ::prost::alloc::string::String,
+    /// The name of the signal, gate, calendar or TaskTracker, if any.
+    #[prost(string, tag = "7")]
+    pub name: ::prost::alloc::string::String,
+    /// The key of the gate, if the command concerns a single key.
+    #[prost(string, optional, tag = "8")]
+    pub key: ::core::option::Option<::prost::alloc::string::String>,
+    /// For `retry`, the value of the request's `rerun_steps`.
+    #[prost(string, repeated, tag = "9")]
+    pub rerun: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For `check_outcome`, the steps in doubt. A retry should skip those whose work was done.
+    #[prost(string, repeated, tag = "10")]
+    pub steps: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For `review`, the warnings of the plan.
+    #[prost(message, repeated, tag = "11")]
+    pub warnings: ::prost::alloc::vec::Vec<Warning>,
+}
 /// What happens to a piece of work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -1478,6 +1522,9 @@ pub struct FieldViolation {
     /// A description of the problem and of the valid values.
     #[prost(string, tag = "2")]
     pub problem: ::prost::alloc::string::String,
+    /// `NO_OCCURRENCE` if the schedule is valid but has no occurrence left. Otherwise empty. Later releases may add codes.
+    #[prost(string, tag = "3")]
+    pub reason: ::prost::alloc::string::String,
 }
 /// Request message for JobService.Cancel.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2039,7 +2086,7 @@ pub struct StoredJob {
 }
 /// A condition that needs a person: work that has failed, is late, or cannot continue by itself. Deliberate pauses and
 /// ordinary queueing are not problems. `raftsman help alarms` lists the codes.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Problem {
     /// A stable name for programs, such as `gate_halted`. Later releases may add names.
     #[prost(string, tag = "1")]
@@ -2089,6 +2136,16 @@ pub struct Problem {
     /// For a child that waits, `step` with the index of each child of a fan-out, such as `regions\[2\]/confirm`.
     #[prost(string, tag = "16")]
     pub child_path: ::prost::alloc::string::String,
+    /// The machine-readable form of `remedy`.
+    #[prost(message, optional, tag = "17")]
+    pub advice: ::core::option::Option<Advice>,
+    /// Set if the problem stands for open failures. It identifies their job and cause or, for one-shot jobs, their node group,
+    /// kind, owner and cause. Pass it to ListJobs or SelectJobs to get the runs.
+    #[prost(string, tag = "18")]
+    pub failure_group: ::prost::alloc::string::String,
+    /// True if the run is at most once and may have done its work.
+    #[prost(bool, tag = "19")]
+    pub outcome_unknown: bool,
 }
 /// Explains why a waiting, ready or suspended job is not executing.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2277,6 +2334,18 @@ pub struct ListJobsRequest {
     /// that does not support feature level 13 ignores this field.
     #[prost(bool, optional, tag = "30")]
     pub on_demand: ::core::option::Option<bool>,
+    /// If true, lists the runs whose failure is open: nothing has repeated their work, and nobody has dismissed them. The queue
+    /// must be FINISHED, which is then the default, or DEAD. A JobTracker that does not support feature level 17 ignores this
+    /// field and the next.
+    #[prost(bool, tag = "31")]
+    pub open_failures: bool,
+    /// Like `open_failures`, but lists only the runs of the problem with this `failure_group`.
+    #[prost(string, tag = "32")]
+    pub failure_group: ::prost::alloc::string::String,
+    /// If true, restricts the results to runs that wait for an automatic retry. Use it with the waiting queue. A JobTracker
+    /// that does not support feature level 17 ignores this field.
+    #[prost(bool, tag = "33")]
+    pub retrying: bool,
 }
 /// A half-open time range.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3076,7 +3145,7 @@ pub enum DismissOutcome {
     Unspecified = 0,
     /// The run was removed from the dead queue.
     Dismissed = 1,
-    /// The run is not dead, or the job has no recent dead run.
+    /// The run has no failure to dismiss, or the job has no such recent run.
     NotDead = 2,
     /// The run or job does not exist.
     NotFound = 3,
@@ -3871,7 +3940,8 @@ pub mod job_service_client {
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Removes a dead run from the dead queue without running it. The run stays in the history, and its job does not
-        /// change. If the request identifies a job, dismisses its last dead run. Requires feature level 7.
+        /// change. If the request identifies a job, dismisses its last dead run. Requires feature level 7. From level 17 on, it
+        /// also closes the failure of a run that failed, was skipped or has an unknown outcome.
         pub async fn dismiss_run(
             &mut self,
             request: impl tonic::IntoRequest<super::DismissRunRequest>,
@@ -4275,7 +4345,8 @@ pub mod job_service_server {
             request: tonic::Request<super::RetryRequest>,
         ) -> impl Future<Output = std::result::Result<tonic::Response<super::RetryResponse>, tonic::Status>> + std::marker::Send;
         /// Removes a dead run from the dead queue without running it. The run stays in the history, and its job does not
-        /// change. If the request identifies a job, dismisses its last dead run. Requires feature level 7.
+        /// change. If the request identifies a job, dismisses its last dead run. Requires feature level 7. From level 17 on, it
+        /// also closes the failure of a run that failed, was skipped or has an unknown outcome.
         fn dismiss_run(
             &self,
             request: tonic::Request<super::DismissRunRequest>,
@@ -6477,7 +6548,7 @@ pub struct Alarm {
     /// The threshold at which the rule raises the alarm, in `unit`.
     #[prost(int64, tag = "9")]
     pub threshold: i64,
-    /// The unit of `value` and `threshold`: `runs`, `ms`, `percent` or `bytes`.
+    /// The unit of `value` and `threshold`, such as `runs`, `ms`, `percent` or `bytes`.
     #[prost(string, tag = "10")]
     pub unit: ::prost::alloc::string::String,
     /// A one-line human-readable description.
@@ -6577,7 +6648,7 @@ pub struct AlarmTarget {
     /// The number of failed delivery attempts since the responding JobTracker started.
     #[prost(uint64, tag = "4")]
     pub failed: u64,
-    /// The error of the last delivery attempt. Empty if that attempt succeeded.
+    /// The error of the last delivery attempt of the responding JobTracker, or of the leader. Empty if both succeeded.
     #[prost(string, tag = "5")]
     pub error: ::prost::alloc::string::String,
     /// The message format.
@@ -6606,6 +6677,9 @@ pub struct AlarmTarget {
     /// queue was full.
     #[prost(uint64, tag = "13")]
     pub merged: u64,
+    /// True if the target is a webhook that receives incidents instead of single alarms.
+    #[prost(bool, tag = "14")]
+    pub incidents: bool,
 }
 /// Request message for AlarmService.SilenceAlarm.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6726,6 +6800,10 @@ pub struct SetTargetRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "7")]
     pub idempotency: ::core::option::Option<Idempotency>,
+    /// If true, a webhook receives one notification per incident instead of one per alarm. The other formats always do.
+    /// Requires feature level 17.
+    #[prost(bool, tag = "8")]
+    pub incidents: bool,
 }
 /// Response message for AlarmService.SetTarget.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -16009,6 +16087,9 @@ pub struct ListProblemsResponse {
     /// The log position and cluster time at which the data was read.
     #[prost(message, optional, tag = "3")]
     pub read: ::core::option::Option<ReadMark>,
+    /// The number of open failures, whatever the requested code is. It is a lower bound if `incomplete` is set.
+    #[prost(uint64, tag = "4")]
+    pub open_failures: u64,
 }
 /// Response message for ScheduleService.ListSchedules.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -16130,7 +16211,7 @@ impl ScheduleOrder {
 pub enum ScheduleHealth {
     /// Unspecified, or a value that this version does not recognize.
     Unspecified = 0,
-    /// A run has ended FAILED or DEAD since the last success, or a step of an active run has failed.
+    /// A failure since the last success is still open, or a step of an active run has failed.
     Failing = 1,
     /// The job has any other problem: a run is late, blocked or waiting for an approval, an occurrence was dropped, or the
     /// job violates a time limit of its notification policy. A run that lacks a TaskTracker counts after a minute.
@@ -19764,6 +19845,73 @@ pub struct ListChildrenResponse {
     #[prost(message, optional, tag = "3")]
     pub read: ::core::option::Option<ReadMark>,
 }
+/// Request message for WorkflowService.GetApproval.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetApprovalRequest {
+    /// The run of the child that waits, as in `Problem.child_run_id`.
+    #[prost(string, tag = "1")]
+    pub run_id: ::prost::alloc::string::String,
+}
+/// Response message for WorkflowService.GetApproval.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetApprovalResponse {
+    /// Unset unless the run is an active child of a step that needs an approval.
+    #[prost(message, optional, tag = "1")]
+    pub approval: ::core::option::Option<Approval>,
+    /// The position in the log at which the approval was read.
+    #[prost(message, optional, tag = "2")]
+    pub read: ::core::option::Option<ReadMark>,
+}
+/// The subject of an approval. Steps are named by their paths, such as `deploy/confirm`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Approval {
+    /// The run at the top of the workflow.
+    #[prost(string, tag = "1")]
+    pub run_id: ::prost::alloc::string::String,
+    /// The scheduled time of that run.
+    #[prost(message, optional, tag = "2")]
+    pub planned_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The child's params, including those of the trigger. Secret params are left out.
+    #[prost(btree_map = "string, string", tag = "3")]
+    pub params: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The first 4 KiB of the child's payload.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub payload: ::prost::bytes::Bytes,
+    /// The size of the whole payload in bytes.
+    #[prost(uint32, tag = "5")]
+    pub payload_bytes: u32,
+    /// The finished steps that the approval or a released step follows, directly or indirectly.
+    #[prost(message, repeated, tag = "6")]
+    pub results: ::prost::alloc::vec::Vec<StepResult>,
+    /// The steps that wait for the approval to succeed. They include the step itself if it executes anything.
+    #[prost(string, repeated, tag = "7")]
+    pub released_steps: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The callers who may decide. If empty, everyone who may resume the child decides.
+    #[prost(string, repeated, tag = "8")]
+    pub approvers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The outcome of a finished step.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StepResult {
+    /// The path of the step.
+    #[prost(string, tag = "1")]
+    pub step: ::prost::alloc::string::String,
+    /// The final state.
+    #[prost(enumeration = "StepState", tag = "2")]
+    pub state: i32,
+    /// The first 1 KiB of the result, if the step has exactly one child.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub result: ::prost::bytes::Bytes,
+    /// The size of the whole result in bytes.
+    #[prost(uint32, tag = "4")]
+    pub result_bytes: u32,
+    /// The number of items that the step emitted.
+    #[prost(uint32, tag = "5")]
+    pub items: u32,
+}
 /// Request message for WorkflowService.Explain.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExplainRequest {
@@ -19813,7 +19961,7 @@ pub struct ExplainResponse {
     pub problems: ::prost::alloc::vec::Vec<Problem>,
 }
 /// One reason why a run or step is waiting, was skipped, started late or failed.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Cause {
     /// A stable name for programs, such as `no_tasktracker`. Later releases may add names.
     #[prost(string, tag = "1")]
@@ -19830,6 +19978,9 @@ pub struct Cause {
     /// Another run to look at, such as a waiting child or an earlier run that is still active.
     #[prost(string, tag = "5")]
     pub related_run_id: ::prost::alloc::string::String,
+    /// The machine-readable form of `remedy`. Unset if the remedy is only a hint.
+    #[prost(message, optional, tag = "6")]
+    pub advice: ::core::option::Option<Advice>,
 }
 /// Request message for WorkflowService.Backfill.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -20229,6 +20380,30 @@ pub mod workflow_service_client {
                 .insert(GrpcMethod::new("raftsman.v1.WorkflowService", "ListChildren"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
+        /// Returns what an approver decides about: the run, its input, the results so far and the steps that follow.
+        pub async fn get_approval(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetApprovalRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetApprovalResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.WorkflowService/GetApproval",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.WorkflowService", "GetApproval"));
+            crate::unary::ask(&mut self.inner, req, path).await
+        }
         /// Explains why a run or step is waiting, was skipped, started late or failed, and what would release it.
         pub async fn explain(
             &mut self,
@@ -20356,6 +20531,14 @@ pub mod workflow_service_server {
             request: tonic::Request<super::ListChildrenRequest>,
         ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListChildrenResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Returns what an approver decides about: the run, its input, the results so far and the steps that follow.
+        fn get_approval(
+            &self,
+            request: tonic::Request<super::GetApprovalRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::GetApprovalResponse>,
             tonic::Status,
         >> + std::marker::Send;
         /// Explains why a run or step is waiting, was skipped, started late or failed, and what would release it.
@@ -20540,6 +20723,51 @@ pub mod workflow_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = crate::unary::Method::new(ListChildrenSvc(inner));
+                        let codec = crate::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.WorkflowService/GetApproval" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetApprovalSvc<T: WorkflowService>(pub Arc<T>);
+                    impl<
+                        T: WorkflowService,
+                    > tonic::server::UnaryService<super::GetApprovalRequest>
+                    for GetApprovalSvc<T> {
+                        type Response = super::GetApprovalResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetApprovalRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as WorkflowService>::get_approval(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::unary::Method::new(GetApprovalSvc(inner));
                         let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -415,6 +415,7 @@ impl PeerService for PeerPort {
             self.node.time_since_leader_contact().filter(|_| !self.node.is_leader()).unwrap_or_default();
         let fitness = self.node.fitness();
         let local_alarms = request.get_ref().with_local_alarms.then(|| self.target.encoded_local_alarms());
+        let target_errors = request.get_ref().with_local_alarms.then(|| self.target.target_errors());
         Ok(Response::new(pb::StandingResponse {
             leader_silence_ms: millis(silence),
             wall_ms: self.wall_ms(),
@@ -425,6 +426,7 @@ impl PeerService for PeerPort {
             fitness: Some(fitness.to_wire()),
             is_impaired: health.is_impaired(),
             local_alarms: local_alarms.unwrap_or_default(),
+            target_errors: target_errors.into_iter().flatten().collect(),
             disk: Some(health.disk_report()),
             is_electing: health.is_electing(),
             cannot_vote,

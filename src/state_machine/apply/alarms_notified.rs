@@ -1,10 +1,10 @@
-//! Records which targets were notified of which alarms, and which occasions no target needs any more. The next leader
-//! resends every notification that is not recorded here.
+//! Records the incidents of alarms, which targets were notified of them, and which occasions no target needs any more. The
+//! next leader resends every notification that is not recorded here.
 
 use crate::lifecycle::alarm_queue;
 use crate::schema::alarm_delivery::AlarmOccasion;
 use crate::schema::command::{AlarmDelivery, AlarmsNotified};
-use crate::schema::level::{HEALTH, JOB_SETS};
+use crate::schema::level::{HEALTH, JOB_SETS, Rule};
 use crate::schema::limits::ALARM_TARGETS_MAX;
 use crate::schema::reply::Reply;
 use crate::schema::row::Row;
@@ -19,6 +19,16 @@ pub(super) fn apply(change: &mut Change<'_>, command: &AlarmsNotified) -> Result
         if let Some((key, row)) = alarm_queue::find(change, &occasion)?
             && let Some(row) = row.record_notification_of(*id, target, *transition, change.now(), targets_max)
         {
+            change.put_untyped(key, Row::Alarm(Box::new(row)))?;
+        }
+    }
+    for (occasion, incident) in &command.extension.grouped {
+        // A target may already know the incident that an earlier leader chose.
+        if Rule::AlarmsFormIncidents.applies_at(change.feature_level())
+            && let Some((key, mut row)) = alarm_queue::find(change, occasion)?
+            && row.extension.incident.is_none()
+        {
+            row.extension.incident = Some(Box::new(incident.clone()));
             change.put_untyped(key, Row::Alarm(Box::new(row)))?;
         }
     }

@@ -1,11 +1,13 @@
-//! Takes a dead run out of the dead queue without running it. The run stays in the history and its job is not changed.
+//! Closes the failure of a run without running it, and takes it out of the dead queue.
+//! The run stays in the history and its job is not changed.
 
 use raftsman_domain::RunId;
 
 use crate::Resolution;
 use crate::apply::common::{idempotency, job_lookup};
-use crate::lifecycle::dead_queue;
+use crate::lifecycle::{dead_queue, job_alarms};
 use crate::schema::command::{Dismiss, RunRef};
+use crate::schema::level::Rule;
 use crate::schema::reply::{OperationReply, Rejection, Reply};
 use crate::schema::row::{FinalState, HistoryRow, LoggedOperation, Requester, StoredReply};
 use crate::tables::base_store::BaseError;
@@ -15,7 +17,14 @@ pub(super) fn apply(change: &mut Change<'_>, dismiss: &Dismiss) -> Result<Reply,
     idempotency::deduplicate(change, &dismiss.request, |change| {
         let run = match &dismiss.run {
             RunRef::Id(run) => Ok(*run),
-            RunRef::LastDead(job) => job_lookup::last_dead_run(change, job)?,
+            RunRef::LastDead(job) => match job_lookup::last_dead_run(change, job)? {
+                Err(Rejection::NoDeadRun(job))
+                    if Rule::FailuresStayOpen.applies_at(change.feature_level()) =>
+                {
+                    change.rows_before().last_failed_run(job)?.ok_or(Rejection::NoDeadRun(job))
+                }
+                found => found,
+            },
         };
         match run {
             Ok(run) => dismiss_run(change, run, dismiss),
@@ -28,12 +37,16 @@ fn dismiss_run(change: &mut Change<'_>, run: RunId, dismiss: &Dismiss) -> Result
     if change.active_run(run)?.is_some() {
         return Ok(StoredReply::Rejected(Rejection::NotDead(run)));
     }
-    let (Some(old), Some(_)) = (change.history_row(run)?, change.job(run.job)?) else {
+    let (Some(old), Some(job)) = (change.history_row(run)?, change.job(run.job)?) else {
         return Ok(StoredReply::Rejected(Rejection::UnknownRun(run)));
     };
+    let is_dismissible = old.final_state == FinalState::Dead
+        || Rule::FailuresStayOpen.applies_at(change.feature_level())
+            && job.spec.extension.parent.is_none()
+            && (old.has_failed() || matches!(old.final_state, FinalState::Skipped { .. }));
     // A run that was retried before feature level 7 is still listed, so it can be dismissed.
     let rejection = match old.resolution() {
-        _ if old.final_state != FinalState::Dead => Some(Rejection::NotDead(run)),
+        _ if !is_dismissible => Some(Rejection::NotDead(run)),
         Some(Resolution::Retried) => Some(Rejection::AlreadyRetried(run)),
         Some(Resolution::Dismissed) => Some(Rejection::AlreadyDismissed(run)),
         None => None,
@@ -44,6 +57,7 @@ fn dismiss_run(change: &mut Change<'_>, run: RunId, dismiss: &Dismiss) -> Result
     let mut row = HistoryRow::clone(&old);
     row.extension.dismissed = true;
     dead_queue::release(change, run, old, row)?;
+    job_alarms::on_failure_closed(change, (run.job, &job.spec))?;
     change.log_operation(
         run,
         LoggedOperation::Dismissed,

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use raftsman_domain::{Action, JobId, RunId};
 
 use super::checkpoints::{at_most_once, inheritance, signal_reports, waits};
+use super::job_alarms::Intent;
 use super::revision::applied_work;
 use super::{dead_queue, feedback, gates, history_size, job_alarms, manual_retry, revision, start, workflow};
 use crate::lifecycle::workflow::failed_children;
@@ -64,7 +65,8 @@ pub(crate) fn end_run(
         Some(job) if applied_work::is_pending(change, (run.job, job), &live, final_state)? => Some(job),
         Some(_) | None => None,
     };
-    let history = HistoryRow {
+    let intent = Intent::of(change, (run, &live), final_state)?;
+    let mut history = HistoryRow {
         revision: live.revision,
         schedule_revision: live.schedule_revision,
         manual: live.manual,
@@ -85,13 +87,16 @@ pub(crate) fn end_run(
             })
             .unwrap_or_default(),
     };
+    if intent == Intent::Deliberate {
+        history.extension.failure_closed = true;
+    }
     if let Some(client_group) = &live.feedback_to {
         feedback::write(change, client_group, run, &history)?;
     }
     workflow::ending::on_run_ended(change, run, &live.extension, &history)?;
     // The alarm of the root names the step that failed.
     if let Some(job) = newest.as_ref().filter(|_| change.feature_level() >= JOB_SETS && !is_child) {
-        job_alarms::on_run_ended(change, run, &job.spec, &history, live.stop)?;
+        job_alarms::on_run_ended(change, run, &job.spec, &history, (live.stop, intent))?;
     }
     let bytes = history_size::of_run(change, run, &history, newest.as_deref())?;
     change.put_history(run, history)?;
@@ -107,7 +112,8 @@ pub(crate) fn end_run(
     if let Some(original) = live.extension.resolves {
         manual_retry::on_retry_ended(change, run, original, live.executions)?;
     }
-    let is_tolerated = workflow::ending::is_tolerated_failure(change, &live.extension, final_state)?;
+    let is_tolerated = intent != Intent::Unintended
+        || workflow::ending::is_tolerated_failure(change, &live.extension, final_state)?;
     change.count(&live.node_group, |group| {
         group.retained += 1;
         match final_state {

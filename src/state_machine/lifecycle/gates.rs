@@ -190,7 +190,11 @@ pub(crate) fn on_run_ended(
 
 /// Whether a run of a periodic job would get another attempt if its job were not suspended. Like the occurrences that the
 /// suspension skips, it does not halt its key.
-fn is_ended_by_suspension(change: &Change<'_>, run: RunId, live: &ActiveRun) -> Result<bool, BaseError> {
+pub(super) fn is_ended_by_suspension(
+    change: &Change<'_>,
+    run: RunId,
+    live: &ActiveRun,
+) -> Result<bool, BaseError> {
     let is_final = |end| matches!(end, AttemptEnd::Completed(Action::ExecuteSuccess | Action::ExecuteFailed));
     Ok(change.feature_level() >= COMPOSITION
         && live.periodic

@@ -4,16 +4,21 @@
 //! Each periodic job has its own `job_failed` alarm. The failures of one-shot jobs share `run_failures`
 //! alarms. `docs/decisions/job-alarms.md` explains the design.
 
+mod failed_triggers;
 mod failure_group;
+mod intent;
 pub(crate) mod rows;
 
 use raftsman_domain::{AlarmRule, AlarmSeverity, AlarmSubject, JobId, JobSpec, JobType, RunId};
 
+pub(crate) use self::intent::Intent;
 use super::run_summary::{self, RunResult};
+use crate::query::failures;
 use crate::schema::alarm::AlarmReading;
 use crate::schema::job_alarm::AlarmJob;
-use crate::schema::level::HEALTH;
-use crate::schema::row::{FinalState, HistoryRow, SkipReason, StopReason};
+use crate::schema::level::{HEALTH, Rule};
+use crate::schema::row::{HistoryRow, SKIPPED_BY_RESTORE, StopReason};
+use crate::schema::run_summary::RunSummaryRow;
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -24,16 +29,21 @@ pub(crate) fn on_run_ended(
     run: RunId,
     spec: &JobSpec,
     history: &HistoryRow,
-    stop: Option<StopReason>,
+    (stop, intent): (Option<StopReason>, Intent),
 ) -> Result<(), BaseError> {
-    let policy = spec.extension.notify;
-    let Some(result) = RunResult::of(history, stop) else {
-        let is_dropped =
-            matches!(history.final_state, FinalState::Skipped { reason: SkipReason::DeadlinePassed, .. });
-        if is_dropped && policy.on_failure && !spec.is_periodic() && change.feature_level() >= HEALTH {
-            return one_shot_dropped(change, AlarmJob::new(run.job, spec, Some(run)), run);
+    let (policy, level) = (spec.extension.notify, change.feature_level());
+    let result = match RunResult::of(history, stop) {
+        None if history.is_dropped() && policy.on_failure && !spec.is_periodic() && level >= HEALTH => {
+            return one_shot_dropped(change, AlarmJob::new(run.job, spec, Some(run)), (run, history));
         }
-        return Ok(());
+        None => return Ok(()),
+        Some(RunResult::Cancelled)
+            if history.extension.outcome_unknown && Rule::DeliberateEndsAreQuiet.applies_at(level) =>
+        {
+            RunResult::Failure(history.error_excerpt())
+        }
+        Some(_) if intent != Intent::Unintended => RunResult::Cancelled,
+        Some(result) => result,
     };
     let failed_job = |error: &str| AlarmJob {
         error: run_summary::without_colours(error),
@@ -46,16 +56,37 @@ pub(crate) fn on_run_ended(
         };
     }
     let failures_before = run_summary::record(change, (run, spec), history, result)?;
+    let is_failing = failed_triggers::record(change, (run, spec), history, result)?;
     let failures = failures_before.saturating_add(1);
     match result {
         RunResult::Failure(error) if policy.on_failure && failures >= policy.failures_in_a_row => {
             periodic_failed(change, failed_job(error), failures, policy.failures_in_a_row)
         }
-        RunResult::Success if failures_before > 0 => {
-            periodic_succeeded(change, &AlarmJob::new(run.job, spec, Some(run)))
+        RunResult::Success if is_failing.map_or(failures_before > 0, |is_failing| !is_failing) => {
+            recover(change, &AlarmJob::new(run.job, spec, Some(run)), "a later run succeeded")
         }
         RunResult::Failure(_) | RunResult::Success | RunResult::Cancelled => Ok(()),
     }
+}
+
+/// Ends the failing state of a periodic job, if this command has closed the last failure that caused it.
+pub(crate) fn on_failure_closed(
+    change: &mut Change<'_>,
+    (id, spec): (JobId, &JobSpec),
+) -> Result<(), BaseError> {
+    if !spec.is_periodic() || !Rule::FailuresStayOpen.applies_at(change.feature_level()) {
+        return Ok(());
+    }
+    let Some(old) = change.run_summary(id)? else { return Ok(()) };
+    if failures::current_failure(&|key| change.get(key), (id, spec), &old)?.is_some()
+        || change.rows_before().current_failure((id, spec), &old)?.is_none()
+    {
+        return Ok(());
+    }
+    let mut summary = RunSummaryRow { failures_in_a_row: 0, ..RunSummaryRow::clone(&old) };
+    summary.extension.failed_triggers.clear();
+    change.put_run_summary(id, summary)?;
+    recover(change, &AlarmJob::new(id, spec, None), "its failures were dismissed or repaired")
 }
 
 /// Raises `signal_unread` for the job of a root run.
@@ -86,14 +117,14 @@ fn periodic_failed(
     rows::raise(change, AlarmRule::JobFailed, &job.subject(), reading, Some(job))
 }
 
-fn periodic_succeeded(change: &mut Change<'_>, job: &AlarmJob) -> Result<(), BaseError> {
+fn recover(change: &mut Change<'_>, job: &AlarmJob, why: &str) -> Result<(), BaseError> {
     let subject = job.subject();
     let Some(mut row) = change.alarm(AlarmRule::JobFailed, &subject)? else { return Ok(()) };
     let Some(failed) = row.extension.job.as_mut().filter(|failed| failed.job == job.job) else {
         return Ok(());
     };
     failed.notify_recovery = job.notify_recovery;
-    row.reading.text = format!("a later run succeeded; {}", row.reading.text);
+    row.reading.text = format!("{why}; {}", row.reading.text);
     rows::recover(change, AlarmRule::JobFailed, &subject, &row)
 }
 
@@ -114,16 +145,32 @@ fn one_shot_failed(change: &mut Change<'_>, job: AlarmJob) -> Result<(), BaseErr
     rows::raise(change, AlarmRule::RunFailures, &group, reading, Some(job))
 }
 
-fn one_shot_dropped(change: &mut Change<'_>, job: AlarmJob, run: RunId) -> Result<(), BaseError> {
-    let subject = failure_group::of_skipped(&job);
+fn one_shot_dropped(
+    change: &mut Change<'_>,
+    job: AlarmJob,
+    (run, history): (RunId, &HistoryRow),
+) -> Result<(), BaseError> {
+    let (suffix, why) = if history.error != SKIPPED_BY_RESTORE {
+        (
+            "",
+            format!(
+                ", because it could not start before its start deadline; run it now with `raftsman job retry {run}`"
+            ),
+        )
+    } else if Rule::RestoresReportSkips.applies_at(change.feature_level()) {
+        (
+            "-restore",
+            " by a restore, because the old cluster may have run it; see `raftsman job problems`".to_owned(),
+        )
+    } else {
+        return Ok(());
+    };
+    let subject = failure_group::of_skipped(&job, suffix);
     let raised = change.alarm(AlarmRule::JobSkipped, &subject)?.filter(|row| row.is_raised());
     let count = raised.map_or(0, |row| row.reading.value).saturating_add(1);
     let others = if count == 1 { String::new() } else { format!(", the latest of {count}") };
-    let text = format!(
-        "job {} in node group {}{others}: run {run} was skipped, because it could not start before its start deadline; \
-         run it now with `raftsman job retry {run}`",
-        job.task_id, job.node_group
-    );
+    let text =
+        format!("job {} in node group {}{others}: run {run} was skipped{why}", job.task_id, job.node_group);
     rows::raise(change, AlarmRule::JobSkipped, &subject, reading(count, 1, text, ""), Some(job))
 }
 

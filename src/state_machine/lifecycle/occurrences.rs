@@ -147,7 +147,12 @@ fn extend(change: &mut Change<'_>, run: RunId, range: SkippedRange) -> Result<bo
         return Ok(false);
     }
     let final_state = FinalState::Skipped { reason, last: range.last, count: count + range.count };
-    change.put_history(run, HistoryRow { final_state, ..HistoryRow::clone(&row) })?;
+    let mut row = HistoryRow { final_state, ..HistoryRow::clone(&row) };
+    // A dismissal does not cover later times.
+    if row.extension.dismissed {
+        row.extension.dismissed = false;
+    }
+    change.put_history(run, row)?;
     Ok(true)
 }
 

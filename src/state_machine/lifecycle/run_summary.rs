@@ -14,30 +14,21 @@ pub(crate) enum RunResult<'a> {
     Success,
     /// The run failed or died with this error, which is at most [`ERROR_EXCERPT_BYTES_MAX`] bytes long.
     Failure(&'a str),
-    /// An operator cancelled the run, so it is neither a success nor a failure.
+    /// An operator ended the run, so it is neither a success nor a failure.
     Cancelled,
 }
 
 impl<'a> RunResult<'a> {
     /// Returns `None` for a skipped run.
     pub(crate) fn of(history: &'a HistoryRow, stop: Option<StopReason>) -> Option<RunResult<'a>> {
-        let last_attempt = history.attempts.last().map_or("", |attempt| attempt.error.as_str());
-        let error = match history.final_state {
+        Some(match history.final_state {
             FinalState::Skipped { .. } => return None,
-            FinalState::Succeeded => return Some(RunResult::Success),
-            FinalState::Cancelled => return Some(RunResult::Cancelled),
+            FinalState::Succeeded => RunResult::Success,
+            FinalState::Cancelled => RunResult::Cancelled,
             // A runner may report the interruption of a cancelled run as a failure.
-            FinalState::Failed | FinalState::Dead if stop == Some(StopReason::Cancel) => {
-                return Some(RunResult::Cancelled);
-            }
-            FinalState::Failed | FinalState::Dead if history.extension.outcome_unknown => {
-                history.error.as_str()
-            }
-            // If the retries were cut short, the run's own error only says why there was no further attempt.
-            FinalState::Failed | FinalState::Dead if !last_attempt.is_empty() => last_attempt,
-            FinalState::Failed | FinalState::Dead => history.error.as_str(),
-        };
-        Some(RunResult::Failure(excerpt(error, ERROR_EXCERPT_BYTES_MAX)))
+            FinalState::Failed | FinalState::Dead if stop == Some(StopReason::Cancel) => RunResult::Cancelled,
+            FinalState::Failed | FinalState::Dead => RunResult::Failure(history.error_excerpt()),
+        })
     }
 }
 
@@ -114,6 +105,18 @@ fn duration(history: &HistoryRow) -> Option<Millis> {
 }
 
 impl HistoryRow {
+    /// The error of an unsuccessful run, as alarms and problems quote it.
+    pub fn failure_text(&self) -> String {
+        without_colours(self.error_excerpt())
+    }
+
+    pub(super) fn error_excerpt(&self) -> &str {
+        // If the retries were cut short, the run's own error only says why there was no further attempt.
+        let attempt =
+            self.attempts.last().filter(|last| !last.error.is_empty() && !self.extension.outcome_unknown);
+        excerpt(attempt.map_or(&self.error, |last| &last.error), ERROR_EXCERPT_BYTES_MAX)
+    }
+
     /// The start of the run's first retained execution or, if it had none, of its steps.
     pub fn started(&self) -> Option<Timestamp> {
         self.attempts.first().map(|attempt| attempt.started).or(self.extension.steps_started)

@@ -4,7 +4,7 @@ use raftsman_domain::{JobSpec, RunId, Timestamp, WarningCode};
 
 use super::steps::{Earlier, StepPlanner};
 use super::{Plan, PlanEffect, Work, some_of};
-use crate::lifecycle::checkpoints::changed_input;
+use crate::lifecycle::checkpoints::{changed_input, store};
 use crate::lifecycle::workflow::graph_edits::cleanup::Preceding;
 use crate::lifecycle::workflow::reapproval;
 use crate::lifecycle::{backfill, revision};
@@ -213,11 +213,19 @@ fn add_checkpoints(
     live: &ActiveRun,
     work: &Work,
 ) -> Result<bool, BaseError> {
-    let stored = change.rows_before().checkpoint_count(row.extension.store)?;
+    let mut stored = change.rows_before().checkpoint_count(row.extension.store)?;
     let kept = match live.extension.store.map(|id| change.get(&id.key())).transpose()?.flatten() {
         Some(Row::Store(counters)) => counters.names,
         _ => 0,
     };
+    // A wait that has timed out records no work.
+    if stored > kept
+        && let Some(id) = row.extension.store
+        && let Some(name) = change.rows_before().expired_wait(id, row.final_state, change.now())?
+        && store::checkpoint(change, live, &name)?.is_none()
+    {
+        stored -= 1;
+    }
     for (effect, count) in [(PlanEffect::Keep, kept), (PlanEffect::Repeat, stored.saturating_sub(kept))] {
         plan.items.extend((count > 0).then(|| (effect, Work { count, checkpoints: true, ..work.clone() })));
     }

@@ -2,6 +2,7 @@
 
 pub mod backfills;
 pub mod checkpoints;
+pub mod failures;
 pub mod inputs;
 pub(crate) mod job_log_feed;
 pub mod job_set;

@@ -52,6 +52,11 @@ impl Rows<'_> {
         Ok(self.last_runs_where(job, 1, |row| row.final_state == FinalState::Dead)?.pop())
     }
 
+    /// Like [`Rows::last_dead_run`], for any kind of failure.
+    pub(crate) fn last_failed_run(&self, job: JobId) -> Result<Option<RunId>, BaseError> {
+        Ok(self.last_runs_where(job, 1, HistoryRow::has_failed)?.pop())
+    }
+
     /// Up to `limit` recent dead runs that were neither retried nor dismissed, newest first.
     ///
     /// # Errors

@@ -16,6 +16,15 @@ pub struct AlarmOccasion {
     pub id: AlarmId,
 }
 
+/// The occasions that have one cause, and that people are notified of together.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Incident {
+    /// The id of its first occasion.
+    pub id: AlarmId,
+    /// A phrase that names the cause. Only the leader interprets it, by comparing it with the causes of new occasions.
+    pub cause: String,
+}
+
 /// Whether targets may still need notifications about a recovered occasion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum DeliveryState {
@@ -93,6 +102,10 @@ impl AlarmRow {
 
     /// Makes this occasion stand for an earlier one of the same alarm, and for those that were merged into that one.
     pub fn merge(&mut self, earlier: &AlarmRow) {
+        // The recovery that this occasion takes over must name the incident that the target knows.
+        if earlier.extension.incident.is_some() && earlier.owes_recovery() && !self.owes_recovery() {
+            self.extension.incident.clone_from(&earlier.extension.incident);
+        }
         let mut added = earlier.extension.merged.as_deref().cloned().unwrap_or_default();
         added.count += u64::from(!earlier.silenced);
         added.targets.retain(|progress| earlier.last_notification(&progress.target).is_none());
@@ -136,7 +149,8 @@ impl AlarmRow {
             && targets.any(|target| self.owes_recovery_to(target))
     }
 
-    fn owes_recovery_to(&self, target: &AlarmTarget) -> bool {
+    /// Whether the target was notified of the alarm, and is to learn of its recovery.
+    pub fn owes_recovery_to(&self, target: &AlarmTarget) -> bool {
         let is_open = self.merged_progress(target).is_some_and(|progress| progress.is_open);
         match self.last_notification(target).map(|last| last.transition) {
             Some(AlarmTransition::Raised) => is_open || self.notifies_recovery(),
@@ -145,7 +159,7 @@ impl AlarmRow {
         }
     }
 
-    fn notifies_recovery(&self) -> bool {
+    pub fn notifies_recovery(&self) -> bool {
         self.extension.job.as_ref().is_none_or(|job| job.notify_recovery)
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use raftsman_domain::extension::extension;
 use raftsman_domain::{CalendarName, Millis, Position, Route, RunOverrides, ShiftProgress, Timestamp};
 
-use super::alarm_delivery::{AlarmOccasion, DeliveryState, MergedOccasions};
+use super::alarm_delivery::{AlarmOccasion, DeliveryState, Incident, MergedOccasions};
 use super::checkpoint::{RunWait, StoreId};
 use super::gate::RunGate;
 use super::job_alarm::AlarmJob;
@@ -118,7 +118,7 @@ extension! {
         [tag 1, level 7] planned: Option<Timestamp> = None,
         /// The number of the latest run that retried this one.
         [tag 2, level 7] retried_by: Option<u64> = None,
-        /// Whether an operator dismissed this dead run. A dead child is always dismissed, because its root stands for it.
+        /// Whether an operator dismissed this run. A dead child is always dismissed, because its root stands for it.
         [tag 3, level 7] dismissed: bool = false,
         /// A retry ended without having started, so the job log's record of a retry does not count.
         [tag 4, level 7] retry_withdrawn: bool = false,
@@ -146,6 +146,9 @@ extension! {
         [tag 34, level 16] outcome_unknown: bool = false,
         /// The earlier revision whose input the run kept because of its checkpoints.
         [tag 39, level 16] input_revision: Option<u32> = None,
+        /// Whether the run is no open failure, because an operator ended it or a later trigger did its work. Unlike a
+        /// dismissal, this does not keep it from being retried.
+        [tag 40, level 17] failure_closed: bool = false,
     }
 }
 
@@ -158,6 +161,8 @@ extension! {
         [tag 2, level 15] delivery: DeliveryState = DeliveryState::Untracked,
         /// The earlier occasions that this one stands for.
         [tag 3, level 15] merged: Option<Box<MergedOccasions>> = None,
+        /// The incident to which the leader has assigned this occasion.
+        [tag 4, level 17] incident: Option<Box<Incident>> = None,
     }
 }
 
@@ -166,6 +171,8 @@ extension! {
     pub struct NotifiedExtension {
         /// The recovered occasions that no target needs any more; at most [`super::limits::ALARM_CHANGES_MAX`].
         [tag 1, level 15] finished: Vec<AlarmOccasion> = Vec::new(),
+        /// The incidents of occasions that have none yet; at most [`super::limits::ALARM_CHANGES_MAX`].
+        [tag 2, level 17] grouped: Vec<(AlarmOccasion, Incident)> = Vec::new(),
     }
 }
 
@@ -197,7 +204,7 @@ extension! {
     pub struct GroupExtension {
         /// The total size of the group's rows in the index of finished runs.
         [tag 1, level 11] finished_bytes: u64 = 0,
-        /// How many of the failed runs were children whose failure their step tolerates.
+        /// How many of the failed runs were ended by an operator, or were children whose failure their step tolerates.
         [tag 2, level 15] tolerated_failed: u64 = 0,
         /// The same for the dead runs.
         [tag 3, level 15] tolerated_dead: u64 = 0,

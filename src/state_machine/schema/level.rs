@@ -116,10 +116,20 @@ pub enum Rule {
     RejectedSignalsCanBeRedelivered,
     /// The job log records signals, and a run that ends with unread signals raises `signal_unread`.
     SignalsAreReported,
+    /// Alarms record their incident, webhooks can opt in to incidents, and the log may name `target_failing`.
+    AlarmsFormIncidents,
     /// The retry of a step that ended on the timeout of a signal waits again.
     RetriedStepsWaitAgain,
     /// After a restore, the timeout of a signal holds its job for review, and a hold stops the deadlines of signals.
     RestoredTimeoutsNeedReview,
+    /// Any failure can be dismissed. Its job stops failing when the failure is closed, and an on-demand job only then.
+    FailuresStayOpen,
+    /// A run that an operator has terminated, rejected or suspended raises no alarm, unless its outcome is unknown.
+    DeliberateEndsAreQuiet,
+    /// Errors that differ in a short number, such as an exit code, have separate alarms.
+    CodesTellErrorsApart,
+    /// A one-shot job that a restore skips raises `job_skipped`.
+    RestoresReportSkips,
 }
 
 impl Rule {

@@ -245,7 +245,7 @@ pub enum Rejection {
     OutOfScope(String),
     /// The job with this id or task id does not exist, or is outside the scope of the caller's token.
     NoJobInScope(String),
-    /// Only a dead run can be dismissed.
+    /// The run has no failure that can be dismissed.
     NotDead(RunId),
     AlreadyRetried(RunId),
     AlreadyDismissed(RunId),

@@ -21,7 +21,7 @@ pub const ERROR_EXCERPT_BYTES_MAX: usize = 512;
 pub struct RunSummaryRow {
     /// Newest first. Skipped occurrences are not included.
     pub recent: Vec<RecentRun>,
-    /// The number of failed or dead runs since the last success.
+    /// The number of failed or dead runs since the last success, or since all of them were closed.
     pub failures_in_a_row: u32,
     pub last_success: Option<Timestamp>,
     pub last_failure: Option<RecentRun>,
@@ -36,6 +36,8 @@ extension! {
     pub struct SummaryExtension {
         /// The scheduled times that succeeded with the job's own input, in its runs or in its backfills.
         [tag 1, level 17] successful_times: Option<SuccessfulTimes> = None,
+        /// For an on-demand job: the runs whose failure may be open, oldest first, each with a hash of its input.
+        [tag 2, level 17] failed_triggers: Vec<(u64, u64)> = Vec::new(),
     }
 }
 

@@ -30,6 +30,16 @@ pub enum TargetFormat {
     Feishu,
     WeCom,
     Mail,
+    /// A webhook that has opted in to incidents.
+    IncidentWebhook,
+}
+
+impl TargetFormat {
+    /// Returns the format without the choice between alarms and incidents.
+    #[must_use]
+    pub fn service(self) -> TargetFormat {
+        if self == TargetFormat::IncidentWebhook { TargetFormat::Webhook } else { self }
+    }
 }
 
 /// Selects alarms. An alarm must match every list that is not empty.

@@ -285,6 +285,7 @@ fn payload_bytes(row: &Row) -> usize {
             size_of_val(summary.recent.as_slice())
                 + summary.last_error.len()
                 + summary.extension.successful_times.as_ref().map_or(0, SuccessfulTimes::bytes)
+                + size_of_val(summary.extension.failed_triggers.as_slice())
         }
         Row::JobLog(line) => match &line.kind {
             crate::schema::row::JobLogKind::Biz { text, .. } => text.len(),

@@ -513,3 +513,19 @@ fn group_log_is_complete_despite_interleaved_lines_of_other_groups() {
     assert_eq!(biz_lines("trade"), ["one", "two", "three"]);
     assert_eq!(biz_lines("stock"), many);
 }
+
+#[test]
+fn first_page_finds_a_retry_behind_thousands_of_idle_schedules() {
+    let mut it = Fixture::for_listings();
+    it.play("online w1 trade 1");
+    it.play("submit flaky trade retries=1");
+    it.play("dispatch w1 1");
+    let (execution, run) = it.machine.tables().indexes().executing_after(None).next().unwrap();
+    it.play(&format!("complete {execution} exception of={run}"));
+    it.play("submit delayed trade at=1001");
+    for n in 0..2_100 {
+        it.play(&format!("submit idle{n} trade every=700 first=1001"));
+    }
+    let (rows, _) = it.page(Queue::Waiting, &JobFilter { retrying: true, ..JobFilter::default() }, None, 50);
+    assert_eq!(rows.iter().map(|entry| entry.view.id).collect::<Vec<_>>(), [run.job]);
+}

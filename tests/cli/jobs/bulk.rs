@@ -32,6 +32,22 @@ fn a_selection_of_runs_never_removes_a_live_schedule() {
 }
 
 #[test]
+fn open_failures_are_dismissed_by_their_cause() {
+    let dev = DevCluster::start();
+    let jobs = ["exit 3", "exit 3", "exit 4"].map(|script| {
+        let job = dev.run(&["job", "submit", "sh", "--payload", script, "-o", "id"]).1.trim().to_owned();
+        assert_eq!(dev.run_line(&format!("job wait {job}")).0, 7);
+        job
+    });
+    let problems = dev.ok("job problems");
+    assert!(problems.contains("2 runs"), "{problems}");
+    let group = problems.split_whitespace().skip_while(|word| *word != "--failure-group").nth(1).unwrap();
+    dev.ok(&format!("job bulk dismiss --failure-group {group} --reason obsolete --yes"));
+    assert_eq!(dev.ok("job list --open-failures -o id"), format!("{}/0", jobs[2]));
+    assert!(dev.ok(&format!("job logs {}", jobs[0])).contains("obsolete"));
+}
+
+#[test]
 fn failed_jobs_are_retried_by_their_state() {
     let dev = DevCluster::start();
     let (_, job, _) = dev.run(&["job", "submit", "sh", "--payload", "sleep 600", "-o", "id"]);

@@ -1,9 +1,11 @@
 //! Tests `raftsman job`.
 
+mod approvals;
 mod at_most_once;
 mod bulk;
 mod checkpoints;
 mod diagnosis;
+mod first_steps;
 mod metadata;
 mod on_demand;
 mod plans;

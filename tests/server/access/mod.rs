@@ -6,6 +6,7 @@ mod browser_requests;
 mod certificates;
 mod reverse_proxies;
 mod roles;
+mod scoped_doctor;
 mod secret_params;
 mod several_roles;
 mod tls;

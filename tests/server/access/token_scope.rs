@@ -181,6 +181,7 @@ impl ScopeFixture {
             "GetSteps",
             "ListCheckpoints",
             "ListChildren",
+            "GetApproval",
             "Explain",
         ] {
             cases.extend([dead, running].map(|job| (call, json!({ "run_id": format!("{job}/0") }), HIDDEN)));

@@ -219,6 +219,25 @@ async fn next_leader_resolves_a_pagerduty_incident_and_last_node_reports_itself(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unreachable_target_is_reported_to_the_others_and_shown_by_every_node() {
+    let cluster = start(3, quick_alarms()).await;
+    let leader = cluster.leader().await;
+    let (broken, _inbox) = http_receiver(|_| StatusCode::SERVICE_UNAVAILABLE).await;
+    set(&cluster, leader, target("broken", pb::TargetFormat::Webhook, &broken, &[])).await;
+    let (url, inbox) = http_receiver(|_| StatusCode::OK).await;
+    let ops = target("ops", pb::TargetFormat::Webhook, &url, &[]);
+    set(&cluster, leader, pb::SetTargetRequest { incidents: true, route: None, ..ops }).await;
+    raise(&cluster, leader, &["a"]).await;
+    assert_eq!(wait_for_alarm(&inbox, "a", "raised").await.body["incident"]["jobs"][0]["task_id"], "t1");
+    assert_eq!(wait_for_alarm(&inbox, "broken", "raised").await.body["rule"], "target_failing");
+    for node in 0..3 {
+        wait::until_async("the error", async || list(&cluster, node).await.targets[0].error.contains("503"))
+            .await;
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failing_notification_is_retried_and_does_not_block_others() {
     let cluster = start(1, quick_alarms()).await;
     let (url, inbox) = http_receiver(|body| match body["subject"].as_str() {
@@ -245,7 +264,8 @@ async fn alarm_storm_becomes_few_chat_messages() {
     set(&cluster, 0, target("chat", pb::TargetFormat::Slack, &url, &[])).await;
     wait::until_async("all alarms to be sent", async || list(&cluster, 0).await.targets[0].sent >= 30).await;
     let texts: Vec<String> = inbox.all().iter().map(|post| post.body["text"].to_string()).collect();
-    assert!(texts.len() <= 4, "{texts:#?}");
+    // The last ten incidents may get a message each.
+    assert!(texts.len() <= 13, "{texts:#?}");
     let text = texts.concat();
     assert!((0..30).all(|n| text.contains(&format!("&lt;!group{n}&gt;"))) && !text.contains('<'), "{text}");
     cluster.stop().await;

@@ -421,7 +421,7 @@ fn error_schema() -> Value {
                             "type": "array",
                             "description": "In a BadRequest: every invalid field.",
                             "items": {
-                                "type": "object", "properties": { "field": text(), "description": text() },
+                                "type": "object", "properties": { "field": text(), "description": text(), "reason": text() },
                             },
                         },
                         "retry_delay": { "type": "string", "description": "In a RetryInfo: how long to wait before a retry." },

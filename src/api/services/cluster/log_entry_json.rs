@@ -184,6 +184,13 @@ fn command(command: &Command) -> Value {
                     .map(|it| json!({"rule": text(it.rule), "subject": text(&it.subject), "id": text(it.id)}))
                     .collect();
             }
+            if !report.extension.grouped.is_empty() {
+                // The cause is left out, because it may quote a job's error.
+                let grouped = report.extension.grouped.iter();
+                fields["grouped"] = grouped
+                    .map(|(it, incident)| json!({"id": text(it.id), "incident": text(incident.id)}))
+                    .collect();
+            }
             json!({"alarms_told": fields})
         }
         Command::SilenceAlarm(silence) => json!({"silence_alarm": {

@@ -113,6 +113,7 @@ pub(super) fn set_target(set: &SetTarget) -> Value {
 fn target(target: &TargetRow) -> Value {
     let format = match target.format {
         TargetFormat::Webhook => "webhook",
+        TargetFormat::IncidentWebhook => "incident_webhook",
         TargetFormat::Slack => "slack",
         TargetFormat::PagerDuty => "pagerduty",
         TargetFormat::DingTalk => "dingtalk",

@@ -142,6 +142,10 @@ impl Ledger {
         }
     }
 
+    pub(super) fn revoke_permits(&mut self) {
+        self.permits.clear();
+    }
+
     pub(super) fn record(&mut self, entry: Entry, job: &Definition, report: &mut Report) {
         let last = |ending| self.attempts(&entry).filter(|earlier| earlier.ending == ending).last().cloned();
         let earlier = last(Ending::Success).or_else(|| last(Ending::Loss));

@@ -7,6 +7,8 @@
 //! - `acceptance`: every accepted definition runs, is superseded, or gets a warning.
 //! - `predictions`: each plan predicts exactly what happens.
 //!
+//! After the same histories, the person `on_call` follows all advice.
+//!
 //! `RAFTSMAN_SEEDS=n` runs more cases, and `RAFTSMAN_ONLY=7,42` only those.
 //! `RAFTSMAN_LEVEL=16` shows the faults of that level, without its plans and warnings.
 
@@ -16,6 +18,7 @@ mod definition;
 mod examples;
 mod history;
 mod ledger;
+mod on_call;
 mod operator;
 mod predictions;
 mod requests;
@@ -74,6 +77,18 @@ impl Report {
 
 #[test]
 fn work_is_neither_repeated_nor_dropped() {
+    check_histories(|_, _| {}, RARE_CASES);
+}
+
+#[test]
+fn following_all_advice_finishes_the_work_and_repeats_none() {
+    check_histories(Scenario::take_the_shift, on_call::RARE_CASES);
+}
+
+/// What happens between the last event of a history and its final checks.
+type Epilogue = fn(&mut Scenario, &History);
+
+fn check_histories(epilogue: Epilogue, rare_cases: &[&str]) {
     let seeds = std::env::var("RAFTSMAN_SEEDS").map_or(SEEDS, |text| text.parse().unwrap()).max(SEEDS);
     let level = std::env::var("RAFTSMAN_LEVEL").map_or(NEWEST, |text| text.parse().unwrap());
     let (mut reached, mut faults) = (BTreeMap::<String, u32>::new(), BTreeMap::<String, Vec<u64>>::new());
@@ -81,21 +96,22 @@ fn work_is_neither_repeated_nor_dropped() {
         .map(|text| text.split(',').map(|seed| seed.parse().unwrap()).collect());
     let is_selection = chosen.is_ok();
     for seed in chosen.unwrap_or_else(|_| Vec::from_iter(0..seeds)) {
-        let report = run(&History::of(seed), level);
+        let report = run(&History::of(seed), level, epilogue);
         report.reached.into_iter().for_each(|case| *reached.entry(case).or_default() += 1);
         report.faults.into_keys().for_each(|title| faults.entry(title).or_default().push(seed));
     }
     for (title, seeds) in &faults {
         println!("FAULT in {} cases: {title}", seeds.len());
         for &seed in seeds.iter().take(EXAMPLES_MAX) {
-            let history = History::of(seed).shrink(|shorter| run(shorter, level).faults.contains_key(title));
-            let Report { faults, transcript, .. } = run(&history, level);
+            let history =
+                History::of(seed).shrink(|shorter| run(shorter, level, epilogue).faults.contains_key(title));
+            let Report { faults, transcript, .. } = run(&history, level, epilogue);
             println!("Seed {seed}: {history:?}\n{}\n=> {}\n", transcript.join("\n"), faults[title]);
         }
     }
     println!("The cases have reached: {reached:#?}");
     assert!(faults.is_empty(), "{} kinds of faults are described above", faults.len());
-    let missed = Vec::from_iter(RARE_CASES.iter().filter(|case| !reached.contains_key(**case)));
+    let missed = Vec::from_iter(rare_cases.iter().filter(|case| !reached.contains_key(**case)));
     assert!(missed.is_empty() || is_selection, "no case reached {missed:?}");
 }
 
@@ -110,15 +126,17 @@ fn generated_histories_find_the_grave_faults_of_level_16() {
         let has_all = |text: &str, words: [&str; 2]| words.iter().all(|word| text.contains(word));
         let histories =
             (0..10_000).map(History::of).filter(|history| has_all(&format!("{history:?}"), events));
-        let mut titles = histories.flat_map(|history| run(&history, CHECKPOINTS).faults.into_keys());
+        let mut titles =
+            histories.flat_map(|history| run(&history, CHECKPOINTS, |_, _| {}).faults.into_keys());
         assert!(titles.any(|title| has_all(&title, fault)), "no case found {fault:?}");
     }
 }
 
-fn run(history: &History, level: u32) -> Report {
+fn run(history: &History, level: u32, epilogue: Epilogue) -> Report {
     let outcome = std::panic::catch_unwind(|| {
         let mut scenario = Scenario::new(level, history.source, history.first.clone());
         scenario.play(&history.events);
+        epilogue(&mut scenario, history);
         scenario.finish()
     });
     outcome.unwrap_or_else(|panic| {

@@ -22,13 +22,13 @@ pub(super) struct Scenario {
     pub(super) ledger: Ledger,
     pub(super) last_response: Response,
     worker: Worker,
-    obligation: Option<Obligation>,
+    pub(super) obligation: Option<Obligation>,
     first_steps: Vec<String>,
     /// False at the levels whose releases had neither plans nor warnings.
     has_plans: bool,
     /// The last result of `future`, with the version of the cluster that it belongs to.
     known_future: ((u64, u64), Vec<Entry>),
-    report: Report,
+    pub(super) report: Report,
 }
 
 impl Scenario {
@@ -259,7 +259,7 @@ impl Scenario {
     }
 
     /// Resumes the suspended jobs, because a suspension only delays their work.
-    fn resume(&self) {
+    pub(super) fn resume(&self) {
         for job in self.operator.all_jobs() {
             if self.cluster.query(|tables| tables.job_row(job)).is_some_and(|row| row.suspended.is_some()) {
                 block_on(bulk(pb::JobAct::Resume, &[job]).unwrap().send(&self.cluster, Mode::Real));

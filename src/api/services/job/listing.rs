@@ -101,7 +101,10 @@ pub(crate) fn filter(request: &pb::ListJobsRequest) -> Result<(Queue, JobFilter)
     filter.tags = errors.tags(&request.tags);
     filter.top_level_only = request.top_level_only;
     filter.held = request.held;
+    filter.retrying = request.retrying;
     filter.on_demand = request.on_demand;
+    filter.failure_group = Some(request.failure_group.clone()).filter(|group| !group.is_empty());
+    filter.open_failures = request.open_failures || filter.failure_group.is_some();
     filter.job_type = request.job_type().to_domain();
     (filter.priority_min, filter.priority_max) = (request.priority_min, request.priority_max);
     if request.job_ids.len() > IDS_MAX {
@@ -124,6 +127,7 @@ pub(crate) fn filter(request: &pb::ListJobsRequest) -> Result<(Queue, JobFilter)
     filter.due = errors.time_range("due_time", request.due_time);
     filter.ended = errors.time_range("end_time", request.end_time);
     let queue = match request.queue() {
+        pb::Queue::Unspecified if filter.open_failures => Queue::Finished,
         pb::Queue::Unspecified => Queue::Jobs,
         pb::Queue::Waiting => Queue::Waiting,
         pb::Queue::Ready => Queue::Ready,
@@ -145,6 +149,9 @@ pub(crate) fn filter(request: &pb::ListJobsRequest) -> Result<(Queue, JobFilter)
             Queue::Jobs
         }
     };
+    if filter.open_failures && !matches!(queue, Queue::Finished | Queue::Dead) {
+        errors.add("queue", "holds no finished runs, so it has no open failures; omit the queue");
+    }
     if pb::Queue::try_from(request.queue).is_err() {
         errors.add(
             "queue",

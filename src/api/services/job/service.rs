@@ -17,7 +17,7 @@ use raftsman_state_machine::schema::command::{ClientOpen, JobRef, RequestKey};
 use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::limits::{CLIENT_WINDOW, REASON_CHARS_MAX};
 use raftsman_state_machine::{
-    BaseError, Command, Indexes, JobState, JobView, Reply, Rows, RunState, RunView, StateMachine,
+    BaseError, Command, JobState, JobView, Reply, Rows, RunState, RunView, StateMachine, Tables,
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
@@ -271,7 +271,7 @@ impl JobHandler {
             Some(view) => {
                 let may_be_ready = view.state == JobState::Ready || view.periodic.is_some();
                 let busy = if may_be_ready { machine.tables().load_snapshot() } else { Default::default() };
-                let indexes = |read: &mut dyn FnMut(&Indexes)| read(machine.tables().indexes());
+                let indexes = |read: &mut dyn FnMut(&Tables)| read(machine.tables());
                 let health = Health::new(machine.tables(), &busy, &indexes, now, late_after);
                 stored_job(machine.tables(), &health, &view).map(|job| Some(Some(job)))
             }
@@ -459,7 +459,7 @@ fn view(rows: &Rows<'_>, job: &JobRef, scope: &Scope) -> Result<Option<JobView>,
 fn stored_job(rows: &Rows<'_>, health: &Health<'_>, view: &JobView) -> Result<pb::StoredJob, BaseError> {
     let counts = Some(views::counts(&rows.final_state_counts(view.id)?));
     let assessment = health.assess(view.id, &view.row, view.periodic.as_deref())?;
-    Ok(pb::StoredJob { counts, ..views::job_with_details(rows, health.waits(), view, &assessment)? })
+    Ok(pb::StoredJob { counts, ..views::job_with_details(rows, health, view, &assessment)? })
 }
 
 pub(crate) enum WaitTarget {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use raftsman_domain::{ExecutionId, JobId, JobSpec, RunId, Timestamp};
-use raftsman_jobtracker::health::Assessment;
 use raftsman_jobtracker::health::wait_reasons::WaitExplainer;
+use raftsman_jobtracker::health::{Assessment, Health};
 use raftsman_protocol::workflow::omit_step_payloads;
 use raftsman_protocol::{duration, pb, timestamp};
 use raftsman_state_machine::schema::command::ReclaimReason;
@@ -263,7 +263,7 @@ pub(crate) fn job(reasons: &WaitExplainer<'_>, view: &JobView) -> Result<pb::Sto
 /// Like [`job`], with the job's set, run summary and problems, which take more reads.
 pub(crate) fn job_with_details(
     rows: &Rows<'_>,
-    reasons: &WaitExplainer<'_>,
+    health: &Health<'_>,
     view: &JobView,
     assessment: &Assessment,
 ) -> Result<pb::StoredJob, BaseError> {
@@ -274,8 +274,8 @@ pub(crate) fn job_with_details(
         schedule_set: declarer.map(|declarer| declarer.set.to_string()).unwrap_or_default(),
         job_set: member.and_then(|member| member.set).map(|set| set.to_string()).unwrap_or_default(),
         summary: rows.run_summary(view.id)?.map(|row| run_summary(view.id, &row)),
-        problems: assessment.to_wire(),
-        ..job(reasons, view)?
+        problems: health.problems_to_wire(assessment),
+        ..job(health.waits(), view)?
     })
 }
 

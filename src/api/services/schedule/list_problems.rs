@@ -25,15 +25,16 @@ pub(super) async fn list_problems(
     }
     let note = |machine: &StateMachine| machine.tables().load_snapshot();
     let read = |rows: &Rows<'_>, load: LoadSnapshot| {
-        Search::new(&tracker.health(rows, &load, &tracker.index_reader()), &scope).complete()
+        let indexes = tracker.index_reader();
+        let health = tracker.health(rows, &load, &indexes);
+        let found = Search::new(&health, &scope).complete()?;
+        let is_listed =
+            |problem: &&Problem| !problem.is_consequence && (code.is_empty() || problem.code == code);
+        let mut listed = found.problems.iter().filter(is_listed);
+        let problems = listed.by_ref().take(PROBLEMS_MAX).map(|problem| health.to_wire(problem)).collect();
+        let incomplete = found.is_incomplete || listed.next().is_some();
+        Ok(pb::ListProblemsResponse { problems, incomplete, open_failures: found.open_failures, read: None })
     };
-    let (found, read) = read_rows(tracker, *consistency, note, read).await?;
-    let is_listed = |problem: &&Problem| !problem.is_consequence && (code.is_empty() || problem.code == code);
-    let mut listed = found.problems.iter().filter(is_listed);
-    let problems = listed.by_ref().take(PROBLEMS_MAX).map(pb::Problem::from).collect();
-    Ok(pb::ListProblemsResponse {
-        problems,
-        incomplete: found.is_incomplete || listed.next().is_some(),
-        read,
-    })
+    let (response, read) = read_rows(tracker, *consistency, note, read).await?;
+    Ok(pb::ListProblemsResponse { read, ..response })
 }

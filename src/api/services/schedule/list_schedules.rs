@@ -71,7 +71,7 @@ async fn one_page(
         for entry in &page.rows {
             let Some(view) = rows.job_view(entry.job)? else { continue };
             let assessment = health.assess(view.id, &view.row, view.periodic.as_deref())?;
-            let mut job = views::job_with_details(rows, health.waits(), &view, &assessment)?;
+            let mut job = views::job_with_details(rows, &health, &view, &assessment)?;
             views::omit_payload(&mut job);
             schedules.push(pb::ScheduleStatus {
                 job: Some(job),

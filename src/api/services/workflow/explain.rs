@@ -2,7 +2,7 @@
 
 use raftsman_domain::{FieldError, RunId, Timestamp};
 use raftsman_jobtracker::JobTracker;
-use raftsman_jobtracker::health::{CHECK_BEFORE_RETRY, reports_unknown_outcome};
+use raftsman_jobtracker::health::{Condition, Problem};
 use raftsman_protocol::pb;
 use raftsman_state_machine::schema::row::{
     ActiveRun, ActiveState, FinalState, HistoryRow, LoggedOperation, SkipReason,
@@ -12,7 +12,7 @@ use raftsman_state_machine::{BaseError, JobView, RunState, RunView};
 use tonic::Status;
 
 use super::explain_changes::expiry_cause;
-use super::explainer::{Explainer, cause, fixed_delay_cause, pin_of, related_to, with_detail};
+use super::explainer::{Explainer, cause, fixed_delay_cause, pin_of, related_to, with_advice, with_detail};
 use super::step_causes::StepsContext;
 use super::subject::{Subject, Target, step_position};
 use crate::common::handler_support::invalid_argument;
@@ -76,7 +76,19 @@ impl Explainer<'_> {
             }
         }
         let run_id = run.map(|run| run.id.to_string()).unwrap_or_default();
-        let problems = self.health.assess(job.id, &job.row, job.periodic.as_deref())?.to_wire();
+        let assessment = self.health.assess(job.id, &job.row, job.periodic.as_deref())?;
+        if let Some(run) = run.filter(|_| causes.iter().any(is_unsuccessful_step)) {
+            let has_failed_step =
+                |problem: &Problem| problem.condition == Condition::StepFailed && problem.run == Some(run.id);
+            let advice = match assessment.problems.iter().find(|problem| has_failed_step(problem)) {
+                Some(problem) => self.health.advice(problem),
+                None => self.health.advice_for_failure(run.id),
+            };
+            for cause in causes.iter_mut().filter(|cause| is_unsuccessful_step(cause)) {
+                *cause = with_advice(std::mem::take(cause), Some(&advice));
+            }
+        }
+        let problems = self.health.problems_to_wire(&assessment);
         Ok(Ok(pb::ExplainResponse {
             job_id: job.id.to_string(),
             run_id,
@@ -115,7 +127,9 @@ impl Explainer<'_> {
                 causes.extend(self.decision_cause(&context.steps, position)?);
             }
         }
-        causes.sort_by_key(|cause| (cause.code != "step_failed", cause.remedy.is_empty()));
+        causes.sort_by_key(|cause| {
+            (cause.code != "step_failed", cause.remedy.is_empty() && !is_unsuccessful_step(cause))
+        });
         Ok(causes)
     }
 
@@ -131,7 +145,9 @@ impl Explainer<'_> {
                 ))
             }
             RunState::Active(active) => self.wait_cause(job, (run.id, &**active))?,
-            RunState::Ended(row) => self.end_cause(job, run.id, row)?,
+            RunState::Ended(row) => self
+                .end_cause(job, run.id, row)?
+                .map(|cause| with_advice(cause, Some(&self.health.advice_for_failure(run.id)))),
         };
         let mut causes = Vec::from_iter(cause);
         if let RunState::Active(active) = &run.state {
@@ -145,28 +161,9 @@ impl Explainer<'_> {
     fn end_cause(&self, job: &JobView, run: RunId, row: &HistoryRow) -> Result<Option<pb::Cause>, BaseError> {
         let root = job.row.spec.extension.parent.as_ref().map(|parent| parent.root);
         let retried = row.extension.retried_by.map(|number| RunId { number, ..run });
-        let retry = match (retried, root) {
-            (Some(retry), _) => format!("it was retried; see `raftsman job explain {retry}`"),
-            (None, _)
-                if (row.extension.outcome_unknown || reports_unknown_outcome(&row.error))
-                    && (root.is_some() || !row.extension.dismissed) =>
-            {
-                format!("{CHECK_BEFORE_RETRY} `raftsman job retry {}`", root.unwrap_or(run))
-            }
-            (None, Some(root)) => format!("retry its workflow with `raftsman job retry {root}`"),
-            (None, None) if row.extension.dismissed => {
-                format!("it was dismissed; `raftsman job logs {run}` shows why")
-            }
-            (None, None) => {
-                let children = if row.extension.workflow.is_some() { " --children" } else { "" };
-                format!(
-                    "read `raftsman job logs {run}{children}`, and retry it with `raftsman job retry {run}`"
-                )
-            }
-        };
         let (code, description) = match row.final_state {
             _ if row.extension.outcome_unknown => {
-                return Ok(Some(related_to(retried.or(root), self.unknown_outcome_cause(run, row, retry)?)));
+                ("outcome_unknown", self.describe_unknown_outcome(run, row)?)
             }
             FinalState::Succeeded => return Ok(None),
             FinalState::Skipped { reason, last, count } => {
@@ -182,7 +179,7 @@ impl Explainer<'_> {
                 ("cancelled", with_detail(format!("it was cancelled{by}"), detail))
             }
         };
-        Ok(Some(related_to(retried.or(root), cause(code, description, retry))))
+        Ok(Some(related_to(retried.or(root), cause(code, description, ""))))
     }
 
     fn skip_cause(
@@ -192,33 +189,18 @@ impl Explainer<'_> {
         (reason, last, count): (SkipReason, Timestamp, u64),
     ) -> Result<pb::Cause, BaseError> {
         let (id, spec) = (job.id, &job.row.spec);
-        let update = |flags: &str| format!("`raftsman job update {id} {flags}`");
-        let rerun = match &spec.extension.parent {
-            Some(parent) => format!("retry its workflow with `raftsman job retry {}`", parent.root),
-            None if spec.extension.fixed_delay => format!("start a run now with `raftsman job trigger {id}`"),
-            None if spec.is_periodic() && !spec.is_on_demand() => format!(
-                "run the skipped times with `raftsman job backfill {id} --from FROM --to TO --missing`"
-            ),
-            None => format!("run it now with `raftsman job retry {run}`"),
-        };
-        let (code, why, remedy) = match reason {
-            SkipReason::PreviousStillActive => (
-                "skipped_overlap",
-                "the previous run was still active".to_owned(),
-                format!("{rerun}; if runs may overlap, use {}", update("--allow-overlap true")),
-            ),
-            SkipReason::TooManyActive => (
-                "skipped_too_many_active",
-                "the job had too many active runs".to_owned(),
-                format!("find out why they are slow with `raftsman job runs {id}`, then {rerun}"),
-            ),
-            SkipReason::Misfired => (
-                "skipped_misfire",
-                format!("it was more than {} overdue (misfire)", spec.misfire_after),
-                format!("{rerun}; {} changes the policy", update("--misfire POLICY")),
-            ),
+        let (code, why) = match reason {
+            SkipReason::PreviousStillActive => {
+                ("skipped_overlap", "the previous run was still active".to_owned())
+            }
+            SkipReason::TooManyActive => {
+                ("skipped_too_many_active", "the job had too many active runs".to_owned())
+            }
+            SkipReason::Misfired => {
+                ("skipped_misfire", format!("it was more than {} overdue (misfire)", spec.misfire_after))
+            }
             SkipReason::DeadlinePassed if row.error == ActiveRun::APPROVAL_EXPIRED => {
-                ("skipped_start_deadline", row.error.clone(), rerun)
+                ("skipped_start_deadline", row.error.clone())
             }
             SkipReason::DeadlinePassed => (
                 "skipped_start_deadline",
@@ -226,26 +208,14 @@ impl Explainer<'_> {
                     Some(pin) => format!("it could not start on TaskTracker {pin} before its start deadline"),
                     None => "it could not start before its start deadline".to_owned(),
                 },
-                format!(
-                    "check the TaskTrackers with `raftsman tasktracker list -g {}`, then {rerun}",
-                    spec.node_group
-                ),
             ),
-            SkipReason::Superseded => (
-                "skipped_replaced",
-                "a newer revision replaced the job".to_owned(),
-                format!(
-                    "see what changed with `raftsman job history {}`",
-                    spec.extension.parent.as_ref().map_or(id, |parent| parent.root.job)
-                ),
-            ),
+            SkipReason::Superseded => ("skipped_replaced", "a newer revision replaced the job".to_owned()),
             SkipReason::Suspended if self.rows.is_skipped_by_restore(id, row)? => (
                 "skipped_restore",
                 "the cluster was restored from a snapshot, and the old cluster may already have run the job"
                     .to_owned(),
-                rerun,
             ),
-            SkipReason::Suspended => ("skipped_suspended", "the job was suspended".to_owned(), rerun),
+            SkipReason::Suspended => ("skipped_suspended", "the job was suspended".to_owned()),
         };
         let what = match count {
             0 | 1 => format!("the scheduled time {} was", row.planned()),
@@ -253,8 +223,13 @@ impl Explainer<'_> {
         };
         let is_blocked = matches!(reason, SkipReason::PreviousStillActive | SkipReason::TooManyActive);
         let earlier = if is_blocked { self.earlier_active_run(run)? } else { None };
-        Ok(related_to(earlier, cause(code, format!("{what} skipped, because {why}"), remedy)))
+        Ok(related_to(earlier, cause(code, format!("{what} skipped, because {why}"), "")))
     }
+}
+
+/// These causes share the advice for their run, which is planned once.
+fn is_unsuccessful_step(cause: &pb::Cause) -> bool {
+    matches!(cause.code.as_str(), "step_failed" | "step_cancelled")
 }
 
 fn summary(job: &JobView, run: Option<&RunView>) -> String {

@@ -1,12 +1,13 @@
 //! Explains what has happened to a run or its job since the run started: a newer revision, a halt, or retention.
 
 use raftsman_domain::RunId;
+use raftsman_jobtracker::health::{Action, Advice};
 use raftsman_protocol::pb;
 use raftsman_state_machine::query::work_changes::changed_work;
 use raftsman_state_machine::schema::row::ActiveRun;
 use raftsman_state_machine::{BaseError, JobView, RunView};
 
-use super::explainer::{Explainer, cause, related_to};
+use super::explainer::{Explainer, advised, cause, related_to};
 use super::step_causes::why_stopped;
 
 impl Explainer<'_> {
@@ -31,34 +32,39 @@ impl Explainer<'_> {
         };
         let description =
             format!("run {root} uses revision {}, but revision {} {difference}", live.revision, job.revision);
-        let remedy = format!(
-            "compare them with `raftsman job history {}`, or stop the run with `raftsman job terminate {root} --cleanup`",
-            root.job
+        let advice = Advice::new(
+            "terminate the run if it is outdated; compare the revisions with",
+            Action::History(root.job),
         );
-        Ok(Some(related_to((root != run).then_some(root), cause("older_revision", description, remedy))))
+        Ok(Some(related_to(
+            (root != run).then_some(root),
+            advised("older_revision", description, Some(&advice)),
+        )))
     }
 
     /// Reports the changed steps that a retry did not repeat. `job retry` shows this cause as a warning.
     pub(super) fn correction_cause(&self, run: &RunView) -> Result<Option<pb::Cause>, BaseError> {
-        let names: Vec<String> =
-            self.rows.ignored_corrections(run)?.iter().map(ToString::to_string).collect();
-        Ok((!names.is_empty()).then(|| {
-            cause(
-                "change_not_applied",
-                format!("the retry does not repeat successful work, although its definition or input has changed in these steps: {}", names.join(", ")),
-                format!("to repeat it, use `raftsman job retry {} --rerun {}` once the run has ended", run.id, names.join(" --rerun ")),
-            )
-        }))
+        let rerun = self.rows.ignored_corrections(run)?;
+        if rerun.is_empty() {
+            return Ok(None);
+        }
+        let description = format!(
+            "the retry does not repeat successful work, although its definition or input has changed in these steps: {}",
+            Vec::from_iter(rerun.iter().map(ToString::to_string)).join(", ")
+        );
+        let action = Action::Review { run: run.id, rerun, warnings: Vec::new() };
+        let advice = Advice::new("once the run has ended, see what repeating them would do with", action);
+        Ok(Some(advised("change_not_applied", description, Some(&advice))))
     }
 
     pub(super) fn halt_cause(&self, run: RunId, active: &ActiveRun) -> Result<Option<pb::Cause>, BaseError> {
         let id = active.parent_state().and(active.extension.workflow).filter(|_| active.stop.is_none());
         let row = id.map(|id| self.rows.workflow(id)).transpose()?.flatten();
         Ok(row.filter(|row| row.halt.is_some()).map(|row| {
-            cause(
+            advised(
                 "cleaning_up",
                 format!("only its cleanup steps still run, because {}", why_stopped(&row)),
-                format!("wait, or stop those too with `raftsman job terminate {run}`"),
+                Some(&Advice::new("wait, or stop those too with", Action::Terminate(run))),
             )
         }))
     }

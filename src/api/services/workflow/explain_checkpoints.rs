@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use raftsman_domain::{Action, RunId, StepName};
+use raftsman_domain::{RunId, StepName};
 use raftsman_protocol::pb;
-use raftsman_state_machine::schema::checkpoint::{CheckpointKind, StoreId};
+use raftsman_state_machine::schema::checkpoint::{CheckpointKind, StoreId, WaitState};
 use raftsman_state_machine::schema::row::{FinalState, HistoryRow};
-use raftsman_state_machine::{BaseError, LogEvent, RunState, RunView};
+use raftsman_state_machine::{BaseError, RunState, RunView};
 
 use super::explainer::{Explainer, cause};
 
@@ -33,7 +33,7 @@ impl Explainer<'_> {
             causes.push(cause(
                 "checkpoints",
                 description,
-                self.rerun_advice(run, id)?.unwrap_or(remedy.clone()),
+                self.rerun_hint(run, id)?.unwrap_or(remedy.clone()),
             ));
         }
         if store.unread_signals > 0 {
@@ -52,46 +52,28 @@ impl Explainer<'_> {
         Ok(causes)
     }
 
-    /// Adds the result of a lost execution, if it has arrived after all. `retry` is the advice unless that is a success.
-    pub(super) fn unknown_outcome_cause(
-        &self,
-        run: RunId,
-        row: &HistoryRow,
-        retry: String,
-    ) -> Result<pb::Cause, BaseError> {
-        let last = row.attempts.last().map(|attempt| attempt.execution);
-        let late = self.rows.run_log(run)?.into_iter().find_map(|line| match line.event {
-            LogEvent::Stale(action) if line.execution == last => Some(action),
-            _ => None,
-        });
-        let description = match late {
+    /// Adds the result of a lost execution, if it has arrived after all.
+    pub(super) fn describe_unknown_outcome(&self, run: RunId, row: &HistoryRow) -> Result<String, BaseError> {
+        Ok(match self.health.late_result(run, row)? {
             Some(action) => format!("{}; its TaskTracker later reported {action}", row.error),
             None if row.error.is_empty() => "the outcome of an at-most-once step is unknown".to_owned(),
             None => row.error.clone(),
-        };
-        let remedy = match late {
-            Some(Action::ExecuteSuccess)
-                if row.final_state == FinalState::Dead && row.resolution().is_none() =>
-            {
-                format!("the work succeeded, so dismiss the run with `raftsman job dismiss {run}`")
-            }
-            Some(Action::ExecuteSuccess) => "the work succeeded, so do not repeat it".to_owned(),
-            Some(_) | None => retry,
-        };
-        Ok(cause("outcome_unknown", description, remedy))
+        })
     }
 
-    /// A plain retry would fail again if the run failed on the timeout or the payload of a signal.
-    fn rerun_advice(&self, run: &RunView, id: StoreId) -> Result<Option<String>, BaseError> {
+    /// Only a person can tell whether the run failed on the payload of its last signal.
+    fn rerun_hint(&self, run: &RunView, id: StoreId) -> Result<Option<String>, BaseError> {
         let has_failed = matches!(&run.state, RunState::Ended(row) if row.final_state == FinalState::Failed);
         if !has_failed || id != StoreId::of_root(id.tree) {
             return Ok(None);
         }
         let last = self.rows.checkpoints(id)?.pop();
-        let signal = last.filter(|row| matches!(row.kind, CheckpointKind::Wait { signal: Some(_), .. }));
-        Ok(signal.and_then(|row| StepName::new(&row.name).ok()).map(|name| {
-            format!("to wait for another signal, use `raftsman job retry {} --rerun={name}`", run.id)
-        }))
+        let signal = last.filter(|row| {
+            matches!(row.kind, CheckpointKind::Wait { signal: Some(_), state: WaitState::Done, .. })
+        });
+        Ok(signal
+            .and_then(|row| StepName::new(&row.name).ok())
+            .map(|name| format!("a retry receives the same signal again, unless it has `--rerun={name}`")))
     }
 }
 

@@ -1,16 +1,14 @@
-//! Explains why an active run or a job is waiting. The facts come from `health::wait_reasons`, and this file adds the
-//! stable names and the remedies.
+//! Explains why an active run or a job is waiting. The facts come from `health::wait_reasons` and the remedies from
+//! `health::advice`. This file adds the stable names.
 
-use raftsman_domain::{Debounce, Identity, JobId, Millis, NodeGroup, Principal, RunId, Schedule, Timestamp};
-use raftsman_jobtracker::health::wait_reasons::{WaitDetail, WaitExplanation, label_list};
-use raftsman_jobtracker::health::{Health, IndexReader, read_indexes, shell_word, signal_command};
+use raftsman_domain::{Debounce, Identity, JobId, Millis, Principal, RunId, Schedule, Timestamp};
+use raftsman_jobtracker::health::wait_reasons::{WaitDetail, WaitExplanation};
+use raftsman_jobtracker::health::{Advice, Health, IndexReader, read_indexes};
 use raftsman_protocol::pb;
 use raftsman_state_machine::schema::row::{ActiveRun, LoggedOperation};
 use raftsman_state_machine::{
     AuditFilter, BaseError, JobView, LoadSnapshot, Order, Rows, RunState, TimeRange,
 };
-
-use super::gate_causes::gate_cause;
 
 pub(super) const AWAITING_APPROVAL: &str = "awaiting_approval";
 
@@ -24,11 +22,12 @@ pub(super) struct Explainer<'a> {
     may_read_audit: bool,
 }
 
-pub(super) fn cause(code: &str, description: impl Into<String>, remedy: impl Into<String>) -> pb::Cause {
+/// Returns a cause without advice. `hint` must name no command that starts or stops work.
+pub(super) fn cause(code: &str, description: impl Into<String>, hint: impl Into<String>) -> pb::Cause {
     pb::Cause {
         code: code.to_owned(),
         description: description.into(),
-        remedy: remedy.into(),
+        remedy: hint.into(),
         ..pb::Cause::default()
     }
 }
@@ -37,9 +36,16 @@ pub(super) fn related_to(run: Option<RunId>, cause: pb::Cause) -> pb::Cause {
     pb::Cause { related_run_id: run.map(|run| run.to_string()).unwrap_or_default(), ..cause }
 }
 
-fn no_tasktracker(group: &NodeGroup, sentence: String) -> pb::Cause {
-    let group = shell_word(group.as_str());
-    cause("no_tasktracker", sentence, format!("start one with `raftsman tasktracker run -g {group}`"))
+pub(super) fn advised(code: &str, description: impl Into<String>, advice: Option<&Advice>) -> pb::Cause {
+    with_advice(cause(code, description, ""), advice)
+}
+
+pub(super) fn with_advice(cause: pb::Cause, advice: Option<&Advice>) -> pb::Cause {
+    pb::Cause {
+        remedy: advice.map(Advice::remedy).unwrap_or_default(),
+        advice: advice.map(pb::Advice::from),
+        ..cause
+    }
 }
 
 /// Appends a detail to a text, unless the detail is empty.
@@ -88,130 +94,85 @@ impl<'a> Explainer<'a> {
         job: &JobView,
         (run, active): (RunId, &ActiveRun),
     ) -> Result<Option<pb::Cause>, BaseError> {
-        let Some(WaitExplanation { details, sentence, detail }) =
-            self.health.waits().explain_run(job, run, active)?
-        else {
-            return Ok(None);
+        let Some(why) = self.health.waits().explain_run(job, run, active)? else { return Ok(None) };
+        let advice = self.health.advice_for_wait((run, active), &why)?;
+        let WaitExplanation { details, sentence, detail } = why;
+        let cause = match detail {
+            Some(detail) => self.detailed_cause(active, detail, sentence)?,
+            None => self.general_cause(job, (run, active), details.reason(), sentence)?,
         };
-        if let Some(detail) = detail {
-            return self.detailed_cause((run, active), detail, sentence).map(Some);
-        }
-        let (id, group, kind) = (job.id, shell_word(active.node_group.as_str()), &active.kind);
-        let trigger = format!("wait, or start it now with `raftsman job trigger {id}`");
+        Ok(Some(with_advice(cause, advice.as_ref())))
+    }
+
+    fn general_cause(
+        &self,
+        job: &JobView,
+        (run, active): (RunId, &ActiveRun),
+        reason: pb::WaitReason,
+        sentence: String,
+    ) -> Result<pb::Cause, BaseError> {
         if let Some(Debounce { delay, max_wait }) = job.row.spec.extension.debounce
-            && details.reason() == pb::WaitReason::NotDue
+            && reason == pb::WaitReason::NotDue
         {
             let latest = active.created + max_wait;
             let description =
                 format!("{sentence}; each submit postpones it to {delay} later, but not beyond {latest}");
-            return Ok(Some(cause("debounced", description, trigger)));
+            return Ok(cause("debounced", description, ""));
         }
-        Ok(Some(match details.reason() {
+        Ok(match reason {
             pb::WaitReason::Retry if active.is_queued() => {
-                let earlier = self.earlier_active_run(run)?;
-                let remedy =
-                    format!("wait, or find the earlier runs with `raftsman job runs {id}` and stop them");
-                related_to(earlier, cause("earlier_run_active", sentence, remedy))
+                related_to(self.earlier_active_run(run)?, cause("earlier_run_active", sentence, ""))
             }
             pb::WaitReason::Retry => {
                 let error = active.attempts.last().map_or("", |attempt| attempt.error.as_str());
                 let description =
                     format!("{sentence}, because execution {} did not succeed", active.executions);
-                // The trigger of a periodic job adds a run instead of ending the wait.
-                let remedy = if active.periodic {
-                    format!("wait; `raftsman job logs {run}` shows the log")
-                } else {
-                    trigger
-                };
-                cause("retry_wait", with_detail(description, error), remedy)
+                cause("retry_wait", with_detail(description, error), "")
             }
             pb::WaitReason::Suspended => {
-                self.suspension_cause(id, job.row.suspended.unwrap_or(active.created))?
+                self.suspension_cause(job.id, job.row.suspended.unwrap_or(active.created))?
             }
-            pb::WaitReason::GroupPaused => {
-                cause("group_paused", sentence, format!("resume it with `raftsman group resume {group}`"))
+            pb::WaitReason::GroupPaused => cause("group_paused", sentence, ""),
+            pb::WaitReason::NoTasktracker => cause("no_tasktracker", sentence, ""),
+            pb::WaitReason::KindNotTaken => cause("kind_not_accepted", sentence, ""),
+            pb::WaitReason::Drained => {
+                let pinned = |pin| format!("it can run only on TaskTracker {pin}, which is drained");
+                cause("drained", pin_of(job).map_or(sentence, pinned), "")
             }
-            pb::WaitReason::NoTasktracker => no_tasktracker(&active.node_group, sentence),
-            pb::WaitReason::KindNotTaken => {
-                let remedy = format!(
-                    "start one that accepts kind {kind}; `raftsman tasktracker list -g {group}` shows the accepted kinds"
-                );
-                cause("kind_not_accepted", sentence, remedy)
-            }
-            pb::WaitReason::Drained => match pin_of(job) {
-                Some(pin) => cause(
-                    "drained",
-                    format!("it can run only on TaskTracker {pin}, which is drained"),
-                    format!("undrain it with `raftsman tasktracker undrain {pin} -g {group}`"),
-                ),
-                None => cause(
-                    "drained",
-                    sentence,
-                    format!("undrain one with `raftsman tasktracker undrain IDENTITY -g {group}`"),
-                ),
-            },
-            pb::WaitReason::SlotsBusy => {
-                let remedy =
-                    "wait, start more TaskTrackers, or add slots with `raftsman tasktracker concurrency`";
-                cause("slots_busy", sentence, remedy)
-            }
+            pb::WaitReason::SlotsBusy => cause("slots_busy", sentence, ""),
             pb::WaitReason::NotDue
             | pb::WaitReason::NextInstant
             | pb::WaitReason::Planning
-            | pb::WaitReason::Unspecified => cause("not_due", sentence, trigger),
-        }))
+            | pb::WaitReason::Unspecified => cause("not_due", sentence, ""),
+        })
     }
 
     fn detailed_cause(
         &self,
-        (run, active): (RunId, &ActiveRun),
+        active: &ActiveRun,
         detail: WaitDetail,
         sentence: String,
     ) -> Result<pb::Cause, BaseError> {
-        let (id, group) = (run.job, &active.node_group);
-        let add_slots = "wait, or give that TaskTracker more slots with `raftsman tasktracker concurrency`";
         Ok(match detail {
             WaitDetail::Approval => {
-                let remedy = format!(
-                    "approve it with `raftsman job resume {id}`, or reject it with `raftsman job cancel {id}`"
-                );
                 let until = active.approval_deadline().map(|at| format!(" until {at}")).unwrap_or_default();
-                cause(AWAITING_APPROVAL, sentence + &until, remedy)
+                cause(AWAITING_APPROVAL, sentence + &until, "")
             }
             WaitDetail::HeldBy(ancestor) => {
-                let remedy = format!("resume the workflow with `raftsman job resume {}`", ancestor.job);
-                related_to(Some(ancestor), cause("ancestor_suspended", sentence, remedy))
+                related_to(Some(ancestor), cause("ancestor_suspended", sentence, ""))
             }
-            WaitDetail::LabelsNotOffered(labels) => {
-                let flags = label_list(&labels, " --label ");
-                let remedy = format!("start one with `raftsman tasktracker run -g {group} --label {flags}`");
-                cause("labels_not_offered", sentence, remedy)
+            WaitDetail::LabelsNotOffered(_) => cause("labels_not_offered", sentence, ""),
+            WaitDetail::PinnedUnavailable(_) => cause("pinned_tasktracker_offline", sentence, ""),
+            WaitDetail::Parked => cause("parked", sentence, ""),
+            WaitDetail::Signal(_) => cause("awaiting_signal", sentence, ""),
+            WaitDetail::ShuttingDown => cause("no_tasktracker", sentence, ""),
+            WaitDetail::Gate(wait) => {
+                related_to(wait.runs.first().copied(), cause(wait.cause.code(), sentence, ""))
             }
-            WaitDetail::PinnedUnavailable(identity) => {
-                let remedy =
-                    format!("start {identity} again, or give up this child with `raftsman job cancel {id}`");
-                cause("pinned_tasktracker_offline", sentence, remedy)
-            }
-            // The trigger of a periodic job adds a run instead of ending the wait.
-            WaitDetail::Parked if active.periodic => cause(
-                "parked",
-                sentence,
-                format!("wait, or give up the run with `raftsman job terminate {run}`"),
-            ),
-            WaitDetail::Parked => cause(
-                "parked",
-                sentence,
-                format!("wait, or continue it now with `raftsman job trigger {id}`"),
-            ),
-            WaitDetail::Signal(signal) => {
-                cause("awaiting_signal", sentence, format!("send it with `{}`", signal_command(run, &signal)))
-            }
-            WaitDetail::ShuttingDown => no_tasktracker(group, sentence),
-            WaitDetail::Gate(wait) => gate_cause(group, &wait, sentence),
-            WaitDetail::PinnedBusy => cause("pinned_tasktracker_busy", sentence, add_slots),
+            WaitDetail::PinnedBusy => cause("pinned_tasktracker_busy", sentence, ""),
             WaitDetail::Sticky => {
                 let identity = read_indexes(self.indexes, |indexes| indexes.sticky_owner(active).cloned());
-                let trackers = self.rows.trackers_of(group, self.load)?;
+                let trackers = self.rows.trackers_of(&active.node_group, self.load)?;
                 let owner = trackers.iter().find(|tracker| Some(&tracker.identity) == identity.as_ref());
                 let description = owner.map_or(sentence, |owner| {
                     let (identity, used, slots) = (&owner.identity, owner.executing, owner.row.slots());
@@ -219,7 +180,7 @@ impl<'a> Explainer<'a> {
                         "TaskTracker {identity} owns its sticky key, and {used} of its {slots} slots are busy"
                     )
                 });
-                cause("sticky_owner_busy", description, add_slots)
+                cause("sticky_owner_busy", description, "")
             }
         })
     }
@@ -231,49 +192,45 @@ impl<'a> Explainer<'a> {
             return self.suspension_cause(job.id, since).map(Some);
         }
         if job.row.spec.is_on_demand() && !periodic.is_exhausted() {
-            let remedy = format!("start a run with `raftsman job trigger {}`", job.id);
-            return Ok(Some(cause("on_demand", "the job has no schedule and runs on demand", remedy)));
+            // After the first run, a trigger could repeat its work.
+            let first = (periodic.next_number == 0)
+                .then(|| self.health.advice_to_trigger(job.id, "start a run with"));
+            let advice = first.transpose()?.flatten();
+            return Ok(Some(advised(
+                "on_demand",
+                "the job has no schedule and runs on demand",
+                advice.as_ref(),
+            )));
         }
-        let remedy = format!("wait, or start a run now with `raftsman job trigger {}`", job.id);
         let options = &job.row.spec.extension;
         let Some(at) = periodic.next_scheduled_time() else {
             let idle = options.calendar.as_ref().filter(|_| periodic.extension.idle_until.is_some());
             return Ok(idle.map(|calendar| {
                 let description =
                     format!("its calendar {calendar} has no working day that fits its schedule");
-                cause(
-                    "no_working_day",
-                    description,
-                    format!("check it with `raftsman calendar show {calendar}`"),
-                )
+                advised("no_working_day", description, Some(&Advice::for_calendar(calendar.as_str())))
             }));
         };
         let next = format!("the job's next scheduled time is {at}");
         Ok(Some(match periodic.next_delayed_time().filter(|delayed| *delayed > at) {
-            Some(delayed) => cause(
-                "spread_delay",
-                format!("{next}, and its spread delays the start until {delayed}"),
-                remedy,
-            ),
-            None => cause("not_due", next, remedy),
+            Some(delayed) => {
+                cause("spread_delay", format!("{next}, and its spread delays the start until {delayed}"), "")
+            }
+            None => cause("not_due", next, ""),
         }))
     }
 
     fn suspension_cause(&self, job: JobId, since: Timestamp) -> Result<pb::Cause, BaseError> {
+        let advice = self.health.advice_for_suspension(job)?;
         if self.rows.job_row(job)?.is_some_and(|row| row.is_held()) {
-            return Ok(cause(
-                "held_by_restore",
-                format!(
-                    "a restore holds job {job} for review, because the old cluster may already have run it"
-                ),
-                format!(
-                    "send any lost signals again and release it with `raftsman job resume {job}`, or drop it with `raftsman job cancel {job}`"
-                ),
-            ));
+            let description = format!(
+                "a restore holds job {job} for review, because the old cluster may already have run it"
+            );
+            return Ok(advised("held_by_restore", description, Some(&advice)));
         }
         let (by, reason) = self.requester(job, LoggedOperation::Suspended, "suspend")?;
         let description = with_detail(format!("job {job} was suspended at {since}{by}"), &reason);
-        Ok(cause("suspended", description, format!("resume it with `raftsman job resume {job}`")))
+        Ok(advised("suspended", description, Some(&advice)))
     }
 
     /// Returns who last performed an operation on a job, as a phrase such as " by alice", and the reason that they

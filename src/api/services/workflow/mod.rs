@@ -1,6 +1,7 @@
 //! `WorkflowService`: the steps and children of workflows, checkpoints, signals, explanations and backfills. The related
 //! calls of `TaskTrackerService` are in `execution` and `checkpoints`.
 
+mod approval;
 pub(super) mod backfill;
 mod backfill_times;
 pub(crate) mod checkpoints;
@@ -12,7 +13,6 @@ mod explain;
 mod explain_changes;
 mod explain_checkpoints;
 mod explainer;
-mod gate_causes;
 mod late_start;
 mod nested_path;
 mod signal;
@@ -42,6 +42,13 @@ impl WorkflowService for WorkflowHandler {
         request: Request<pb::ListChildrenRequest>,
     ) -> Result<Response<pb::ListChildrenResponse>, Status> {
         steps::list_children(&self.0, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn get_approval(
+        &self,
+        request: Request<pb::GetApprovalRequest>,
+    ) -> Result<Response<pb::GetApprovalResponse>, Status> {
+        approval::get_approval(&self.0, request.into_inner()).await.map(Response::new)
     }
 
     async fn explain(

@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 
 use raftsman_domain::{Children, RunId, Step, When};
-use raftsman_jobtracker::health::{CHECK_BEFORE_RETRY, reports_unknown_outcome};
 use raftsman_protocol::pb;
-use raftsman_state_machine::BaseError;
 use raftsman_state_machine::query::steps::{ChildOutcome, ChildView, StepsView};
 use raftsman_state_machine::schema::workflow::{Halt, StepRow, StepState, WorkflowRow};
+use raftsman_state_machine::{BaseError, RunState};
 
 use super::explainer::{AWAITING_APPROVAL, Explainer, cause, pin_of, related_to, with_detail};
 use super::steps::distinct_predecessors;
@@ -24,8 +23,6 @@ pub(super) struct StepsContext {
     pub(super) steps: StepsView,
     /// The first active child of each step, by slot.
     first_active: BTreeMap<u32, ChildView>,
-    /// The run at the top of the tree, if the workflow is nested.
-    root: Option<RunId>,
 }
 
 impl Explainer<'_> {
@@ -36,8 +33,7 @@ impl Explainer<'_> {
             Some((id, row)) => self.rows.first_active_children((*id, &**row), &subject.children)?,
             None => BTreeMap::new(),
         };
-        let root = subject.parent().map(|parent| parent.root);
-        Ok(Some(StepsContext { steps, first_active, root }))
+        Ok(Some(StepsContext { steps, first_active }))
     }
 
     /// Returns the causes of one step, the most important first.
@@ -49,8 +45,6 @@ impl Explainer<'_> {
         let Some((_, workflow)) = &context.steps.progress else { return Ok(Vec::new()) };
         let (step, row) = (&context.steps.definition.steps[position], &workflow.steps[position]);
         let (run, name) = (workflow.run, &step.name);
-        let retry =
-            || format!("retry the workflow with `raftsman job retry {}`", context.root.unwrap_or(run));
         let mut causes = match row.state {
             StepState::Pending => {
                 let waiting = predecessors_in(step, workflow, |state| !state.has_ended());
@@ -67,17 +61,7 @@ impl Explainer<'_> {
             )],
             StepState::Succeeded => Vec::new(),
             StepState::Failed => {
-                let remedy = match context.root {
-                    _ if reports_unknown_outcome(&row.error) => {
-                        check_before_retry(context, run, name.as_str())
-                    }
-                    Some(_) => format!("fix the cause and {}", retry()),
-                    None => format!(
-                        "fix the cause and {}, or add `--skip {name}` to continue without it",
-                        retry()
-                    ),
-                };
-                vec![cause("step_failed", with_detail("it failed".to_owned(), &row.error), remedy)]
+                vec![cause("step_failed", with_detail("it failed".to_owned(), &row.error), "")]
             }
             StepState::Blocked => {
                 let why = match predecessors_in(step, workflow, |state| !state.is_success()) {
@@ -108,12 +92,12 @@ impl Explainer<'_> {
                     count => format!("; {count} of {total} children were never created"),
                 };
                 let description = format!("it was cancelled, because {}{not_created}", why_stopped(workflow));
-                if reports_unknown_outcome(&row.error) {
-                    let remedy = check_before_retry(context, run, name.as_str());
-                    vec![cause("step_cancelled", format!("{description}; {}", row.error), remedy)]
-                } else {
-                    vec![cause("step_cancelled", description, retry())]
-                }
+                let is_in_doubt = self.rows.run(run)?.is_some_and(|run| match run.state {
+                    RunState::Active(live) => live.extension.outcome_unknown,
+                    RunState::Ended(row) => row.extension.outcome_unknown,
+                });
+                let error = if is_in_doubt { row.error.as_str() } else { "" };
+                vec![cause("step_cancelled", with_detail(description, error), "")]
             }
         };
         causes.iter_mut().for_each(|cause| cause.step = name.to_string());
@@ -135,10 +119,6 @@ impl Explainer<'_> {
             let Some(mut cause) = self.child_cause(child)? else { continue };
             if total > 1 {
                 cause.description = format!("child {}: {}", child.index, cause.description);
-            } else if cause.code == AWAITING_APPROVAL {
-                cause.remedy = format!(
-                    "approve it with `raftsman job approve {run} {name}`, or add `--reject` to reject it"
-                );
             }
             if cause.code == AWAITING_APPROVAL && !step.approvers.is_empty() {
                 cause.description += &format!("; its approvers are {}", step.approvers.join(", "));
@@ -219,13 +199,5 @@ pub(super) fn why_stopped(workflow: &WorkflowRow) -> String {
         Some(Halt::Timeout) => "the workflow timed out".to_owned(),
         Some(Halt::Restore) => "the cluster was restored from a snapshot".to_owned(),
         None => "the workflow was cancelled or terminated".to_owned(),
-    }
-}
-
-/// The advice for a step whose outcome is unknown. Only the steps of a root can be skipped.
-fn check_before_retry(context: &StepsContext, run: RunId, step: &str) -> String {
-    match context.root {
-        Some(root) => format!("{CHECK_BEFORE_RETRY} `raftsman job retry {root}`"),
-        None => format!("{CHECK_BEFORE_RETRY} `raftsman job retry {run}`; if it was, add `--skip {step}`"),
     }
 }

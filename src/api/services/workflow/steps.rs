@@ -132,7 +132,7 @@ fn omit_input(step: &mut pb::Step) {
     step.steps.iter_mut().for_each(omit_input);
 }
 
-fn step_state(state: StepState) -> pb::StepState {
+pub(super) fn step_state(state: StepState) -> pb::StepState {
     match state {
         StepState::Pending => pb::StepState::Pending,
         StepState::Running => pb::StepState::Running,

@@ -112,9 +112,7 @@ impl Harness {
         let mut subject = Target::Run(run).find(tables, &Scope::default()).unwrap().unwrap();
         subject.children = oldest_children(tables, run);
         let (load, indexes) =
-            (tables.load_snapshot(), |read: &mut dyn FnMut(&raftsman_state_machine::Indexes)| {
-                read(tables.indexes())
-            });
+            (tables.load_snapshot(), |read: &mut dyn FnMut(&raftsman_state_machine::Tables)| read(tables));
         let explainer = Explainer::new(
             tables,
             &load,
@@ -221,7 +219,7 @@ fn broadcast_names_the_tasktracker_that_a_child_waits_for() {
     }));
     let causes = it.causes(run);
     assert_eq!(causes[0].description, "child 1: it can run only on TaskTracker w2, which is drained");
-    assert!(causes[0].remedy.contains("undrain w2 -g trade"), "{causes:?}");
+    assert!(causes[0].remedy.contains("undrain -g trade w2"), "{causes:?}");
 }
 
 #[test]

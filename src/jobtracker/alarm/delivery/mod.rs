@@ -1,11 +1,15 @@
 //! Delivers alarm notifications. `docs/operations/notifications.md` is the guide for operators.
 //!
 //! The alarm rows and their earlier occasions form the `queue`, so no notification is lost in memory. One loop
-//! (`targets`) reads the targets and the queue, matches them (`route`), and asks each target's `schedule` what is due.
+//! (`targets`) reads the targets and the queue, matches them (`route`), groups the alarms (`incident`), and asks each
+//! target's `schedule` what is due.
 //! It then starts one task per target (`round`), which sends the messages and records their delivery. A slow or
 //! failing target therefore does not delay the others. `progress` removes what no target needs any more.
 
 mod chat;
+mod details;
+mod ending;
+mod incident;
 mod mail;
 mod notification;
 mod pagerduty;
@@ -18,6 +22,7 @@ mod run_log;
 mod schedule;
 mod send;
 mod settings;
+mod snapshot;
 mod stored_state;
 mod targets;
 mod webhook;

@@ -5,18 +5,24 @@ use std::fmt::Write as _;
 use std::num::NonZeroU64;
 use std::sync::Arc;
 
-use raftsman_domain::{AlarmRule, AlarmSeverity, AlarmSubject};
+use raftsman_domain::{AlarmRule, AlarmSeverity, AlarmSubject, Timestamp};
 use raftsman_state_machine::schema::alarm::{AlarmTransition, PendingNotification};
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use serde::Serialize;
 
 use super::AlarmView;
+use super::ending::Ending;
+use super::incident::cause;
 use super::run_log::one_line;
 
 /// The maximum number of alarms that an email lists individually.
 pub(super) const MAIL_LINES_MAX: usize = 100;
+/// The room for the names of affected jobs in a text, which is a third of the smallest chat message.
+const TEXT_JOBS_BYTES_MAX: usize = 700;
+/// How many affected jobs a JSON body lists.
+const BODY_JOBS_MAX: usize = 100;
 
-/// A pending notification about one alarm.
+/// A pending notification about one alarm, or about the incident that the alarm describes best.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Notification {
     pub(super) alarm: Arc<AlarmView>,
@@ -25,11 +31,58 @@ pub(super) struct Notification {
     pub(super) merged: u64,
     /// The last log lines of the alarm's run, oldest first. They are read just before sending.
     pub(super) log: Vec<String>,
+    /// For a recovery, what remains. It is read just before sending.
+    pub(super) ending: Ending,
+    pub(super) incident: Option<IncidentReport>,
+}
+
+/// An incident, as far as one target may see it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct IncidentReport {
+    pub(super) members: Vec<Arc<AlarmView>>,
+    /// The notifications about single alarms that this one replaces, oldest first. There is at least one.
+    pub(super) covered: Vec<Notification>,
+    /// The affected jobs. They are read just before sending.
+    pub(super) jobs: Vec<AlarmJob>,
+    /// Whether a limit cut the search for jobs short.
+    pub(super) has_more_jobs: bool,
 }
 
 impl Notification {
+    pub(super) fn new(alarm: Arc<AlarmView>, pending: PendingNotification) -> Notification {
+        Notification { alarm, pending, merged: 0, log: Vec::new(), ending: Ending::default(), incident: None }
+    }
+
+    /// Returns the notifications that count as delivered with this one.
+    pub(super) fn covered(&self) -> &[Notification] {
+        self.incident.as_ref().map_or(std::slice::from_ref(self), |report| &report.covered)
+    }
+
+    pub(super) fn alarms(&self) -> &[Arc<AlarmView>] {
+        self.incident.as_ref().map_or(std::slice::from_ref(&self.alarm), |report| &report.members)
+    }
+
+    pub(super) fn severity(&self) -> AlarmSeverity {
+        self.alarms().iter().map(|alarm| alarm.row.reading.severity).fold(AlarmSeverity::Warning, Ord::max)
+    }
+
+    /// Returns when the first alarm was raised and, if the incident is over, when the last one recovered.
+    fn period(&self) -> (Timestamp, Option<Timestamp>) {
+        let rows = self.alarms().iter().map(|alarm| &alarm.row);
+        let is_over =
+            self.pending.transition == AlarmTransition::Recovered || rows.clone().all(|row| !row.is_raised());
+        let raised = rows.clone().map(|row| row.raised).fold(self.alarm.row.raised, Ord::min);
+        (raised, rows.filter_map(|row| row.recovered).max().filter(|_| is_over))
+    }
+
     fn text(&self) -> String {
         let text = self.alarm.text_of(self.pending.transition);
+        let bound = if self.ending.is_lower_bound { "at least " } else { "" };
+        let text = match self.ending.open_failures {
+            None => text,
+            Some(1) => format!("{text}; {bound}1 failure is still open"),
+            Some(count) => format!("{text}; {bound}{count} failures are still open"),
+        };
         match self.merged {
             0 => text,
             1 => format!("{text} (1 earlier occasion of this alarm was merged into this notification)"),
@@ -56,7 +109,7 @@ pub(super) struct WebhookBody {
     version: u32,
     /// Stays the same when a notification is retried.
     event_id: String,
-    /// The same for all notifications about one rule and subject.
+    /// The same for all notifications about one rule and subject, or about one incident.
     pub(super) dedup_key: String,
     pub(super) state: &'static str,
     /// How many times the target has already been notified that the alarm is raised.
@@ -80,6 +133,22 @@ pub(super) struct WebhookBody {
     /// Absent unless the alarm is about a job.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) job: Option<JobBody>,
+    /// Present at the end of alarms about failures.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    open_failures: Option<usize>,
+    /// Absent for a local alarm.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    incident_id: Option<String>,
+    /// Present if the notification stands for a whole incident.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    incident: Option<IncidentBody>,
+}
+
+#[derive(Debug, Serialize)]
+struct IncidentBody {
+    cause: String,
+    job_count: usize,
+    jobs: Vec<JobBody>,
 }
 
 /// The job and run that an alarm is about.
@@ -101,27 +170,40 @@ impl NotificationSource {
     pub(super) fn body(&self, notification: &Notification) -> WebhookBody {
         let AlarmView { rule, subject, local, row, .. } = &*notification.alarm;
         let state = state(notification.pending.transition);
-        let dedup_key = self.dedup_key(*rule, subject, *local);
+        let incident = notification.alarm.incident().zip(notification.incident.as_ref());
+        let dedup_key = match incident {
+            Some((incident, _)) => format!("{}/incident/{}", self.cluster, incident.id),
+            None => self.dedup_key(*rule, subject, *local),
+        };
+        let (first, (raised, recovered)) = (notification.covered()[0].alarm.row.id, notification.period());
         WebhookBody {
             version: 1,
-            event_id: format!("{dedup_key}/{}/{state}/{}", row.id, notification.pending.times),
+            event_id: format!("{dedup_key}/{first}/{state}/{}", notification.pending.times),
             dedup_key,
-            state,
+            // The receivers of single alarms know only the released states.
+            state: if incident.is_some() && notification.ending.is_unresolved { "ended" } else { state },
             repeated: notification.pending.times,
             merged: NonZeroU64::new(notification.merged),
             rule: rule.as_str(),
             subject: subject.to_string(),
-            severity: row.reading.severity.as_str(),
+            severity: notification.severity().as_str(),
             text: notification.text(),
             value: row.reading.value,
             threshold: row.reading.threshold,
             unit: rule.unit(),
-            raised_at: Some(row.raised.to_string()),
-            recovered_at: row.recovered.map(|at| at.to_string()),
+            raised_at: Some(raised.to_string()),
+            recovered_at: recovered.map(|at| at.to_string()),
             scope: if *local { "node" } else { "cluster" },
             cluster: self.cluster.clone(),
             node: self.node.clone(),
             job: row.extension.job.as_deref().map(|job| self.job_body(job, &notification.log)),
+            open_failures: notification.ending.open_failures,
+            incident_id: notification.alarm.incident().map(|incident| incident.id.to_string()),
+            incident: incident.map(|(incident, report)| IncidentBody {
+                cause: incident.cause.clone(),
+                job_count: report.jobs.len(),
+                jobs: report.jobs.iter().take(BODY_JOBS_MAX).map(|job| self.job_body(job, &[])).collect(),
+            }),
         }
     }
 
@@ -169,6 +251,9 @@ impl NotificationSource {
             cluster: self.cluster.clone(),
             node: self.node.clone(),
             job: None,
+            open_failures: None,
+            incident_id: None,
+            incident: None,
         }
     }
 
@@ -189,6 +274,7 @@ impl NotificationSource {
         let mut text = String::new();
         for notification in notifications.iter().take(MAIL_LINES_MAX) {
             write_alarm(&mut text, notification);
+            write_incident(&mut text, notification);
             if let Some(job) = &notification.alarm.row.extension.job {
                 let skipped = notification.log.len().saturating_sub(log_lines_max);
                 self.write_job(&mut text, job, &notification.log[skipped..]);
@@ -238,7 +324,7 @@ fn state(event: AlarmTransition) -> &'static str {
 fn title(notifications: &[Notification]) -> String {
     let worst = |notification: &&Notification| {
         let raised = notification.pending.transition == AlarmTransition::Raised;
-        (raised, raised.then_some(notification.alarm.row.reading.severity))
+        (raised, raised.then_some(notification.severity()))
     };
     let Some(worst) = notifications.iter().rev().max_by_key(worst) else {
         return "[raftsman] no alarm".into();
@@ -251,7 +337,8 @@ fn title(notifications: &[Notification]) -> String {
 }
 
 fn status_label(notification: &Notification) -> &'static str {
-    match (notification.pending.transition, notification.alarm.row.reading.severity) {
+    match (notification.pending.transition, notification.severity()) {
+        (AlarmTransition::Recovered, _) if notification.ending.is_unresolved => "ENDED",
         (AlarmTransition::Recovered, _) => "RECOVERED",
         (AlarmTransition::Raised, AlarmSeverity::Critical) => "CRITICAL",
         (AlarmTransition::Raised, AlarmSeverity::Warning) => "WARNING",
@@ -259,11 +346,36 @@ fn status_label(notification: &Notification) -> &'static str {
 }
 
 fn write_alarm(text: &mut String, notification: &Notification) {
-    let AlarmView { rule, subject, row, .. } = &*notification.alarm;
-    let over = row.recovered.map_or(String::new(), |at| format!(", recovered {at}"));
+    let AlarmView { rule, subject, .. } = &*notification.alarm;
+    let (raised, recovered) = notification.period();
+    let verb = if notification.ending.is_unresolved { "ended" } else { "recovered" };
+    let over = recovered.map_or(String::new(), |at| format!(", {verb} {at}"));
     writeln!(text, "{} {rule} {subject}: {}", status_label(notification), one_line(&notification.text()))
         .expect("writing to a String cannot fail");
-    writeln!(text, "    raised {}{over}", row.raised).expect("writing to a String cannot fail");
+    writeln!(text, "    raised {raised}{over}").expect("writing to a String cannot fail");
+}
+
+fn write_incident(text: &mut String, notification: &Notification) {
+    let alarm = &notification.alarm;
+    let Some((incident, report)) = alarm.incident().zip(notification.incident.as_ref()) else { return };
+    let is_obvious = incident.cause == cause::of_alarm(alarm.rule, &alarm.subject);
+    let cause = if is_obvious { String::new() } else { format!(", caused by {}", one_line(&incident.cause)) };
+    writeln!(text, "    incident {}{cause}", incident.id).expect("writing to a String cannot fail");
+    if report.jobs.len() <= usize::from(alarm.row.extension.job.is_some()) {
+        return;
+    }
+    let (mut names, mut bytes) = (Vec::new(), 0);
+    for name in report.jobs.iter().map(|job| job.subject().to_string()) {
+        bytes += name.len() + ", ".len();
+        if bytes > TEXT_JOBS_BYTES_MAX {
+            names.push(format!("and {} more", report.jobs.len() - names.len()));
+            break;
+        }
+        names.push(name);
+    }
+    let bound = if report.has_more_jobs { "at least " } else { "" };
+    writeln!(text, "    affected jobs ({bound}{}): {}", report.jobs.len(), names.join(", "))
+        .expect("writing to a String cannot fail");
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ const DEDUP_KEY_BYTES_MAX: usize = 255;
 /// Returns the event that triggers or resolves the alarm's incident.
 pub(super) fn event(routing_key: &str, body: &WebhookBody) -> Value {
     let mut event = json!({ "routing_key": routing_key, "dedup_key": dedup_key(&body.dedup_key) });
-    if body.state == "recovered" {
+    if matches!(body.state, "recovered" | "ended") {
         event["event_action"] = "resolve".into();
         return event;
     }

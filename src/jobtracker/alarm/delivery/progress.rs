@@ -36,13 +36,13 @@ pub(super) async fn record_delivery(
             }
         });
     }
-    match delivery_command(target, batch) {
-        Some(command) => commit(tracker, command).await,
-        None => Ok(()),
+    for command in delivery_commands(target, batch) {
+        commit(tracker, command).await?;
     }
+    Ok(())
 }
 
-pub(super) fn delivery_command(target: &AlarmTarget, batch: &[Notification]) -> Option<Command> {
+pub(super) fn delivery_commands(target: &AlarmTarget, batch: &[Notification]) -> Vec<Command> {
     let delivery = |Notification { alarm, pending, .. }: &Notification| AlarmDelivery {
         rule: alarm.rule,
         subject: alarm.subject.clone(),
@@ -50,9 +50,16 @@ pub(super) fn delivery_command(target: &AlarmTarget, batch: &[Notification]) -> 
         target: target.clone(),
         transition: pending.transition,
     };
-    let deliveries: Vec<_> =
-        batch.iter().filter(|notification| !notification.alarm.local).map(delivery).collect();
-    (!deliveries.is_empty()).then(|| Command::AlarmsNotified(AlarmsNotified::new(deliveries)))
+    let deliveries: Vec<_> = batch
+        .iter()
+        .filter(|notification| !notification.alarm.local)
+        .flat_map(Notification::covered)
+        .map(delivery)
+        .collect();
+    deliveries
+        .chunks(ALARM_CHANGES_MAX)
+        .map(|part| Command::AlarmsNotified(AlarmsNotified::new(part.to_vec())))
+        .collect()
 }
 
 /// Records that no target needs these occasions, as far as they are local.

@@ -1,12 +1,14 @@
 //! Finds the notifications that wait for a target, and the occasions that no target needs any more. Pure: the rows and
 //! the time are inputs.
 
+use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
 
 use raftsman_domain::Timestamp;
-use raftsman_state_machine::schema::alarm::{AlarmTransition, PendingNotification};
+use raftsman_state_machine::schema::alarm::{AlarmRow, AlarmTransition, PendingNotification};
 use raftsman_state_machine::schema::alarm_delivery::DeliveryState;
+use raftsman_state_machine::schema::level::Rule;
 use raftsman_state_machine::schema::row::Row;
 use raftsman_state_machine::{BaseError, Key, Rows};
 
@@ -16,9 +18,16 @@ use crate::alarm::view::{self, SilenceView};
 use crate::node_state::alarm_targets::Target;
 use crate::node_state::local_alarms::LocalAlarms;
 
-/// The occasions that targets may still need. Those of one alarm are adjacent, oldest first.
-#[derive(Debug, Default)]
-pub(super) struct Queue(Vec<Arc<AlarmView>>);
+/// The occasions that targets may still need.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Queue {
+    /// Those of one alarm are adjacent, oldest first.
+    occasions: Vec<Arc<AlarmView>>,
+    /// The other members of their incidents, which no target needs any more.
+    finished_members: Vec<Arc<AlarmView>>,
+    /// Whether the feature level allows incidents.
+    has_incidents: bool,
+}
 
 /// A target that does not need the alarms that recovered before `since`, unless it was notified of them.
 #[derive(Clone, Copy, Debug)]
@@ -35,7 +44,7 @@ impl Queue {
             for row in rows.scan(Bound::Included(&from), &to) {
                 if let (Key::QueuedAlarm(rule, subject, _) | Key::Alarm(rule, subject), Row::Alarm(mut row)) =
                     row?
-                    && row.extension.delivery != DeliveryState::Finished
+                    && (row.extension.delivery != DeliveryState::Finished || row.extension.incident.is_some())
                 {
                     if rule.is_about_jobs() {
                         row.reading.severity = options.severity(rule);
@@ -44,14 +53,36 @@ impl Queue {
                 }
             }
         }
+        let (mut finished, mut occasions): (Vec<_>, Vec<_>) =
+            occasions.into_iter().partition(|(_, row)| row.extension.delivery == DeliveryState::Finished);
+        let incident = |row: &AlarmRow| row.extension.incident.as_ref().map(|incident| incident.id);
+        let unfinished: BTreeSet<_> = occasions.iter().map(|(_, row)| incident(row)).collect();
+        finished.retain(|(_, row)| unfinished.contains(&incident(row)));
         // The sort is stable, so the current occasion stays behind the earlier ones.
         occasions.sort_by(|(a, _), (b, _)| a.cmp(b));
-        Ok(Queue(view::views(occasions, false, &view::silences(rows, now)?).map(Arc::new).collect()))
+        Ok(Queue {
+            occasions: view::views(occasions, false, &view::silences(rows, now)?).map(Arc::new).collect(),
+            finished_members: view::views(finished, false, &[]).map(Arc::new).collect(),
+            has_incidents: Rule::AlarmsFormIncidents.applies_at(rows.meta().feature_level),
+        })
+    }
+
+    pub(super) fn with_finished_members(&self) -> impl Iterator<Item = &Arc<AlarmView>> {
+        self.occasions.iter().chain(&self.finished_members)
+    }
+
+    /// Returns the occasions that are not sent until the leader has assigned them to incidents.
+    pub(super) fn ungrouped(&self) -> impl Iterator<Item = &AlarmView> {
+        self.occasions.iter().map(Arc::as_ref).filter(|alarm| self.awaits_incident(alarm))
+    }
+
+    pub(super) fn awaits_incident(&self, alarm: &AlarmView) -> bool {
+        self.has_incidents && alarm.needs_incident()
     }
 
     pub(super) fn add_local(&mut self, alarms: &LocalAlarms, silences: &[SilenceView]) {
         let occasions = alarms.unfinished().map(|(key, row)| (key.clone(), row.clone()));
-        self.0.extend(view::views(occasions, true, silences).map(Arc::new));
+        self.occasions.extend(view::views(occasions, true, silences).map(Arc::new));
     }
 
     /// Returns the notifications that wait for the recipient, in order. It includes those that a silence holds back.
@@ -67,7 +98,7 @@ impl Queue {
                 let alarm = Arc::clone(&occasions[position]);
                 let is_raise = pending.transition == AlarmTransition::Raised;
                 let merged = if is_raise { alarm.row.merged_for(&to.target.name) } else { 0 };
-                Notification { alarm, pending, merged, log: Vec::new() }
+                Notification { merged, ..Notification::new(alarm, pending) }
             }));
         }
         all
@@ -96,14 +127,14 @@ impl Queue {
     }
 
     fn alarms(&self) -> impl Iterator<Item = &[Arc<AlarmView>]> {
-        self.0.chunk_by(|a, b| a.is_same_alarm(b))
+        self.occasions.chunk_by(|a, b| a.is_same_alarm(b))
     }
 }
 
 /// Returns the pending notifications about one alarm, each with the position of its occasion.
 ///
 /// A target can pass over an occasion by rejecting it or through a change of its route. Such an occasion is not sent after
-/// a later one, because its recovery would close the incident of the later one.
+/// a later one, because its recovery has the same key and would close that one. Each incident has a key of its own.
 fn pending_of(
     occasions: &[Arc<AlarmView>],
     to: Recipient<'_>,
@@ -112,7 +143,10 @@ fn pending_of(
 ) -> impl Iterator<Item = (usize, PendingNotification)> {
     let name = &to.target.name;
     let reached = occasions.iter().rposition(|alarm| alarm.row.last_notification(name).is_some());
-    occasions.iter().enumerate().skip(reached.unwrap_or(0)).flat_map(move |(position, alarm)| {
+    let current = occasions.iter().enumerate().filter(move |(position, alarm)| {
+        Some(*position) >= reached || to.target.takes_incidents() && alarm.incident().is_some()
+    });
+    current.flat_map(move |(position, alarm)| {
         let is_routed = || route::is_routed(to.target, to.since, alarm, options);
         let pending = alarm.row.pending_notifications(name, is_routed, now, options.repeat_every);
         pending.into_iter().map(move |pending| (position, pending))

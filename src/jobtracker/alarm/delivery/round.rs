@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use super::incident::messages::Outbox;
 use super::notification::Notification;
 use super::schedule::Schedule;
 use super::send::{self, Sent};
@@ -22,7 +23,8 @@ pub(super) struct Round {
 
 impl Round {
     /// Sends the notifications until the schedule or the time limit stops it, and returns the updated schedule.
-    pub(super) async fn run(mut self, mut due: Vec<Notification>) -> Schedule {
+    pub(super) async fn run(mut self, outbox: Outbox) -> Schedule {
+        let mut due = outbox.messages;
         let ends = self.now() + DURATION_MAX;
         loop {
             if self.tracker.leader().is_none() {
@@ -40,6 +42,8 @@ impl Round {
             }
         }
         self.retry_deferred_email().await;
+        // If this fails, the next scan finds them again.
+        let _ = progress::record_delivery(&self.tracker, &self.target.name, &outbox.absorbed).await;
         self.schedule
     }
 

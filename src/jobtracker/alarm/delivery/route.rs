@@ -1,6 +1,7 @@
 //! Decides which alarms a target receives.
 
 use raftsman_domain::{AlarmRule, Timestamp};
+use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use raftsman_state_machine::schema::target::TargetRoute;
 
 use super::{AlarmOptions, AlarmView};
@@ -27,19 +28,25 @@ pub(super) fn is_routed(
 }
 
 fn is_selected(route: &TargetRoute, alarm: &AlarmView, options: &AlarmOptions) -> bool {
-    let job = alarm.row.extension.job.as_deref();
-    let has_group = || alarm.node_group().is_some_and(|group| route.node_groups.contains(&group));
-    let has_owner =
-        || job.and_then(|job| job.owner.as_ref()).is_some_and(|owner| route.owners.contains(owner));
-    let has_tag = || job.is_some_and(|job| job.tags.iter().any(|tag| route.tags.contains(tag)));
+    let has_subject = match alarm.row.extension.job.as_deref() {
+        Some(job) => has_job(route, job),
+        None => {
+            let has_group = || alarm.node_group().is_some_and(|group| route.node_groups.contains(&group));
+            (route.node_groups.is_empty() || has_group()) && route.owners.is_empty() && route.tags.is_empty()
+        }
+    };
     // `dead_run` repeats the alarms about failed runs, and ignores the notification policy of their jobs.
     let is_redundant = alarm.rule == AlarmRule::DeadRun
         && options.is_enabled(AlarmRule::JobFailed)
         && options.is_enabled(AlarmRule::RunFailures);
-    ((route.rules.is_empty() && !is_redundant) || route.rules.contains(&alarm.rule))
-        && (route.node_groups.is_empty() || has_group())
-        && (route.owners.is_empty() || has_owner())
-        && (route.tags.is_empty() || has_tag())
+    ((route.rules.is_empty() && !is_redundant) || route.rules.contains(&alarm.rule)) && has_subject
+}
+
+/// Whether a target with this route may see the job.
+pub(super) fn has_job(route: &TargetRoute, job: &AlarmJob) -> bool {
+    (route.node_groups.is_empty() || route.node_groups.contains(&job.node_group))
+        && (route.owners.is_empty() || job.owner.as_ref().is_some_and(|owner| route.owners.contains(owner)))
+        && (route.tags.is_empty() || job.tags.iter().any(|tag| route.tags.contains(tag)))
 }
 
 #[cfg(test)]

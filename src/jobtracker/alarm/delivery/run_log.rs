@@ -2,12 +2,8 @@
 
 use raftsman_domain::{Position, RunId};
 use raftsman_protocol::truncate_utf8;
-use raftsman_state_machine::schema::alarm::AlarmTransition;
 use raftsman_state_machine::schema::row::{JobLogKind, Row};
 use raftsman_state_machine::{BaseError, Key, Rows};
-
-use super::notification::Notification;
-use crate::JobTracker;
 
 /// Enough lines for the end of a stack trace, and few enough for a chat message.
 pub(super) const LOG_LINES_MAX: usize = 10;
@@ -15,31 +11,8 @@ const LINE_BYTES_MAX: usize = 256;
 /// The maximum number of rows to read per run. Not every row holds output.
 const ROWS_MAX: usize = 4 * LOG_LINES_MAX;
 
-/// Adds the log lines to the notifications that report a problem with a run.
-pub(super) async fn attach(tracker: &JobTracker, notifications: &mut [Notification]) {
-    let runs: Vec<_> = notifications.iter().map(run_of).collect();
-    if runs.iter().all(Option::is_none) {
-        return;
-    }
-    // The alarm matters more than its log, so it is sent even if the log cannot be read.
-    let read = move |rows: &Rows<'_>, ()| -> Vec<_> {
-        runs.into_iter()
-            .map(|run| run.and_then(|run| last_lines(rows, run).ok()).unwrap_or_default())
-            .collect()
-    };
-    let reader = tracker.clone();
-    let logs = tracker.unless_disk_stalls(async move { reader.read_rows(|_| (), read).await }).await;
-    for (notification, log) in notifications.iter_mut().zip(logs.unwrap_or_default()) {
-        notification.log = log;
-    }
-}
-
-fn run_of(notification: &Notification) -> Option<RunId> {
-    let job = notification.alarm.row.extension.job.as_ref()?;
-    job.run.filter(|_| notification.pending.transition == AlarmTransition::Raised)
-}
-
-fn last_lines(rows: &Rows<'_>, run: RunId) -> Result<Vec<String>, BaseError> {
+/// Returns the last lines of the run's output, oldest first.
+pub(super) fn last_lines(rows: &Rows<'_>, run: RunId) -> Result<Vec<String>, BaseError> {
     // A workflow has no output of its own.
     let run = rows.failed_descendant(run)?.unwrap_or(run);
     let (from, to) = (Key::JobLog(run, Position::MIN), Key::JobLog(run, Position::MAX));

@@ -25,6 +25,8 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 const REJECTIONS_MAX: u32 = 20;
 /// The size of the batches in which a rejected batch is retried. After that, notifications are sent one by one.
 const SPLIT_BATCH_SIZE: usize = 8;
+/// Up to this number of waiting incidents get a message each. More would queue behind the rate limit of a chat.
+const SEPARATE_INCIDENTS_MAX: usize = 10;
 /// Beyond this number of deferred emails, the oldest is dropped.
 const DEFERRED_EMAILS_MAX: usize = 32;
 
@@ -76,6 +78,10 @@ impl Schedule {
         retries.chain(deferred).chain(self.batch_ends).filter(|due| *due > now).min()
     }
 
+    pub(super) fn failures_in_a_row(&self) -> u32 {
+        self.failures
+    }
+
     pub(super) fn has_failures(&self) -> bool {
         self.failures > 0 || !self.retries.is_empty()
     }
@@ -114,7 +120,7 @@ impl Schedule {
         self.batch_ends = None;
         alarms.sort_by_cached_key(|due| {
             let alarm = &due[0].alarm;
-            (self.retry(&due[0]).failures, !alarm.local, Reverse(alarm.row.reading.severity))
+            (self.retry(&due[0]).failures, !alarm.local, Reverse(due[0].severity()))
         });
         alarms.into_iter().flatten().take(ALARM_CHANGES_MAX).cloned().collect()
     }
@@ -124,6 +130,7 @@ impl Schedule {
     pub(super) fn batch_size(&self, due: &[Notification]) -> usize {
         let rejections = due.first().map_or(0, |first| self.retry(first).rejections);
         let size_max = match rejections {
+            0 if due.len() <= SEPARATE_INCIDENTS_MAX && due.iter().any(|it| it.incident.is_some()) => 1,
             0 => due.len(),
             1 => SPLIT_BATCH_SIZE,
             _ => 1,

@@ -10,7 +10,7 @@ use super::chat::{self, Chat};
 use super::mail::{self, Email, RejectedRecipients};
 use super::notification::{MAIL_LINES_MAX, Notification, NotificationSource};
 use super::webhook::{self, Message};
-use super::{SendError, pagerduty, run_log};
+use super::{SendError, details, pagerduty};
 use crate::JobTracker;
 use crate::node_state::alarm_targets::{self, Target};
 
@@ -46,7 +46,7 @@ enum Transport {
 
 fn transport(target: &Target) -> Transport {
     match target.settings.format {
-        TargetFormat::Webhook => Transport::Webhook,
+        TargetFormat::Webhook | TargetFormat::IncidentWebhook => Transport::Webhook,
         TargetFormat::PagerDuty => Transport::PagerDuty,
         TargetFormat::Slack => Transport::Chat(Chat::Slack),
         TargetFormat::DingTalk => Transport::Chat(Chat::DingTalk),
@@ -77,7 +77,7 @@ pub(super) async fn notifications(
         Transport::Chat(_) => chat::ALARMS_MAX,
         Transport::Mail => MAIL_LINES_MAX,
     });
-    run_log::attach(tracker, &mut due[..described]).await;
+    details::attach(tracker, target, &mut due[..described]).await;
     let source = source(tracker);
     let (count, message) = match transport(target) {
         Transport::Webhook => (1, Message::Webhook(source.body(&due[0]))),

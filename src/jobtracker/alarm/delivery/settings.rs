@@ -108,14 +108,15 @@ impl JobTracker {
             }
             Origin::Stored => (!settings.secret.reveal().is_empty(), settings.route.rules.clone()),
         };
-        let format = FORMATS.iter().find(|(format, _)| *format == settings.format);
+        let format = FORMATS.iter().find(|(format, _)| *format == settings.format.service());
+        let leader_error = || self.alarms().leader_errors.lock().get(target.name.as_str()).cloned();
         let url = Url::parse(settings.url.reveal()).ok();
         pb::AlarmTarget {
             name: view.name.to_string(),
             kind: view.kind.to_owned(),
             sent: view.sent,
             failed: view.failed,
-            error: view.error.unwrap_or_default(),
+            error: view.error.or_else(leader_error).unwrap_or_default(),
             format: format.map_or(pb::TargetFormat::Unspecified, |(_, wire)| *wire).into(),
             configured: target.origin != Origin::Stored,
             route: Some(pb::TargetRoute {
@@ -129,6 +130,7 @@ impl JobTracker {
             recipients: settings.recipients.clone(),
             queued: view.queued,
             merged: view.merged,
+            incidents: settings.format == TargetFormat::IncidentWebhook,
         }
     }
 
@@ -149,7 +151,7 @@ fn parse(request: pb::SetTargetRequest, stored: Option<&TargetRow>) -> Result<Ta
         let problem = "is missing; give webhook, slack, pagerduty, dingtalk, feishu, wecom or mail";
         return Err(vec![FieldError::new("format", problem)]);
     };
-    let stored = stored.filter(|stored| stored.format == format);
+    let stored = stored.filter(|stored| stored.format.service() == format);
     let url = match stored {
         _ if !request.url.is_empty() => WriteOnly::new(request.url),
         Some(stored) => stored.url.clone(),
@@ -176,6 +178,11 @@ fn parse(request: pb::SetTargetRequest, stored: Option<&TargetRow>) -> Result<Ta
     if !errors.is_empty() {
         return Err(errors);
     }
+    let format = if request.incidents && format == TargetFormat::Webhook {
+        TargetFormat::IncidentWebhook
+    } else {
+        format
+    };
     Ok(TargetRow { format, url, secret, recipients: request.recipients, route })
 }
 
@@ -290,6 +297,17 @@ mod tests {
         assert_eq!(secret(Webhook, "https://b.example/", None).reveal(), "");
         assert_eq!(secret(Feishu, "https://a.example/", None).reveal(), "");
         assert!(parse(request(Feishu, "", None), Some(&stored)).is_err());
+    }
+
+    #[test]
+    fn webhook_keeps_its_url_and_secret_when_it_opts_in_to_incidents_or_out() {
+        let plain =
+            parse(request(pb::TargetFormat::Webhook, "https://a.example/", Some("key")), None).unwrap();
+        let change =
+            |incidents| pb::SetTargetRequest { incidents, ..request(pb::TargetFormat::Webhook, "", None) };
+        let grouped = parse(change(true), Some(&plain)).unwrap();
+        assert_eq!(grouped.format, TargetFormat::IncidentWebhook);
+        assert_eq!(parse(change(false), Some(&grouped)).unwrap(), plain);
     }
 
     #[test]

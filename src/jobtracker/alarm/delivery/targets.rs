@@ -10,17 +10,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use raftsman_domain::{AlarmTarget, Timestamp};
+use raftsman_domain::{AlarmTarget, Millis, Timestamp};
 use raftsman_state_machine::BaseError;
 use raftsman_state_machine::schema::target::TargetFormat;
 use tokio::task::{self, JoinError, JoinHandle, JoinSet};
 
-use super::notification::Notification;
-use super::progress;
+use super::incident::grouping;
+use super::incident::messages::Outbox;
 use super::queue::{Queue, Recipient};
 use super::round::Round;
 use super::schedule::Schedule;
 use super::stored_state::{StoredSettings, cluster_queue};
+use super::{progress, snapshot};
 use crate::JobTracker;
 use crate::node_state::alarm_targets::{self, Target};
 
@@ -76,6 +77,16 @@ async fn run(tracker: JobTracker) {
     }
 }
 
+/// Assigns new occasions to incidents. If that fails, a later scan finds them again.
+async fn group(tracker: JobTracker, queue: Queue) {
+    if let Some(Ok(command)) =
+        snapshot::read(&tracker, move |snapshot| grouping::command(&queue, snapshot)).await
+        && progress::commit(&tracker, command).await.is_ok()
+    {
+        tracker.alarms().wake_targets();
+    }
+}
+
 /// The inputs of one scan, besides the rows.
 struct Scan<'a> {
     tracker: &'a JobTracker,
@@ -85,6 +96,14 @@ struct Scan<'a> {
 }
 
 impl Scan<'_> {
+    /// A new incident waits for the alarms of two more evaluations, unless cluster time is not advancing.
+    fn gather_for(&self) -> Millis {
+        match self.tracker.time_paused_for() {
+            Some(_) => Millis::ZERO,
+            None => Millis::from(self.tracker.options().alarms.evaluate_every * 2),
+        }
+    }
+
     /// Returns the alarms that this node sends: the cluster's if it is the leader, and its local ones.
     async fn queue(&self, stored: &StoredSettings) -> Result<Queue, BaseError> {
         let mut queue =
@@ -105,6 +124,8 @@ struct Targets {
     cleaned: Option<Instant>,
     /// The task that commits the last cleanup.
     cleanup: Option<JoinHandle<anyhow::Result<()>>>,
+    /// The task that assigns new occasions to incidents.
+    grouping: Option<JoinHandle<()>>,
 }
 
 struct TargetState {
@@ -118,7 +139,7 @@ struct TargetState {
 }
 
 /// The notifications to send now, per target.
-type Due = Vec<(AlarmTarget, Vec<Notification>)>;
+type Due = Vec<(AlarmTarget, Outbox)>;
 
 impl Targets {
     async fn find_due(&mut self, scan: &Scan<'_>) -> Result<Due, BaseError> {
@@ -129,7 +150,9 @@ impl Targets {
         let statistics = &scan.tracker.alarms().statistics;
         statistics.lock().retain(|name, _| self.states.contains_key(name));
         for (name, state) in &self.states {
-            statistics.lock().entry(name.clone()).or_default().since = state.since;
+            let mut statistics = statistics.lock();
+            let entry = statistics.entry(name.clone()).or_default();
+            (entry.since, entry.failures_in_a_row) = (state.since, state.schedule.failures_in_a_row());
         }
         let is_ready = |state: &TargetState| state.round.is_none() && state.schedule.is_ready(scan.now);
         let is_cleanup_due = self.cleaned.is_none_or(|at| scan.now >= at + options.evaluate_every)
@@ -138,14 +161,19 @@ impl Targets {
         if !is_cleanup_due && !self.states.values().any(is_ready) {
             return Ok(all_due);
         }
+        // The queue must be read after the previous assignments, or one cause would get two incidents.
+        let may_group = !current.is_empty() && self.grouping.as_ref().is_none_or(JoinHandle::is_finished);
         let queue = scan.queue(&self.stored).await?;
+        if may_group && queue.ungrouped().next().is_some() {
+            self.grouping = Some(tokio::spawn(group(scan.tracker.clone(), queue.clone())));
+        }
         if is_cleanup_due {
             self.clean_up(scan, &queue, &current);
         }
         for (name, state) in self.states.iter_mut().filter(|(_, state)| is_ready(state)) {
             let recipient = Recipient { target: &state.target, since: state.since };
-            let mut pending = queue.pending(recipient, options, scan.time);
-            pending.retain(|notification| notification.alarm.silenced_until.is_none());
+            let Outbox { messages: pending, absorbed } =
+                Outbox::of(&queue, recipient, options, (scan.time, scan.gather_for()));
             if pending.is_empty() && state.schedule.has_failures() {
                 statistics.lock().entry(name.clone()).or_default().error = None;
             }
@@ -153,8 +181,8 @@ impl Targets {
             let mail = options.mail.as_ref().filter(|_| state.target.settings.format == TargetFormat::Mail);
             let due =
                 state.schedule.select(pending, mail.map_or(Duration::ZERO, |mail| mail.batch), scan.now);
-            if !due.is_empty() || state.schedule.has_due_email(scan.now) {
-                all_due.push((name.clone(), due));
+            if !due.is_empty() || !absorbed.is_empty() || state.schedule.has_due_email(scan.now) {
+                all_due.push((name.clone(), Outbox { messages: due, absorbed }));
             }
         }
         Ok(all_due)

@@ -8,8 +8,8 @@ use raftsman_domain::{
 };
 use raftsman_state_machine::fixture::Fixture;
 use raftsman_state_machine::schema::command::{
-    Cancel, Complete, Completion, Dispatch, JobRef, OfflineReason, PauseQueue, RequestKey, ResumeQueue,
-    Submit, TrackerOffline, TrackerOnline,
+    Cancel, Complete, Completion, Dismiss, Dispatch, JobRef, OfflineReason, PauseQueue, RequestKey,
+    ResumeQueue, RunRef, Submit, TrackerOffline, TrackerOnline,
 };
 use raftsman_state_machine::schema::level::{NEWEST, WORKFLOWS};
 use raftsman_state_machine::{Command, LogEntry};
@@ -18,6 +18,8 @@ use super::*;
 use crate::alarm::offline::OfflineMonitor;
 use crate::alarm::readings;
 
+mod failures;
+mod outcomes;
 mod problems;
 
 const NOTHING: [&str; 0] = [];
@@ -67,13 +69,42 @@ impl Harness {
     }
 
     fn end_runs(&mut self, second: u64, action: Action) {
-        let outcome =
-            Outcome { action, result: bytes::Bytes::new(), error: String::new(), retry_after: None };
+        self.end_runs_with(second, action, "");
+    }
+
+    fn end_runs_with(&mut self, second: u64, action: Action, error: &str) {
+        let outcome = Outcome { action, result: bytes::Bytes::new(), error: error.into(), retry_after: None };
         let executing = self.fixture.machine.tables().indexes().executing_after(None);
         let results = executing
             .map(|(execution, run)| Completion { execution, run, outcome: outcome.clone(), resent: false })
             .collect();
         self.apply(second, Command::Complete(Complete { results }));
+    }
+
+    fn run_of(&self, task: &str, number: u64) -> RunId {
+        let job = self.fixture.machine.tables().find_job(&"trade".parse().unwrap(), &task.parse().unwrap());
+        RunId { job: job.unwrap().unwrap(), number }
+    }
+
+    fn dismiss(&mut self, second: u64, task: &str, number: u64) {
+        let run = RunRef::Id(self.run_of(task, number));
+        self.apply(
+            second,
+            Command::Dismiss(Dismiss { request: RequestKey::None, run, reason: String::new() }),
+        );
+    }
+
+    fn problems(&self, second: u64) -> Vec<Problem> {
+        self.monitor.problems(&self.fixture.machine, Timestamp::from_millis(second * 1000))
+    }
+
+    /// Returns the code of each problem, with its number of runs.
+    fn codes(&self, second: u64) -> Vec<(&'static str, u64)> {
+        self.problems(second).iter().map(|problem| (problem.code, problem.runs)).collect()
+    }
+
+    fn raised_rules(&self) -> Vec<String> {
+        self.monitor.raised(&self.fixture.machine).iter().map(|(rule, _)| rule.to_string()).collect()
     }
 
     /// Evaluates once, applies the changes and describes them.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, JobSpec, RunId, Timestamp};
 
-use crate::lifecycle::{dead_queue, run_summary};
+use crate::lifecycle::{dead_queue, job_alarms, run_summary};
 use crate::query::backfills::{BackfillChildren, has_backfill_name, named_source, shares_scope};
 use crate::schema::extension::ActiveRunExtension;
 use crate::schema::level::COMPOSITION;
@@ -57,7 +57,7 @@ fn on_time_completed(change: &mut Change<'_>, backfill: RunId, time: Timestamp) 
             dismiss(change, (run, row), backfill)?;
         }
     }
-    Ok(())
+    job_alarms::on_failure_closed(change, (id, &job.spec))
 }
 
 fn on_backfill_ended(
@@ -80,6 +80,7 @@ fn on_backfill_ended(
             dismiss(change, (run, row), backfill)?;
         }
     }
+    job_alarms::on_failure_closed(change, (id, &job.spec))?;
     dismiss_earlier_backfills(change, (id, &job.spec), backfill, children)
 }
 

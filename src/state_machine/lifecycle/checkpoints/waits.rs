@@ -11,6 +11,7 @@ use crate::schema::checkpoint::{CheckpointKind, CheckpointRow, RunWait, StoreId,
 use crate::schema::level::Rule;
 use crate::schema::row::{ActiveRun, FinalState, Row};
 use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
 use crate::tables::transaction::Change;
 
 /// Returns the checkpoint of a wait that begins now.
@@ -77,8 +78,7 @@ pub(crate) fn end_early(
     Ok(Ok(()))
 }
 
-/// Removes the wait for a signal at which the child of a step ended, so that its successor in a retry waits again. A timeout
-/// stays final if the child acted on it: it stored a later checkpoint, or did not end as an uncaught timeout does.
+/// Removes the wait for a signal at which the child of a step ended, so that its successor in a retry waits again.
 pub(crate) fn reopen_for_retry(
     change: &mut Change<'_>,
     id: StoreId,
@@ -87,15 +87,30 @@ pub(crate) fn reopen_for_retry(
     if !Rule::RetriedStepsWaitAgain.applies_at(change.feature_level()) {
         return Ok(());
     }
-    let last = change.rows_before().checkpoints(id)?.into_iter().max_by_key(|row| row.updated);
-    let has_expired = |row: &Arc<CheckpointRow>| match row.kind {
-        CheckpointKind::Wait { state: WaitState::TimedOut, .. } => ended == FinalState::Failed,
-        CheckpointKind::Wait { signal: Some(_), state: WaitState::Pending, deadline } => {
-            deadline <= change.now()
-        }
-        CheckpointKind::Result | CheckpointKind::Cursor { .. } | CheckpointKind::Wait { .. } => false,
-    };
-    last.filter(has_expired).map_or(Ok(()), |row| store::remove_checkpoint(change, id, &row.name))
+    let expired = change.rows_before().expired_wait(id, ended, change.now())?;
+    expired.map_or(Ok(()), |name| store::remove_checkpoint(change, id, &name))
+}
+
+impl Rows<'_> {
+    /// Returns the name of the wait for a signal that would make a retry fail at once. A timeout stays final if the run acted
+    /// on it: it stored a later checkpoint, or did not end as an uncaught timeout does.
+    ///
+    /// # Errors
+    /// Fails if the disk fails.
+    pub fn expired_wait(
+        &self,
+        id: StoreId,
+        ended: FinalState,
+        now: Timestamp,
+    ) -> Result<Option<String>, BaseError> {
+        let last = self.checkpoints(id)?.into_iter().max_by_key(|row| row.updated);
+        let has_expired = |row: &Arc<CheckpointRow>| match row.kind {
+            CheckpointKind::Wait { state: WaitState::TimedOut, .. } => ended == FinalState::Failed,
+            CheckpointKind::Wait { signal: Some(_), state: WaitState::Pending, deadline } => deadline <= now,
+            CheckpointKind::Result | CheckpointKind::Cursor { .. } | CheckpointKind::Wait { .. } => false,
+        };
+        Ok(last.filter(has_expired).map(|row| row.name.clone()))
+    }
 }
 
 /// Makes the run queue behind the runs that become due before `at`.

@@ -9,8 +9,10 @@ use raftsman_domain::{AlarmRule, AlarmSubject, Tag};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::rows::{self, OTHER_ERRORS};
+use crate::query::failures::{error_cause, without_numbers};
 use crate::schema::job_alarm::AlarmJob;
 use crate::schema::key::Key;
+use crate::schema::level::Rule;
 use crate::schema::row::Row;
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
@@ -19,11 +21,6 @@ use crate::tables::transaction::Change;
 const ERRORS_MAX: usize = 5;
 /// How much of the kind fits in a subject beside the node group and the hashes.
 const KIND_CHARS_MAX: usize = 40;
-/// How much of a normalised error is compared. It is well below the length of an excerpt, whose end depends
-/// on the length of the masked words.
-const COMPARED_CHARS_MAX: usize = 200;
-/// From this length on, a word of hexadecimal letters is taken for an id.
-const HEX_ID_CHARS_MIN: usize = 8;
 
 /// Returns the subject for the failure. It may delete a recovered alarm of the audience to make room.
 pub(super) fn choose(change: &mut Change<'_>, job: &AlarmJob) -> Result<AlarmSubject, BaseError> {
@@ -32,7 +29,9 @@ pub(super) fn choose(change: &mut Change<'_>, job: &AlarmJob) -> Result<AlarmSub
         AlarmSubject::new(format!("{audience}{suffix}"))
             .expect("the shortened kind leaves room for the hashes")
     };
-    let own = subject(&format!("-{}", hash(&normalise(&job.error))));
+    let keeps_codes = Rule::CodesTellErrorsApart.applies_at(change.feature_level());
+    let cause = if keeps_codes { error_cause(&job.error) } else { without_numbers(&job.error) };
+    let own = subject(&format!("-{}", hash(&cause)));
     if change.alarm(AlarmRule::RunFailures, &own)?.is_some() {
         return Ok(own);
     }
@@ -51,9 +50,9 @@ pub(super) fn choose(change: &mut Change<'_>, job: &AlarmJob) -> Result<AlarmSub
 }
 
 /// Returns the subject of the alarm that counts the one-shot jobs of a node group and owner that were dropped.
-pub(super) fn of_skipped(job: &AlarmJob) -> AlarmSubject {
+pub(super) fn of_skipped(job: &AlarmJob, suffix: &str) -> AlarmSubject {
     let owner = hash(job.owner.as_ref().map_or("", |owner| owner.as_str()));
-    AlarmSubject::new(format!("{}{}{owner}", job.node_group, AlarmJob::SKIPPED_ONE_SHOTS))
+    AlarmSubject::new(format!("{}{}{owner}{suffix}", job.node_group, AlarmJob::SKIPPED_ONE_SHOTS))
         .expect("the subject is short")
 }
 
@@ -78,34 +77,4 @@ fn audience(job: &AlarmJob, tags: &[Tag]) -> String {
 
 fn hash(text: &str) -> String {
     format!("{:08x}", xxh3_64(text.as_bytes()) >> 32)
-}
-
-/// Replaces numbers, ids and UUIDs with `#`. It classifies only ASCII characters, because Unicode tables may
-/// differ between the builds of two nodes.
-fn normalise(error: &str) -> String {
-    let is_in_word = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
-    let mut normalised = String::new();
-    for piece in error.split_inclusive(|c| !is_in_word(c)) {
-        let word = piece.trim_end_matches(|c| !is_in_word(c));
-        let is_hex_id =
-            word.len() >= HEX_ID_CHARS_MIN && word.chars().all(|c| c.is_ascii_hexdigit() || c == '-');
-        let is_masked = is_hex_id || word.chars().any(|c| c.is_ascii_digit());
-        normalised.push_str(if is_masked { "#" } else { word });
-        normalised.push_str(&piece[word.len()..]);
-    }
-    normalised.chars().take(COMPARED_CHARS_MAX).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn numbers_ids_and_uuids_are_masked() {
-        assert_eq!(normalise("order 4711 timed out after 2.5s"), "order # timed out after #.#");
-        assert_eq!(normalise("no user 123e4567-e89b-abcd-a456-426614174000."), "no user #.");
-        assert_eq!(normalise("commit deadbeef of cus_9XkQ is bad"), "commit # of # is bad");
-        assert_eq!(normalise("订单42不存在"), "订单#不存在");
-        assert_eq!(normalise("disk full"), "disk full");
-    }
 }

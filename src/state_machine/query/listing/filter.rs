@@ -60,6 +60,12 @@ pub struct JobFilter {
     pub held: bool,
     /// Selects only on-demand jobs, or only the others.
     pub on_demand: Option<bool>,
+    /// Whether only the runs that wait for an automatic retry match.
+    pub retrying: bool,
+    /// Whether only the finished runs whose failure is open match.
+    pub open_failures: bool,
+    /// Narrows `open_failures` to one [`failure_group`](crate::query::failures::failure_group).
+    pub failure_group: Option<String>,
 }
 
 /// The filterable attributes of a list entry that are not in its job row.
@@ -68,6 +74,7 @@ pub(super) struct EntryAttributes<'a> {
     pub(super) due: Option<Timestamp>,
     pub(super) ended: Option<Timestamp>,
     pub(super) tracker: Option<&'a Identity>,
+    pub(super) retrying: bool,
 }
 
 impl JobFilter {
@@ -114,6 +121,7 @@ impl JobFilter {
     /// Checks the conditions that depend on the entry's state and run.
     pub(super) fn matches_entry(&self, state: JobState, attributes: EntryAttributes<'_>) -> bool {
         self.matches_state(state)
+            && (!self.retrying || attributes.retrying)
             && self.tracker.as_ref().is_none_or(|tracker| attributes.tracker == Some(tracker))
             && self.due.contains_optional(attributes.due)
             && self.ended.contains_optional(attributes.ended)

@@ -63,7 +63,7 @@ impl Rows<'_> {
     }
 
     /// Like [`Self::ended_before`], for one group in one table.
-    fn newest_in<'a>(
+    pub(super) fn newest_in<'a>(
         &'a self,
         table: KeyBuilder,
         group: &NodeGroup,

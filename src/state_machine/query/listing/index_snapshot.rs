@@ -18,6 +18,8 @@ use crate::tables::state::Tables;
 
 /// The maximum number of queue entries, or of jobs per state, in a snapshot.
 const SNAPSHOT_ENTRIES_MAX: usize = 2_000;
+/// A search for retries passes over idle schedules. It keeps one in this many as a cursor, which bounds the capture.
+const OCCURRENCE_STRIDE: usize = 100;
 
 /// The index data for one page of a listing.
 #[derive(Clone, Debug, Default)]
@@ -137,7 +139,11 @@ fn queue_entries<'a>(
                 Some(_) | None => None,
             };
             let cursor = |(at, priority, waiter)| (ListCursor::Waiting(at, priority, waiter), waiter);
-            Box::new(indexes.waiting_after(after).map(cursor))
+            let stride = if list.filter.retrying { OCCURRENCE_STRIDE } else { 1 };
+            let entries = indexes.waiting_after(after).map(cursor).enumerate();
+            Box::new(entries.filter_map(move |(position, entry)| {
+                (matches!(entry.1, Waiter::Run(_)) || position.is_multiple_of(stride)).then_some(entry)
+            }))
         }
         (Queue::Ready, _) => Box::new(ready_entries(indexes, list, after)),
         (Queue::Executing, order) => executing_entries(indexes, order, after),

@@ -10,6 +10,7 @@ use super::cursor::ListCursor;
 use super::filter::{EntryAttributes, JobFilter};
 use super::finished_runs::EndCursor;
 use super::index_snapshot::ListSnapshot;
+use super::open_failures::UNSUCCESSFUL;
 use super::{Order, SCANNED_MAX};
 use crate::index::active::Waiter;
 use crate::query::job_view::{JobState, JobView};
@@ -277,7 +278,7 @@ impl PageReader<'_> {
         };
         match (self.list.queue, &self.list.filter.states[..]) {
             (Queue::Dead, _) => Some(vec![FinalStateKind::Dead]),
-            (_, []) => None,
+            (_, []) => self.list.filter.open_failures.then(|| UNSUCCESSFUL.to_vec()),
             (_, states) => Some(states.iter().filter_map(ended).collect()),
         }
     }
@@ -354,7 +355,9 @@ impl PageReader<'_> {
                 }
                 (_, Some(run)) => {
                     let state = state_of(&run);
-                    if self.matches_run(&run, state) {
+                    if self.matches_run(&run, state)
+                        && self.list.filter.matches_failure(self.rows, &run, &row)?
+                    {
                         run_entries.push((position, id, row, Some(run), state));
                     }
                 }
@@ -469,12 +472,16 @@ fn entry_attributes(run: Option<&RunView>, next: Option<Timestamp>) -> EntryAttr
                     (live.due, last)
                 }
             };
-            EntryAttributes { due: Some(due), tracker, ended: None }
+            let retrying = matches!(live.state, ActiveState::Waiting { .. })
+                && live.executions > 0
+                && live.parked().is_none();
+            EntryAttributes { due: Some(due), tracker, ended: None, retrying }
         }
         Some(RunState::Ended(row)) => EntryAttributes {
             due: next.or(Some(row.due)),
             ended: Some(row.ended),
             tracker: row.attempts.last().map(|attempt| &attempt.tracker),
+            retrying: false,
         },
         None => EntryAttributes { due: next, ..EntryAttributes::default() },
     }

@@ -21,6 +21,7 @@ mod index_snapshot;
 mod job_log_search;
 mod jobs;
 mod nodes;
+pub mod open_failures;
 pub mod schedules;
 pub mod set_members;
 

@@ -5,7 +5,7 @@ use raftsman_domain::{AlarmId, AlarmRule, AlarmSeverity, Timestamp};
 
 use super::codec::key_line;
 use crate::schema::alarm::{AlarmReading, AlarmRow, AlarmTransition};
-use crate::schema::alarm_delivery::{AlarmOccasion, DeliveryState};
+use crate::schema::alarm_delivery::{AlarmOccasion, DeliveryState, Incident};
 use crate::schema::codec::{decode_command, decode_row, encode_command, encode_row};
 use crate::schema::command::AlarmsNotified;
 use crate::schema::extension::GroupExtension;
@@ -39,4 +39,16 @@ fn golden_bytes_are_unchanged() {
     }
     text += &key_line(&Key::QueuedAlarm(rule, "trade".parse().unwrap(), 2));
     expect_file!["../../testdata/golden_alarm_queue.txt"].assert_eq(&text);
+}
+
+#[test]
+fn incident_has_fixed_bytes_and_needs_level_17() {
+    let id = AlarmId::from_u64(7);
+    let occasion = AlarmOccasion { rule: AlarmRule::BacklogAge, subject: "g".parse().unwrap(), id };
+    let mut command = AlarmsNotified::new(Vec::new());
+    command.extension.grouped = vec![(occasion, Incident { id, cause: "c".into() })];
+    let command = Command::AlarmsNotified(command);
+    assert_eq!(command.level(), 17);
+    assert_eq!(encode_command(&command)[..15], [255, 10, 0, 0, 0, 2, 1, 1, 1, b'g', 7, 7, 1, b'c', 0]);
+    assert_eq!(decode_command(encode_command(&command)), Ok(command));
 }

@@ -106,27 +106,35 @@ impl Model {
     }
 
     pub(super) fn dismiss(&mut self, run: &RunRef) -> Reply {
+        let takes_all = Rule::FailuresStayOpen.applies_at(self.level);
         let id = match run {
             RunRef::Id(id) => *id,
             RunRef::LastDead(job) => match self.last_dead(job) {
                 Ok(id) => id,
+                Err(Rejection::NoDeadRun(job)) if takes_all => {
+                    match self.last_ended_as(job, FinalState::Failed) {
+                        Ok(id) => id,
+                        Err(rejection) => return Reply::Rejected(rejection),
+                    }
+                }
                 Err(rejection) => return Reply::Rejected(rejection),
             },
         };
         let Some(run) = self.run_mut(id) else { return Reply::Rejected(Rejection::UnknownRun(id)) };
-        Reply::Rejected(match run.state {
-            State::Ended(FinalState::Dead, _) if run.retry.retried_by.is_some() => {
-                Rejection::AlreadyRetried(id)
-            }
-            State::Ended(FinalState::Dead, _) if run.retry.dismissed => Rejection::AlreadyDismissed(id),
-            State::Ended(FinalState::Dead, _) => {
+        let is_dismissible = matches!(run.state, State::Ended(FinalState::Dead, _))
+            || takes_all
+                && matches!(run.state, State::Ended(FinalState::Failed | FinalState::Skipped { .. }, _));
+        Reply::Rejected(match run.retry.retried_by {
+            _ if !is_dismissible => Rejection::NotDead(id),
+            Some(_) => Rejection::AlreadyRetried(id),
+            None if run.retry.dismissed => Rejection::AlreadyDismissed(id),
+            None => {
                 (run.retry.dismissed, run.retry.is_protected) = (true, false);
                 // The line in the job log consumes an id.
                 self.next_id();
                 self.coverage("dismissed");
                 return Reply::Operation(OperationReply::Dismissed(id));
             }
-            _ => Rejection::NotDead(id),
         })
     }
 

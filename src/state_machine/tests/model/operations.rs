@@ -226,13 +226,18 @@ impl Model {
     }
 
     pub(super) fn last_dead(&self, job: &JobRef) -> Result<RunId, Rejection> {
-        let id = self.find_job(job).ok_or(Rejection::UnknownJob)?;
+        self.last_ended_as(self.find_job(job).ok_or(Rejection::UnknownJob)?, FinalState::Dead)
+    }
+
+    pub(super) fn last_ended_as(&self, id: JobId, wanted: FinalState) -> Result<RunId, Rejection> {
         let job = &self.jobs[&id];
         let seen = job.next_number.saturating_sub(DEAD_RUN_LOOKBACK)..job.next_number;
-        let is_dead = |number: &u64| {
-            job.runs.get(number).is_some_and(|run| matches!(run.state, State::Ended(FinalState::Dead, _)))
+        let fits = |number: &u64| {
+            job.runs
+                .get(number)
+                .is_some_and(|run| matches!(run.state, State::Ended(state, _) if state == wanted))
         };
-        seen.rev().find(is_dead).map(|number| RunId { job: id, number }).ok_or(Rejection::NoDeadRun(id))
+        seen.rev().find(fits).map(|number| RunId { job: id, number }).ok_or(Rejection::NoDeadRun(id))
     }
 
     pub(super) fn terminate(&mut self, id: RunId) -> Reply {

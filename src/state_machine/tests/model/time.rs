@@ -159,11 +159,12 @@ impl Model {
         if let Some((number, _)) = recurrence.last_skip.filter(|(_, before)| *before == reason)
             && let Some(Run {
                 state: State::Ended(FinalState::Skipped { last: end, count: all, .. }, began),
+                retry,
                 ..
             }) = job.runs.get_mut(&number)
             && now.since(*began) <= Millis::from_secs(3600)
         {
-            (*end, *all) = (last, *all + count);
+            (*end, *all, retry.dismissed) = (last, *all + count, false);
             self.coverage("range extended");
             return;
         }

@@ -5,13 +5,14 @@ use std::collections::BTreeSet;
 
 use raftsman_domain::{AlarmRule, GateLimits, KeyLimits, Millis, RunId};
 use raftsman_jobtracker::alarm::offline::OfflineMonitor;
-use raftsman_jobtracker::health::Problem;
-use raftsman_state_machine::Command;
+use raftsman_jobtracker::health::{Advice, Health, Problem};
 use raftsman_state_machine::schema::command::{Cancel, JobRef, RequestKey, Terminate};
 use raftsman_state_machine::schema::gate::GateChange;
 use raftsman_state_machine::schema::level::NEWEST;
 use raftsman_state_machine::schema::row::ActiveState;
+use raftsman_state_machine::{Command, Tables};
 
+use super::super::subject::Target;
 use super::Case;
 use super::cluster::{Cluster, MINUTE, name};
 use super::shapes::{SHORT_INTERVAL, Shape, Timing, labels};
@@ -110,16 +111,20 @@ impl Cluster {
         problems.retain(|problem| problem.rule.is_some_and(|rule| expected.contains(&rule)));
         self.require(problems.is_empty() == expected.is_empty(), "the list of problems agrees", &expected);
         let Some(problem) = problems.first() else { return Vec::new() };
+        let advice = self.advice(problem);
         let is_named = |(_, text): &(AlarmRule, String)| {
             text.starts_with("job subject ")
                 && text.contains(&problem.description)
-                && text.ends_with(&problem.remedy())
+                && text.ends_with(&advice.remedy())
         };
         self.require(
             raised.iter().all(is_named),
             "the alarm names the job, the cause and the command",
             &raised,
         );
+        let explained = self.explain(&Target::Run(problem.child.or(problem.run).unwrap()));
+        let is_same = explained.iter().any(|cause| cause.advice == Some((&advice).into()));
+        self.require(is_same, "the explanation gives the same advice", (&advice, explained));
         self.follow_advice(problem);
         self.remove_obstacles();
         self.finish(raftsman_domain::Action::ExecuteSuccess);
@@ -139,13 +144,24 @@ impl Cluster {
         }
     }
 
-    /// Does what the problem's command does, and checks that the run no longer waits.
+    pub(super) fn advice(&self, problem: &Problem) -> Advice {
+        let tables = self.machine.tables();
+        let (load, indexes) = (tables.load_snapshot(), |read: &mut dyn FnMut(&Tables)| read(tables));
+        Health::new(tables, &load, &indexes, self.now, MINUTE).advice(problem)
+    }
+
+    /// Fills in the placeholders of the problem's command, does what it does, and checks that the run no longer waits.
     fn follow_advice(&mut self, problem: &Problem) {
         let run = problem.child.or(problem.run).unwrap();
         let (request, reason, key) = (RequestKey::None, String::new(), Default::default());
         let limits = self.case.state.gate_limits().unwrap_or_default();
         let set = |limits| GateChange::Set { limits, expected_revision: None };
-        let command = problem.command.replace(" gate -g trade", "");
+        let command = self
+            .advice(problem)
+            .command()
+            .replace(" gate -g trade", "")
+            .replace("rate <new limit>", "rate 100/s")
+            .replace("<new limit>", "100");
         match command.split(' ').skip(1).collect::<Vec<_>>()[..] {
             ["gate", "release", "--key", "''"] => self.change_gate(GateChange::Release { key }),
             ["gate", "set", "--key", "''", option, value] => {
@@ -156,8 +172,8 @@ impl Cluster {
                     limits: KeyLimits { concurrency, rate, weight: None },
                 });
             }
-            ["gate", "set", "--concurrency", count] => {
-                self.change_gate(set(GateLimits { concurrency: Some(name(count)), ..GateLimits::default() }));
+            ["gate", "set", "<former", "options>"] => {
+                self.change_gate(set(limits));
             }
             ["gate", "set", "--total-concurrency", count] => {
                 self.change_gate(set(GateLimits { total_concurrency: Some(name(count)), ..limits }));
@@ -180,14 +196,24 @@ impl Cluster {
                 drop(children);
                 self.release(child.job, Command::Resume);
             }
-            // No command can start the user's own program.
-            ["tasktracker", "list", "-g", "trade"] => self.connect(Vec::new(), labels()),
+            [
+                "tasktracker",
+                "run",
+                "-g",
+                "trade",
+                ..,
+                "--runner",
+                "shell",
+                "--command",
+                "<your",
+                "program>",
+            ] => self.connect(Vec::new(), labels()),
             _ => panic!("{command} is unknown"),
         }
         self.apply(Command::Tick);
         self.dispatch();
         let state = self.machine.tables().active_run(run).unwrap().map(|live| live.state.clone());
         let waits = matches!(state, Some(ActiveState::Ready { .. } | ActiveState::Suspended { .. }));
-        self.require(!waits, "the command releases the run", &problem.command);
+        self.require(!waits, "the command releases the run", &command);
     }
 }

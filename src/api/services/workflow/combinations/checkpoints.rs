@@ -2,7 +2,6 @@
 
 use raftsman_domain::{Action, AlarmRule, Millis, Outcome, RunId};
 use raftsman_jobtracker::alarm::offline::OfflineMonitor;
-use raftsman_jobtracker::health::{CHECK_BEFORE_RETRY, reports_unknown_outcome};
 use raftsman_state_machine::schema::checkpoint::{CheckpointOperation, Signal, WriteCheckpoint};
 use raftsman_state_machine::schema::command::{Complete, Completion, JobRef, RequestKey};
 use raftsman_state_machine::schema::level::NEWEST;
@@ -104,24 +103,24 @@ fn explanations_name_the_wait_and_what_the_run_has_stored() {
           parked: it snoozes until 1970-01-01T00:21:40.006Z [wait, or give up the run with `raftsman job terminate 3.0/0`]
           fixed_delay: the job has a fixed delay of 86400s, which begins once it has no active run []
         Plain AwaitingSignal
-          awaiting_signal: it waits for signal "packed" until 1970-01-01T01:16:40.006Z [send it with `raftsman job signal 3.0/0 packed`]
+          awaiting_signal: it waits for signal "packed" until 1970-01-01T01:16:40.006Z [send the signal with `raftsman job signal 3.0/0 packed --payload <your data>`]
           checkpoints: it has 1 checkpoint, from which a later execution continues [see `raftsman job checkpoints 3.0/0`]
           unread_signals: it has 1 unread signal: "pakced" [see `raftsman job checkpoints 3.0/0`]
         Plain Parked
-          cancelled: it was cancelled [read `raftsman job logs 3.0/0`, and retry it with `raftsman job retry 3.0/0`]
+          cancelled: it was cancelled [it needs no retry, because it was stopped on purpose or a later run has taken over; see `raftsman job logs 3.0/0`]
           checkpoints: it has 1 checkpoint, from which a retry continues unless it has `--from-start` [see `raftsman job checkpoints 3.0/0`]
         Plain Parked
-          parked: it waits at checkpoint "wait-0-1" until 1970-01-01T00:21:40.006Z [wait, or continue it now with `raftsman job trigger 3.0`]
+          parked: it waits at checkpoint "wait-0-1" until 1970-01-01T00:21:40.006Z [wait, or end the wait now with `raftsman job trigger 3.0`]
           checkpoints: it has 1 checkpoint, from which a later execution continues [see `raftsman job checkpoints 3.0/0`]
         Chain SignalStep
-          awaiting_signal: it waits for signal "packed" until 1971-01-02T00:16:40.003Z [send it with `raftsman job signal 3.3/0 packed`]
+          awaiting_signal: it waits for signal "packed" until 1971-01-02T00:16:40.003Z [send the signal with `raftsman job signal 3.3/0 packed --payload <your data>`]
           predecessors: it waits for step inbox []
           predecessors: it waits for step work []
         Plain OutcomeUnknown
-          outcome_unknown: the outcome is unknown: the run is at most once, and its execution was lost [check whether the work was done, and only if it was not, retry it with `raftsman job retry 3.0/0`]
+          outcome_unknown: the outcome is unknown: the run is at most once, and its execution was lost [check whether the work was done; retry the run only if it was not, and otherwise settle it with `raftsman job dismiss 3.0/0 --reason <your finding>`]
         Step OutcomeUnknown
-          outcome_unknown: step work failed: job 3.3 is dead: the outcome is unknown: the run is at most once, and its execution was lost [check whether the work was done, and only if it was not, retry it with `raftsman job retry 3.0/0`]
-          step_failed: it failed: job 3.3 is dead: the outcome is unknown: the run is at most once, and its execution was lost [check whether the work was done, and only if it was not, retry it with `raftsman job retry 3.0/0`; if it was, add `--skip work`]
+          outcome_unknown: step work failed: job 3.3 is dead: the outcome is unknown: the run is at most once, and its execution was lost [check whether the work was done, and keep --skip for each step that did it in `raftsman job retry 3.0/0 --skip work --reason <your finding>`]
+          step_failed: it failed: job 3.3 is dead: the outcome is unknown: the run is at most once, and its execution was lost [check whether the work was done, and keep --skip for each step that did it in `raftsman job retry 3.0/0 --skip work --reason <your finding>`]
     "#]].assert_eq(&text);
 }
 
@@ -138,7 +137,9 @@ fn parked_run_that_causes_skips_raises_an_alarm_whose_command_releases_it() {
         let alarms = cluster.alarms();
         let [(AlarmRule::JobSlow, text)] = &alarms[..] else { panic!("{shape:?} {state:?}: {alarms:?}") };
         match Vec::from_iter(text.split('`').nth(1).unwrap().split(' ').skip(2))[..] {
-            ["signal", run, word] => _ = cluster.apply(signal(name(run), word)),
+            ["signal", run, word, "--payload", "<your", "data>"] => {
+                _ = cluster.apply(signal(name(run), word))
+            }
             ["terminate", _] if state == State::Parked => cluster.perform(Operation::Terminate),
             _ => panic!("{text}"),
         }
@@ -186,11 +187,21 @@ fn unknown_outcome_asks_for_a_check_before_the_retry() {
     for (shape, timing) in
         [(Shape::Plain, Timing::Once), (Shape::Plain, Timing::Repeat), (Shape::Nested, Timing::Once)]
     {
-        let mut cluster = Cluster::in_state(shape, timing, State::OutcomeUnknown);
-        let advice = format!("{CHECK_BEFORE_RETRY} `raftsman job retry {}`", cluster.first_run());
-        assert_eq!(OfflineMonitor::default().problems(&cluster.machine, cluster.now)[0].remedy(), advice);
-        let alarms = cluster.alarms();
-        assert!(reports_unknown_outcome(&alarms[0].1), "{alarms:?}");
+        let cluster = Cluster::in_state(shape, timing, State::OutcomeUnknown);
+        let advice = cluster.advice(&OfflineMonitor::default().problems(&cluster.machine, cluster.now)[0]);
+        assert_eq!(advice.code(), "check_outcome");
+        assert_eq!(cluster.explain(&Target::Run(cluster.first_run()))[0].remedy, advice.remedy());
+    }
+}
+
+#[test]
+fn advice_after_a_signal_timeout_lets_the_run_wait_again() {
+    for (shape, ending) in [(Shape::Plain, "/0 --rerun wait-0-1"), (Shape::Step, "retry 3.0/0")] {
+        let mut cluster = Cluster::in_state(shape, Timing::Once, State::AwaitingSignal);
+        cluster.pass(Millis::from_secs(3601));
+        cluster.finish(Action::ExecuteFailed);
+        let advice = cluster.explain(&Target::Run(cluster.first_run())).remove(0).advice.unwrap();
+        assert!(advice.command.ends_with(ending), "{advice:?}");
     }
 }
 

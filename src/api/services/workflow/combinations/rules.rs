@@ -4,7 +4,7 @@ use std::fmt::Debug;
 
 use raftsman_domain::{JobId, RunId, Scope, When};
 use raftsman_protocol::pb;
-use raftsman_state_machine::Indexes;
+use raftsman_state_machine::Tables;
 use raftsman_state_machine::schema::reply::Push;
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState};
 use raftsman_state_machine::schema::workflow::StepState;
@@ -101,8 +101,7 @@ impl Cluster {
         let tables = self.machine.tables();
         let mut subject = target.find(tables, &Scope::default()).unwrap().unwrap();
         subject.children = subject.run.iter().flat_map(|run| oldest_children(tables, run.id)).collect();
-        let (load, indexes) =
-            (tables.load_snapshot(), |read: &mut dyn FnMut(&Indexes)| read(tables.indexes()));
+        let (load, indexes) = (tables.load_snapshot(), |read: &mut dyn FnMut(&Tables)| read(tables));
         let response = Explainer::new(tables, &load, &indexes, (self.now, MINUTE), false)
             .explain(&subject, "")
             .unwrap()

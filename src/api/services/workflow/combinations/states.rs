@@ -7,7 +7,7 @@ use raftsman_state_machine::schema::command::{
     Drain, OfflineReason, PauseQueue, TrackerOffline, TrackerStopping,
 };
 use raftsman_state_machine::schema::gate::GateChange;
-use raftsman_state_machine::{Command, GateCause, Indexes};
+use raftsman_state_machine::{Command, GateCause, Tables};
 
 use super::cluster::{Cluster, MINUTE, name, submit};
 use super::operations::Operation;
@@ -150,7 +150,7 @@ impl Cluster {
     pub(super) fn reasons(&self) -> Vec<Reason> {
         let tables = self.machine.tables();
         let load = tables.load_snapshot();
-        let indexes = |read: &mut dyn FnMut(&Indexes)| read(tables.indexes());
+        let indexes = |read: &mut dyn FnMut(&Tables)| read(tables);
         let explainer = WaitExplainer::new(tables, &load, &indexes);
         let jobs = self.active_runs().into_iter().map(|(run, _)| run.job).chain(self.jobs.iter().copied());
         jobs.filter_map(|job| explainer.explain(&tables.job_view(job).unwrap()?).unwrap())

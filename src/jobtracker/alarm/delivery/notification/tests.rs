@@ -18,13 +18,15 @@ pub(in crate::alarm::delivery) fn notification(
     let row = if recovered { row.recover(Timestamp::from_millis(61_000), false).unwrap() } else { row };
     let event = if recovered { AlarmTransition::Recovered } else { AlarmTransition::Raised };
     let subject = AlarmSubject::new(subject).unwrap();
-    let alarm = AlarmView { rule, subject, local: rule == AlarmRule::DiskLow, row, silenced_until: None };
-    Notification {
-        alarm: Arc::new(alarm),
-        pending: PendingNotification { transition: event, times: 0 },
-        merged: 0,
-        log: Vec::new(),
-    }
+    let alarm = AlarmView {
+        rule,
+        subject,
+        local: rule == AlarmRule::DiskLow,
+        row,
+        silenced_until: None,
+        advice: None,
+    };
+    Notification::new(Arc::new(alarm), PendingNotification { transition: event, times: 0 })
 }
 
 /// Returns the notification of a failed job of the node group `reports`.
@@ -43,6 +45,8 @@ pub(in crate::alarm::delivery) fn job_failure(task: &str, error: &str, log: &[&s
         error: error.into(),
         notify_recovery: true,
     }));
+    Arc::make_mut(&mut failure.alarm).advice =
+        Some("retry the failed run with `raftsman job retry 42.0/3`".into());
     failure.log = log.iter().map(|line| (*line).to_owned()).collect();
     failure
 }
@@ -156,12 +160,4 @@ fn recovery_of_a_job_says_that_the_condition_is_over_and_gives_no_advice() {
             assert_eq!(listed, sent);
         }
     }
-}
-
-#[test]
-fn failure_with_an_unknown_outcome_asks_for_a_check_before_the_retry() {
-    let mut lost = job_failure("ledger", "", &[]);
-    Arc::make_mut(&mut lost.alarm).row.reading.text = "the outcome is unknown".into();
-    let text = source().body(&lost).text;
-    assert!(text.ends_with("only if it was not, retry it with `raftsman job retry 42.0/3`"), "{text}");
 }

@@ -208,7 +208,7 @@ impl World {
             return receiver.round.clear();
         }
         receiver.schedule.record_success(&batch);
-        let command = progress::delivery_command(&receiver.target.name, &batch);
+        let command = progress::delivery_commands(&receiver.target.name, &batch).pop();
         receiver.received.extend(batch);
         match command {
             Some(command) if is_recorded => self.apply(command),
@@ -219,7 +219,7 @@ impl World {
 
     fn check(&mut self) {
         self.fixture.check();
-        assert!(self.queue().0.is_empty(), "{:#?}", self.queue());
+        assert!(self.queue().occasions.is_empty(), "{:#?}", self.queue());
         for receiver in &self.receivers {
             for (rule, alarm) in RULES.into_iter().zip(&self.alarms) {
                 let received: Vec<_> = receiver.received.iter().filter(|it| it.alarm.rule == rule).collect();

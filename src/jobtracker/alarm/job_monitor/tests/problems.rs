@@ -13,7 +13,7 @@ use super::*;
 const DAY: u64 = 24 * 3600;
 
 impl Harness {
-    fn text(&self) -> String {
+    pub(super) fn text(&self) -> String {
         String::from_iter(self.monitor.raised(&self.fixture.machine).into_iter().map(|(_, text)| text))
     }
 
@@ -35,16 +35,16 @@ fn gated(mut spec: JobSpec) -> JobSpec {
     spec
 }
 
-fn with_steps(mut spec: JobSpec, steps: Vec<Step>) -> JobSpec {
+pub(super) fn with_steps(mut spec: JobSpec, steps: Vec<Step>) -> JobSpec {
     spec.extension.workflow = Some(Arc::new(Workflow { steps, ..Workflow::default() }));
     spec
 }
 
-fn work(name: &str) -> Step {
+pub(super) fn work(name: &str) -> Step {
     Step { kind: Some("k".parse().unwrap()), ..Step::new(name.parse().unwrap()) }
 }
 
-fn approval(name: &str) -> Step {
+pub(super) fn approval(name: &str) -> Step {
     Step { approval: true, ..Step::new(name.parse().unwrap()) }
 }
 
@@ -112,7 +112,7 @@ fn dropped_occurrence_is_reported_until_a_run_starts() {
         harness.apply(20, Command::Tick);
         assert_eq!(harness.evaluate(21), ["raise job_skipped trade/report"]);
         assert!(harness.text().contains(why), "{}", harness.text());
-        assert!(harness.text().contains("`raftsman job trigger "), "{}", harness.text());
+        assert!(harness.text().contains("`raftsman job retry "), "{}", harness.text());
         harness.trigger(22, "report");
         assert_eq!(harness.evaluate(23), NOTHING, "the new run may be dropped too");
         harness.start_runs(24);

@@ -1,0 +1,96 @@
+//! Adds what is true at the moment of sending to notifications: advice, log lines, affected jobs and open failures.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use raftsman_domain::AlarmRule;
+use raftsman_state_machine::BaseError;
+use raftsman_state_machine::schema::alarm::AlarmTransition;
+use raftsman_state_machine::schema::job_alarm::AlarmJob;
+
+use super::incident::cause;
+use super::notification::{IncidentReport, Notification};
+use super::snapshot::{self, Snapshot};
+use super::{AlarmView, ending, route, run_log};
+use crate::JobTracker;
+use crate::health::read_indexes;
+use crate::node_state::alarm_targets::Target;
+
+/// How many ready runs are examined to find the jobs that an incident holds back.
+const WAITING_RUNS_MAX: usize = 500;
+
+/// The alarm matters more than its details, so it is sent even if they cannot be read.
+pub(super) async fn attach(tracker: &JobTracker, target: &Target, notifications: &mut [Notification]) {
+    if notifications.iter().all(|notification| notification.alarm.local) {
+        return;
+    }
+    let (target, mut copies) = (target.clone(), notifications.to_vec());
+    let read = move |snapshot: &Snapshot<'_>| add(snapshot, &target, &mut copies).map(|()| copies);
+    if let Some(Ok(detailed)) = snapshot::read(tracker, read).await {
+        notifications.clone_from_slice(&detailed);
+    }
+}
+
+pub(super) fn add(
+    snapshot: &Snapshot<'_>,
+    target: &Target,
+    notifications: &mut [Notification],
+) -> Result<(), BaseError> {
+    for notification in notifications {
+        if let Some(report) = &mut notification.incident {
+            report.jobs =
+                report.members.iter().filter_map(|it| it.row.extension.job.as_deref()).cloned().collect();
+            if notification.pending.transition == AlarmTransition::Raised {
+                add_waiting_jobs(snapshot, target, &notification.alarm, report)?;
+            }
+            let mut listed = BTreeSet::new();
+            report.jobs.retain(|job| listed.insert(job.job));
+        }
+        if notification.pending.transition == AlarmTransition::Recovered {
+            // Counting failures is too expensive to repeat for the event of every job.
+            if target.takes_incidents() || ending::is_rate(&notification.alarm) {
+                notification.ending = ending::of(snapshot, notification.alarms())?;
+            }
+        } else if let Some(run) = notification.alarm.row.extension.job.as_ref().and_then(|job| job.run) {
+            notification.log = run_log::last_lines(snapshot.rows, run)?;
+            Arc::make_mut(&mut notification.alarm).add_advice(snapshot.rows, snapshot.health)?;
+        }
+    }
+    Ok(())
+}
+
+/// An alarm about waiting runs names at most one job, so the others are looked up.
+fn add_waiting_jobs(
+    snapshot: &Snapshot<'_>,
+    target: &Target,
+    alarm: &AlarmView,
+    report: &mut IncidentReport,
+) -> Result<(), BaseError> {
+    let is_about_waits = matches!(
+        alarm.rule,
+        AlarmRule::NoTaskTracker
+            | AlarmRule::TaskTrackerOffline
+            | AlarmRule::JobBlocked
+            | AlarmRule::BacklogAge
+            | AlarmRule::BacklogCount
+            | AlarmRule::CronLateness
+    );
+    let Some((group, incident)) = alarm.node_group().zip(alarm.incident()).filter(|_| is_about_waits) else {
+        return Ok(());
+    };
+    let ready: Vec<_> = read_indexes(snapshot.indexes, |indexes| {
+        indexes.ready_after(&group, None).take(WAITING_RUNS_MAX).collect()
+    });
+    report.has_more_jobs = ready.len() == WAITING_RUNS_MAX;
+    let roots: Result<BTreeSet<_>, _> = ready.iter().map(|rank| snapshot.root_job(rank.2)).collect();
+    for id in roots? {
+        let Some(row) = snapshot.rows.job_row(id)? else { continue };
+        let job = AlarmJob::new(id, &row.spec, None);
+        if route::has_job(&target.settings.route, &job)
+            && cause::of_job(snapshot, id)?.contains(&incident.cause)
+        {
+            report.jobs.push(job);
+        }
+    }
+    Ok(())
+}

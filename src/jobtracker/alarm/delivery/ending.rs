@@ -1,0 +1,124 @@
+//! Decides whether the end of alarms is a recovery. An alarm also ends when its window passes, or when its job is paused,
+//! cancelled or has failed in another way.
+
+use std::sync::Arc;
+
+use raftsman_domain::{AlarmRule, Scope};
+use raftsman_state_machine::query::failures::error_cause;
+use raftsman_state_machine::schema::job_alarm::AlarmJob;
+use raftsman_state_machine::schema::row::FinalState;
+use raftsman_state_machine::{BaseError, RunState};
+
+use super::AlarmView;
+use super::snapshot::Snapshot;
+use crate::health::OpenFailure;
+
+/// What remains after alarms have ended.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Ending {
+    /// Whether the alarms ended without the work being back to normal.
+    pub(super) is_unresolved: bool,
+    /// How many of their failures are still open. `None` if they are not about failures.
+    pub(super) open_failures: Option<usize>,
+    /// Whether a limit cut the count short.
+    pub(super) is_lower_bound: bool,
+}
+
+/// Judges one alarm, or the members of an incident.
+pub(super) fn of(snapshot: &Snapshot<'_>, alarms: &[Arc<AlarmView>]) -> Result<Ending, BaseError> {
+    let is_all_context = alarms.iter().all(|alarm| alarm.is_context());
+    let alarms: Vec<&AlarmView> =
+        alarms.iter().map(Arc::as_ref).filter(|it| is_all_context || !it.is_context()).collect();
+    let mut ending = Ending::default();
+    let counting: Vec<&AlarmView> =
+        alarms.iter().copied().filter(|it| is_rate(it) || it.rule == AlarmRule::JobFailed).collect();
+    if !counting.is_empty() {
+        let scope = Scope {
+            groups: counting.iter().filter_map(|alarm| alarm.node_group()).collect(),
+            ..Scope::default()
+        };
+        let mut open = snapshot.health.open_failures(&scope)?;
+        open.runs.retain(|failure| counting.iter().any(|alarm| counts(snapshot, alarm, failure)));
+        ending = Ending {
+            is_unresolved: counting.iter().any(|it| {
+                is_rate(it) && (open.is_incomplete || open.runs.iter().any(|run| counts(snapshot, it, run)))
+            }),
+            open_failures: Some(open.runs.len()),
+            is_lower_bound: open.is_incomplete,
+        };
+    }
+    for alarm in alarms.into_iter().filter(|alarm| !is_rate(alarm)) {
+        ending.is_unresolved |= !is_resolved(snapshot, alarm)?;
+    }
+    Ok(ending)
+}
+
+/// Whether the alarm ends as soon as no further run has failed for a while.
+pub(super) fn is_rate(alarm: &AlarmView) -> bool {
+    matches!(alarm.rule, AlarmRule::RunFailures | AlarmRule::DeadRun | AlarmRule::FailureRatio)
+        || alarm.subject.as_str().contains(AlarmJob::SKIPPED_ONE_SHOTS)
+}
+
+/// Whether the failure is among those that the alarm reported.
+fn counts(snapshot: &Snapshot<'_>, alarm: &AlarmView, failure: &OpenFailure) -> bool {
+    let spec = &failure.spec;
+    let Some(job) = alarm.row.extension.job.as_deref() else {
+        return alarm.subject.as_str() == spec.node_group.as_str();
+    };
+    let has_same_cause = || match alarm.rule {
+        AlarmRule::JobSkipped => {
+            let state = snapshot.rows.run(failure.run).ok().flatten().map(|run| run.state);
+            !matches!(state, Some(RunState::Ended(row)) if row.has_failed())
+        }
+        _ => spec.kind == job.kind && (alarm.has_mixed_causes() || failure.cause == error_cause(&job.error)),
+    };
+    let is_similar = || {
+        (&spec.node_group, &spec.extension.owner) == (&job.node_group, &job.owner)
+            && !spec.is_periodic()
+            && has_same_cause()
+    };
+    failure.run.job == job.job || is_rate(alarm) && is_similar()
+}
+
+fn is_resolved(snapshot: &Snapshot<'_>, alarm: &AlarmView) -> Result<bool, BaseError> {
+    if !snapshot.options.is_enabled(alarm.rule)
+        || alarm.rule == AlarmRule::SignalUnread
+        || alarm.has_mixed_causes()
+    {
+        return Ok(false);
+    }
+    if alarm.rule == AlarmRule::TargetFailing {
+        let stored = snapshot.rows.targets()?.into_iter().map(|(name, _)| name);
+        return Ok(stored
+            .chain(snapshot.options.targets())
+            .any(|name| name.as_str() == alarm.subject.as_str()));
+    }
+    let Some(group) = alarm.node_group() else { return Ok(true) };
+    let trackers = || snapshot.rows.trackers_of(&group, snapshot.load);
+    Ok(match (alarm.rule, alarm.row.extension.job.as_deref()) {
+        (AlarmRule::FeedbackBacklog, _) => true,
+        (AlarmRule::TaskTrackerOffline, _) => trackers()?
+            .iter()
+            .any(|it| it.row.is_online() && alarm.subject.as_str() == format!("{group}/{}", it.identity)),
+        _ if snapshot.rows.paused(&group)?.is_some() => false,
+        (_, Some(job)) => works_again(snapshot, alarm, job)?,
+        (_, None) => trackers()?.iter().any(|it| it.row.is_online() && !it.row.is_draining()),
+    })
+}
+
+fn works_again(snapshot: &Snapshot<'_>, alarm: &AlarmView, job: &AlarmJob) -> Result<bool, BaseError> {
+    let rows = snapshot.rows;
+    if rows.run_summary(job.job)?.is_some_and(|summary| summary.last_success >= Some(alarm.row.raised)) {
+        return Ok(true);
+    }
+    let needs_success =
+        matches!(alarm.rule, AlarmRule::JobFailed | AlarmRule::JobStale | AlarmRule::StepFailed);
+    if needs_success || rows.job_row(job.job)?.is_none_or(|row| row.suspended.is_some()) {
+        return Ok(false);
+    }
+    let run = job.run.map(|run| rows.run(run)).transpose()?.flatten();
+    Ok(match run.map(|run| run.state) {
+        Some(RunState::Ended(row)) => row.final_state == FinalState::Succeeded,
+        Some(RunState::Active(_)) | None => true,
+    })
+}

@@ -1,0 +1,189 @@
+//! Names the cause of an alarm. Alarms share an incident only if these phrases are equal, so an alarm whose cause is
+//! uncertain gets a phrase of its own.
+
+use std::net::Ipv4Addr;
+
+use raftsman_domain::{AlarmRule, AlarmSubject, JobId, NodeGroup};
+use raftsman_state_machine::query::failures::error_cause;
+use raftsman_state_machine::schema::job_alarm::AlarmJob;
+use raftsman_state_machine::schema::row::ActiveState;
+use raftsman_state_machine::{BaseError, RunState};
+
+use super::super::snapshot::Snapshot;
+use super::{AlarmView, Role};
+use crate::health::{Cause, Condition, Problem, read_indexes};
+
+/// Raftsman's own errors, which say how a run ended and not why. A stored error is only text.
+const GENERIC_ERRORS: [&str; 6] = [
+    "exit code",
+    "exit status",
+    "killed by signal",
+    "run timeout",
+    "reclaimed more than",
+    "before the timeout",
+];
+
+/// Returns the causes that would explain the alarm. It joins an incident with the first that has one, or opens one with
+/// the last.
+pub(super) fn candidates(snapshot: &Snapshot<'_>, alarm: &AlarmView) -> Result<Vec<String>, BaseError> {
+    let own = of_alarm(alarm.rule, &alarm.subject);
+    let Some(group) = alarm.node_group().filter(|_| !alarm.has_mixed_causes()) else { return Ok(vec![own]) };
+    let cause = match (alarm.rule, alarm.row.extension.job.as_deref()) {
+        (AlarmRule::NoTaskTracker, _) => outage(&group),
+        (AlarmRule::TaskTrackerOffline, _) if !snapshot.has_tasktracker(&group)? => outage(&group),
+        (AlarmRule::TaskTrackerOffline, _) => format!("lost TaskTrackers in node group {group}"),
+        (AlarmRule::BacklogAge | AlarmRule::BacklogCount | AlarmRule::CronLateness, _) => {
+            of_backlog(snapshot, &group)?
+        }
+        (AlarmRule::ApprovalPending | AlarmRule::SignalUnread, _) | (_, None) => own,
+        // Each unknown outcome needs a check of its own.
+        (_, Some(job)) if has_unknown_outcome(snapshot, job)? => failure_of(job.job),
+        (AlarmRule::JobFailed | AlarmRule::RunFailures | AlarmRule::StepFailed, Some(job)) => {
+            of_error(job.job, &job.error)
+        }
+        (rule, Some(job)) => {
+            let problems = snapshot.problems(job.job)?;
+            let of_rule = problems.iter().filter(|problem| problem.rule == Some(rule));
+            let mut reported = of_rule.filter(|problem| {
+                rule != AlarmRule::JobBlocked
+                    || [problem.subject(), problem.summary_subject()].contains(&alarm.subject)
+            });
+            match reported.next() {
+                // A run that has started no longer shows what it waited for.
+                Some(problem) if has_started_late(snapshot, problem)? => {
+                    return Ok(vec![
+                        outage(&group),
+                        shortage(&group),
+                        format!("late starts in node group {group}"),
+                    ]);
+                }
+                Some(problem) => of_problem(snapshot, problem, &problems)?,
+                None => own,
+            }
+        }
+    };
+    // TaskTrackers that have just returned still have to work off the backlog.
+    Ok(if cause == shortage(&group) { vec![outage(&group), cause] } else { vec![cause] })
+}
+
+/// Returns the causes of all problems of a job.
+pub(in crate::alarm::delivery) fn of_job(
+    snapshot: &Snapshot<'_>,
+    job: JobId,
+) -> Result<Vec<String>, BaseError> {
+    let problems = snapshot.problems(job)?;
+    problems.iter().map(|problem| of_problem(snapshot, problem, &problems)).collect()
+}
+
+/// The run at the front of the queue shows whether a backlog has a more specific cause than a lack of slots.
+fn of_backlog(snapshot: &Snapshot<'_>, group: &NodeGroup) -> Result<String, BaseError> {
+    let first = read_indexes(snapshot.indexes, |indexes| indexes.ready_after(group, None).next());
+    let problems = first.map(|rank| snapshot.problems(snapshot.root_job(rank.2)?)).transpose()?;
+    let is_here =
+        |problem: &&Problem| problem.lacks_worker && problem.cause() == Cause::Workers(group.clone());
+    of_workers(snapshot, group, problems.iter().flatten().find(is_here))
+}
+
+/// `all` are the problems of the same job, among which is the obstacle behind a symptom.
+fn of_problem(snapshot: &Snapshot<'_>, problem: &Problem, all: &[Problem]) -> Result<String, BaseError> {
+    let cause = problem.cause();
+    let is_obstacle = |it: &&Problem| it.rule.map(Role::of) == Some(Role::Obstacle) && it.cause() == cause;
+    let origin = std::iter::once(problem).chain(all).find(is_obstacle).unwrap_or(problem);
+    Ok(match cause {
+        Cause::Workers(group) => of_workers(snapshot, &group, Some(origin))?,
+        // Each halted key and each approval has its own command.
+        Cause::Gate(..) if origin.code == "gate_halted" => of_alarm(AlarmRule::JobBlocked, &origin.subject()),
+        Cause::Approval(_) => of_alarm(AlarmRule::ApprovalPending, &origin.subject()),
+        Cause::Gate(group, gate) => format!("gate {gate} of node group {group} ({})", origin.code),
+        Cause::Error(error) => {
+            of_error(problem.job, if problem.error.is_empty() { &error } else { &problem.error })
+        }
+        Cause::Restore => "a restore of the cluster".to_owned(),
+        Cause::Calendar(name) => format!("calendar {name}"),
+        Cause::Cluster => "an interruption of the cluster".to_owned(),
+        Cause::Job(job) => delay_of(job),
+    })
+}
+
+fn of_workers(
+    snapshot: &Snapshot<'_>,
+    group: &NodeGroup,
+    problem: Option<&Problem>,
+) -> Result<String, BaseError> {
+    if !snapshot.has_tasktracker(group)? {
+        return Ok(outage(group));
+    }
+    let demand = problem.filter(|it| it.lacks_worker).and_then(|it| it.shared_cause.as_deref());
+    Ok(match demand.filter(|demand| !demand.is_empty()) {
+        Some(demand) => format!("no TaskTracker for {demand} in node group {group}"),
+        None => shortage(group),
+    })
+}
+
+/// Different jobs share a cause only if their error describes one, in more than a word.
+fn of_error(job: JobId, error: &str) -> String {
+    let names_a_step = |part: &&str| part.starts_with("step ") && part.ends_with(" failed");
+    let parts: Vec<&str> = error.split(": ").skip_while(names_a_step).collect();
+    let specific = parts.iter().filter(|part| !GENERIC_ERRORS.iter().any(|generic| part.contains(generic)));
+    // Some languages are written without spaces.
+    if specific.flat_map(|part| part.split_whitespace()).count() > 1 || !parts.concat().is_ascii() {
+        let address = last_address(error).map(|address| format!(" at {address}")).unwrap_or_default();
+        format!("the error \"{}\"{address}", error_cause(&parts.join(": ")))
+    } else {
+        failure_of(job)
+    }
+}
+
+/// Addresses are masked like ids, but they tell dependencies apart. The remote end of a connection is named last.
+fn last_address(error: &str) -> Option<&str> {
+    let words = error.rsplit(|c: char| !c.is_ascii_alphanumeric() && !".:-".contains(c));
+    words.map(|word| word.trim_matches(['.', ':'])).find(|word| match word.split_once(':') {
+        Some((host, port)) => port.parse::<u16>().is_ok() && host.parse::<u64>().is_err(),
+        None => word.parse::<Ipv4Addr>().is_ok(),
+    })
+}
+
+fn has_unknown_outcome(snapshot: &Snapshot<'_>, job: &AlarmJob) -> Result<bool, BaseError> {
+    let run = job.run.map(|run| snapshot.rows.run(run)).transpose()?.flatten();
+    Ok(run.is_some_and(|run| matches!(run.state, RunState::Ended(row) if row.extension.outcome_unknown)))
+}
+
+/// Whether a run has missed its deadline, and spent most of the allowed time waiting for its first execution.
+fn has_started_late(snapshot: &Snapshot<'_>, problem: &Problem) -> Result<bool, BaseError> {
+    let Some(run) = problem.run.filter(|_| problem.condition == Condition::DeadlineMissed) else {
+        return Ok(false);
+    };
+    let started = match snapshot.rows.run(run)?.map(|run| run.state) {
+        Some(RunState::Ended(row)) => row.started(),
+        Some(RunState::Active(live)) => {
+            if let ActiveState::Executing { since, .. } = live.state {
+                Some(since).filter(|_| live.executions == 1)
+            } else {
+                None
+            }
+        }
+        None => None,
+    };
+    Ok(started.is_some_and(|at| at.since(problem.since).get() > problem.threshold.get() / 2))
+}
+
+/// The cause of an alarm that no other alarm explains.
+pub(in crate::alarm::delivery) fn of_alarm(rule: AlarmRule, subject: &AlarmSubject) -> String {
+    format!("{rule} {subject}")
+}
+
+fn outage(group: &NodeGroup) -> String {
+    format!("no TaskTracker online in node group {group}")
+}
+
+fn shortage(group: &NodeGroup) -> String {
+    format!("too few free slots in node group {group}")
+}
+
+fn failure_of(job: JobId) -> String {
+    format!("a failure of job {job}")
+}
+
+fn delay_of(job: JobId) -> String {
+    format!("a delay of job {job}")
+}

@@ -1,0 +1,69 @@
+//! Assigns new occasions to incidents. Pure: the queue and the snapshot are inputs.
+
+use std::collections::BTreeSet;
+
+use raftsman_domain::{AlarmRule, Millis};
+use raftsman_state_machine::schema::alarm_delivery::{AlarmOccasion, Incident};
+use raftsman_state_machine::schema::command::AlarmsNotified;
+use raftsman_state_machine::schema::limits::ALARM_CHANGES_MAX;
+use raftsman_state_machine::{BaseError, Command};
+
+use super::super::queue::Queue;
+use super::super::snapshot::Snapshot;
+use super::{AlarmView, Role, cause};
+
+/// Returns the command that assigns the next occasions, causes before their symptoms.
+pub(in crate::alarm::delivery) fn command(
+    queue: &Queue,
+    snapshot: &Snapshot<'_>,
+) -> Result<Command, BaseError> {
+    let mut members: Vec<(&AlarmView, Incident)> = queue
+        .with_finished_members()
+        .filter_map(|alarm| Some((&**alarm, alarm.incident()?.clone())))
+        .collect();
+    let mut substantial: BTreeSet<_> =
+        members.iter().filter(|(alarm, _)| !alarm.is_context()).map(|(_, incident)| incident.id).collect();
+    let mut new: Vec<&AlarmView> = queue.ungrouped().collect();
+    new.sort_by_key(|alarm| (Role::of(alarm.rule), alarm.row.raised));
+    let window = Millis::from(snapshot.options.thresholds.dead_run_window);
+    let mut command = AlarmsNotified::new(Vec::new());
+    for alarm in new.into_iter().take(ALARM_CHANGES_MAX) {
+        let mut causes = cause::candidates(snapshot, alarm)?;
+        let active = members.iter().filter(|(member, incident)| {
+            !(member.is_context() && substantial.contains(&incident.id))
+                && shows_cause_persists(member, alarm, window)
+        });
+        let joined = if matches!(alarm.rule, AlarmRule::FailureRatio | AlarmRule::DeadRun) {
+            let is_counted = |member: &AlarmView| {
+                Role::of(member.rule) == Role::Failure && member.node_group() == alarm.node_group()
+            };
+            active.filter(|(member, _)| is_counted(member)).max_by_key(|(member, _)| member.row.seen)
+        } else {
+            causes.iter().find_map(|cause| active.clone().find(|(_, incident)| incident.cause == *cause))
+        };
+        let incident = match joined {
+            Some((_, incident)) => incident.clone(),
+            None => Incident { id: alarm.row.id, cause: causes.pop().unwrap_or_default() },
+        };
+        substantial.extend((!alarm.is_context()).then_some(incident.id));
+        let occasion = AlarmOccasion { rule: alarm.rule, subject: alarm.subject.clone(), id: alarm.row.id };
+        command.extension.grouped.push((occasion, incident.clone()));
+        members.push((alarm, incident));
+    }
+    Ok(Command::AlarmsNotified(command))
+}
+
+/// Whether a member shows that its cause still existed when the new alarm was raised. The alarm of a daily job lasts until
+/// tomorrow, and must not hide a second outage today.
+fn shows_cause_persists(member: &AlarmView, new: &AlarmView, window: Millis) -> bool {
+    let job = |alarm: &AlarmView| alarm.row.extension.job.as_ref().map(|job| job.job);
+    let is_about_a_job = member.rule.is_about_jobs();
+    let observed = match Role::of(member.rule) {
+        Role::Symptom if is_about_a_job && member.rule != AlarmRule::JobSlow => member.row.raised,
+        Role::Context => member.row.raised,
+        Role::Failure => member.row.seen,
+        Role::Alone | Role::Obstacle | Role::Symptom => new.row.raised,
+    };
+    member.row.recovered.is_none_or(|at| at > new.row.raised)
+        && (new.row.raised.since(observed) <= window || is_about_a_job && job(member) == job(new))
+}

@@ -1,0 +1,194 @@
+//! Turns the notifications that wait for a target into one for the start of each incident, its reminders and one for its
+//! end. Only the alarms that the target may see count. Pure: the queue and the time are inputs.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use raftsman_domain::{AlarmId, AlarmRule, Millis, Timestamp};
+use raftsman_state_machine::schema::alarm::{AlarmTransition, PendingNotification};
+use raftsman_state_machine::schema::target::TargetFormat;
+
+use super::super::AlarmOptions;
+use super::super::notification::{IncidentReport, Notification};
+use super::super::queue::{Queue, Recipient};
+use super::{AlarmView, Role};
+use crate::node_state::alarm_targets::Target;
+
+/// What a target's next round has to do.
+#[derive(Debug, Default)]
+pub(in crate::alarm::delivery) struct Outbox {
+    pub(in crate::alarm::delivery) messages: Vec<Notification>,
+    /// Changes within incidents that the target already knows. They are recorded as delivered, in this order, and not sent.
+    pub(in crate::alarm::delivery) absorbed: Vec<Notification>,
+}
+
+impl Outbox {
+    /// A new incident is held back until it is `gather_for` old, so that its message lists more than the first job.
+    pub(in crate::alarm::delivery) fn of(
+        queue: &Queue,
+        to: Recipient<'_>,
+        options: &AlarmOptions,
+        (now, gather_for): (Timestamp, Millis),
+    ) -> Outbox {
+        let mut outbox = Outbox::default();
+        let mut incidents = BTreeMap::<AlarmId, TargetIncident<'_>>::new();
+        for notification in queue.pending(to, options, now) {
+            let alarm = &notification.alarm;
+            if alarm.silenced_until.is_some() || queue.awaits_incident(alarm) {
+                continue;
+            }
+            let Some(incident) = alarm.incident().filter(|_| to.target.takes_incidents()) else {
+                outbox.messages.push(notification);
+                continue;
+            };
+            let incident = incidents.entry(incident.id).or_insert_with(|| TargetIncident::new(to.target));
+            incident.add(notification);
+        }
+        for alarm in queue.with_finished_members() {
+            if let Some(incident) = alarm.incident().and_then(|incident| incidents.get_mut(&incident.id))
+                && alarm.row.last_notification(&to.target.name).is_some()
+            {
+                incident.members.push(Arc::clone(alarm));
+            }
+        }
+        for mut incident in incidents.into_values() {
+            incident
+                .members
+                .sort_by_key(|it| (Role::of(it.rule), Reverse(it.row.reading.severity), it.rule, it.row.id));
+            incident.members.dedup_by_key(|alarm| alarm.row.id);
+            let is_young =
+                |alarm: &Arc<AlarmView>| now.since(alarm.row.raised) < delay(alarm.rule, gather_for, options);
+            if !incident.members.iter().all(is_young) {
+                incident.fill(&mut outbox);
+            }
+        }
+        outbox
+    }
+}
+
+/// Returns how long an alarm of the rule waits for others with its cause.
+fn delay(rule: AlarmRule, gather_for: Millis, options: &AlarmOptions) -> Millis {
+    if gather_for.is_zero() || Role::of(rule) == Role::Alone {
+        Millis::ZERO
+    } else if rule == AlarmRule::TaskTrackerOffline {
+        // If work is waiting, the critical `no_tasktracker` is about to follow.
+        Millis::new(
+            gather_for.get().saturating_add(Millis::from(options.thresholds.no_tasktracker_after).get()),
+        )
+    } else {
+        gather_for
+    }
+}
+
+/// An incident as one target sees it.
+struct TargetIncident<'a> {
+    target: &'a Target,
+    members: Vec<Arc<AlarmView>>,
+    raised: Vec<Notification>,
+    reminders: Vec<Notification>,
+    recovered: Vec<Notification>,
+}
+
+impl<'a> TargetIncident<'a> {
+    fn new(target: &'a Target) -> TargetIncident<'a> {
+        TargetIncident {
+            target,
+            members: Vec::new(),
+            raised: Vec::new(),
+            reminders: Vec::new(),
+            recovered: Vec::new(),
+        }
+    }
+
+    fn add(&mut self, notification: Notification) {
+        self.members.push(Arc::clone(&notification.alarm));
+        match (notification.pending.transition, notification.pending.times) {
+            (AlarmTransition::Raised, 0) => self.raised.push(notification),
+            (AlarmTransition::Raised, _) => self.reminders.push(notification),
+            (AlarmTransition::Recovered, _) => self.recovered.push(notification),
+        }
+    }
+
+    fn fill(self, outbox: &mut Outbox) {
+        let ongoing = self.ongoing();
+        let is_announced = self.is_announced();
+        let is_reminder_due =
+            self.reminders.iter().any(|due| ongoing.iter().any(|it| it.row.id == due.alarm.row.id));
+        let cover = |alarm: &Arc<AlarmView>, transition| {
+            let last =
+                alarm.row.last_notification(&self.target.name).filter(|last| last.transition == transition);
+            Notification::new(
+                Arc::clone(alarm),
+                PendingNotification { transition, times: last.map_or(0, |last| last.times) },
+            )
+        };
+        if is_announced {
+            outbox.absorbed.extend_from_slice(&self.raised);
+        } else {
+            outbox.messages.extend(message(&self.members, self.raised.clone()));
+        }
+        if ongoing.is_empty() && !self.recovered.is_empty() {
+            let context = self.members.iter().filter(|alarm| alarm.row.is_raised());
+            let closed = context.map(|alarm| cover(alarm, AlarmTransition::Recovered));
+            outbox
+                .messages
+                .extend(message(&self.members, self.recovered.iter().cloned().chain(closed).collect()));
+        }
+        // Unless an ongoing alarm is going to report the end, the recoveries wait for it.
+        if is_announced && ongoing.iter().any(|alarm| alarm.row.notifies_recovery()) {
+            outbox.absorbed.extend_from_slice(&self.recovered);
+        }
+        if is_announced && is_reminder_due {
+            let audible: Vec<_> =
+                ongoing.into_iter().filter(|alarm| alarm.silenced_until.is_none()).collect();
+            let covered = audible.iter().map(|alarm| cover(alarm, AlarmTransition::Raised)).collect();
+            outbox.messages.extend(message(&audible, covered));
+        }
+    }
+
+    /// Returns the alarms that keep the incident open. They include those whose recovery a silence holds back.
+    fn ongoing(&self) -> Vec<Arc<AlarmView>> {
+        let is_all_context = self.members.iter().all(|alarm| alarm.is_context());
+        let is_ongoing = |alarm: &&Arc<AlarmView>| {
+            let is_open = match self.last_transition(alarm) {
+                Some(AlarmTransition::Recovered) => false,
+                _ => {
+                    alarm.row.is_raised()
+                        || alarm.silenced_until.is_some() && alarm.row.owes_recovery_to(&self.target.name)
+                }
+            };
+            is_open && (is_all_context || !alarm.is_context())
+        };
+        self.members.iter().filter(is_ongoing).cloned().collect()
+    }
+
+    /// Whether the target knows that the incident is open. PagerDuty also has to know its severity, which decides who is
+    /// paged. The event that raises it has the same key, so it opens no second incident.
+    fn is_announced(&self) -> bool {
+        let is_open = |alarm: &Arc<AlarmView>| {
+            alarm.row.owes_recovery_to(&self.target.name)
+                || alarm.row.is_raised() && self.last_transition(alarm) == Some(AlarmTransition::Raised)
+        };
+        let known = self.members.iter().filter(|alarm| self.last_transition(alarm).is_some());
+        let is_worse = self.raised.iter().map(Notification::severity).max()
+            > known.map(|it| it.row.reading.severity).max();
+        self.members.iter().any(is_open)
+            && !(is_worse && self.target.settings.format == TargetFormat::PagerDuty)
+    }
+
+    fn last_transition(&self, alarm: &AlarmView) -> Option<AlarmTransition> {
+        alarm.row.last_notification(&self.target.name).map(|last| last.transition)
+    }
+}
+
+/// Returns the notification that stands for `covered`, if there are any.
+fn message(members: &[Arc<AlarmView>], mut covered: Vec<Notification>) -> Option<Notification> {
+    // The oldest comes first, because it gives the message an id that later alarms do not change.
+    covered.sort_by_key(|notification| notification.alarm.row.id);
+    let mut message = Notification::new(Arc::clone(members.first()?), covered.first()?.pending);
+    message.merged = covered.iter().map(|notification| notification.merged).sum();
+    message.incident =
+        Some(IncidentReport { members: members.to_vec(), covered, jobs: Vec::new(), has_more_jobs: false });
+    Some(message)
+}

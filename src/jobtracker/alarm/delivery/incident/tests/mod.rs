@@ -1,0 +1,267 @@
+//! Tests incidents by what their receivers get.
+
+mod bad_day;
+mod world;
+
+use raftsman_domain::{AlarmRule, JobSpec, Millis, RepeatSchedule, Schedule, Timestamp};
+use raftsman_state_machine::Command;
+use raftsman_state_machine::schema::command::{
+    Cancel, Dismiss, Drain, JobRef, PauseQueue, RequestKey, RunRef, SilenceAlarm,
+};
+use raftsman_state_machine::schema::level::{CHECKPOINTS, NEWEST};
+use raftsman_state_machine::schema::target::{TargetFormat, TargetRoute};
+
+use world::World;
+
+const CHAT: usize = 0;
+const REFUSED: &str = "db1 refused the connection";
+
+fn world() -> World {
+    world_at(NEWEST)
+}
+
+/// Returns a cluster with a chat, and a TaskTracker in the node group `trade`.
+fn world_at(level: u32) -> World {
+    let mut world = World::at_level(level);
+    world.add_target("chat", TargetFormat::Slack, TargetRoute::default());
+    world.start_worker("trade", "w1");
+    world
+}
+
+fn one_shot(task: &str) -> JobSpec {
+    JobSpec::new("trade".parse().unwrap(), task.parse().unwrap(), "k".parse().unwrap())
+}
+
+fn repeating(task: &str, seconds: u64) -> JobSpec {
+    let mut spec = one_shot(task);
+    spec.schedule =
+        Schedule::Repeat(RepeatSchedule { interval: Millis::from_secs(seconds), count: None, first: None });
+    spec
+}
+
+fn drain(world: &mut World, group: &str) {
+    let (node_group, identity) = (group.parse().unwrap(), "w1".parse().unwrap());
+    world.apply(Command::Drain(Drain {
+        node_group,
+        identity,
+        by: "ann".into(),
+        reason: String::new(),
+        leave: false,
+    }));
+}
+
+fn cancel(world: &mut World, job: JobRef) {
+    world.apply(Command::Cancel(Cancel { request: RequestKey::None, job, reason: String::new() }));
+}
+
+fn titles(world: &World) -> Vec<&str> {
+    world.receivers[CHAT].messages.iter().map(|message| message.title.as_str()).collect()
+}
+
+/// Returns the first word of each chat message.
+fn labels(world: &World) -> Vec<&str> {
+    titles(world).into_iter().filter_map(|title| title.split(' ').next()).collect()
+}
+
+#[test]
+fn jobs_share_an_incident_only_if_their_errors_name_one_cause() {
+    for (first, second, incidents) in [
+        (REFUSED, REFUSED, 1),
+        ("request 123456 was refused", "step load failed: request 654321 was refused", 1),
+        (REFUSED, "db2 refused the connection", 2),
+        ("dial tcp 10.0.0.1:5432: refused", "dial tcp 10.0.0.2:6379: refused", 2),
+        ("read 10.0.0.8:50001->10.0.0.1:5432: reset", "read 10.0.0.9:50002->10.0.0.1:5432: reset", 1),
+        ("exit code 1", "exit code 1", 2),
+        ("exit code 1: error", "exit code 1: error", 2),
+        ("ran longer than its run timeout", "ran longer than its run timeout", 2),
+        ("", "", 2),
+    ] {
+        let mut world = world();
+        world.errors.extend([("a", first), ("b", second)]);
+        world.submit([repeating("a", 60), repeating("b", 60)]);
+        world.run_until(100);
+        assert_eq!(labels(&world), vec!["WARNING"; incidents], "{first:?} and {second:?}");
+    }
+}
+
+#[test]
+fn failure_does_not_hide_behind_one_with_another_exit_code() {
+    let mut world = world();
+    for (task, error, second) in [("thumbnail", "exit code 1", 30), ("backup", "exit code 137", 60)] {
+        world.errors.insert(task, error);
+        world.submit([one_shot(task)]);
+        world.run_until(second);
+        assert!(world.receivers[CHAT].messages.last().unwrap().text.contains(task));
+    }
+}
+
+#[test]
+fn old_failure_of_a_daily_job_does_not_hide_a_new_one() {
+    let mut world = world();
+    world.errors.insert("", REFUSED);
+    world.submit([repeating("daily", 86_400)]);
+    world.run_until(700);
+    world.submit([repeating("other", 60)]);
+    world.run_until(730);
+    assert_eq!(titles(&world), ["WARNING job_failed trade/daily", "WARNING job_failed trade/other"]);
+}
+
+#[test]
+fn second_outage_is_a_new_incident_although_the_first_tasktracker_stays_offline() {
+    let mut world = world();
+    world.submit([repeating("sync", 10)]);
+    for (start, replacement) in [(0, "w2"), (200, "w3")] {
+        world.lose_worker("trade");
+        world.run_until(start + 100);
+        world.start_worker("trade", replacement);
+        world.run_until(start + 200);
+    }
+    assert_eq!(labels(&world), ["CRITICAL", "RECOVERED", "CRITICAL", "RECOVERED"]);
+}
+
+#[test]
+fn rate_alarm_counts_its_open_failures_and_recovers_only_without_any() {
+    for (dismissed, label, rest) in
+        [(0, "ENDED", "; 2 failures are still open"), (2, "RECOVERED", "; 0 failures are still open")]
+    {
+        let mut world = world();
+        let events = world.add_target("events", TargetFormat::Webhook, TargetRoute::default());
+        world.errors.insert("invoice", "invalid VAT number");
+        world.submit([one_shot("invoice-1"), one_shot("invoice-2")]);
+        world.run_until(30);
+        assert!(world.receivers[CHAT].messages[0].text.contains("`raftsman job retry "));
+        for _ in 0..dismissed {
+            let run = RunRef::Id(world.run_with("failed"));
+            world.apply(Command::Dismiss(Dismiss { request: RequestKey::None, run, reason: String::new() }));
+        }
+        world.run_until(700);
+        assert_eq!(labels(&world), ["WARNING", label]);
+        let (chat, event) = (&world.receivers[CHAT].messages[1], &world.receivers[events].messages[1].body);
+        assert!(chat.text.contains(rest) && chat.body["state"] == label.to_lowercase(), "{chat:?}");
+        assert!(event["state"] == "recovered" && event["open_failures"] == 2 - dismissed, "{event}");
+    }
+}
+
+#[test]
+fn cancel_and_pause_end_an_incident_without_a_recovery() {
+    let mut world = world();
+    world.errors.insert("broken", REFUSED);
+    world.submit([repeating("broken", 60)]);
+    world.run_until(30);
+    cancel(&mut world, JobRef::Key("trade".parse().unwrap(), "broken".parse().unwrap()));
+    world.lose_worker("trade");
+    world.submit([one_shot("waiting")]);
+    world.run_until(100);
+    let pause = PauseQueue { node_group: "trade".parse().unwrap(), by: "ann".into(), reason: String::new() };
+    world.apply(Command::PauseQueue(pause));
+    world.run_until(200);
+    assert_eq!(labels(&world), ["WARNING", "ENDED", "CRITICAL", "ENDED"]);
+}
+
+#[test]
+fn recovery_waits_for_the_last_job_even_if_that_one_reports_none() {
+    let (mut world, mut quiet) = (world(), repeating("quiet", 200));
+    quiet.extension.notify.on_recovery = false;
+    world.errors.insert("", REFUSED);
+    world.submit([repeating("loud", 60), quiet]);
+    world.run_until(30);
+    world.errors.clear();
+    world.run_until(190);
+    assert_eq!(labels(&world), ["WARNING"]);
+    world.run_until(250);
+    assert_eq!(labels(&world), ["WARNING", "RECOVERED"]);
+}
+
+#[test]
+fn silence_of_one_job_does_not_silence_its_incident() {
+    let mut world = world();
+    let (subject, until) = ("trade/a".parse().ok(), Some(Timestamp::from_millis(100_000)));
+    world.apply(Command::SilenceAlarm(SilenceAlarm {
+        rule: AlarmRule::JobFailed,
+        subject,
+        until,
+        by: "ann".parse().unwrap(),
+    }));
+    world.errors.insert("", REFUSED);
+    world.submit([repeating("a", 60), repeating("b", 60)]);
+    world.run_until(200);
+    assert_eq!(titles(&world), ["WARNING job_failed trade/b"]);
+}
+
+#[test]
+fn pagerduty_learns_that_an_incident_has_become_critical() {
+    let mut world = world();
+    let pager = world.add_target("pager", TargetFormat::PagerDuty, TargetRoute::default());
+    world.errors.insert("", REFUSED);
+    world.submit([repeating("often", 10)]);
+    world.run_until(500);
+    let [first, second] = &world.receivers[pager].messages[..] else { panic!("PagerDuty gets two events") };
+    assert!(second.body["severity"] == "critical" && second.body["dedup_key"] == first.body["dedup_key"]);
+    assert_eq!(labels(&world), ["WARNING"]);
+}
+
+#[test]
+fn incident_is_closed_although_its_occasion_was_merged_during_an_outage_of_the_target() {
+    let mut world = world();
+    world.submit([repeating("flaky", 20)]);
+    for start in (0..15).map(|n| n * 60) {
+        world.errors.insert("", REFUSED);
+        world.run_until(start + 30);
+        world.receivers[CHAT].is_down = true;
+        world.errors.clear();
+        world.run_until(start + 60);
+    }
+    world.receivers[CHAT].is_down = false;
+    world.run_until(1400);
+    let messages = &world.receivers[CHAT].messages;
+    let incident = format!("incident {},", messages[0].body["incident_id"].as_str().unwrap());
+    let later = String::from_iter(messages[1..].iter().map(|message| message.text.as_str()));
+    assert_eq!(later.matches(&incident).count(), 1, "{later}");
+}
+
+#[test]
+fn alarm_that_was_sent_before_the_upgrade_recovers_under_its_old_key() {
+    let mut world = world_at(CHECKPOINTS);
+    world.errors.insert("", REFUSED);
+    world.submit([repeating("a", 60)]);
+    world.run_until(30);
+    world.fixture.raise_level(NEWEST);
+    world.errors.clear();
+    world.run_until(100);
+    let keys: Vec<_> =
+        world.receivers[CHAT].messages.iter().map(|it| it.body["dedup_key"].as_str().unwrap()).collect();
+    assert_eq!(keys, ["c1/job_failed/trade/a"; 2]);
+}
+
+#[test]
+fn drain_is_quiet() {
+    let mut world = world();
+    drain(&mut world, "trade");
+    world.submit([repeating("rollup", 60)]);
+    world.run_until(700);
+    assert_eq!(titles(&world), [""; 0]);
+}
+
+#[test]
+fn rejection_ends_the_incident_of_its_approval_and_opens_none() {
+    let mut world = world();
+    world.submit([bad_day::release()]);
+    world.run_until(30);
+    let approval = JobRef::Id(world.run_with("awaiting_approval").job);
+    cancel(&mut world, approval);
+    world.run_until(200);
+    assert_eq!(labels(&world), ["WARNING", "ENDED"], "{:?}", titles(&world));
+}
+
+#[test]
+fn backlog_age_names_the_job_that_has_waited_longest() {
+    let mut world = world();
+    world.lose_worker("trade");
+    let route = TargetRoute { rules: vec![AlarmRule::BacklogAge], ..TargetRoute::default() };
+    let events = world.add_target("events", TargetFormat::Webhook, route);
+    world.submit([one_shot("oldest")]);
+    world.run_until(30);
+    world.submit([JobSpec { kind: "a".parse().unwrap(), ..one_shot("newer") }]);
+    world.run_until(620);
+    assert!(world.receivers[events].messages[0].text.contains("; job oldest has waited longest"));
+}

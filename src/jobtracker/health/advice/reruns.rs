@@ -1,0 +1,226 @@
+//! Advice that starts work: retries, triggers and backfills. Each is given only if the planner accepts the command and
+//! warns of no repeat.
+
+use raftsman_domain::{Action as Reported, JobId, Millis, RunId, StepName, Timestamp, WarningCode};
+use raftsman_state_machine::planner::{BackfillSource, Plan, PlanEffect};
+use raftsman_state_machine::query::failures::FailureState;
+use raftsman_state_machine::schema::command::{JobOperation, JobRef, RequestKey, Retry, RetryTarget};
+use raftsman_state_machine::schema::reply::OperationReply;
+use raftsman_state_machine::schema::row::{FinalState, HistoryRow, JobRow, SkipReason};
+use raftsman_state_machine::schema::workflow::{RetrySteps, StepChoices};
+use raftsman_state_machine::{BaseError, Command, LogEvent, Reply, RunState};
+
+use super::{Action, Advice};
+use crate::health::Health;
+
+#[expect(clippy::missing_errors_doc, reason = "every method fails only if the disk cannot be read")]
+impl Health<'_> {
+    /// Returns `None` if a trigger would be rejected or could repeat work.
+    pub fn advice_to_trigger(&self, job: JobId, introduction: &str) -> Result<Option<Advice>, BaseError> {
+        let operation = JobOperation {
+            request: RequestKey::None,
+            job: JobRef::Id(job),
+            expected_revision: 0,
+            reason: String::new(),
+        };
+        let is_safe = self.plan(&Command::Trigger(operation))?.is_some_and(|plan| plan.warnings.is_empty());
+        Ok(is_safe.then(|| Advice::new(introduction, Action::Trigger(job))))
+    }
+
+    /// Returns the result of the run's last execution, if it arrived after the run had ended.
+    pub fn late_result(&self, run: RunId, row: &HistoryRow) -> Result<Option<Reported>, BaseError> {
+        let last = row.attempts.last().map(|attempt| attempt.execution);
+        Ok(self.rows.run_log(run)?.into_iter().find_map(|line| match line.event {
+            LogEvent::Stale(action) if line.execution == last => Some(action),
+            _ => None,
+        }))
+    }
+
+    pub(super) fn finished_run_advice(&self, run: RunId) -> Result<Advice, BaseError> {
+        let (Some(job), Some(view)) = (self.rows.job_row(run.job)?, self.rows.run(run)?) else {
+            return Ok(Advice::new(
+                "the run is no longer retained; list the others with",
+                Action::Runs(run.job),
+            ));
+        };
+        if let Some(parent) = &job.spec.extension.parent {
+            return self.finished_run_advice(parent.root);
+        }
+        let RunState::Ended(row) = &view.state else {
+            return Ok(Advice::new("wait for the workflow to end; see", Action::Explain(run)));
+        };
+        if let Some(advice) = self.advice_against_a_retry((run, row), &job)? {
+            return Ok(advice);
+        }
+        match row.final_state {
+            _ if self.rows.is_skipped_by_restore(run.job, row)? => Ok(check_outcome(run, None)),
+            _ if row.extension.outcome_unknown && self.successor(run.job, &job)?.is_some() => {
+                Ok(check_outcome(run, None))
+            }
+            _ if row.extension.outcome_unknown => Ok(check_outcome(run, self.plan_retry(run, &[])?)),
+            FinalState::Skipped { last, count: 2.., .. } if !job.spec.extension.fixed_delay => {
+                self.backfill_advice((run.job, &job), (row.planned(), last))
+            }
+            _ => self.retry_advice((run, row), &job),
+        }
+    }
+
+    /// Returns advice if the run's work is done, is in other hands, or is no longer wanted.
+    fn advice_against_a_retry(
+        &self,
+        (run, row): (RunId, &HistoryRow),
+        job: &JobRow,
+    ) -> Result<Option<Advice>, BaseError> {
+        let is_skipped = matches!(row.final_state, FinalState::Skipped { .. });
+        let (introduction, action) = if let Some(number) = row.extension.retried_by {
+            ("it was retried; see", Action::Explain(RunId { number, ..run }))
+        } else if row.extension.dismissed {
+            ("it was dismissed; see why with", Action::Logs(run))
+        } else if matches!(row.final_state, FinalState::Skipped { reason: SkipReason::Superseded, .. }) {
+            ("see what changed with", Action::History(run.job))
+        } else if !is_skipped && self.rows.failure_state(run)? == FailureState::Closed {
+            (
+                "it needs no retry, because it was stopped on purpose or a later run has taken over; see",
+                Action::Logs(run),
+            )
+        } else if self.late_result(run, row)? == Some(Reported::ExecuteSuccess) {
+            ("the work succeeded, so dismiss the run with", Action::Dismiss(run))
+        } else if let Some(newer) = self.successor(run.job, job)?.filter(|_| !row.extension.outcome_unknown) {
+            (
+                "a newer job has its task id; dismiss the run if that job does its work, which is shown by",
+                Action::ExplainJob(newer),
+            )
+        } else {
+            return Ok(None);
+        };
+        Ok(Some(Advice::new(introduction, action)))
+    }
+
+    /// Returns the newer job with the same task id. The planner knows of it only if a job file has created it.
+    fn successor(&self, id: JobId, job: &JobRow) -> Result<Option<JobId>, BaseError> {
+        let key = JobRef::Key(job.spec.node_group.clone(), job.spec.task_id.clone());
+        Ok(self.rows.resolve_job(&key)?.filter(|newest| *newest > id))
+    }
+
+    fn retry_advice(&self, (run, row): (RunId, &HistoryRow), job: &JobRow) -> Result<Advice, BaseError> {
+        // A plain retry would find the stored timeout. The steps of a workflow wait again by themselves.
+        let store = row.extension.store.filter(|_| row.extension.workflow.is_none());
+        let expired =
+            store.map(|id| self.rows.expired_wait(id, row.final_state, self.now)).transpose()?.flatten();
+        let Ok(rerun) = expired.iter().map(StepName::new).collect::<Result<Vec<_>, _>>() else {
+            let introduction = "only a retry from the start waits for the signal again; add --from-start to";
+            return Ok(Advice::new(
+                introduction,
+                Action::Review { run, rerun: Vec::new(), warnings: Vec::new() },
+            ));
+        };
+        Ok(match self.plan_retry(run, &rerun)? {
+            Some(plan) if plan.warnings.is_empty() => {
+                let introduction = match row.final_state {
+                    FinalState::Skipped { .. } => "if it is still needed, run it now with",
+                    _ if rerun.is_empty() => "fix the cause, and retry it with",
+                    _ => "let it wait for the signal again with",
+                };
+                let log =
+                    row.extension.workflow.map(|_| format!("read `raftsman job logs {run} --children`, "));
+                Advice::new(log.unwrap_or_default() + introduction, Action::Retry { run, rerun })
+            }
+            _ if self.is_covered((run, row), job)? => covered(run.job),
+            Some(Plan { warnings, .. }) => Advice::new(
+                "a retry may repeat work or use outdated checkpoints; dismiss the run, or review the plan with",
+                Action::Review { run, rerun, warnings },
+            ),
+            None => Advice::new(
+                "a plain retry would be rejected; see the reason and the choices with",
+                Action::Review { run, rerun, warnings: Vec::new() },
+            ),
+        })
+    }
+
+    /// Whether another run or a backfill is doing the run's work, or has done it.
+    fn is_covered(&self, (run, row): (RunId, &HistoryRow), job: &JobRow) -> Result<bool, BaseError> {
+        if !job.spec.is_periodic() {
+            return Ok(!self.rows.active_runs_of(run.job, 1)?.is_empty());
+        }
+        let time = row.planned();
+        let times = self.rows.covered_times((run.job, &job.spec), &(time..time + Millis::new(1)))?;
+        Ok(times.is_some_and(|times| times.has_succeeded(time) || times.in_progress.contains(&time)))
+    }
+
+    fn backfill_advice(
+        &self,
+        (id, job): (JobId, &JobRow),
+        (first, last): (Timestamp, Timestamp),
+    ) -> Result<Advice, BaseError> {
+        if job.schedule_since > first {
+            let introduction = "a backfill would use the job's newer schedule; see what changed with";
+            return Ok(Advice::new(introduction, Action::History(id)));
+        }
+        let range = first..last + Millis::new(1);
+        let doubtful =
+            Advice::new("a backfill may repeat or overlap other runs, which are listed by", Action::Runs(id));
+        let Some(times) = self.rows.covered_times((id, &job.spec), &range)? else { return Ok(doubtful) };
+        // The other times of the range cannot add a warning, so the schedule need not be evaluated.
+        let sample =
+            Vec::from_iter([first, last].iter().chain(&times.in_doubt).chain(&times.partly_done).copied());
+        let planned =
+            BackfillSource { job, gate: None, covered: &times, unsettled: None }.plan(&sample, true);
+        let is_safe = planned.plan.warnings.iter().all(|warning| match warning.code {
+            WarningCode::BackfillSendsNoFeedback => true,
+            WarningCode::BackfillOverlaps => !times.has_active_run,
+            _ => false,
+        });
+        Ok(if planned.times.is_empty() {
+            covered(id)
+        } else if is_safe {
+            Advice::new("if they are still needed, run the skipped times with", Action::Backfill(id, range))
+        } else {
+            doubtful
+        })
+    }
+
+    fn plan_retry(&self, run: RunId, rerun: &[StepName]) -> Result<Option<Plan>, BaseError> {
+        let retry = Retry { request: RequestKey::None, target: RetryTarget::Run(run), reason: String::new() };
+        self.plan(&if rerun.is_empty() {
+            Command::Retry(retry)
+        } else {
+            Command::RetrySteps(RetrySteps {
+                retry,
+                steps: StepChoices { rerun: rerun.to_vec(), skip: Vec::new() },
+            })
+        })
+    }
+
+    /// Returns `None` if the command would start no run.
+    fn plan(&self, command: &Command) -> Result<Option<Plan>, BaseError> {
+        let mut trial = None;
+        (self.indexes)(&mut |tables| trial = Some(tables.plan(command, self.now)));
+        Ok(trial.transpose()?.and_then(|mut trial| match trial.reply {
+            Reply::Retried(_) | Reply::Operation(OperationReply::Triggered(_)) => trial.plans.pop(),
+            _ => None,
+        }))
+    }
+}
+
+fn covered(job: JobId) -> Advice {
+    Advice::new("another run or a backfill has taken over its work; see", Action::Runs(job))
+}
+
+/// The command is for the case that the work was done, so it repeats nothing. `retry` is the plan of a plain retry.
+fn check_outcome(run: RunId, retry: Option<Plan>) -> Advice {
+    let has_no_other_risk =
+        |plan: &Plan| matches!(&plan.warnings[..], [only] if only.code == WarningCode::RepeatsUnknownOutcome);
+    let mut in_doubt = retry.filter(has_no_other_risk).unwrap_or_default().items;
+    in_doubt.retain(|(effect, _)| *effect == PlanEffect::MayRepeat);
+    // A retry can only skip a whole top-level step, which would drop the other work in it.
+    if in_doubt.iter().any(|(_, work)| work.step.is_empty() || work.step.contains('/') || work.count != 1) {
+        in_doubt.clear();
+    }
+    let steps = Vec::from_iter(in_doubt.into_iter().map(|(_, work)| work.step));
+    let introduction = if steps.is_empty() {
+        "check whether the work was done; retry the run only if it was not, and otherwise settle it with"
+    } else {
+        "check whether the work was done, and keep --skip for each step that did it in"
+    };
+    Advice::new(introduction, Action::CheckOutcome { run, steps })
+}

@@ -1,0 +1,175 @@
+//! Advice for work that waits.
+
+use raftsman_domain::{JobId, NodeGroup, RunId};
+use raftsman_protocol::pb::WaitReason;
+use raftsman_state_machine::schema::row::{ActiveRun, ActiveState};
+use raftsman_state_machine::{BaseError, GateCause, GateWait};
+
+use super::{Action, Advice};
+use crate::health::wait_reasons::{WaitDetail, WaitExplanation};
+use crate::health::{Health, read_indexes};
+
+impl Advice {
+    /// Returns the advice for a calendar that leaves a job no working day.
+    pub fn for_calendar(name: &str) -> Advice {
+        Advice::new(
+            "change the schedule, or the calendar that is shown by",
+            Action::ShowCalendar(name.to_owned()),
+        )
+    }
+}
+
+#[expect(clippy::missing_errors_doc, reason = "every method fails only if the disk cannot be read")]
+impl Health<'_> {
+    /// Returns the advice that ends this wait, or `None` if only time does.
+    pub fn advice_for_wait(
+        &self,
+        (run, live): (RunId, &ActiveRun),
+        why: &WaitExplanation,
+    ) -> Result<Option<Advice>, BaseError> {
+        let (job, group, spec) = (run.job, live.node_group.clone(), self.rows.spec_of(run, live)?);
+        let route = spec.as_ref().and_then(|spec| spec.extension.route.as_deref());
+        let pin = route.and_then(|route| route.pin.clone());
+        let add_slots = "wait, or give that TaskTracker more slots with";
+        Ok(Some(match (&why.detail, why.details.reason()) {
+            (Some(WaitDetail::Approval), _) => self.approval_advice(run, live)?,
+            (Some(WaitDetail::HeldBy(ancestor)), _) => self.advice_for_suspension(ancestor.job)?,
+            (Some(WaitDetail::Gate(wait)), _) => self.gate_advice(&group, wait)?,
+            (Some(WaitDetail::Signal(name)), _) => {
+                Advice::new("send the signal with", Action::Signal(run, name.clone()))
+            }
+            (Some(WaitDetail::PinnedUnavailable(identity)), _) => Advice::new(
+                format!("start {identity} again, or give up this child with"),
+                Action::Cancel(job),
+            ),
+            (Some(WaitDetail::PinnedBusy), _) => Advice::new(add_slots, Action::AddSlots(group, pin)),
+            (Some(WaitDetail::Sticky), _) => {
+                let owner = read_indexes(self.indexes, |indexes| indexes.sticky_owner(live).cloned());
+                Advice::new(add_slots, Action::AddSlots(group, owner))
+            }
+            (_, WaitReason::SlotsBusy) => Advice::new(
+                "wait, start more TaskTrackers, or give one more slots with",
+                Action::AddSlots(group, None),
+            ),
+            (_, WaitReason::NoTasktracker | WaitReason::KindNotTaken) => {
+                let labels = route.map(|route| route.labels.clone()).unwrap_or_default();
+                Advice::new(
+                    "start your SDK worker, or",
+                    Action::StartTaskTracker(group, live.kind.clone(), labels),
+                )
+            }
+            (_, WaitReason::Drained) => {
+                Advice::new("undrain a TaskTracker with", Action::Undrain(group, pin))
+            }
+            (_, WaitReason::GroupPaused) => {
+                Advice::new("resume the node group with", Action::ResumeGroup(group))
+            }
+            (_, WaitReason::Suspended) => self.advice_for_suspension(job)?,
+            (_, WaitReason::Retry) if live.is_queued() => {
+                Advice::new("wait for the earlier runs, which are listed by", Action::Runs(job))
+            }
+            // The trigger of a periodic job adds a run instead of ending the wait.
+            (Some(WaitDetail::Parked), _) if live.periodic => {
+                Advice::new("wait, or give up the run with", Action::Terminate(run))
+            }
+            (_, WaitReason::Retry) if live.periodic => {
+                Advice::new("wait, and read its log with", Action::Logs(run))
+            }
+            (_, WaitReason::Retry | WaitReason::NotDue) if !live.periodic => {
+                return self.advice_to_trigger(job, "wait, or end the wait now with");
+            }
+            (
+                _,
+                WaitReason::Retry
+                | WaitReason::NotDue
+                | WaitReason::NextInstant
+                | WaitReason::Planning
+                | WaitReason::Unspecified,
+            ) => return Ok(None),
+        }))
+    }
+
+    pub fn advice_for_suspension(&self, job: JobId) -> Result<Advice, BaseError> {
+        Ok(if self.rows.job_row(job)?.is_some_and(|row| row.is_held()) {
+            Advice::new(
+                "cancel the job if its work was done; if it was not, send any lost signals again and release it with",
+                Action::ResumeHeld(job),
+            )
+        } else {
+            Advice::new("resume the job with", Action::Resume(job))
+        })
+    }
+
+    pub(super) fn waiting_run_advice(&self, run: RunId) -> Result<Option<Advice>, BaseError> {
+        let (Some(live), Some(job)) = (self.rows.active_run(run)?, self.rows.job_view(run.job)?) else {
+            return Ok(None);
+        };
+        let Some(mut why) = self.waits.explain_run(&job, run, &live)? else { return Ok(None) };
+        if !matches!(live.state, ActiveState::Waiting { .. }) {
+            why = self.waits.prefer_closed_gate(why, run, &live);
+        }
+        self.advice_for_wait((run, &live), &why)
+    }
+
+    fn approval_advice(&self, child: RunId, live: &ActiveRun) -> Result<Advice, BaseError> {
+        if let Some(link) = live.extension.child.as_deref()
+            && let Some((steps, position)) = self.rows.step_of_child(link)?
+            && steps.progress.as_ref().is_some_and(|(_, row)| row.steps[position].total == Some(1))
+        {
+            let step = Some((link.parent, steps.definition.steps[position].name.clone()));
+            return Ok(Advice::new(
+                "reject it by adding --reject, or grant it with",
+                Action::Approve { child, step },
+            ));
+        }
+        Ok(Advice::new(
+            "reject it by cancelling this child, or grant it with",
+            Action::Approve { child, step: None },
+        ))
+    }
+
+    /// Only a person knows what a gate protects, so the advice never chooses a limit.
+    fn gate_advice(&self, group: &NodeGroup, wait: &GateWait) -> Result<Advice, BaseError> {
+        let (gate, key) = (wait.name.to_string(), Some(wait.key.to_string()));
+        let raise = "wait or, if it is safe, raise the limit with";
+        let (introduction, key, limit) = match wait.cause {
+            GateCause::Missing => {
+                let introduction = "create it again, with the limits and the order that it had:";
+                return Ok(Advice::new(introduction, Action::CreateGate(group.clone(), gate)));
+            }
+            GateCause::Halted => return Ok(release_key(group, &gate, wait.key.as_str())),
+            GateCause::Order => {
+                return self.advice_for_run_ahead(wait.runs.first().copied().unwrap_or_default());
+            }
+            GateCause::Concurrency(0) => ("resume the key with", key, "concurrency"),
+            GateCause::Concurrency(_) => (raise, key, "concurrency"),
+            GateCause::TotalConcurrency(0) => ("resume the gate with", None, "total-concurrency"),
+            GateCause::TotalConcurrency(_) => (raise, None, "total-concurrency"),
+            GateCause::Rate(_) => (raise, key, "rate"),
+            GateCause::TotalRate(_) => (raise, None, "total-rate"),
+        };
+        Ok(Advice::new(introduction, Action::SetGate { group: group.clone(), gate, key, limit }))
+    }
+
+    fn advice_for_run_ahead(&self, run: RunId) -> Result<Advice, BaseError> {
+        Ok(match self.rows.active_run(run)? {
+            Some(live) if live.is_in_flight() => {
+                Advice::new("wait for that run, or stop it with", Action::Terminate(run))
+            }
+            Some(live) if matches!(live.state, ActiveState::Suspended { .. }) => {
+                self.advice_for_suspension(run.job)?
+            }
+            Some(live) if !live.periodic => {
+                Advice::new("wait for that job, or cancel it with", Action::Cancel(run.job))
+            }
+            // Cancelling a periodic job would also end its schedule.
+            Some(_) | None => Advice::new("see what that run waits for with", Action::Explain(run)),
+        })
+    }
+}
+
+/// Whether the failed run can be retried is left to the advice for that run.
+pub(super) fn release_key(group: &NodeGroup, gate: &str, key: &str) -> Advice {
+    let action = Action::ReleaseKey { group: group.clone(), gate: gate.to_owned(), key: key.to_owned() };
+    Advice::new("follow the advice for the failed run, or continue without it with", action)
+}

@@ -1,0 +1,161 @@
+//! Decides which failures are open. `apply`, the listings and the health of jobs share these rules.
+//!
+//! A failure is open until its work succeeds or a person dismisses it. If a later run of the same work fails too, that run
+//! stands for both. The state is derived from the history, so it ends with the run's retention.
+
+mod cause;
+mod decisions;
+
+use std::sync::Arc;
+
+use raftsman_domain::{JobId, JobSpec, RunId};
+
+pub(crate) use self::cause::without_numbers;
+pub use self::cause::{error_cause, failure_group};
+pub(crate) use self::decisions::has_failed_by_decision;
+use crate::schema::key::Key;
+use crate::schema::row::{FinalState, HistoryRow, Row, SKIPPED_BY_RESTORE, SkipReason};
+use crate::schema::run_summary::RunSummaryRow;
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
+
+/// Reads a row of a snapshot or of a command in progress.
+pub(crate) type RowSource<'a> = &'a dyn Fn(&Key) -> Result<Option<Row>, BaseError>;
+/// A finished run with its row.
+pub type FailedRun = (RunId, Arc<HistoryRow>);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FailureState {
+    Open,
+    /// A run that repeats the work is active. The failure needs no person now, but it is not over.
+    Retrying,
+    /// The run needs no attention, or has not failed at all.
+    Closed,
+}
+
+impl HistoryRow {
+    /// Whether the run has failed or has an unknown outcome.
+    pub fn has_failed(&self) -> bool {
+        match self.final_state {
+            FinalState::Failed | FinalState::Dead => true,
+            FinalState::Cancelled => self.extension.outcome_unknown,
+            FinalState::Succeeded | FinalState::Skipped { .. } => false,
+        }
+    }
+
+    /// Whether a start deadline or a restore has dropped the run.
+    pub(crate) fn is_dropped(&self) -> bool {
+        matches!(self.final_state, FinalState::Skipped { reason, .. }
+            if reason == SkipReason::DeadlinePassed || self.error == SKIPPED_BY_RESTORE)
+    }
+}
+
+#[expect(clippy::missing_errors_doc, reason = "every method fails only if the disk cannot be read")]
+impl Rows<'_> {
+    pub fn failure_state(&self, run: RunId) -> Result<FailureState, BaseError> {
+        match (self.get(&Key::History(run))?, self.job_row(run.job)?) {
+            (Some(Row::History(row)), Some(job)) => self.failure_state_of(run, &row, &job.spec),
+            _ => Ok(FailureState::Closed),
+        }
+    }
+
+    /// Like [`Rows::failure_state`], for a caller that has read the rows.
+    pub fn failure_state_of(
+        &self,
+        run: RunId,
+        row: &HistoryRow,
+        spec: &JobSpec,
+    ) -> Result<FailureState, BaseError> {
+        state(&|key| self.get(key), run, row, spec)
+    }
+
+    /// Returns the newest retained failure that makes a periodic job count as failing.
+    pub fn current_failure(
+        &self,
+        job: (JobId, &JobSpec),
+        summary: &RunSummaryRow,
+    ) -> Result<Option<FailedRun>, BaseError> {
+        current_failure(&|key| self.get(key), job, summary)
+    }
+}
+
+/// A schedule works again once any run succeeds. The runs of an on-demand job are separate requests, so each of them counts.
+pub(crate) fn current_failure(
+    get: RowSource<'_>,
+    (job, spec): (JobId, &JobSpec),
+    summary: &RunSummaryRow,
+) -> Result<Option<FailedRun>, BaseError> {
+    let since_success = summary.recent.iter().take_while(|run| run.final_state != FinalState::Succeeded);
+    let in_a_row = since_success.chain(&summary.last_failure).filter(|_| summary.failures_in_a_row > 0);
+    let triggers = summary
+        .extension
+        .failed_triggers
+        .iter()
+        .rev()
+        .filter(|_| spec.is_on_demand())
+        .map(|(number, _)| *number);
+    for number in in_a_row.map(|run| run.number).chain(triggers) {
+        let run = RunId { job, number };
+        if let Some(Row::History(row)) = get(&Key::History(run))?
+            && state(get, run, &row, spec)? != FailureState::Closed
+        {
+            return Ok(Some((run, row)));
+        }
+    }
+    Ok(None)
+}
+
+pub(crate) fn state(
+    get: RowSource<'_>,
+    run: RunId,
+    row: &HistoryRow,
+    spec: &JobSpec,
+) -> Result<FailureState, BaseError> {
+    let is_failure = row.has_failed() || row.is_dropped() && !spec.is_periodic();
+    // The root of a workflow stands for its children.
+    if !is_failure
+        || row.extension.dismissed
+        || row.extension.failure_closed
+        || spec.extension.parent.is_some()
+    {
+        return Ok(FailureState::Closed);
+    }
+    if let Some(number) = row.extension.retried_by {
+        return state_with_successor(get, RunId { number, ..run });
+    }
+    // No other run can tell what this one has done.
+    if row.extension.outcome_unknown {
+        return Ok(FailureState::Open);
+    }
+    if !spec.is_periodic() {
+        return one_shot_state(get, run, row, spec);
+    }
+    let is_repaired = row.extension.overrides.is_none()
+        && matches!(get(&Key::RunSummary(run.job))?, Some(Row::RunSummary(summary))
+            if summary.extension.successful_times.as_ref().is_some_and(|times| times.contains(row.planned())));
+    Ok(if is_repaired { FailureState::Closed } else { FailureState::Open })
+}
+
+/// The corrected version of a one-shot job is its next revision, or a newer job with its task id.
+fn one_shot_state(
+    get: RowSource<'_>,
+    run: RunId,
+    row: &HistoryRow,
+    spec: &JobSpec,
+) -> Result<FailureState, BaseError> {
+    // The key is removed with the newest job that had it.
+    let Some(Row::TaskKey(job)) = get(&Key::TaskKey(spec.node_group.clone(), spec.task_id.clone()))? else {
+        return Ok(FailureState::Closed);
+    };
+    let Some(Row::Job(newest)) = get(&Key::Job(job))? else { return Ok(FailureState::Closed) };
+    let last = RunId { job, number: newest.next_number.saturating_sub(1) };
+    let is_withdrawn = job == run.job
+        && row.extension.retry_withdrawn
+        && get(&Key::Active(last))?.is_none()
+        && !matches!(get(&Key::History(last))?, Some(Row::History(later)) if later.executions > 0);
+    if last == run || is_withdrawn { Ok(FailureState::Open) } else { state_with_successor(get, last) }
+}
+
+fn state_with_successor(get: RowSource<'_>, successor: RunId) -> Result<FailureState, BaseError> {
+    Ok(if get(&Key::Active(successor))?.is_some() { FailureState::Retrying } else { FailureState::Closed })
+}

@@ -1,0 +1,134 @@
+//! Finds the open failures among the finished runs.
+
+use std::sync::Arc;
+
+use raftsman_domain::{JobSpec, NodeGroup, RunId, Scope, Timestamp};
+
+use super::filter::JobFilter;
+use super::finished_runs::EndCursor;
+use crate::query::failures::{FailureState, error_cause, failure_group};
+use crate::query::lookup::{RunState, RunView};
+use crate::schema::key::Key;
+use crate::schema::level::Rule;
+use crate::schema::row::{HistoryRow, JobRow, Row};
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
+use crate::tables::secondary_index::FinalStateKind;
+
+pub(super) const UNSUCCESSFUL: [FinalStateKind; 4] =
+    [FinalStateKind::Dead, FinalStateKind::Failed, FinalStateKind::Cancelled, FinalStateKind::Skipped];
+/// How many runs a count examines for each final state, starting with the newest. The node groups share this number, so
+/// that one of them cannot hide the failures of the others.
+const EXAMINED_MAX: usize = 10_000;
+const EXAMINED_PER_GROUP_MIN: usize = 100;
+
+/// A failure that is not closed.
+#[derive(Clone, Debug)]
+pub struct OpenFailure {
+    pub run: RunId,
+    pub spec: Arc<JobSpec>,
+    pub ended: Timestamp,
+    pub error: String,
+    /// See [`error_cause`].
+    pub cause: String,
+    /// See [`failure_group`].
+    pub group: String,
+    /// See [`FailureState::Retrying`].
+    pub is_retrying: bool,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct OpenFailures {
+    pub runs: Vec<OpenFailure>,
+    /// Whether older runs were left unexamined.
+    pub is_incomplete: bool,
+}
+
+impl Rows<'_> {
+    /// Returns the failures of the jobs in `scope` that are not closed. Until other runs can be dismissed, only dead ones count.
+    ///
+    /// # Errors
+    /// Fails if the disk cannot be read.
+    pub fn open_failures(&self, scope: &Scope) -> Result<OpenFailures, BaseError> {
+        let mut groups = self.groups_with_history(None)?;
+        groups.retain(|group| scope.has_group(group));
+        let has_all = Rule::FailuresStayOpen.applies_at(self.meta().feature_level);
+        let mut found = OpenFailures::default();
+        for kind in UNSUCCESSFUL.into_iter().filter(|kind| has_all || *kind == FinalStateKind::Dead) {
+            let affected = Vec::from_iter(
+                groups.iter().filter(|group| self.failure_candidates(group, kind).next().is_some()),
+            );
+            let limit = (EXAMINED_MAX / affected.len().max(1)).max(EXAMINED_PER_GROUP_MIN);
+            for group in affected {
+                let (mut candidates, before) = (self.failure_candidates(group, kind), found.runs.len());
+                for cursor in candidates.by_ref().take(limit) {
+                    let run = cursor?.run;
+                    if let Some(Row::History(row)) = self.get(&Key::History(run))?
+                        && FinalStateKind::from(row.final_state) == kind
+                    {
+                        found
+                            .runs
+                            .extend(self.open_failure(run, &row)?.filter(|open| scope.has_job(&open.spec)));
+                    }
+                }
+                // Many cancelled or skipped runs are no sign of further failures.
+                let expects_more = matches!(kind, FinalStateKind::Dead | FinalStateKind::Failed)
+                    || found.runs.len() > before;
+                found.is_incomplete |= expects_more && candidates.next().is_some();
+            }
+        }
+        Ok(found)
+    }
+
+    /// Iterates, newest first, over runs that include those with this final state.
+    fn failure_candidates<'a>(
+        &'a self,
+        group: &'a NodeGroup,
+        kind: FinalStateKind,
+    ) -> Box<dyn Iterator<Item = Result<EndCursor, BaseError>> + 'a> {
+        let (from, before) = (Timestamp::ZERO, EndCursor::start_of(Timestamp::MAX));
+        // A resolved run leaves this table, so it takes nothing from the limit.
+        if kind == FinalStateKind::Dead {
+            return self.newest_in(Key::DeadRun, group, from, before);
+        }
+        self.ended_with_outcome_before(&[kind], (Some(group), &[]), from, before)
+            .unwrap_or_else(|| self.newest_in(Key::Finished, group, from, before))
+    }
+
+    fn open_failure(&self, run: RunId, row: &HistoryRow) -> Result<Option<OpenFailure>, BaseError> {
+        // This spares most skipped and cancelled runs the read of their job.
+        if row.extension.dismissed || !row.has_failed() && !row.is_dropped() {
+            return Ok(None);
+        }
+        let Some(job) = self.job_row(run.job)? else { return Ok(None) };
+        let (state, error) = (self.failure_state_of(run, row, &job.spec)?, row.failure_text());
+        Ok((state != FailureState::Closed).then(|| OpenFailure {
+            run,
+            spec: Arc::clone(&job.spec),
+            ended: row.ended,
+            cause: error_cause(&error),
+            error,
+            group: failure_group((run.job, &job.spec), row),
+            is_retrying: state == FailureState::Retrying,
+        }))
+    }
+}
+
+impl JobFilter {
+    pub(super) fn matches_failure(
+        &self,
+        rows: &Rows<'_>,
+        run: &RunView,
+        job: &JobRow,
+    ) -> Result<bool, BaseError> {
+        if !self.open_failures {
+            return Ok(true);
+        }
+        let RunState::Ended(row) = &run.state else { return Ok(false) };
+        Ok(rows.failure_state_of(run.id, row, &job.spec)? == FailureState::Open
+            && self
+                .failure_group
+                .as_ref()
+                .is_none_or(|id| *id == failure_group((run.id.job, &job.spec), row)))
+    }
+}
