@@ -1,15 +1,16 @@
 //! Opens a gRPC channel to one JobTracker.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use raftsman_net::tls::Connector;
+use raftsman_net::tls::{Connector, Counted};
 use raftsman_protocol::FRAME_BYTES;
 use tonic::codegen::StdError;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 
 use super::security::Bearer;
-use super::{Address, ConnectConfig};
+use super::{Address, ConnectConfig, Traffic};
 
 /// How long a connect may take, after the DNS lookup.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -36,6 +37,7 @@ pub type GrpcChannel = InterceptedService<Channel, Bearer>;
 pub(super) async fn connect(
     config: &ConnectConfig,
     address: &Address,
+    traffic: &Traffic,
 ) -> Result<(GrpcChannel, Bearer), StdError> {
     let bearer = config.token.bearer()?;
     let connector = Connector {
@@ -43,6 +45,7 @@ pub(super) async fn connect(
         address: address.as_str().into(),
         within: if config.dialer.uses_tls() { TLS_CONNECT_TIMEOUT } else { CONNECT_TIMEOUT },
     };
+    let connector = Counted { inner: connector, received_bytes: Arc::clone(&traffic.received_bytes) };
     let endpoint = Endpoint::from_shared(format!("http://{address}"))?
         .http2_keep_alive_interval(KEEPALIVE)
         .keep_alive_timeout(KEEPALIVE_TIMEOUT)

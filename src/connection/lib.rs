@@ -2,8 +2,8 @@
 //!
 //! It keeps one HTTP/2 connection to every known JobTracker, subscribes to leadership changes on each, and
 //! publishes which JobTracker to use. A broken connection is replaced by another one immediately. An
-//! unresponsive one is detected within three seconds of waiting for a response. The `client` and
-//! `tasktracker` modules decide which requests to send and retry.
+//! unresponsive one is detected within three seconds of waiting for a response, plus the time that its uploads may
+//! need. The `client` and `tasktracker` modules decide which requests to send and retry.
 
 mod backoff;
 mod channel;
@@ -16,6 +16,7 @@ pub mod fuzz;
 mod leader_selection;
 mod log_throttle;
 mod security;
+mod traffic;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -47,6 +48,8 @@ pub use log_throttle::LogThrottle;
 #[doc(hidden)]
 pub use security::Token;
 pub use security::{Access, Bearer, parse_tls_mode};
+#[doc(hidden)]
+pub use traffic::Traffic;
 
 /// The JobTracker address that is used if none is configured.
 const ADDRESS_DEFAULT: &str = "127.0.0.1:5870";
@@ -61,6 +64,8 @@ const HANDSHAKE_PAUSE_FIRST: Duration = Duration::from_millis(100);
 const HANDSHAKE_PAUSE_MAX: Duration = Duration::from_secs(10);
 /// A caller that waits this long for a message triggers a health check of the connection.
 const HEALTH_CHECK_AFTER: Duration = Duration::from_secs(2);
+/// A connection that receives this much during a health check is only slow. The control frames of a proxy are smaller.
+const PROGRESS_BYTES_MIN: u64 = 512;
 
 /// The initial JobTracker addresses and the means to connect to them.
 #[derive(Clone, Debug)]
@@ -111,6 +116,11 @@ impl Target {
     /// Returns whether both targets use the same connection to the same JobTracker.
     pub fn is_same(&self, other: &Target) -> bool {
         self.address == other.address && self.connection.number == other.connection.number
+    }
+
+    #[doc(hidden)]
+    pub fn traffic(&self) -> &Traffic {
+        &self.connection.traffic
     }
 
     /// Starts a health check, which closes the connection if the JobTracker does not respond.
@@ -194,6 +204,7 @@ struct Connection {
     /// Distinguishes successive connections to the same address.
     number: u64,
     bearer: Bearer,
+    traffic: Traffic,
     /// Requests a health check, because a caller has waited for a long time.
     check_requested: Notify,
     /// Cancelled when the connection is closed.
@@ -391,10 +402,13 @@ impl Shared {
         let closed = self.closed.clone();
         let forever = async {
             loop {
-                let why = match channel::connect(&self.config, &address).await {
+                let traffic = Traffic::default();
+                let connected = channel::connect(&self.config, &address, &traffic).await;
+                let why = match connected {
                     Ok((channel, bearer)) => {
                         pause = Duration::ZERO;
-                        self.follow_once(&address, channel, bearer, &mut backoff).await
+                        self.follow_once(&address, channel, self.connection(bearer, traffic), &mut backoff)
+                            .await
                     }
                     Err(error) => {
                         pause = match is_ordinary_failure(error.as_ref()) {
@@ -437,23 +451,22 @@ impl Shared {
         self: &Arc<Shared>,
         address: &Address,
         channel: GrpcChannel,
-        bearer: Bearer,
+        connection: Arc<Connection>,
         backoff: &mut Backoff,
     ) -> String {
         let mut client = LeadershipServiceClient::new(channel.clone());
-        let mut stream = match subscribe(&mut client).await {
+        let mut stream = match subscribe(&mut client, SUBSCRIBE_TIMEOUT).await {
             Ok(stream) => stream,
             Err(status) => return self.on_subscribe_error(address, status),
         };
-        let connection = self.connection(bearer);
         let mut new = Some((channel, Arc::clone(&connection)));
         loop {
             let update = tokio::select! {
                 update = stream.message() => update,
                 () = tokio::time::sleep(FIRST_UPDATE_TIMEOUT), if new.is_some() => return "the subscription stalled".into(),
                 () = connection.closed.cancelled() => return "the connection was closed after a failed call".into(),
-                () = connection.check_requested.notified() => match subscribe(&mut client).await {
-                    Ok(_) => continue,
+                () = connection.check_requested.notified() => match check_health(&mut client, &connection).await {
+                    Ok(()) => continue,
                     Err(status) => return format!("the health check failed: {status}"),
                 },
             };
@@ -513,13 +526,14 @@ impl Shared {
         });
     }
 
-    fn connection(&self, bearer: Bearer) -> Arc<Connection> {
+    fn connection(&self, bearer: Bearer, traffic: Traffic) -> Arc<Connection> {
         let mut state = self.state.lock();
         state.connections_made += 1;
         let number = state.connections_made;
         Arc::new(Connection {
             number,
             bearer,
+            traffic,
             check_requested: Notify::new(),
             closed: CancellationToken::new(),
         })
@@ -586,15 +600,34 @@ fn is_ordinary_failure(error: &(dyn std::error::Error + 'static)) -> bool {
     })
 }
 
-/// Subscribes to leadership updates. A healthy JobTracker responds immediately, so this also serves as a
-/// health check.
+/// Fails if the JobTracker neither accepts a subscription in time nor sends other data.
+async fn check_health(
+    client: &mut LeadershipServiceClient<GrpcChannel>,
+    connection: &Connection,
+) -> Result<(), Status> {
+    let traffic = &connection.traffic;
+    let enough = traffic.received_bytes() + PROGRESS_BYTES_MIN;
+    match connection
+        .closed
+        .run_until_cancelled(subscribe(client, SUBSCRIBE_TIMEOUT + traffic.upload_time()))
+        .await
+    {
+        Some(Err(status)) if status.code() != Code::DeadlineExceeded || traffic.received_bytes() < enough => {
+            Err(status)
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Subscribes to leadership updates. A healthy JobTracker responds immediately.
 async fn subscribe(
     client: &mut LeadershipServiceClient<GrpcChannel>,
+    timeout: Duration,
 ) -> Result<Streaming<pb::SubscribeResponse>, Status> {
-    match tokio::time::timeout(SUBSCRIBE_TIMEOUT, client.subscribe(pb::SubscribeRequest {})).await {
+    match tokio::time::timeout(timeout, client.subscribe(pb::SubscribeRequest {})).await {
         Ok(Ok(response)) => Ok(response.into_inner()),
         Ok(Err(status)) => Err(status),
-        Err(_) => Err(Status::deadline_exceeded(format!("no response within {SUBSCRIBE_TIMEOUT:?}"))),
+        Err(_) => Err(Status::deadline_exceeded(format!("no response within {timeout:?}"))),
     }
 }
 

@@ -73,7 +73,7 @@ struct EventLoop {
     streams_opened: u64,
     events: mpsc::Sender<StreamEvent>,
     backoff: Backoff,
-    /// When the latest message arrived.
+    /// When the latest message, or a part of a large one, arrived.
     received_at: Millis,
     /// Why the latest stream ended, until another one works.
     failure: Option<String>,
@@ -223,10 +223,9 @@ impl EventLoop {
         let far = Instant::now() + Duration::from_secs(3600);
         // The session's times are whole milliseconds. Waking before such a time would find nothing due and
         // wake again.
-        let session = self
-            .session
-            .wake_at()
-            .and_then(|at| self.started_at.checked_add(Duration::from_millis(at.get())));
+        let due =
+            [self.session.wake_at(), self.session.stalls_at(self.received_at)].into_iter().flatten().min();
+        let session = due.and_then(|at| self.started_at.checked_add(Duration::from_millis(at.get())));
         let open = self.next_stream().map(|(at, _)| at).or_else(|| self.stream.as_ref()?.drop_at);
         let minute = Some(self.sampler.due_at);
         [session, open, self.syncs.next_check(), minute].into_iter().flatten().min().unwrap_or(far).min(far)
@@ -243,9 +242,7 @@ impl EventLoop {
     /// Performs the effects of the latest events, and any work that is due.
     fn step(&mut self, mut effects: Vec<Effect>) -> Result<(), TaskTrackerError> {
         let now = self.now();
-        if self.session.is_stalled(self.received_at, now) {
-            self.drop_stream("the cluster stopped acknowledging heartbeats", &mut effects);
-        }
+        self.reconnect_if_stalled(now, &mut effects);
         self.continue_move(&mut effects);
         self.open_if_due(&mut effects);
         self.session.flush(now, &mut effects);
@@ -355,6 +352,17 @@ impl EventLoop {
         self.on(Event::Opened, effects);
     }
 
+    fn reconnect_if_stalled(&mut self, now: Millis, effects: &mut Vec<Effect>) {
+        let is_silent = self.session.stalls_at(self.received_at).is_some_and(|at| at <= now);
+        let Some(stream) = self.stream.as_mut().filter(|_| is_silent) else { return };
+        if stream.take_progress() {
+            self.received_at = now;
+        } else {
+            self.link.report_broken(&stream.target);
+            self.drop_stream("the cluster stopped acknowledging heartbeats", effects);
+        }
+    }
+
     /// Drops the current stream and schedules the next one after a backoff delay.
     fn drop_stream(&mut self, why: &str, effects: &mut Vec<Effect>) {
         if let Some(stream) = self.stream.take() {
@@ -391,6 +399,9 @@ impl EventLoop {
                     (&message, &mut self.stream)
                 {
                     stream.term = Some(welcome.term);
+                }
+                if let Some(stream) = &mut self.stream {
+                    stream.take_progress();
                 }
                 self.received_at = self.now();
                 self.session.on(Event::Received(message), self.received_at, effects);

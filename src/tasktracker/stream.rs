@@ -15,6 +15,8 @@ use tonic::Status;
 /// The capacity of the outgoing queue. A full queue means that the connection is stalled. The stream is then
 /// replaced, and the new one resends all important messages.
 const QUEUE_MAX: usize = 1024;
+/// A connection that has received this much since the latest message is transferring a large one.
+const PROGRESS_BYTES_MIN: u64 = 16 << 10;
 
 /// An event for the main loop. The number identifies the stream.
 #[derive(Debug)]
@@ -32,6 +34,8 @@ pub(super) struct Stream {
     pub(super) term: Option<u64>,
     /// Set while the session is moving to another stream: when this one is dropped at the latest.
     pub(super) drop_at: Option<Instant>,
+    /// The bytes that the connection had received at the latest [`Stream::take_progress`].
+    received_bytes: u64,
     queue: Option<mpsc::Sender<pb::SessionRequest>>,
     reader: JoinHandle<()>,
 }
@@ -40,7 +44,7 @@ impl Stream {
     pub(super) fn open(number: u64, target: Target, events: mpsc::Sender<StreamEvent>) -> Stream {
         let (queue, requests) = mpsc::channel(QUEUE_MAX);
         let reader = tokio::spawn(read(number, target.clone(), requests, events));
-        Stream { number, target, term: None, drop_at: None, queue: Some(queue), reader }
+        Stream { number, target, term: None, drop_at: None, received_bytes: 0, queue: Some(queue), reader }
     }
 
     /// # Errors
@@ -49,6 +53,12 @@ impl Stream {
         let Some(queue) = &self.queue else { return Ok(()) };
         let sent = queue.try_send(pb::SessionRequest { message: Some(message) });
         sent.map_err(|error| format!("cannot send on the session stream: {error}"))
+    }
+
+    /// Returns whether a part of a large message has arrived since the previous call.
+    pub(super) fn take_progress(&mut self) -> bool {
+        let before = std::mem::replace(&mut self.received_bytes, self.target.traffic().received_bytes());
+        self.received_bytes - before >= PROGRESS_BYTES_MIN
     }
 
     /// Makes the leader end the stream behind its last push. Later messages are discarded, as on a lost stream.

@@ -7,6 +7,7 @@
 
 #[cfg(feature = "cli")]
 pub mod ca;
+mod counted;
 mod dial;
 #[cfg(feature = "cli")]
 mod expiry;
@@ -26,6 +27,7 @@ mod verify;
 #[cfg(feature = "cli")]
 use expiry::days_valid;
 
+pub use counted::Counted;
 pub use dial::{ConnectionSecurityError, Connector, Dialer};
 #[cfg(feature = "server")]
 pub use files::ActiveCertificate;

@@ -47,9 +47,8 @@ const STOP_WORKING_DEFAULT: Millis = Millis::from_secs(7);
 pub(super) const GRACE_DEFAULT: Millis = Millis::from_secs(10);
 /// How long to wait for the welcome after a hello. A new leader responds only after its recovery.
 const WELCOME_TIMEOUT: Millis = Millis::from_secs(5);
-/// The bounds of the time by which a heartbeat's acknowledgement may be late before the stream is replaced. A dead connection is
-/// detected sooner, by its health check.
-const STALL_TIMEOUT_MIN: Millis = Millis::from_secs(3);
+/// The bounds of the time by which a heartbeat's acknowledgement may be late before the connection is replaced.
+const STALL_TIMEOUT_MIN: Millis = Millis::new(1500);
 const STALL_TIMEOUT_MAX: Millis = Millis::from_secs(10);
 /// Log lines are batched for this long before they are sent.
 const LOG_BATCH_DELAY: Millis = Millis::new(100);
@@ -209,7 +208,7 @@ impl Session {
         self.stop_after_drain_timeout(now, effects);
         match self.phase {
             Phase::Attached => self.report(now, effects),
-            Phase::Greeting { since } if now >= plus(since, WELCOME_TIMEOUT) => {
+            Phase::Greeting { since } if now >= self.welcome_deadline(since) => {
                 self.reopen("timed out waiting for the welcome".into(), None, effects);
             }
             Phase::Greeting { .. } | Phase::Detached => {}
@@ -224,7 +223,7 @@ impl Session {
         let cut_off = self.heartbeats.stop_working_at().filter(|_| working);
         let phase = match self.phase {
             Phase::Attached => Some(self.heartbeats.due_at()),
-            Phase::Greeting { since } => Some(plus(since, WELCOME_TIMEOUT)),
+            Phase::Greeting { since } => Some(self.welcome_deadline(since)),
             Phase::Detached => None,
         };
         let lines = self.lines_due.filter(|_| self.phase == Phase::Attached);
@@ -248,12 +247,20 @@ impl Session {
         self.phase == Phase::Attached
     }
 
-    /// Whether the stream has been silent for too long. Behind a proxy, one stream can stall on a healthy connection. With the
-    /// default settings, a new stream is in time to keep the running jobs.
-    pub(super) fn is_stalled(&self, received_at: Millis, now: Millis) -> bool {
+    /// Returns when a silent stream counts as stalled. Behind a proxy, one stream can stall on a healthy connection. With the
+    /// default settings, there is time for three new streams before the running jobs are interrupted.
+    pub(super) fn stalls_at(&self, received_at: Millis) -> Option<Millis> {
         let Heartbeats { interval, stop_working_after, .. } = self.heartbeats;
-        let timeout = Millis::new(stop_working_after.get() / 2).clamp(STALL_TIMEOUT_MIN, STALL_TIMEOUT_MAX);
-        self.is_attached() && plus(plus(received_at, interval), timeout) <= now
+        let timeout = Millis::new(stop_working_after.get() / 5).clamp(STALL_TIMEOUT_MIN, STALL_TIMEOUT_MAX);
+        self.is_attached().then(|| plus(plus(received_at, interval), timeout))
+    }
+
+    /// While jobs depend on the lease, one hello may use only half of its remainder.
+    fn welcome_deadline(&self, since: Millis) -> Millis {
+        let lease_end =
+            self.heartbeats.stop_working_at().filter(|end| *end > since && !self.running.is_empty());
+        let timeout = lease_end.map_or(WELCOME_TIMEOUT, |end| Millis::new((end.get() - since.get()) / 2));
+        plus(since, timeout.clamp(STALL_TIMEOUT_MIN, WELCOME_TIMEOUT))
     }
 
     /// Whether several streams in a row have ended before they delivered a result.
