@@ -79,14 +79,27 @@ async fn follow_commands(context: &JobContext, mut lines: UnboundedReceiver<Valu
         };
         match text(&line, "do") {
             "log" => context.biz_logger().log(level(&line), text(&line, "text")),
+            "progress" if line["done"].is_number() => {
+                context.progress(
+                    line["done"].as_u64().unwrap_or_default(),
+                    line["total"].as_u64().unwrap_or_default(),
+                );
+            }
             "progress" => context.progress(line["percent"].as_u64().unwrap_or_default(), 100),
             "emit" => respond(&line, emit_items(context, &line).await.unwrap_or_else(failure)),
             "inputs" => respond(&line, read_inputs(context).await.unwrap_or_else(failure)),
             "script" => run_script(context, &line["calls"]).await?,
-            "throw" => return Err(anyhow!("{}", text(&line, "error"))),
+            "throw" => return Err(thrown(&line)),
             _ => return outcome(&line),
         }
     }
+}
+
+fn thrown(line: &Value) -> anyhow::Error {
+    let mut messages = vec![text(line, "error").to_owned()];
+    messages.extend(texts(line, "causes").map(str::to_owned));
+    let innermost = anyhow!(messages.pop().unwrap_or_default());
+    messages.into_iter().rfold(innermost, anyhow::Error::context)
 }
 
 pub(crate) async fn emit_items(context: &JobContext, line: &Value) -> JobResult<Value> {

@@ -13,12 +13,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raftsman_domain::{Action, Millis, Outcome, limits};
-use raftsman_protocol::Payload;
 use raftsman_protocol::payload::{decode_payload, encode};
+use raftsman_protocol::{Payload, truncate_utf8};
 use serde::Serialize;
 
 use super::excerpt::excerpt;
 use super::{JobContext, SignalTimeout};
+
+/// A notification quotes only the beginning of an error, so the innermost cause must start within about this many bytes.
+const SUMMARY_BYTES_MAX: usize = 180;
 
 /// The return type of a runner. `?` converts any standard error.
 pub type JobResult<T = ()> = Result<T, anyhow::Error>;
@@ -166,7 +169,7 @@ fn marker(error: &anyhow::Error) -> Option<&JobError> {
 }
 
 fn failed(error: &anyhow::Error) -> Outcome {
-    let text = format!("{error:#}");
+    let text = describe(error);
     match marker(error) {
         Some(JobError::Fail(_)) => error_outcome(Action::ExecuteFailed, text),
         Some(JobError::Later { after, .. }) => {
@@ -177,6 +180,15 @@ fn failed(error: &anyhow::Error) -> Outcome {
         }
         Some(JobError::Cancelled) | None => error_outcome(Action::ExecuteException, text),
     }
+}
+
+/// Formats an error with its causes. A long chain is preceded by a summary that names the innermost one.
+fn describe(error: &anyhow::Error) -> String {
+    let (chain, cause) = (format!("{error:#}"), error.root_cause().to_string());
+    if chain.len() <= SUMMARY_BYTES_MAX + cause.len() {
+        return chain;
+    }
+    format!("{}\nCaused by: {cause}\n{chain}", truncate_utf8(error.to_string(), SUMMARY_BYTES_MAX))
 }
 
 /// Returns an outcome with an error message and no result.
