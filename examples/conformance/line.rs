@@ -5,7 +5,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use raftsman::client::{Step, Submit};
+use raftsman::client::{GateLimits, Step, Submit};
 use raftsman::domain::OnConflict;
 use raftsman::{JobClient, Retry};
 use serde_json::Value;
@@ -81,6 +81,18 @@ pub(crate) fn submit(client: &JobClient, job: &Value) -> Submit {
         "REPLACE" => submit.on_conflict(OnConflict::Replace),
         "REJECT" => submit.on_conflict(OnConflict::Reject),
         _ => submit,
+    }
+}
+
+/// Builds one submit of a `submit_burst` command.
+pub(crate) fn burst_submit(client: &JobClient, line: &Value, index: u64) -> Submit {
+    let (task_id, key) = (text(&line["job"], "task_id"), index % line["keys"].as_u64().unwrap_or(1));
+    let job =
+        submit(client, &line["job"]).param("index", index.to_string()).task_id(format!("{task_id}-{index}"));
+    match text(line, "order") {
+        "gate" => job.gate("ordered").gate_limits(GateLimits::new().ordered()).gate_key(key.to_string()),
+        "debounce" => job.task_id(format!("{task_id}-{key}")).debounce(Duration::from_secs(3600)),
+        _ => job,
     }
 }
 

@@ -107,6 +107,16 @@ async fn call(client: &JobClient, line: &Value) -> Result<Value, ClientError> {
     let job_id = text(line, "job_id");
     Ok(match text(line, "do") {
         "submit" => submitted(&line::submit(client, &line["job"]).await?),
+        "submit_burst" => {
+            let indexes = 0..line["count"].as_u64().unwrap_or_default();
+            let submits: Vec<_> =
+                indexes.map(|index| line::burst_submit(client, line, index).into_future()).collect();
+            let results = futures_util::future::join_all(submits).await;
+            let mut response =
+                results.iter().find_map(|result| result.as_ref().err()).map_or(json!({}), failure);
+            response["succeeded"] = results.iter().flatten().count().into();
+            response
+        }
         "submit_typed" => {
             let job = typed_jobs::submit(client, text(line, "kind"), &line["value"]);
             submitted(&job.node_group(text(line, "node_group")).task_id(text(line, "task_id")).await?)

@@ -7,14 +7,15 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use pb::job_service_client::JobServiceClient;
 use prost::Message as _;
-use raftsman_protocol::{Reason, RpcError, SHARED_HEADER, pb};
+use raftsman_protocol::{Certainty, Reason, RpcError, SHARED_HEADER, pb};
+use tokio::time::Instant;
 use tonic::metadata::MetadataValue;
 
 use super::ClientError;
 use super::counters::AtomicCounters;
 use super::fail_store::{FailStoreHandle, PendingResult};
 use super::feature_level::level_of_jobs;
-use super::retry::RetryingCaller;
+use super::retry::{RetryingCaller, Route};
 use super::session::{Sequences, is_busy, mutate, mutate_unless_busy};
 
 /// The maximum number of jobs in a batch.
@@ -44,32 +45,54 @@ pub(super) struct BatchSender {
 
 impl BatchSender {
     /// Submits `jobs` as one batch and returns one result per job.
-    pub(super) async fn submit(&self, jobs: Vec<pb::Job>) -> Result<Vec<BatchItem>, ClientError> {
-        let items = self.submit_uncounted(&jobs, false).await;
+    async fn submit(&self, jobs: Vec<pb::Job>, deadline: Instant) -> Result<Vec<BatchItem>, ClientError> {
+        let items = self.submit_uncounted(&jobs, false, deadline).await;
         self.count(&items, jobs.len());
         items
     }
 
     /// Submits the jobs of different callers as one batch. The cluster rejects a whole request if the token may not submit one
-    /// of its jobs, so after a rejection each job is sent alone.
-    pub(super) async fn submit_shared(&self, jobs: Vec<pb::Job>) -> Vec<Result<BatchItem, ClientError>> {
-        let items = self.submit_uncounted(&jobs, jobs.len() > 1).await;
+    /// of its jobs, or if it exceeds a rate limit. The halves of a rejected batch are then sent one after the other.
+    pub(super) async fn submit_shared(
+        &self,
+        jobs: Vec<pb::Job>,
+        deadline: Instant,
+    ) -> Vec<Result<BatchItem, ClientError>> {
         let may_be_one_job = |error: &RpcError| error.reason != Reason::Unauthenticated;
-        if jobs.len() > 1 && matches!(&items, Err(ClientError::Refused(error)) if may_be_one_job(error)) {
-            let alone = jobs.into_iter().map(|job| self.submit(vec![job]));
-            return join_all(alone).await.into_iter().flat_map(|items| per_job(items, 1)).collect();
+        let mut results = Vec::with_capacity(jobs.len());
+        let mut parts = vec![jobs.as_slice()];
+        while let Some(part) = parts.pop().filter(|part| !part.is_empty()) {
+            let items = match results.last() {
+                // The earlier part has used up the time.
+                Some(Err(ClientError::NotDone(error) | ClientError::Unknown(error)))
+                    if self.fail_store.is_none() =>
+                {
+                    Err(ClientError::NotDone(RpcError {
+                        certainty: Certainty::NotApplied,
+                        ..RpcError::clone(error)
+                    }))
+                }
+                _ => self.submit_uncounted(part, part.len() > 1, deadline).await,
+            };
+            if part.len() > 1 && matches!(&items, Err(ClientError::Refused(error)) if may_be_one_job(error)) {
+                let (first, second) = part.split_at(part.len() / 2);
+                parts.extend([second, first]);
+            } else {
+                self.count(&items, part.len());
+                results.extend(per_job(items, part.len()));
+            }
         }
-        self.count(&items, jobs.len());
-        per_job(items, jobs.len())
+        results
     }
 
     async fn submit_uncounted(
         &self,
         jobs: &[pb::Job],
         is_shared: bool,
+        deadline: Instant,
     ) -> Result<Vec<BatchItem>, ClientError> {
         match &self.fail_store {
-            None => self.send(jobs, is_shared, None).await.map_err(|(error, _)| error),
+            None => self.send(jobs, is_shared, deadline).await.map_err(|(error, _)| error),
             Some(fail_store) => self.send_or_save(jobs, is_shared, fail_store).await,
         }
     }
@@ -79,6 +102,7 @@ impl BatchSender {
         &self,
         job: Box<pb::Job>,
         request_id: String,
+        deadline: Instant,
     ) -> Result<BatchItem, ClientError> {
         let idempotency = Some(pb::Idempotency { request_id, ..Default::default() });
         let request = pb::SubmitRequest { jobs: vec![*job], idempotency };
@@ -86,7 +110,7 @@ impl BatchSender {
             let request = request.clone();
             async move { JobServiceClient::new(via).submit(request).await }
         };
-        let response = self.caller.call(self.caller.deadline(), submit).await;
+        let response = self.caller.call_for(Route::for_jobs(&request.jobs), deadline, submit).await;
         let results = response.and_then(|response| split_response(response, 1));
         let items = results.map(|results| {
             results.into_iter().map(|(result, at)| BatchItem::Committed(result, at)).collect()
@@ -99,19 +123,24 @@ impl BatchSender {
     ///
     /// They are sent as one request. If that is rejected with BUSY, each group is retried on its own, so that only the jobs of a
     /// busy group fail. A FailStore saves the rejected jobs instead, and separates the groups when it replays them.
-    pub(super) async fn submit_mixed(&self, jobs: Vec<pb::Job>) -> Vec<Result<BatchItem, ClientError>> {
+    pub(super) async fn submit_mixed(
+        &self,
+        jobs: Vec<pb::Job>,
+        deadline: Instant,
+    ) -> Vec<Result<BatchItem, ClientError>> {
         let count = jobs.len();
         if self.fail_store.is_some() || jobs.windows(2).all(|two| two[0].node_group == two[1].node_group) {
-            return per_job(self.submit(jobs).await, count);
+            return per_job(self.submit(jobs, deadline).await, count);
         }
         let call = |via, idempotency| {
             let request = pb::SubmitRequest { jobs: jobs.clone(), idempotency };
             async move { JobServiceClient::new(via).submit(request).await }
         };
         let (response, _) =
-            mutate_unless_busy(&self.caller, &self.sequences, self.caller.deadline(), None, call).await;
+            mutate_unless_busy(&self.caller, &self.sequences, (Route::for_jobs(&jobs), deadline), None, call)
+                .await;
         if response.as_ref().is_err_and(is_busy) {
-            return self.submit_by_group(jobs).await;
+            return self.submit_by_group(jobs, deadline).await;
         }
         let items = response.and_then(|response| split_response(response, count));
         let items =
@@ -120,7 +149,11 @@ impl BatchSender {
         per_job(items, count)
     }
 
-    async fn submit_by_group(&self, jobs: Vec<pb::Job>) -> Vec<Result<BatchItem, ClientError>> {
+    async fn submit_by_group(
+        &self,
+        jobs: Vec<pb::Job>,
+        deadline: Instant,
+    ) -> Vec<Result<BatchItem, ClientError>> {
         let mut groups: BTreeMap<String, (Vec<usize>, Vec<pb::Job>)> = BTreeMap::new();
         for (index, job) in jobs.into_iter().enumerate() {
             let (indexes, jobs) = groups.entry(job.node_group.clone()).or_default();
@@ -130,7 +163,7 @@ impl BatchSender {
         let mut submits = Vec::new();
         for (indexes, jobs) in groups.into_values() {
             submits.push(async move {
-                let results = per_job(self.submit(jobs).await, indexes.len());
+                let results = per_job(self.submit(jobs, deadline).await, indexes.len());
                 indexes.into_iter().zip(results).collect::<Vec<_>>()
             });
         }
@@ -149,7 +182,7 @@ impl BatchSender {
         if is_unchecked || !fail_store.may_send(jobs).await {
             return fail_store.save(jobs.to_vec(), None, None).await;
         }
-        match self.send(jobs, is_shared, Some(fail_store)).await {
+        match self.send(jobs, is_shared, Instant::now() + fail_store.save_after()).await {
             Err((ClientError::NotDone(rpc_error), _)) if rpc_error.reason.is_retryable() => {
                 fail_store.save(jobs.to_vec(), None, Some(rpc_error)).await
             }
@@ -166,10 +199,10 @@ impl BatchSender {
         &self,
         jobs: &[pb::Job],
         is_shared: bool,
-        fail_store: Option<&FailStoreHandle>,
+        deadline: Instant,
     ) -> Result<Vec<BatchItem>, (ClientError, Option<pb::Idempotency>)> {
-        let timeout = fail_store.map_or(self.caller.request_timeout, FailStoreHandle::save_after);
-        let (item, key) = mutate(&self.caller, &self.sequences, timeout, |via, idempotency| {
+        let route = Route::for_jobs(jobs);
+        let (item, key) = mutate(&self.caller, &self.sequences, (route, deadline), |via, idempotency| {
             let mut request = tonic::Request::new(pb::SubmitRequest { jobs: jobs.to_vec(), idempotency });
             if is_shared {
                 request.metadata_mut().insert(SHARED_HEADER, MetadataValue::from_static("1"));
@@ -182,6 +215,12 @@ impl BatchSender {
             Ok(items) => Ok(items.into_iter().map(|(result, at)| BatchItem::Committed(result, at)).collect()),
             Err(error) => Err((error, key)),
         }
+    }
+
+    /// Counts a submit that failed before it was sent.
+    pub(super) fn count_failure(&self, error: ClientError) -> ClientError {
+        AtomicCounters::add(&self.counters.submit_failed, 1);
+        error
     }
 
     fn count(&self, items: &Result<Vec<BatchItem>, ClientError>, jobs: usize) {

@@ -158,7 +158,7 @@ impl JobClientBuilder {
         };
         let request_timeout = self.request_timeout.unwrap_or(REQUEST_TIMEOUT_DEFAULT);
         let caller =
-            Arc::new(RetryingCaller { link: ClusterConnection::open(config, start_number), request_timeout });
+            Arc::new(RetryingCaller::new(ClusterConnection::open(config, start_number), request_timeout));
         let sequences = Arc::new(Sequences::new(identity.clone()));
         // A saved batch can hold its sequence number for days. Submits get their own session, so that other
         // calls cannot push that number out of the cluster's deduplication window.

@@ -32,8 +32,7 @@ pub enum ClientError {
     Undecodable { job_id: String, problem: String },
 }
 
-/// Formats a `NotDone` error. DEADLINE_EXCEEDED occurs here only for a read or a wait. It gets no prefix,
-/// because the job that was awaited keeps running.
+/// Formats a `NotDone` error. DEADLINE_EXCEEDED gets no prefix, because a job that was awaited keeps running.
 fn format_not_done(rpc_error: &RpcError) -> String {
     if rpc_error.reason == Reason::DeadlineExceeded {
         rpc_error.to_string()

@@ -13,6 +13,10 @@
 //! Every mutating call has a sequence number within a client session, so it is applied once even if it is
 //! retried across a failover. An error shows whether the call was definitely not applied or may have been.
 //! With a [FailStore](FailStoreOptions), jobs submitted during an outage are saved on disk and sent later.
+//!
+//! Jobs of one node group that share a gate key or a debounced task id are accepted in the order in which their submits are
+//! first polled, unless one of them fails with an unknown outcome. A submit that is dropped while it is queued is not sent.
+//! The client ignores `HTTPS_PROXY`.
 
 mod actions;
 mod batches;
@@ -54,7 +58,7 @@ use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::{Response, Status};
 
-use batches::{BATCH_JOBS_MAX, BatchSender, split_into_batches};
+use batches::{BATCH_JOBS_MAX, BatchItem, BatchSender, split_into_batches};
 use counters::AtomicCounters;
 use fail_store::FailStoreHandle;
 use feature_level::KnownLevel;
@@ -62,7 +66,7 @@ use limiter::Limiter;
 use middleware::SubmitChain;
 use retry::{RetryingCaller, Route};
 use session::{Sequences, mutate};
-use submitter::Submitter;
+use submitter::{Submitter, order_keys};
 
 pub use actions::JobAction;
 pub use builder::JobClientBuilder;
@@ -91,6 +95,9 @@ pub use self::{
 
 /// The maximum duration of one long poll in [`JobClient::wait`].
 const LONG_POLL_MAX: Duration = Duration::from_secs(20);
+/// The concurrency of [`JobClient::submit_all`] for jobs that must be sent one by one. More would time out while they wait.
+const SERIAL_SUBMITS_MAX: usize = 64;
+
 /// A client of a Raftsman cluster. Cloning is cheap, and the connections close when the last clone is
 /// dropped.
 #[derive(Clone, Debug)]
@@ -163,16 +170,16 @@ impl JobClient {
     ) -> Vec<Result<JobHandle, ClientError>> {
         let submits: Vec<Submit> = submits.into_iter().collect();
         if !self.0.middleware.0.is_empty() || submits.iter().any(Submit::has_request_id) {
+            let is_serial =
+                |submit: &Submit| submit.has_request_id() && order_keys(submit.job()).next().is_some();
+            let concurrency = if submits.iter().any(is_serial) { SERIAL_SUBMITS_MAX } else { BATCH_JOBS_MAX };
             let pending: Vec<_> = submits.into_iter().map(IntoFuture::into_future).collect();
-            return stream::iter(pending).buffered(BATCH_JOBS_MAX).collect().await;
+            return stream::iter(pending).buffered(concurrency).collect().await;
         }
         let mut valid = Vec::new();
         let invalid: Vec<Option<ClientError>> =
             submits.into_iter().map(|submit| submit.into_job().map(|job| valid.push(*job)).err()).collect();
-        let mut results = Vec::with_capacity(valid.len());
-        for batch in split_into_batches(valid) {
-            results.extend(self.submit_batch(batch).await);
-        }
+        let results = self.submit_batches(valid).await;
         let mut results = results.into_iter();
         let mut outcome = |invalid: Option<ClientError>| match invalid {
             Some(error) => Err(error),
@@ -181,12 +188,20 @@ impl JobClient {
         invalid.into_iter().map(&mut outcome).collect()
     }
 
-    async fn submit_batch(&self, batch: Vec<pb::Job>) -> Vec<Result<JobHandle, ClientError>> {
-        let count = batch.len();
-        if let Err(error) = self.admit(&batch).await {
-            return vec![Err(error); count];
+    async fn submit_batches(&self, jobs: Vec<pb::Job>) -> Vec<Result<JobHandle, ClientError>> {
+        let mut deadline = self.0.caller.deadline();
+        let _turn = match self.0.submitter.turn(&jobs, self.0.submitter.expiry(deadline)).await {
+            Ok(turn) => turn,
+            Err(error) => return vec![Err(error); jobs.len()],
+        };
+        let mut results = Vec::with_capacity(jobs.len());
+        for batch in split_into_batches(jobs) {
+            results.extend(match self.admit(&batch, deadline).await {
+                Ok(deadline) => self.0.batches.submit_mixed(batch, deadline).await,
+                Err(error) => vec![Err(error); batch.len()],
+            });
+            deadline = self.0.caller.deadline();
         }
-        let results = self.0.batches.submit_mixed(batch).await;
         results.into_iter().map(|result| JobHandle::from_item(self, result?)).collect()
     }
 
@@ -195,24 +210,45 @@ impl JobClient {
         job: Box<pb::Job>,
         request_id: Option<String>,
     ) -> Result<JobHandle, ClientError> {
-        self.admit(std::slice::from_ref(&*job)).await?;
-        let item = match request_id {
-            Some(request_id) => Box::pin(self.0.batches.submit_named(job, request_id)).await?,
-            None => self.0.submitter.submit(job).await?,
+        let (submitter, deadline) = (&self.0.submitter, self.0.caller.deadline());
+        let item = if let Some(request_id) = request_id {
+            Box::pin(self.submit_named(job, request_id, deadline)).await?
+        } else if order_keys(&job).next().is_some() {
+            let wait = self.reserve(1).map_err(|error| self.0.batches.count_failure(error))?;
+            Box::pin(submitter.submit_ordered(job, self, Instant::now() + wait)).await?
+        } else {
+            let deadline = self.admit(std::slice::from_ref(&*job), deadline).await?;
+            submitter.submit(job, deadline).await?
         };
         JobHandle::from_item(self, item)
     }
 
-    /// Checks that the cluster supports the jobs, and waits for the submit limiter.
-    async fn admit(&self, jobs: &[pb::Job]) -> Result<(), ClientError> {
-        let mut admitted = self.require_job_support(jobs).await;
-        if let (Ok(()), Some(limiter)) = (&admitted, &self.0.limiter) {
-            admitted = limiter.admit(jobs.len()).await;
+    async fn submit_named(
+        &self,
+        job: Box<pb::Job>,
+        request_id: String,
+        deadline: Instant,
+    ) -> Result<BatchItem, ClientError> {
+        let jobs = std::slice::from_ref(&*job);
+        let _turn = self.0.submitter.turn(jobs, Some(deadline)).await?;
+        let deadline = self.admit(jobs, deadline).await?;
+        self.0.batches.submit_named(job, request_id, deadline).await
+    }
+
+    /// Checks that the cluster supports the jobs, and waits for the submit limiter. That wait has a limit of its own, so
+    /// the returned deadline is extended by it.
+    async fn admit(&self, jobs: &[pb::Job], deadline: Instant) -> Result<Instant, ClientError> {
+        let reserved = self.require_job_support(jobs).await.and_then(|()| self.reserve(jobs.len()));
+        let wait = reserved
+            .inspect_err(|_| AtomicCounters::add(&self.0.batches.counters.submit_failed, jobs.len()))?;
+        if !wait.is_zero() {
+            tokio::time::sleep(wait).await;
         }
-        if admitted.is_err() {
-            AtomicCounters::add(&self.0.batches.counters.submit_failed, jobs.len());
-        }
-        admitted
+        Ok(deadline + wait)
+    }
+
+    fn reserve(&self, jobs: usize) -> Result<Duration, ClientError> {
+        self.0.limiter.as_ref().map_or(Ok(Duration::ZERO), |limiter| limiter.reserve(jobs))
     }
 
     /// Returns the counters since this client was created.
@@ -531,7 +567,7 @@ impl JobClient {
         Calling: Future<Output = Result<Response<T>, Status>>,
     {
         let caller = &self.0.caller;
-        mutate(caller, &self.0.sequences, caller.request_timeout, call).await.0
+        mutate(caller, &self.0.sequences, (Route::Leader, caller.deadline()), call).await.0
     }
 
     fn default_node_group(&self) -> String {

@@ -55,21 +55,14 @@ impl Limiter {
         Limiter { created_at: Instant::now(), bucket, wait_at_most }
     }
 
-    /// Waits until `jobs` may be sent.
+    /// Returns how long `jobs` must wait before they are sent.
     ///
     /// # Errors
     /// SUBMIT_LIMITED, with a retry delay, if the wait would be too long.
-    pub(super) async fn admit(&self, jobs: usize) -> Result<(), ClientError> {
+    pub(super) fn reserve(&self, jobs: usize) -> Result<Duration, ClientError> {
         let now = self.created_at.elapsed() + BURST;
         let taken = self.bucket.lock().take(now, jobs, self.wait_at_most);
-        match taken {
-            Ok(wait) if wait.is_zero() => Ok(()),
-            Ok(wait) => {
-                tokio::time::sleep(wait).await;
-                Ok(())
-            }
-            Err(wait) => Err(ClientError::NotDone(self.limit_error(wait))),
-        }
+        taken.map_err(|wait| ClientError::NotDone(self.limit_error(wait)))
     }
 
     fn limit_error(&self, wait: Duration) -> RpcError {
@@ -130,11 +123,11 @@ mod tests {
         }
     }
 
-    #[tokio::test]
-    async fn submit_above_the_limit_is_rejected_with_a_retry_delay() {
+    #[test]
+    fn submit_above_the_limit_is_rejected_with_a_retry_delay() {
         let limiter = Limiter::new(1, Duration::ZERO);
-        limiter.admit(5).await.expect("a batch is admitted whole");
-        let error = limiter.admit(1).await.expect_err("the bucket is empty");
+        limiter.reserve(5).expect("a batch is admitted whole");
+        let error = limiter.reserve(1).expect_err("the bucket is empty");
         assert_eq!(error.reason(), Some(Reason::SubmitLimited));
         assert!(
             matches!(&error, ClientError::NotDone(rpc_error) if rpc_error.retry_after > Some(MS(2000))),

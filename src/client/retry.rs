@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use raftsman_connection::{Backoff, ClusterConnection, ClusterView, GrpcChannel, Target};
 use raftsman_protocol::{Certainty, Reason, RpcError, pb};
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout_at};
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
@@ -17,7 +18,13 @@ use super::ClientError;
 /// doubles after each such attempt, so that a slow upload still succeeds.
 const STALL_TIMEOUT: Duration = Duration::from_secs(12);
 /// A retry needs this much time before the deadline. With less it could time out, and turn "not applied" into "unknown".
-const ATTEMPT_TIME_MIN: Duration = Duration::from_millis(50);
+pub(super) const ATTEMPT_TIME_MIN: Duration = Duration::from_millis(50);
+/// The bytes of submits in flight. Requests share the link, so with more of them a slow link would complete none in time.
+const WINDOW_BYTES: usize = 1 << 20;
+/// A smaller request bypasses the window, so that a burst does not delay a lone submit.
+const WINDOWED_BYTES_MIN: usize = 16 << 10;
+/// The smaller requests in flight.
+const SMALL_SUBMITS_MAX: usize = 64;
 
 /// The gRPC channel for one call. It passes the call's deadline to the JobTracker.
 pub type CallChannel = InterceptedService<GrpcChannel, DeadlineInterceptor>;
@@ -41,6 +48,10 @@ fn call_channel(target: &Target, deadline: Instant) -> CallChannel {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Route {
     Leader,
+    /// The leader, for a submit of this size. Each attempt waits for room in the window.
+    Submit {
+        bytes: usize,
+    },
     /// The leader, for a call that may take until its deadline. Only the connection's health check detects a stall.
     LeaderUntilDeadline,
     /// The first configured JobTracker that is connected, for reads of its local state.
@@ -48,6 +59,10 @@ pub(super) enum Route {
 }
 
 impl Route {
+    pub(super) fn for_jobs(jobs: &[pb::Job]) -> Route {
+        Route::Submit { bytes: jobs.iter().map(prost::Message::encoded_len).sum() }
+    }
+
     /// Routes a stale read to the configured JobTracker and any other read to the leader.
     pub(super) fn for_consistency(consistency: i32) -> Route {
         if consistency == i32::from(pb::Consistency::Stale) {
@@ -63,9 +78,17 @@ pub(super) struct RetryingCaller {
     pub(super) link: ClusterConnection,
     /// The time limit of a call, including retries.
     pub(super) request_timeout: Duration,
+    /// Permits are held only during an attempt, so a node group that must back off blocks no other.
+    window: Semaphore,
+    small_submits: Semaphore,
 }
 
 impl RetryingCaller {
+    pub(super) fn new(link: ClusterConnection, request_timeout: Duration) -> RetryingCaller {
+        let (window, small_submits) = (Semaphore::new(WINDOW_BYTES), Semaphore::new(SMALL_SUBMITS_MAX));
+        RetryingCaller { link, request_timeout, window, small_submits }
+    }
+
     pub(super) fn deadline(&self) -> Instant {
         Instant::now() + self.request_timeout
     }
@@ -130,10 +153,14 @@ impl RetryingCaller {
     {
         let mut backoff = Backoff::seeded(fastrand::u64(..));
         let mut maybe_done = false;
-        let mut stall_timeout = (route == Route::Leader).then_some(STALL_TIMEOUT);
+        let mut stall_timeout =
+            matches!(route, Route::Leader | Route::Submit { .. }).then_some(STALL_TIMEOUT);
         loop {
-            let rpc_error = match timeout_at(deadline, self.target(route)).await {
-                Ok(target) => {
+            let ready = async { (self.enter_window(route).await, self.target(route).await) };
+            let rpc_error = match timeout_at(deadline, ready).await {
+                Ok((_permit, target)) => {
+                    let _upload =
+                        target.traffic().upload(if let Route::Submit { bytes } = route { bytes } else { 0 });
                     let until =
                         stall_timeout.map_or(deadline, |timeout| deadline.min(Instant::now() + timeout));
                     match self.attempt(&target, until, call(call_channel(&target, deadline))).await {
@@ -146,7 +173,7 @@ impl RetryingCaller {
                         }
                     }
                 }
-                Err(_) => self.unreachable_error(),
+                Err(_) => self.unsent_error(),
             };
             if !rpc_error.is_retryable() {
                 return Err(permanent_error(rpc_error, maybe_done));
@@ -176,9 +203,20 @@ impl RetryingCaller {
         }
     }
 
+    async fn enter_window(&self, route: Route) -> Option<SemaphorePermit<'_>> {
+        let Route::Submit { bytes } = route else { return None };
+        if bytes < WINDOWED_BYTES_MIN {
+            return self.small_submits.acquire().await.ok();
+        }
+        self.window
+            .acquire_many(u32::try_from(bytes.min(WINDOW_BYTES)).expect("the window has 1 MiB"))
+            .await
+            .ok()
+    }
+
     async fn target(&self, route: Route) -> Target {
         match route {
-            Route::Leader | Route::LeaderUntilDeadline => self.link.target().await,
+            Route::Leader | Route::Submit { .. } | Route::LeaderUntilDeadline => self.link.target().await,
             Route::Configured => self.link.configured_target().await,
         }
     }
@@ -227,6 +265,19 @@ impl RetryingCaller {
             () = tokio::time::sleep(pause) => {}
             _ = view.changed() => {}
         }
+    }
+
+    /// Returns the error of a request whose deadline passed before it could be sent.
+    pub(super) fn unsent_error(&self) -> RpcError {
+        if self.link.watch().borrow().target.is_none() {
+            return self.unreachable_error();
+        }
+        let message = format!(
+            "the request was not sent within {:?}, because earlier ones had not finished; send fewer at a time, or \
+             raise the request timeout",
+            self.request_timeout
+        );
+        self.with_root_cause(RpcError::not_applied(Reason::DeadlineExceeded, message))
     }
 
     pub(super) fn unreachable_error(&self) -> RpcError {

@@ -3,18 +3,17 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::time::Duration;
 
 use pb::job_service_client::JobServiceClient;
 use raftsman_connection::Backoff;
 use raftsman_domain::Identity;
 use raftsman_protocol::{Reason, pb};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 use tonic::{Response, Status};
 
 use super::ClientError;
-use super::retry::{CallChannel, RetryingCaller, Route};
+use super::retry::{ATTEMPT_TIME_MIN, CallChannel, RetryingCaller, Route};
 
 /// The maximum number of calls in flight, even if the cluster's window is larger. Further calls would only
 /// queue at the server.
@@ -73,7 +72,7 @@ impl Sequences {
             return Ok(true);
         }
         // Another call may hold the lock until a later deadline.
-        let Ok(mut session) = tokio::time::timeout_at(deadline, self.session.lock()).await else {
+        let Ok(mut session) = timeout_at(deadline, self.session.lock()).await else {
             return Err(ClientError::NotDone(caller.unreachable_error()));
         };
         if !self.has_seen_level(needed) {
@@ -99,7 +98,10 @@ impl Sequences {
         rejected: Option<&pb::Idempotency>,
     ) -> Result<Ticket, ClientError> {
         let session = self.session(caller, deadline).await?;
-        let permits = Arc::clone(&session.window).acquire_owned().await.expect("the window is never closed");
+        let permits = timeout_at(deadline, Arc::clone(&session.window).acquire_owned()).await;
+        let permits = permits
+            .map_err(|_| ClientError::NotDone(caller.unsent_error()))?
+            .expect("the window is never closed");
         let is_recent = |key: &&pb::Idempotency| {
             key.client_id == session.client_id
                 && session.last.load(Ordering::Relaxed) < key.sequence + u64::from(IN_FLIGHT_MAX)
@@ -120,7 +122,8 @@ impl Sequences {
     }
 
     async fn session(&self, caller: &RetryingCaller, deadline: Instant) -> Result<Arc<Session>, ClientError> {
-        let mut session = self.session.lock().await;
+        let session = timeout_at(deadline, self.session.lock()).await;
+        let mut session = session.map_err(|_| ClientError::NotDone(caller.unsent_error()))?;
         if let Some(session) = &*session {
             return Ok(Arc::clone(session));
         }
@@ -170,24 +173,24 @@ impl Ticket {
 pub(super) async fn mutate<T, Calling>(
     caller: &RetryingCaller,
     sequences: &Sequences,
-    timeout: Duration,
+    (route, deadline): (Route, Instant),
     call: impl Fn(CallChannel, Option<pb::Idempotency>) -> Calling,
 ) -> (Result<T, ClientError>, Option<pb::Idempotency>)
 where
     Calling: Future<Output = Result<Response<T>, Status>>,
 {
-    let deadline = Instant::now() + timeout;
     let mut backoff = Backoff::seeded(fastrand::u64(..));
     let mut rejected = None;
     loop {
-        let (result, key) = mutate_unless_busy(caller, sequences, deadline, rejected.as_ref(), &call).await;
+        let (result, key) =
+            mutate_unless_busy(caller, sequences, (route, deadline), rejected.as_ref(), &call).await;
         let pause = match &result {
             Err(ClientError::NotDone(rpc_error)) if rpc_error.reason == Reason::Busy => {
                 rpc_error.retry_after.unwrap_or_else(|| backoff.next_delay())
             }
             _ => return (result, key),
         };
-        if Instant::now() + pause >= deadline {
+        if Instant::now() + pause + ATTEMPT_TIME_MIN >= deadline {
             return (result, key);
         }
         rejected = key;
@@ -204,7 +207,7 @@ pub(super) fn is_busy(error: &ClientError) -> bool {
 pub(super) async fn mutate_unless_busy<T, Calling>(
     caller: &RetryingCaller,
     sequences: &Sequences,
-    deadline: Instant,
+    (route, deadline): (Route, Instant),
     rejected: Option<&pb::Idempotency>,
     call: impl Fn(CallChannel, Option<pb::Idempotency>) -> Calling,
 ) -> (Result<T, ClientError>, Option<pb::Idempotency>)
@@ -218,8 +221,7 @@ where
             Err(error) => return (Err(error), None),
         };
         let key = ticket.idempotency();
-        let result =
-            caller.call_unless(Route::Leader, deadline, is_busy, |via| call(via, Some(key.clone()))).await;
+        let result = caller.call_unless(route, deadline, is_busy, |via| call(via, Some(key.clone()))).await;
         match result {
             Err(ClientError::Refused(rpc_error))
                 if rpc_error.reason == Reason::ClientUnknown && reopens < REOPENS_MAX =>

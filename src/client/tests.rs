@@ -343,6 +343,29 @@ async fn concurrent_submits_are_batched_and_get_their_own_results() {
 }
 
 #[tokio::test]
+async fn all_kinds_of_submit_keep_their_order_behind_a_rejected_one() {
+    let (_node, jobs, client) = one_leader(&[InjectedFault::Busy, InjectedFault::Busy]).await;
+    jobs.0.lock().feature_level = 10;
+    let job = |task_id: &str| client.submit_raw("k", "").task_id(task_id).gate("ledger");
+    let _ = futures_util::future::join4(
+        job("a").into_future(),
+        job("b").request_id("b").into_future(),
+        client.submit_all([job("c"), job("d")]),
+        job("e").into_future(),
+    )
+    .await;
+    assert_eq!(jobs.0.lock().jobs.iter().map(|job| job.task_id.as_str()).collect::<String>(), "abcde");
+}
+
+#[tokio::test]
+async fn submit_that_is_dropped_in_the_queue_is_not_sent() {
+    let (_node, jobs, client) = one_leader(&[]).await;
+    assert!(futures_util::FutureExt::now_or_never(client.submit_raw("dropped", "").into_future()).is_none());
+    client.submit_raw("awaited", "").await.unwrap();
+    assert_eq!(jobs.0.lock().jobs.len(), 1);
+}
+
+#[tokio::test]
 async fn submit_with_a_lost_response_is_retried_and_applied_once() {
     let (_node, jobs, client) =
         one_leader(&[InjectedFault::Busy, InjectedFault::LoseResponse, InjectedFault::LoseResponse]).await;
