@@ -5,8 +5,6 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-TYPESCRIPT=7.1.2
-BIOME=2.6.11
 OPENAPI_TYPESCRIPT=7.13.0
 # openapi-typescript needs the compiler API of TypeScript 5, so it has its own directory.
 GENERATOR_TYPESCRIPT=5.9.3
@@ -14,10 +12,9 @@ GENERATOR_TYPESCRIPT=5.9.3
 COLUMNS_MAX=160
 TOOLS=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}/console
 
-# The types of what console/vendor has, in the same versions.
-packages=("typescript@$TYPESCRIPT" "@biomejs/biome@$BIOME")
+packages=()
 while read -r package; do packages+=("$package"); done < <(
-    awk -F ' *[|] *' '$2 ~ /^`/ { print $3 "@" $4 }' console/vendor/README.md | sort -u)
+    node -p 'Object.entries(require("./console/package.json").devDependencies).map((entry) => entry.join("@")).join("\n")')
 
 # Usage: install_packages DIRECTORY PACKAGE...
 install_packages() {
@@ -34,6 +31,8 @@ biome() {
 }
 
 install_packages "$TOOLS" "${packages[@]}"
+# The link lets tsc and editors find the packages. It is not needed after `npm install` in console/.
+[ -d console/node_modules ] || ln -sfn "$TOOLS/node_modules" console/node_modules
 case "$*" in
     "") ;;
     --fix) biome format --write console/style.css; exit ;;
@@ -41,24 +40,9 @@ case "$*" in
 esac
 
 install_packages "$TOOLS-api" "openapi-typescript@$OPENAPI_TYPESCRIPT" "typescript@$GENERATOR_TYPESCRIPT"
-"$TOOLS-api/node_modules/.bin/openapi-typescript" docs/openapi.json --output "$TOOLS/openapi.d.ts" > /dev/null
+"$TOOLS-api/node_modules/.bin/openapi-typescript" docs/openapi.json --output console/node_modules/openapi.d.ts > /dev/null
 
-types() { printf '"%s": ["%s/node_modules/%s"]' "$1" "$TOOLS" "$1"; }
-cat > "$TOOLS/tsconfig.json" << END
-{
-  "compilerOptions": {
-    "allowJs": true, "checkJs": true, "noEmit": true, "strict": true, "noUnusedLocals": true, "noUnusedParameters": true,
-    "target": "esnext", "module": "esnext", "moduleResolution": "bundler", "lib": ["esnext", "dom", "dom.iterable"],
-    "types": [], "skipLibCheck": false,
-    "paths": {
-      $(types preact), $(types preact/hooks), $(types @preact/signals), $(types htm), $(types @dagrejs/dagre),
-      "openapi": ["$TOOLS/openapi.d.ts"]
-    }
-  },
-  "include": ["$PWD/console/app", "$PWD/console/pages", "$PWD/console/components", "$PWD/console/locales"]
-}
-END
-"$TOOLS/node_modules/.bin/tsc" -p "$TOOLS/tsconfig.json"
+"$TOOLS/node_modules/.bin/tsc" -p console
 # Biome's noExplicitAny does not read JSDoc. The pattern matches the word where a type can stand, and not in prose.
 if grep -rnE '([{<(,:|&[]|=>) *any *([]}>),|&[]|$)' console/{app,components,pages,locales}; then
     echo "These lines use the type any. Use a type of console/app/types.d.ts, or unknown." >&2

@@ -15,9 +15,15 @@ fn root() -> &'static Path {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../console"))
 }
 
+/// The files of the type checker and the linter, which are not served.
+const TOOLING: [&str; 4] = ["node_modules", "package.json", "package-lock.json", "tsconfig.json"];
+
 fn collect_files(folder: &Path, into: &mut Vec<String>) {
     for entry in std::fs::read_dir(folder).expect("the checkout can be read") {
         let path = entry.expect("the checkout can be read").path();
+        if TOOLING.iter().any(|name| path.ends_with(name)) {
+            continue;
+        }
         match path.is_dir() {
             true => collect_files(&path, into),
             false => into
@@ -37,8 +43,9 @@ fn every_file_of_the_console_is_in_the_binary() {
 }
 
 #[test]
-fn vendored_files_match_their_recorded_digests() {
+fn vendored_files_match_their_recorded_digests_and_versions() {
     let file = |name: &str| BUILT_IN.iter().find(|(path, _)| *path == name).expect("the file is embedded").1;
+    let manifest = std::fs::read_to_string(root().join("package.json")).expect("the checkout can be read");
     let table = String::from_utf8_lossy(file("vendor/README.md"));
     for (path, bytes) in
         BUILT_IN.iter().filter(|(path, _)| path.starts_with("vendor/") && path.ends_with(".js"))
@@ -47,6 +54,9 @@ fn vendored_files_match_their_recorded_digests() {
         let name = path.trim_start_matches("vendor/");
         let row = table.lines().find(|line| line.contains(&format!("`{name}`"))).unwrap_or_default();
         assert!(row.contains(&digest), "{path} has the digest {digest}, and its row is {row:?}");
+        let cells: Vec<&str> = row.split('|').map(str::trim).collect();
+        let dependency = format!("{:?}: {:?}", cells[2], cells[3]);
+        assert!(manifest.contains(&dependency), "package.json lacks {dependency}");
     }
 }
 
