@@ -5,7 +5,8 @@ import { usePolling } from '../app/live.js'
 import { queryParam } from '../app/route.js'
 import { number } from '../app/format.js'
 import { t } from '../app/i18n.js'
-import { ChildTag, Copy } from './common.js'
+import { ChildTag } from './common.js'
+import { Copy } from './code.js'
 import { Schedule } from './schedule.js'
 
 /** The dialog lists this many targets, which keeps the lookup to one short URL. The ids of all can be copied. */

@@ -1,8 +1,7 @@
 // Components that all pages share: icons, state badges, times, cards, tables, tabs, filters and messages.
-import { useEffect, useRef } from 'preact/hooks'
-import { read } from '../app/api.js'
+import { useEffect } from 'preact/hooks'
 import { html } from '../app/html.js'
-import { now, usePolling } from '../app/live.js'
+import { now } from '../app/live.js'
 import { allowedGroups, isRestricted, queryParam, setQuery, urlWith } from '../app/route.js'
 import { clockChangeNote, dateTime, inUnit, number, relativeTime } from '../app/format.js'
 import { enumLabel, errorText, serverText, t } from '../app/i18n.js'
@@ -115,30 +114,6 @@ export function alarmText(alarm) {
   })
 }
 
-/** @param {{text: string}} props */
-export const Code = ({ text }) => html`<div class="code"><pre tabindex="0">${text}</pre><${Copy} text=${text} /></div>`
-
-/** @param {{text: string}} props */
-export function Copy({ text }) {
-  const button = useRef(/** @type {HTMLButtonElement | null} */ (null))
-  const copy = async () => {
-    // The Clipboard API is available only over HTTPS and on loopback addresses.
-    if (navigator.clipboard) await navigator.clipboard.writeText(text)
-    else {
-      const field = document.body.appendChild(document.createElement('textarea'))
-      field.value = text
-      field.select()
-      document.execCommand('copy')
-      field.remove()
-    }
-    button.current?.classList.add('done')
-    setTimeout(() => button.current?.classList.remove('done'), 1200)
-  }
-  return html`<button type="button" ref=${button} class="ghost copy" onClick=${copy} aria-label=${t('copy')} title=${t('copy')}>
-    <${Icon} name="copy" />
-  </button>`
-}
-
 /**
  * @template Row
  * @typedef {{label: string, cell: (row: Row) => Content, class?: string, by?: (row: Row) => string | number,
@@ -228,13 +203,6 @@ export function Table({ label, columns, rows, keyOf, selected, onSelect, renderD
     </table></div>`
 }
 
-/** The row count, and links to the first and the next page. @param {{next?: string, total?: number, rows: number}} props */
-export const Pager = ({ next, total, rows }) => html`<nav class="pager" aria-label=${t('pagination')}>
-  <span class="muted">${total === undefined ? t('rows', { rows }) : t('rows.of', { rows, total })}</span>
-  ${queryParam('page') && html`<a href=${urlWith({ page: undefined })}>${t('page.first')}</a>`}
-  ${next && html`<a href=${urlWith({ page: next })}>${t('page.next')}</a>`}
-</nav>`
-
 /**
  * Tabs whose selection is stored in a query parameter. Switching tabs clears the `name` filter, because names differ between tabs.
  * @param {{label: string, name?: string, items: {value: string, text: string, count?: string, disabledReason?: string}[]}} props
@@ -295,37 +263,6 @@ export function Filter({ name, label, type = 'search', options, suggest, placeho
         html`<option value=${value}>${value}</option>`
       }
     </select></label>`
-}
-
-/**
- * Less common filters. They are expanded while any is set, and the summary counts those that are.
- * @param {{filters: string[], options?: string[], children?: Content}} props
- */
-export function MoreFilters({ filters, options = [], children }) {
-  const active = filters.filter(queryParam).length
-  return html`<details open=${active > 0 || options.some(queryParam)}>
-    <summary>${active ? t('more.filters.active', { count: active }) : t('more.filters')}</summary>
-    <div class="filters">${children}</div>
-  </details>`
-}
-
-/**
- * A display option that is stored in a query parameter. The first option is the default and needs no parameter.
- * @param {{name: string, label: string, options: [string, string][]}} props
- */
-export const DisplayOption = ({ name, label, options }) => html`<label class="filter">
-  <span>${label}</span>
-  <select onChange=${(/** @type {ControlEvent} */ event) => setQuery({ [name]: event.target.value, page: undefined })}>
-    ${options.map(([value, text]) => html`<option value=${value} selected=${queryParam(name) === value}>${text}</option>`)}
-  </select>
-</label>`
-
-/** Polls the node groups and their counts. A restricted user gets only the selected group. @param {number} interval */
-export function useGroups(interval) {
-  const node_group = isRestricted() ? queryParam('group') : ''
-  const load = async (/** @type {AbortSignal} */ signal) =>
-    isRestricted() && !node_group ? [] : (await read('/v1/groups', { node_group }, signal)).node_groups
-  return usePolling(load, [node_group], interval).data ?? []
 }
 
 /**

@@ -1,6 +1,7 @@
 // Exports a job list as JSON Lines. Rows are copied as text, because JavaScript would round the numbers in payloads and results.
 import { ApiError, jobPath, readText } from '../app/api.js'
-import { number, rawField } from '../app/format.js'
+import { number } from '../app/format.js'
+import { rawField } from '../app/raw-json.js'
 import { t } from '../app/i18n.js'
 import { notify } from './notifications.js'
 import { saveFile } from './save-file.js'

@@ -11,12 +11,12 @@ import {
   Heading,
   LoadError,
   OptionalGroupFilter,
-  Pager,
   StateBadge,
   Table,
   Tabs,
   Time,
 } from '../components/common.js'
+import { Pager } from '../components/list-controls.js'
 import { Button } from '../components/permissions.js'
 import { confirm, errorDetails, notify, perform } from '../components/notifications.js'
 import { Targets } from '../components/bulk-targets.js'

@@ -6,17 +6,8 @@ import { path, queryParam, urlWith } from '../app/route.js'
 import { isWorkflow } from '../app/steps.js'
 import { dateTime, duration, parseDuration } from '../app/format.js'
 import { enumLabel, t } from '../app/i18n.js'
-import {
-  Card,
-  Code,
-  EmptyState,
-  Heading,
-  Labels,
-  LoadError,
-  Properties,
-  StateBadge,
-  Time,
-} from '../components/common.js'
+import { Card, EmptyState, Heading, Labels, LoadError, Properties, StateBadge, Time } from '../components/common.js'
+import { Code } from '../components/code.js'
 import { Explanation, withoutCommand } from '../components/explanation.js'
 import { describeLimits, GateLink, GateWaitLinks } from '../components/gate.js'
 import { HeaderActions } from '../components/job-header-actions.js'

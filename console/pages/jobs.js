@@ -10,21 +10,18 @@ import { displayMessage, enumLabel, t } from '../app/i18n.js'
 import {
   Card,
   ChildTag,
-  DisplayOption,
   EmptyState,
   Filter,
   GroupFilter,
   Heading,
   Icon,
   LoadError,
-  MoreFilters,
-  Pager,
   StateBadge,
   Table,
   Tabs,
   Time,
-  useGroups,
 } from '../components/common.js'
+import { DisplayOption, MoreFilters, Pager, useGroups } from '../components/list-controls.js'
 import { SelectionBar, selectMatching, useSelection } from '../components/bulk-actions.js'
 import { RowActions, suspendOrResume } from '../components/job-actions.js'
 import { countJobs, formatCount } from '../components/job-counts.js'

@@ -6,16 +6,8 @@ import { usePolling } from '../app/live.js'
 import { queryParam, urlWith } from '../app/route.js'
 import { toTimestamp } from '../app/format.js'
 import { enumLabel, t } from '../app/i18n.js'
-import {
-  Card,
-  EmptyState,
-  Filter,
-  GroupFilter,
-  Heading,
-  LoadError,
-  MoreFilters,
-  useGroups,
-} from '../components/common.js'
+import { Card, EmptyState, Filter, GroupFilter, Heading, LoadError } from '../components/common.js'
+import { MoreFilters, useGroups } from '../components/list-controls.js'
 import { findNextMatch } from '../components/continue-search.js'
 import { LogDownload } from '../components/log-download.js'
 import { ChildGaps, LogPage, LogTail } from '../components/log-tail.js'

@@ -10,19 +10,16 @@ import { lastNight, number, toTimestamp } from '../app/format.js'
 import { displayMessage, enumLabel, t } from '../app/i18n.js'
 import {
   Card,
-  DisplayOption,
   EmptyState,
   Filter,
   GroupFilter,
   Heading,
   LoadError,
-  MoreFilters,
-  Pager,
   StateBadge,
   Table,
   Time,
-  useGroups,
 } from '../components/common.js'
+import { DisplayOption, MoreFilters, Pager, useGroups } from '../components/list-controls.js'
 import { SelectionBar, useSelection } from '../components/bulk-actions.js'
 import { findNextMatch } from '../components/continue-search.js'
 import { RowActions, suspendOrResume } from '../components/job-actions.js'

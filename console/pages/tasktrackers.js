@@ -7,22 +7,21 @@ import { bytes, duration, parseDuration, toTimestamp } from '../app/format.js'
 import { enumLabel, t } from '../app/i18n.js'
 import {
   Card,
-  Code,
   EmptyState,
   Filter,
   GroupFilter,
   Heading,
   Labels,
   LoadError,
-  Pager,
   Properties,
   StateBadge,
   Table,
   Tabs,
   Time,
   UsageMeter,
-  useGroups,
 } from '../components/common.js'
+import { Code } from '../components/code.js'
+import { Pager, useGroups } from '../components/list-controls.js'
 import { Button } from '../components/permissions.js'
 import { confirm, nameField, perform, reasonField } from '../components/notifications.js'
 import { TimePresets, TimeRange } from '../components/time-filter.js'

@@ -30,17 +30,17 @@ macro_rules! files {
     };
 }
 
-/// Every file in `console/`. A test checks that the list is complete.
+/// Every file in `console/`, except its tooling. A test checks that the list is complete.
 pub(super) const BUILT_IN: &[(&str, &[u8])] = files! {
     "icon.svg" "index.html" "style.css"
     "app/ansi.js" "app/api.js" "app/format.js" "app/html.js" "app/i18n.js" "app/identity.js"
-    "app/live.js" "app/main.js"
+    "app/live.js" "app/main.js" "app/raw-json.js"
     "app/route.js" "app/steps.js" "app/types.d.ts" "app/units.js"
     "components/alarm-targets.js" "components/bulk-actions.js" "components/bulk-targets.js"
     "components/chart.js" "components/common.js" "components/continue-search.js" "components/cron-builder.js"
     "components/job-actions.js" "components/job-counts.js" "components/job-draft.js" "components/job-export.js"
     "components/job-payload.js" "components/log-download.js" "components/log-tail.js" "components/login.js"
-    "components/login-sessions.js" "components/plan.js"
+    "components/login-sessions.js" "components/plan.js" "components/code.js" "components/list-controls.js"
     "components/notifications.js" "components/permissions.js" "components/revisions.js"
     "components/run-summary.js" "components/run-timeline.js" "components/save-file.js" "components/schedule.js"
     "components/time-filter.js" "components/lazy.js" "components/problem-action.js" "components/problems.js"

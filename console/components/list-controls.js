@@ -1,0 +1,44 @@
+// The controls of paginated lists: the pager, further filters and display options.
+import { read } from '../app/api.js'
+import { html } from '../app/html.js'
+import { usePolling } from '../app/live.js'
+import { isRestricted, queryParam, setQuery, urlWith } from '../app/route.js'
+import { t } from '../app/i18n.js'
+
+/** The row count, and links to the first and the next page. @param {{next?: string, total?: number, rows: number}} props */
+export const Pager = ({ next, total, rows }) => html`<nav class="pager" aria-label=${t('pagination')}>
+  <span class="muted">${total === undefined ? t('rows', { rows }) : t('rows.of', { rows, total })}</span>
+  ${queryParam('page') && html`<a href=${urlWith({ page: undefined })}>${t('page.first')}</a>`}
+  ${next && html`<a href=${urlWith({ page: next })}>${t('page.next')}</a>`}
+</nav>`
+
+/**
+ * Less common filters. They are expanded while any is set, and the summary counts those that are.
+ * @param {{filters: string[], options?: string[], children?: Content}} props
+ */
+export function MoreFilters({ filters, options = [], children }) {
+  const active = filters.filter(queryParam).length
+  return html`<details open=${active > 0 || options.some(queryParam)}>
+    <summary>${active ? t('more.filters.active', { count: active }) : t('more.filters')}</summary>
+    <div class="filters">${children}</div>
+  </details>`
+}
+
+/**
+ * A display option that is stored in a query parameter. The first option is the default and needs no parameter.
+ * @param {{name: string, label: string, options: [string, string][]}} props
+ */
+export const DisplayOption = ({ name, label, options }) => html`<label class="filter">
+  <span>${label}</span>
+  <select onChange=${(/** @type {ControlEvent} */ event) => setQuery({ [name]: event.target.value, page: undefined })}>
+    ${options.map(([value, text]) => html`<option value=${value} selected=${queryParam(name) === value}>${text}</option>`)}
+  </select>
+</label>`
+
+/** Polls the node groups and their counts. A restricted user gets only the selected group. @param {number} interval */
+export function useGroups(interval) {
+  const node_group = isRestricted() ? queryParam('group') : ''
+  const load = async (/** @type {AbortSignal} */ signal) =>
+    isRestricted() && !node_group ? [] : (await read('/v1/groups', { node_group }, signal)).node_groups
+  return usePolling(load, [node_group], interval).data ?? []
+}
