@@ -38,22 +38,13 @@ const PAGES = [
   ['/cluster', () => import('../pages/cluster.js')],
 ]
 const OVERVIEW = /** @type {typeof PAGES[0]} */ (['/', () => import('../pages/overview.js')])
-const MENU = /** @type {const} */ ([
-  'overview',
-  'jobs',
-  'schedules',
-  'calendars',
-  'gates',
-  'groups',
-  'tasktrackers',
-  'logs',
-  'monitor',
-  'feedback',
-  'alarms',
-  'audit',
-  'access',
-  'cluster',
+const MENU_GROUPS = /** @type {const} */ ([
+  ['watch', ['overview', 'alarms', 'logs', 'monitor']],
+  ['work', ['jobs', 'schedules', 'calendars', 'gates', 'feedback']],
+  ['workers', ['groups', 'tasktrackers']],
+  ['admin', ['cluster', 'access', 'audit']],
 ])
+const MENU = MENU_GROUPS.flatMap(([, names]) => names)
 
 const urlOf = (/** @type {string} */ name) => (name === 'overview' ? '/' : name === 'new' ? '/jobs/new' : `/${name}`)
 
@@ -305,6 +296,20 @@ async function askForZone() {
 function Menu() {
   const page = pageOf(path.value)
   const current = page?.[2] ?? page?.[0]
+  /** @param {(typeof MENU)[number]} name */
+  const link = (name) => {
+    const url = urlOf(name)
+    const reason = denialReason(name) || undefined
+    return html`<a
+      href=${url}
+      aria-current=${current === url ? 'page' : undefined}
+      aria-disabled=${reason && 'true'}
+      aria-description=${reason}
+      title=${reason}>
+      <${Icon} name=${name} />
+      ${t(`menu.${name}`)}
+    </a>`
+  }
   return html`<aside class=${menuOpen.value ? 'open' : ''}>
     <a class="brand" href="/">
       <svg viewBox="0 0 32 32" aria-hidden="true">
@@ -317,19 +322,11 @@ function Menu() {
         <${Icon} name="plus" />
         ${t('menu.new')}
       </a>
-      ${MENU.map((name) => {
-        const url = urlOf(name)
-        const reason = denialReason(name) || undefined
-        return html`<a
-          href=${url}
-          aria-current=${current === url ? 'page' : undefined}
-          aria-disabled=${reason && 'true'}
-          aria-description=${reason}
-          title=${reason}>
-          <${Icon} name=${name} />
-          ${t(`menu.${name}`)}
-        </a>`
-      })}
+      ${MENU_GROUPS.map(
+        ([group, names]) => html`<div role="group" aria-labelledby="menu-${group}">
+          <small id="menu-${group}">${t(`menu.group.${group}`)}</small>${names.map(link)}
+        </div>`,
+      )}
     </nav>
     <footer>
       ${!loginRequired.value && html`<${Account} />`}

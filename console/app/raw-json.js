@@ -1,6 +1,6 @@
 // Reads and formats JSON as text, so that numbers keep every digit.
 
-export const TOKENS = /"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s{}[\],:"]+/g
+const TOKENS = /"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s{}[\],:"]+/g
 
 /**
  * Returns the raw JSON text of the field at a path, without parsing it, so that numbers keep every digit.
@@ -58,4 +58,15 @@ export function prettyJson(json) {
     last = token
   }
   return out
+}
+
+/** Splits the raw JSON text of a list of objects into the raw text of each. @param {string} list */
+export function rawItems(list) {
+  const items = []
+  let [depth, start] = [0, 0]
+  for (const { 0: token, index } of list.matchAll(TOKENS)) {
+    if (token === '{' && depth++ === 0) start = index
+    if (token === '}' && --depth === 0) items.push(list.slice(start, index + 1))
+  }
+  return items
 }

@@ -7,7 +7,7 @@ import { compact, duration, parseDuration } from '../app/format.js'
 import { t } from '../app/i18n.js'
 import { Chart, linesOf } from './chart.js'
 import { Card, EmptyState, LoadError, OptionalGroupFilter } from './common.js'
-import { countJobs, formatCount } from './job-counts.js'
+import { countJobs, formatCount, queueQuery } from './job-counts.js'
 
 const RANGES = { hour: { span: 3_600_000, step: 60_000 }, day: { span: 86_400_000, step: 900_000 } }
 const CHARTED = /** @type {const} */ (['succeeded', 'failed', 'dead', 'skipped'])
@@ -16,7 +16,7 @@ const CHART_HEIGHT = 100
  * The queues that are counted through their lists, because the node groups' counters differ from them: the lists include upcoming
  * occurrences, and only those finished runs that are still retained.
  */
-const LISTED = ['WAITING', 'CRON', 'REPEAT', 'DEAD']
+const LISTED = ['RETRYING', 'WAITING', 'CRON', 'REPEAT', 'DEAD']
 
 export function Activity() {
   const node_group = queryParam('group')
@@ -33,7 +33,9 @@ export function Activity() {
   const counts = usePolling(
     async (signal) =>
       Object.fromEntries(
-        await Promise.all(LISTED.map(async (queue) => [queue, await countJobs({ queue, node_group }, signal)])),
+        await Promise.all(
+          LISTED.map(async (queue) => [queue, await countJobs({ ...queueQuery(queue), node_group }, signal)]),
+        ),
       ),
     [node_group],
     5000,
@@ -56,12 +58,13 @@ export function Activity() {
       jobs('READY'),
       oldest ? t('oldest', { duration: duration(oldest) }) : '',
     ],
+    ['count.retrying', listed('RETRYING'), jobs('RETRYING')],
     ['count.waiting', listed('WAITING'), jobs('WAITING')],
     ['count.crons', listed('CRON'), jobs('CRON')],
     ['count.repeats', listed('REPEAT'), jobs('REPEAT')],
     ['count.succeeded', compact(sum((c) => c.succeeded)), jobs('FINISHED', 'SUCCEEDED'), t('all.time')],
     ['count.failed', compact(sum((c) => c.failed + c.dead)), jobs('FINISHED', 'FAILED,DEAD'), t('all.time')],
-    ['count.dead', listed('DEAD'), jobs('DEAD'), t('unresolved')],
+    ['count.dead', listed('DEAD'), jobs('DEAD')],
   ])
   return html`${filter}
     <${LoadError} error=${error} stale=${true} />

@@ -65,6 +65,12 @@ function fieldsOf(target, values) {
     keepsSecret &&
       !isPagerDuty &&
       !values.secret && { name: 'remove_secret', label: t('target.secret.remove'), type: 'checkbox' },
+    format === 'WEBHOOK' && {
+      name: 'incidents',
+      label: t('target.incidents'),
+      type: 'checkbox',
+      checked: target?.incidents,
+    },
     ...ROUTE_LISTS.map((name) => ({
       name,
       label: t(`route.${name}`),
@@ -89,6 +95,7 @@ function edit(targets, target) {
       url: values.url,
       secret: values.remove_secret ? '' : values.secret || undefined,
       recipients: linesOf(values.recipients),
+      incidents: values.incidents ? true : undefined,
       route,
     })
     notify('good', t('target.saved', { name }))

@@ -1,11 +1,11 @@
 // The dialog that runs a periodic job for its past scheduled times. It previews them with a dry run as the user types.
-import { jobPath, write } from '../app/api.js'
+import { jobPath, read, runPath, write } from '../app/api.js'
 import { html } from '../app/html.js'
 import { now } from '../app/live.js'
 import { navigate } from '../app/route.js'
 import { clockChangeNote, dateTime, number, toLocalInput, toTimestamp } from '../app/format.js'
 import { t } from '../app/i18n.js'
-import { confirm, errorDetails, notify } from './notifications.js'
+import { confirm, errorDetails, notify, perform } from './notifications.js'
 import { Button } from './permissions.js'
 import { dryRun, PlanPreview, reportWarnings } from './plan.js'
 import { localTimes } from './wait-reason.js'
@@ -51,7 +51,6 @@ function describe({ planned_times: { count = 0, first_time = '', last_time = '' 
 
 /** @param {{job: Api<'StoredJob'>}} props */
 export function BackfillButton({ job }) {
-  const path = /** @type {const} */ (`${jobPath(job.job_id)}/backfill`)
   const open = async () => {
     const minuteOf = (/** @type {number} */ at) => toLocalInput(at).slice(0, 16)
     const initial = { from: minuteOf(now.peek() - DEFAULT_RANGE_MS), to: minuteOf(now.peek()), parallel: '1' }
@@ -76,27 +75,43 @@ export function BackfillButton({ job }) {
       { name: 'parallel', label: t('backfill.parallel'), type: 'number', value: initial.parallel },
       { name: 'missing', label: t('backfill.missing'), type: 'checkbox' },
     ]
-    let started = ''
-    /** @param {Record<string, string>} values */
-    const save = async (values) => {
-      const { job_id, task_id, exists } = await write(path, requestOf(values)).then(reportWarnings, throwReworded)
-      if (!job_id) throw new Error(t('backfill.nothing'))
-      notify(exists ? 'warn' : 'good', html`<b>${task_id}</b> ${t(exists ? 'backfill.exists' : 'backfill.started')}`)
-      started = job_id
-    }
-    /** @param {Record<string, string>} values */
-    const preview = (values) => html`<${Preview} path=${path} request=${requestOf({ ...initial, ...values })} />`
-    if (
-      await confirm({
-        title: t('backfill.title', { name: job.spec.task_id }),
-        text: t('backfill.text'),
-        fields,
-        preview,
-        action: t('backfill.start'),
-        save,
-      })
-    )
-      navigate(`/jobs/${started}`)
+    await confirmBackfill(job.job_id, job.spec.task_id, (values) => requestOf({ ...initial, ...values }), fields)
   }
   return html`<${Button} needs="SUBMIT" onClick=${open}>${t('backfill')}<//>`
+}
+
+/** Backfills exactly the times that a skipped run stands for, unless they have succeeded since. @param {{runId: string}} props */
+export function SkippedBackfillButton({ runId }) {
+  const open = async () => {
+    const found = await perform(
+      t('backfill'),
+      () => read(runPath(runId)),
+      () => null,
+    )
+    if (!found) return
+    const { job_id, planned_time: from_time, planned_until_time = from_time } = found.run
+    const to_time = new Date(Date.parse(planned_until_time) + 1).toISOString()
+    await confirmBackfill(job_id, runId, () => ({ from_time, to_time, parallel: 1, missing: true }))
+  }
+  return html`<${Button} needs="SUBMIT" onClick=${open}>${t('backfill')}<//>`
+}
+
+/**
+ * @param {string} jobId @param {string} name @param {typeof requestOf} toRequest
+ * @param {import('./notifications.js').Dialog['fields']} [fields]
+ */
+async function confirmBackfill(jobId, name, toRequest, fields) {
+  const path = /** @type {const} */ (`${jobPath(jobId)}/backfill`)
+  let started = ''
+  /** @param {Record<string, string>} values */
+  const save = async (values) => {
+    const { job_id, task_id, exists } = await write(path, toRequest(values)).then(reportWarnings, throwReworded)
+    if (!job_id) throw new Error(t('backfill.nothing'))
+    notify(exists ? 'warn' : 'good', html`<b>${task_id}</b> ${t(exists ? 'backfill.exists' : 'backfill.started')}`)
+    started = job_id
+  }
+  /** @param {Record<string, string>} values */
+  const preview = (values) => html`<${Preview} path=${path} request=${toRequest(values)} />`
+  const dialog = { title: t('backfill.title', { name }), text: t('backfill.text'), action: t('backfill.start') }
+  if (await confirm({ ...dialog, fields, preview, save })) navigate(`/jobs/${started}`)
 }

@@ -77,7 +77,7 @@ function clear() {
 }
 
 /** @param {ActionName} name @param {string[]} selected @param {() => void} onStart */
-async function start(name, selected, onStart) {
+export async function startBulkAction(name, selected, onStart) {
   if (running) return notify('warn', t('bulk.busy'))
   // An action on whole jobs targets each job once, even if several of its runs are selected.
   const targets = RUN_ACTIONS.has(name) ? selected : [...new Set(selected.map((id) => id.split('/')[0]))]
@@ -197,7 +197,7 @@ export const SelectionBar = ({
   <strong>${t('selection.count', { count: number(selected.size) })}</strong>${children}
   ${names.map(
     (name) =>
-      html`<${Button} needs="SUBMIT" onClick=${() => start(name, [...selected], onClear)}>${t(`job.action.${name}`)}<//>`,
+      html`<${Button} needs="SUBMIT" onClick=${() => startBulkAction(name, [...selected], onClear)}>${t(`job.action.${name}`)}<//>`,
   )}
   <button type="button" class="ghost" onClick=${onClear}>${t('clear')}</button>
 </div>`

@@ -4,7 +4,7 @@ import { readText, runPath, write } from '../app/api.js'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
 import { bytes, dateTime } from '../app/format.js'
-import { rawField, TOKENS } from '../app/raw-json.js'
+import { rawField, rawItems } from '../app/raw-json.js'
 import { enumLabel, t } from '../app/i18n.js'
 import { LoadError, Table, Time } from './common.js'
 import { Code } from './code.js'
@@ -37,17 +37,6 @@ async function readCheckpoints(runId, signal, name) {
     signals: signals.map((row, position) => ({ ...row, text: payloads[position], size: row.payload_bytes, position })),
     continued_by,
   }
-}
-
-/** Splits the raw JSON text of a list of objects into the raw text of each. @param {string} list */
-function rawItems(list) {
-  const items = []
-  let [depth, start] = [0, 0]
-  for (const { 0: token, index } of list.matchAll(TOKENS)) {
-    if (token === '{' && depth++ === 0) start = index
-    if (token === '}' && --depth === 0) items.push(list.slice(start, index + 1))
-  }
-  return items
 }
 
 /** @param {{runId: string, isActive: boolean}} props */

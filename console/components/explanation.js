@@ -1,13 +1,13 @@
 // Explains why a run or step is waiting, was skipped, started late or failed, and what would release it.
 import { plainText } from '../app/ansi.js'
-import { get, jobPath, queryString } from '../app/api.js'
+import { get, jobPath } from '../app/api.js'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
 import { runUrl } from '../app/route.js'
 import { serverText, t } from '../app/i18n.js'
-import { BackfillButton } from './backfill.js'
+import { advisedPage } from './advice.js'
+import { SkippedBackfillButton } from './backfill.js'
 import { Card } from './common.js'
-import { canBackfill } from './schedule.js'
 import { localTimes } from './wait-reason.js'
 
 const REFRESH_MS = 3000
@@ -15,13 +15,13 @@ const REFRESH_MS = 3000
 /**
  * Returns the server's explanation, or nothing if it has no causes. A failed read is not reported, because the page already says when
  * the cluster is unavailable, and a JobTracker of an older release has no explanations.
- * @param {string} id the ID of a run, or of a job for its newest run
+ * @param {string | undefined} id the ID of a run, or of a job for its newest run; without one, nothing is read
  * @param {{state: string, isActive: boolean, step?: string}} subject the explanation is read again when `state` changes
  */
 export function useExplanation(id, { state, isActive, step }) {
   const subject = JSON.stringify([id, step, state])
   const { data } = usePolling(
-    async (signal) => ({ subject, ...(await get(`${jobPath(id)}/explain`, { step }, signal)) }),
+    async (signal) => (id ? { subject, ...(await get(`${jobPath(id)}/explain`, { step }, signal)) } : undefined),
     [subject, isActive],
     isActive ? REFRESH_MS : 0,
   )
@@ -32,35 +32,31 @@ export function useExplanation(id, { state, isActive, step }) {
 const STEP_OUTCOMES = /^(step_(failed|blocked|failure_ignored|approved|rejected)|children_failed)$/
 /** The causes that only repeat what the details of an open run show. */
 const RUN_DETAILS = new Set(['parked', 'awaiting_signal', 'outcome_unknown', 'checkpoints', 'unread_signals'])
-/** The causes that a TaskTracker or its absence explains. */
-const WORKER_CAUSES = /tasktracker|^(drained|kind_not_accepted|labels_not_offered|slots_busy|sticky_owner_busy)$/
 
 /** @param {Api<'Cause'>} cause */
 export const isStepOutcome = ({ code }) => STEP_OUTCOMES.test(code)
 
-/** The link or button that stands for the command in a cause's remedy. @param {{cause: Api<'Cause'>, job?: Api<'StoredJob'>}} props */
-function Remedy({ cause: { code, step }, job }) {
-  // A step may run in another node group than its workflow.
-  const query = queryString({ group: step ? undefined : job?.spec.node_group })
-  if (WORKER_CAUSES.test(code)) return html`<a href=${`/tasktrackers${query}`}>${t('problem.open.workers')}</a>`
-  if (code === 'group_paused') return html`<a href=${`/groups${query}`}>${t('menu.groups')}</a>`
-  return code.startsWith('skipped_') && job && canBackfill(job.spec) && html`<${BackfillButton} job=${job} />`
+/** The page has its own buttons for advice about an active job. @param {{advice: Api<'Advice'>, runId?: string}} props */
+function Remedy({ advice, runId }) {
+  const page = advisedPage(advice)
+  if (page) return html`<a href=${page.url}>${page.text}</a>`
+  return advice.code === 'backfill' && runId && html`<${SkippedBackfillButton} runId=${runId} />`
 }
 
 /**
  * The server's sentences are English. Other languages add a translation of the cause's code. A remedy that names a command is left out,
  * because the page has a button or link for it.
- * @param {{causes: Api<'Cause'>[], job?: Api<'StoredJob'>}} props
+ * @param {{causes: Api<'Cause'>[], runId?: string}} props
  */
-export const Causes = ({ causes, job }) =>
+export const Causes = ({ causes, runId }) =>
   html`<ul class="causes">${causes.map((cause) => {
-    const { code, step, description, remedy, related_run_id } = cause
+    const { code, step, description, remedy, advice, related_run_id } = cause
     const title = [step && t('step.named', { name: step }), serverText(`cause.${code}`, '')].filter(Boolean).join(' · ')
     return html`<li>
       <p>${title && html`<b>${title}:</b> `}<span lang="en">${withoutCommand(localTimes(plainText(description)))}</span></p>
       ${remedy && !remedy.includes('`') && html`<p class="muted">${t('explain.remedy')} <span lang="en">${localTimes(remedy)}</span></p>`}
       <p class="links">
-        <${Remedy} cause=${cause} job=${job} />
+        ${advice && html`<${Remedy} advice=${advice} runId=${runId} />`}
         ${related_run_id && html`<a href=${runUrl(related_run_id)}>${t('explain.related', { id: related_run_id })}</a>`}
       </p>
     </li>`
@@ -74,13 +70,10 @@ export const withoutCommand = (sentence) =>
 
 /**
  * The causes that the rest of the job's page does not state.
- * @param {{job: Api<'StoredJob'>, run?: Api<'Run'>}} props `run` is the open run, whose details show its error
+ * @param {{job: Api<'StoredJob'>, run?: Api<'Run'>, explanation?: Api<'ExplainResponse'>}} props `run` is the open run, whose details
+ *   show its error
  */
-export function Explanation({ job, run }) {
-  const explanation = useExplanation(run?.run_id ?? job.job_id, {
-    state: run?.state ?? `${job.state} ${job.run?.run_id}`,
-    isActive: !(run ?? job).end_time,
-  })
+export function Explanation({ job, run, explanation }) {
   const problems = (job.problems ?? []).filter(({ run_id }) => !run_id || run_id === explanation?.run_id || job.parent)
   /** @param {Api<'Cause'>} cause */
   const isStated = (cause) =>
@@ -96,7 +89,7 @@ export function Explanation({ job, run }) {
     causes.length > 0 &&
     html`<${Card} title=${t('explain')}>
       <p lang="en" class="explain-summary">${localTimes(explanation?.summary ?? '')}</p>
-      <${Causes} causes=${causes} job=${job} />
+      <${Causes} causes=${causes} runId=${explanation?.run_id} />
     <//>`
   )
 }

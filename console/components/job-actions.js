@@ -8,6 +8,7 @@ import { Icon } from './common.js'
 import { Button } from './permissions.js'
 import { confirmPlan, dryRun, reportWarnings } from './plan.js'
 import { confirm, perform, reasonField } from './notifications.js'
+import { confirmRetry } from './retry-dialog.js'
 
 /** @typedef {'suspend' | 'resume' | 'trigger' | 'retry' | 'dismiss' | 'terminate' | 'cancel' | 'delete'} ActionName */
 
@@ -30,10 +31,9 @@ export const DESTRUCTIVE_ACTIONS = new Set(['dismiss', 'terminate', 'cancel', 'd
 /** The label that closes an action's dialog. "Cancel" would be ambiguous beside "Cancel job". @param {ActionName} name */
 export const cancelLabel = (name) => t(name === 'cancel' ? 'back' : 'cancel')
 
-/** @param {ActionName} name @param {string} id the ID of a job or a run @param {string} [reason] @returns {Promise<{outcome: string}>} */
-export function sendAction(name, id, reason) {
+/** @param {ActionName} name @param {string} id the ID of a job or a run @param {{reason?: string}} body @returns {Promise<{outcome: string}>} */
+export function sendAction(name, id, body) {
   const path = jobPath(RUN_ACTIONS.has(name) ? id : id.split('/')[0])
-  const body = reason ? { reason } : {}
   if (name === 'delete') return write(/** @type {typeof path} */ (path + queryString(body)), undefined, 'DELETE')
   if (name === 'terminate') return write(`${runPath(id)}/terminate`, body)
   return write(`${path}/${name}`, body).then(reportWarnings)
@@ -93,47 +93,48 @@ async function confirmTrigger(id, name, known) {
   })
 }
 
-/** Asks whether to retry a run, if there is a reason not to. @param {string} runId @param {string} name */
-function confirmRetry(runId, name) {
-  const action = t('job.action.retry')
-  const title = t('confirm.one', { action, name })
-  return confirmPlan(`${action} ${name}`, () => dryRun(`${jobPath(runId)}/retry`), { title, action })
+/**
+ * Returns the body of an action's request, or null if the user declines.
+ * @param {{name: ActionName, id: string, label: string, job?: Api<'StoredJob'>, advice?: Api<'Advice'>}} action
+ * @returns {Promise<{reason?: string} | null>}
+ */
+async function confirmAction({ name, id, label, job, advice }) {
+  const action = t(`job.action.${name}`)
+  const dialog = { title: t('confirm.one', { action, name: label }), action }
+  if (name === 'retry') return confirmRetry(id, dialog, { request: { rerun_steps: advice?.rerun } })
+  if (name === 'trigger') return (await confirmTrigger(id, label, job)) ? {} : null
+  const destructive = DESTRUCTIVE_ACTIONS.has(name)
+  if (!destructive && !advice?.needs_input) return {}
+  return confirm({
+    ...dialog,
+    text: t(`confirm.${/** @type {'cancel'} */ (name)}`),
+    fields: [{ ...reasonField(), ...(advice?.needs_input && { required: true, hint: '' }) }],
+    cancelLabel: cancelLabel(name),
+    destructive,
+  })
 }
 
 /**
  * A button that applies an action to one job or run. It confirms destructive actions and reports the outcome.
  * @param {{name: ActionName, id: string, label?: string, primary?: boolean, inRow?: boolean, job?: Api<'StoredJob'>,
- *   onDone?: (response: {outcome: string}) => void}} props
+ *   advice?: Api<'Advice'>, onDone?: (response: {outcome: string}) => void}} props
  * With `inRow`, the button's accessible name includes the label, because every row has the same buttons.
  */
-export function ActionButton({ name, id, label = id, primary, inRow, job, onDone }) {
+export function ActionButton({ name, id, label = id, primary, inRow, job, advice, onDone }) {
   // Without a leader a request can take many seconds. Another click in that time must not send a second one.
   const inFlight = useRef(false)
   const click = async () => {
     if (inFlight.current) return
     const action = t(`job.action.${name}`)
-    let reason = ''
-    if (DESTRUCTIVE_ACTIONS.has(name)) {
-      const confirmed = await confirm({
-        title: t('confirm.one', { action, name: label }),
-        text: t(`confirm.${/** @type {'cancel'} */ (name)}`),
-        fields: [reasonField()],
-        action,
-        cancelLabel: cancelLabel(name),
-        destructive: true,
-      })
-      if (!confirmed) return
-      reason = confirmed.reason
-    }
     inFlight.current = true
-    const proceeds = name === 'trigger' ? confirmTrigger(id, label, job) : name !== 'retry' || confirmRetry(id, label)
-    if (!(await proceeds)) {
+    const body = await confirmAction({ name, id, label, job, advice })
+    if (!body) {
       inFlight.current = false
       return
     }
     const response = await perform(
       `${action} ${label}`,
-      () => sendAction(name, id, reason),
+      () => sendAction(name, id, body),
       (response) => {
         const { tone, text } = describeOutcome(name, response)
         return { tone, text: html`<b>${label}</b> ${text}` }
@@ -156,11 +157,10 @@ export function ActionButton({ name, id, label = id, primary, inRow, job, onDone
 export const suspendOrResume = (job) => (job.state === 'SUSPENDED' || job.suspend_time ? 'resume' : 'suspend')
 
 /**
- * The actions of one table row. The row of a failed workflow also offers the retry, which keeps the steps that succeeded.
+ * The actions of one table row. After an unknown outcome, only the job's page offers to run the work again.
  * @param {{names: ActionName[], id: string, label: string, job: Api<'StoredJob'>}} props
  */
-export function RowActions({ names, id, label, job }) {
-  const failed = names.includes('trigger') && !names.includes('retry') && job && failedWorkflowRun(job)
-  return html`${failed && html`<${ActionButton} name="retry" id=${failed} label=${label} inRow=${true} />`}
-    ${names.map((name) => html`<${ActionButton} key=${name} name=${name} id=${id} label=${label} inRow=${true} job=${job} />`)}`
-}
+export const RowActions = ({ names, id, label, job }) =>
+  names
+    .filter((name) => !job.run?.outcome_unknown || (name !== 'retry' && name !== 'trigger'))
+    .map((name) => html`<${ActionButton} key=${name} name=${name} id=${id} label=${label} inRow=${true} job=${job} />`)

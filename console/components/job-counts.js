@@ -8,6 +8,14 @@ const COUNTED_MAX = 100
 /** For each queue, the node group counter that is a lower bound of its length. @type {Record<string, keyof Api<'JobCounts'>>} */
 const LOWER_BOUNDS = { WAITING: 'waiting', CRON: 'cron', REPEAT: 'repeat' }
 
+/** The query of the tab with this name. Two tabs are filters and not queues. @param {string} tab */
+export const queueQuery = (tab) =>
+  tab === 'DEAD'
+    ? { queue: 'FINISHED', open_failures: true }
+    : tab === 'RETRYING'
+      ? { queue: 'WAITING', retrying: true }
+      : { queue: tab }
+
 /** @typedef {{rows: number, more: boolean}} Count if `more` is true, `rows` is a lower bound */
 
 /**

@@ -5,30 +5,31 @@ import { usePolling } from '../app/live.js'
 import { queryParam, runUrl } from '../app/route.js'
 import { number } from '../app/format.js'
 import { errorText, t } from '../app/i18n.js'
+import { AdviceText } from './advice.js'
+import { ApprovalDetails } from './approval-details.js'
 import { Time } from './common.js'
 import { GateWaitLinks } from './gate.js'
 import { ProblemAction } from './problem-action.js'
 import { problemText, problemTitle, problemTone } from './problems.js'
-import { RetryButton } from './step-actions.js'
 
 /** A fan-out can have hundreds of approvals. Further problems are folded. */
 const UNFOLDED_MAX = 3
 
-/** Returns the action that resolves a problem, or nothing if the console can only lead to its cause. @param {Api<'Problem'>} problem */
-export const resolutionOf = ({ code, command }) =>
-  code === 'awaiting_approval' || code === 'gate_halted'
-    ? code
-    : command.match(/^raftsman job (retry|trigger|resume) /)?.[1]
-
-/** @param {{problems: Api<'Problem'>[], runs: Api<'Run'>[]}} props the first resolution is the page's primary action */
+/**
+ * The problems of the open run come first, and only they can have the page's primary action. So a link to one run never leads to a
+ * decision about another.
+ * @param {{problems: Api<'Problem'>[], runs: Api<'Run'>[]}} props
+ */
 export function JobProblems({ problems, runs }) {
-  const first = problems.find(resolutionOf)
-  const banners = problems.map(
-    (problem) => html`<${Banner}
+  const own = problems.filter((problem) => !isOfOtherRun(problem))
+  const isAmbiguous = new Set(own.filter(isApproval).map(({ advice }) => advice.run_id)).size > 1
+  const banners = [...own, ...problems.filter(isOfOtherRun)].map(
+    (problem, at) => html`<${Banner}
       key=${[problem.code, problem.run_id, problem.child_run_id].join()}
       problem=${problem}
       hasSteps=${runs.some((run) => run.run_id === problem.run_id && run.has_steps)}
-      primary=${problem === first} />`,
+      isFolded=${at >= UNFOLDED_MAX}
+      primary=${problem === own[0] && !isAmbiguous} />`,
   )
   const folded = banners.slice(UNFOLDED_MAX)
   return html`${banners.slice(0, UNFOLDED_MAX)}
@@ -38,13 +39,21 @@ export function JobProblems({ problems, runs }) {
     }`
 }
 
-/** @param {{problem: Api<'Problem'>, hasSteps: boolean, primary: boolean}} props */
-function Banner({ problem, hasSteps, primary }) {
+/** @param {Api<'Problem'>} problem */
+const isOfOtherRun = ({ run_id, child_run_id }) => run_id && !['', run_id, child_run_id].includes(queryParam('open'))
+/** @param {Api<'Problem'>} problem */
+const isApproval = ({ advice }) => advice?.code === 'approve'
+
+/** @param {{problem: Api<'Problem'>, hasSteps: boolean, isFolded: boolean, primary: boolean}} props */
+function Banner({ problem, hasSteps, isFolded, primary }) {
   const { code, run_id, step, since_time } = problem
+  const hasAction = !(isApproval(problem) && isOfOtherRun(problem))
   return html`<div class="banner job-problem ${problemTone(problem)}">
     <div>
       <p><b>${problemTitle(problem)}</b> <${Time} at=${since_time} /></p>
       <p>${problemText(problem)}</p>
+      <${AdviceText} advice=${problem.advice} />
+      ${code === 'awaiting_approval' && hasAction && !isFolded && html`<${ApprovalDetails} childRunId=${problem.child_run_id} />`}
       <p class="links">
         ${run_id && queryParam('open') !== run_id && html`<a href=${runUrl(run_id)}>${t('explain.related', { id: run_id })}</a>`}
         ${step && html`<${StepLink} runId=${run_id} name=${step} />`}
@@ -52,11 +61,7 @@ function Banner({ problem, hasSteps, primary }) {
         ${code === 'failed' && hasSteps && html`<${FailedSteps} runId=${run_id} />`}
       </p>
     </div>
-    <div class="actions">${
-      hasSteps && resolutionOf(problem) === 'retry'
-        ? html`<${RetryButton} name="retry" runId=${run_id} primary=${primary} />`
-        : html`<${ProblemAction} problem=${problem} primary=${primary} onJobPage=${true} />`
-    }</div>
+    ${hasAction && html`<div class="actions"><${ProblemAction} ...${{ problem, primary, hasSteps }} onJobPage=${true} withDismiss=${true} /></div>`}
   </div>`
 }
 

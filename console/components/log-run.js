@@ -6,7 +6,7 @@ import { usePolling } from '../app/live.js'
 import { t } from '../app/i18n.js'
 import { LoadError } from './common.js'
 import { LogDownload } from './log-download.js'
-import { ChildGaps, LogPage, LogTail, readLatest } from './log-tail.js'
+import { ChildGaps, emptyLogText, LifecycleToggle, LogPage, LogTail, outputFilter, readLatest } from './log-tail.js'
 
 /** @param {string} runId */
 export const runLogFilter = (runId) => ({ 'filter.run_id': runId, 'filter.include_children': true })
@@ -18,26 +18,31 @@ export const runLogFilter = (runId) => ({ 'filter.run_id': runId, 'filter.includ
  *   called when a log that is not streamed is first shown
  */
 export function RunLog({ runId, final, follows, title = t('log.of.run', { id: runId }), class: style = '', onLoad }) {
-  const filter = runLogFilter(runId)
+  const filter = { ...runLogFilter(runId), ...outputFilter() }
   return html`<section class="run-log ${style}" aria-label=${title}>
     <div class="card-head">
       <h2>${title}</h2>
       <div class="actions note">
+        <${LifecycleToggle} />
         <a href=${`/logs${queryString({ run: runId })}`}>${t('search.log')}</a>
-        <${LogDownload} filter=${filter} name=${runId} />
+        <${LogDownload} filter=${runLogFilter(runId)} name=${runId} />
       </div>
     </div>
     ${
       follows && !final
         ? html`<${LogTail} filter=${filter} stream=${`/v1/logs/tail${queryString(filter)}`} source="child" />`
-        : html`<${StoredLog} key=${runId} runId=${runId} final=${final} onLoad=${onLoad} />`
+        : html`<${StoredLog} key=${runId} runId=${runId} filter=${filter} final=${final} onLoad=${onLoad} />`
     }
   </section>`
 }
 
-/** @param {{runId: string, final: boolean, onLoad?: () => void}} props */
-function StoredLog({ runId, final, onLoad }) {
-  const { data, error } = usePolling((signal) => readLatest(runLogFilter(runId), signal), [final], final ? 0 : 2000)
+/** @param {{runId: string, filter: import('../app/api.js').Query, final: boolean, onLoad?: () => void}} props */
+function StoredLog({ runId, filter, final, onLoad }) {
+  const { data, error } = usePolling(
+    (signal) => readLatest(filter, signal),
+    [final, JSON.stringify(filter)],
+    final ? 0 : 2000,
+  )
   useEffect(() => void (data && onLoad?.()), [Boolean(data)])
   if (!data) return html`<${LoadError} error=${error} />`
   return html`<${LoadError} error=${error} stale=${true} />
@@ -46,6 +51,6 @@ function StoredLog({ runId, final, onLoad }) {
     ${
       data.lines.length
         ? html`<${LogPage} lines=${data.lines} role="log" label=${t('log.entries')} atEnd=${true} source="child" />`
-        : html`<p class="none">${t(data.more ? 'no.results.yet' : 'log.none')}</p>`
+        : html`<p class="none">${data.more ? t('no.results.yet') : emptyLogText(filter)}</p>`
     }`
 }

@@ -4,7 +4,7 @@ import { styledPieces } from '../app/ansi.js'
 import { read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { useStream } from '../app/live.js'
-import { runUrl } from '../app/route.js'
+import { path, queryParam, runUrl, setQuery } from '../app/route.js'
 import { dateTime, number, toLocalInput } from '../app/format.js'
 import { displayMessage, enumLabel, serverText, t } from '../app/i18n.js'
 import { errorDetails } from './notifications.js'
@@ -19,6 +19,24 @@ const NO_LINES = {
   loaded: /** @type {Api<'JobLogEntry'>[] | null} */ (null),
   streamed: /** @type {Api<'JobLogEntry'>[]} */ ([]),
 }
+
+/** The filter that leaves only the job's output, unless the user has asked for lifecycle events. */
+export const outputFilter = () => ({ 'filter.types': queryParam('lifecycle') ? [] : ['BIZ'] })
+
+export const LifecycleToggle = () => html`<label class="check">
+  <input
+    type="checkbox"
+    checked=${Boolean(queryParam('lifecycle'))}
+    onChange=${(/** @type {ControlEvent} */ { target }) =>
+      // The pages of a job are those of its runs, which the filter does not change.
+      setQuery(
+        { lifecycle: target.checked ? 1 : undefined, ...(path.value === '/logs' && { page: undefined }) },
+        true,
+      )} /> ${t('log.lifecycle')}
+</label>`
+
+/** The text of an empty log. @param {import('../app/api.js').Query} filter */
+export const emptyLogText = (filter) => t(String(filter['filter.types']) === 'BIZ' ? 'log.no.output' : 'log.none')
 
 /**
  * Adds up what the pages of a log report about missing children.
@@ -158,7 +176,7 @@ export function LogTail({ filter, stream, source }) {
     tabindex="0"
     onScroll=${(/** @type {ControlEvent} */ e) => (atEnd.current = isAtEnd(e.target))}>
     ${failure && html`<p class="error-text">${failure}</p>`}
-    ${lines && !lines.length && html`<p class="none">${t('log.none')}</p>`}
+    ${lines && !lines.length && html`<p class="none">${emptyLogText(filter)}</p>`}
     ${lines && [...byKey(lines)].map(([key, line]) => html`<${LogLine} key=${key} line=${line} source=${source} />`)}
   </div>`
 }

@@ -125,7 +125,7 @@ function DialogField({
   if (type === 'checkbox')
     return html`<label class="check"><input type="checkbox" name=${name} defaultChecked=${checked} /> ${label}</label>`
   const input = options
-    ? html`<select name=${name} defaultValue=${value}>
+    ? html`<select name=${name} required=${required} defaultValue=${value}>
       ${options.map(([item, text]) => html`<option value=${item} selected=${item === value}>${text}</option>`)}
     </select>`
     : type === 'textarea'

@@ -49,10 +49,14 @@ export async function confirmPlan(label, load, dialog) {
   const response = await perform(label, load, () => null)
   if (response === false) return false
   const plan = response?.plan
-  const isExpected =
-    plan && !plan.warnings?.length && !plan.omitted && !plan.items?.some(({ effect }) => !EXPECTED_EFFECTS.has(effect))
-  return (isExpected && !dialog.text) || Boolean(await confirm({ ...dialog, body: html`<${Plan} plan=${plan} />` }))
+  return (
+    (isExpected(plan) && !dialog.text) || Boolean(await confirm({ ...dialog, body: html`<${Plan} plan=${plan} />` }))
+  )
 }
+
+/** Whether a plan needs no confirmation. @param {PlanData} [plan] */
+export const isExpected = (plan) =>
+  plan && !plan.warnings?.length && !plan.omitted && !plan.items?.some(({ effect }) => !EXPECTED_EFFECTS.has(effect))
 
 /**
  * Shows the warnings of a response in a toast, and returns the response.
@@ -66,33 +70,40 @@ export function reportWarnings(response) {
 }
 
 /**
- * The plan of the open dialog's request. Unless it is `optional`, the dialog cannot be submitted while it loads.
+ * The plan of the open dialog's request. Unless it is `optional`, the dialog cannot be submitted while it loads. If it is `strict`, a
+ * rejected request cannot be submitted either.
  * @param {{load: (signal: AbortSignal) => Promise<{plan?: PlanData, summary?: string} | undefined>, input?: unknown,
- *   optional?: boolean}} props the plan is loaded again when the user's `input` changes
+ *   optional?: boolean, strict?: boolean}} props the plan is loaded again when the user's `input` changes
  */
-export function PlanPreview({ load, input, optional }) {
+export function PlanPreview({ load, input, optional, strict }) {
   const key = JSON.stringify(input) ?? ''
   const { data } = usePolling(
     async (signal) => {
       if (input) await new Promise((resolve) => setTimeout(resolve, DEBOUNCE_MS))
       signal.throwIfAborted()
-      const content = await load(signal).then(
-        ({ summary, plan } = {}) => html`${summary && html`<p class="banner">${summary}</p>`}<${Plan} plan=${plan} />`,
-        (error) => html`<p class="banner bad">${errorDetails(error)}</p>`,
-      )
-      return { key, content }
+      try {
+        const { summary, plan } = (await load(signal)) ?? {}
+        return { key, content: html`${summary && html`<p class="banner">${summary}</p>`}<${Plan} plan=${plan} />` }
+      } catch (error) {
+        return { key, content: html`<p class="banner bad">${errorDetails(error)}</p>`, isRejected: true }
+      }
     },
     [key],
     0,
   )
   const isLoading = data?.key !== key
+  useSubmitBlock(isLoading ? !optional : Boolean(strict && data?.isRejected))
+  return html`<div class="plan" role="status">${isLoading ? html`<p class="banner">${t('plan.loading')}</p>` : data?.content}</div>`
+}
+
+/** Keeps the open dialog from being submitted. @param {boolean} isBlocked */
+export function useSubmitBlock(isBlocked) {
   useLayoutEffect(() => {
-    previewPending.value = isLoading && !optional
+    previewPending.value = isBlocked
     return () => {
       previewPending.value = false
     }
-  }, [isLoading])
-  return html`<div class="plan" role="status">${isLoading ? html`<p class="banner">${t('plan.loading')}</p>` : data?.content}</div>`
+  }, [isBlocked])
 }
 
 /** Combines the plans of two batches, and keeps only what is listed. @param {PlanData} first @param {PlanData} second */

@@ -7,10 +7,11 @@ import { lazy } from './lazy.js'
 import { gateValues, localTimes, withPlainKey } from './wait-reason.js'
 
 /** A few words, such as "Key halted". @param {Api<'Problem'>} problem */
-export const problemTitle = ({ code }) => enumLabel('problem', code)
+export const problemTitle = ({ code, outcome_unknown }) =>
+  outcome_unknown ? t('unknown.outcome') : enumLabel('problem', code)
 
 /** The class of a problem's banner. @param {Api<'Problem'>} problem */
-export const problemTone = ({ code }) => (code === 'failed' || code === 'step_failed' ? 'bad' : 'warn')
+export const problemTone = ({ code }) => (['failed', 'failed_earlier', 'step_failed'].includes(code) ? 'bad' : 'warn')
 
 /** The title as a state badge. @param {{problem: Api<'Problem'>}} props */
 export function ProblemBadge({ problem }) {

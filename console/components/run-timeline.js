@@ -15,7 +15,14 @@ import { Code } from './code.js'
 import { displayedPayload } from './job-payload.js'
 import { RunLog } from './log-run.js'
 import { parkedText } from './wait-reason.js'
-import { RetryButton } from './step-actions.js'
+
+/** A request to run later is a failure if it has ended the run. @param {Api<'Run'>} run @returns {Api<'Attempt'>[]} */
+const attemptsOf = (run) =>
+  (run.attempts ?? []).map((attempt) =>
+    attempt.action === 'EXECUTE_LATER' && hasFailed(run) && attempt === run.attempts.at(-1)
+      ? { ...attempt, action: 'EXECUTE_FAILED' }
+      : attempt,
+  )
 
 /** @param {Api<'Attempt'>} attempt */
 const outcome = (attempt) =>
@@ -50,7 +57,7 @@ function timelineOf(run, currentTime) {
     run.end_time,
     active && (last || start < currentTime) ? currentTime : timeOr(last?.end_time, start),
   )
-  const bars = (run.attempts ?? []).map((attempt) => ({
+  const bars = attemptsOf(run).map((attempt) => ({
     tone: tone(attempt),
     from: timeOr(attempt.dispatch_time, start),
     to: timeOr(attempt.end_time, currentTime),
@@ -67,8 +74,11 @@ export const hasEnded = ({ state }) => !['READY', 'EXECUTING', 'WAITING', 'SUSPE
 export const runDuration = (run, currentTime) =>
   run.start_time ? Math.max(0, timeOr(run.end_time, currentTime) - Date.parse(run.start_time)) : undefined
 
-/** Whether a run is in the dead queue. @param {Api<'Run'>} run */
-export const isUnresolved = (run) => run?.state === 'DEAD' && !run.retried_by && !run.dismissed
+/** @param {Api<'Run'>} [run] */
+export const hasFailed = (run) => run?.state === 'FAILED' || run?.state === 'DEAD'
+
+/** Whether a run has failed or has an unknown outcome, and was neither retried nor dismissed. @param {Api<'Run'>} run */
+export const isUnresolved = (run) => (hasFailed(run) || run?.outcome_unknown) && !run.retried_by && !run.dismissed
 
 /** @param {{id: string}} props */
 const RunLink = ({ id }) => html`<a href=${runUrl(id)}>${id}</a>`
@@ -88,10 +98,10 @@ export const Resolution = ({ run }) =>
       : null
 
 /**
- * @param {{runs: Api<'Run'>[], group: string, isChild: boolean, onDemand?: boolean, shownError?: string}} props the run of a child is
- *   retried through its workflow; `shownError` is the error of the open run, if the page already shows it
+ * @param {{runs: Api<'Run'>[], group: string, isChild: boolean, onDemand?: boolean, shownError?: string, retry?: Api<'Advice'>}} props
+ *   `shownError` is the error of the open run, if the page already shows it; `retry` is the advice to retry a run
  */
-export function RunTimeline({ runs, group, isChild, onDemand, shownError }) {
+export function RunTimeline({ runs, ...details }) {
   const currentTime = now.value
   const timelines = new Map(runs.map((run) => [run.run_id, timelineOf(run, currentTime)]))
   const longest = Math.max(200, ...[...timelines.values()].map(({ start, end }) => end - start))
@@ -152,7 +162,7 @@ export function RunTimeline({ runs, group, isChild, onDemand, shownError }) {
             ${bars.length ? duration(bars.reduce((sum, bar) => sum + bar.to - bar.from, 0)) : ''}
           </span>
         </button>
-        ${expanded && html`<${RunDetails} run=${run} group=${group} isChild=${isChild} onDemand=${onDemand} shownError=${shownError} />`}
+        ${expanded && html`<${RunDetails} run=${run} ...${details} />`}
       </div>`
     })}
   </div>`
@@ -164,8 +174,8 @@ function showSteps() {
   first?.focus({ preventScroll: true })
 }
 
-/** @param {{run: Api<'Run'>, group: string, isChild: boolean, onDemand?: boolean, shownError?: string}} props */
-function RunDetails({ run, group, isChild, onDemand, shownError }) {
+/** @param {{run: Api<'Run'>, group: string, isChild: boolean, onDemand?: boolean, shownError?: string, retry?: Api<'Advice'>}} props */
+function RunDetails({ run, group, isChild, onDemand, shownError, retry }) {
   const { data } = usePolling(
     async (signal) => {
       const text = await readText(`${jobPath(run.run_id)}/result`, { timeout: '1ms' }, signal)
@@ -213,8 +223,7 @@ function RunDetails({ run, group, isChild, onDemand, shownError }) {
     <div class="actions">
       ${(run.state === 'EXECUTING' || run.parked || (onDemand && !final)) && html`<${ActionButton} name="terminate" id=${run.run_id} />`}
       ${run.has_steps && html`<button type="button" onClick=${showSteps}>${t('steps.show')}</button>`}
-      ${final && !isChild && !run.has_steps && html`<${ActionButton} name="retry" id=${run.run_id} />`}
-      ${final && !isChild && !run.has_steps && run.has_checkpoints && html`<${RetryButton} name="restart" runId=${run.run_id} />`}
+      ${retry?.run_id === run.run_id && !run.has_steps && html`<${ActionButton} name="retry" id=${run.run_id} advice=${retry} />`}
       ${!final && html`<${SignalButton} runId=${run.run_id} awaited=${run.parked?.signal} />`}
       ${!isChild && isUnresolved(run) && html`<${ActionButton} name="dismiss" id=${run.run_id} />`}
     </div>
@@ -226,6 +235,10 @@ function RunDetails({ run, group, isChild, onDemand, shownError }) {
       [t('finished.at'), run.end_time && dateTime(run.end_time)],
       [t('retried.by'), run.retried_by && html`<${RunLink} id=${run.retried_by} />`],
       [t('dismissed'), run.dismissed && t('yes')],
+      [
+        t('failure.kind'),
+        hasFailed(run) && !run.has_steps && !run.outcome_unknown && enumLabel('failure.kind', run.state),
+      ],
       [t('retries'), run.retries || ''],
       [t('reclaims'), run.reclaims || ''],
       [t('parks'), run.parks || ''],
@@ -248,7 +261,7 @@ function RunDetails({ run, group, isChild, onDemand, shownError }) {
       html`<${Table}
         label=${t('attempts')}
         columns=${columns}
-        rows=${run.attempts}
+        rows=${attemptsOf(run)}
         keyOf=${(/** @type {Api<'Attempt'>} */ row) => row.execution} />`
     }
     ${run.has_checkpoints && html`<${Checkpoints} runId=${run.run_id} isActive=${!final} />`}

@@ -22,7 +22,7 @@ export const StepState = ({ status }) => html`<${StateBadge} state=${stepState(s
   ${status.awaiting_approval && html`<${Approvers} step=${status.step} />`}
   <${Decision} decision=${status.decision} />`
 
-/** @param {{step?: Api<'Step'>}} props */
+/** @param {{step?: {approvers: string[]}}} props */
 export const Approvers = ({ step }) =>
   step?.approvers?.length
     ? html`<p class="decision">${t('step.approvers', { names: step.approvers.join(', ') })}</p>`

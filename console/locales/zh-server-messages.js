@@ -23,6 +23,9 @@ export default {
 
   // Problems, by their codes in the API. Those at a gate use the wait reasons above.
   'problem.failed': '实例 {run} 执行失败',
+  'problem.failed_earlier': '任务此后已成功，但实例 {run} 的失败尚未处理',
+  'problem.skipped_by_restore': '集群从快照恢复时跳过了实例 {run}，原集群可能已经执行过它',
+  'problem.no_success': '按调度计划，任务此时应已成功，但尚未成功',
   'problem.step_failed': '执行失败，实例 {run} 已无法成功',
   'problem.awaiting_approval': '实例 {run} 获得批准后才能继续',
   'problem.no_tasktracker': '实例 {run} 无法开始，因为节点组中没有可用的 TaskTracker',
@@ -71,7 +74,8 @@ export default {
   'alarm.step_failed': '任务 {subject} 有步骤在 {value} 前失败，工作流尚未结束；请查看该步骤的日志',
   'alarm.job_late': '任务 {subject} 在计划时间之后 {value} 仍未完成（时限 {threshold}）；请查看该实例的等待原因和日志',
   'alarm.signal_unread': '有 {value} 个实例结束时仍有未接收的信号（{subject}）',
-  'alarm.job_skipped': '有 {value} 个实例因未能按时开始而被跳过（{subject}）；如需补跑，请立即执行该任务',
+  'alarm.job_skipped': '有 {value} 个实例因未能按时开始而被跳过（{subject}）；请在概览页查看处理建议',
+  'alarm.target_failing': '无法连接通知目标 {subject}；请修复或删除该目标',
   'alarm.other_jobs': '此规则的告警数已达上限，其余任务合并为此告警；请查看定时任务页面和任务日志',
   'alarm.open_ports': '其他主机无需认证即可访问 JobTracker {subject}',
 

@@ -8,13 +8,13 @@ import { dateTime, duration, parseDuration } from '../app/format.js'
 import { enumLabel, t } from '../app/i18n.js'
 import { Card, EmptyState, Heading, Labels, LoadError, Properties, StateBadge, Time } from '../components/common.js'
 import { Code } from '../components/code.js'
-import { Explanation, withoutCommand } from '../components/explanation.js'
+import { Explanation, useExplanation, withoutCommand } from '../components/explanation.js'
 import { describeLimits, GateLink, GateWaitLinks } from '../components/gate.js'
 import { HeaderActions } from '../components/job-header-actions.js'
 import { INLINE_PAYLOAD_BYTES_MAX, PayloadCard } from '../components/job-payload.js'
 import { JobProblems } from '../components/job-problems.js'
 import { LogDownload } from '../components/log-download.js'
-import { LogTail } from '../components/log-tail.js'
+import { LifecycleToggle, LogTail, outputFilter } from '../components/log-tail.js'
 import { RevisionHistory } from '../components/revisions.js'
 import { DurationTrend, RunStrip } from '../components/run-summary.js'
 import { hasEnded, RunTimeline } from '../components/run-timeline.js'
@@ -85,6 +85,18 @@ export default function Job() {
     [JSON.stringify(cron), start_time, end_time],
     30_000,
   ).data
+  const openRun = data?.runs.runs.find((run) => run.run_id === open)
+  const explained = openRun ?? data?.job.run
+  const explanation = useExplanation(data && (openRun?.run_id ?? id), {
+    state: [
+      (openRun ?? data?.job)?.state,
+      explained?.run_id,
+      explained?.retried_by,
+      explained?.dismissed,
+      data?.job.revision,
+    ].join(),
+    isActive: !(openRun ?? data?.job)?.end_time,
+  })
   if (!data) {
     const notFound = error?.status === 404
     if (notFound && via) return html`<${Heading} title=${id} /><${ExpiredWorkflow} jobId=${id} via=${via} />`
@@ -98,7 +110,7 @@ export default function Job() {
   const failing = active && problems.some(({ code }) => code === 'failed')
   const taskId = job.parent ? `${spec.task_id} · ${job.parent.step}` : spec.task_id
   const isChild = Boolean(job.parent)
-  const openRun = runs.runs.find((run) => run.run_id === open)
+  const retry = explanation?.causes.map(({ advice }) => advice).find((advice) => advice?.code === 'retry')
   const shown = openRun ?? runs.runs.find((run) => run.has_steps || run.attempts?.length)
   const isWaitStated = problems.some(
     ({ waiting, run_id, child_run_id }) => waiting && [run_id, child_run_id].includes(job.run?.run_id),
@@ -120,7 +132,7 @@ export default function Job() {
         ${!(failing && job.state === 'WAITING') && html`<${StateBadge} state=${job.state} />`} <span class="id">
           ${job.job_id}
         </span> · ${enumLabel('type', spec.on_demand ? 'ON_DEMAND' : job.job_type)} · ${spec.kind}`}>
-      <${HeaderActions} job=${job} label=${taskId} shown=${shown} />
+      <${HeaderActions} job=${job} label=${taskId} shown=${shown} retry=${retry} />
     <//>
     <${LoadError} error=${error} stale=${true} />
     ${isChild && html`<${ParentLinks} parent=${job.parent} via=${via} />`}
@@ -147,6 +159,7 @@ export default function Job() {
                 runs=${runs.runs}
                 group=${spec.node_group}
                 isChild=${isChild}
+                retry=${retry}
                 onDemand=${spec.on_demand}
                 shownError=${problems.find(({ code, run_id }) => code === 'failed' && run_id === open)?.error} />`
               : html`<p class="none">${t('runs.none')}</p>`
@@ -160,7 +173,7 @@ export default function Job() {
         <${RevisionHistory} job=${job} active=${active} />
       </div>
       <div>
-        <${Explanation} job=${job} run=${openRun} />
+        <${Explanation} job=${job} run=${openRun} explanation=${explanation} />
         <${Card} title=${t('schedule')}>
           <p class="schedule"><${Schedule} spec=${spec} /></p>
           ${
@@ -246,10 +259,13 @@ export default function Job() {
 function JobLog({ id }) {
   const filter = { 'filter.job_id': id }
   const note = html`<div class="actions">
+    <${LifecycleToggle} />
     <a href=${`/logs?job=${id}`}>${t('search.log')}</a>
     <${LogDownload} filter=${filter} name=${id} />
   </div>`
-  return html`<${Card} title=${t('menu.logs')} note=${note}><${LogTail} filter=${filter} stream=${`${jobPath(id)}/logs/tail`} /><//>`
+  return html`<${Card} title=${t('menu.logs')} note=${note}>
+    <${LogTail} filter=${{ ...filter, ...outputFilter() }} stream=${`${jobPath(id)}/logs/tail${queryString(outputFilter())}`} />
+  <//>`
 }
 
 /** Why a gate holds the job back. @param {{job: Api<'StoredJob'>}} props */
@@ -257,8 +273,8 @@ const GateWait = ({ job }) =>
   html`${waitReason(job)}<br /><${GateWaitLinks} group=${job.spec.node_group} gate=${job.waiting.gate} />`
 
 /** @param {{counts?: Record<string, number>}} props */
-const Counts = ({ counts = {} }) =>
-  html`<span class="counts">${Object.entries(counts)
+const Counts = ({ counts: { dead = 0, ...counts } = {} }) =>
+  html`<span class="counts">${Object.entries({ ...counts, failed: (counts.failed ?? 0) + dead })
     .filter(([, count]) => count > 0)
     .map(
       ([state, count]) => html`<span class="state ${state}">${count} ${enumLabel('state', state.toUpperCase())}</span>`,

@@ -570,6 +570,41 @@ function Form({ view }) {
             </div>`
           }
         <//>
+        <${Card} title=${t('form.retries')}>
+          <div class="fields">
+            ${field(
+              'run_timeout',
+              t('timeout'),
+              html`<input pattern=${DURATION_PATTERN} ...${bind('run_timeout')} placeholder=${t('none')} />`,
+              t('timeout.hint'),
+            )}
+            ${field(
+              'start_deadline',
+              t('deadline'),
+              html`<input pattern=${DURATION_PATTERN} ...${bind('start_deadline')} placeholder=${t('none')} />`,
+              t('deadline.hint'),
+            )}
+          </div>${
+            !steps.length &&
+            html`<div class="fields">
+              ${field(
+                'retry.retries_max',
+                t('retries'),
+                html`<input type="number" min="0" max="10000" ...${bind('retries')} placeholder="0" />`,
+              )}
+              ${field('retry', t('retry.delay'), html`<input pattern=${DURATION_PATTERN} ...${bind('pause')} />`)}
+              ${field(
+                'retry.backoff',
+                t('backoff'),
+                html`<select ...${bind('backoff')}>
+                  <option value="fixed" selected=${draft.backoff === 'fixed'}>${t('backoff.fixed')}</option>
+                  <option value="exponential" selected=${draft.backoff === 'exponential'}>${t('backoff.exponential')}</option>
+                </select>`,
+              )}
+            </div>`
+          }
+          ${checkField('at_most_once', t('at.most.once'), bind('at_most_once'), t('at.most.once.hint'))}
+        <//>
         <${Card} title=${t('secrets')}>
           <${SecretParams}
             draft=${draft}
@@ -764,38 +799,7 @@ function Form({ view }) {
                 html`<input type="number" ...${bind('priority')} placeholder="100" />`,
                 t('priority.hint'),
               )}
-              ${field(
-                'run_timeout',
-                t('timeout'),
-                html`<input pattern=${DURATION_PATTERN} ...${bind('run_timeout')} placeholder=${t('none')} />`,
-                t('timeout.hint'),
-              )}
-              ${field(
-                'start_deadline',
-                t('deadline'),
-                html`<input pattern=${DURATION_PATTERN} ...${bind('start_deadline')} placeholder=${t('none')} />`,
-                t('deadline.hint'),
-              )}
-            </div>${
-              !steps.length &&
-              html`<div class="fields">
-                ${field(
-                  'retry.retries_max',
-                  t('retries'),
-                  html`<input type="number" min="0" max="10000" ...${bind('retries')} placeholder="0" />`,
-                )}
-                ${field('retry', t('retry.delay'), html`<input pattern=${DURATION_PATTERN} ...${bind('pause')} />`)}
-                ${field(
-                  'retry.backoff',
-                  t('backoff'),
-                  html`<select ...${bind('backoff')}>
-                    <option value="fixed" selected=${draft.backoff === 'fixed'}>${t('backoff.fixed')}</option>
-                    <option value="exponential" selected=${draft.backoff === 'exponential'}>${t('backoff.exponential')}</option>
-                  </select>`,
-                )}
-              </div>`
-            }
-            ${checkField('at_most_once', t('at.most.once'), bind('at_most_once'), t('at.most.once.hint'))}
+            </div>
             ${
               periodic &&
               html`<div class="fields">

@@ -4,7 +4,7 @@ import { plainText } from '../app/ansi.js'
 import { read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
-import { isRestricted, queryParam, setQuery, urlWith } from '../app/route.js'
+import { isRestricted, queryParam, runUrl, setQuery, urlWith } from '../app/route.js'
 import { number, toTimestamp } from '../app/format.js'
 import { displayMessage, enumLabel, t } from '../app/i18n.js'
 import {
@@ -24,37 +24,38 @@ import {
 import { DisplayOption, MoreFilters, Pager, useGroups } from '../components/list-controls.js'
 import { SelectionBar, selectMatching, useSelection } from '../components/bulk-actions.js'
 import { RowActions, suspendOrResume } from '../components/job-actions.js'
-import { countJobs, formatCount } from '../components/job-counts.js'
+import { countJobs, formatCount, queueQuery } from '../components/job-counts.js'
 import { download } from '../components/job-export.js'
 import { findNextMatch } from '../components/continue-search.js'
 import { errorDetails, notify } from '../components/notifications.js'
 import { Ownership } from '../components/run-summary.js'
-import { isUnresolved, Resolution, RunTag } from '../components/run-timeline.js'
+import { hasFailed, isUnresolved, Resolution, RunTag } from '../components/run-timeline.js'
 import { Schedule } from '../components/schedule.js'
 import { waitReason } from '../components/wait-reason.js'
 import { TimePresets, TimeRange } from '../components/time-filter.js'
 
-const QUEUES = ['WAITING', 'READY', 'EXECUTING', 'CRON', 'REPEAT', 'SUSPENDED', 'FINISHED', 'DEAD']
+const QUEUES = ['WAITING', 'RETRYING', 'READY', 'EXECUTING', 'CRON', 'REPEAT', 'SUSPENDED', 'FINISHED', 'DEAD']
 /** The queues whose rows are runs rather than jobs. */
-const RUN_QUEUES = new Set(['WAITING', 'READY', 'EXECUTING', 'FINISHED', 'DEAD'])
-const STATES = ['WAITING', 'READY', 'EXECUTING', 'SUSPENDED', 'SUCCEEDED', 'FAILED', 'DEAD', 'SKIPPED', 'CANCELLED']
+const RUN_QUEUES = new Set(['WAITING', 'RETRYING', 'READY', 'EXECUTING', 'FINISHED', 'DEAD'])
+const STATES = ['WAITING', 'READY', 'EXECUTING', 'SUSPENDED', 'SUCCEEDED', 'FAILED,DEAD', 'SKIPPED', 'CANCELLED']
 const TYPES = ['REAL_TIME', 'TRIGGER_TIME', 'CRON', 'REPEAT', 'ON_DEMAND']
-const FILTERS = ['task', 'group', 'kind', 'state', 'type', 'owner', 'tag', 'tasktracker', 'from', 'to']
+const FILTERS = ['task', 'group', 'kind', 'state', 'type', 'owner', 'tag', 'tasktracker', 'from', 'to', 'failures']
 const GROUPED_MAX = 1000
 /** The available page sizes. The first is the default. */
 const PAGE_SIZES = [50, 100, 200, 500]
 
-const stateOptions = () => [
-  ...STATES.map((state) => [state, enumLabel('state', state)]),
-  ['FAILED,DEAD', t('count.failed')],
-]
+const stateOptions = () => STATES.map((states) => [states, enumLabel('state', states.split(',')[0])])
 
 /** Whether a tab can be sorted. Queues of runs have a fixed order, except for the executing queue. @param {string} queue */
 const hasOrder = (queue) => !RUN_QUEUES.has(queue) || queue === 'EXECUTING'
 
 /** Whether a tab shows this filter. A filter that is not shown does not apply. @param {string} queue @param {string} name */
 const hasFilter = (queue, name) =>
-  name === 'state' ? !queue || queue === 'FINISHED' : name !== 'type' || (queue !== 'CRON' && queue !== 'REPEAT')
+  name === 'failures'
+    ? queue === 'DEAD'
+    : name === 'state'
+      ? !queue || queue === 'FINISHED'
+      : name !== 'type' || (queue !== 'CRON' && queue !== 'REPEAT')
 /** @param {string} queue @param {string} name */
 const filterValue = (queue, name) => (hasFilter(queue, name) ? queryParam(name) : '')
 
@@ -69,6 +70,8 @@ const showsChildren = () => Boolean(queryParam('children'))
 function actionsOf(queue) {
   if (queue === 'DEAD') return ['retry', 'dismiss']
   if (queue === 'FINISHED') return ['retry', 'trigger']
+  // The trigger of a periodic job would add a run beside the one that is retrying.
+  if (queue === 'RETRYING') return ['suspend', 'cancel']
   if (queue === 'EXECUTING') return ['terminate', 'suspend', 'cancel']
   return RUN_QUEUES.has(queue)
     ? ['suspend', 'resume', 'trigger', 'cancel']
@@ -84,29 +87,35 @@ function actionsOf(queue) {
 function rowActionsOf(queue, row) {
   // A finished child runs again only through its workflow.
   if (row.parent && row.end_time) return []
-  if (queue === 'DEAD' || queue === 'FINISHED') return isUnresolved(row.run) ? ['retry', 'dismiss'] : ['trigger']
+  if (queue === 'DEAD') return ['dismiss']
+  if (needsAdvice(row)) return queue === 'FINISHED' || row.end_time ? [] : [suspendOrResume(row)]
+  if (queue === 'FINISHED') return ['trigger']
   if (queue === 'EXECUTING') return ['terminate']
   if (row.end_time) return ['trigger']
-  return queue === 'READY' ? [suspendOrResume(row)] : ['trigger', suspendOrResume(row)]
+  return queue === 'READY' || queue === 'RETRYING' ? [suspendOrResume(row)] : ['trigger', suspendOrResume(row)]
 }
 
+/** Lists have no advice, so a row leaves it to the run's page whether failed work should run again. @param {Api<'StoredJob'>} row */
+const needsAdvice = ({ run }) => hasFailed(run) || run?.outcome_unknown
+
 /** Whether a periodic job waits for its next occurrence after a failed run. @param {Api<'StoredJob'>} row */
-const isFailing = ({ state, run }) => state === 'WAITING' && (run?.state === 'FAILED' || run?.state === 'DEAD')
+const isFailing = ({ state, run }) => state === 'WAITING' && isUnresolved(run)
 
 /** @param {Api<'StoredJob'>} row */
-const errorOf = (row) => plainText(displayMessage(row.run?.error))
+const errorOf = (row) => plainText(displayMessage(row.run?.error || row.run?.attempts?.at(-1)?.error))
 
 function filter(queue = queryParam('queue')) {
   const timeField =
     queue === 'FINISHED' || queue === 'DEAD'
       ? 'end_time'
-      : queue === 'WAITING' || queue === 'READY'
+      : ['WAITING', 'RETRYING', 'READY'].includes(queue)
         ? 'due_time'
         : 'create_time'
   const suspended = queue === 'SUSPENDED'
   const type = filterValue(queue, 'type')
   return {
-    queue: suspended ? '' : queue,
+    ...queueQuery(suspended ? '' : queue),
+    failure_group: filterValue(queue, 'failures'),
     search: queryParam('task'),
     owner: queryParam('owner'),
     tags: queryParam('tag') ? [queryParam('tag')] : [],
@@ -116,7 +125,8 @@ function filter(queue = queryParam('queue')) {
     job_type: type === 'ON_DEMAND' ? 'REPEAT' : type,
     on_demand: type === 'ON_DEMAND' ? true : type === 'REPEAT' ? false : undefined,
     tasktracker: queryParam('tasktracker'),
-    top_level_only: showsChildren() ? undefined : true,
+    // A workflow itself never waits for a retry, so its steps stand for it.
+    top_level_only: showsChildren() || queue === 'RETRYING' ? undefined : true,
     [`${timeField}.from_time`]: toTimestamp(queryParam('from')),
     [`${timeField}.to_time`]: toTimestamp(queryParam('to')),
     newest_first: hasOrder(queue) && queryParam('order') !== 'oldest' ? true : undefined,
@@ -151,7 +161,7 @@ export default function Jobs() {
         await Promise.all(QUEUES.map(async (item) => [item, await countJobs(filter(item), signal)])),
       )
     },
-    [JSON.stringify(filter(''))],
+    [JSON.stringify(filter('')), queryParam('failures')],
     5000,
   ).data
   /** @param {Api<'StoredJob'>} row */
@@ -221,28 +231,37 @@ export default function Jobs() {
       class: 'time',
       cell: (/** @type {Api<'StoredJob'>} */ row) => html`<${Time} at=${row.run?.attempts?.at(-1)?.dispatch_time} />`,
     },
-    queue !== 'WAITING' &&
-      queue !== 'READY' && {
-        label: t('tasktracker'),
-        class: 'secondary',
-        cell: (/** @type {Api<'StoredJob'>} */ row) => row.run?.attempts?.at(-1)?.tasktracker ?? '',
-      },
+    !['WAITING', 'RETRYING', 'READY'].includes(queue) && {
+      label: t('tasktracker'),
+      class: 'secondary',
+      cell: (/** @type {Api<'StoredJob'>} */ row) => row.run?.attempts?.at(-1)?.tasktracker ?? '',
+    },
     (ended || !queue) && {
       label: t('finished.at'),
       class: 'time',
       cell: (/** @type {Api<'StoredJob'>} */ row) => html`<${Time} at=${row.run?.end_time ?? row.end_time} />`,
     },
-    ended && {
+    queue === 'RETRYING' && {
+      label: t('retries'),
+      class: 'number',
+      cell: (/** @type {Api<'StoredJob'>} */ { run, spec }) => `${run.retries ?? 0}/${spec.retry?.retries_max ?? 0}`,
+    },
+    (ended || queue === 'RETRYING') && {
       label: t('error'),
       class: 'error',
       cell: (/** @type {Api<'StoredJob'>} */ row) =>
-        row.run?.error && html`<span title=${errorOf(row)}>${errorOf(row).slice(0, 120)}</span>`,
+        errorOf(row) && html`<span title=${errorOf(row)}>${errorOf(row).slice(0, 120)}</span>`,
     },
     {
       label: '',
       class: 'end row-actions',
       cell: (/** @type {Api<'StoredJob'>} */ row) =>
-        html`<${RowActions}
+        html`${
+          needsAdvice(row) &&
+          html`<a class="button" href=${runUrl(row.run.run_id)} aria-label=${`${t('details')} ${row.spec.task_id}`}>
+          ${t('details')}
+        </a>`
+        }<${RowActions}
           names=${rowActionsOf(queue, row)}
           id=${keyOf(row)}
           label=${row.parent ? `${row.spec.task_id} · ${row.parent.step}` : row.spec.task_id}
@@ -276,11 +295,12 @@ export default function Jobs() {
         hasFilter(queue, 'type') &&
         html`<${Filter} name="type" label=${t('type')} options=${TYPES.map((type) => [type, enumLabel('type', type)])} />`
       }
-      ${queue !== 'WAITING' && html`<${TimePresets} />`}
+      ${queue !== 'WAITING' && queue !== 'RETRYING' && html`<${TimePresets} />`}
       <label class="check">
         <input
           type="checkbox"
-          checked=${showsChildren()}
+          checked=${showsChildren() || queue === 'RETRYING'}
+          disabled=${queue === 'RETRYING'}
           onChange=${(/** @type {ControlEvent} */ event) =>
             setQuery({ children: event.target.checked ? 1 : undefined, page: undefined })} /> ${t('jobs.children')}
       </label>
@@ -360,7 +380,7 @@ export default function Jobs() {
 }
 
 /**
- * Groups dead runs by kind and error message, ignoring numbers and IDs in the message.
+ * Groups failed runs by kind and error message, ignoring numbers and IDs in the message.
  * @param {{rows: Api<'StoredJob'>[], selected: Set<string>, onSelect: (keys: Set<string>) => void}} props
  */
 function ErrorGroups({ rows, selected, onSelect }) {

@@ -10,7 +10,7 @@ import { Card, EmptyState, Filter, GroupFilter, Heading, LoadError } from '../co
 import { MoreFilters, useGroups } from '../components/list-controls.js'
 import { findNextMatch } from '../components/continue-search.js'
 import { LogDownload } from '../components/log-download.js'
-import { ChildGaps, LogPage, LogTail } from '../components/log-tail.js'
+import { ChildGaps, emptyLogText, LifecycleToggle, LogPage, LogTail, outputFilter } from '../components/log-tail.js'
 import { errorDetails, notify } from '../components/notifications.js'
 import { TimePresets, TimeRange } from '../components/time-filter.js'
 
@@ -37,6 +37,7 @@ const PAGE_SIZE = 200
 
 export default function Logs() {
   const following = queryParam('follow') === '1'
+  const selectsEvents = queryParam('type') || queryParam('success')
   const filter = {
     'filter.node_group': queryParam('group'),
     'filter.task_id': queryParam('task'),
@@ -45,6 +46,7 @@ export default function Logs() {
     'filter.run_id': queryParam('run'),
     'filter.include_children': queryParam('run') ? true : undefined,
     'filter.types': queryParam('type') ? [queryParam('type')] : [],
+    ...(!selectsEvents && outputFilter()),
     'filter.level_min': queryParam('level'),
     'filter.success': queryParam('success'),
     'filter.tasktracker': queryParam('tasktracker'),
@@ -91,6 +93,7 @@ export default function Logs() {
       <${Filter} name="type" label=${t('event')} options=${TYPES.map((type) => [type, enumLabel('log', type)])} />
       <${Filter} name="level" label=${t('level')} options=${['INFO', 'WARN', 'ERROR']} />
       ${!following && html`<${TimePresets} />`}
+      ${!selectsEvents && html`<${LifecycleToggle} />`}
       <${MoreFilters} filters=${['success', 'tasktracker', 'run', ...(following ? [] : ['from', 'to'])]}>
         <${Filter} name="success" label=${t('outcome')} options=${[['true', t('success')], ['false', t('failure')]]} />
         <${Filter} name="tasktracker" label=${t('tasktracker')} />
@@ -112,7 +115,7 @@ export default function Logs() {
                 label=${t('log.entries')}
                 atEnd=${data.backwards}
                 source=${source} />`
-              : html`<${EmptyState} title=${t(data.next_page_token ? 'no.results.yet' : 'log.none')}>
+              : html`<${EmptyState} title=${data.next_page_token ? t('no.results.yet') : emptyLogText(filter)}>
                 ${
                   data.next_page_token &&
                   html`<button type="button" class="primary" disabled=${pagesSearched > 0} onClick=${continueSearch}>

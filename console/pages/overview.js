@@ -47,20 +47,24 @@ const isCovered = ({ rule, subject }, problems) =>
   isJobRule(rule) ||
   problems.some(
     (problem) =>
-      problem.node_group === subject && (problem.rule === rule || (rule === 'dead_run' && problem.code === 'failed')),
+      problem.node_group === subject && (problem.rule === rule || (rule === 'dead_run' && problem.failure_group)),
   )
 
 /** @param {Api<'Problem'>} problem @returns {Row} */
 function problemRow(problem) {
-  const { code, node_group, task_id, job_id, run_id, step, child_run_id, runs, since_time } = problem
+  const { code, node_group, task_id, job_id, run_id, step, child_run_id, runs, since_time, failure_group } = problem
+  const count = { count: number(runs) }
+  const others = failure_group
+    ? html`<a href=${`/jobs${queryString({ queue: 'DEAD', group: node_group, failures: failure_group })}`}>${t('failures.open', count)}</a>`
+    : t('attention.runs', count)
   return {
     key: [code, job_id, run_id, step, child_run_id].join(' '),
     subject: html`<a class="row" href=${problemUrl(problem)}>${task_id}</a>
-      <p class="muted">${node_group}${runs > 1 && ` · ${t('attention.runs', { count: number(runs) })}`}</p>`,
+      <p class="muted">${node_group}${runs > 1 && html` · ${others}`}</p>`,
     cause: html`<${ProblemBadge} problem=${problem} />`,
     text: problemText(problem),
     since: since_time,
-    action: html`<${ProblemAction} problem=${problem} />`,
+    action: html`<${ProblemAction} problem=${problem} withDismiss=${true} />`,
   }
 }
 

@@ -5,7 +5,6 @@ import { read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { now, usePolling } from '../app/live.js'
 import { isRestricted, queryParam, runUrl, urlWith } from '../app/route.js'
-import { failedWorkflowRun } from '../app/steps.js'
 import { lastNight, number, toTimestamp } from '../app/format.js'
 import { displayMessage, enumLabel, t } from '../app/i18n.js'
 import {
@@ -90,7 +89,7 @@ function resultCell({ job: { summary, run } }) {
   return [result, isRecent && html`<p><${LastFailure} summary=${summary} /></p>`]
 }
 
-/** A failed job offers its retry, because a new run would repeat the steps that succeeded. @param {Api<'ScheduleStatus'>} schedule */
+/** A job with a problem offers the advised action instead of a new run. @param {Api<'ScheduleStatus'>} schedule */
 function actionsCell({ job }) {
   const problem = job.problems?.[0]
   const resolve = html`<${ProblemAction} problem=${problem} />`
@@ -100,11 +99,10 @@ function actionsCell({ job }) {
       ? html`<a class="button" href=${`/jobs/${job.job_id}`} aria-label=${`${text} ${job.spec.task_id}`}>${text}</a>`
       : resolve
   }
-  const isResolvable = problem?.code === 'failed' || problem?.code === 'gate_halted'
-  // The cell has room for two buttons, and a failed workflow's trigger comes with its retry.
-  const usual = failedWorkflowRun(job) ? ['trigger'] : ['trigger', suspendOrResume(job)]
-  return html`${isResolvable && resolve}<${RowActions}
-    names=${isResolvable ? [suspendOrResume(job)] : usual}
+  // The cell has room for two buttons.
+  const usual = problem?.advice?.code === 'resume' || problem?.advice?.code === 'approve' ? [] : [suspendOrResume(job)]
+  return html`${problem && resolve}<${RowActions}
+    names=${problem ? usual : ['trigger', ...usual]}
     id=${job.job_id}
     label=${job.spec.task_id}
     job=${job} />`

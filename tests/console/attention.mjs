@@ -166,10 +166,6 @@ visit('an empty overview is good news only if it is complete and current, and it
   await click('Open alarm')
   await sees(/^12\s*34 merged$/, page.getByRole('table', { name: 'Notification targets' }))
 
-  responses.problems = { json: { problems: [{ code: 'failed', task_id: 'twin', job_id: '1.0', description: 'it failed', command: 'raftsman job retry 1.0', runs: 2 }] } }
-  await page.goto('/')
-  await sees('Dead runs of the group', rowOf(page, 'twin'))
-
   await page.route('**/v1/schedules?*', (route) => route.fulfill({ json: { schedules: [], next_page_token: 'more' } }))
   await page.goto('/schedules?health=slower')
   await sees('The search stopped early')

@@ -30,7 +30,7 @@ scenario('a parked run is signalled, loses its at-most-once execution, and is re
   for (const text of ['{"amount": 1.10}', 'marked']) await sees(text, checkpoints)
   await worker.stop('SIGTERM')
   await sees('Outcome unknown', page.locator('.run-details'))
-  await click('Retry')
+  await choose('Retry')
   await sees('REPEATS_UNKNOWN_OUTCOME', page.getByRole('dialog'))
   await agree('Cancel')
   await choose(`Retry from the start ${id}/0`)
@@ -50,7 +50,6 @@ scenario('a parked run is signalled, loses its at-most-once execution, and is re
   const repeat = { interval: '1h', first_time: '2099-01-01T00:00:00Z', fixed_delay: true }
   const poll = await submit(call, 'poll', { repeat, at_most_once: true })
   await page.goto(`/jobs/new?edit=${poll.id}`)
-  await click(page.getByText('Advanced'))
   for (const label of ['Fixed delay', 'At most once']) assert.ok(await page.getByLabel(label).isChecked())
   await page.getByLabel('Interval').fill('2h')
   await click('Save')

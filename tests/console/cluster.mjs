@@ -171,3 +171,9 @@ export async function worker({ url, call }, group) {
 /** Who leads, as one JobTracker sees it. */
 export const leaderOf = (node) =>
   until('somebody leads', async () => (await node.call('GET', '/v1/cluster')).nodes.find((one) => one.role === 'LEADER')?.name)
+
+/** A file in which jobs record their side effects. */
+export function newLedger(name) {
+  const file = scratchFile(`${name}.ledger`, '')
+  return { add: (entry) => `echo ${entry} >> '${file}'`, entries: () => readFileSync(file, 'utf8').split('\n').slice(0, -1) }
+}

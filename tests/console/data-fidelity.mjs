@@ -31,7 +31,7 @@ scenario('the output of a job stands in the order in which it was written, each 
 })
 
 /** What the stream says, again and again, once the page has what it loads. */
-const streamed = (page, messages) => page.route('**/logs/tail', async (route) => {
+const streamed = (page, messages) => page.route('**/logs/tail?*', async (route) => {
   await page.locator('.entry').first().waitFor()
   await route.fulfill({ contentType: 'text/event-stream', body: `retry: 100\n\n${messages.map((entries) => `data: ${JSON.stringify({ entries })}\n\n`).join('')}` })
 })
@@ -43,7 +43,7 @@ scenario('lines that the stream brings again are shown once, and new ones beside
   const { id } = await ended(call, 'overlaps', COUNTED)
   const lines = await linesOf(call, id)
   let streams = 0
-  page.on('request', (request) => request.url().endsWith('/logs/tail') && (streams += 1))
+  page.on('request', (request) => request.url().includes('/logs/tail') && (streams += 1))
   await streamed(page, [[], lines.slice(-5), lines.slice(-1)])
   await page.goto(`/jobs/${id}`)
   await until('the stream came again', () => streams > 3)

@@ -20,7 +20,7 @@ async function cronWithDeadRun(call, name) {
 scenario('a selection clears when the tab, a filter or the page changes', async ({ page, click }, call) => {
   await call('POST', '/v1/jobs/batch', { jobs: Array.from({ length: 51 }, (_, i) => ({ task_id: `viewed-${i}`, node_group: 'default', kind: 'sh', ...YEARLY })) })
   await page.goto('/jobs?queue=CRON&task=viewed-')
-  const changes = [() => click(tab(page, 'Dead')), () => click('Next page'), () => page.getByLabel('Node group').selectOption('default')]
+  const changes = [() => click(tab(page, 'Open failures')), () => click('Next page'), () => page.getByLabel('Node group').selectOption('default')]
   for (const change of changes) {
     await page.locator('tbody tr').nth(49).waitFor()
     await until('a row is selected', () => page.locator('tbody input').first().check().then(() => bar(page).count()))
@@ -93,10 +93,16 @@ scenario('a double click, or a second click during a slow request, retries a run
   await until('the retry is sent', () => held.length)
   await page.locator('.toasts .busy').first().waitFor()
   assert.equal(held.length, 1)
+  // The button disappears once the page has read the retry.
+  let release
+  const released = new Promise((resolve) => (release = resolve))
+  await page.route('**/runs?*', (route) => released.then(() => route.continue()))
+  await page.route('**/explain*', (route) => released.then(() => route.continue()))
   await held[0].continue()
   await page.locator('.toasts .good').waitFor()
   // A fast server has responded before the second half of a double click arrives.
   await retry.dispatchEvent('click', { detail: 2 })
+  release()
   await until('the page shows the retry', async () => (await page.locator('.run').count()) === 2)
   await page.waitForResponse('**/runs?*')
   assert.equal(held.length, 1)
@@ -132,7 +138,7 @@ scenario('dismissing a dead run keeps its cron job and its history', async ({ pa
 scenario('a run is dismissed on the page of its job', async ({ page, click, agree, sees }, call) => {
   const { id, run } = await cronWithDeadRun(call, 'dismissed-alone')
   await page.goto(`/jobs/${id}?open=${run}`)
-  await click('Dismiss')
+  await click('Dismiss', page.locator('.run-details'))
   await agree('Dismiss')
   await sees('was dismissed', page.locator('.toasts .good'))
   await sees('Dismissed', page.locator('.run .run-details'))

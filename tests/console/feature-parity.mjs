@@ -131,12 +131,12 @@ scenario('the job log is searched by task, event and level, and followed', async
   await page.getByLabel('Text', { exact: true }).fill('')
   await page.getByLabel('Task ID', { exact: true }).fill(task)
   await page.getByText('a line to find').first().waitFor()
-  await page.getByLabel('Event').selectOption({ label: 'finished' })
+  await field(page, 'Event').selectOption({ label: 'finished' })
   await until('only that event is left', async () => {
     const types = await page.locator('.entry .type').allInnerTexts()
     return types.length && types.every((type) => type === 'finished')
   })
-  await page.getByLabel('Event').selectOption({ label: 'Any' })
+  await field(page, 'Event').selectOption({ label: 'Any' })
   await click('Live tail')
   await page.getByRole('log').getByText('a line to find').first().waitFor()
   await call('POST', `/v1/jobs/${id}/trigger`, {})
@@ -144,7 +144,7 @@ scenario('the job log is searched by task, event and level, and followed', async
 }, { at: '/logs' })
 
 scenario('each number of the first page leads to what it counts', async ({ page }) => {
-  for (const [tile, query] of [['Executing', 'queue=EXECUTING'], ['Waiting', 'queue=WAITING'], ['Cron', 'queue=CRON'], ['Succeeded', 'state=SUCCEEDED'], ['Failed', 'state=FAILED'], [/^Dead/, 'queue=DEAD']]) {
+  for (const [tile, query] of [['Executing', 'queue=EXECUTING'], ['Waiting', 'queue=WAITING'], ['Cron', 'queue=CRON'], ['Succeeded', 'state=SUCCEEDED'], ['Failed', 'state=FAILED'], ['Open failures', 'queue=DEAD']]) {
     await page.locator('.tiles a', { hasText: tile }).click()
     await page.waitForURL(`**/jobs?*${query}*`)
     await page.goBack()

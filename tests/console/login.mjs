@@ -68,7 +68,7 @@ const OF_ALL = { 'Audit log': '/audit', Cluster: '/cluster' }
 
 /** A token for these node groups, in a cluster that has work for others too; and all that the page is refused from then on. */
 async function team({ page, login }, { call }, name, node_groups) {
-  for (const node_group of [...node_groups, 'other']) await call('POST', '/v1/jobs', { task_id: `of-${node_group}`, on_conflict: 'REPLACE', node_group, kind: 'sh', payload: 'exit 1' })
+  for (const node_group of [...node_groups, 'other']) await call('POST', '/v1/jobs', { task_id: `of-${node_group}`, on_conflict: 'REPLACE', node_group, kind: 'sh', payload: 'echo trading; exit 1' })
   const { secret } = await call('POST', '/v1/access/tokens', { name, role: 'OPERATOR', node_groups })
   const refused = []
   page.on('response', (answer) => answer.status() === 403 && refused.push(answer.url()))

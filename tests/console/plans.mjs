@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { faultsOf, scenario, SHOTS, submit } from './browser.mjs'
-import { scratchFile } from './cluster.mjs'
+import { newLedger } from './cluster.mjs'
 import { until } from './until.mjs'
 
 const jobOf = async (call, id) => (await call('GET', `/v1/jobs/${id}`)).job
@@ -15,11 +15,6 @@ const idle = (call, id, count) => until(`${count} runs have ended, and no other 
 })
 const listed = (page, name) => page.getByRole('dialog').getByRole('list', { name, exact: true })
 const shoot = (page, name) => page.screenshot({ path: join(SHOTS, `plan of ${name}.png`) })
-
-function newLedger(name) {
-  const file = scratchFile(`${name}.ledger`, '')
-  return { add: (entry) => `echo ${entry} >> '${file}'`, entries: () => readFileSync(file, 'utf8').split('\n').slice(0, -1) }
-}
 
 scenario('a plan does nothing, and the confirmed action does what it lists', async ({ page, click, choose, agree, sees }, call) => {
   const { add, entries } = newLedger('invoice')

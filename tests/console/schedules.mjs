@@ -62,7 +62,7 @@ scenario('a failing job says so, and its alarm and notification link open the ru
   await sees('Job failed', rowOf(page, task))
   await click(`Run ${run}`, rowOf(page, task))
   await showsRun()
-  assert.deepEqual(await page.locator('.heading .state').allInnerTexts(), ['Failing'])
+  assert.deepEqual(await page.locator('.heading .state').allInnerTexts(), ['Failed'])
   for (const start of ['/#', '']) {
     await page.goto(`${start}/jobs/${id}?run=${run.split('/')[1]}`)
     await showsRun()

@@ -147,16 +147,17 @@ scenario('the grid marks the step that became slower, and reads finished runs on
   assert.deepEqual(reads.toSorted(), runs.toSorted())
 })
 
-scenario('the row of a failed workflow offers the retry, and asks before it repeats the steps that succeeded', async ({ page, click, agree, sees }, call) => {
+scenario('the row of a failed workflow leads to its retry, and a trigger asks before it repeats the steps that succeeded', async ({ page, click, choose, agree, sees }, call) => {
   const { id, task } = await submitWorkflow(call, 'billing', [shell('charge', 'true'), shell('mail', 'false', { after: ['charge'] })], DISTANT)
   await call('POST', `/v1/jobs/${id}/trigger`, {})
   await page.goto(`/jobs?task=${task}`)
-  await page.getByRole('button', { name: `Retry ${task}` }).waitFor()
+  await click(`Details ${task}`)
   const before = await stepsOf(call, id)
-  await click(`Run now ${task}`)
+  await choose('Run now')
   await sees('including those that succeeded', page.getByRole('dialog'))
   await agree('Cancel')
-  await click(`Retry ${task}`)
+  await click(`Retry failed steps ${id}/0`)
+  await agree('Retry failed steps')
   await until('the retry has failed', async () => (await jobOf(call, id)).summary.recent_runs.length === 2)
   assert.equal((await stepsOf(call, id)).charge.child.job_id, before.charge.child.job_id)
   await call('POST', `/v1/jobs/${id}/cancel`, {})

@@ -44,6 +44,7 @@ pub(super) const BUILT_IN: &[(&str, &[u8])] = files! {
     "components/notifications.js" "components/permissions.js" "components/revisions.js"
     "components/run-summary.js" "components/run-timeline.js" "components/save-file.js" "components/schedule.js"
     "components/time-filter.js" "components/lazy.js" "components/problem-action.js" "components/problems.js"
+    "components/advice.js" "components/approval-details.js" "components/retry-dialog.js"
     "components/activity.js" "components/secret-params.js"
     "components/backfill.js" "components/explanation.js" "components/step-actions.js"
     "components/step-details.js" "components/step-graph.js" "components/step-progress.js"

@@ -1,0 +1,95 @@
+// Turns the server's advice into a button or a link. Only its code decides: an unknown code gets neither.
+import { queryString } from '../app/api.js'
+import { html } from '../app/html.js'
+import { t } from '../app/i18n.js'
+import { SkippedBackfillButton } from './backfill.js'
+import { SignalButton } from './checkpoints.js'
+import { releaseKey } from './gate-actions.js'
+import { gateUrl, keyQuery } from './gate.js'
+import { ActionButton } from './job-actions.js'
+import { Button } from './permissions.js'
+import { calendarUrl } from './schedule.js'
+import { ApprovalButtons, RetryButton, StopButton } from './step-actions.js'
+
+/** The codes whose button needs a sentence of explanation. */
+const EXPLAINED = /** @type {const} */ (['check_outcome', 'review', 'dismiss', 'create_gate'])
+
+/** @param {{advice?: Api<'Advice'>}} props */
+export function AdviceText({ advice }) {
+  const code = EXPLAINED.find((known) => known === advice?.code)
+  return (
+    code && html`<p>${t('explain.remedy')} ${t(advice?.steps?.length ? 'advice.check_steps' : `advice.${code}`)}</p>`
+  )
+}
+
+/**
+ * Returns the page on which advice is followed, if it is not about a job.
+ * @param {Api<'Advice'>} advice @returns {{text: string, url: string} | undefined}
+ */
+export function advisedPage({ code, node_group: group, name, key }) {
+  switch (code) {
+    case 'start_tasktracker':
+    case 'undrain':
+    case 'add_slots':
+      return { text: t('problem.open.workers'), url: `/tasktrackers${queryString({ group })}` }
+    case 'resume_group':
+      return { text: t('menu.groups'), url: `/groups${queryString({ group })}` }
+    case 'create_gate':
+    case 'set_gate':
+    case 'release_key':
+      return {
+        text: t('problem.open.gate'),
+        url: gateUrl(group, name) + queryString(key === undefined ? {} : keyQuery(key)),
+      }
+    case 'show_calendar':
+      return { text: t('calendar'), url: calendarUrl(name) }
+    case 'check_cluster':
+      return { text: t('menu.cluster'), url: '/cluster' }
+  }
+}
+
+/**
+ * Returns the button that follows a problem's advice, if there is one.
+ * @param {Api<'Problem'>} problem @param {{primary?: boolean, onJobPage?: boolean, hasSteps?: boolean}} options
+ */
+export function advisedButton(problem, { primary, onJobPage, hasSteps }) {
+  const { advice, task_id } = problem
+  const { code, job_id, run_id, name } = advice
+  /** Advice can concern another job, such as the one ahead at a gate. @param {string} name @param {string} id */
+  const action = (name, id) =>
+    html`<${ActionButton} ...${{ name, id, advice, primary }} label=${job_id === problem.job_id ? task_id : id} inRow=${!onJobPage} />`
+  const review = html`<${RetryButton} name="review" runId=${run_id} advice=${advice} />`
+  switch (code) {
+    case 'retry':
+      return hasSteps
+        ? html`<${RetryButton} name="retry" runId=${run_id} advice=${advice} primary=${primary} />`
+        : action(code, run_id)
+    case 'review':
+      return review
+    case 'check_outcome':
+      return advice.steps?.length ? review : action('dismiss', run_id)
+    case 'dismiss':
+    case 'terminate':
+      return action(code, run_id)
+    case 'trigger':
+    case 'resume':
+    case 'cancel':
+      return action(code, job_id)
+    case 'clean_up':
+      return html`<${StopButton} runId=${run_id} />`
+    case 'signal':
+      return html`<${SignalButton} runId=${run_id} awaited=${name} primary=${primary} />`
+    case 'backfill':
+      return html`<${SkippedBackfillButton} runId=${problem.run_id} />`
+    case 'approve': {
+      const label = [!onJobPage && task_id, problem.child_path || problem.step || run_id].filter(Boolean).join(' · ')
+      return html`<${ApprovalButtons} child=${advice} label=${label} primary=${primary} />`
+    }
+    case 'release_key':
+      return html`<${Button}
+        needs="OPERATE"
+        class=${primary ? 'primary' : ''}
+        aria-label=${`${t('gate.release')} ${task_id}`}
+        onClick=${() => releaseKey(advice, advice.key ?? '', problem.waiting?.gate?.run_ids)}>${t('gate.release')}<//>`
+  }
+}
