@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::bail;
-use futures_util::future::{BoxFuture, join_all, try_join_all};
+use futures_util::future::{BoxFuture, join_all, select_all, try_join_all};
 use raftsman::client::JobRef;
 use raftsman::domain::Timestamp;
 use raftsman::protocol::pb;
@@ -94,6 +94,8 @@ async fn run_call<T: Typed>(context: &JobContext, call: &Value, value: &Value) -
             }
             if call["until"] == "failure" {
                 try_join_all(tasks).await?;
+            } else if call["until"] == "first" {
+                select_all(tasks.into_iter().map(Box::pin)).await.0?;
             }
         }
         "parallel" => {

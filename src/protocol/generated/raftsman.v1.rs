@@ -32,6 +32,10 @@ pub struct Checkpoint {
     /// The cluster time of the last change.
     #[prost(message, optional, tag = "10")]
     pub update_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// For a wait: the last concurrent wait that ended while this one was pending. An execution lets that wait return
+    /// first, so that a race has the same winner in every execution.
+    #[prost(string, tag = "11")]
+    pub preceded_by: ::prost::alloc::string::String,
 }
 /// A signal that its run has not received yet.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -18494,7 +18498,7 @@ pub struct Input {
     pub error: ::prost::alloc::string::String,
 }
 /// Request message for TaskTrackerService.WriteCheckpoint.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WriteCheckpointRequest {
     /// The TaskTracker's node group.
     #[prost(string, tag = "1")]
@@ -18514,6 +18518,14 @@ pub struct WriteCheckpointRequest {
     /// The total number of units of work. 0 if unknown.
     #[prost(uint64, tag = "13")]
     pub progress_total: u64,
+    /// The other waits that the job has open, if `operation` is a wait, a receive or a snooze. Each has only a name and such
+    /// an operation. All of them begin. The one that was over first ends, and the response has its checkpoint. If none is
+    /// over, the run is parked until one is. A signal goes to the receive that began last, or to the first of several.
+    #[prost(message, repeated, tag = "14")]
+    pub concurrent_waits: ::prost::alloc::vec::Vec<WriteCheckpointRequest>,
+    /// If true, a wait does not park the run. The response has no checkpoint if no wait is over.
+    #[prost(bool, tag = "15")]
+    pub keep_running: bool,
     /// The operation. Exactly one field must be set. A value has at most 64 KiB, and a wait lasts at most 366 days.
     #[prost(
         oneof = "write_checkpoint_request::Operation",
@@ -18590,6 +18602,10 @@ pub struct WriteCheckpointResponse {
     /// The execution id of the request. It distinguishes this response from an empty one that a proxy sent.
     #[prost(uint64, tag = "3")]
     pub execution: u64,
+    /// True if the request had `concurrent_waits` or `keep_running`, and the cluster applied them. It ignores both until its
+    /// upgrade is finished.
+    #[prost(bool, tag = "4")]
+    pub compared_waits: bool,
 }
 /// Request message for TaskTrackerService.ReadCheckpoints.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

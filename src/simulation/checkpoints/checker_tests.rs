@@ -6,6 +6,7 @@ use raftsman_domain::{ExecutionId, Millis, Position, RunId, Timestamp};
 use raftsman_state_machine::schema::checkpoint::{
     CheckpointKind, CheckpointOperation, CheckpointRow, SignalRow, WaitState,
 };
+use raftsman_state_machine::schema::extension::CheckpointExtension;
 
 use super::checker::{CheckpointChecker, Protection};
 use super::store_model::{StoreContents, StoreModel};
@@ -18,7 +19,14 @@ const DEADLINE_MS: u64 = 100;
 
 fn row(name: &str, kind: CheckpointKind, value: &'static str) -> CheckpointRow {
     let updated = Timestamp::from_millis(DEADLINE_MS);
-    CheckpointRow { name: name.into(), number: 0, updated, kind, value: value.into() }
+    CheckpointRow {
+        name: name.into(),
+        number: 0,
+        updated,
+        kind,
+        value: value.into(),
+        extension: CheckpointExtension::default(),
+    }
 }
 
 fn wait(name: &str, state: WaitState, value: &'static str) -> CheckpointRow {

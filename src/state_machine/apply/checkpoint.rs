@@ -6,10 +6,12 @@ use bytes::Bytes;
 use raftsman_domain::checkpoint::limits::WAIT_MAX;
 use raftsman_domain::{RunId, Timestamp};
 
-use crate::lifecycle::checkpoints::{Checked, at_most_once, store, waits};
+use crate::lifecycle::checkpoints::{Checked, at_most_once, concurrent_waits, store, waits};
 use crate::schema::checkpoint::{
-    CheckpointKind, CheckpointOperation, CheckpointReply, CheckpointRow, RunWait, WaitState, WriteCheckpoint,
+    CheckpointKind, CheckpointOperation, CheckpointReply, CheckpointRow, RunWait, WaitOperation, WaitState,
+    WriteCheckpoint,
 };
+use crate::schema::extension::CheckpointExtension;
 use crate::schema::reply::{Rejection, Reply};
 use crate::schema::row::ActiveRun;
 use crate::tables::base_store::BaseError;
@@ -29,8 +31,7 @@ pub(super) fn apply(change: &mut Change<'_>, command: &WriteCheckpoint) -> Resul
             return Ok(Reply::Rejected(Rejection::Checkpoint(problem)));
         }
         Err(problem) => {
-            let problem = format!("checkpoint {:?} was rejected: {problem}", command.name);
-            return Ok(Reply::Rejected(Rejection::Checkpoint(problem)));
+            return Ok(Reply::Rejected(Rejection::Checkpoint(rejection(&command.name, &problem))));
         }
     };
     let park = live.extension.wait.is_some();
@@ -52,6 +53,7 @@ fn write(change: &mut Change<'_>, (run, live): Run<'_>, command: &WriteCheckpoin
             Operation::Wait(_)
             | Operation::WaitUntil(_)
             | Operation::Receive { .. }
+            | Operation::FirstOf { .. }
             | Operation::Snooze(_) => Ok(store::checkpoint(change, live, name)?),
         });
     }
@@ -61,6 +63,7 @@ fn write(change: &mut Change<'_>, (run, live): Run<'_>, command: &WriteCheckpoin
         updated: now,
         kind,
         value: value.clone(),
+        extension: CheckpointExtension::default(),
     };
     let new = match &command.operation {
         Operation::Result(value) => with_value(CheckpointKind::Result, value),
@@ -80,16 +83,22 @@ fn write(change: &mut Change<'_>, (run, live): Run<'_>, command: &WriteCheckpoin
             live.extension.at_most_once = true;
             return Ok(Ok(None));
         }
+        Operation::FirstOf { waits, keep_running } => {
+            note_progress(live, command);
+            let written = first_of(change, (run, live), waits, *keep_running)?;
+            if written.is_err() {
+                // The waits before the rejected one have begun.
+                change.put_active(run, live.clone())?;
+            }
+            return Ok(written);
+        }
     };
-    let row = match store::checkpoint(change, live, name)? {
+    let old = store::checkpoint(change, live, name)?;
+    if let Some(problem) = old.as_ref().and_then(|old| conflict(old, &new)) {
+        return Ok(Err(problem));
+    }
+    let row = match old {
         None => new,
-        Some(old) if old.name != new.name => {
-            return Ok(Err(format!("its name has the same hash as {:?}; choose another name", old.name)));
-        }
-        Some(old) if description(&old.kind) != description(&new.kind) => {
-            let (old, new) = (description(&old.kind), description(&new.kind));
-            return Ok(Err(format!("it is {old}, so it cannot be {new}; choose another name")));
-        }
         Some(old) => match (&old.kind, &new.kind) {
             (CheckpointKind::Cursor { sequence: stored }, CheckpointKind::Cursor { sequence })
                 if sequence > stored =>
@@ -110,6 +119,63 @@ fn write(change: &mut Change<'_>, (run, live): Run<'_>, command: &WriteCheckpoin
         Some(problem) => Ok(Err(problem)),
         None => Ok(waits::evaluate(change, (run, live), row)?.map(Some)),
     }
+}
+
+fn first_of(
+    change: &mut Change<'_>,
+    (run, live): Run<'_>,
+    requested: &[(String, WaitOperation)],
+    keep_running: bool,
+) -> Written {
+    let now = change.now();
+    let (mut rows, mut snooze_until) = (Vec::new(), Timestamp::MAX);
+    for (name, operation) in requested {
+        let (signal, deadline) = match operation {
+            WaitOperation::Wait(duration) => (None, now + *duration),
+            WaitOperation::WaitUntil(deadline) => (None, *deadline),
+            WaitOperation::Receive { signal, timeout } => (Some(signal.clone()), now + *timeout),
+            WaitOperation::Snooze(delay) => {
+                snooze_until = snooze_until.min(now + *delay);
+                continue;
+            }
+        };
+        let new = waits::pending(now, name, signal, deadline);
+        let begun = if let Some(old) = store::checkpoint(change, live, name)? {
+            conflict(&old, &new).map_or(Ok(old), Err)
+        } else if let Some(problem) = wait_problem(change, (run, live), deadline)? {
+            Err(problem)
+        } else {
+            store::put_checkpoint(change, (run, live), new, None)?
+        };
+        match begun {
+            Ok(row) => rows.push(row),
+            Err(problem) => return Ok(Err(rejection(name, &problem))),
+        }
+    }
+    concurrent_waits::prepare(change, live, &mut rows)?;
+    let ended = concurrent_waits::end_first(change, (run, live), &rows)?;
+    if keep_running || !matches!(ended, Ok(None)) {
+        return Ok(ended);
+    }
+    let until = rows.iter().filter_map(|row| row.deadline()).fold(snooze_until, Timestamp::min);
+    if let Some(problem) = wait_problem(change, (run, live), until)? {
+        return Ok(Err(format!("the concurrent waits were rejected: {problem}")));
+    }
+    concurrent_waits::begin(change, (run, live), &rows, until)?;
+    Ok(Ok(None))
+}
+
+fn rejection(name: &str, problem: &str) -> String {
+    format!("checkpoint {name:?} was rejected: {problem}")
+}
+
+/// Returns the reason why a call cannot use the row that is stored under the hash of its name.
+fn conflict(old: &CheckpointRow, new: &CheckpointRow) -> Option<String> {
+    if old.name != new.name {
+        return Some(format!("its name has the same hash as {:?}; choose another name", old.name));
+    }
+    let (old, new) = (description(&old.kind), description(&new.kind));
+    (old != new).then(|| format!("it is {old}, so it cannot be {new}; choose another name"))
 }
 
 fn note_progress(live: &mut ActiveRun, command: &WriteCheckpoint) {

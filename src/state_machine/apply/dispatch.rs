@@ -149,7 +149,7 @@ fn start_execution(
         return Ok(None);
     }
     let spec = revision::effective_spec(change, run, &live)?;
-    waits::clear(change, run, &mut live)?;
+    waits::on_dispatch(change, run, &mut live)?;
     let execution = ExecutionId(change.new_id());
     gates::on_start(change, &live, execution.0)?;
     shard_deadline::on_dispatch(change, &live)?;

@@ -81,6 +81,9 @@ pub(super) fn runs_match_their_stores(rows: &AllRows, violations: &mut Vec<Viola
             () if fields.wait_left.is_some() && !matches!(active.state, ActiveState::Suspended { .. }) => {
                 "the deadline of its wait is stopped, but it is not suspended"
             }
+            () if fields.wait.is_none() && !fields.concurrent_waits.is_empty() => {
+                "it lists concurrent waits, but does not wait"
+            }
             () => continue,
         };
         violations.push(Violation::Run(*run, problem.into()));
@@ -93,20 +96,20 @@ pub(super) fn waits_can_end(rows: &AllRows, violations: &mut Vec<Violation>) {
     let mut receivers = BTreeSet::new();
     for (run, active) in &rows.active {
         let Some((wait, id)) = active.extension.wait.as_ref().zip(active.extension.store) else { continue };
-        let Some(signal) = &wait.signal else { continue };
-        receivers.extend(active.extension.child.as_ref().map(|_| id.tree.receiver_key(signal, run.job)));
-        let (checkpoints, own) = stores.contents(id);
-        if !checkpoints
-            .iter()
-            .any(|row| row.name == wait.name && row.wait_state() == Some(WaitState::Pending))
-        {
-            violations
-                .push(Violation::Run(*run, "it waits for a signal without a pending checkpoint".into()));
-        }
-        let mut unread = own.iter().chain(stores.contents(StoreId::of_root(id.tree)).1);
-        if active.stop.is_none() && unread.any(|row| row.name == *signal && row.at <= wait.until) {
-            violations
-                .push(Violation::Run(*run, format!("it waits for signal {signal:?}, which has arrived")));
+        for (name, signal) in active.waits() {
+            let Some(signal) = signal else { continue };
+            receivers.extend(active.extension.child.as_ref().map(|_| id.tree.receiver_key(signal, run.job)));
+            let (checkpoints, own) = stores.contents(id);
+            if !checkpoints.iter().any(|row| row.name == name && row.wait_state() == Some(WaitState::Pending))
+            {
+                violations
+                    .push(Violation::Run(*run, "it waits for a signal without a pending checkpoint".into()));
+            }
+            let mut unread = own.iter().chain(stores.contents(StoreId::of_root(id.tree)).1);
+            if active.stop.is_none() && unread.any(|row| row.name == signal && row.at <= wait.until) {
+                violations
+                    .push(Violation::Run(*run, format!("it waits for signal {signal:?}, which has arrived")));
+            }
         }
     }
     for key in receivers.symmetric_difference(&stores.receivers) {

@@ -162,7 +162,7 @@ command_table! {
     StopWorkflow       75   COMPOSITION No            Request     OwnKey         Yes    Target;
     TrackerStopping    80   COMPOSITION No            Completion  Unneeded       No     No;
     ChangeScheduleSet  81   SCHEDULE_SETS No          Request     Unneeded       Yes    Custom;
-    Checkpoint         82   CHECKPOINTS No            Request     Unneeded       No     No;
+    Checkpoint         82   CHECKPOINTS Yes           Request     Unneeded       No     No;
     Signal             83   CHECKPOINTS No            Request     OwnKey         No     Custom;
     RetryFromStart     84   CHECKPOINTS No            Request     OwnKey         Yes    Target;
 }
@@ -233,6 +233,7 @@ impl Command {
             },
             Command::ApplyJobs(apply) => apply.jobs.iter().map(JobDefinition::level).max().unwrap_or(FIRST),
             Command::ChangeGate(it) => it.change.level(),
+            Command::Checkpoint(write) => write.operation.level(),
             Command::SetCalendar(set) => set.extension.level(),
             Command::SetJobAlarms(set) => {
                 set.changes.iter().map(|(change, _)| level_of_rule(change.rule)).max().unwrap_or(FIRST)

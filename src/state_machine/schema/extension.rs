@@ -7,7 +7,7 @@ use raftsman_domain::extension::extension;
 use raftsman_domain::{CalendarName, Millis, Position, Route, RunOverrides, ShiftProgress, Timestamp};
 
 use super::alarm_delivery::{AlarmOccasion, DeliveryState, Incident, MergedOccasions};
-use super::checkpoint::{RunWait, StoreId};
+use super::checkpoint::{RunWait, StoreId, WaitName};
 use super::gate::RunGate;
 use super::job_alarm::AlarmJob;
 use super::workflow::{ChildLink, Decision, Resumption, StagedOutput, WorkflowId};
@@ -69,6 +69,16 @@ extension! {
         [tag 42, level 17] signals_lost_after: Option<Timestamp> = None,
         /// While a hold stops the deadline of a signal: the time that the wait has left.
         [tag 43, level 17] wait_left: Option<Millis> = None,
+        /// If `wait` stands for several waits: those with a checkpoint, in the order in which they take signals.
+        [tag 50, level 17] concurrent_waits: Vec<WaitName> = Vec::new(),
+    }
+}
+
+extension! {
+    /// Further fields of a [`CheckpointRow`](super::checkpoint::CheckpointRow).
+    pub struct CheckpointExtension {
+        /// The last concurrent wait that ended while this one was pending.
+        [tag 1, level 17] preceded_by: Option<String> = None,
     }
 }
 

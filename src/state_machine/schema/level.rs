@@ -122,6 +122,8 @@ pub enum Rule {
     RetriedStepsWaitAgain,
     /// After a restore, the timeout of a signal holds its job for review, and a hold stops the deadlines of signals.
     RestoredTimeoutsNeedReview,
+    /// A run can wait for the first of several waits, and records the order in which they end.
+    WaitsCanBeConcurrent,
     /// Any failure can be dismissed. Its job stops failing when the failure is closed, and an on-demand job only then.
     FailuresStayOpen,
     /// A run that an operator has terminated, rejected or suspended raises no alarm, unless its outcome is unknown.

@@ -2,25 +2,18 @@
 //!
 //! The stored checkpoints are read at the first call, and only if the run has any. A finished one needs no further call.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
 use pb::CheckpointKind as Kind;
 use pb::write_checkpoint_request::Operation;
 use raftsman_domain::checkpoint::limits::VALUE_BYTES_MAX;
-use raftsman_protocol::{duration, pb};
-use tokio::sync::RwLockWriteGuard;
+use raftsman_protocol::pb;
 
-use super::ending::pause_while;
 use super::state::{Halt, State};
-use super::waits::{HEAD_START, OpenWait, WaitKind};
-use super::{ENCLOSING_ONCE, SignalTimeout};
+use super::waits::RACE_ADVICE;
 use crate::workflow::LinkError;
 use crate::{JobContext, JobResult};
-
-/// How long a wait pauses for one concurrent `once`. The limit ends a deadlock.
-const ONCE_PAUSE_MAX: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Copy)]
 pub(crate) struct Checkpoints<'a> {
@@ -68,38 +61,6 @@ impl<'a> Checkpoints<'a> {
 
     pub(crate) async fn load(self, name: &str) -> JobResult<Option<Bytes>> {
         Ok(self.claim(name, Kind::Cursor).await?.map(|stored| stored.value))
-    }
-
-    pub(super) async fn wait(self, name: &str, operation: Operation) -> JobResult {
-        let open = OpenWait::new(self.context, WaitKind::Timer);
-        self.finish_or_park(name, Kind::Wait, operation).await?;
-        open.end().await;
-        self.state.check()
-    }
-
-    pub(crate) async fn receive(
-        self,
-        open: OpenWait,
-        name: &str,
-        signal: &str,
-        timeout: Option<Duration>,
-    ) -> JobResult<Bytes> {
-        let timeout = timeout.map(|timeout| duration(timeout.into()));
-        let operation = Operation::Receive(pb::ReceiveSignal { signal: signal.into(), timeout });
-        let received = self.finish_or_park(name, Kind::Signal, operation).await?;
-        open.end().await;
-        if received.timed_out {
-            return Err(SignalTimeout { name: name.into(), signal: signal.into() }.into());
-        }
-        Ok(received.value)
-    }
-
-    pub(super) async fn snooze(self, delay: Duration) -> JobResult<Infallible> {
-        let operation = Operation::Snooze(duration(delay.into()));
-        self.check_wait_is_outside_once("", &operation)?;
-        let _turn = self.turn_to_park("", &operation).await?;
-        self.write("", operation).await?;
-        Err(self.reject("the cluster accepted a snooze but did not park the run".into()))
     }
 
     pub(super) async fn mark_at_most_once(self) -> JobResult {
@@ -154,38 +115,7 @@ impl<'a> Checkpoints<'a> {
         Ok(stored?.value)
     }
 
-    async fn finish_or_park(self, name: &str, kind: Kind, operation: Operation) -> JobResult<pb::Checkpoint> {
-        self.check_wait_is_outside_once(name, &operation)?;
-        if let Some(finished) = self.claim(name, kind).await? {
-            return Ok(finished);
-        }
-        let _turn = self.turn_to_park(name, &operation).await?;
-        self.write(name, operation).await
-    }
-
-    fn check_wait_is_outside_once(self, name: &str, operation: &Operation) -> JobResult {
-        ENCLOSING_ONCE.try_with(|once| self.reject_wait(&describe(name, operation), once)).map_or(Ok(()), Err)
-    }
-
-    /// Waits until no `once` is running, because a parked run could not store its result.
-    async fn turn_to_park(self, name: &str, operation: &Operation) -> JobResult<RwLockWriteGuard<'a, ()>> {
-        loop {
-            let turn = self.state.turn.write().await;
-            self.check_job_has_not_failed()?;
-            let running = self.state.names.lock().running_once();
-            let Some(once) = running else {
-                self.store_dropped_results().await?;
-                return Ok(turn);
-            };
-            drop(turn);
-            if !pause_while(|| self.state.names.lock().is_running(&once), ONCE_PAUSE_MAX).await {
-                return Err(self.reject_wait(&describe(name, operation), &once));
-            }
-            tokio::time::sleep(HEAD_START).await;
-        }
-    }
-
-    async fn claim(self, name: &str, kind: Kind) -> JobResult<Option<pb::Checkpoint>> {
+    pub(super) async fn claim(self, name: &str, kind: Kind) -> JobResult<Option<pb::Checkpoint>> {
         self.state.check()?;
         if self.context.push.has_checkpoints() {
             self.state.loaded.get_or_try_init(|| Box::pin(self.read_all())).await?;
@@ -204,7 +134,10 @@ impl<'a> Checkpoints<'a> {
             };
             let page = context.link.read_checkpoints(context, request).await;
             let page = page.map_err(|error| self.state.halt(Halt::Failed(error)))?;
-            page.checkpoints.into_iter().for_each(|stored| self.state.names.lock().remember(stored));
+            for stored in page.checkpoints {
+                self.state.waits.lock().remember(&stored);
+                self.state.names.lock().remember(stored);
+            }
             page_token = page.next_page_token;
             if page_token.is_empty() {
                 return self.state.check();
@@ -218,27 +151,39 @@ impl<'a> Checkpoints<'a> {
         if !matches!(operation, Operation::Result(_)) {
             self.state.check()?;
         }
-        let (context, action) = (self.context, describe(name, &operation));
+        let response = self.send(&describe(name, &operation), request(name, operation)).await?;
+        self.state.waits.lock().note_activity(Duration::ZERO);
+        Ok(response.checkpoint.unwrap_or_default())
+    }
+
+    pub(super) async fn send(
+        self,
+        action: &str,
+        request: pb::WriteCheckpointRequest,
+    ) -> JobResult<pb::WriteCheckpointResponse> {
+        let (context, is_concurrent) = (self.context, !request.concurrent_waits.is_empty());
         let (progress_done, progress_total) = *context.stop.progress.lock();
         let request = pb::WriteCheckpointRequest {
             node_group: context.node_group().into(),
             identity: context.tasktracker().into(),
             execution: context.fencing_token(),
-            name: name.into(),
-            operation: Some(operation),
             progress_done,
             progress_total,
+            ..request
         };
         // The box keeps the state of the call out of the runner's future.
-        let response = Box::pin(context.link.write_checkpoint(context, &action, request)).await;
+        let response = Box::pin(context.link.write_checkpoint(context, action, request)).await;
         let response = response.map_err(|error| self.state.halt(Halt::Failed(error)))?;
+        if is_concurrent && !response.compared_waits {
+            context.biz_logger().warn(format_args!("the cluster takes one wait at a time; {RACE_ADVICE}"));
+        }
         if response.park {
             return Err(self.state.halt(Halt::Parked(format!("parked to {action}"))));
         }
-        Ok(response
-            .checkpoint
-            .inspect(|stored| self.state.names.lock().remember(stored.clone()))
-            .unwrap_or_default())
+        if let Some(stored) = &response.checkpoint {
+            self.state.names.lock().remember(stored.clone());
+        }
+        Ok(response)
     }
 }
 
@@ -256,8 +201,12 @@ impl Drop for RunningOnce<'_> {
     }
 }
 
+pub(super) fn request(name: &str, operation: Operation) -> pb::WriteCheckpointRequest {
+    pb::WriteCheckpointRequest { name: name.into(), operation: Some(operation), ..Default::default() }
+}
+
 /// Returns a verb phrase for messages.
-fn describe(name: &str, operation: &Operation) -> String {
+pub(super) fn describe(name: &str, operation: &Operation) -> String {
     match operation {
         Operation::Result(_) | Operation::Cursor(_) => format!("store checkpoint {name:?}"),
         Operation::Wait(_) | Operation::WaitUntil(_) => format!("wait at checkpoint {name:?}"),

@@ -13,7 +13,7 @@ use crate::session::CUT_OFF_GRACE;
 use crate::{JobContext, JobError, JobResult, StopCause};
 
 /// How often a pause checks its condition.
-const TICK: Duration = Duration::from_millis(10);
+pub(super) const TICK: Duration = Duration::from_millis(10);
 /// The part of the grace period for which a running `once` delays the stop of a script. The rest is for cleanup.
 const ONCE_SHARE_OF_GRACE: f64 = 0.8;
 
@@ -24,6 +24,7 @@ impl JobContext {
             return result;
         }
         let result = result.and_then(|value| self.checkpoints().check_can_succeed().map(|()| value));
+        self.checkpoints().end_waits();
         if result.is_err() {
             // The box keeps this state out of the future of every other execution.
             Box::pin(self.checkpoints().settle()).await;
@@ -73,7 +74,28 @@ impl Checkpoints<'_> {
         Ok(())
     }
 
-    pub(super) fn check_job_has_not_failed(self) -> JobResult {
+    /// Keeps the waits that the job has left open from parking the run.
+    pub(crate) fn end_waits(self) {
+        self.state.has_job_ended.store(true, SeqCst);
+    }
+
+    /// Whether one of several concurrent waits has ended.
+    pub(crate) fn has_ordered_waits(self) -> bool {
+        !self.state.waits.lock().preceded_by.is_empty()
+    }
+
+    pub(crate) fn has_job_ended(self) -> bool {
+        self.state.has_job_ended.load(SeqCst)
+    }
+
+    pub(super) fn check_job_is_running(self) -> JobResult {
+        if self.has_job_ended() {
+            bail!("the job's runner has ended");
+        }
+        self.check_job_has_not_failed()
+    }
+
+    fn check_job_has_not_failed(self) -> JobResult {
         if self.has_job_failed() {
             bail!("the job's runner has failed");
         }

@@ -19,6 +19,8 @@ pub struct TestCheckpoints(Arc<Mutex<Run>>);
 struct Run {
     checkpoints: BTreeMap<String, pb::Checkpoint>,
     inbox: Vec<(String, Bytes)>,
+    /// The name of the pending wait with the earliest deadline.
+    current_wait: String,
     is_parked: bool,
     is_marked: bool,
 }
@@ -36,11 +38,14 @@ impl TestCheckpoints {
 
     /// Lets the deadline of the current wait pass. A wait for a signal that has not been sent times out.
     pub fn end_wait(&self) {
-        let Run { checkpoints, inbox, .. } = &mut *self.run();
-        for wait in checkpoints.values_mut() {
-            deliver(inbox, wait);
-            wait.timed_out |= wait.pending && wait.kind() == Kind::Signal;
-            wait.pending = false;
+        let run = &mut *self.run();
+        let pending = || run.checkpoints.values().filter(|wait| wait.pending);
+        let signalled = run.inbox.iter().find_map(|(name, _)| pending().find(|wait| wait.signal == *name));
+        let first = signalled.or_else(|| pending().find(|wait| wait.name == run.current_wait));
+        if let Some(mut wait) = first.cloned() {
+            deliver(&mut run.inbox, &mut wait);
+            (wait.timed_out, wait.pending) = (wait.pending && wait.kind() == Kind::Signal, false);
+            run.store(wait);
         }
     }
 
@@ -75,9 +80,74 @@ impl TestCheckpoints {
 
     pub(crate) fn write(
         &self,
-        request: pb::WriteCheckpointRequest,
+        mut request: pb::WriteCheckpointRequest,
     ) -> Result<pb::WriteCheckpointResponse, LinkError> {
         let run = &mut *self.run();
+        if request.keep_running || !request.concurrent_waits.is_empty() {
+            let mut waits = std::mem::take(&mut request.concurrent_waits);
+            waits.insert(0, request);
+            return Ok(pb::WriteCheckpointResponse { compared_waits: true, ..run.first_of(waits)? });
+        }
+        run.write(request)
+    }
+
+    fn run(&self) -> MutexGuard<'_, Run> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Run {
+    /// Begins concurrent waits, and ends the one with the oldest signal. Otherwise the shortest one becomes the current wait.
+    fn first_of(
+        &mut self,
+        mut waits: Vec<pb::WriteCheckpointRequest>,
+    ) -> Result<pb::WriteCheckpointResponse, LinkError> {
+        waits.sort_by_key(|wait| {
+            let (unread, time) = match &wait.operation {
+                Some(Operation::Receive(it)) => {
+                    (self.inbox.iter().position(|(name, _)| *name == it.signal), it.timeout)
+                }
+                Some(Operation::Wait(time) | Operation::Snooze(time)) => (None, Some(*time)),
+                _ => (None, Some(prost_types::Duration::default())),
+            };
+            (unread.unwrap_or(usize::MAX), time.map_or(i64::MAX, |time| time.seconds))
+        });
+        let first = waits.remove(0);
+        for wait in &waits {
+            let (kind, signal) = match &wait.operation {
+                Some(Operation::Receive(it)) => (Kind::Signal, it.signal.clone()),
+                Some(Operation::Snooze(_)) => continue,
+                _ => (Kind::Wait, String::new()),
+            };
+            let new = pb::Checkpoint {
+                name: wait.name.clone(),
+                kind: kind.into(),
+                signal,
+                pending: true,
+                ..Default::default()
+            };
+            self.checkpoints.entry(wait.name.clone()).or_insert(new);
+        }
+        self.write(first)
+    }
+
+    /// Stores a checkpoint. A wait that has ended precedes the pending ones.
+    fn store(&mut self, mut checkpoint: pb::Checkpoint) {
+        checkpoint.preceded_by = self.checkpoints.remove(&checkpoint.name).unwrap_or_default().preceded_by;
+        if checkpoint.pending {
+            self.current_wait.clone_from(&checkpoint.name);
+        } else if matches!(checkpoint.kind(), Kind::Wait | Kind::Signal) {
+            for other in self.checkpoints.values_mut().filter(|other| other.pending) {
+                other.preceded_by.clone_from(&checkpoint.name);
+            }
+        }
+        self.checkpoints.insert(checkpoint.name.clone(), checkpoint);
+    }
+
+    fn write(
+        &mut self,
+        request: pb::WriteCheckpointRequest,
+    ) -> Result<pb::WriteCheckpointResponse, LinkError> {
         let new = |kind: Kind| pb::Checkpoint {
             name: request.name.clone(),
             kind: kind.into(),
@@ -94,24 +164,18 @@ impl TestCheckpoints {
             Operation::Receive(receive) => {
                 pb::Checkpoint { pending: true, signal: receive.signal, ..new(Kind::Signal) }
             }
-            Operation::Snooze(_) => return run.park(),
+            Operation::Snooze(_) => return self.park(),
             Operation::AtMostOnce(_) => {
-                run.is_marked = true;
+                self.is_marked = true;
                 return Ok(pb::WriteCheckpointResponse::default());
             }
         };
-        deliver(&mut run.inbox, &mut checkpoint);
-        let response = if checkpoint.pending { run.park()? } else { pb::WriteCheckpointResponse::default() };
-        run.checkpoints.insert(request.name, checkpoint.clone());
+        deliver(&mut self.inbox, &mut checkpoint);
+        let response = if checkpoint.pending { self.park()? } else { pb::WriteCheckpointResponse::default() };
+        self.store(checkpoint.clone());
         Ok(pb::WriteCheckpointResponse { checkpoint: Some(checkpoint), ..response })
     }
 
-    fn run(&self) -> MutexGuard<'_, Run> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Run {
     fn park(&mut self) -> Result<pb::WriteCheckpointResponse, LinkError> {
         if self.is_marked {
             return Err(LinkError::Rejected("an at-most-once run cannot wait or snooze".into()));

@@ -12,6 +12,7 @@ mod receive;
 mod state;
 #[cfg(test)]
 mod tests;
+mod wait_order;
 mod waits;
 
 use std::time::Duration;
@@ -30,7 +31,7 @@ pub(super) use calls::Once;
 pub use in_memory::TestCheckpoints;
 pub use receive::{Receive, SignalTimeout};
 pub(super) use state::CheckpointSlot;
-pub(super) use waits::{OpenWait, WaitKind};
+pub(super) use waits::OpenWait;
 
 tokio::task_local! {
     /// The name of the `once` whose function is being polled.
@@ -87,7 +88,7 @@ impl JobContext {
     /// Until the time has come, the call parks the run and returns an error that the runner must pass on with `?`. A
     /// later execution starts from the top, and its call succeeds. For other errors, see [`JobContext::once`].
     pub async fn wait(&self, name: &str, time: Duration) -> JobResult {
-        self.checkpoints().wait(name, Operation::Wait(duration(time.into()))).await
+        OpenWait::new(self, name, Operation::Wait(duration(time.into()))).finish().await.map(drop)
     }
 
     /// Like [`JobContext::wait`], until a cluster time. The run's first call with this name decides.
@@ -95,11 +96,13 @@ impl JobContext {
     /// # Errors
     /// See [`JobContext::wait`].
     pub async fn wait_until(&self, name: &str, at: Timestamp) -> JobResult {
-        self.checkpoints().wait(name, Operation::WaitUntil(timestamp(at))).await
+        OpenWait::new(self, name, Operation::WaitUntil(timestamp(at))).finish().await.map(drop)
     }
 
     /// Prepares to receive the oldest unread signal of this name. Await the returned value to get its payload. If there
     /// is no such signal yet, the run is parked as by [`JobContext::wait`].
+    ///
+    /// Waits can be joined, or raced with `select!`. Tokio's own timers cannot wake a parked run.
     pub fn receive<T: DeserializeOwned>(&self, signal: impl Into<String>) -> Receive<T> {
         Receive::new(self.clone(), signal.into())
     }
@@ -110,7 +113,8 @@ impl JobContext {
     /// # Errors
     /// It always returns an error, which normally is the one that parks the run.
     pub async fn snooze<T>(&self, delay: Duration) -> JobResult<T> {
-        self.checkpoints().snooze(delay).await.map(|never| match never {})
+        OpenWait::new(self, "", Operation::Snooze(duration(delay.into()))).finish().await?;
+        Err(self.checkpoints().reject("the cluster accepted a snooze but did not park the run".into()))
     }
 
     /// Makes this execution the run's last one, and returns after the commit. If the execution is then lost or

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 
-use super::{OpenWait, WaitKind};
+use super::OpenWait;
 use crate::{JobContext, JobResult};
 
 /// A wait for a signal whose payload is a `T`. See [`JobContext::receive`].
@@ -53,12 +53,13 @@ impl<T: DeserializeOwned + 'static> IntoFuture for Receive<T> {
     type IntoFuture = Pin<Box<dyn Future<Output = JobResult<T>> + Send>>;
 
     fn into_future(self) -> Self::IntoFuture {
+        let name = self.name.unwrap_or_else(|| self.signal.clone());
+        let context = self.context;
         // A `select!` may drop the future without ever polling it.
-        let open = OpenWait::new(&self.context, WaitKind::Receive(tokio::task::try_id()));
+        let mut open = OpenWait::receive(&context, &name, self.signal, self.timeout);
         Box::pin(async move {
-            let name = self.name.as_deref().unwrap_or(&self.signal);
-            let payload = self.context.checkpoints().receive(open, name, &self.signal, self.timeout).await?;
-            self.context.decode_checkpoint(name, &payload)
+            let payload = open.finish().await?;
+            context.decode_checkpoint(&name, &payload)
         })
     }
 }

@@ -14,7 +14,7 @@ use raftsman_domain::checkpoint::name_problem;
 use raftsman_protocol::pb;
 use tokio::sync::{OnceCell, RwLock};
 
-use super::waits::Waits;
+use super::wait_order::WaitOrder;
 use crate::workflow::LinkError;
 use crate::{JobError, JobResult};
 
@@ -29,8 +29,9 @@ pub(super) struct State {
     /// A call that may park holds this exclusively, so that no other call begins work that could not be stored.
     pub(super) turn: RwLock<()>,
     pub(super) names: Mutex<Names>,
-    pub(super) waits: Mutex<Waits>,
+    pub(super) waits: Mutex<WaitOrder>,
     pub(super) has_job_failed: AtomicBool,
+    pub(super) has_job_ended: AtomicBool,
     /// Whether a stop has kept work from starting.
     pub(super) has_skipped_work: AtomicBool,
     halt: OnceLock<Halt>,
@@ -61,7 +62,7 @@ impl CheckpointSlot {
         self.0.get_or_init(Box::default)
     }
 
-    pub(super) fn is_used(&self) -> bool {
+    pub(crate) fn is_used(&self) -> bool {
         self.0.get().is_some()
     }
 

@@ -111,7 +111,7 @@ async fn ignored_error_still_decides_the_outcome_and_stops_later_work() {
 }
 
 #[tokio::test]
-async fn timer_that_wins_a_select_against_a_receive_fails_the_run_before_further_work() {
+async fn select_returns_the_wait_that_ended_first_and_a_join_needs_both() {
     async fn order(context: JobContext, case: Case) -> JobResult<u32> {
         let (limit, paid) = (context.wait("limit", HOUR), context.receive::<u32>("paid").into_future());
         if case.0 == "join" {
@@ -125,18 +125,18 @@ async fn timer_that_wins_a_select_against_a_receive_fails_the_run_before_further
         }
         work(&context, "later").await
     }
-    for (case, action) in [("join", Action::ExecuteSuccess), ("select", Action::ExecuteFailed)] {
+    for (case, is_paid, expected) in [("join", true, "7"), ("select", true, "5"), ("select", false, "7")] {
         let run = TestCheckpoints::new();
         execute(order, case, &run).await;
-        run.signal("paid", "5");
+        if is_paid {
+            run.signal("paid", "5");
+        }
+        if case == "join" {
+            assert_eq!(execute(order, case, &run).await.action, Action::ExecuteLater);
+        }
         run.end_wait();
-        let last = execute(order, case, &run).await;
-        assert_eq!(
-            (last.action, last.lines.contains(&"INFO later".into())),
-            (action, case == "join"),
-            "{last:?}"
-        );
-        assert!(last.lines[0].contains("with a timeout"), "{last:?}");
+        run.signal("paid", "6");
+        assert_eq!(execute(order, case, &run).await.result, expected, "{case}");
     }
 }
 

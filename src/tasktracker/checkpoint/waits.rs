@@ -1,92 +1,182 @@
-//! Tracks the waits that have not returned, because a run that is parked by a timer does not wake up for a signal.
-//!
-//! A timer that is over lets the receives of other tasks go first. If it wins a `select!` instead, the run fails.
+//! Runs a wait, a receive or a snooze until it is over or has parked the run. `wait_order` orders concurrent ones.
 
 use std::time::Duration;
 
-use tokio::task;
+use bytes::Bytes;
+use parking_lot::MutexGuard;
+use pb::CheckpointKind as Kind;
+use pb::write_checkpoint_request::Operation;
+use raftsman_protocol::{duration, pb};
 
-use super::ending::pause_while;
-use crate::JobContext;
+use super::calls::{describe, request};
+use super::ending::{TICK, pause_while};
+use super::wait_order::{HEAD_START, WaitOrder};
+use super::{ENCLOSING_ONCE, SignalTimeout};
+use crate::{JobContext, JobResult};
 
 pub(super) const RACE_ADVICE: &str =
-    "a run has one wait at a time, so to race a signal against a timer, use `receive` with a timeout";
-/// How long the branch of a call that has ended may continue before a wait does. It can fail the job or win a race.
-pub(super) const HEAD_START: Duration = Duration::from_millis(50);
-/// The limit of the pause for open receives. It ends a deadlock.
-const RECEIVE_PAUSE_MAX: Duration = Duration::from_secs(1);
-
-#[derive(Debug, Default)]
-pub(super) struct Waits {
-    open: Vec<WaitKind>,
-    timers_ended: usize,
-    has_warned: bool,
-    /// Whether a receive was dropped after a concurrent timer had ended.
-    pub(super) has_dropped_receive: bool,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum WaitKind {
-    Timer,
-    /// It has the task of its caller, or `None` for a process of a script.
-    Receive(Option<task::Id>),
-}
+    "waits race only if they begin together on an upgraded cluster; otherwise use `receive` with a timeout";
+const IDLE_WARNING: &str = "the run parks for its remaining waits; if they have lost a race, cancel them, or do the later work in `once`";
+/// How long a wait pauses for one concurrent `once`. The limit ends a deadlock.
+const ONCE_PAUSE_MAX: Duration = Duration::from_secs(600);
+/// A job without a checkpoint call for this long, or for a quarter of its timeout, needs its remaining waits.
+const IDLE_TIME: Duration = Duration::from_secs(5);
 
 /// A wait that is listed until it is dropped.
 pub(crate) struct OpenWait {
     context: JobContext,
-    kind: WaitKind,
+    name: String,
+    operation: Operation,
     timers_ended_before: usize,
     has_ended: bool,
 }
 
-impl Waits {
-    /// Whether a job that returns now has preferred a timer to a signal, which may have arrived first.
-    pub(super) fn has_receive_lost(&self) -> bool {
-        self.has_dropped_receive || self.timers_ended > 0 && self.has_receive()
-    }
-
-    fn has_receive(&self) -> bool {
-        self.open.iter().any(|kind| *kind != WaitKind::Timer)
-    }
-}
-
 impl OpenWait {
-    pub(crate) fn new(context: &JobContext, kind: WaitKind) -> OpenWait {
-        let mut waits = context.stop.checkpoints.state().waits.lock();
-        waits.open.push(kind);
-        if waits.open.len() > 1 && !waits.has_warned {
-            waits.has_warned = true;
-            context.biz_logger().warn(format_args!(
-                "the run has concurrent waits; {RACE_ADVICE}; to race two signals, give them one name"
-            ));
+    pub(crate) fn new(context: &JobContext, name: &str, operation: Operation) -> OpenWait {
+        let mut order = context.stop.checkpoints.state().waits.lock();
+        order.open.push((name.into(), operation.clone()));
+        order.note_activity(TICK);
+        let timers_ended_before = order.timers_ended;
+        OpenWait {
+            context: context.clone(),
+            name: name.into(),
+            operation,
+            timers_ended_before,
+            has_ended: false,
         }
-        OpenWait { context: context.clone(), kind, timers_ended_before: waits.timers_ended, has_ended: false }
     }
 
-    pub(super) async fn end(mut self) {
+    pub(crate) fn receive(
+        context: &JobContext,
+        name: &str,
+        signal: String,
+        timeout: Option<Duration>,
+    ) -> OpenWait {
+        let timeout = timeout.map(|timeout| duration(timeout.into()));
+        OpenWait::new(context, name, Operation::Receive(pb::ReceiveSignal { signal, timeout }))
+    }
+
+    /// Gives concurrent waits this long to begin.
+    pub(crate) fn delay_request(&self, delay: Duration) {
+        self.order().note_activity(delay);
+    }
+
+    /// Whether a concurrent wait has ended before this one.
+    pub(crate) fn is_preceded(&self) -> bool {
+        self.order().preceded_by.contains_key(&self.name)
+    }
+
+    /// Returns the payload of the signal, which is empty for a timer.
+    pub(crate) async fn finish(&mut self) -> JobResult<Bytes> {
+        let ended = self.finish_or_park().await?;
         self.has_ended = true;
-        if self.kind == WaitKind::Timer {
-            let waits = &self.context.stop.checkpoints.state().waits;
-            let own = [WaitKind::Timer, WaitKind::Receive(task::try_id())];
-            let has_other_receive = || waits.lock().open.iter().any(|kind| !own.contains(kind));
-            if has_other_receive() {
-                pause_while(has_other_receive, RECEIVE_PAUSE_MAX).await;
-                tokio::time::sleep(HEAD_START).await;
+        self.order().note_return(&self.name);
+        match &self.operation {
+            Operation::Receive(receive) if ended.timed_out => {
+                return Err(SignalTimeout { name: self.name.clone(), signal: receive.signal.clone() }.into());
             }
-            waits.lock().timers_ended += 1;
+            Operation::Receive(_) => {}
+            _ => self.order().timers_ended += 1,
         }
+        Ok(ended.value)
+    }
+
+    async fn finish_or_park(&self) -> JobResult<pb::Checkpoint> {
+        let checkpoints = self.context.checkpoints();
+        ENCLOSING_ONCE.try_with(|once| self.reject(once)).map_or(Ok(()), Err)?;
+        match self.operation {
+            Operation::Snooze(_) => {}
+            Operation::Receive(_) => _ = checkpoints.claim(&self.name, Kind::Signal).await?,
+            _ => _ = checkpoints.claim(&self.name, Kind::Wait).await?,
+        }
+        loop {
+            checkpoints.state.check()?;
+            let has_turn = self.order().has_turn(&self.name, self.idle_time());
+            let ended = self.order().ended.get(&self.name).cloned();
+            if let Some(ended) = ended.filter(|_| has_turn) {
+                return Ok(ended);
+            }
+            checkpoints.check_job_is_running()?;
+            if self.is_preceded() {
+                checkpoints.check_can_start()?;
+            }
+            self.pause_for_once().await?;
+            if !(has_turn && self.send_if_due().await?) {
+                tokio::time::sleep(TICK).await;
+            }
+        }
+    }
+
+    /// A parked run could not store the result of a running `once`.
+    async fn pause_for_once(&self) -> JobResult {
+        let names = &self.context.checkpoints().state.names;
+        let Some(once) = names.lock().running_once() else { return Ok(()) };
+        // The winner of a race may work for any length of time.
+        if !self.is_preceded() && !pause_while(|| names.lock().is_running(&once), ONCE_PAUSE_MAX).await {
+            return Err(self.reject(&once));
+        }
+        self.order().note_activity(HEAD_START);
+        Ok(())
+    }
+
+    /// Sends all pending waits, and returns whether it did.
+    async fn send_if_due(&self) -> JobResult<bool> {
+        let checkpoints = self.context.checkpoints();
+        let is_due = || self.order().is_request_due(self.idle_time());
+        if !is_due() {
+            return Ok(false);
+        }
+        let _turn = checkpoints.state.turn.write().await;
+        checkpoints.store_dropped_results().await?;
+        checkpoints.check_job_is_running()?;
+        checkpoints.state.check()?;
+        let has_once = checkpoints.state.names.lock().running_once().is_some();
+        let pending = self.order().pending();
+        let Some(((name, operation), others)) = pending.split_first().filter(|_| !has_once && is_due())
+        else {
+            return Ok(false);
+        };
+        let are_preceded = pending.iter().all(|(name, _)| self.order().preceded_by.contains_key(name));
+        let keep_running = are_preceded && !self.order().is_idle_for(self.idle_time());
+        if are_preceded && !keep_running {
+            self.context.biz_logger().warn(IDLE_WARNING);
+        }
+        let concurrent_waits =
+            others.iter().map(|(name, operation)| request(name, operation.clone())).collect();
+        let all =
+            pb::WriteCheckpointRequest { concurrent_waits, keep_running, ..request(name, operation.clone()) };
+        let response = checkpoints.send(&describe(name, operation), all).await?;
+        self.order().record(&pending, response);
+        Ok(true)
+    }
+
+    fn idle_time(&self) -> Duration {
+        let timeout = self.context.push.run_timeout.and_then(|timeout| Duration::try_from(timeout).ok());
+        timeout.map_or(IDLE_TIME, |timeout| IDLE_TIME.min(timeout / 4))
+    }
+
+    fn reject(&self, once: &str) -> anyhow::Error {
+        self.context.checkpoints().reject_wait(&describe(&self.name, &self.operation), once)
+    }
+
+    fn order(&self) -> MutexGuard<'_, WaitOrder> {
+        self.context.stop.checkpoints.state().waits.lock()
     }
 }
 
 impl Drop for OpenWait {
     fn drop(&mut self) {
-        let mut waits = self.context.stop.checkpoints.state().waits.lock();
-        if let Some(index) = waits.open.iter().position(|kind| *kind == self.kind) {
-            waits.open.swap_remove(index);
+        let mut order = self.order();
+        if let Some(index) =
+            order.open.iter().position(|(name, operation)| *name == self.name && *operation == self.operation)
+        {
+            order.open.remove(index);
         }
-        if self.kind != WaitKind::Timer && !self.has_ended && waits.timers_ended > self.timers_ended_before {
-            waits.has_dropped_receive = true;
+        if !self.has_ended
+            && order.timers_ended > self.timers_ended_before
+            && order.is_uncompared_receive(&self.name, &self.operation)
+        {
+            order.has_dropped_receive = true;
         }
     }
 }

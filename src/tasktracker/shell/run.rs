@@ -49,6 +49,9 @@ impl CommandRun {
             }
         };
         let stuck = if let Some(status) = output.during(ended).await? {
+            if self.context.stop.checkpoints.is_used() {
+                self.context.checkpoints().end_waits();
+            }
             if !status.success() {
                 output.during(self.context.checkpoints().settle()).await;
             }

@@ -16,6 +16,7 @@ fn scripts_resume_and_never_continue_after_parking_or_a_failed_call() {
     dev.env("PATH", "/usr/bin:/bin");
     let cluster = DevCluster::spawn(dev);
     script_resumes(&cluster);
+    race_has_the_same_winner_in_every_execution(&cluster);
     failed_call_stops_the_script(&cluster);
     marked_script_saves_during_the_grace_period(&cluster);
     assert_eq!(cluster.run_line("checkpoint at-most-once").0, 2, "this is not a shell job");
@@ -46,6 +47,31 @@ echo "$charge, $parcel, $late"
         job.trace().replace("box received\n", ""),
         "declined 9\ncharged in 1, box received, none\nexit\n"
     );
+}
+
+fn race_has_the_same_winner_in_every_execution(cluster: &DevCluster) {
+    for losers in ["kill $(jobs -p)", ":"] {
+        // The `once` keeps the first wait from parking the run before a busy host has started the others.
+        let script = format!(
+            r#"exec bash -c '
+raftsman checkpoint once start -- sh -c "echo start >> $RAFTSMAN_PARAM_TRACE; sleep 2" & disown
+until [ -s "$RAFTSMAN_PARAM_TRACE" ]; do sleep 0.1; done
+raftsman checkpoint wait limit 1h &
+raftsman checkpoint receive yes &
+raftsman checkpoint receive no &
+wait -n
+{losers}
+raftsman checkpoint receive next'"#
+        );
+        let job = Job::submit(cluster, &script);
+        for (parks, signal) in [(1, "no"), (2, "next")] {
+            wait::until("the script to park", || job.run()["parks"] == parks);
+            cluster.ok(&format!("job signal {} {signal} --payload {signal},", job.id));
+        }
+        let run = job.finished();
+        assert_eq!(run["state"], "SUCCEEDED", "{run:#}");
+        assert_eq!(job.trace(), "start\nno,no,next,");
+    }
 }
 
 fn failed_call_stops_the_script(cluster: &DevCluster) {

@@ -9,7 +9,13 @@ use serde_json::{Value, json};
 use super::log_entry_json::{execution, job_ref, request, retry};
 
 pub(super) fn checkpoint(command: &WriteCheckpoint) -> Value {
-    let mut fields = match &command.operation {
+    let mut fields = operation(&command.name, &command.operation);
+    fields["execution"] = json!(execution(command.execution));
+    json!({"checkpoint": fields})
+}
+
+fn operation(name: &str, written: &CheckpointOperation) -> Value {
+    let mut fields = match written {
         CheckpointOperation::Result(value) => json!({"operation": "result", "value": {"bytes": value.len()}}),
         CheckpointOperation::Cursor { value, sequence } => {
             json!({"operation": "cursor", "value": {"bytes": value.len()}, "sequence": sequence})
@@ -23,10 +29,14 @@ pub(super) fn checkpoint(command: &WriteCheckpoint) -> Value {
         }
         CheckpointOperation::Snooze(delay) => json!({"operation": "snooze", "duration": delay.get()}),
         CheckpointOperation::AtMostOnce => json!({"operation": "at_most_once"}),
+        CheckpointOperation::FirstOf { waits, keep_running } => {
+            let waits: Vec<_> =
+                waits.iter().map(|(name, wait)| operation(name, &wait.clone().into())).collect();
+            json!({"operation": "first_of", "waits": waits, "keep_running": keep_running})
+        }
     };
-    fields["execution"] = json!(execution(command.execution));
-    fields["name"] = json!(command.name);
-    json!({"checkpoint": fields})
+    fields["name"] = json!(name);
+    fields
 }
 
 pub(super) fn checkpointed(reply: &CheckpointReply) -> Value {

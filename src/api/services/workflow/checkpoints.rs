@@ -2,16 +2,16 @@
 //! `WorkflowService.ListCheckpoints` for everyone who may see the run. Every JobTracker serves them.
 
 use bytes::Bytes;
-use raftsman_domain::checkpoint::limits::{VALUE_BYTES_MAX, WAIT_MAX};
+use raftsman_domain::checkpoint::limits::{NAMES_MAX, VALUE_BYTES_MAX, WAIT_MAX};
 use raftsman_domain::checkpoint::name_problem;
 use raftsman_domain::{ExecutionId, FieldError, Millis, Timestamp};
 use raftsman_jobtracker::JobTracker;
 use raftsman_protocol::pb::write_checkpoint_request::Operation;
 use raftsman_protocol::{Reason, RpcError, pb, timestamp};
 use raftsman_state_machine::schema::checkpoint::{
-    CheckpointKind, CheckpointOperation, CheckpointRow, SignalRow, WaitState, WriteCheckpoint,
+    CheckpointKind, CheckpointOperation, CheckpointRow, SignalRow, WaitOperation, WaitState, WriteCheckpoint,
 };
-use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::level::{self, Rule};
 use raftsman_state_machine::{BaseError, Command, Reply, Rows, StateMachine};
 use tonic::Status;
 
@@ -29,16 +29,44 @@ const PREVIEW_BYTES: usize = 1 << 10;
 
 pub(crate) async fn write(
     tracker: &JobTracker,
-    request: pb::WriteCheckpointRequest,
+    mut request: pb::WriteCheckpointRequest,
 ) -> Result<pb::WriteCheckpointResponse, Status> {
     let execution = request.execution;
     let claim = Claim::parse(tracker, &request.node_group, &request.identity, execution)?;
-    let command = parse_write(request).map_err(|error| invalid_argument(vec![error]))?;
+    let (others, keep_running) = (std::mem::take(&mut request.concurrent_waits), request.keep_running);
+    let mut command = parse_write(request).map_err(|error| invalid_argument(vec![error]))?;
     claim.verify(tracker, level::CHECKPOINTS, "a checkpoint, a wait or the at-most-once mark").await?;
+    let compared_waits = (keep_running || !others.is_empty())
+        && Rule::WaitsCanBeConcurrent.applies_at(tracker.with_state(StateMachine::feature_level));
+    if compared_waits {
+        let waits = parse_waits(command.clone(), others).map_err(|error| invalid_argument(vec![error]))?;
+        (command.name, command.operation) =
+            (String::new(), CheckpointOperation::FirstOf { waits, keep_running });
+    }
     let done = propose_command(tracker, Command::Checkpoint(command)).await?;
     let Reply::Checkpointed(reply) = &done.reply else { return Err(reply_error(&done)) };
     let checkpoint = reply.checkpoint.as_ref().map(|row| checkpoint(row, VALUE_BYTES_MAX));
-    Ok(pb::WriteCheckpointResponse { checkpoint, park: reply.park, execution })
+    Ok(pb::WriteCheckpointResponse { checkpoint, park: reply.park, execution, compared_waits })
+}
+
+fn parse_waits(
+    first: WriteCheckpoint,
+    others: Vec<pb::WriteCheckpointRequest>,
+) -> Result<Vec<(String, WaitOperation)>, FieldError> {
+    if others.len() >= NAMES_MAX as usize {
+        let problem = format!(
+            "has {} waits, but a run has at most {NAMES_MAX} checkpoints; use a workflow",
+            others.len()
+        );
+        return Err(FieldError::new("concurrent_waits", problem));
+    }
+    let problem =
+        "must be wait, wait_until, receive or snooze in a request with concurrent_waits or keep_running";
+    let parse = |write: Result<WriteCheckpoint, FieldError>| {
+        let WriteCheckpoint { name, operation, .. } = write?;
+        Ok((name, operation.into_wait().ok_or_else(|| FieldError::new("operation", problem))?))
+    };
+    std::iter::once(Ok(first)).chain(others.into_iter().map(parse_write)).map(parse).collect()
 }
 
 /// Checks the sizes, so that no oversized command enters the log. The state machine checks the length of a wait.
@@ -190,6 +218,7 @@ fn checkpoint(row: &CheckpointRow, value_bytes_max: usize) -> pb::Checkpoint {
             deadline: Some(timestamp(*deadline)),
             pending: *state == WaitState::Pending,
             timed_out: *state == WaitState::TimedOut,
+            preceded_by: row.extension.preceded_by.clone().unwrap_or_default(),
             ..common
         },
     }

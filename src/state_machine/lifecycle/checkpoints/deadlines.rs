@@ -44,11 +44,13 @@ pub(crate) fn restart(change: &mut Change<'_>, live: &mut ActiveRun) -> Result<(
         return Ok(());
     };
     let until = change.now() + left;
-    if let Some(mut row) = store::checkpoint(change, live, &wait.name)?
-        && let CheckpointKind::Wait { deadline, .. } = &mut Arc::make_mut(&mut row).kind
-    {
-        *deadline = until;
-        change.put_untyped(id.checkpoint_key(&wait.name), Row::Checkpoint(row))?;
+    for (name, _) in live.waits() {
+        if let Some(mut row) = store::checkpoint(change, live, name)?
+            && let CheckpointKind::Wait { deadline, .. } = &mut Arc::make_mut(&mut row).kind
+        {
+            *deadline = until + deadline.since(wait.until);
+            change.put_untyped(id.checkpoint_key(name), Row::Checkpoint(row))?;
+        }
     }
     wait.until = until;
     (live.extension.wait, live.state) = (Some(wait), ActiveState::Suspended { until: Some(until) });

@@ -5,6 +5,7 @@
 
 pub(crate) mod at_most_once;
 pub(crate) mod changed_input;
+pub(crate) mod concurrent_waits;
 pub(crate) mod deadlines;
 pub(crate) mod inheritance;
 pub(crate) mod parking;

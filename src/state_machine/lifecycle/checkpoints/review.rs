@@ -81,10 +81,12 @@ pub(crate) fn finish_missed_run(change: &mut Change<'_>, run: RunId) -> Result<(
     end::end_run(change, run, ActiveRun::clone(&active), RunEnd::without_result(final_state, error))
 }
 
-/// Removes the pending wait of a run that a restore ends, so that a retry waits again instead of timing out at once.
+/// Removes the pending waits of a run that a restore ends, so that a retry waits again instead of timing out at once.
 fn discard_wait(change: &mut Change<'_>, live: &ActiveRun) -> Result<(), BaseError> {
     match (live.extension.store, &live.extension.wait) {
-        (Some(id), Some(wait)) if wait.signal.is_some() => store::remove_checkpoint(change, id, &wait.name),
+        (Some(id), Some(wait)) if wait.signal.is_some() => {
+            live.waits().try_for_each(|(name, _)| store::remove_checkpoint(change, id, name))
+        }
         _ => Ok(()),
     }
 }

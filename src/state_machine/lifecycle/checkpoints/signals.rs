@@ -45,10 +45,15 @@ pub(crate) fn send(
 
 fn awaits(change: &Change<'_>, live: &ActiveRun, signal: &str) -> Result<bool, BaseError> {
     let wait = live.extension.wait.as_ref().filter(|_| live.stop.is_none() && !live.superseded);
-    let Some(wait) = wait.filter(|wait| wait.signal.as_deref() == Some(signal)) else { return Ok(false) };
+    let Some(wait) = wait.filter(|_| receiver(live, signal).is_some()) else { return Ok(false) };
     Ok(change.now() <= wait.until
         || live.extension.wait_left.is_some()
         || deadlines::is_in_doubt(change, live)?)
+}
+
+/// Returns the name of the checkpoint that takes the signal.
+fn receiver<'a>(live: &'a ActiveRun, signal: &str) -> Option<&'a str> {
+    live.waits().find(|(_, awaited)| *awaited == Some(signal)).map(|(name, _)| name)
 }
 
 /// Returns the oldest child that waits for the signal.
@@ -73,6 +78,11 @@ fn first_receiver(
 }
 
 fn deliver(change: &mut Change<'_>, (run, mut live): (RunId, ActiveRun), signal: SignalRow) -> Checked<()> {
+    if let (Some(name), Some(wait)) =
+        (receiver(&live, &signal.name).map(str::to_owned), &mut live.extension.wait)
+    {
+        wait.name = name;
+    }
     if let Err(problem) = waits::end_early(change, (run, &mut live), signal.payload)? {
         return Ok(Err(problem));
     }

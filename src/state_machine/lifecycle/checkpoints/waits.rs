@@ -1,13 +1,16 @@
 //! Begins, continues and ends the named waits of a run. The caller stores the run afterwards.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use raftsman_domain::{RunId, Timestamp};
 
-use super::Checked;
 use super::store::{self, Unread};
+use super::{Checked, concurrent_waits};
 use crate::schema::checkpoint::{CheckpointKind, CheckpointRow, RunWait, StoreId, WaitState};
+use crate::schema::extension::CheckpointExtension;
+use crate::schema::key::Key;
 use crate::schema::level::Rule;
 use crate::schema::row::{ActiveRun, FinalState, Row};
 use crate::tables::base_store::BaseError;
@@ -22,7 +25,14 @@ pub(crate) fn pending(
     deadline: Timestamp,
 ) -> CheckpointRow {
     let kind = CheckpointKind::Wait { signal, deadline, state: WaitState::Pending };
-    CheckpointRow { name: name.to_owned(), number: 0, updated: now, kind, value: Bytes::new() }
+    CheckpointRow {
+        name: name.to_owned(),
+        number: 0,
+        updated: now,
+        kind,
+        value: Bytes::new(),
+        extension: CheckpointExtension::default(),
+    }
 }
 
 /// Ends a pending wait if its signal has arrived or its deadline has passed. Otherwise it becomes the run's wait.
@@ -47,13 +57,20 @@ pub(crate) fn evaluate(
     }
     let stored = store::put_checkpoint(change, (run, live), row, None)?;
     if let Ok(row) = &stored {
-        if let Some((link, signal)) = live.extension.child.as_ref().zip(signal.as_ref()) {
-            change.put_untyped(link.workflow.tree.receiver_key(signal, run.job), Row::Receiver)?;
-        }
         let wait = RunWait { name: row.name.clone(), signal, since: row.updated, until: deadline };
-        live.extension.wait = Some(Box::new(wait));
+        begin(change, (run, live), wait)?;
     }
     Ok(stored)
+}
+
+/// Makes this the run's wait, and lets the signals of its workflow find it.
+pub(super) fn begin(
+    change: &mut Change<'_>,
+    (run, live): (RunId, &mut ActiveRun),
+    wait: RunWait,
+) -> Result<(), BaseError> {
+    live.extension.wait = Some(Box::new(wait));
+    receiver_keys(run, live).into_iter().try_for_each(|key| change.put_untyped(key, Row::Receiver))
 }
 
 /// Ends the run's wait before its deadline, with this value.
@@ -71,6 +88,8 @@ pub(crate) fn end_early(
         if let Err(problem) = store::put_checkpoint(change, (run, live), row, None)? {
             return Ok(Err(problem));
         }
+        let others = concurrent_waits::rows(change, live)?;
+        concurrent_waits::record_end(change, live, &others, &wait.name)?;
     }
     clear(change, run, live)?;
     live.extension.wait = Some(Box::new(RunWait { signal: None, until: now, ..*wait }));
@@ -87,8 +106,22 @@ pub(crate) fn reopen_for_retry(
     if !Rule::RetriedStepsWaitAgain.applies_at(change.feature_level()) {
         return Ok(());
     }
-    let expired = change.rows_before().expired_wait(id, ended, change.now())?;
-    expired.map_or(Ok(()), |name| store::remove_checkpoint(change, id, &name))
+    let Some(name) = change.rows_before().expired_wait(id, ended, change.now())? else { return Ok(()) };
+    let rows = change.rows_before().checkpoints(id)?;
+    for row in rows.iter().filter(|row| row.extension.preceded_by.as_ref() == Some(&name)) {
+        if has_expired(row, ended, change.now()) {
+            store::remove_checkpoint(change, id, &row.name)?;
+        }
+    }
+    store::remove_checkpoint(change, id, &name)
+}
+
+fn has_expired(row: &CheckpointRow, ended: FinalState, now: Timestamp) -> bool {
+    match row.kind {
+        CheckpointKind::Wait { state: WaitState::TimedOut, .. } => ended == FinalState::Failed,
+        CheckpointKind::Wait { signal: Some(_), state: WaitState::Pending, deadline } => deadline <= now,
+        CheckpointKind::Result | CheckpointKind::Cursor { .. } | CheckpointKind::Wait { .. } => false,
+    }
 }
 
 impl Rows<'_> {
@@ -104,12 +137,7 @@ impl Rows<'_> {
         now: Timestamp,
     ) -> Result<Option<String>, BaseError> {
         let last = self.checkpoints(id)?.into_iter().max_by_key(|row| row.updated);
-        let has_expired = |row: &Arc<CheckpointRow>| match row.kind {
-            CheckpointKind::Wait { state: WaitState::TimedOut, .. } => ended == FinalState::Failed,
-            CheckpointKind::Wait { signal: Some(_), state: WaitState::Pending, deadline } => deadline <= now,
-            CheckpointKind::Result | CheckpointKind::Cursor { .. } | CheckpointKind::Wait { .. } => false,
-        };
-        Ok(last.filter(has_expired).map(|row| row.name.clone()))
+        Ok(last.filter(|row| has_expired(row, ended, now)).map(|row| row.name.clone()))
     }
 }
 
@@ -120,19 +148,45 @@ pub(super) fn set_waking_time(change: &Change<'_>, live: &mut ActiveRun, at: Tim
     }
 }
 
+/// Removes the wait of a run that is dispatched. If a deadline of concurrent waits has woken it, that wait ends now, so
+/// that the winner does not depend on the order of the execution's calls.
+#[inline]
+pub(crate) fn on_dispatch(
+    change: &mut Change<'_>,
+    run: RunId,
+    live: &mut ActiveRun,
+) -> Result<(), BaseError> {
+    if !live.extension.concurrent_waits.is_empty() {
+        let rows = concurrent_waits::rows(change, live)?;
+        // If a limit rejects this, it also rejects the execution's own call, which reports it.
+        let _ended = concurrent_waits::end_first(change, (run, live), &rows)?;
+    }
+    clear(change, run, live)
+}
+
 /// Removes the wait of a run that starts or ends.
 #[inline]
 pub(crate) fn clear(change: &mut Change<'_>, run: RunId, live: &mut ActiveRun) -> Result<(), BaseError> {
-    let Some(fields) = live.extension.allocated_mut() else { return Ok(()) };
-    fields.wait_left = None;
-    match (fields.wait.take().and_then(|wait| wait.signal), &fields.child) {
-        (Some(signal), Some(link)) => change.delete(link.workflow.tree.receiver_key(&signal, run.job)),
-        _ => Ok(()),
+    if live.extension.wait.is_some() {
+        receiver_keys(run, live).into_iter().try_for_each(|key| change.delete(key))?;
     }
+    if let Some(fields) = live.extension.allocated_mut() {
+        (fields.wait, fields.wait_left, fields.concurrent_waits) = (None, None, Vec::new());
+    }
+    Ok(())
+}
+
+fn receiver_keys(run: RunId, live: &ActiveRun) -> BTreeSet<Key> {
+    let Some(link) = &live.extension.child else { return BTreeSet::new() };
+    live.waits().filter_map(|(_, signal)| Some(link.workflow.tree.receiver_key(signal?, run.job))).collect()
 }
 
 /// A child receives the signals that were sent to its root as well as its own.
-fn oldest_signal(change: &Change<'_>, live: &ActiveRun, name: &str) -> Result<Option<Unread>, BaseError> {
+pub(super) fn oldest_signal(
+    change: &Change<'_>,
+    live: &ActiveRun,
+    name: &str,
+) -> Result<Option<Unread>, BaseError> {
     let of_root = live.extension.child.as_ref().map(|link| StoreId::of_root(link.workflow.tree));
     let mut found = Vec::new();
     for id in live.extension.store.into_iter().chain(of_root) {

@@ -8,12 +8,13 @@ use serde::{Deserialize, Serialize};
 
 use super::CheckpointRow;
 use crate::schema::command::{JobRef, RequestKey};
+use crate::schema::level::{CHECKPOINTS, Rule};
 
 /// Writes a checkpoint for a current execution. The command is idempotent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteCheckpoint {
     pub execution: ExecutionId,
-    /// Empty for a snooze and for the at-most-once mark.
+    /// Empty for a snooze, the at-most-once mark and concurrent waits.
     pub name: String,
     pub operation: CheckpointOperation,
     /// The completed and the total units of work.
@@ -23,12 +24,60 @@ pub struct WriteCheckpoint {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CheckpointOperation {
     Result(Bytes),
-    Cursor { value: Bytes, sequence: u64 },
+    Cursor {
+        value: Bytes,
+        sequence: u64,
+    },
+    Wait(Millis),
+    WaitUntil(Timestamp),
+    Receive {
+        signal: String,
+        timeout: Millis,
+    },
+    Snooze(Millis),
+    AtMostOnce,
+    /// Begins all of these named waits, and ends the one that was over first. If none is over, the run parks or keeps running.
+    FirstOf {
+        waits: Vec<(String, WaitOperation)>,
+        keep_running: bool,
+    },
+}
+
+/// The operations that can be concurrent waits.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum WaitOperation {
     Wait(Millis),
     WaitUntil(Timestamp),
     Receive { signal: String, timeout: Millis },
     Snooze(Millis),
-    AtMostOnce,
+}
+
+impl CheckpointOperation {
+    /// Returns `None` unless this is a single wait.
+    pub fn into_wait(self) -> Option<WaitOperation> {
+        match self {
+            Self::Wait(duration) => Some(WaitOperation::Wait(duration)),
+            Self::WaitUntil(deadline) => Some(WaitOperation::WaitUntil(deadline)),
+            Self::Receive { signal, timeout } => Some(WaitOperation::Receive { signal, timeout }),
+            Self::Snooze(delay) => Some(WaitOperation::Snooze(delay)),
+            Self::Result(_) | Self::Cursor { .. } | Self::AtMostOnce | Self::FirstOf { .. } => None,
+        }
+    }
+
+    pub(crate) fn level(&self) -> u32 {
+        if matches!(self, Self::FirstOf { .. }) { Rule::WaitsCanBeConcurrent.level() } else { CHECKPOINTS }
+    }
+}
+
+impl From<WaitOperation> for CheckpointOperation {
+    fn from(wait: WaitOperation) -> CheckpointOperation {
+        match wait {
+            WaitOperation::Wait(duration) => Self::Wait(duration),
+            WaitOperation::WaitUntil(deadline) => Self::WaitUntil(deadline),
+            WaitOperation::Receive { signal, timeout } => Self::Receive { signal, timeout },
+            WaitOperation::Snooze(delay) => Self::Snooze(delay),
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -10,11 +10,12 @@ use raftsman_domain::{JobId, Position, RunId, Timestamp};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::extension::CheckpointExtension;
 use super::key::Key;
 use super::row::{ActiveRun, ActiveState};
 use super::workflow::{TreeId, TreePart, WorkflowId};
 
-pub use commands::{CheckpointOperation, CheckpointReply, Signal, WriteCheckpoint};
+pub use commands::{CheckpointOperation, CheckpointReply, Signal, WaitOperation, WriteCheckpoint};
 
 /// What a checkpoint or signal counts towards the size limits, in addition to its names and value.
 const ROW_BYTES: usize = 32;
@@ -45,6 +46,8 @@ pub struct CheckpointRow {
     pub updated: Timestamp,
     pub kind: CheckpointKind,
     pub value: Bytes,
+    #[serde(skip)]
+    pub extension: CheckpointExtension,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -78,6 +81,9 @@ pub struct SignalRow {
 }
 
 /// The wait of a run, from the call that begins it until the run's next dispatch.
+///
+/// For concurrent waits, it has the earliest deadline, and names a wait for a signal if there is one. The rules for the
+/// timeout of a signal thus also cover a timer that races the signal.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RunWait {
     /// The name of the checkpoint. It is empty for a snooze.
@@ -86,6 +92,13 @@ pub struct RunWait {
     pub signal: Option<String>,
     pub since: Timestamp,
     pub until: Timestamp,
+}
+
+/// One of the concurrent waits of a run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct WaitName {
+    pub name: String,
+    pub signal: Option<String>,
 }
 
 /// The hash is part of the stored keys, so it must never change. Readers compare the name in the row.
@@ -126,11 +139,15 @@ impl TreeId {
 
 impl CheckpointRow {
     pub fn bytes(&self) -> u64 {
-        let signal = match &self.kind {
-            CheckpointKind::Wait { signal: Some(signal), .. } => signal.len(),
-            CheckpointKind::Result | CheckpointKind::Cursor { .. } | CheckpointKind::Wait { .. } => 0,
-        };
-        (ROW_BYTES + self.name.len() + signal + self.value.len()) as u64
+        (ROW_BYTES + self.name.len() + self.signal().map_or(0, str::len) + self.value.len()) as u64
+    }
+
+    pub(crate) fn signal(&self) -> Option<&str> {
+        if let CheckpointKind::Wait { signal, .. } = &self.kind { signal.as_deref() } else { None }
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Timestamp> {
+        if let CheckpointKind::Wait { deadline, .. } = self.kind { Some(deadline) } else { None }
     }
 
     pub fn wait_state(&self) -> Option<WaitState> {
@@ -155,6 +172,14 @@ impl ActiveRun {
     /// Returns the deadline of a run that is parked until a signal arrives.
     pub fn signal_deadline(&self) -> Option<Timestamp> {
         self.parked().filter(|wait| wait.signal.is_some()).map(|wait| wait.until)
+    }
+
+    /// Returns the checkpoint and the signal of each wait that the run has begun.
+    pub(crate) fn waits(&self) -> impl Iterator<Item = (&str, Option<&str>)> {
+        let concurrent =
+            self.extension.concurrent_waits.iter().map(|wait| (wait.name.as_str(), wait.signal.as_deref()));
+        let single = self.extension.wait.as_ref().filter(|_| self.extension.concurrent_waits.is_empty());
+        concurrent.chain(single.map(|wait| (wait.name.as_str(), wait.signal.as_deref())))
     }
 
     /// The time that orders the run among the ready runs of its priority.

@@ -243,11 +243,11 @@ impl Extended for TreeRow {
         match self {
             TreeRow::Workflow(row) => visitor.section(&row.extension),
             TreeRow::Child(row) => visitor.section(&row.extension),
+            TreeRow::Checkpoint(row) => visitor.section(&row.extension),
             TreeRow::Bytes(_)
             | TreeRow::Definition(_)
             | TreeRow::Item(_)
             | TreeRow::Store(_)
-            | TreeRow::Checkpoint(_)
             | TreeRow::Signal(_)
             | TreeRow::Receiver => {}
         }
@@ -257,11 +257,11 @@ impl Extended for TreeRow {
         match self {
             TreeRow::Workflow(row) => block.section(&mut Arc::make_mut(row).extension),
             TreeRow::Child(row) => block.section(&mut Arc::make_mut(row).extension),
+            TreeRow::Checkpoint(row) => block.section(&mut Arc::make_mut(row).extension),
             TreeRow::Bytes(_)
             | TreeRow::Definition(_)
             | TreeRow::Item(_)
             | TreeRow::Store(_)
-            | TreeRow::Checkpoint(_)
             | TreeRow::Signal(_)
             | TreeRow::Receiver => Ok(()),
         }

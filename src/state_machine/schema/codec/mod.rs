@@ -316,7 +316,10 @@ pub fn put_row(out: &mut BytesMut, row: &Row) {
         }
         Row::Item(r) => put_frame(out, tag::TREE, &TreeRow::Item(Arc::clone(r)), &[]),
         Row::Store(r) => put_frame(out, tag::TREE, &TreeRow::Store(r.clone()), &[]),
-        Row::Checkpoint(r) => put_frame(out, tag::TREE, &TreeRow::Checkpoint(Arc::clone(r)), &[]),
+        Row::Checkpoint(r) => {
+            let row = TreeRow::Checkpoint(Arc::clone(r));
+            put_extended(out, &row, |out| put_frame(out, tag::TREE, &row, &[]));
+        }
         Row::Signal(r) => put_frame(out, tag::TREE, &TreeRow::Signal(Arc::clone(r)), &[]),
         Row::Receiver => put_frame(out, tag::TREE, &TreeRow::Receiver, &[]),
         Row::Gate(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::GATE, r, &[])),

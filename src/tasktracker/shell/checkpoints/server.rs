@@ -1,20 +1,25 @@
 //! The TaskTracker's end of the socket, which passes a script's requests to its job context.
 
 use std::io;
+use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 use bytes::Bytes;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use raftsman_domain::Timestamp;
-use tokio::io::BufReader;
+use raftsman_protocol::pb::write_checkpoint_request::Operation;
+use raftsman_protocol::{duration, timestamp};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 
 use super::{Connection, OnceEnd, Request, socket_path};
-use crate::checkpoint::{Once, OpenWait, WaitKind};
+use crate::checkpoint::{Once, OpenWait};
 use crate::{JobContext, JobResult, SignalTimeout};
 
 /// The most concurrent commands of one script. Each takes a file descriptor, and further ones wait in the backlog.
 const CONNECTIONS_MAX: usize = 256;
+/// How long a wait gives the processes of concurrent waits to start.
+const WAIT_DELAY: Duration = Duration::from_millis(250);
 const CALLER_LOST: &str =
     "`raftsman checkpoint` was killed or sent an unknown request, so the script was stopped";
 
@@ -29,6 +34,11 @@ pub(crate) struct Halted {
     /// The command waits for its response as long as this is open.
     _caller: Option<Connection>,
 }
+
+/// The script has killed a wait that had lost a race, which is no reason to stop it.
+#[derive(Debug, thiserror::Error)]
+#[error("the wait was cancelled")]
+struct WaitCancelled;
 
 impl CheckpointServer {
     pub(crate) fn listen(directory: &str) -> CheckpointServer {
@@ -59,6 +69,10 @@ fn cannot_accept(error: &io::Error) -> Halted {
 
 async fn serve_connection(stream: UnixStream, context: &JobContext) -> Option<Halted> {
     let mut caller = Connection(BufReader::new(stream));
+    // The loser of a race can be killed before it has sent its request.
+    if caller.0.fill_buf().await.is_ok_and(<[u8]>::is_empty) && context.checkpoints().has_ordered_waits() {
+        return None;
+    }
     let response = perform(&mut caller, context).await;
     if context.checkpoints().has_job_failed() {
         // The first failure decides the outcome, and this caller must not continue.
@@ -66,6 +80,7 @@ async fn serve_connection(stream: UnixStream, context: &JobContext) -> Option<Ha
     }
     let error = match response {
         Ok(value) => caller.send(&value).await.context(CALLER_LOST).err()?,
+        Err(error) if error.is::<WaitCancelled>() => return None,
         Err(error) => error,
     };
     // A call that a stop has rejected must not block the calls of the `once` commands that still run.
@@ -80,13 +95,16 @@ async fn perform(caller: &mut Connection, context: &JobContext) -> JobResult<Opt
         Request::Once { name } => once(caller, context, &name).await?,
         Request::Save { name, value } => checkpoints.save(&name, value).await.map(|()| None)?,
         Request::Load { name } => checkpoints.load(&name).await?,
-        Request::Wait { name, time } => context.wait(&name, time).await.map(|()| None)?,
+        Request::Wait { name, time } => {
+            let open = OpenWait::new(context, &name, Operation::Wait(duration(time.into())));
+            wait(caller, context, open).await.map(|_| None)?
+        }
         Request::WaitUntil { name, unix_ms } => {
-            context.wait_until(&name, Timestamp::from_millis(unix_ms)).await.map(|()| None)?
+            let until = Operation::WaitUntil(timestamp(Timestamp::from_millis(unix_ms)));
+            wait(caller, context, OpenWait::new(context, &name, until)).await.map(|_| None)?
         }
         Request::Receive { name, signal, timeout, default } => {
-            let open = OpenWait::new(context, WaitKind::Receive(None));
-            match checkpoints.receive(open, &name, &signal, timeout).await {
+            match wait(caller, context, OpenWait::receive(context, &name, signal, timeout)).await {
                 Err(error) if error.is::<SignalTimeout>() && default.is_some() => default,
                 received => Some(received?),
             }
@@ -99,6 +117,22 @@ async fn perform(caller: &mut Connection, context: &JobContext) -> JobResult<Opt
         }
         Request::WaitInsideOnce { name } => return Err(checkpoints.reject_wait("wait", &name)),
     })
+}
+
+async fn wait(caller: &mut Connection, context: &JobContext, mut open: OpenWait) -> JobResult<Bytes> {
+    open.delay_request(WAIT_DELAY);
+    let finished = tokio::select! {
+        biased;
+        finished = open.finish() => Some(finished),
+        _closed = caller.0.fill_buf() => None,
+    };
+    match finished {
+        // The exit of the script has decided the outcome.
+        None | Some(Err(_)) if context.checkpoints().has_job_ended() => std::future::pending().await,
+        Some(finished) => finished,
+        None if open.is_preceded() => Err(WaitCancelled.into()),
+        None => Err(anyhow!(CALLER_LOST)),
+    }
 }
 
 async fn once(caller: &mut Connection, context: &JobContext, name: &str) -> JobResult<Option<Bytes>> {

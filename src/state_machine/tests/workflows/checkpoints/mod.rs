@@ -1,6 +1,7 @@
 //! Tests of checkpoints, waits, signals and at-most-once runs. They are stored in trees, and use the helpers of workflows.
 
 mod at_most_once;
+mod concurrent_waits;
 mod deploys;
 mod random;
 mod restores;
@@ -106,6 +107,11 @@ fn wait(seconds: u64) -> Operation {
 /// Waits a minute for the signal `go`.
 fn receive() -> Operation {
     Operation::Receive { signal: "go".into(), timeout: Millis::from_secs(60) }
+}
+
+fn first_of<const N: usize>(waits: [(&str, Operation); N]) -> Operation {
+    let waits = waits.map(|(name, operation)| (name.to_owned(), operation.into_wait().unwrap()));
+    Operation::FirstOf { waits: waits.into(), keep_running: false }
 }
 
 /// A step that waits a minute for the signal `go`.

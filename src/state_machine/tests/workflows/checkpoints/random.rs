@@ -73,6 +73,14 @@ impl Case {
             0 | 1 => ("result", Operation::Result(self.throws.to_string().into())),
             2 => ("cursor", cursor(self.throws, self.throws)),
             3 => ("wait", wait(30)),
+            7 if self.throws.is_multiple_of(2) => {
+                let race = super::first_of([
+                    ("wait 0", wait(30)),
+                    ("receive 0", receive()),
+                    ("receive 1", receive()),
+                ]);
+                return drop(self.it.try_write(&push, "", race));
+            }
             4..=7 => ("receive", receive()),
             8 => ("", Operation::Snooze(Millis::from_secs(10))),
             9 => ("", Operation::AtMostOnce),

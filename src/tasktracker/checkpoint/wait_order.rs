@@ -1,0 +1,99 @@
+//! Decides when the open waits of one execution are sent, and when they return.
+//!
+//! Concurrent waits are sent together, and return in the order in which the cluster ended them. After one has returned, the
+//! others park the run only when the job is idle, because a job that races them continues without them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use pb::write_checkpoint_request::Operation;
+use raftsman_protocol::pb;
+use tokio::time::Instant;
+
+/// How long the branch of a call that has ended may continue before a wait does. It can fail the job or win a race.
+pub(super) const HEAD_START: Duration = Duration::from_millis(50);
+/// How often waits that must not park the run yet are sent again.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Default)]
+pub(super) struct WaitOrder {
+    /// A snooze has an empty name.
+    pub(super) open: Vec<(String, Operation)>,
+    pub(super) ended: BTreeMap<String, pb::Checkpoint>,
+    pub(super) preceded_by: BTreeMap<String, String>,
+    returned: BTreeMap<String, Instant>,
+    active_at: Option<Instant>,
+    send_at: Option<Instant>,
+    poll_at: Option<Instant>,
+    pub(super) timers_ended: usize,
+    /// Whether a receive was dropped after a timer with which the cluster had not compared it.
+    pub(super) has_dropped_receive: bool,
+}
+
+impl WaitOrder {
+    pub(super) fn remember(&mut self, stored: &pb::Checkpoint) {
+        if !stored.preceded_by.is_empty() {
+            self.preceded_by.insert(stored.name.clone(), stored.preceded_by.clone());
+        }
+        if !stored.pending && matches!(stored.kind(), pb::CheckpointKind::Wait | pb::CheckpointKind::Signal) {
+            self.ended.insert(stored.name.clone(), stored.clone());
+        }
+    }
+
+    /// Records that the job is not idle, and that no wait is sent before `delay` has passed.
+    pub(super) fn note_activity(&mut self, delay: Duration) {
+        let now = Instant::now();
+        (self.active_at, self.send_at, self.poll_at) = (Some(now), self.send_at.max(Some(now + delay)), None);
+    }
+
+    pub(super) fn note_return(&mut self, name: &str) {
+        self.returned.insert(name.into(), Instant::now());
+        self.note_activity(if self.open.len() > 1 { HEAD_START } else { Duration::ZERO });
+    }
+
+    pub(super) fn is_idle_for(&self, time: Duration) -> bool {
+        self.active_at.is_none_or(|at| at.elapsed() >= time)
+    }
+
+    /// Whether the wait that precedes this one has had its head start, or is no longer expected.
+    pub(super) fn has_turn(&self, name: &str, idle_time: Duration) -> bool {
+        self.preceded_by.get(name).is_none_or(|earlier| {
+            self.returned
+                .get(earlier)
+                .map_or_else(|| self.is_idle_for(idle_time), |at| at.elapsed() >= HEAD_START)
+        })
+    }
+
+    pub(super) fn is_request_due(&self, idle_time: Duration) -> bool {
+        self.send_at.max(self.poll_at) <= Some(Instant::now())
+            && (self.is_idle_for(idle_time)
+                || !self.open.iter().any(|(name, _)| self.ended.contains_key(name)))
+    }
+
+    pub(super) fn pending(&self) -> Vec<(String, Operation)> {
+        self.open.iter().filter(|(name, _)| !self.ended.contains_key(name)).cloned().collect()
+    }
+
+    pub(super) fn record(&mut self, sent: &[(String, Operation)], response: pb::WriteCheckpointResponse) {
+        match response.checkpoint {
+            None if response.compared_waits => self.poll_at = Some(Instant::now() + POLL_INTERVAL),
+            Some(first) if response.compared_waits => {
+                let others = sent.iter().filter(|(name, _)| !name.is_empty() && *name != first.name);
+                self.preceded_by.extend(others.map(|(name, _)| (name.clone(), first.name.clone())));
+                self.ended.insert(first.name.clone(), first);
+            }
+            only => _ = self.ended.insert(sent[0].0.clone(), only.unwrap_or_default()),
+        }
+    }
+
+    /// Whether a job that returns now has preferred a timer to a signal, which may have arrived first.
+    pub(super) fn has_receive_lost(&self) -> bool {
+        self.has_dropped_receive
+            || self.timers_ended > 0
+                && self.open.iter().any(|(name, operation)| self.is_uncompared_receive(name, operation))
+    }
+
+    pub(super) fn is_uncompared_receive(&self, name: &str, operation: &Operation) -> bool {
+        matches!(operation, Operation::Receive(_)) && !self.preceded_by.contains_key(name)
+    }
+}
