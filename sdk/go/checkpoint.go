@@ -84,7 +84,7 @@ func Receive[T any](ctx context.Context, job *Execution, signal string, params R
 
 // Snooze makes the run start again after delay. Unlike [Later], it uses no retry. It always returns an error, normally [ErrParked].
 func (e *Execution) Snooze(ctx context.Context, delay time.Duration) error {
-	_, err := e.finishOrPark(ctx, "", checkpointWrite{operation: "snooze", delay: delay})
+	_, err := e.await(ctx, "", checkpointWrite{operation: "snooze", delay: delay})
 	return err
 }
 

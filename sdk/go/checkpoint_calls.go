@@ -11,15 +11,8 @@ import (
 	"time"
 )
 
-const (
-	pauseTick = 10 * time.Millisecond
-	// headStart is how long the branch of a call that has ended may continue before a wait does. It can fail the job or win a race.
-	headStart = 50 * time.Millisecond
-	// The limits of the pause for one Once and for open receives. They end a deadlock.
-	oncePauseMax, receivePauseMax = 10 * time.Minute, time.Second
-
-	raceAdvice = "a run has one wait at a time, so to race a signal against a timer, use Receive with a timeout"
-)
+// pauseTick is how often a pause checks its condition.
+const pauseTick = 10 * time.Millisecond
 
 var errJobFailed = errors.New("the job function has failed")
 
@@ -28,11 +21,8 @@ type openCalls struct {
 	mutex sync.Mutex
 	onces []string // The Once calls that may have started their function.
 
-	timers, receives                   atomic.Int32
-	hasTimerEnded, hasCancelledReceive atomic.Bool
 	// hasSkippedWork is set when a stop has kept work from starting.
-	hasJobFailed, hasSkippedWork atomic.Bool
-	warning                      sync.Once
+	hasJobReturned, hasJobFailed, hasSkippedWork atomic.Bool
 }
 
 func (o *openCalls) addOnce(name string) {
@@ -66,35 +56,6 @@ func (e *Execution) checkCanStart(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// await returns a named wait that has ended. It holds back a timer, so that a signal that arrived in the meantime comes first.
-func (e *Execution) await(ctx context.Context, kind CheckpointKind, write checkpointWrite) (Checkpoint, error) {
-	open := &e.checkpoints.open
-	own := &open.timers
-	if kind == CheckpointSignal {
-		own = &open.receives
-	}
-	own.Add(1)
-	defer own.Add(-1)
-	if open.timers.Load()+open.receives.Load() > 1 {
-		open.warning.Do(func() {
-			e.Log("WARN", "the run has concurrent waits; "+raceAdvice+"; to race two signals, give them one name")
-		})
-	}
-	stored, err := e.finishOrPark(ctx, kind, write)
-	if kind == CheckpointSignal && err != nil && open.hasTimerEnded.Load() && e.ctx.Err() == nil {
-		open.hasCancelledReceive.Store(true)
-	}
-	if kind == CheckpointSignal || err != nil {
-		return stored, err
-	}
-	if open.receives.Load() > 0 {
-		pauseWhile(func() bool { return open.receives.Load() > 0 }, receivePauseMax)
-		time.Sleep(headStart)
-	}
-	open.hasTimerEnded.Store(true)
-	return stored, e.checkpoints.haltOr(nil)
-}
-
 // settleCheckpoints returns the error that decides the outcome. After a failure, it lets the open Once calls store their results.
 func (e *Execution) settleCheckpoints(err error, grace time.Duration) error {
 	c, open := &e.checkpoints, &e.checkpoints.open
@@ -102,9 +63,10 @@ func (e *Execution) settleCheckpoints(err error, grace time.Duration) error {
 	case c.haltOr(err) != nil:
 	case open.hasSkippedWork.Load():
 		err = e.ctx.Err()
-	case open.hasCancelledReceive.Load() || open.hasTimerEnded.Load() && open.receives.Load() > 0:
+	case c.order.hasReceiveLost():
 		err = Failed("the job left a Receive unfinished after a timer; " + raceAdvice)
 	default:
+		open.hasJobReturned.Store(true)
 		return nil
 	}
 	open.hasJobFailed.Store(true)

@@ -78,6 +78,7 @@ type Checkpoint struct {
 	Signal     string         // The name of the awaited signal.
 	Deadline   time.Time      // When a wait ends or times out.
 	UpdateTime time.Time      `json:"update_time"` // The time of the last change.
+	PrecededBy string         `json:"preceded_by"` // The last concurrent wait that ended while this one was pending.
 }
 
 // UnmarshalJSON reads a Checkpoint of the HTTP API.

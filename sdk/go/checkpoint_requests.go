@@ -4,6 +4,7 @@ package raftsman
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 )
@@ -17,11 +18,14 @@ type checkpointWrite struct {
 	delay        time.Duration
 	until        time.Time
 	progress     Progress
+	concurrent   []checkpointWrite
+	keepRunning  bool
 }
 
 type checkpointResponse struct {
-	Checkpoint Checkpoint
-	Park       bool
+	Checkpoint    Checkpoint
+	Park          bool
+	ComparedWaits bool `json:"compared_waits"`
 }
 
 // subject names the call in errors.
@@ -46,10 +50,22 @@ func (w checkpointWrite) argument() any {
 	return true
 }
 
+func (w checkpointWrite) body() object {
+	var others []object
+	for _, other := range w.concurrent {
+		others = append(others, other.body())
+	}
+	return object{w.operation: w.argument()}.set("name", w.name).set("concurrent_waits", others).set("keep_running", w.keepRunning).
+		set("progress_done", w.progress.Done).set("progress_total", w.progress.Total)
+}
+
 func (c clusterSteps) writeCheckpoint(ctx context.Context, write checkpointWrite) (response checkpointResponse, err error) {
-	body := object{write.operation: write.argument()}.set("name", write.name).
-		set("progress_done", write.progress.Done).set("progress_total", write.progress.Total)
-	err = c.send(ctx, apiPath("checkpoints", "write"), body, "execution", &response)
+	err = c.send(ctx, apiPath("checkpoints", "write"), write.body(), "execution", &response)
+	// An older server lacks the field.
+	if len(write.concurrent) > 0 && errors.Is(err, ErrInvalid) {
+		write.concurrent = nil
+		return c.writeCheckpoint(ctx, write)
+	}
 	return response, checkpointsFeature.explain(err)
 }
 

@@ -8,7 +8,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -31,6 +30,7 @@ type checkpointState struct {
 	scope string
 	halt  atomic.Pointer[error]
 	open  openCalls
+	order waitOrder
 
 	// mutex is held while a wait is sent, so that no Once starts whose result the parked run could not store.
 	mutex     sync.Mutex
@@ -159,41 +159,6 @@ func (e *Execution) storeValue(ctx context.Context, name string, value any, sequ
 	return stored.Value, nil
 }
 
-// finishOrPark returns a wait that has ended. It parks the run only when no Once is running. A snooze has no kind.
-func (e *Execution) finishOrPark(ctx context.Context, kind CheckpointKind, write checkpointWrite) (Checkpoint, error) {
-	c := &e.checkpoints
-	c.mutex.Lock()
-	defer c.mutex.Unlock()
-	reject := func(once string) error {
-		return c.fail(fmt.Errorf("%s: cannot wait while Once is running for %q; wait after it has returned", write.subject(), once))
-	}
-	if enclosing, _ := ctx.Value(onceKey{}).(string); slices.Contains(c.open.running(), enclosing) {
-		return Checkpoint{}, reject(enclosing)
-	}
-	if kind != "" {
-		entry, err := e.claim(ctx, write.name, kind)
-		if err != nil {
-			return Checkpoint{}, err
-		}
-		if entry.stored != nil && !entry.stored.Pending {
-			return *entry.stored, nil
-		}
-	}
-	for running := c.open.running(); len(running) > 0 && e.checkCanStart(ctx) == nil; running = c.open.running() {
-		c.mutex.Unlock()
-		hasEnded := pauseWhile(func() bool { return slices.Contains(c.open.running(), running[0]) && e.checkCanStart(ctx) == nil }, oncePauseMax)
-		time.Sleep(headStart)
-		c.mutex.Lock()
-		if !hasEnded {
-			return Checkpoint{}, reject(running[0])
-		}
-	}
-	if len(c.open.running()) > 0 || c.open.hasJobFailed.Load() {
-		return Checkpoint{}, e.checkCanStart(ctx)
-	}
-	return e.write(ctx, write)
-}
-
 // claim checks the use of a name, and records it. It requires the mutex.
 func (e *Execution) claim(ctx context.Context, name string, kind CheckpointKind) (*checkpointEntry, error) {
 	c := &e.checkpoints
@@ -212,6 +177,7 @@ func (e *Execution) claim(ctx context.Context, name string, kind CheckpointKind)
 			return nil, c.failIfRejected(ctx, fmt.Errorf("checkpoint %q: %w", name, err))
 		}
 		for i, stored := range all {
+			c.order.remember(&all[i])
 			c.entries[stored.Name] = &checkpointEntry{kind: stored.Kind, stored: &all[i], sequence: stored.Sequence}
 		}
 		c.needsRead = false
@@ -231,21 +197,30 @@ func (e *Execution) claim(ctx context.Context, name string, kind CheckpointKind)
 }
 
 func (e *Execution) write(ctx context.Context, write checkpointWrite) (Checkpoint, error) {
+	response, err := e.sendCheckpoint(ctx, write)
+	e.checkpoints.order.noteActivity(0)
+	return response.Checkpoint, err
+}
+
+func (e *Execution) sendCheckpoint(ctx context.Context, write checkpointWrite) (none checkpointResponse, _ error) {
 	if err := e.checkActive(); err != nil && write.operation != "result" {
-		return Checkpoint{}, err
+		return none, err
 	}
 	write.progress = e.log.lastProgress()
 	response, err := e.steps.backend.writeCheckpoint(ctx, write)
 	if err != nil {
-		return Checkpoint{}, e.checkpoints.failIfRejected(ctx, fmt.Errorf("%s: %w", write.subject(), err))
+		return none, e.checkpoints.failIfRejected(ctx, fmt.Errorf("%s: %w", write.subject(), err))
+	}
+	if len(write.concurrent) > 0 && !response.ComparedWaits {
+		e.Log("WARN", "the cluster takes one wait at a time; "+raceAdvice)
 	}
 	if response.Park {
 		// This replaces the failure of a concurrent call, because the cluster parks the run whatever its outcome is.
 		var parked error = &outcomeError{Outcome{Action: ActionLater, Why: write.subject() + ": " + ErrParked.Error()}, ErrParked}
 		e.checkpoints.halt.Store(&parked)
-		return Checkpoint{}, parked
+		return none, parked
 	}
-	return response.Checkpoint, nil
+	return response, nil
 }
 
 func (e *Execution) checkActive() error {

@@ -248,6 +248,7 @@ func (s *session) start(pushed *push, handler Handler) {
 	job, limits := &runningJob{Execution: &pushed.Execution, verdict: make(chan verdict, 1)}, s.limits
 	job.steps.backend = clusterSteps{s, job.ID}
 	job.checkpoints.needsRead, job.checkpoints.scope = pushed.HasCheckpoints, pushed.CheckpointScope
+	job.checkpoints.order.runTimeout = time.Duration(pushed.RunTimeout)
 	release := s.begin(job.Execution, time.Duration(pushed.RunTimeout))
 	s.running[job.ID] = job
 	s.spawn(func() { s.report(job.ID, &job.log, job.verdict) })

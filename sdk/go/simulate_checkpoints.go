@@ -69,12 +69,40 @@ func (l *localCheckpoints) writeCheckpoint(ctx context.Context, write checkpoint
 	case "cursor":
 		return l.put(Checkpoint{Name: write.name, Kind: CheckpointCursor, Value: write.value, Sequence: write.sequence}), nil
 	}
-	return l.wait(write)
+	return l.firstWait(append([]checkpointWrite{write}, write.concurrent...))
+}
+
+// firstWait continues the wait with the oldest signal, or else the shortest one.
+func (l *localCheckpoints) firstWait(waits []checkpointWrite) (checkpointResponse, error) {
+	now := time.Now()
+	first := slices.MinFunc(waits, func(a, b checkpointWrite) int { return a.deadline(now).Compare(b.deadline(now)) })
+	for _, signal := range l.inbox {
+		if at := slices.IndexFunc(waits, func(wait checkpointWrite) bool { return wait.signal == signal.Name }); at >= 0 {
+			first = waits[at]
+			break
+		}
+	}
+	response, err := l.wait(first)
+	for _, other := range waits {
+		if err == nil && !response.Park && other.name != "" && other.name != first.name {
+			pending := Checkpoint{Name: other.name, Kind: CheckpointWait, Signal: other.signal, Pending: true, PrecededBy: first.name}
+			if other.operation == "receive" {
+				pending.Kind = CheckpointSignal
+			}
+			l.put(pending)
+		}
+	}
+	response.ComparedWaits = true
+	return response, err
+}
+
+func (w checkpointWrite) deadline(now time.Time) time.Time {
+	return firstOf(w.until, now.Add(w.delay))
 }
 
 func (l *localCheckpoints) wait(write checkpointWrite) (checkpointResponse, error) {
 	now := time.Now()
-	wait := Checkpoint{Name: write.name, Kind: CheckpointWait, Signal: write.signal, Deadline: firstOf(write.until, now.Add(write.delay))}
+	wait := Checkpoint{Name: write.name, Kind: CheckpointWait, Signal: write.signal, Deadline: write.deadline(now)}
 	if l.isAtMostOnce {
 		return checkpointResponse{}, errors.New("an at-most-once run cannot wait, because it gets no further execution")
 	}
@@ -86,7 +114,10 @@ func (l *localCheckpoints) wait(write checkpointWrite) (checkpointResponse, erro
 		l.parked = parked
 		return checkpointResponse{Park: true}, nil
 	}
-	wait.Pending = l.indexOf(wait.Name) < 0 && wait.Deadline.After(now)
+	wait.Pending = wait.Deadline.After(now)
+	if at := l.indexOf(wait.Name); at >= 0 {
+		wait.Pending, wait.PrecededBy = wait.Pending && l.stored[at].Deadline.IsZero(), l.stored[at].PrecededBy
+	}
 	if write.operation == "receive" {
 		wait.Kind, wait.TimedOut = CheckpointSignal, !wait.Pending
 		if at := slices.IndexFunc(l.inbox, func(signal UnreadSignal) bool { return signal.Name == wait.Signal }); at >= 0 {

@@ -68,7 +68,9 @@ class Script:
         threads = ThreadPoolExecutor(len(branches))
         futures = [threads.submit(contextvars.copy_context().run, self.run, calls) for calls in branches]
         threads.shutdown(wait=not until)
-        if until != "started":
+        if until == "first":
+            next(as_completed(futures)).result()
+        elif until != "started":
             for future in as_completed(futures) if until else futures:
                 future.result()
 

@@ -139,7 +139,7 @@ func (s script) runAll(ctx context.Context, branches [][]scriptCall, until strin
 		return nil
 	}
 	for range branches {
-		if err := <-ended; err != nil && until == "failure" {
+		if err := <-ended; until == "first" || err != nil && until == "failure" {
 			return err
 		}
 	}

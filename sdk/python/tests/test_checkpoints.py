@@ -198,6 +198,28 @@ def test_a_signal_that_arrived_in_time_wins_against_a_timer() -> None:
     assert run(job, resume=run(lambda ctx: ctx.wait("limit", 60)), signals=[("paid", 5)]).result() == 5
 
 
+def test_the_timeout_of_wait_for_becomes_that_of_its_receive() -> None:
+    async def job(ctx: JobContext) -> Any:
+        try:
+            return await asyncio.wait_for(ctx.receive_async("paid"), 3600)
+        except asyncio.TimeoutError:
+            return "not paid"
+
+    parked = run(job)
+    assert run(job, resume=parked).result() == "not paid"
+    assert run(job, resume=parked, signals=[("paid", 5)]).result() == 5
+
+
+def test_a_race_of_receives_keeps_its_winner() -> None:
+    async def job(ctx: JobContext) -> Any:
+        winner = await next(iter(asyncio.as_completed([asyncio.ensure_future(ctx.receive_async(name)) for name in "ab"])))
+        await ctx.wait_async("later", 60)
+        return winner
+
+    decided = run(job, resume=run(job), signals=[("b", 2), ("a", 1)])
+    assert run(job, resume=decided).result() == 2
+
+
 class Suppress(Middleware):
     @contextlib.contextmanager
     def around_execute(self, ctx: JobContext) -> Iterator[None]:

@@ -78,7 +78,8 @@ async function perform(job: JobContext, call: Command, write: (event: object) =>
       const branches = call.branches.map((calls: Command[]) => runScript(job, calls, write));
       const settled = Promise.allSettled(branches);
       if (!call.until) await settled;
-      if (call.until !== "started") await Promise.all(branches);
+      if (call.until === "first") await Promise.race(branches);
+      else if (call.until !== "started") await Promise.all(branches);
       return undefined;
     }
     default:

@@ -42,10 +42,10 @@ describe("checkpoints", { concurrency: true }, () => {
     await assert.rejects(runJob(task, work, undefined, { previous }), /no further execution/);
   });
 
-  it("start no function while a wait is being sent", async () => {
+  it("store a function that begins together with a wait", async () => {
     let effects = 0;
     const run = await runJob(task, (job) => Promise.allSettled([job.wait("pause", "1h"), job.once("a", () => ++effects)]), undefined);
-    assert.deepEqual([run.outcome, effects], ["EXECUTE_LATER", 0]);
+    assert.deepEqual([run.outcome, effects, run.checkpoints?.map(({ name }) => name)], ["EXECUTE_LATER", 1, ["a", "pause"]]);
   });
 
   it("store finished work after a stop request, but start no more", async () => {

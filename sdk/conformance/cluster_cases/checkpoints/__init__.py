@@ -49,7 +49,8 @@ def run(sdks: list[Sdk], raftsman: Path, folder: Path, words: Sequence[str], *, 
     suite = Suite(raftsman, words, FULL_SIZES if full_size else SMALL_SIZES)
     # The stories about the server need only one SDK, and Python's driver restarts quickly.
     one_sdk = [sdk for sdk in sdks if sdk.name == "python"] or sdks[:1]
-    passes = {"healthy": partial(suite.on_cluster, [*suite.select("stories", one_sdk), *suite.select("sdk", sdks)], has_faults=False),
+    healthy = [*suite.select("stories", one_sdk), *suite.select("sdk", sdks), *suite.select("waits", sdks)]
+    passes = {"healthy": partial(suite.on_cluster, healthy, has_faults=False),
               "faulty": partial(suite.on_cluster, suite.select("stories", one_sdk, " (with faults)"), has_faults=True),
               "released": partial(suite.on_release, suite.select("released", sdks))}
     with contextlib.ExitStack() as stack:

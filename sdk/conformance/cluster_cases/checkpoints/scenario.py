@@ -139,6 +139,16 @@ class Scenario:
         Path(file).touch()
         self.do_continue([], trace, end)
 
+    def do_begin_waits(self, waits: list[Json], trace: list[str] | None = None) -> None:
+        """Starts an execution that joins these waits. A `once` holds them back until a busy host has started all of their branches."""
+        file = f"{self.variables['file']}-waits"
+        once = {"op": "once", "name": "start", "value": "0", "calls": [{"op": "hold", "file": file}]}
+        self.do_execute([{"op": "parallel", "until": "started", "branches": [[once]]}], trace=["effect start"])
+        self.do_continue([{"op": "parallel", "branches": [[{"op": "load", "name": "unset"}, wait] for wait in waits]}], ["load"] * len(waits))
+        self.do_release(file, ["once=0", *(trace or [])])
+        path = f"{self.variables['run_path']}/checkpoints"
+        self.wait(lambda: len(self.api.call(path)["checkpoints"]) == 1 + len(waits), "the cluster has all waits", PAUSE_SECONDS)
+
     def do_expect_key(self, name: str, scope: str) -> None:
         planned = unix_ms(self.api.call(self.variables["run_path"])["run"]["planned_time"])
         self.do_continue([{"op": "key", "name": name}], [f"key={scope}:{planned}:{name}"])

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import inspect
 import logging
 import threading
 from collections.abc import AsyncIterable, AsyncIterator, Iterable, Iterator, Mapping
@@ -15,6 +16,7 @@ from ._encoding import _serialization
 from ._encoding._time_format import Duration, parse_timestamp
 from ._runtime._job_log import JobLogBuffer, current
 from ._support._open_calls import Wait
+from ._support._wait_for import enclosing_timeout
 from .items import Input
 from .steps import StepRef, step_name
 
@@ -74,6 +76,8 @@ class JobContext:
         self._stop = threading.Event()
         #: For how many seconds, and until which monotonic time at the latest, a running `once` delays its cancellation.
         self._once_grace, self._once_deadline = 0.0, float("inf")
+        #: The id of the thread that runs the job's function.
+        self._thread = 0
         self._reason = ""
         self._stop_observed = False
         self._result_bytes_max = 64 << 10
@@ -285,9 +289,9 @@ class JobContext:
     async def receive_async(
         self, signal: str, returns: Any = Any, *, timeout: Duration | None = None, name: str | None = None
     ) -> Any:
-        """Like `receive`, for async jobs."""
-        checkpoints = self._checkpoints()
-        return checkpoints.payload(await checkpoints.wait_async(Wait.receive(name, signal, timeout)), signal, returns)
+        """Like `receive`, for async jobs. The timeout of an `asyncio.wait_for` directly around it also applies."""
+        limit = enclosing_timeout(inspect.currentframe())
+        return await self._checkpoints().receive_async(Wait.receive(name, signal, timeout), returns, limit)
 
     def snooze(self, delay: Duration) -> NoReturn:
         """Raises `Parked`, and the function restarts after `delay`. Unlike `Later`, this uses no retry."""

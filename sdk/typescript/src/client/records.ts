@@ -71,6 +71,8 @@ export interface Checkpoint {
   timedOut: boolean;
   /** The name of the awaited signal. */
   signal?: string;
+  /** The last concurrent wait that ended while this one was pending. */
+  precededBy?: string;
   /** When a wait ends or times out. */
   deadline?: Date;
   updateTime: Date;

@@ -13,6 +13,7 @@ interface Write {
   receive?: { signal: string; timeout?: string };
   snooze?: string;
   at_most_once?: boolean;
+  concurrent_waits?: Write[];
 }
 
 const WAIT_MAX = "366d";
@@ -39,20 +40,32 @@ export class LocalCheckpoints {
     const { name = "", result, cursor } = request;
     if (result) return this.#put(name, "RESULT", { value: Buffer.from(result.value_base64, "base64") });
     if (cursor) return this.#put(name, "CURSOR", { value: Buffer.from(cursor.value_base64, "base64"), sequence: cursor.sequence });
-    if (!request.at_most_once) return this.#wait(request);
+    if (!request.at_most_once) return this.#firstOf(request);
     this.isAtMostOnce = true;
     return {};
   }
 
-  #wait({ name = "", wait, wait_until, receive, snooze }: Write): Fields {
+  /** Continues the wait with the oldest signal, or else the shortest one. */
+  #firstOf(request: Write): Fields {
     const now = Date.now();
-    const until = wait_until ? Date.parse(wait_until) : now + milliseconds(wait ?? snooze ?? receive?.timeout ?? WAIT_MAX);
+    const waits = [request, ...(request.concurrent_waits ?? [])];
+    const [signalled] = this.inbox.flatMap(({ name }) => waits.filter((wait) => wait.receive?.signal === name));
+    const first = signalled ?? waits.reduce((best, wait) => (deadlineOf(wait, now) < deadlineOf(best, now) ? wait : best));
+    const response = this.#wait(first, now);
+    for (const { name, receive } of response.park ? [] : waits)
+      if (name && name !== first.name) this.#put(name, receive ? "SIGNAL" : "WAIT", { pending: true, precededBy: first.name });
+    return { ...response, compared_waits: true };
+  }
+
+  #wait(request: Write, now: number): Fields {
+    const { name = "", receive, snooze } = request;
+    const until = deadlineOf(request, now);
     if (this.isAtMostOnce) throw new Error("an at-most-once run cannot wait, because it gets no further execution");
     if (until - now > milliseconds(WAIT_MAX)) throw new Error("a wait lasts at most 366 days");
     const [signal, deadline] = [receive?.signal, new Date(until)];
     const position = this.inbox.findIndex((unread) => unread.name === receive?.signal);
     if (position >= 0) return this.#put(name, "SIGNAL", { signal, deadline, value: this.inbox.splice(position, 1)[0]?.payload });
-    const pending = Boolean(snooze) || (until > now && !this.stored.has(name));
+    const pending = Boolean(snooze) || (until > now && !this.stored.get(name)?.deadline);
     if (pending) this.parked = { name: name || undefined, signal, sinceTime: new Date(now), untilTime: deadline };
     if (snooze) return { park: true };
     return this.#put(name, receive ? "SIGNAL" : "WAIT", { signal, deadline, pending, timedOut: Boolean(receive) && !pending });
@@ -60,12 +73,17 @@ export class LocalCheckpoints {
 
   #put(name: string, kind: Checkpoint["kind"], { value = Buffer.alloc(0), ...details }: Partial<Checkpoint>): Fields {
     const defaults = { sequence: 0, pending: false, timedOut: false, updateTime: new Date() };
-    const checkpoint = { name, kind, value, valueBytes: value.length, ...defaults, ...details };
+    const precededBy = this.stored.get(name)?.precededBy;
+    const checkpoint = { name, kind, value, valueBytes: value.length, ...defaults, ...(precededBy && { precededBy }), ...details };
     this.stored.set(name, checkpoint);
     return { checkpoint: toFields(checkpoint), park: checkpoint.pending };
   }
 }
 
-function toFields({ name, kind, value, sequence, pending, timedOut }: Checkpoint): Fields {
-  return { name, kind, value, sequence, pending, timed_out: timedOut };
+function deadlineOf({ wait, wait_until, receive, snooze }: Write, now: number): number {
+  return wait_until ? Date.parse(wait_until) : now + milliseconds(wait ?? snooze ?? receive?.timeout ?? WAIT_MAX);
+}
+
+function toFields({ name, kind, value, sequence, pending, timedOut, precededBy }: Checkpoint): Fields {
+  return { name, kind, value, sequence, pending, timed_out: timedOut, preceded_by: precededBy };
 }

@@ -4,17 +4,18 @@
  * its result.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
+import { setTimeout as sleep } from "node:timers/promises";
 import { checkCodec, checkValidator } from "../checks/jobs.js";
 import * as is from "../checks/values.js";
 import type { Checkpoint } from "../client/records.js";
 import { type Codec, type Validator, ValueType } from "../codecs.js";
-import { Failed, messageOf, Parked, SignalTimeout } from "../errors.js";
+import { CallError, Failed, messageOf, Parked, SignalTimeout } from "../errors.js";
 import { type Fields, toRecord } from "../http/json.js";
 import { CHECKPOINTS, explainOldCluster } from "../http/levels.js";
 import { type Duration, formatDuration, onAbort } from "../time.js";
 import type { JobLog } from "./job-log.js";
-import { OpenCalls, pauseWhile, RACE_ADVICE } from "./open-calls.js";
 import type { StepCall } from "./step-channel.js";
+import { HEAD_START_MS, IDLE_WARNING, RACE_ADVICE, TICK_MS, WaitOrder } from "./wait-order.js";
 
 /** The encoding and validation of a checkpoint's value. */
 export interface CheckpointOptions<Value> {
@@ -46,6 +47,8 @@ const NAME_BYTES_MAX = 128;
 const VALUE_BYTES_MAX = 65_536;
 /** How long finished work may take to be stored after a stop request. It is shorter than the grace period of a drain. */
 const STORE_GRACE_MS = 1000;
+/** The limit of a wait's pause for one `once`. It ends a deadlock. */
+const ONCE_PAUSE_MS_MAX = 600_000;
 
 const VALUE_CHECKS: is.Checks<CheckpointOptions<unknown>> = { codec: checkCodec, validate: checkValidator };
 const checkName = is.satisfying(
@@ -60,7 +63,10 @@ export class Checkpoints {
   /** The error that has ended the execution. */
   halt?: Parked | Failed;
   readonly #entries = new Map<string, Entry>();
-  readonly #open: OpenCalls;
+  /** The `once` calls that have started their function. */
+  readonly #onces = new Set<string>();
+  readonly #order: WaitOrder;
+  #hasJobReturned = false;
   /** What calls throw after the job's function has failed. */
   #closed?: Error;
   /** Whether a stop has kept work from starting. */
@@ -73,8 +79,9 @@ export class Checkpoints {
     private readonly call: StepCall,
     private readonly log: JobLog,
     private readonly signal: AbortSignal,
+    runTimeoutMs: number,
   ) {
-    this.#open = new OpenCalls(log);
+    this.#order = new WaitOrder(runTimeoutMs);
   }
 
   async once<Value>(name: string, work: () => Value | PromiseLike<Value>, options: CheckpointOptions<Value>): Promise<Value> {
@@ -96,7 +103,7 @@ export class Checkpoints {
         this.#entries.delete(name);
         throw error;
       } finally {
-        this.#open.onces.delete(name);
+        this.#onces.delete(name);
       }
     }
     return this.#decode(claimed.stored, options);
@@ -146,11 +153,9 @@ export class Checkpoints {
     return this.#decode(stored, options);
   }
 
-  snooze(delay: Duration): Promise<never> {
-    return this.#afterOnces("snooze", async () => {
-      await this.#write("snooze", { snooze: formatWait(delay, "delay") });
-      throw new Error("the cluster did not park the run");
-    });
+  async snooze(delay: Duration): Promise<never> {
+    await this.#waitFor("", undefined, () => ({ snooze: formatWait(delay, "delay") }));
+    throw new Error("the cluster did not park the run");
   }
 
   async atMostOnce(): Promise<void> {
@@ -164,25 +169,26 @@ export class Checkpoints {
   checkCanSucceed(): void {
     if (this.halt) throw this.halt;
     if (this.#hasSkippedWork) throw this.signal.reason;
-    if (this.#open.hasReceiveLost) throw new Failed(`the job left a receive unfinished after a timer; ${RACE_ADVICE}`);
+    if (this.#order.hasReceiveLost) throw new Failed(`the job left a receive unfinished after a timer; ${RACE_ADVICE}`);
+    this.#hasJobReturned = true;
   }
 
   /** Lets the open `once` calls of a job that has failed store their results. */
   async settle(graceMs: number): Promise<void> {
     this.#closed = new Error("the job's function has failed");
-    await pauseWhile(() => this.#open.onces.size > 0, graceMs);
+    await pauseWhile(() => this.#onces.size > 0, graceMs);
   }
 
   /** Items do not survive an execution, so those of a `once` would be lost when a later execution skips it. */
   checkEmit(): void {
     const name = enclosingOnce.getStore();
-    if (name === undefined || !this.#open.onces.has(name)) return;
+    if (name === undefined || !this.#onces.has(name)) return;
     this.halt ??= new Failed(`${subjectOf(name)}: cannot emit inside once, which a later execution skips; emit after it`);
     throw this.halt;
   }
 
   #reserve(name: string): void {
-    const { onces } = this.#open;
+    const onces = this.#onces;
     const count = () => [...this.#entries].filter(([other, { stored }]) => stored || onces.has(other)).length;
     if (this.#entries.size > NAMES_MAX && count() >= NAMES_MAX)
       throw new Error(`the run already has the maximum of ${NAMES_MAX} checkpoints; keep a cursor instead of one for each item`);
@@ -195,37 +201,58 @@ export class Checkpoints {
     this.signal.throwIfAborted();
   }
 
-  async #waitFor(name: string, kind: "WAIT" | "SIGNAL", encodeOperation: () => Fields): Promise<Checkpoint> {
-    let operation: Fields;
-    let entry: Entry | undefined;
-    const lookUp = async () => {
-      operation ??= encodeOperation();
-      entry ??= await this.#claim(name, kind);
-      return entry.stored?.pending ? undefined : entry.stored;
-    };
-    const write = () => this.#write(subjectOf(name), { name, ...operation });
-    const stored = await this.#open.waiting(kind, () => this.#afterOnces(subjectOf(name), write, lookUp));
-    if (entry) entry.stored = stored;
-    if (this.halt) throw this.halt;
-    return stored;
+  /** A snooze has no kind. */
+  async #waitFor(name: string, kind: "WAIT" | "SIGNAL" | undefined, encodeOperation: () => Fields): Promise<Checkpoint> {
+    const [subject, enclosing] = [kind ? subjectOf(name) : "snooze", enclosingOnce.getStore()];
+    const wait = await this.#guard(subject, async () => ({ name, ...encodeOperation() }));
+    this.#order.open.add(wait);
+    this.#order.noteActivity(TICK_MS);
+    try {
+      const entry = await this.#inTurn(subject, async () => {
+        if (enclosing && this.#onces.has(enclosing)) throw blockedBy(enclosing);
+        return kind && this.#claim(name, kind);
+      });
+      const stored = await this.#haltOnError(subject, () => this.#finishOrPark(subject, name));
+      if (entry) entry.stored = stored;
+      this.#order.noteReturn(wait);
+      return stored;
+    } finally {
+      this.#order.open.delete(wait);
+    }
   }
 
-  /** Calls `park` when no `once` is running, because a parked run cannot store a result. A wait that `lookUp` finds is over. */
-  async #afterOnces<T extends object>(subject: string, park: () => Promise<T>, lookUp?: () => Promise<T | undefined>): Promise<T> {
-    const { onces } = this.#open;
-    let blocking = enclosingOnce.getStore();
-    for (;;) {
-      const outcome = await this.#inTurn<T | string>(subject, async () => {
-        if (blocking && onces.has(blocking))
-          throw new Error(`cannot wait while once is running for "${blocking}"; wait after it has returned`);
-        const finished = await lookUp?.();
-        if (finished) return finished;
-        this.#checkCanStart();
-        return [...onces][0] ?? park();
-      });
-      if (typeof outcome !== "string") return outcome;
-      if (!(await this.#open.pauseForOnce(outcome, this.signal))) blocking = outcome;
+  async #finishOrPark(subject: string, name: string): Promise<Checkpoint> {
+    const order = this.#order;
+    while (!this.#hasJobReturned) {
+      if (this.halt) throw this.halt;
+      const [hasTurn, ended] = [order.hasTurn(name), order.ended.get(name)];
+      if (hasTurn && ended) return ended;
+      this.#checkCanStart();
+      const [once] = this.#onces;
+      if (once) {
+        // A parked run could not store the result. The winner of a race may work for any length of time.
+        const isBlocked = () => this.#onces.has(once) && !this.signal.aborted && !order.precededBy.has(name);
+        if (!(await pauseWhile(isBlocked, ONCE_PAUSE_MS_MAX))) throw blockedBy(once);
+        order.noteActivity(HEAD_START_MS);
+      }
+      await (hasTurn && order.due().length > 0 ? this.#inTurn(subject, () => this.#sendWaits(subject)) : sleep(TICK_MS));
     }
+    // The loser of a race never settles, because nothing may be left to handle its rejection.
+    return new Promise(() => {});
+  }
+
+  async #sendWaits(subject: string): Promise<void> {
+    const waits = this.#order.due();
+    const [first, ...others] = waits;
+    if (!first || this.#onces.size > 0 || this.#hasJobReturned) return;
+    this.#checkCanStart();
+    const fields: Fields = { ...first, concurrent_waits: others.length > 0 ? others : undefined };
+    if (waits.every(({ name }) => this.#order.precededBy.has(name))) {
+      if (this.#order.isIdle) this.log.add("WARN", IDLE_WARNING);
+      else fields.keep_running = true;
+    }
+    const { checkpoint, compared_waits } = await this.#send(subject, fields, this.signal);
+    this.#order.record(compared_waits ? waits : [], checkpoint ? toRecord(checkpoint) : undefined);
   }
 
   /** Checks the use of a name, and records it. */
@@ -246,8 +273,10 @@ export class Checkpoints {
       const page: { checkpoints?: Checkpoint[]; nextPageToken?: string } = toRecord(
         await this.call("checkpoints/read", { page_token: token }),
       );
-      for (const stored of page.checkpoints ?? [])
+      for (const stored of page.checkpoints ?? []) {
+        this.#order.remember(stored);
         this.#entries.set(stored.name, { kind: stored.kind, stored, sequence: stored.sequence ?? 0 });
+      }
       token = page.nextPageToken;
     } while (token);
     this.needsRead = false;
@@ -269,10 +298,22 @@ export class Checkpoints {
   }
 
   async #write(subject: string, fields: Fields, signal = this.signal): Promise<Checkpoint> {
+    const { checkpoint } = await this.#send(subject, fields, signal);
+    this.#order.noteActivity(0);
+    return toRecord(checkpoint);
+  }
+
+  async #send(subject: string, fields: Fields, signal: AbortSignal): Promise<Fields> {
     signal.throwIfAborted();
     const { done, total } = this.log.lastProgress ?? {};
-    const { checkpoint, park } = await this.call("checkpoints/write", { ...fields, progress_done: done, progress_total: total }, signal);
-    if (!park) return toRecord(checkpoint);
+    const request = { ...fields, progress_done: done, progress_total: total };
+    const response = await this.call("checkpoints/write", request, signal).catch((error: unknown) => {
+      // An older server lacks the field.
+      if (!(fields.concurrent_waits && error instanceof CallError && error.reason === "INVALID_ARGUMENT")) throw error;
+      return this.call("checkpoints/write", { ...request, concurrent_waits: undefined }, signal);
+    });
+    if (fields.concurrent_waits && !response.compared_waits) this.log.add("WARN", `the cluster takes one wait at a time; ${RACE_ADVICE}`);
+    if (!response.park) return response;
     // This replaces the failure of a concurrent call, because the cluster parks the run whatever its outcome is.
     this.halt = new Parked(`${subject}: the run is parked`);
     throw this.halt;
@@ -305,6 +346,17 @@ export class Checkpoints {
       throw this.halt;
     }
   }
+}
+
+/** Returns whether the condition became false in time. */
+async function pauseWhile(condition: () => boolean, msMax: number): Promise<boolean> {
+  const deadline = performance.now() + msMax;
+  while (condition() && performance.now() < deadline) await sleep(TICK_MS);
+  return !condition();
+}
+
+function blockedBy(once: string): Error {
+  return new Error(`cannot wait while once is running for "${once}"; wait after it has returned`);
 }
 
 function subjectOf(name: string): string {

@@ -9,7 +9,7 @@ import { InvalidValueError, textOf } from "../errors.js";
 import { toRecord } from "../http/json.js";
 import type { TraceContext } from "../options.js";
 import { type Continuation, type StepRef, stepName } from "../steps.js";
-import type { Duration } from "../time.js";
+import { type Duration, milliseconds } from "../time.js";
 import { type CheckpointOptions, Checkpoints, type ReceiveOptions } from "./checkpoints.js";
 import type { JobLog } from "./job-log.js";
 import type { Push } from "./protocol.js";
@@ -230,7 +230,8 @@ export class JobContext<Payload = unknown> {
   }
 
   #openCheckpoints(): Checkpoints {
-    this.#checkpoints ??= new Checkpoints(Boolean(this.#push.has_checkpoints), this.#channel.call, this.#log, this.signal);
+    const timeoutMs = milliseconds(this.#push.run_timeout || Infinity);
+    this.#checkpoints ??= new Checkpoints(Boolean(this.#push.has_checkpoints), this.#channel.call, this.#log, this.signal, timeoutMs);
     return this.#checkpoints;
   }
 }

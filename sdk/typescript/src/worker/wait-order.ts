@@ -1,60 +1,87 @@
-/** The checkpoint calls of one execution that have not returned, and the pauses with which other code waits for them. */
-import { setImmediate, setTimeout } from "node:timers/promises";
-import type { JobLog } from "./job-log.js";
+/**
+ * Decides when the open waits of one execution are sent, and when they return. Concurrent waits are sent together, and return in the order
+ * in which the cluster ended them. After one has returned, the others park the run only when the job is idle, because a job that races
+ * them continues without them.
+ */
+import type { Checkpoint } from "../client/records.js";
+import type { Fields } from "../http/json.js";
 
-export const RACE_ADVICE = "a run has one wait at a time, so to race a signal against a timer, use receive with a timeout";
+export const RACE_ADVICE = "waits race only if they begin together on an upgraded cluster; otherwise use receive with a timeout";
+export const IDLE_WARNING = "the run parks for its remaining waits; if they have lost a race, do the later work in once";
 
-const TICK_MS = 10;
+/** How often a pause checks its condition, and how long concurrent waits have to begin. */
+export const TICK_MS = 10;
 /** How long the branch of a call that has ended may continue before a wait does. It can fail the job or win a race. */
-const HEAD_START_MS = 50;
-/** The limits of the pause for one `once` and for open receives. They end a deadlock. */
-const ONCE_PAUSE_MS_MAX = 600_000;
-const RECEIVE_PAUSE_MS_MAX = 1000;
+export const HEAD_START_MS = 50;
+/** A job without a checkpoint call for this long, or for a quarter of its timeout, needs its remaining waits. */
+const IDLE_MS = 5000;
+/** How often waits that must not park the run yet are sent again. */
+const POLL_MS = 1000;
 
-export class OpenCalls {
-  /** The `once` calls that have started their function. */
-  readonly onces = new Set<string>();
-  readonly #waits = { WAIT: 0, SIGNAL: 0 };
-  #hasWarned = false;
+/** The fields of a request. A snooze has an empty name. */
+export type Wait = Fields & { name: string };
+
+export class WaitOrder {
+  readonly ended = new Map<string, Checkpoint>();
+  readonly precededBy = new Map<string, string>();
+  readonly open = new Set<Wait>();
+  readonly #returned = new Map<string, number>();
+  #activeAt = 0;
+  #sendAt = 0;
+  #pollAt = 0;
   #hasTimerEnded = false;
 
-  constructor(private readonly log: JobLog) {}
+  constructor(private readonly runTimeoutMs: number) {}
 
   /** Whether a job that returns now has preferred a timer to a signal, which may have arrived first. */
   get hasReceiveLost(): boolean {
-    return this.#hasTimerEnded && this.#waits.SIGNAL > 0;
+    return this.#hasTimerEnded && [...this.open].some((wait) => wait.receive && !this.precededBy.has(wait.name));
   }
 
-  /** Runs a wait. A timer that is over is held back, so that a signal that arrived in the meantime comes first. */
-  async waiting<T>(kind: "WAIT" | "SIGNAL", wait: () => Promise<T>): Promise<T> {
-    this.#waits[kind]++;
-    if (this.#waits.WAIT + this.#waits.SIGNAL > 1 && !this.#hasWarned) {
-      this.#hasWarned = true;
-      this.log.add("WARN", `the run has concurrent waits; ${RACE_ADVICE}; to race two signals, give them one name`);
+  get isIdle(): boolean {
+    return performance.now() - this.#activeAt >= Math.min(IDLE_MS, this.runTimeoutMs / 4);
+  }
+
+  remember(stored: Checkpoint): void {
+    if (stored.precededBy) this.precededBy.set(stored.name, stored.precededBy);
+    if (!stored.pending) this.ended.set(stored.name, stored);
+  }
+
+  /** Records that the job is not idle, and that no wait is sent before the delay has passed. */
+  noteActivity(delayMs: number): void {
+    this.#activeAt = performance.now();
+    this.#sendAt = Math.max(this.#sendAt, this.#activeAt + delayMs);
+    this.#pollAt = 0;
+  }
+
+  noteReturn(wait: Wait): void {
+    this.#returned.set(wait.name, performance.now());
+    this.#hasTimerEnded ||= !wait.receive;
+    this.noteActivity(this.open.size > 1 ? HEAD_START_MS : 0);
+  }
+
+  /** Whether the wait that precedes this one has had its head start, or is no longer expected. */
+  hasTurn(name: string): boolean {
+    const earlier = this.precededBy.get(name);
+    if (earlier === undefined) return true;
+    const returned = this.#returned.get(earlier);
+    return returned === undefined ? this.isIdle : performance.now() - returned >= HEAD_START_MS;
+  }
+
+  /** Returns the waits to send now, if any. */
+  due(): Wait[] {
+    if (performance.now() < Math.max(this.#sendAt, this.#pollAt)) return [];
+    const pending = [...this.open].filter(({ name }) => !this.ended.has(name));
+    return pending.length === this.open.size || this.isIdle ? pending : [];
+  }
+
+  /** Records which of the waits that the cluster has compared was over first, if any. */
+  record(compared: Wait[], first: Checkpoint | undefined): void {
+    if (!first) {
+      this.#pollAt = performance.now() + POLL_MS;
+      return;
     }
-    try {
-      const value = await wait();
-      if (kind === "WAIT") {
-        // Even a receive that has just ended needs some turns of the promise queue to reach the job.
-        if (this.#hasWarned) await setImmediate();
-        await pauseWhile(() => this.#waits.SIGNAL > 0, RECEIVE_PAUSE_MS_MAX);
-        this.#hasTimerEnded = true;
-      }
-      return value;
-    } finally {
-      this.#waits[kind]--;
-    }
+    for (const { name } of compared) if (name && name !== first.name) this.precededBy.set(name, first.name);
+    this.ended.set(first.name, first);
   }
-
-  /** Returns false if neither the `once` has ended nor `signal` was aborted in time. */
-  async pauseForOnce(name: string, signal: AbortSignal): Promise<boolean> {
-    return setTimeout(HEAD_START_MS, await pauseWhile(() => this.onces.has(name) && !signal.aborted, ONCE_PAUSE_MS_MAX));
-  }
-}
-
-/** Returns whether the condition became false in time. */
-export async function pauseWhile(condition: () => boolean, msMax: number): Promise<boolean> {
-  const deadline = performance.now() + msMax;
-  while (condition() && performance.now() < deadline) await setTimeout(TICK_MS);
-  return !condition();
 }

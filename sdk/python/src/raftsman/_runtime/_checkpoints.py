@@ -23,21 +23,31 @@ from typing import Any, Callable, NoReturn
 from .._api._levels import UNSUPPORTED_REASONS, level_error
 from .._api._transport import RequestAborted
 from .._encoding import _serialization
-from .._support._open_calls import RACE_ADVICE, TICK, OpenCalls, Wait, sleep, sleep_async
+from .._support._open_calls import TICK, Wait, pause_while
+from .._support._wait_order import HEAD_START, IDLE_WARNING, RACE_ADVICE, WaitOrder
 from ..context import Failed, JobContext, Parked, SignalTimeout, Stopped
 from ..errors import Rejected, UnreadableValue
 from ._job_function import result_type
+from ._schedules import milliseconds
 
 #: The cluster's limits. They are also checked here, because a name must fail before its function runs, and because a proxy's
 #: rejection of a large request would be retried.
 NAMES_MAX, _NAME_BYTES_MAX, _VALUE_BYTES_MAX = 1_000, 128, 64 << 10
 #: For how long and how often, in seconds, the write of finished work is retried after a stop request.
 _STORE_GRACE, _STORE_RETRY_DELAY = 1.0, 0.05
+#: The limit, in seconds, of a wait's pause for one `once`. It ends a deadlock.
+_ONCE_PAUSE_MAX = 600.0
+#: How long, in seconds, a wait outside the job's own thread gives the threads of concurrent waits to start.
+_THREAD_DELAY = 0.25
 _UNPRINTABLE = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
 _CALL_BY_KIND = {"RESULT": "once", "CURSOR": "save or load", "WAIT": "wait", "SIGNAL": "receive"}
 
 #: The name of the `once` whose function is running in this thread or task.
 _enclosing_once = contextvars.ContextVar("raftsman_once", default="")
+
+
+class _WaitForTimeout(SignalTimeout, asyncio.TimeoutError):
+    """The timeout that the caller of `asyncio.wait_for` expects."""
 
 
 class Checkpoints:
@@ -51,8 +61,10 @@ class Checkpoints:
         self._stored: dict[str, dict[str, Any]] = {}
         #: The kind of each name that this execution has used.
         self._used: dict[str, str] = {}
-        self.open_calls = OpenCalls(job._job_log.add_line)
-        self._running = self.open_calls.onces
+        #: The thread of each `once` that has started its function, by name.
+        self.onces: dict[str, int] = {}
+        self._order = WaitOrder(_seconds(job._push.get("run_timeout")))
+        self._has_job_returned = False
         #: Whether the job's function has failed, and whether a stop has kept work from starting.
         self.has_job_failed = self.has_skipped_work = False
         self._sequences: dict[str, int] = {}
@@ -99,20 +111,31 @@ class Checkpoints:
 
     def wait(self, wait: Wait) -> dict[str, Any]:
         """Returns the checkpoint of a wait that is over."""
-        with self.open_calls.waiting(wait.kind):
-            while isinstance(outcome := self._try_wait(wait), str):
-                if self._running.get(outcome) == threading.get_ident():
-                    self._reject_wait(wait, outcome)
-                sleep(self._pause_for_once(wait, outcome))
-            sleep(self._pause_after(wait))
-            return outcome
+        with self._order.waiting(wait, TICK if threading.get_ident() == self._job._thread else _THREAD_DELAY):
+            for step in self._wait_steps(wait, threading.get_ident()):
+                if callable(step):
+                    step()
+                else:
+                    time.sleep(step)
+            return self._order.ended[wait.name]
 
     async def wait_async(self, wait: Wait) -> dict[str, Any]:
-        with self.open_calls.waiting(wait.kind):
-            while isinstance(outcome := await asyncio.to_thread(self._try_wait, wait), str):
-                await sleep_async(self._pause_for_once(wait, outcome))
-            await sleep_async(self._pause_after(wait))
-            return outcome
+        with self._order.waiting(wait, TICK):
+            for step in self._wait_steps(wait, None):
+                await (asyncio.to_thread(step) if callable(step) else asyncio.sleep(step))
+                if self._has_job_returned:
+                    raise asyncio.CancelledError  # Nobody awaits the loser of a race, so asyncio would log any other error.
+            return self._order.ended[wait.name]
+
+    async def receive_async(self, wait: Wait, returns: Any, limit: float | None) -> Any:
+        """`limit` is the timeout of an enclosing `asyncio.wait_for`."""
+        signal, timeout = wait.operation["receive"]["signal"], wait.operation["receive"].get("timeout", "366d")
+        if limit is None or limit >= _seconds(timeout):
+            return self.payload(await self.wait_async(wait), signal, returns)
+        try:
+            return self.payload(await self.wait_async(Wait.receive(wait.name, signal, limit)), signal, returns)
+        except SignalTimeout as error:
+            raise _WaitForTimeout(str(error)) from None
 
     def end_snooze(self) -> NoReturn:
         self._end(Parked, "the run is parked by snooze")
@@ -146,7 +169,7 @@ class Checkpoints:
     def check_can_emit(self) -> None:
         """Items do not survive an execution, so a later one that skips the function would lose them."""
         self.raise_if_ended()
-        if (name := _enclosing_once.get()) in self._running:
+        if (name := _enclosing_once.get()) in self.onces:
             self._end(Failed, f"cannot emit inside the function of checkpoint {name!r}; return the items, and emit them after it")
 
     @property
@@ -163,17 +186,18 @@ class Checkpoints:
         self.raise_if_ended()
         if self.has_skipped_work:
             raise Stopped(self._job._reason)
-        if self.open_calls.has_receive_lost:
+        if self._order.has_receive_lost():
             self._end(Failed, f"the job left a receive unfinished after a timer; {RACE_ADVICE}")
+        self._has_job_returned = True
 
     def _begin_once(self, name: str) -> dict[str, Any] | None:
         with self._lock:
             checkpoint = self._claim(name, "RESULT")
             if checkpoint is None:
-                if len({*self._running, *self._stored}) >= NAMES_MAX:
+                if len({*self.onces, *self._stored}) >= NAMES_MAX:
                     fix = "keep a cursor instead of one for each item"
                     self._end(Failed, f"checkpoint {name!r} exceeds the maximum of {NAMES_MAX} checkpoints of a run; {fix}")
-                self._running[name] = threading.get_ident()
+                self.onces[name] = threading.get_ident()
             return checkpoint
 
     async def _await_work(self, name: str, work: asyncio.Future[Any]) -> Any:
@@ -219,35 +243,62 @@ class Checkpoints:
             del self._used[name]  # The job may try the same name again.
             raise
         finally:
-            del self._running[name]
+            del self.onces[name]
             _enclosing_once.reset(token)
 
-    def _try_wait(self, wait: Wait) -> dict[str, Any] | str:
-        """Returns the finished checkpoint, or the name of a `once` that must end before the run can park."""
+    def _wait_steps(self, wait: Wait, blocked_thread: int | None) -> Iterator[float | Callable[[], None]]:
+        """Yields delays and blocking calls until the wait may return."""
+        order = self._order
+        yield lambda: self._claim_wait(wait)
+        while True:
+            self.raise_if_ended()
+            has_turn = order.has_turn(wait.name)
+            if has_turn and wait.name in order.ended:
+                return
+            self._check_has_not_failed()
+            if self._has_job_returned:
+                raise Stopped("the job's function has returned")
+            if wait.name in order.preceded_by:
+                self._check_can_start()
+            if running := list(self.onces):
+                yield from self._pause_for_once(wait, running[0], blocked_thread)
+            yield self._send_waits if has_turn and order.due() else TICK
+
+    def _claim_wait(self, wait: Wait) -> None:
         with self._lock:
             self.raise_if_ended()
-            if (enclosing := _enclosing_once.get()) in self._running:
+            if (enclosing := _enclosing_once.get()) in self.onces:
                 self._reject_wait(wait, enclosing)
-            checkpoint = self._claim(wait.name, wait.kind) if wait.kind else None
-            if checkpoint and not checkpoint.get("pending"):
-                return checkpoint
-            self._check_has_not_failed()
-            if running := list(self._running):
-                self._used.pop(wait.name, None)
-                return running[0]
-            checkpoint = self._write(wait.name, wait.operation)
-            self._stored[wait.name] = checkpoint
-            return checkpoint
+            if wait.kind:
+                self._claim(wait.name, wait.kind)
 
-    def _pause_for_once(self, wait: Wait, once: str) -> Iterator[float]:
-        for delay in self.open_calls.pause_for_once(once, lambda: self._reject_wait(wait, once)):
+    def _pause_for_once(self, wait: Wait, once: str, blocked_thread: int | None) -> Iterator[float]:
+        if blocked_thread and self.onces.get(once) == blocked_thread:
+            self._reject_wait(wait, once)
+        # The winner of a race may work for any length of time.
+        if wait.name not in self._order.preceded_by:
+            if not (yield from pause_while(lambda: once in self.onces and not self._job.cancelled, _ONCE_PAUSE_MAX)):
+                self._reject_wait(wait, once)
             self._check_can_start()
-            yield delay
+        self._order.note_activity(HEAD_START)
 
-    def _pause_after(self, wait: Wait) -> Iterator[float]:
-        if wait.kind == "WAIT":
-            yield from self.open_calls.pause_for_receives()
-            self.raise_if_ended()
+    def _send_waits(self) -> None:
+        with self._lock:
+            waits = self._order.due()
+            if not waits or self.onces or self._ending or self.has_job_failed or self._has_job_returned:
+                return
+            concurrency: dict[str, Any] = {}
+            if waits[1:]:
+                concurrency["concurrent_waits"] = [{"name": wait.name, **wait.operation} for wait in waits[1:]]
+            if all(wait.name in self._order.preceded_by for wait in waits):
+                if self._order.is_idle():
+                    self._job._job_log.add_line("WARN", IDLE_WARNING)
+                else:
+                    concurrency["keep_running"] = True
+            response = self._send(waits[0].name, {**waits[0].operation, **concurrency})
+            if checkpoint := response.get("checkpoint"):
+                self._stored[checkpoint["name"]] = checkpoint
+            self._order.record(waits, response)
 
     def _reject_wait(self, wait: Wait, once: str) -> NoReturn:
         action = f"wait for checkpoint {wait.name!r}" if wait.kind else "snooze"
@@ -274,7 +325,9 @@ class Checkpoints:
             token = ""
             while not self._has_read:
                 page = self._call("checkpoints/read", {"page_token": token}, "reading the checkpoints")
-                self._stored.update((item["name"], item) for item in page.get("checkpoints", []))
+                for checkpoint in page.get("checkpoints", []):
+                    self._stored[checkpoint["name"]] = checkpoint
+                    self._order.remember(checkpoint)
                 token = page.get("next_page_token", "")
                 self._has_read = not token
 
@@ -295,19 +348,28 @@ class Checkpoints:
             time.sleep(_STORE_RETRY_DELAY)
 
     def _write(self, name: str, operation: dict[str, Any]) -> dict[str, Any]:
+        response = self._send(name, operation)
+        self._order.note_activity(0)
+        return response.get("checkpoint") or {}
+
+    def _send(self, name: str, operation: dict[str, Any]) -> dict[str, Any]:
         subject, fields = f"checkpoint {name!r}" if name else next(iter(operation)), {"name": name, **operation}
         if progress := self._job._progress:
             fields.update(progress_done=max(progress[0], 0), progress_total=max(progress[1], 0))
-        response = self._call("checkpoints/write", fields, subject)
+        response: dict[str, Any] = self._call("checkpoints/write", fields, subject)
+        if "concurrent_waits" in fields and not response.get("compared_waits"):
+            self._job._job_log.add_line("WARN", f"the cluster takes one wait at a time; {RACE_ADVICE}")
         if response.get("park"):
             self._end(Parked, f"the run is parked by {subject}")
-        return response.get("checkpoint") or {}
+        return response
 
     def _call(self, route: str, fields: dict[str, Any], subject: str) -> Any:
         try:
             with self._job._open_channel() as channel:
                 return channel.call(route, fields)
         except Rejected as error:
+            if error.reason == "INVALID_ARGUMENT" and "concurrent_waits" in fields:  # An older server lacks the field.
+                return self._call(route, {key: value for key, value in fields.items() if key != "concurrent_waits"}, subject)
             if error.reason == "EXECUTION_UNKNOWN":
                 self._job._reason, self._job._stop_observed = self._job._reason or f"stopped: {error}", True
                 self._job._stop.set()
@@ -339,6 +401,10 @@ class Checkpoints:
         if self._ending is None or kind is Parked:
             self._ending = (kind, message)
         raise self._ending[0](self._ending[1]) from None
+
+
+def _seconds(duration: str | None) -> float:
+    return milliseconds(duration) / 1000 if duration else float("inf")
 
 
 def _sequence(checkpoint: dict[str, Any] | None) -> int:

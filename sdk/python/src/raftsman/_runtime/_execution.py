@@ -138,7 +138,7 @@ class Execution:
         """Pauses after a failure, so that the `once` calls of other threads and tasks can store their results."""
         checkpoints = self.job._checkpoints()
         checkpoints.has_job_failed = True
-        return pause_while(lambda: checkpoints.open_calls.onces and time.monotonic() < self._stopped_at + self.grace, self.grace)
+        return pause_while(lambda: checkpoints.onces and time.monotonic() < self._stopped_at + self.grace, self.grace)
 
     def _prepare_context(self) -> None:
         for variable, value in self.variables.items():
@@ -146,6 +146,7 @@ class Execution:
         decimal.setcontext(decimal.getcontext().copy())  # It is changed in place, so a copy of the variable is not enough.
         self.job._once_grace = _ONCE_SHARE_OF_GRACE * self.grace
         current.set(self.job)
+        self.job._thread = threading.get_ident()
 
     def stop(self, cause: StopCause, reason: str, grace: float) -> None:
         """Asks the job to stop, and starts the grace period. Only the first request has an effect."""
@@ -308,7 +309,7 @@ class Execution:
             return
         (loop, task), checkpoints = self._task, self._channel.checkpoints
         can_wait = time.monotonic() < self.job._once_deadline
-        if can_wait and checkpoints and (checkpoints.open_calls.onces or checkpoints.has_skipped_work):
+        if can_wait and checkpoints and (checkpoints.onces or checkpoints.has_skipped_work):
             loop.call_later(TICK, self._cancel_on_loop)
         else:
             self.job._stop_observed = True

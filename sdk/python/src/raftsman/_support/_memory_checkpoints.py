@@ -45,21 +45,32 @@ class MemoryCheckpoints:
                 if int(cursor["sequence"]) > self.stored.get(name, {}).get("sequence", 0):
                     self._store(name, "CURSOR", _serialization.decode_field(cursor, "value"), sequence=int(cursor["sequence"]))
             else:
-                self._wait(name, request)
-            return {"checkpoint": self.stored.get(name), "park": self.parked is not None}
+                name = self._first_of([request, *request.get("concurrent_waits", [])])
+            return {"checkpoint": self.stored.get(name), "park": self.parked is not None, "compared_waits": True}
+
+    def _first_of(self, waits: list[dict[str, Any]]) -> str:
+        """Continues the wait with the oldest signal, or else the shortest one, and returns its name."""
+        now = datetime.now(timezone.utc)
+        signalled = (wait for signal, _ in self._inbox for wait in waits if wait.get("receive", {}).get("signal") == signal)
+        first = next(signalled, None) or min(waits, key=lambda wait: _deadline(wait, now))
+        name: str = first["name"]
+        self._wait(name, first)
+        if not self.parked:
+            for other in waits:
+                if other["name"] not in ("", name):
+                    self._store(other["name"], "SIGNAL" if "receive" in other else "WAIT", b"", pending=True, preceded_by=name)
+        return name
 
     def _wait(self, name: str, request: dict[str, Any]) -> None:
-        now, receive = datetime.now(timezone.utc), request.get("receive", {})
-        signal, duration = receive.get("signal", ""), request.get("wait") or request.get("snooze") or receive.get("timeout")
-        length = timedelta(milliseconds=milliseconds(duration)) if duration else _WAIT_MAX
-        deadline = parse_timestamp(request.get("wait_until")) or now + length
+        now, signal = datetime.now(timezone.utc), request.get("receive", {}).get("signal", "")
+        deadline = _deadline(request, now)
         _require(not self.is_at_most_once, "an at-most-once run cannot wait")
         _require(deadline - now <= _WAIT_MAX, f"a wait lasts at most {_WAIT_MAX.days} days")
         if received := next((item for item in self._inbox if item[0] == signal), None):
             self._inbox.remove(received)
             self._store(name, "SIGNAL", received[1], signal=signal)
             return
-        is_over = name in self.stored or deadline <= now
+        is_over = "deadline" in self.stored.get(name, {}) or deadline <= now
         if name:
             state = {"pending": not is_over, "timed_out": is_over and bool(signal), "deadline": format_timestamp(deadline)}
             self._store(name, "SIGNAL" if signal else "WAIT", b"", signal=signal, **state)
@@ -70,8 +81,15 @@ class MemoryCheckpoints:
         other_sizes = [item["value_bytes"] for other, item in self.stored.items() if other != name]
         _require(len(other_sizes) < NAMES_MAX, f"a run has at most {NAMES_MAX} checkpoints")
         _require(sum(other_sizes) + len(value) <= _BYTES_MAX, f"the checkpoints of a run have at most {_BYTES_MAX} bytes")
+        fields.setdefault("preceded_by", self.stored.get(name, {}).get("preceded_by", ""))
         encoded = base64.b64encode(value).decode()
         self.stored[name] = {"name": name, "kind": kind, "value_base64": encoded, "value_bytes": len(value), **fields}
+
+
+def _deadline(request: dict[str, Any], now: datetime) -> datetime:
+    duration = request.get("wait") or request.get("snooze") or request.get("receive", {}).get("timeout")
+    length = timedelta(milliseconds=milliseconds(duration)) if duration else _WAIT_MAX
+    return parse_timestamp(request.get("wait_until")) or now + length
 
 
 def _require(condition: bool, rule: str) -> None:

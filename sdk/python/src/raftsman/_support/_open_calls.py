@@ -1,4 +1,4 @@
-"""The checkpoint calls of one execution that have not returned, and the pauses with which other code waits for them.
+"""The calls that may park a run, and the pauses with which code waits for open checkpoint calls.
 
 A pause is a generator of delays, so that threads and async jobs share it. An async job must not pause in a thread, because the
 calls that it waits for need the same few threads to store their results.
@@ -7,7 +7,6 @@ calls that it waits for need the same few threads to store their results.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import time
 from collections.abc import Generator, Iterator
 from datetime import datetime
@@ -17,11 +16,6 @@ from .._encoding._time_format import Duration, format_duration, format_timestamp
 
 #: How often, in seconds, a pause checks its condition.
 TICK = 0.01
-#: How long, in seconds, the branch of a call that has ended may continue before a wait does. It can fail the job or win a race.
-_HEAD_START = 0.05
-#: The limits, in seconds, of the pause for one `once` and for open receives. They end a deadlock.
-_ONCE_PAUSE_MAX, _RECEIVE_PAUSE_MAX = 600.0, 1.0
-RACE_ADVICE = "a run has one wait at a time, so to race a signal against a timer, use receive with a timeout"
 
 
 class Wait(NamedTuple):
@@ -47,50 +41,6 @@ class Wait(NamedTuple):
     @staticmethod
     def snooze(delay: Duration) -> Wait:
         return Wait("", "", {"snooze": _format_wait(delay)})
-
-
-class OpenCalls:
-    """It has no lock, so an event loop can use it during a request."""
-
-    def __init__(self, log: Callable[[str, str], None]) -> None:
-        #: The thread of each `once` that has started its function, by name.
-        self.onces: dict[str, int] = {}
-        self._waits: list[str] = []
-        self._log = log
-        self._has_warned = self._has_timer_ended = self._has_cancelled_receive = False
-
-    @contextlib.contextmanager
-    def waiting(self, kind: str) -> Iterator[None]:
-        """Surrounds a `Wait` of this kind."""
-        self._waits.append(kind)
-        try:
-            if len(self._waits) > 1 and not self._has_warned:
-                self._has_warned = True
-                self._log("WARN", f"the run has concurrent waits; {RACE_ADVICE}; to race two signals, give them one name")
-            yield
-            self._has_timer_ended |= kind == "WAIT"
-        except asyncio.CancelledError:
-            self._has_cancelled_receive |= kind == "SIGNAL" and self._has_timer_ended
-            raise
-        finally:
-            self._waits.remove(kind)
-
-    @property
-    def has_receive_lost(self) -> bool:
-        """Whether a job that returns now has preferred a timer to a signal, which may have arrived first."""
-        return self._has_cancelled_receive or (self._has_timer_ended and "SIGNAL" in self._waits)
-
-    def pause_for_once(self, name: str, on_deadlock: Callable[[], None]) -> Iterator[float]:
-        """Lasts until the `once` has ended."""
-        if not (yield from pause_while(lambda: name in self.onces, _ONCE_PAUSE_MAX)):
-            on_deadlock()
-        yield _HEAD_START
-
-    def pause_for_receives(self) -> Iterator[float]:
-        """Holds back a timer that is over, so that a signal that arrived in the meantime comes first."""
-        if "SIGNAL" in self._waits:
-            yield from pause_while(lambda: "SIGNAL" in self._waits, _RECEIVE_PAUSE_MAX)
-            yield _HEAD_START
 
 
 def pause_while(condition: Callable[[], object], seconds_max: float) -> Generator[float, None, bool]:

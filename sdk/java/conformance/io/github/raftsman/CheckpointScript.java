@@ -134,7 +134,8 @@ final class CheckpointScript {
         if (until.equals("started")) {
             return;
         }
-        CompletableFuture<Void> all = CompletableFuture.allOf(started.toArray(new CompletableFuture<?>[0]));
+        CompletableFuture<?>[] futures = started.toArray(new CompletableFuture<?>[0]);
+        CompletableFuture<?> all = until.equals("first") ? CompletableFuture.anyOf(futures) : CompletableFuture.allOf(futures);
         if (until.equals("failure")) {
             started.forEach(branch -> branch.handle((none, thrown) -> thrown != null && all.completeExceptionally(thrown)));
         }

@@ -12,6 +12,11 @@ public final class Checkpoint {
         this.json = json;
     }
 
+    /** Returns the last concurrent wait that ended while this one was pending, or an empty string. */
+    String precededBy() {
+        return Json.text(json, "preceded_by", "");
+    }
+
     /**
      * Returns the checkpoint's name.
      *

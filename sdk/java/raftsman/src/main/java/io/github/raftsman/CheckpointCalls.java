@@ -1,5 +1,6 @@
 package io.github.raftsman;
 
+import io.github.raftsman.WaitOrder.Wait;
 import java.lang.reflect.Type;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
@@ -7,9 +8,11 @@ import java.time.Instant;
 import java.util.Collections;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CancellationException;
 import java.util.function.Supplier;
+import java.util.stream.Collectors;
 
 /**
  * Implements the checkpoint calls of one execution. Once a call has parked the run or failed, every further call throws
@@ -29,19 +32,21 @@ final class CheckpointCalls {
     private final Payloads payloads;
     private final Map<String, CheckpointKind> usedNames = new HashMap<>();
     private final JobContext job;
-    private final OpenCalls open;
+    private final OpenCalls open = new OpenCalls();
+    private final WaitOrder order;
 
     private volatile boolean isParked;
     private volatile RuntimeException failure;
     private volatile boolean hasJobFailed;
+    private volatile boolean hasJobEnded;
     /** The reason of the stop that has kept work from starting, or null. */
     private volatile String skipReason;
 
-    CheckpointCalls(CheckpointStore store, Payloads payloads, JobContext job) {
+    CheckpointCalls(CheckpointStore store, WaitOrder order, Payloads payloads, JobContext job) {
         this.store = store;
         this.payloads = payloads;
         this.job = job;
-        this.open = new OpenCalls(job.bizLogger());
+        this.order = order;
     }
 
     <T, E extends Exception> T once(String name, TypeRef<T> type, JobContext.Work<T, E> work) throws E {
@@ -110,8 +115,7 @@ final class CheckpointCalls {
     }
 
     void snooze(Duration delay) {
-        requireOutsideOnce("snooze");
-        writeAfterOnces("", "snooze", nonNegative(delay));
+        await("", null, "snooze", nonNegative(delay));
     }
 
     void atMostOnce() {
@@ -151,8 +155,8 @@ final class CheckpointCalls {
         if (skipReason != null) {
             return Result.exception(skipReason);
         }
-        return open.hasReceiveLost()
-                ? Result.failed("the job left a receive unfinished after a timer; " + OpenCalls.RACE_ADVICE)
+        return order.hasReceiveLost()
+                ? Result.failed("the job left a receive unfinished after a timer; " + WaitOrder.RACE_ADVICE)
                 : result;
     }
 
@@ -160,6 +164,11 @@ final class CheckpointCalls {
     void settle(Duration grace) {
         hasJobFailed = true;
         OpenCalls.pauseWhile(() -> !open.onces.isEmpty(), grace);
+    }
+
+    /** Ends the waits that the job has left open. */
+    void endWaits() {
+        hasJobEnded = true;
     }
 
     /** Interrupted work would repeat, and a runner whose work was skipped is already cleaning up. */
@@ -183,32 +192,94 @@ final class CheckpointCalls {
     }
 
     private Checkpoint await(String name, CheckpointKind kind, String operation, Object argument) {
-        requireOutsideOnce(subject(name));
-        Checkpoint finished = open.waiting(kind, () -> {
-            Checkpoint stored = claim(name, kind);
-            return stored == null || stored.isPending() ? writeAfterOnces(name, operation, argument) : stored;
-        });
-        requireActive();
-        return finished;
+        String subject = kind == null ? operation : subject(name);
+        requireOutsideOnce(subject);
+        Wait wait = new Wait(name, kind, operation, argument);
+        order.begin(wait);
+        try {
+            if (kind != null) {
+                claim(name, kind);
+            }
+            while (true) {
+                requireActive();
+                Checkpoint ended = order.take(wait);
+                if (ended != null) {
+                    return ended;
+                }
+                pauseForOnce(wait, subject);
+                if (!sendWaits(wait, subject)) {
+                    OpenCalls.pause(OpenCalls.TICK);
+                }
+            }
+        } finally {
+            order.end(wait);
+        }
     }
 
-    /** Sends a wait when no work is running, because a parked run could not store it. */
-    private Checkpoint writeAfterOnces(String name, String operation, Object argument) {
-        while (true) {
-            String once;
-            synchronized (this) {
-                requireActive();
-                requireNoJobFailure();
-                if (open.onces.isEmpty()) {
-                    return write(name, operation, argument);
-                }
-                once = open.onces.keySet().iterator().next();
-            }
-            if (!open.pauseForOnce(once, job::isCancelled)) {
-                throw rejectWait(name.isEmpty() ? operation : subject(name), once);
+    /** A parked run could not store running work. The winner of a race may work for any length of time. */
+    private void pauseForOnce(Wait wait, String subject) {
+        open.onces.keySet().stream().findAny().ifPresent(once -> {
+            if (!order.isPreceded(wait) && !open.pauseForOnce(once, job::isCancelled)) {
+                throw rejectWait(subject, once);
             }
             requireNoStop();
+            order.noteActivity(WaitOrder.HEAD_START);
+        });
+    }
+
+    /** Sends all pending waits if that is due, and returns whether it did. */
+    private synchronized boolean sendWaits(Wait sender, String subject) {
+        requireActive();
+        requireNoJobFailure();
+        if (order.isPreceded(sender)) {
+            requireNoStop();
         }
+        if (hasJobEnded || (order.isPreceded(sender) && Thread.currentThread().isInterrupted())) {
+            throw new CancellationException(subject + ": the job no longer waits for it");
+        }
+        List<Wait> waits = order.due(sender);
+        if (waits.isEmpty() || !open.onces.isEmpty()) {
+            return false;
+        }
+        Map<String, Object> fields = requestOf(waits);
+        Map<String, Object> response = guarded(subject, () -> sendUnlessCancelled(sender, fields));
+        if (waits.size() > 1 && !Boolean.TRUE.equals(response.get("compared_waits"))) {
+            job.bizLogger().warn("the cluster takes one wait at a time; " + WaitOrder.RACE_ADVICE);
+        }
+        isParked |= Boolean.TRUE.equals(response.get("park"));
+        requireActive();
+        order.record(waits, response);
+        return true;
+    }
+
+    /** The interrupt of a wait that has lost a race must not fail the execution. */
+    private Map<String, Object> sendUnlessCancelled(Wait sender, Map<String, Object> fields) {
+        try {
+            return store.send(fields);
+        } catch (UnavailableException e) {
+            if (order.isPreceded(sender) && Thread.currentThread().isInterrupted()) {
+                requireNoStop();
+                throw new CancellationException(subject(sender.name) + ": " + e.getMessage());
+            }
+            throw e;
+        }
+    }
+
+    private Map<String, Object> requestOf(List<Wait> waits) {
+        Map<String, Object> fields = new LinkedHashMap<>(waits.get(0).fields);
+        if (waits.size() > 1) {
+            fields.put(
+                    "concurrent_waits",
+                    waits.stream().skip(1).map(wait -> wait.fields).collect(Collectors.toList()));
+        }
+        if (waits.stream().allMatch(order::isPreceded)) {
+            if (order.isIdle()) {
+                job.bizLogger().warn(WaitOrder.IDLE_WARNING);
+            } else {
+                fields.put("keep_running", true);
+            }
+        }
+        return fields;
     }
 
     private void requireOutsideOnce(String subject) {

@@ -26,7 +26,14 @@ final class CheckpointStore {
     private final Map<String, Long> lastSequences = new HashMap<>();
     private boolean needsRead;
 
-    CheckpointStore(StepChannel channel, Map<String, Object> push, Supplier<Map<String, Object>> progressFields) {
+    private final WaitOrder order;
+
+    CheckpointStore(
+            StepChannel channel,
+            Map<String, Object> push,
+            Supplier<Map<String, Object>> progressFields,
+            WaitOrder order) {
+        this.order = order;
         this.channel = channel;
         this.progressFields = progressFields;
         this.needsRead = Boolean.TRUE.equals(push.get("has_checkpoints"));
@@ -36,6 +43,7 @@ final class CheckpointStore {
     synchronized Checkpoint get(String name) {
         if (needsRead) {
             new Pages<>(this::readPage, "checkpoints", Checkpoint::new).forEach(read -> cache.put(read.name(), read));
+            cache.values().forEach(order::remember);
             needsRead = false;
         }
         return cache.get(name);
@@ -87,16 +95,31 @@ final class CheckpointStore {
 
     /** Returns the checkpoint as it is now stored, or null if the run must park. */
     Checkpoint write(String name, String operation, Object argument) {
-        Map<String, Object> fields = new LinkedHashMap<>(progressFields.get());
+        Map<String, Object> fields = new LinkedHashMap<>();
         fields.put("name", name);
         fields.put(operation, argument);
-        Map<String, Object> response = channel.post(WRITE_PATH, fields);
-        if (Boolean.TRUE.equals(response.get("park"))) {
-            return null;
+        Map<String, Object> response = send(fields);
+        order.noteActivity(Duration.ZERO);
+        return Boolean.TRUE.equals(response.get("park")) ? null : new Checkpoint(Json.object(response, "checkpoint"));
+    }
+
+    /** Returns the response to a write, and caches its checkpoint. */
+    Map<String, Object> send(Map<String, Object> request) {
+        Map<String, Object> fields = new LinkedHashMap<>(progressFields.get());
+        fields.putAll(request);
+        Map<String, Object> response;
+        try {
+            response = channel.post(WRITE_PATH, fields);
+        } catch (RaftsmanException e) {
+            // An older server lacks the field.
+            if (!e.reason().equals("INVALID_ARGUMENT") || fields.remove("concurrent_waits") == null) {
+                throw e;
+            }
+            response = channel.post(WRITE_PATH, fields);
         }
         Checkpoint stored = new Checkpoint(Json.object(response, "checkpoint"));
         // The responses to concurrent saves can arrive in any order.
-        return cache.merge(
-                name, stored, (cached, written) -> cached.sequence() > written.sequence() ? cached : written);
+        cache.merge(stored.name(), stored, (old, written) -> old.sequence() > written.sequence() ? old : written);
+        return response;
     }
 }

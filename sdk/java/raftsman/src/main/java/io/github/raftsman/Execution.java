@@ -109,6 +109,9 @@ final class Execution implements JobContext, BizLogger {
             checkpoints().settle(owner.terminateGrace());
             result = withCheckpointOutcome(result);
         }
+        if (checkpoints != null) {
+            checkpoints.endWaits();
+        }
         Result reported = result.isParked() ? result : channel.finish(result);
         boolean isReturned;
         synchronized (this) {
@@ -483,8 +486,9 @@ final class Execution implements JobContext, BizLogger {
 
     private synchronized CheckpointCalls checkpoints() {
         if (checkpoints == null) {
+            WaitOrder order = new WaitOrder(thread, Json.duration(push, "run_timeout"));
             checkpoints = new CheckpointCalls(
-                    new CheckpointStore(channel, push, this::progressFields), owner.payloads(), this);
+                    new CheckpointStore(channel, push, this::progressFields, order), order, owner.payloads(), this);
         }
         return checkpoints;
     }

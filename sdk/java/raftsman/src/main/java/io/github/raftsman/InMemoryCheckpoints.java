@@ -2,14 +2,14 @@ package io.github.raftsman;
 
 import java.time.Duration;
 import java.time.Instant;
-import java.util.ArrayDeque;
+import java.util.AbstractMap.SimpleEntry;
 import java.util.ArrayList;
 import java.util.Collections;
+import java.util.Comparator;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Queue;
 import java.util.stream.Collectors;
 
 /** Takes the place of the cluster for the checkpoints and signals of one run of a {@link JobTester}. */
@@ -18,7 +18,7 @@ final class InMemoryCheckpoints {
     private static final Duration WAIT_MAX = Duration.ofDays(366);
 
     private final Map<String, Map<String, Object>> checkpoints = new LinkedHashMap<>();
-    private final Map<String, Queue<byte[]>> inbox = new HashMap<>();
+    private final List<Map.Entry<String, byte[]>> inbox = new ArrayList<>();
     private boolean isAtMostOnce;
 
     InMemoryCheckpoints(Job job) {
@@ -30,7 +30,7 @@ final class InMemoryCheckpoints {
     }
 
     synchronized void signal(String name, byte[] payload) {
-        inbox.computeIfAbsent(name, any -> new ArrayDeque<>()).add(payload);
+        inbox.add(new SimpleEntry<>(name, payload));
     }
 
     synchronized List<Checkpoint> list() {
@@ -41,7 +41,38 @@ final class InMemoryCheckpoints {
         return Collections.singletonMap("checkpoints", new ArrayList<>(checkpoints.values()));
     }
 
+    /** Of concurrent waits, the one with the oldest signal continues, or else the shortest one. */
     synchronized Map<String, Object> write(Map<String, Object> request) {
+        List<Map<String, Object>> others = new ArrayList<>(Json.objects(request, "concurrent_waits"));
+        others.add(0, request);
+        others.sort(Comparator.comparingInt(this::signalPosition).thenComparing(InMemoryCheckpoints::durationOf));
+        Map<String, Object> first = others.remove(0);
+        Map<String, Object> response = new HashMap<>(writeOne(first));
+        for (Map<String, Object> other : others) {
+            if (!response.containsKey("park") && !other.containsKey("snooze")) {
+                Map<String, Object> pending = new HashMap<>();
+                pending.put("name", other.get("name"));
+                pending.put("kind", other.containsKey("receive") ? "SIGNAL" : "WAIT");
+                pending.put("pending", true);
+                pending.put("preceded_by", first.get("name"));
+                checkpoints.put(Json.text(other, "name", ""), pending);
+            }
+        }
+        response.put("compared_waits", true);
+        return response;
+    }
+
+    /** Returns the size of the inbox if it has no signal for this request. */
+    private int signalPosition(Map<String, Object> request) {
+        String signal = Json.text(Json.object(request, "receive"), "signal", null);
+        int position = 0;
+        while (position < inbox.size() && !inbox.get(position).getKey().equals(signal)) {
+            position++;
+        }
+        return position;
+    }
+
+    private Map<String, Object> writeOne(Map<String, Object> request) {
         if (request.containsKey("at_most_once")) {
             isAtMostOnce = true;
             return Collections.emptyMap();
@@ -88,7 +119,8 @@ final class InMemoryCheckpoints {
         boolean isDue = checkpoint.containsKey("deadline") || duration.isZero() || duration.isNegative();
         checkpoint.putIfAbsent("deadline", Json.time(Instant.now().plus(duration)));
         String signal = Json.text(Json.object(request, "receive"), "signal", null);
-        byte[] payload = inbox.containsKey(signal) ? inbox.get(signal).poll() : null;
+        int position = signalPosition(request);
+        byte[] payload = position < inbox.size() ? inbox.remove(position).getValue() : null;
         checkpoint.put("kind", (signal == null ? CheckpointKind.WAIT : CheckpointKind.SIGNAL).name());
         checkpoint.put("signal", signal);
         checkpoint.put("pending", payload == null && !isDue);
@@ -99,6 +131,9 @@ final class InMemoryCheckpoints {
     }
 
     private static Duration durationOf(Map<String, Object> request) {
+        if (request.containsKey("snooze")) {
+            return Json.duration(request, "snooze");
+        }
         if (request.containsKey("wait")) {
             return Json.duration(request, "wait");
         }
