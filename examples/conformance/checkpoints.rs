@@ -69,6 +69,15 @@ async fn run_call<T: Typed>(context: &JobContext, call: &Value, value: &Value) -
                 .await?
         }
         "snooze" => return context.snooze(time("duration")).await,
+        "submit" => {
+            let client = JobClient::builder().open()?;
+            let job = |task_id: &str| {
+                let job = json!({"node_group": call["name"], "kind": "k", "task_id": task_id});
+                crate::line::submit(&client, &job)
+            };
+            job("single").await?;
+            client.submit_all([job("batched")]).await.remove(0)?;
+        }
         "at_most_once" => context.at_most_once().await?,
         "progress" => context.progress(call["percent"].as_u64().unwrap_or_default(), 100),
         "emit" => drop(emit_items(context, call).await?),

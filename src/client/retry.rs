@@ -4,8 +4,9 @@
 use std::error::Error;
 use std::time::Duration;
 
+use raftsman_connection::current_execution;
 use raftsman_connection::{Backoff, ClusterConnection, ClusterView, GrpcChannel, Target};
-use raftsman_protocol::{Certainty, Reason, RpcError, pb};
+use raftsman_protocol::{Certainty, Reason, RpcError, SUBMITTER_HEADER, pb};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout_at};
 use tonic::service::Interceptor;
@@ -29,13 +30,17 @@ const SMALL_SUBMITS_MAX: usize = 64;
 /// The gRPC channel for one call. It passes the call's deadline to the JobTracker.
 pub type CallChannel = InterceptedService<GrpcChannel, DeadlineInterceptor>;
 
-/// An interceptor that sets each request's gRPC timeout to the time remaining until the deadline.
+/// An interceptor that sets each request's gRPC timeout to the time remaining until the deadline. In a job, it
+/// also names the execution.
 #[derive(Clone, Copy, Debug)]
 pub struct DeadlineInterceptor(Instant);
 
 impl Interceptor for DeadlineInterceptor {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         request.set_timeout(self.0.saturating_duration_since(Instant::now()));
+        if let Some(header) = current_execution().and_then(|header| header.parse().ok()) {
+            request.metadata_mut().insert(SUBMITTER_HEADER, header);
+        }
         Ok(request)
     }
 }

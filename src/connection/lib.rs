@@ -8,6 +8,7 @@
 mod backoff;
 mod channel;
 mod cluster_check;
+mod current_execution;
 mod current_trace;
 mod fail_store;
 #[cfg(feature = "test-support")]
@@ -40,6 +41,7 @@ use security::TokenError;
 pub use backoff::Backoff;
 pub use channel::{GrpcChannel, MESSAGE_BYTES_MAX};
 #[doc(hidden)]
+pub use current_execution::{current_execution, execution_header, with_execution};
 pub use current_trace::{current_trace, with_trace};
 pub use fail_store::{FailStore, FailStoreError, load_identity};
 pub use leader_selection::{Address, Leader};

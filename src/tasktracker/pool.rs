@@ -14,7 +14,7 @@ use std::time::Duration;
 use anyhow::anyhow;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
-use raftsman_connection::with_trace;
+use raftsman_connection::{execution_header, with_execution, with_trace};
 use raftsman_domain::{Clock, ExecutionId, Outcome, Timestamp};
 use raftsman_protocol::{pb, read_duration, read_timestamp};
 use tokio::sync::mpsc;
@@ -151,6 +151,7 @@ impl RunnerPool {
         let deadline = timeout.map(|span| begin + span.into());
         let (link, trace) = (Arc::clone(&self.link), push.trace.clone());
         let context = JobContext::new(push, stop, Arc::clone(&self.journal), deadline, link);
+        let header = execution_header(context.fencing_token(), context.node_group(), context.tasktracker());
         let running = async move {
             let runner =
                 runner.ok_or_else(|| JobError::fail(format!("no runner for {:?}", context.kind())))?;
@@ -166,7 +167,7 @@ impl RunnerPool {
             context.finish_output().await?;
             within_limit(result)
         };
-        with_trace(trace, running).instrument(span)
+        with_execution(Some(header), with_trace(trace, running)).instrument(span)
     }
 
     /// Asks an execution to stop.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use prost::Message as _;
+use raftsman_connection::with_execution;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -77,9 +78,10 @@ impl Batch {
                 self.fail(&ClientError::NotDone(caller.unsent_error()), |_| true);
             }
         }
-        let awaited = self.submits.into_iter().filter(|submit| !submit.reply.is_closed());
+        let mut awaited = self.submits.into_iter().filter(|submit| !submit.reply.is_closed()).peekable();
+        let execution = awaited.peek().and_then(|submit| submit.execution.clone());
         let (jobs, replies): (Vec<_>, Vec<_>) = awaited.map(|one| (*one.job, (one.reply, one.queue))).unzip();
-        let results = batches.submit_shared(jobs, deadline).await;
+        let results = with_execution(execution, batches.submit_shared(jobs, deadline)).await;
         context.leave(&self.calls);
         for ((reply, _queue), result) in replies.into_iter().zip(results) {
             // The caller may have stopped waiting.

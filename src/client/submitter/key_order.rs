@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
+use raftsman_connection::current_execution;
 use raftsman_protocol::pb;
 
 /// The hash of an order key. A collision only makes a submit wait for an unrelated one.
@@ -13,11 +14,18 @@ pub(super) type OrderKey = u64;
 pub(super) type CallNumber = u64;
 
 /// Returns a job's order keys. Every gate counts, because only the cluster knows whether it is ordered.
+/// Running jobs have their own keys, so that they never wait behind a submit that a full queue rejects.
 pub(crate) fn order_keys(job: &pb::Job) -> impl Iterator<Item = OrderKey> {
     let gate = job.gate.as_ref().map(|gate| (Some(&gate.name), &gate.key));
     let replaces = job.debounce.is_some() || job.on_conflict() == pb::OnConflict::Replace;
     let keys = gate.into_iter().chain(replaces.then_some((None, &job.task_id)));
-    keys.map(move |key| BuildHasherDefault::<DefaultHasher>::new().hash_one((&job.node_group, key)))
+    keys.map(move |key| {
+        BuildHasherDefault::<DefaultHasher>::new().hash_one((
+            &job.node_group,
+            key,
+            current_execution().is_some(),
+        ))
+    })
 }
 
 /// The unfinished submits that have order keys. It holds a `T` for each one that must wait.

@@ -3,6 +3,7 @@
 //!
 //! Each node group has its own queue and its own batches in flight, because the cluster rejects a whole
 //! request if one of its groups is full or rate limited. A queue exists only while it has submits.
+//! The submits of running jobs have separate queues, because the cluster gives them headroom.
 //!
 //! A submit that has order keys enters its queue only when its predecessors have finished, or joins their batch.
 
@@ -14,6 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
+use raftsman_connection::current_execution;
 use raftsman_protocol::{Reason, RpcError, pb};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -42,6 +44,8 @@ struct QueuedSubmit {
     reply: oneshot::Sender<JobResult>,
     deadline: Instant,
     ordered: Option<Box<Ordered>>,
+    /// The header of the execution that submits the job.
+    execution: Option<Arc<str>>,
     /// Keeps the group's queue open until the response has arrived.
     queue: Queue,
 }
@@ -86,8 +90,8 @@ impl Waiter {
 
 /// It needs no capacity, because each entry comes from a caller that would otherwise hold the job itself.
 type Queue = mpsc::UnboundedSender<QueuedSubmit>;
-/// The queue of each node group. An entry is removed after its last submit has completed.
-type Queues = Mutex<BTreeMap<String, mpsc::WeakUnboundedSender<QueuedSubmit>>>;
+/// The queues by node group, and by whether running jobs use them. An entry is removed after its last submit has completed.
+type Queues = Mutex<BTreeMap<(String, bool), mpsc::WeakUnboundedSender<QueuedSubmit>>>;
 
 /// The state that all queues share.
 #[derive(Debug)]
@@ -139,7 +143,15 @@ impl Submitter {
     pub(super) async fn submit(&self, job: Box<pb::Job>, deadline: Instant) -> JobResult {
         let (reply, response) = oneshot::channel();
         let queue = self.queue(&job.node_group);
-        Waiter::Shared(QueuedSubmit { job, reply, deadline, ordered: None, queue }).release();
+        Waiter::Shared(QueuedSubmit {
+            job,
+            reply,
+            deadline,
+            ordered: None,
+            queue,
+            execution: current_execution(),
+        })
+        .release();
         response.await.map_err(|_| shutting_down())?
     }
 
@@ -158,7 +170,14 @@ impl Submitter {
         self.context.enter(keys, |call| {
             let ordered =
                 Ordered { call, claim: Arc::clone(&claim), admitted_at, client: Arc::downgrade(&client.0) };
-            Waiter::Shared(QueuedSubmit { job, reply, deadline, ordered: Some(Box::new(ordered)), queue })
+            Waiter::Shared(QueuedSubmit {
+                job,
+                reply,
+                deadline,
+                ordered: Some(Box::new(ordered)),
+                queue,
+                execution: current_execution(),
+            })
         });
         let result = match until(self.expiry(deadline), &mut response).await {
             Some(result) => result,
@@ -201,20 +220,20 @@ impl Submitter {
 
     /// Returns the group's queue, and starts one if there is none.
     fn queue(&self, group: &str) -> Queue {
+        let key = (group.to_owned(), current_execution().is_some());
         let mut queues = self.queues.lock();
-        if let Some(queue) = queues.get(group).and_then(mpsc::WeakUnboundedSender::upgrade) {
+        if let Some(queue) = queues.get(&key).and_then(mpsc::WeakUnboundedSender::upgrade) {
             return queue;
         }
         let (queue, waiting) = mpsc::unbounded_channel();
-        queues.insert(group.to_owned(), queue.downgrade());
-        let (group, queues, context) =
-            (group.to_owned(), Arc::clone(&self.queues), Arc::clone(&self.context));
+        queues.insert(key.clone(), queue.downgrade());
+        let (queues, context) = (Arc::clone(&self.queues), Arc::clone(&self.context));
         self.runtime.spawn(async move {
             run_queue(waiting, context).await;
             let mut queues = queues.lock();
             // A later submit may have replaced the entry already.
-            if queues.get(&group).is_some_and(|queue| queue.strong_count() == 0) {
-                queues.remove(&group);
+            if queues.get(&key).is_some_and(|queue| queue.strong_count() == 0) {
+                queues.remove(&key);
             }
         });
         queue

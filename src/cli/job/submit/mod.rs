@@ -8,8 +8,10 @@ mod tests;
 mod worker_check;
 
 use std::path::Path;
+use std::sync::Arc;
 
 use raftsman_client::{JobHandle, SubmitOutcome};
+use raftsman_connection::{execution_header, with_execution};
 use raftsman_protocol::pb;
 
 use super::plan::{print_plan, print_warnings};
@@ -28,7 +30,11 @@ pub(super) use flags::{Backoff, Misfire, Submit, backoff, misfire, name_and_valu
 pub(super) use request::read_payload;
 
 impl Submit {
-    pub(super) async fn run(mut self, global: &GlobalOptions) -> CommandResult {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
+        with_execution(enclosing_execution(), Box::pin(self.submit(global))).await
+    }
+
+    async fn submit(mut self, global: &GlobalOptions) -> CommandResult {
         let payload = self.take_payload()?;
         let waiter = self.wait.then_some(Waiter { global, timeout: self.wait_timeout, raw: self.raw });
         let (fail_store, preview) = (self.fail_store.take(), self.preview);
@@ -89,6 +95,13 @@ impl Submit {
         };
         submitted.print(global)
     }
+}
+
+/// Returns the header of the shell job that runs this command, if there is one.
+fn enclosing_execution() -> Option<Arc<str>> {
+    let [token, group, identity] = ["RAFTSMAN_FENCING_TOKEN", "RAFTSMAN_NODE_GROUP", "RAFTSMAN_TASKTRACKER"]
+        .map(|name| std::env::var(name).ok());
+    Some(execution_header(token?.parse().ok()?, &group?, &identity?))
 }
 
 /// Submits through a FailStore: the job is sent after any previously saved jobs, and is saved if no
