@@ -22,6 +22,8 @@ from ._job_signature import JobSignature, function_name, resolve_annotation
 _PACKAGE_DIR = str(Path(__file__).parents[1])
 #: The limits of a cluster with default settings for a result and for an error.
 RESULT_BYTES_MAX, ERROR_BYTES_MAX = 64 << 10, 8 << 10
+#: A notification quotes only the beginning of an error, so the innermost cause must start within about this many bytes.
+_SUMMARY_BYTES_MAX = 180
 #: The exception classes that cause a retry.
 RetryOn = Union[type[BaseException], Iterable[type[BaseException]]]
 
@@ -84,8 +86,8 @@ class JobFunction:
     def _is_retried(self, error: BaseException) -> bool:
         if self._retry_on is None or isinstance(error, (*self._retry_on, UndecodablePayload, Later)):
             return True
-        is_group = any(kind.__name__ == "BaseExceptionGroup" for kind in type(error).__mro__)  # It may be the backport.
-        return is_group and all(map(self._is_retried, getattr(error, "exceptions", ())))
+        members = _group_members(error)
+        return bool(members) and all(map(self._is_retried, members))
 
 
 def check_retry_on(retry_on: Any) -> tuple[type[BaseException], ...] | None:
@@ -131,19 +133,47 @@ def success_outcome(value: Any, bytes_max: int) -> dict[str, Any]:
 
 def _describe(error: BaseException) -> dict[str, Any]:
     if isinstance(error, Failed):
-        return _error_outcome("EXECUTE_FAILED", str(error))
+        return _error_outcome("EXECUTE_FAILED", _with_cause(str(error), error.__cause__))
     if isinstance(error, Later):
         after = {} if error.after is None else {"retry_after": format_duration(error.after)}
-        return {**_error_outcome("EXECUTE_LATER", str(error)), **after}
+        return {**_error_outcome("EXECUTE_LATER", _with_cause(str(error), error.__cause__)), **after}
     if isinstance(error, UndecodablePayload):
         return _error_outcome("EXECUTE_EXCEPTION", str(error))
     # The summary comes before the traceback, because job lists show only the first line.
-    summary = "".join(traceback.format_exception_only(type(error), error)).strip()
+    summary = _with_cause(_summary(error), _cause_of(error))
     frame = error.__traceback__
     while frame and frame.tb_frame.f_code.co_filename.startswith(_PACKAGE_DIR):
         frame = frame.tb_next
     trace = "".join(traceback.format_exception(type(error), error, frame)).strip() if frame else ""
     return _error_outcome("EXECUTE_EXCEPTION", f"{summary}\n{trace}".strip())
+
+
+def _with_cause(summary: str, cause: BaseException | None) -> str:
+    """Adds a line with the innermost cause. A long summary is shortened before that line, and repeated after it."""
+    if cause is None:
+        return summary
+    seen = set()
+    while id(cause) not in seen and (inner := _cause_of(cause)) is not None:
+        seen.add(id(cause))
+        cause = inner
+    start = truncate_middle(summary, _SUMMARY_BYTES_MAX)
+    return f"{start}\nCaused by: {_summary(cause)}" + ("" if start == summary else f"\n{summary}")
+
+
+def _cause_of(error: BaseException) -> BaseException | None:
+    """Returns the exception that a traceback shows before this one, or the first member of a group."""
+    if members := _group_members(error):
+        return members[0]
+    return error.__cause__ if error.__suppress_context__ else error.__context__
+
+
+def _group_members(error: BaseException) -> Sequence[BaseException]:
+    is_group = any(kind.__name__ == "BaseExceptionGroup" for kind in type(error).__mro__)  # It may be the backport.
+    return getattr(error, "exceptions", ()) if is_group else ()
+
+
+def _summary(error: BaseException) -> str:
+    return "".join(traceback.format_exception_only(type(error), error)).strip()
 
 
 def _error_outcome(action: str, error: str) -> dict[str, Any]:
