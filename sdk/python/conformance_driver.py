@@ -6,6 +6,7 @@ protocol.
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import functools
 import json
@@ -25,7 +26,21 @@ import conformance_checkpoints  # noqa: E402
 import conformance_values  # noqa: E402
 from conformance_examples import submit_examples  # noqa: E402
 
-from raftsman import Failed, Feedback, Job, JobClient, JobContext, JobHandle, Later, RaftsmanError, Step, Steps, TaskTracker  # noqa: E402
+from raftsman import (  # noqa: E402
+    AsyncJobClient,
+    Failed,
+    Feedback,
+    Gate,
+    Job,
+    JobClient,
+    JobContext,
+    JobHandle,
+    Later,
+    RaftsmanError,
+    Step,
+    Steps,
+    TaskTracker,
+)
 
 stdout_lock = threading.Lock()
 has_drained = threading.Event()
@@ -83,6 +98,25 @@ def submit_many(client: JobClient, line: dict[str, Any]) -> dict[str, Any]:
     return {"jobs": [submitted(item) for item in client.submit_many([job(item) for item in line["jobs"]])]}
 
 
+async def burst(line: dict[str, Any]) -> None:
+    """Submits the jobs of a burst in index order, and writes the response."""
+    has_own_client = "timeout" in line or line.get("close")
+    client = AsyncJobClient(request_timeout=seconds(line.get("timeout"), 30)) if has_own_client else shared_async_client()
+    spec, task_id, tasks = job(line["job"]), line["job"]["task_id"], []
+    for index in range(line["count"]):
+        key = index % line.get("keys", 1)
+        options: Any = {**spec.options, "task_id": f"{task_id}-{index}", "params": {"index": str(index)}}
+        if line.get("order") == "gate":
+            options.update(gate=Gate("ordered", ordered=True), gate_key=str(key))
+        elif line.get("order") == "debounce":
+            options.update(task_id=f"{task_id}-{key}", debounce="1h")
+        tasks.append(asyncio.ensure_future(client.submit(spec.kind, spec.payload, **options)))
+    await (client.close() if line.get("close") else asyncio.wait(tasks))
+    outcomes = [task.exception() for task in tasks if task.done()]
+    errors = [{"error": error(outcome)} for outcome in outcomes if isinstance(outcome, RaftsmanError)]
+    emit(answer=line["call"], succeeded=outcomes.count(None), **(errors[0] if errors else {}))
+
+
 def result(client: JobClient, line: dict[str, Any]) -> dict[str, Any]:
     """Waits for a job and returns its result."""
     job_result = client.job(line["job_id"]).wait(seconds(line.get("timeout"), 30))
@@ -120,6 +154,20 @@ CALLS: dict[str, Callable[[JobClient, dict[str, Any]], dict[str, Any]]] = {
 def shared_client() -> JobClient:
     """Returns the client whose concurrent submits can share requests."""
     return JobClient(**client_options)
+
+
+@functools.cache
+def shared_async_client() -> AsyncJobClient:
+    """Returns the client that bursts share."""
+    return AsyncJobClient(**client_options)
+
+
+@functools.cache
+def event_loop() -> asyncio.AbstractEventLoop:
+    """Returns the running event loop for bursts."""
+    loop = asyncio.new_event_loop()
+    threading.Thread(target=loop.run_forever, daemon=True).start()
+    return loop
 
 
 def call(line: dict[str, Any]) -> None:
@@ -168,7 +216,7 @@ def work(ctx: JobContext) -> bytes | None:
         if command["do"] == "log":
             ctx.log(command.get("level", "INFO"), command["text"])
         elif command["do"] == "progress":
-            ctx.progress(command["percent"] / 100)
+            ctx.progress(command.get("done", command.get("percent", 0)), command.get("total", 100))
         elif command["do"] == "script":
             conformance_checkpoints.Script(ctx, emit).run(command["calls"])
         elif command["do"] in ("emit", "inputs"):
@@ -199,11 +247,15 @@ def finish(command: dict[str, Any]) -> bytes | None:
     action = "EXECUTE_EXCEPTION" if command["do"] == "throw" else command.get("action", "EXECUTE_SUCCESS")
     if action == "EXECUTE_SUCCESS":
         return base64.b64decode(command.get("result_base64", ""))
+    cause = None
+    for text in reversed(command.get("causes", [])):
+        outer = RuntimeError(text)
+        outer.__cause__, cause = cause, outer
     if action == "EXECUTE_FAILED":
-        raise Failed(message)
+        raise Failed(message) from cause
     if action == "EXECUTE_LATER":
         raise Later(message, after=command.get("retry_after"))
-    raise RuntimeError(message)
+    raise RuntimeError(message) from cause
 
 
 def create_tracker(line: dict[str, Any]) -> TaskTracker:
@@ -260,6 +312,8 @@ def read_commands() -> None:
             trackers.put(tracker)
         elif line["do"] == "health":
             emit(answer=line["call"], **vars(tracker.health))
+        elif line["do"] == "submit_burst":
+            asyncio.run_coroutine_threadsafe(burst(line), event_loop()).add_done_callback(lambda ended: ended.result())
         elif line["do"] in CALLS:
             threading.Thread(target=call, args=(line,), daemon=True).start()
         else:

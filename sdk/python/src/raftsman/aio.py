@@ -38,7 +38,8 @@ _CALLS_MAX = 256
 class AsyncJobClient(Generic[Typed]):
     """An awaitable `JobClient`, with the same arguments and calls. `client` is a blocking client with the same settings.
 
-    Every call can be cancelled. A cancelled submit may still take effect, so repeat it with the same `request_id`.
+    Every call can be cancelled. A submit that is cancelled while it is queued is never sent. One that has been sent may
+    still take effect, so repeat it with the same `request_id`.
     """
 
     @overload
@@ -161,10 +162,12 @@ class AsyncJobClient(Generic[Typed]):
         return await asyncio.get_running_loop().run_in_executor(self._threads, call)
 
     async def close(self) -> None:
-        """Closes the connections. The threads of `call` exit when their functions have returned."""
+        """Waits for queued submits, and closes the connections. The threads of `call` exit when their functions have returned."""
         self._threads.shutdown(wait=False)
-        self.client.close()
-        await self._transport.close()
+        try:
+            await self._transport.close()
+        finally:
+            self.client.close()
 
     async def __aenter__(self) -> AsyncJobClient[Typed]:
         return self

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 _TOKEN_SECRET = re.compile(r"(rft_[^_\s]+_)[0-9A-Fa-f]{8,}")
@@ -38,6 +39,8 @@ class RaftsmanError(Exception):
 
     #: The HTTP status of a response that did not come from the cluster, and otherwise 0.
     _foreign_status = 0
+    #: The machine-readable reasons of the invalid fields that have one.
+    _field_reasons: Mapping[str, str] = {}
 
     def __init__(
         self,
@@ -120,10 +123,19 @@ def redact(text: str) -> str:
     return _TOKEN_SECRET.sub(r"\1***", text)
 
 
-def rejection(reason: str, message: str, *, status: int = 400, fields: dict[str, str] | None = None) -> Rejected:
+def rejection(
+    reason: str,
+    message: str,
+    *,
+    status: int = 400,
+    fields: dict[str, str] | None = None,
+    violations: Iterable[dict[str, str]] = (),
+) -> Rejected:
     """Returns the exception for a rejected request, based on its reason and HTTP status."""
     kind = {401: NotAllowed, 403: NotAllowed, 404: NotFound, 409: Conflict, 412: Conflict}.get(status, Rejected)
-    return kind(message, reason=reason, fields=fields)
+    error = kind(message, reason=reason, fields=fields)
+    error._field_reasons = {item.get("field", ""): item["reason"] for item in violations if item.get("reason")}
+    return error
 
 
 #: HTTP statuses for the rejections of individual jobs in a batch, which carry only a reason.
@@ -136,9 +148,12 @@ _STATUS = {
 
 def batch_rejection(details: dict[str, Any]) -> Rejected:
     """Returns the exception for a job that was rejected within a batch."""
-    fields = {violation.get("field", ""): violation.get("problem", "") for violation in details.get("violations", [])}
+    violations = details.get("violations", [])
+    fields = {violation.get("field", ""): violation.get("problem", "") for violation in violations}
     reason = details.get("reason", "INTERNAL")
-    return rejection(reason, details.get("message", "rejected"), status=_STATUS.get(reason, 400), fields=fields)
+    return rejection(
+        reason, details.get("message", "rejected"), status=_STATUS.get(reason, 400), fields=fields, violations=violations
+    )
 
 
 # Released names, which remain as undocumented aliases.

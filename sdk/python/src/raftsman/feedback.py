@@ -15,7 +15,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Callable
 
-from ._api._transport import RequestAborted, Transport, Undelivered, long_poll
+from ._api._routing import Undelivered
+from ._api._transport import RequestAborted, Transport, long_poll
 from ._encoding import _serialization
 from ._encoding._time_format import parse_timestamp
 from ._runtime import _django

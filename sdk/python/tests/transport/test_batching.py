@@ -13,8 +13,8 @@ import pytest
 
 from jobtracker import HANG_UP, Request, Responder, error_body, jobtracker
 from python_kit import wait_until
-from raftsman import AsyncJobClient, Conflict, JobClient, NotAllowed, OutcomeUnknown, Rejected
-from raftsman._api import _batching
+from raftsman import AsyncJobClient, Conflict, JobClient, NotAllowed, NotApplied, OutcomeUnknown, Rejected
+from raftsman._api import _submit_queue
 from raftsman._api._transport import Transport
 from raftsman.dev import DevCluster
 from workers import TIMEOUT
@@ -76,15 +76,15 @@ def running_loop() -> Iterator[asyncio.AbstractEventLoop]:
 
 @pytest.fixture(params=["threads", "asyncio"])
 def scene(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[Scene]:
-    scene, join = Scene(), _batching._Queues.join
+    scene, join = Scene(), _submit_queue.SubmitQueue.add
 
     def counting_join(*arguments: Any) -> Any:
         joined = join(*arguments)
         scene.joined += 1
         return joined
 
-    monkeypatch.setattr(_batching, "_WAIT_MAX", 10 * TIMEOUT)
-    monkeypatch.setattr(_batching._Queues, "join", counting_join)
+    monkeypatch.setattr(_submit_queue, "_LINGER", 10 * TIMEOUT)
+    monkeypatch.setattr(_submit_queue.SubmitQueue, "add", counting_join)
     with jobtracker(scene.handle) as server, running_loop() as loop, ThreadPoolExecutor(8) as threads:
         client = AsyncJobClient(server.address)
         scene.client = client.client
@@ -122,25 +122,52 @@ def test_other_groups_own_keys_and_unencodable_jobs_do_not_join(scene: Scene) ->
 
 
 def test_a_stuck_request_does_not_hold_back_later_submits(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_batching, "_WAIT_MAX", 0.01)
+    monkeypatch.setattr(_submit_queue, "_LINGER", 0.01)
     assert scene.start("a").result(TIMEOUT).id == "a"
     assert not scene.release.is_set()
 
 
 def test_batches_are_limited_in_jobs_and_bytes(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_batching, "_JOBS_MAX", 2)
+    monkeypatch.setattr(_submit_queue, "_JOBS_MAX", 2)
     futures = [scene.queue(kind, "x" * (600_000 if kind == "d" else 1)) for kind in "abcde"]
     assert scene.outcomes(futures) == list("abcde")
-    assert list(map(kinds, scene.requests)) == ["ab", "c", "d", "e"]
+    assert sorted(map(kinds, scene.requests)) == ["ab", "c", "d", "e"]
 
 
-@pytest.mark.parametrize(("status", "reason"), [(403, "PERMISSION_DENIED"), (413, "REQUEST_TOO_LARGE"), (429, "BUSY")])
-def test_the_jobs_of_a_rejected_batch_are_sent_alone(scene: Scene, status: int, reason: str) -> None:
+@pytest.mark.parametrize(("status", "reason"), [(403, "PERMISSION_DENIED"), (413, "REQUEST_TOO_LARGE")])
+def test_a_rejected_batch_is_halved_in_order(scene: Scene, status: int, reason: str) -> None:
     responses = {"abc": (status, error_body(reason), NOT_APPLIED), "b": (403, error_body("PERMISSION_DENIED"), NOT_APPLIED)}
+    responses["bc"] = responses["abc"]
     scene.respond = lambda request: responses.get(kinds(request)) or accept(request)
     a, b, c = scene.outcomes([scene.queue(kind) for kind in "abc"])
     assert (a, type(b), c) == ("a", NotAllowed, "c")
-    assert len({request.headers["idempotency-key"] for request in scene.requests}) == len(scene.requests) == 4
+    assert len({request.headers["idempotency-key"] for request in scene.requests}) == 5
+    assert list(map(kinds, scene.requests)) == ["abc", "a", "bc", "b", "c"]
+
+
+def test_submits_of_one_key_keep_their_order_behind_a_busy_one(scene: Scene) -> None:
+    responses = [(429, error_body("BUSY"), NOT_APPLIED)]
+    scene.respond = lambda request: responses.pop() if responses else accept(request)
+    futures = [
+        scene.queue(kind, task_id="t", on_conflict="REPLACE", request_id="own" if kind == "c" else None) for kind in "abcd"
+    ]
+    assert scene.outcomes(futures) == list("abcd")
+    assert list(map(kinds, scene.requests)) == ["ab", "ab", "c", "d"]
+
+
+def test_a_submit_that_expires_in_the_queue_is_not_applied(scene: Scene) -> None:
+    first = scene.queue("a")
+    scene.client.request_timeout = 0.01
+    assert isinstance(scene.queue("b").exception(TIMEOUT), NotApplied)
+    assert scene.outcomes([first]) == list(map(kinds, scene.requests)) == ["a"]
+
+
+@pytest.mark.parametrize("scene", ["asyncio"], indirect=True)
+def test_a_submit_that_is_cancelled_in_the_queue_is_not_sent(scene: Scene) -> None:
+    first = scene.queue("a")
+    scene.queue("b").cancel()
+    assert scene.outcomes([first, scene.queue("c")]) == ["a", "c"]
+    assert list(map(kinds, scene.requests)) == ["ac"]
 
 
 def test_a_batch_that_may_have_been_applied_is_never_split(scene: Scene) -> None:
@@ -160,23 +187,23 @@ def test_a_response_with_too_few_results_is_an_unknown_outcome(scene: Scene) -> 
 @pytest.mark.parametrize("scene", ["asyncio"], indirect=True)
 def test_a_neighbour_takes_over_from_a_cancelled_sender(scene: Scene) -> None:
     futures = [scene.queue(kind) for kind in "abc"]
-    scene.respond = lambda request: accept(request) if len(scene.requests) > 1 else futures[0].cancel() and HANG_UP
-    assert scene.outcomes(futures[1:]) == ["b", "c"]
+    scene.respond = lambda request: accept(request) if len(scene.requests) > 1 else futures[2].cancel() and HANG_UP
+    assert scene.outcomes(futures[:2]) == ["a", "b"]
     assert len({(kinds(request), request.headers["idempotency-key"]) for request in scene.requests}) == 1
 
 
 @pytest.mark.parametrize("scene", ["threads"], indirect=True)
 def test_a_request_that_is_taken_over_counts_as_sent(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
-    send = Transport.send
+    send = Transport._attempt
 
     def interrupt_once(*arguments: Any) -> Any:
-        monkeypatch.setattr(Transport, "send", send)
+        monkeypatch.setattr(Transport, "_attempt", send)
         send(*arguments)
         raise KeyboardInterrupt
 
     scene.respond = lambda request: accept(request) if len(scene.requests) == 1 else (403, error_body("PERMISSION_DENIED"))
     futures = [scene.queue(kind) for kind in "ab"]
-    monkeypatch.setattr(Transport, "send", interrupt_once)
+    monkeypatch.setattr(Transport, "_attempt", interrupt_once)
     assert set(map(type, scene.outcomes(futures))) == {KeyboardInterrupt, OutcomeUnknown}
     assert len({(kinds(request), request.headers["idempotency-key"]) for request in scene.requests}) == 1
 

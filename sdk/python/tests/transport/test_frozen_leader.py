@@ -16,8 +16,8 @@ import pytest
 from jobtracker import HANG_UP, JobTracker, Leader, Request, error_body, jobtracker
 from python_kit import wait_until
 from raftsman import Access, AsyncJobClient, JobClient, TaskTracker
-from raftsman._api import _connection, _leader_watch, _transport
-from raftsman._api._connection import Connection
+from raftsman._api import _connection, _leader_watch, _routing
+from raftsman._api._connection import Connection, Timeouts
 from workers import TIMEOUT
 
 ACCEPTED = {"job_id": "42.0", "outcome": "ACCEPTED", "revision": 1}
@@ -50,8 +50,7 @@ class Cluster:
 @pytest.fixture
 def cluster(monkeypatch: pytest.MonkeyPatch) -> Iterator[Cluster]:
     """No attempt times out during a test."""
-    next_attempt = _transport.Retries.next_attempt
-    monkeypatch.setattr(_transport.Retries, "next_attempt", lambda self: (next_attempt(self)[0], 10 * TIMEOUT))
+    monkeypatch.setattr(_routing, "Timeouts", lambda _, *others: Timeouts(10 * TIMEOUT, *others))
     with contextlib.ExitStack() as stack:
         yield Cluster(stack)
 
@@ -109,7 +108,7 @@ def test_a_forwarded_request_moves_to_the_reporter_if_the_leader_has_no_configur
 
 
 def test_a_new_leader_ends_the_wait_between_attempts(cluster: Cluster, submit: Submit, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_transport, "_RETRY_AFTER_MAX", 2 * TIMEOUT)
+    monkeypatch.setattr(_routing, "_RETRY_AFTER_MAX", 2 * TIMEOUT)
     cluster.serving = {0: lambda _: (503, error_body("NOT_LEADER"), {"retry-after": "1000"}), 2: lambda _: ACCEPTED}
     job = cluster.threads.submit(submit, AsyncJobClient(cluster.addresses, request_timeout=10 * TIMEOUT))
     cluster.nodes[0].next()
@@ -163,7 +162,7 @@ def test_a_tls_handshake_with_a_frozen_node_can_be_interrupted(monkeypatch: pyte
     monkeypatch.setattr(_connection, "HANDSHAKE_TIMEOUT", TIMEOUT)
     with socket.create_server(("127.0.0.1", 0)) as frozen:
         address = f"127.0.0.1:{frozen.getsockname()[1]}"
-        connection = Connection(address, _transport.Router(Access(address, tls="require")).dialer)
+        connection = Connection(address, _routing.Router(Access(address, tls="require")).dialer)
         connection.on_slow = connection.interrupt
         with pytest.raises(ConnectionAbortedError):
             connection.send("GET", "/", {}, None, 10 * TIMEOUT)

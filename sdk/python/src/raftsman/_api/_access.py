@@ -92,9 +92,11 @@ class Dialer:
             raise ConnectionSetupError("the token contains invalid characters; only printable ASCII without spaces is allowed")
         return f"Bearer {token}"
 
-    def connect(self, address: str, shake_hands: Callable[[ssl.SSLSocket], None], *, has_token: bool) -> socket.socket:
+    def connect(
+        self, address: str, shake_hands: Callable[[ssl.SSLSocket], None], *, has_token: bool, timeout: float
+    ) -> socket.socket:
         """Opens a connection. With `has_token`, a plain-text connection is allowed only to a loopback address."""
-        connection = _open(address)
+        connection = _open(address, timeout)
         try:
             if context := self.tls_context():
                 try:
@@ -105,7 +107,7 @@ class Dialer:
                 except ssl.SSLError as error:
                     connection.close()
                     self.check_fallback(address, error)
-                    connection = _open(address)
+                    connection = _open(address, timeout)
             self.check_plain_text(address, connection.getpeername()[0], has_token=has_token)
         except BaseException:
             connection.close()
@@ -161,8 +163,8 @@ def split_address(address: str) -> tuple[str, int]:
     return host.strip("[]"), int(port)
 
 
-def _open(address: str) -> socket.socket:
-    connection = socket.create_connection(split_address(address), timeout=CONNECT_TIMEOUT)
+def _open(address: str, timeout: float) -> socket.socket:
+    connection = socket.create_connection(split_address(address), timeout=min(timeout, CONNECT_TIMEOUT))
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     return connection
 

@@ -1,4 +1,4 @@
-"""HTTP/1.1 on asyncio sockets. The choice of JobTracker, the retry policy and the errors are those of `_transport.py`."""
+"""HTTP/1.1 on asyncio sockets. The choice of JobTracker, the retry policy and the errors are those of `_routing.py`."""
 
 from __future__ import annotations
 
@@ -9,23 +9,24 @@ import ipaddress
 import os
 import socket
 import ssl
+import time
 from collections.abc import Awaitable, Iterator
-from typing import Any, TypeVar
+from typing import Any, Callable, TypeVar
 
 from ..errors import NotApplied, Rejected
 from ._access import CONNECT_TIMEOUT, ConnectionSetupError, Dialer, split_address
 from ._batching import AsyncBatcher
-from ._connection import SLOW_AFTER
+from ._connection import SLOW_AFTER, Timeouts
 from ._http import RECEIVE_BYTES, HttpResponse, ResponseParser, encode_request
 from ._leader_watch import Attempt, LeaderWatch, News
 from ._request import Request
 from ._responses import AttemptFailed
-from ._transport import LeaderChanged, Retries, Router
+from ._routing import LeaderChanged, Retries, Router
 
 T = TypeVar("T")
 
 #: The maximum number of requests in flight on one event loop, each with its own connection. Further ones wait. Waits for
-#: results have a separate limit of the same size, so that they cannot delay submits.
+#: results have a separate limit of the same size, so that they cannot delay other calls. Submits have their own window.
 _REQUESTS_MAX = 256
 _IDLE_MAX = 64
 
@@ -41,11 +42,14 @@ class AsyncTransport:
         pool = self._pool()
         if request.batch_group is None:
             return await self._call_alone(pool, router, request, timeout)
-        batcher = pool.batchers.get(router) or pool.batchers.setdefault(router, AsyncBatcher())
-        return await batcher.submit(request, timeout, functools.partial(self._call_alone, pool, router))
+        batcher = pool.batchers.get(router) or pool.batchers.setdefault(router, AsyncBatcher(router))
+        return await batcher.submit(request, timeout, functools.partial(pool.attempt, router))
 
     async def close(self) -> None:
-        """Closes the idle connections of the running event loop."""
+        """Waits for the submits of the running event loop, and closes its idle connections."""
+        await asyncio.sleep(0)  # The task of a submit may not have started yet.
+        for batcher in list(self._pool().batchers.values()):
+            await batcher.drain()
         self._pool().close_idle()
         await asyncio.sleep(0)  # The loop closes the sockets in its next iteration.
 
@@ -58,13 +62,12 @@ class AsyncTransport:
                 f"more than {_REQUESTS_MAX} waits for results are in flight", reason="BUSY", retryable=True
             ) from None
         try:
-            retries, body = Retries(router, request, timeout), request.encode_body()
+            retries = Retries(router, request, timeout)
             while True:
-                address, attempt_timeout = retries.next_attempt()
                 try:
-                    return await pool.attempt(router, address, request, body, attempt_timeout, news=retries.news)
+                    return await pool.attempt(router, request, retries)
                 except Rejected as error:
-                    raise retries.final_error(error) from None
+                    raise retries.final_error(request, error) from None
                 except (ConnectionSetupError, AttemptFailed) as error:
                     pauses = retries.pauses_after(error)
                 for pause in pauses:
@@ -89,27 +92,31 @@ class _Pool:
         self.batchers: dict[Router, AsyncBatcher] = {}
         self._idle: list[_Connection] = []
 
-    async def attempt(
-        self, router: Router, address: str, request: Request, body: bytes | None, timeout: float, *, news: News
-    ) -> dict[str, Any]:
+    async def attempt(self, router: Router, request: Request, retries: Retries) -> dict[str, Any]:
+        body = request.encode_body()
+        address, timeouts = retries.next_attempt(body)
         reused = self._take_idle(router.dialer, address)
         connection = reused or _Connection(router.dialer, address)
         exchange = asyncio.ensure_future(connection.send_request(request, body))
+        first_wait = min(timeouts.idle + timeouts.upload, timeouts.deadline - time.monotonic())
         try:
-            with _watched(router.watch, connection, news, exchange):
-                response = await _with_timeout(exchange, timeout)
+            with _watched(router.watch, connection, retries.news, exchange):
+                response = await _with_timeout(exchange, first_wait, functools.partial(connection.time_left, timeouts))
         except BaseException as error:
             connection.close()
             if not isinstance(error, (OSError, ValueError)):
                 raise
             if connection.is_interrupted:
                 raise LeaderChanged(address, was_sent=connection.was_sent) from None
+            if isinstance(error, TimeoutError):
+                retries.timeouts += 1
+                self.close_idle()  # If the server has vanished, they are all dead.
             raise router.no_response(address, error, was_sent=connection.was_sent) from None
         self._idle.append(connection)
         if response.status in (401, 403):
             self.close_idle()  # The token may have been rotated. Each new connection reads it again.
             if reused and response.status == 401:
-                return await self.attempt(router, address, request, body, timeout, news=news)
+                return await self.attempt(router, request, retries)
         if len(self._idle) > _IDLE_MAX:
             self._idle.pop(0).close()
         return router.parse(request, response)
@@ -137,21 +144,32 @@ class _Connection:
         self._authorization: str | None = None
         self._transport: asyncio.Transport | None = None
         self._reader = asyncio.StreamReader()
+        #: When the latest part of the response arrived, and how much of the request was last seen unwritten.
+        self._received_at, self._unwritten = 0.0, 0
 
     async def send_request(self, request: Request, body: bytes | None) -> HttpResponse:
-        self.was_sent = False
+        self.was_sent, self._received_at = False, 0.0
         transport = self._transport or await self._connect()
         headers = request.headers()
         if self._authorization:
             headers["Authorization"] = self._authorization
         self.was_sent = True
         transport.write(encode_request(request.method, request.target, self.address, headers, body))
+        self._unwritten = transport.get_write_buffer_size()
         parser = ResponseParser()
         while not parser.feed(await self._reader.read(RECEIVE_BYTES)):
-            pass
+            self._received_at = time.monotonic()
         if not parser.can_reuse_connection:
             self.close()
         return parser.response()
+
+    def time_left(self, timeouts: Timeouts) -> float:
+        """Returns how much more time an attempt gets for the progress that it has made."""
+        now, before = time.monotonic(), self._unwritten
+        if self._received_at:
+            return min(self._received_at + timeouts.idle, timeouts.deadline) - now
+        self._unwritten = self._transport.get_write_buffer_size() if self._transport and self.is_alive() else before
+        return min(timeouts.idle + timeouts.upload, timeouts.deadline - now) if self._unwritten < before else 0.0
 
     def is_alive(self) -> bool:
         is_open = self._transport is not None and not self._transport.is_closing()
@@ -256,12 +274,14 @@ async def _acquire(permits: asyncio.Semaphore, timeout: float | None) -> None:
         raise
 
 
-async def _with_timeout(awaitable: Awaitable[T], timeout: float) -> T:
+async def _with_timeout(awaitable: Awaitable[T], timeout: float, extension: Callable[[], float] = lambda: 0.0) -> T:
     """Raises `TimeoutError`. Before Python 3.12, `asyncio.wait_for` can swallow a cancellation, so it is not used."""
     task = asyncio.ensure_future(awaitable)
     task.add_done_callback(lambda _: task.cancelled() or task.exception())  # An unread error would be logged.
     try:
         await asyncio.wait([task], timeout=None if timeout == float("inf") else timeout)
+        while not task.done() and (timeout := extension()) > 0:
+            await asyncio.wait([task], timeout=timeout)
     finally:
         if not task.done():
             task.cancel()

@@ -8,7 +8,7 @@ import socket
 import ssl
 import time
 from functools import partial
-from typing import Any, Callable, TypeVar
+from typing import Any, Callable, NamedTuple, TypeVar
 
 from ._access import Dialer
 from ._http import RECEIVE_BYTES, HttpResponse, ResponseParser, encode_request
@@ -19,6 +19,19 @@ T = TypeVar("T")
 SLOW_AFTER = 0.05
 #: An overloaded load balancer can take seconds for a TLS handshake, and abandoned handshakes add to its load.
 HANDSHAKE_TIMEOUT = 3.0
+#: A TLS socket reports progress only after a whole write, so larger requests are written in parts.
+_WRITE_BYTES_MAX = 64 << 10
+
+
+class Timeouts(NamedTuple):
+    """The time limits of one attempt, in seconds."""
+
+    #: How long no byte may be written or read.
+    idle: float
+    #: The additional time until the response starts.
+    upload: float
+    #: The monotonic time at which the attempt ends even if it makes progress.
+    deadline: float
 
 
 class Connection:
@@ -29,6 +42,8 @@ class Connection:
         #: Whether any part of the latest request may have left this process.
         self.was_sent = False
         self.is_interrupted = False
+        #: No wait lasts beyond this monotonic time.
+        self.deadline = float("inf")
         #: Called at most once, when the next request turns out to be slow.
         self.on_slow: Callable[[], None] | None = None
         self._socket: socket.socket | None = None
@@ -46,13 +61,15 @@ class Connection:
         if self._socket is None:
             self._authorization = self._dialer.authorization()
             shake_hands = partial(self._shake_hands, min(timeout, HANDSHAKE_TIMEOUT))
-            self._socket = self._dialer.connect(self.address, shake_hands, has_token=self._authorization is not None)
+            self._socket = self._dialer.connect(
+                self.address, shake_hands, has_token=self._authorization is not None, timeout=self._within_deadline(timeout)
+            )
         if self._authorization:
             headers = {**headers, "Authorization": self._authorization}
         unsent = memoryview(encode_request(method, target, self.address, headers, body))
         self.was_sent = True
         while unsent:
-            unsent = unsent[self._wait_for(self._socket.send, unsent, timeout) :]
+            unsent = unsent[self._wait_for(self._socket.send, unsent[:_WRITE_BYTES_MAX], timeout) :]
         self._is_receiving = True
 
     def receive(self, timeout: float) -> bytes:
@@ -60,13 +77,11 @@ class Connection:
         assert self._socket is not None
         return self._wait_for(self._socket.recv, RECEIVE_BYTES, timeout)
 
-    def read_response(self, timeout: float, deadline: float) -> tuple[HttpResponse, bool]:
+    def read_response(self, timeouts: Timeouts) -> tuple[HttpResponse, bool]:
         """Returns the whole response, and whether the connection can carry another request."""
-        parser = ResponseParser()
+        parser, timeout = ResponseParser(), timeouts.idle + timeouts.upload
         while not parser.feed(self.receive(timeout)):
-            timeout = min(timeout, deadline - time.monotonic())  # A response that trickles in must not outlast the call.
-            if timeout <= 0:
-                raise TimeoutError("timed out")
+            timeout = timeouts.idle
         return parser.response(), parser.can_reuse_connection
 
     def interrupt(self) -> None:
@@ -99,6 +114,7 @@ class Connection:
         self._wait_for(connection.do_handshake, False, timeout)
 
     def _wait_for(self, operation: Callable[[Any], T], argument: object, timeout: float) -> T:
+        timeout = self._within_deadline(timeout)
         if self.on_slow and timeout > SLOW_AFTER:
             self._set_timeout(SLOW_AFTER)
             try:
@@ -111,6 +127,12 @@ class Connection:
             raise ConnectionAbortedError("interrupted")
         self._set_timeout(timeout)
         return operation(argument)
+
+    def _within_deadline(self, timeout: float) -> float:
+        remaining = self.deadline - time.monotonic()
+        if remaining <= 0:
+            raise TimeoutError("timed out")
+        return min(timeout, remaining)
 
     def _set_timeout(self, timeout: float) -> None:
         assert self._socket is not None

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NamedTuple
 
 from ..errors import Conflict, NotAllowed
 from ._operation import Operation, get
@@ -29,6 +29,25 @@ CHECKPOINTS_LEVEL = 16
 PLANS_LEVEL = 17
 #: The reasons with which a JobTracker rejects a call that it, or its cluster, is too old for.
 UNSUPPORTED_REASONS = ("PATH_UNKNOWN", "NODE_BEHIND")
+#: The features of each level, for error messages.
+_FEATURES = {
+    CHECKPOINTS_LEVEL: "at_most_once, fixed_delay, signal steps and from_start",
+    HEALTH_LEVEL: "approvers and notify_finish_within",
+    COMPOSITION_LEVEL: "on-demand jobs, step options and stopping with cleanup",
+    GATES_LEVEL: "gates, debounce, calendars, start and end times, and spread",
+    _WORKFLOWS_LEVEL: "workflows and routing",
+}
+
+
+class RequiredLevel(NamedTuple):
+    """A level that the cluster is not yet known to have."""
+
+    cluster: FeatureLevel
+    level: int
+
+    def check(self) -> Operation[None]:
+        """Raises `Conflict` if the cluster's level is lower."""
+        return self.cluster._require(self.level)
 
 
 class FeatureLevel:
@@ -39,32 +58,28 @@ class FeatureLevel:
 
     def require_for(self, job: dict[str, Any]) -> Operation[None]:
         """Requires the level for the fields of an encoded job."""
-        if uses_checkpoint_fields(job):
-            yield from self.require_checkpoints()
-        elif uses_health_fields(job):
-            yield from self._require(HEALTH_LEVEL, "approvers and notify_finish_within")
-        elif uses_composition_fields(job):
-            yield from self.require_composition()
-        elif uses_gate_fields(job):
-            yield from self.require_gates()
-        elif any(name in job for name in _WORKFLOW_FIELDS):
-            yield from self.require_workflows()
+        return self._require(_level_of(job))
+
+    def unconfirmed_for(self, *jobs: dict[str, Any]) -> RequiredLevel | None:
+        """Returns the level that encoded jobs require, unless the cluster is known to have it."""
+        level = max(map(_level_of, jobs))
+        return RequiredLevel(self, level) if level > self._known else None
 
     def require_checkpoints(self) -> Operation[None]:
         """An older leader would start an at-most-once job twice, and would not wait for a signal."""
-        return self._require(CHECKPOINTS_LEVEL, "at_most_once, fixed_delay, signal steps and from_start")
+        return self._require(CHECKPOINTS_LEVEL)
 
     def require_composition(self) -> Operation[None]:
         """An older leader would run an on-demand job at once, and a step regardless of its condition."""
-        return self._require(COMPOSITION_LEVEL, "on-demand jobs, step options and stopping with cleanup")
+        return self._require(COMPOSITION_LEVEL)
 
     def require_gates(self) -> Operation[None]:
         """An older leader would run the job without its gate."""
-        return self._require(GATES_LEVEL, "gates, debounce, calendars, start and end times, and spread")
+        return self._require(GATES_LEVEL)
 
     def require_workflows(self) -> Operation[None]:
         """An older leader would store a workflow as a plain job."""
-        return self._require(_WORKFLOWS_LEVEL, "workflows and routing")
+        return self._require(_WORKFLOWS_LEVEL)
 
     def require_overrides(self) -> Operation[None]:
         """An older leader would ignore the overrides of a trigger."""
@@ -76,13 +91,25 @@ class FeatureLevel:
         if level < _OVERRIDES_LEVEL:
             raise level_error("run overrides")
 
-    def _require(self, level: int, feature: str) -> Operation[None]:
+    def _require(self, level: int) -> Operation[None]:
         """The level never decreases, so it is read again only while it is too low."""
         if self._known < level:
             current = yield from read_level()
             self._known = max(self._known, current)
         if self._known < level:
-            raise level_error(feature)
+            raise level_error(_FEATURES[level])
+
+
+def _level_of(job: dict[str, Any]) -> int:
+    if uses_checkpoint_fields(job):
+        return CHECKPOINTS_LEVEL
+    if uses_health_fields(job):
+        return HEALTH_LEVEL
+    if uses_composition_fields(job):
+        return COMPOSITION_LEVEL
+    if uses_gate_fields(job):
+        return GATES_LEVEL
+    return 0 if job.keys().isdisjoint(_WORKFLOW_FIELDS) else _WORKFLOWS_LEVEL
 
 
 def uses_checkpoint_fields(job: dict[str, Any]) -> bool:
@@ -105,7 +132,7 @@ def uses_composition_fields(job: dict[str, Any]) -> bool:
 def uses_gate_fields(job: dict[str, Any]) -> bool:
     """Returns whether an encoded job or step, or a step nested in it, requires `GATES_LEVEL`."""
     cron = job.get("cron", {})
-    is_used = any(job.get(name) for name in GATE_FIELDS) or "calendar" in cron or "shift" in cron
+    is_used = any(map(job.get, GATE_FIELDS)) or "calendar" in cron or "shift" in cron
     return is_used or any(map(uses_gate_fields, job.get("steps", ())))
 
 

@@ -5,9 +5,12 @@ from __future__ import annotations
 import enum
 import json
 import re
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
-#: The time, in seconds, that a JobTracker has to respond before the next one is tried.
+if TYPE_CHECKING:
+    from ._levels import RequiredLevel
+
+#: The time, in seconds, that an attempt may make no progress before the next JobTracker is tried.
 ATTEMPT_TIMEOUT = 5.0
 
 _NOT_IN_HEADER = re.compile(r"[^\x00-\xff]|[\r\n]")
@@ -33,14 +36,16 @@ class Request(NamedTuple):
     request_id: str | None = None
     attempt_timeout: float = ATTEMPT_TIMEOUT
     time_left: float | None = None
-    #: The node group of a submit that may share a request with others. The batcher chooses its idempotency key.
+    #: The node group of a submit. Without a `request_id`, it may share a request with others.
     batch_group: str | None = None
+    #: The feature level that is checked before a submit is sent.
+    required_level: RequiredLevel | None = None
+    #: Identifies the execution that sends a submit, if there is one.
+    submitter: str | None = None
     #: The body as JSON, if it has been encoded already.
     encoded: bytes | None = None
     #: Whether the request carries the submits of several callers.
     is_shared: bool = False
-    #: Whether an interrupted caller may have sent the request already.
-    was_sent: bool = False
     sender: Sender = Sender.CLIENT
     #: Whether the retries end with `Undelivered` after a failure that the request's content may have caused.
     is_splittable: bool = False
@@ -64,4 +69,6 @@ class Request(NamedTuple):
             headers["Idempotency-Key"] = self.request_id
         if self.is_shared:
             headers["X-Raftsman-Shared"] = "1"
+        if self.submitter:
+            headers["X-Raftsman-Submitter"] = self.submitter
         return headers

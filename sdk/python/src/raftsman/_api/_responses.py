@@ -94,7 +94,16 @@ def response_error(sender: Sender, response: HttpResponse, value: Any) -> Except
         return AttemptFailed(retryable, retry_after=_retry_after(response), is_outage=is_outage)
     if response.status >= 500:
         return OutcomeUnknown(message, reason=reason, maybe_done=maybe_done)
-    return rejection(reason, message, status=response.status, fields=fields)
+    return rejection(reason, message, status=response.status, fields=fields, violations=violations)
+
+
+def final_error(last: RaftsmanError, maybe_done: bool) -> RaftsmanError:
+    """Returns the error of a request that is not retried any more."""
+    kind = OutcomeUnknown if maybe_done else NotApplied
+    summary = "request outcome unknown" if maybe_done else "request not applied"
+    error = kind(f"{summary}: {last}", retryable=True, maybe_done=maybe_done)
+    error.reason = last.reason
+    return error
 
 
 def _foreign_error(sender: Sender, response: HttpResponse) -> Exception:

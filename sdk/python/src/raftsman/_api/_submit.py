@@ -39,11 +39,14 @@ def submit(submitter: Submitter, job: Job, request_id: str | None) -> Operation[
     job = _resolve_with_task_id(job, submitter.node_group, request_id, 0)
     with contextlib.ExitStack() as stack:
         _enter_middleware(stack, submitter.middleware, job)
-        body = encode_job(job)
-        yield from submitter.level.require_for(body)
-        if request_id:  # The cluster stores one response under a key, so the caller's own key needs its own request.
-            return (yield post("jobs", body=body, request_id=request_id))
-        return (yield Request("POST", "/v1/jobs", body, mutates=True, batch_group=str(body.get("node_group"))))
+        return (yield submit_request(submitter.level, encode_job(job), request_id))
+
+
+def submit_request(level: FeatureLevel, job: dict[str, Any], request_id: str | None) -> Request:
+    """Returns the request for an encoded job."""
+    group, required = str(job.get("node_group")), level.unconfirmed_for(job)
+    key = request_id_text(request_id)
+    return Request("POST", "/v1/jobs", job, mutates=True, request_id=key, batch_group=group, required_level=required)
 
 
 def submit_many(submitter: Submitter, jobs: Sequence[Job], request_id: str | None) -> Operation[list[dict[str, Any] | Rejected]]:
@@ -60,11 +63,12 @@ def submit_many(submitter: Submitter, jobs: Sequence[Job], request_id: str | Non
             except Rejected as error:
                 results[index] = error
                 continue
-            body = encode_job(job)
-            yield from submitter.level.require_for(body)
-            pending.append((index, stack, body))
+            pending.append((index, stack, encode_job(job)))
         if pending:
-            response = yield post("jobs", "batch", body={"jobs": [body for _, _, body in pending]}, request_id=request_id)
+            bodies = [body for _, _, body in pending]
+            groups = ",".join(sorted({str(body.get("node_group")) for body in bodies}))
+            request = post("jobs", "batch", body={"jobs": bodies}, request_id=request_id)
+            response = yield request._replace(batch_group=groups, required_level=submitter.level.unconfirmed_for(*bodies))
             # The contexts end in the reverse order of their start, as context variables require.
             for (index, stack, _), result in reversed(list(zip(pending, response["results"]))):
                 try:

@@ -15,7 +15,8 @@ from collections.abc import Iterator
 from typing import Any, NamedTuple, TypeVar
 
 from .._api._request import Request, Sender
-from .._api._transport import RequestAborted, Transport, Undelivered
+from .._api._routing import Undelivered
+from .._api._transport import RequestAborted, Transport
 from .._support._throttled_log import ThrottledLog
 from ..errors import Rejected
 from ._fail_store import FailStore

@@ -36,7 +36,7 @@ REQUEST_TIMEOUT = 15.0
 _RETRY_DELAY = 1.0
 #: The longest time, in seconds, between two declarations.
 _RENEW_AFTER_MAX = 30.0
-#: How the cluster says that a schedule has no occurrence left, by field.
+#: How a cluster without the reason NO_OCCURRENCE says that a schedule has no occurrence left, by field.
 _ENDED_TEXTS = {"end_time": "leaves no occurrence", "start_time": "leaves no occurrence", "expression": "never fires after"}
 _FINISHED = "its job has finished"
 #: The fields of a step that say what runs and that the cluster stores as given. It rewrites others, such as retries and gates.
@@ -222,8 +222,11 @@ def check_pruning(schedule_set: str | None, prune_after: Duration | None) -> Non
 
 
 def _has_no_occurrence(error: Rejected) -> bool:
-    texts = [(_ENDED_TEXTS.get(field.rpartition(".")[2]), problem) for field, problem in error.fields.items()]
-    return bool(texts) and all(text and text in problem for text, problem in texts)
+    def has_ended(field: str) -> bool:
+        reason, text = error._field_reasons.get(field), _ENDED_TEXTS.get(field.rpartition(".")[2])
+        return reason == "NO_OCCURRENCE" if reason else text is not None and text in error.fields[field]
+
+    return bool(error.fields) and all(map(has_ended, error.fields))
 
 
 def _has_finished(job: dict[str, Any], stored: dict[str, Any]) -> bool:

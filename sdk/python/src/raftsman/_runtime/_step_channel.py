@@ -21,7 +21,8 @@ from .._api._levels import (
 )
 from .._api._operation import perform
 from .._api._request import Request, Sender
-from .._api._transport import RequestAborted, Transport, Undelivered
+from .._api._routing import Undelivered
+from .._api._transport import RequestAborted, Transport
 from .._encoding import _serialization
 from ..context import JobContext
 from ..errors import NotAllowed, RaftsmanError, UnreadableValue

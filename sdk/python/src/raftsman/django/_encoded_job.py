@@ -10,8 +10,7 @@ import uuid
 from typing import Any
 
 from .._api import _submit
-from .._api._levels import FeatureLevel
-from .._api._operation import Operation, perform, post
+from .._api._operation import Operation, perform
 from ..options import Job
 from ._project import get_client
 
@@ -21,7 +20,7 @@ def encode_job(job: Job, key: uuid.UUID) -> dict[str, Any]:
 
     `key` is the default task id, so that a relay can find the job of a row.
     """
-    submitter = get_client()._submitter._replace(level=_UncheckedLevel())
+    submitter = get_client()._submitter
     job = _submit.resolve_with_default_id(job, submitter.node_group, key.hex)
     return perform(_submit.submit(submitter, job, None), lambda request: request.body or {})
 
@@ -31,14 +30,6 @@ def send_job(body: dict[str, Any], request_id: str, *, waits_while_busy: bool = 
     client = get_client()
 
     def operation() -> Operation[None]:
-        yield from client._level.require_for(body)
-        yield post("jobs", body=body, request_id=request_id)._replace(waits_while_busy=waits_while_busy)
+        yield _submit.submit_request(client._level, body, request_id)._replace(waits_while_busy=waits_while_busy)
 
     client._perform(operation())
-
-
-class _UncheckedLevel(FeatureLevel):
-    """Leaves the check of the cluster's feature level to `send_job`."""
-
-    def require_for(self, job: dict[str, Any]) -> Operation[None]:  # noqa: ARG002
-        yield from ()
