@@ -9,7 +9,7 @@ use raftsman_state_machine::schema::reply::SubmitReply;
 use raftsman_state_machine::{Command, Reply};
 
 use super::coverage::RareEvent;
-use super::history::CheckFailure;
+use super::history::{CheckFailure, is_final_reply};
 use super::workload::Environment as _;
 use super::world::{SimEvent, World};
 
@@ -128,6 +128,7 @@ impl World {
         let call = self.calls.all.get_mut(&number).expect("the call exists");
         if let Some(first) = call.reply.replace(reply.clone())
             && first != reply
+            && is_final_reply(&call.command, &first)
         {
             return Err(format!("a client received {first:?} and then {reply:?} for {:?}", call.command));
         }

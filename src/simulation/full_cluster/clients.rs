@@ -15,7 +15,7 @@ use raftsman_state_machine::schema::reply::SubmitReply;
 use raftsman_state_machine::{Command, Reply, StateMachine};
 
 use super::super::coverage::RareEvent;
-use super::super::history::CheckFailure;
+use super::super::history::{CheckFailure, is_final_reply};
 use super::super::jobs;
 use super::super::tracker::Ms;
 use super::super::workload::{Environment as _, WorkloadKind};
@@ -221,6 +221,7 @@ impl World {
         }
         if let Some(first) = call.reply.replace(response.clone())
             && first != *response
+            && is_final_reply(&call.command, &first)
         {
             return Err(format!(
                 "B2: a client received {first:?} and then {response:?} for {:?}",

@@ -338,3 +338,8 @@ impl History {
         self.current.range(all).map(|(run, _)| *run)
     }
 }
+
+/// Returns whether every retry of the request must get this reply again. A rejected signal may succeed when it is redelivered.
+pub(super) fn is_final_reply(command: &Command, reply: &Reply) -> bool {
+    !matches!((command, reply), (Command::Signal(_), Reply::Rejected(_)))
+}
