@@ -98,6 +98,7 @@ final class Driver {
                         .build();
                 break;
             case "submit":
+            case "submit_burst":
             case "submit_typed":
             case "result_typed":
             case "health":
@@ -134,7 +135,8 @@ final class Driver {
                         .log(Json.enumValue(LogLevel.class, line, "level", LogLevel.INFO), Json.text(line, "text", ""));
                 break;
             case "progress":
-                running.get(Json.text(line, "execution", "")).progress(Json.number(line, "percent", 0), 100);
+                running.get(Json.text(line, "execution", ""))
+                        .progress(Json.number(line, "done", Json.number(line, "percent", 0)), Json.number(line, "total", 100));
                 break;
             case "emit":
             case "inputs":
@@ -171,12 +173,10 @@ final class Driver {
         Map<String, Object> response = new LinkedHashMap<>();
         response.put("answer", line.get("call"));
         boolean hasTimeout = line.containsKey("timeout") && !name.startsWith("result");
-        try (JobClient timed = hasTimeout
-                ? JobClient.builder()
-                        .requestTimeout(Json.duration(line, "timeout"))
-                        .build()
-                : null) {
-            JobClient client = hasTimeout ? timed : this.client;
+        JobClient.Builder builder =
+                hasTimeout ? JobClient.builder().requestTimeout(Json.duration(line, "timeout")) : JobClient.builder();
+        try (JobClient own = hasTimeout || Boolean.TRUE.equals(line.get("close")) ? builder.build() : null) {
+            JobClient client = own != null ? own : this.client;
             switch (name) {
                 case "health":
                     WorkerHealth health = tracker.health();
@@ -192,6 +192,14 @@ final class Driver {
                     break;
                 case "submit":
                     response.putAll(submitted(client.submit(job(Json.object(line, "job")))));
+                    break;
+                case "submit_burst":
+                    Burst burst = new Burst();
+                    burst.run(client, job(Json.object(line, "job")), line);
+                    response.put("succeeded", burst.succeeded.get());
+                    if (burst.firstFailure.get() != null) {
+                        throw burst.firstFailure.get();
+                    }
                     break;
                 case "submit_many":
                     List<Job> jobs = new ArrayList<>();
@@ -349,6 +357,16 @@ final class Driver {
         }
     }
 
+    /** Returns the chain of causes of a {@code throw} command, or null if it has none. */
+    private static Exception causes(Map<String, Object> command) {
+        List<?> messages = (List<?>) command.getOrDefault("causes", Collections.emptyList());
+        Exception cause = null;
+        for (int i = messages.size() - 1; i >= 0; i--) {
+            cause = new Exception(messages.get(i).toString(), cause);
+        }
+        return cause;
+    }
+
     private static Step step(Map<String, Object> spec) {
         String name = Json.text(spec, "name", "");
         Step step = spec.containsKey("signal")
@@ -448,7 +466,7 @@ final class Driver {
         emit(returned);
         String error = Json.text(command, "error", "");
         if (command.get("do").equals("throw")) {
-            throw new Exception(error);
+            throw new Exception(error, causes(command));
         }
         return Result.of(
                         Json.enumValue(Action.class, command, "action", Action.EXECUTE_SUCCESS),

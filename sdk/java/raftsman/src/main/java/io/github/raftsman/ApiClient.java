@@ -5,9 +5,8 @@ import java.io.Closeable;
 import java.io.IOException;
 import java.net.SocketTimeoutException;
 import java.time.Duration;
-import java.util.Collections;
-import java.util.List;
 import java.util.Map;
+import java.util.function.Consumer;
 import java.util.function.Predicate;
 import java.util.function.Supplier;
 
@@ -19,7 +18,7 @@ import java.util.function.Supplier;
  * so the cluster applies the request only once.
  */
 final class ApiClient implements Closeable {
-    /** How long to wait for a JobTracker's response before trying another one. A long poll adds its wait time. */
+    /** How long an attempt may make no progress before another JobTracker is tried. A long poll adds its wait time. */
     private static final Duration READ_TIMEOUT = Duration.ofSeconds(3);
 
     private final ConnectionPool pool;
@@ -71,20 +70,21 @@ final class ApiClient implements Closeable {
 
     /** Sends a request that needs no idempotency key and returns the unparsed response body. */
     String rawUnkeyed(String method, String path, String json) {
-        return send(new Request(
-                method, path, null, () -> json, READ_TIMEOUT, MonotonicClock.deadlineAfter(requestTimeout)));
+        return rawUnkeyed(method, path, json, deadline());
+    }
+
+    String rawUnkeyed(String method, String path, String json, long deadline) {
+        return send(new Request(method, path, null, () -> json, READ_TIMEOUT, deadline));
+    }
+
+    /** Returns the deadline of a request that starts now. */
+    long deadline() {
+        return MonotonicClock.deadlineAfter(requestTimeout);
     }
 
     /** Sends a POST request with an idempotency key that the caller chose. */
     Map<String, Object> post(String path, Map<String, ?> body, String key) {
         return sendForJson(postRequest(path, key, Json.write(body), MonotonicClock.deadlineAfter(requestTimeout)));
-    }
-
-    /** Submits a batch of jobs and returns one result for each. */
-    List<Map<String, Object>> postBatch(List<Map<String, Object>> jobs, String key) {
-        String json = Json.write(Collections.singletonMap("jobs", jobs));
-        Request request = postRequest("/v1/jobs/batch", key, json, MonotonicClock.deadlineAfter(requestTimeout));
-        return Json.objects(sendForJson(request.expecting("results", jobs.size())), "results");
     }
 
     static Request postRequest(String path, String key, String json, long deadline) {
@@ -104,14 +104,14 @@ final class ApiClient implements Closeable {
     /** A request with its timeouts. */
     static final class Request {
         final String method;
-        final String path;
+        String path;
         /** The idempotency key. Null for requests that are read-only or idempotent by themselves. */
-        final String key;
+        String key;
         /** Evaluated again for each attempt. */
-        final Supplier<String> body;
+        Supplier<String> body;
 
         final Duration readTimeout;
-        /** The time after which the request is no longer retried. */
+        /** The time at which the request fails. If it has passed already, one attempt is made. */
         final long deadline;
         /** The time at which the latest attempt was sent. */
         long sentAt;
@@ -123,6 +123,10 @@ final class ApiClient implements Closeable {
         boolean isShared;
         /** Decides which failures are retried. */
         Predicate<RaftsmanException> retryRule = failure -> failure instanceof UnavailableException;
+        /** May wait, and may change the path, the key and the body. */
+        Runnable beforeAttempt = () -> {};
+
+        Consumer<RaftsmanException> afterFailure = failure -> {};
 
         private Predicate<Map<String, Object>> isComplete = any -> true;
         /** Whether the caller needs a JSON object. A raw request can also return other text, such as metrics. */
@@ -183,9 +187,12 @@ final class ApiClient implements Closeable {
         Backoff backoff = new Backoff(pool.count());
         Thread caller = Thread.currentThread();
         ErrorMapper.ErrorResponse lastError = null;
+        Timeouts timeouts = new Timeouts(request.deadline);
         while (true) {
+            request.beforeAttempt.run();
             String body = request.body.get();
             Attempt attempt = pool.begin(() -> !MonotonicClock.hasPassed(request.deadline) && !caller.isInterrupted());
+            attempt.timeouts = timeouts;
             Address address = attempt.address;
             RaftsmanException failure;
             Duration retryAfter = null;
@@ -215,11 +222,13 @@ final class ApiClient implements Closeable {
                 }
                 // An earlier response, such as NO_LEADER, explains the failure better than a final timeout does.
                 boolean isFinalTimeout =
-                        e instanceof SocketTimeoutException && MonotonicClock.hasPassed(request.deadline);
+                        (e instanceof SocketTimeoutException || e.getCause() instanceof SocketTimeoutException)
+                                && MonotonicClock.remaining(request.deadline).toMillis() < Backoff.ATTEMPT_MIN_MS;
                 failure = isFinalTimeout && lastError != null
                         ? ErrorMapper.of(lastError, request.maybeDone)
                         : unreachable(address, e, request.maybeDone);
             }
+            request.afterFailure.accept(failure);
             if (!pool.isClosed() && !request.retryRule.test(failure)) {
                 throw failure;
             }

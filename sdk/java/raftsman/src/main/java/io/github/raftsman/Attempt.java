@@ -7,6 +7,7 @@ import java.util.function.BooleanSupplier;
 /** One attempt at a request to one JobTracker. Another thread can abandon it, which ends any blocking call of it. */
 final class Attempt {
     final Address address;
+    Timeouts timeouts = Timeouts.withoutDeadline();
     /** Whether a pooled connection broke before another one was tried. The request may have arrived on it. */
     boolean hasLostResponse;
 

@@ -11,7 +11,7 @@ final class Backoff {
     private static final long BASE_MS = 5;
     private static final long MAX_MS = 250;
     /** An attempt with less time would probably time out, and turn a known outcome into an unknown one. */
-    private static final long ATTEMPT_MIN_MS = 50;
+    static final long ATTEMPT_MIN_MS = 50;
 
     private final int jobTrackerCount;
     private int failures;

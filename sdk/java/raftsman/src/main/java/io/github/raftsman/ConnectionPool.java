@@ -3,6 +3,7 @@ package io.github.raftsman;
 import java.io.Closeable;
 import java.io.IOException;
 import java.io.InputStream;
+import java.net.SocketTimeoutException;
 import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
@@ -126,6 +127,12 @@ final class ConnectionPool implements Closeable {
     private void switchTo(Address address) {
         if (address != current()) {
             current = addresses.indexOf(address);
+            dropIdle(address);
+        }
+    }
+
+    private synchronized void dropIdle(Address address) {
+        if (address == current()) {
             idle.forEach(this::drop);
             idle.clear();
         }
@@ -155,6 +162,11 @@ final class ConnectionPool implements Closeable {
             }
             return response;
         } catch (IOException e) {
+            if (e instanceof SocketTimeoutException) {
+                attempt.timeouts.recordTimeout();
+                // If the server has vanished, they are all dead.
+                dropIdle(attempt.address);
+            }
             if (!attempt.isAbandoned()) {
                 unreachableUntil.put(attempt.address, MonotonicClock.deadlineAfter(UNREACHABLE_FOR));
             }
@@ -173,14 +185,14 @@ final class ConnectionPool implements Closeable {
         HttpConnection connection = takeIdle(attempt.address);
         while (connection != null) {
             try {
-                attempt.use(connection.tcpSocket);
+                connection.assignTo(attempt);
                 HttpConnection.Response response = send(connection, method, path, headers, body, readTimeout);
                 boolean isDenied = response.status == 401 || response.status == 403;
                 if (!isDenied || hasCurrentToken(connection)) {
                     release(attempt, connection);
                     return response;
                 }
-            } catch (java.net.SocketTimeoutException e) {
+            } catch (SocketTimeoutException e) {
                 throw e;
             } catch (IOException e) {
                 if (isClosed || attempt.isAbandoned()) {
@@ -252,6 +264,7 @@ final class ConnectionPool implements Closeable {
         HttpConnection connection;
         try {
             connection = new HttpConnection(dialer.connect(attempt), attempt.socket(), attempt.address, dialer.token());
+            connection.assignTo(attempt);
         } catch (IOException e) {
             throw new NotConnectedException(e);
         }

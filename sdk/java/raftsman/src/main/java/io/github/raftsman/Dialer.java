@@ -91,7 +91,7 @@ final class Dialer {
         Socket plain = open(attempt);
         if (mode != Access.TlsMode.OFF) {
             try {
-                return handshake(plain, address);
+                return handshake(plain, address, attempt.timeouts.limit(HANDSHAKE_TIMEOUT_MS));
             } catch (SSLException e) {
                 plain.close();
                 if (mode == Access.TlsMode.REQUIRE || !isPlaintextPeer(e)) {
@@ -120,7 +120,7 @@ final class Dialer {
             try {
                 attempt.use(socket);
                 socket.setTcpNoDelay(true);
-                socket.connect(new InetSocketAddress(ip, address.port), CONNECT_TIMEOUT_MS);
+                socket.connect(new InetSocketAddress(ip, address.port), attempt.timeouts.limit(CONNECT_TIMEOUT_MS));
                 return socket;
             } catch (IOException e) {
                 socket.close();
@@ -130,12 +130,12 @@ final class Dialer {
         throw failure;
     }
 
-    private SSLSocket handshake(Socket plain, Address address) throws IOException {
+    private SSLSocket handshake(Socket plain, Address address, int timeoutMs) throws IOException {
         SSLSocket socket = (SSLSocket) factory().createSocket(plain, address.host, address.port, true);
         SSLParameters parameters = socket.getSSLParameters();
         parameters.setEndpointIdentificationAlgorithm("HTTPS");
         socket.setSSLParameters(parameters);
-        socket.setSoTimeout(HANDSHAKE_TIMEOUT_MS);
+        socket.setSoTimeout(timeoutMs);
         socket.startHandshake();
         return socket;
     }

@@ -43,6 +43,7 @@ final class ErrorMapper {
         final Duration retryAfter;
 
         final Map<String, String> fields = new LinkedHashMap<>();
+        final Map<String, String> fieldReasons = new HashMap<>();
 
         ErrorResponse(HttpConnection.Response response) {
             Map<String, Object> error = error(response.body);
@@ -55,6 +56,7 @@ final class ErrorMapper {
                 retryDelay = detail.containsKey("retry_delay") ? Json.duration(detail, "retry_delay") : retryDelay;
                 for (Map<String, Object> field : Json.objects(detail, "field_violations")) {
                     fields.put(Json.text(field, "field", ""), Json.text(field, "description", ""));
+                    fieldReasons.put(Json.text(field, "field", ""), Json.text(field, "reason", ""));
                 }
             }
             this.status = response.status;
@@ -106,6 +108,7 @@ final class ErrorMapper {
         RaftsmanException failure =
                 of(effectiveStatus(error), error.reason, error.message, error.fields, error.isRetryable, maybeDone);
         failure.response = error;
+        failure.fieldReasons = error.fieldReasons;
         return failure;
     }
 
@@ -120,14 +123,30 @@ final class ErrorMapper {
     /** Converts the rejection of one job in a batch. */
     static RaftsmanException fromRejection(Map<String, Object> rejection) {
         Map<String, String> fields = new LinkedHashMap<>();
+        Map<String, String> fieldReasons = new HashMap<>();
         for (Map<String, Object> field : Json.objects(rejection, "violations")) {
+            fieldReasons.put(Json.text(field, "field", ""), Json.text(field, "reason", ""));
             fields.put(Json.text(field, "field", ""), Json.text(field, "problem", ""));
         }
         String reason = Json.text(rejection, "reason", "INTERNAL");
         boolean isConflict =
                 reason.equals("JOB_EXISTS") || reason.equals("GATE_CONFLICT") || reason.equals("CALENDAR_CONFLICT");
         int status = isConflict ? 409 : isMissingReference(reason) ? 404 : reason.equals("BUSY") ? 429 : 400;
-        return of(status, reason, Json.text(rejection, "message", ""), fields, status == 429, false);
+        RaftsmanException failure =
+                of(status, reason, Json.text(rejection, "message", ""), fields, status == 429, false);
+        failure.fieldReasons = fieldReasons;
+        return failure;
+    }
+
+    /** Gives another member of a batch its own exception, with its own stack. */
+    static RaftsmanException copy(RaftsmanException failure) {
+        if (failure.response != null) {
+            return of(failure.response, failure.maybeDone());
+        }
+        return failure instanceof UnavailableException
+                ? new UnavailableException(
+                        failure.reason(), failure.getMessage(), failure.isRetryable(), failure.maybeDone(), failure)
+                : failure;
     }
 
     /** Returns whether the reason says that a gate or calendar does not exist. */

@@ -4,6 +4,7 @@ import java.io.BufferedInputStream;
 import java.io.ByteArrayOutputStream;
 import java.io.Closeable;
 import java.io.EOFException;
+import java.io.FilterInputStream;
 import java.io.IOException;
 import java.io.InputStream;
 import java.net.Socket;
@@ -26,7 +27,7 @@ final class HttpConnection implements Closeable {
     private static final int BODY_BYTES_MAX = 256 << 20;
 
     /** The TCP socket, which differs from {@link #socket} if the connection uses TLS. */
-    final Socket tcpSocket;
+    private final Socket tcpSocket;
 
     /** The API token of every request, or null. */
     final String token;
@@ -34,6 +35,11 @@ final class HttpConnection implements Closeable {
     private final Socket socket;
     private final InputStream in;
     private final String commonHeaders;
+    private Timeouts timeouts = Timeouts.withoutDeadline();
+    private long readTimeoutMs;
+    /** The additional time for the first read of a response. */
+    private long uploadMs;
+
     private boolean isUsed;
     private boolean isUnusable;
 
@@ -41,7 +47,7 @@ final class HttpConnection implements Closeable {
         this.tcpSocket = tcpSocket;
         this.socket = socket;
         this.token = token;
-        this.in = new BufferedInputStream(socket.getInputStream(), 16 << 10);
+        this.in = new BufferedInputStream(new TimedInputStream(socket.getInputStream()), 16 << 10);
         String authorization = token == null ? "" : "authorization: Bearer " + token + "\r\n";
         this.commonHeaders = " HTTP/1.1\r\nhost: " + address + "\r\nuser-agent: raftsman-java\r\n" + authorization;
     }
@@ -62,6 +68,12 @@ final class HttpConnection implements Closeable {
     /** Returns whether the connection has carried a request. If so, the server may have closed it since. */
     boolean isUsed() {
         return isUsed;
+    }
+
+    /** Lets an attempt limit and abandon the next request. */
+    void assignTo(Attempt attempt) throws IOException {
+        timeouts = attempt.timeouts;
+        attempt.use(tcpSocket);
     }
 
     /** Returns whether the connection can carry another request. */
@@ -108,7 +120,6 @@ final class HttpConnection implements Closeable {
 
     private void writeRequest(String method, String path, String extraHeaders, String body, Duration readTimeout)
             throws IOException {
-        socket.setSoTimeout((int) Math.min(Integer.MAX_VALUE, Math.max(1, readTimeout.toMillis())));
         byte[] content = body == null ? new byte[0] : body.getBytes(StandardCharsets.UTF_8);
         StringBuilder head =
                 new StringBuilder(256).append(method).append(' ').append(path).append(commonHeaders);
@@ -127,7 +138,9 @@ final class HttpConnection implements Closeable {
         byte[] all = new byte[headBytes.length + content.length];
         System.arraycopy(headBytes, 0, all, 0, headBytes.length);
         System.arraycopy(content, 0, all, headBytes.length, content.length);
-        TimedWrites.write(socket.getOutputStream(), tcpSocket, all);
+        readTimeoutMs = readTimeout.toMillis();
+        uploadMs = timeouts.uploadMs(content.length);
+        TimedWrites.write(socket.getOutputStream(), tcpSocket, all, timeouts);
     }
 
     private int readHead(Map<String, String> headers) throws IOException {
@@ -220,6 +233,20 @@ final class HttpConnection implements Closeable {
         return all.toByteArray();
     }
 
+    /** Sets the timeout before each read, so that a response that trickles in does not outlast the deadline. */
+    private final class TimedInputStream extends FilterInputStream {
+        TimedInputStream(InputStream source) {
+            super(source);
+        }
+
+        @Override
+        public int read(byte[] into, int offset, int length) throws IOException {
+            socket.setSoTimeout(timeouts.limit(readTimeoutMs + uploadMs));
+            uploadMs = 0;
+            return super.read(into, offset, length);
+        }
+    }
+
     /** Decodes a body with chunked transfer encoding. */
     private final class ChunkedInputStream extends InputStream {
         private int remaining;
@@ -269,6 +296,8 @@ final class HttpConnection implements Closeable {
     public void close() {
         isUnusable = true;
         try {
+            // Closing a TLS socket can wait for the peer for another read timeout.
+            tcpSocket.close();
             socket.close();
         } catch (IOException e) {
             // The socket is unusable whether or not closing succeeded.

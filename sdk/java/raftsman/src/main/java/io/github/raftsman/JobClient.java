@@ -45,7 +45,7 @@ public final class JobClient implements AutoCloseable {
         this.payloads = new Payloads(builder.codec);
         this.access = builder.access;
         this.api = new ApiClient(access, builder.requestTimeout);
-        this.batcher = new SubmitBatcher(api, builder.requestTimeout);
+        this.batcher = new SubmitBatcher(api, this::requireJobLevel, builder.requestTimeout);
         this.nodeGroup = builder.nodeGroup;
         this.identity = builder.identity == null ? Ids.processIdentity() : builder.identity;
     }
@@ -181,12 +181,9 @@ public final class JobClient implements AutoCloseable {
 
     private SubmittedJob send(Job job, String requestId) {
         checkSubmit(job);
-        if (requestId == null) {
-            return toSubmittedJob(batcher.submit(job.withDefaults(nodeGroup).json()), null);
-        }
         // A generated task id would make each repetition a different request.
-        Job named = job.taskId() == null ? job.taskId(requestId) : job;
-        return toSubmittedJob(api.post("/v1/jobs", named.withDefaults(nodeGroup).json(), requestId), null);
+        Job named = requestId != null && job.taskId() == null ? job.taskId(requestId) : job;
+        return toSubmittedJob(batcher.submit(named.withDefaults(nodeGroup).json(), requestId, levelOf(job)), null);
     }
 
     private SubmittedJob toSubmittedJob(Map<String, Object> response, RaftsmanException rejection) {
@@ -224,23 +221,25 @@ public final class JobClient implements AutoCloseable {
      * @throws RaftsmanException if the first request fails as a whole
      */
     public List<SubmittedJob> submitAll(Collection<Job> jobs, String requestId) {
-        return pipeline.submit(jobs, changed -> sendAll(changed, requestId));
+        return pipeline.submit(jobs, changed -> sendAll(changed, requestId != null ? requestId : OrderedIds.next()));
     }
 
     private List<SubmittedJob> sendAll(List<Job> jobs, String requestId) {
-        jobs.forEach(this::checkSubmit);
+        jobs.forEach(JobClient::checkSubmit);
+        int level = jobs.stream().mapToInt(JobClient::levelOf).max().orElse(0);
         List<SubmittedJob> submitted = new ArrayList<>();
         for (List<Map<String, Object>> batch : Batches.of(jobs, nodeGroup)) {
             String key = submitted.isEmpty() ? requestId : requestId + '-' + submitted.size();
-            submitted.addAll(submitBatch(batch, key, submitted.isEmpty()));
+            submitted.addAll(submitBatch(batch, key, level, submitted.isEmpty()));
         }
         return submitted;
     }
 
-    private List<SubmittedJob> submitBatch(List<Map<String, Object>> jobs, String key, boolean isFirst) {
+    private List<SubmittedJob> submitBatch(List<Map<String, Object>> jobs, String key, int level, boolean isFirst) {
         List<SubmittedJob> submitted = new ArrayList<>();
         try {
-            for (Map<String, Object> result : api.postBatch(jobs, key)) {
+            Map<String, Object> response = batcher.submit(Collections.singletonMap("jobs", jobs), key, level);
+            for (Map<String, Object> result : Json.objects(response, "results")) {
                 Map<String, Object> rejection = Json.object(result, "refusal");
                 submitted.add(
                         toSubmittedJob(result, rejection.isEmpty() ? null : ErrorMapper.fromRejection(rejection)));
@@ -440,35 +439,58 @@ public final class JobClient implements AutoCloseable {
     }
 
     void requireSupport(Job job) {
+        requireJobLevel(levelOf(job), api.deadline());
+    }
+
+    private static int levelOf(Job job) {
         if (FeatureLevels.usesCheckpointFields(job.json())) {
-            requireCheckpointSupport("atMostOnce, fixedDelay and signal steps");
+            return FeatureLevels.CHECKPOINTS;
         } else if (FeatureLevels.usesHealthFields(job.json())) {
-            requireLevel(FeatureLevels.HEALTH, "approvers and notifyFinishWithin");
+            return FeatureLevels.HEALTH;
         } else if (FeatureLevels.usesCompositionFields(job.json())) {
-            requireCompositionSupport();
+            return FeatureLevels.COMPOSITION;
         } else if (FeatureLevels.usesGateFields(job.json())) {
-            requireGateSupport();
-        } else if (job.usesWorkflowFields()) {
-            requireWorkflowSupport();
+            return FeatureLevels.GATES;
+        }
+        return job.usesWorkflowFields() ? WORKFLOWS_LEVEL : 0;
+    }
+
+    private void requireJobLevel(int level, long deadline) {
+        if (!hasLevel(level, deadline)) {
+            throw FeatureLevels.tooLowFor(featuresOf(level));
         }
     }
 
-    private void checkSubmit(Job job) {
+    private static String featuresOf(int level) {
+        switch (level) {
+            case FeatureLevels.CHECKPOINTS:
+                return "atMostOnce, fixedDelay and signal steps";
+            case FeatureLevels.HEALTH:
+                return "approvers and notifyFinishWithin";
+            case FeatureLevels.COMPOSITION:
+                return "on-demand jobs, step options and stopping with cleanup";
+            case FeatureLevels.GATES:
+                return "gates, debounce, calendars, start and end times, and spread";
+            default:
+                return "workflows and routing";
+        }
+    }
+
+    private static void checkSubmit(Job job) {
         if (job.json().get("debounce") != null && job.taskId() == null) {
             throw new InvalidRequestException(
                     "INVALID_ARGUMENT",
                     "debounce merges the submits that have the same task id; set one with taskId",
                     Collections.singletonMap("task_id", "is required with debounce"));
         }
-        requireSupport(job);
     }
 
     void requireWorkflowSupport() {
-        requireLevel(WORKFLOWS_LEVEL, "workflows and routing");
+        requireJobLevel(WORKFLOWS_LEVEL, api.deadline());
     }
 
     void requireCompositionSupport() {
-        requireLevel(FeatureLevels.COMPOSITION, "on-demand jobs, step options and stopping with cleanup");
+        requireJobLevel(FeatureLevels.COMPOSITION, api.deadline());
     }
 
     void requireCheckpointSupport(String feature) {
@@ -476,15 +498,20 @@ public final class JobClient implements AutoCloseable {
     }
 
     void requireGateSupport() {
-        requireLevel(FeatureLevels.GATES, "gates, debounce, calendars, start and end times, and spread");
+        requireJobLevel(FeatureLevels.GATES, api.deadline());
     }
 
     /** The level never decreases, so it is read again only while it is too low. */
     boolean hasLevel(int required) {
+        return hasLevel(required, api.deadline());
+    }
+
+    private boolean hasLevel(int required, long deadline) {
         if (knownLevel >= required) {
             return true;
         }
-        long level = FeatureLevels.read((path, body) -> api.rawUnkeyed(body == null ? "GET" : "POST", path, body));
+        long level =
+                FeatureLevels.read((path, body) -> api.rawUnkeyed(body == null ? "GET" : "POST", path, body, deadline));
         knownLevel = level;
         return level >= required;
     }
@@ -503,12 +530,16 @@ public final class JobClient implements AutoCloseable {
         return api;
     }
 
-    /** Closes all subscriptions and connections. Requests in flight fail. */
+    /**
+     * Closes all subscriptions and connections. Queued submits are sent first, unless none succeeds for five seconds.
+     * Other requests in flight fail.
+     */
     @Override
     public void close() {
         for (Subscription subscription : new ArrayList<>(subscriptions)) {
             subscription.close();
         }
+        batcher.close();
         api.close();
     }
 
@@ -549,7 +580,7 @@ public final class JobClient implements AutoCloseable {
         /**
          * Sets how long a request is retried before it fails with {@link UnavailableException}. Default: 30 s.
          *
-         * @param requestTimeout the time after which no further attempt starts; zero allows a single attempt
+         * @param requestTimeout the limit for waiting and for all attempts together; zero allows a single attempt
          * @return this builder
          */
         public Builder requestTimeout(Duration requestTimeout) {

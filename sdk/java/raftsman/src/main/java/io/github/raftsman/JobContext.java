@@ -169,7 +169,7 @@ public interface JobContext {
      * the latest is sent.
      *
      * @param done the number of completed units
-     * @param total the total number of units, or 0 if unknown
+     * @param total the total number of units, or 0 if unknown; negative numbers count as 0
      */
     void progress(long done, long total);
 

@@ -73,6 +73,20 @@ final class JobRegistry {
         return completed;
     }
 
+    /** Warns about each schedule whose runner is registered here, but whose jobs go to another node group. */
+    void warnAboutOtherGroups(List<Schedule> completed, String nodeGroup) {
+        for (Schedule schedule : completed) {
+            Job job = schedule.job;
+            if (runners.containsKey(job.kind()) && !nodeGroup.equals(job.nodeGroup())) {
+                String text = "schedule " + job.taskId() + " belongs to node group " + job.nodeGroup()
+                        + ", so this TaskTracker of node group " + nodeGroup
+                        + " will not run it; start a TaskTracker for "
+                        + job.nodeGroup() + ", or remove the schedule's nodeGroup";
+                Log.of(TaskTracker.class).warn(text, null);
+            }
+        }
+    }
+
     /** Returns the runners by kind, each inside the middleware. */
     Map<String, JobRunner> buildRunners() {
         if (runners.isEmpty() && fallback == null) {

@@ -18,8 +18,8 @@ final class Poller {
     static final Duration TERMINATE_GRACE_DEFAULT = Duration.ofSeconds(10);
 
     private static final Log LOG = Log.of(TaskTracker.class);
-    /** A JobTracker responds within one second, so it is considered down after three. */
-    private static final Duration READ_TIMEOUT = Duration.ofSeconds(3);
+    /** A JobTracker responds within one second, and a lease of seven must leave time for further attempts. */
+    private static final Duration READ_TIMEOUT = Duration.ofMillis(2_500);
 
     private static final long RETRY_DELAY_MS = 1_000;
     private static final long STALE_RESPONSE_DELAY_MS = 50;

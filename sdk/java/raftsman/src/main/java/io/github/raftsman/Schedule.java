@@ -54,8 +54,16 @@ final class Schedule {
     static boolean isPastItsEnd(RaftsmanException rejection) {
         Map<String, String> fields = rejection.fieldViolations();
         return !fields.isEmpty()
-                && fields.values().stream()
-                        .allMatch(text -> text.contains("leaves no occurrence") || text.contains("never fires after"));
+                && fields.keySet().stream()
+                        .allMatch(field ->
+                                hasNoOccurrence(rejection.fieldReasons.getOrDefault(field, ""), fields.get(field)));
+    }
+
+    /** An older JobTracker returns no reason. */
+    private static boolean hasNoOccurrence(String reason, String text) {
+        return reason.isEmpty()
+                ? text.contains("leaves no occurrence") || text.contains("never fires after")
+                : reason.equals("NO_OCCURRENCE");
     }
 
     /** The job's state cannot tell, because a cancelled or pruned schedule shows the state of its last run. */

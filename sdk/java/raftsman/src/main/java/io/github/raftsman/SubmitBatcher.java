@@ -2,244 +2,184 @@ package io.github.raftsman;
 
 import io.github.raftsman.internal.OrderedIds;
 import java.time.Duration;
-import java.util.ArrayList;
-import java.util.Arrays;
-import java.util.HashMap;
-import java.util.List;
 import java.util.Map;
-import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.locks.Condition;
-import java.util.concurrent.locks.ReentrantLock;
+import java.util.concurrent.locks.LockSupport;
 
 /**
- * Combines concurrent submits into batches. A submit is sent at once unless similar ones are already in flight.
+ * Takes each submit through the {@link SubmitQueue}, on its caller's thread.
  *
- * <p>The thread that opens a batch makes one attempt to send it. After that, each caller is responsible for its own
- * job, with its own deadline and interrupt status:
- *
- * <ul>
- *   <li>A job that was certainly not applied is sent alone, so it gets the errors and retries of a lone submit.
- *   <li>If the outcome is unknown, the callers take turns to repeat the batch with the same key. Sending a job under
- *       another key could create it twice.
- * </ul>
+ * <p>An interrupt ends only retries, as it does for other requests. An interrupted thread therefore keeps its place
+ * until an attempt of its lane fails.
  */
 final class SubmitBatcher {
-    /** Requests in flight per lane. Two threads never wait for each other, and batches still grow under load. */
-    private static final int IN_FLIGHT_MAX = 2;
-    /** A batch does not wait longer for a request in flight, so a slow network or an outage adds little delay. */
-    private static final Duration WAIT_MAX = Duration.ofMillis(5);
-    /** A larger job is sent alone, because batching saves little of its cost. */
-    private static final int JOB_CHARS_MAX = 32 << 10;
-    /** At three bytes per character, a full batch stays below the cluster's limit of 4 MiB. */
-    private static final int BATCH_CHARS_MAX = 1 << 20;
+    /** While other batches are in flight, the next one collects jobs for at most this long. */
+    private static final Duration LINGER = Duration.ofMillis(5);
+    /** How often an interrupted or closing thread checks whether it can stop waiting. */
+    private static final long CHECK_NANOS = TimeUnit.MILLISECONDS.toNanos(10);
+    /** Closing gives up if no submit has succeeded for this long, so that an outage does not hold up a shutdown. */
+    private static final Duration DRAIN_IDLE_MAX = Duration.ofSeconds(5);
+    /** A rejected member of a batch is sent again alone only if this much time remains. */
+    private static final long RESEND_NANOS_MIN = TimeUnit.SECONDS.toNanos(1);
 
-    private static final int BATCH_JOBS_MAX = 1_000;
-
+    private final SubmitQueue queue = new SubmitQueue();
     private final ApiClient api;
+    private final LevelCheck levels;
     private final Duration requestTimeout;
-    private final Duration waitMax;
-    /** Guards the lanes and their open batches. Unlike a monitor, it does not pin a virtual thread. */
-    private final ReentrantLock lock = new ReentrantLock();
-    /** A lane exists only while it has a request in flight or an open batch. */
-    private final Map<Object, Lane> lanes = new HashMap<>();
+    private final Duration linger;
+    private volatile long drainDeadline;
+    private volatile boolean isClosed;
 
-    SubmitBatcher(ApiClient api, Duration requestTimeout) {
-        this(api, requestTimeout, WAIT_MAX);
+    /** The sender of a batch calls it. Callers that did so before they queued would lose their order. */
+    interface LevelCheck {
+        /** Throws an exception if the cluster's feature level is lower. */
+        void require(int level, long deadline);
     }
 
-    SubmitBatcher(ApiClient api, Duration requestTimeout, Duration waitMax) {
+    SubmitBatcher(ApiClient api, LevelCheck levels, Duration requestTimeout) {
+        this(api, levels, requestTimeout, LINGER);
+    }
+
+    SubmitBatcher(ApiClient api, LevelCheck levels, Duration requestTimeout, Duration linger) {
         this.api = api;
+        this.levels = levels;
         this.requestTimeout = requestTimeout;
-        this.waitMax = waitMax;
+        this.linger = linger;
     }
 
-    /** Submits a job under a generated idempotency key, and returns its result. */
-    Map<String, Object> submit(Map<String, Object> job) {
-        long deadline = MonotonicClock.deadlineAfter(requestTimeout);
-        String json = Json.write(job);
-        if (json.length() > JOB_CHARS_MAX || !mayRetry(deadline)) {
-            return sendAlone(json, deadline);
+    /** Submits a job or a batch, and returns the response. A job without a request id may share its request. */
+    Map<String, Object> submit(Map<String, Object> body, String requestId, int level) {
+        if (isClosed) {
+            throw new UnavailableException("CLOSED", "the client is closed", false, false, null);
         }
-        // The cluster rejects a whole request for a full or forbidden group, and for a field that it does not support.
-        Object laneKey = Arrays.asList(job.get("node_group"), job.get("submit_node_group"), job.keySet());
-        Lane lane;
-        Batch batch;
-        int index;
-        lock.lock();
+        SubmitCall call = new SubmitCall(body, requestId, level, MonotonicClock.deadlineAfter(requestTimeout));
+        Map<String, Object> result = perform(call, level);
+        Map<String, Object> rejection = Json.object(result, "refusal");
+        if (rejection.isEmpty()) {
+            return result;
+        }
+        // A lone submit gets a more detailed error, but it could be accepted after a successor.
+        if (!call.orderKeys.isEmpty() || requestId != null || nanosLeft(call) < RESEND_NANOS_MIN) {
+            throw ErrorMapper.fromRejection(rejection);
+        }
+        return perform(new SubmitCall(body, OrderedIds.next(), level, call.deadline), level);
+    }
+
+    /** Rejects further submits, and waits for the queued ones while they make progress. */
+    void close() {
+        drainDeadline = MonotonicClock.deadlineAfter(DRAIN_IDLE_MAX);
+        isClosed = true;
+        while (!queue.isEmpty()
+                && !MonotonicClock.hasPassed(drainDeadline)
+                && !Thread.currentThread().isInterrupted()) {
+            LockSupport.parkNanos(CHECK_NANOS);
+        }
+    }
+
+    private Map<String, Object> perform(SubmitCall call, int level) {
+        long lingerEnd = MonotonicClock.deadlineAfter(linger);
+        queue.add(call);
         try {
-            lane = lanes.computeIfAbsent(laneKey, Lane::new);
-            batch = lane.add(json);
-            index = batch.jobs.size() - 1;
-            if (index == 0) {
-                lane.awaitTurn(batch);
+            while (!call.hasLeft) {
+                if (call.isSender) {
+                    send(call, level);
+                } else if (call.lingers && MonotonicClock.hasPassed(lingerEnd)) {
+                    queue.stopLingering(call);
+                } else if (mustGiveUp(call, 0)) {
+                    boolean maybeDone = queue.leave(call);
+                    if (call.result == null && call.failure == null) {
+                        throw waitFailure(call, maybeDone);
+                    }
+                } else {
+                    park(call, call.lingers ? lingerEnd - MonotonicClock.now() : Long.MAX_VALUE);
+                }
             }
         } finally {
-            lock.unlock();
-        }
-        if (index == 0) {
-            try {
-                if (batch.jobs.size() == 1) {
-                    return sendAlone(json, deadline);
-                }
-                batch.attemptOnce(deadline);
-            } finally {
-                lane.endRequest();
-                batch.attempted.complete(null);
+            if (!call.hasLeft) {
+                queue.leave(call);
             }
         }
-        Map<String, Object> result = batch.awaitResult(index, deadline);
-        return result == null || !Json.object(result, "refusal").isEmpty() ? sendAlone(json, deadline) : result;
+        if (call.failure != null) {
+            throw ErrorMapper.copy(call.failure);
+        }
+        return call.result;
     }
 
-    private Map<String, Object> sendAlone(String json, long deadline) {
-        return api.sendForJson(ApiClient.postRequest("/v1/jobs", OrderedIds.next(), json, deadline));
-    }
-
-    private static boolean mayRetry(long deadline) {
-        return !MonotonicClock.hasPassed(deadline) && !Thread.currentThread().isInterrupted();
-    }
-
-    /** The submits that may share a batch. */
-    private final class Lane {
-        private final Object key;
-        private final Condition changed = lock.newCondition();
-        /** The batch that submits can still join, or null. */
-        private Batch open;
-
-        private int inFlight;
-        /** The number of batches that are waiting or in flight. */
-        private int batches;
-
-        Lane(Object key) {
-            this.key = key;
-        }
-
-        Batch add(String json) {
-            if (open == null || open.jobs.size() == BATCH_JOBS_MAX || open.chars + json.length() > BATCH_CHARS_MAX) {
-                open = new Batch();
-                batches++;
-                changed.signalAll();
+    private void send(SubmitCall sender, int level) {
+        ApiClient.Request request = ApiClient.postRequest(null, null, null, sender.deadline);
+        request.maybeDone = sender.maybeDone;
+        request.beforeAttempt = () -> awaitWindow(sender, request);
+        request.afterFailure = failure -> queue.failAttempt(sender, failure, request.maybeDone);
+        try {
+            requireTime(sender, request);
+            levels.require(level, sender.deadline);
+            requireTime(sender, request);
+            queue.settle(sender, api.sendForJson(request), null);
+            if (isClosed) {
+                drainDeadline = MonotonicClock.deadlineAfter(DRAIN_IDLE_MAX);
             }
-            open.jobs.add(json);
-            open.chars += json.length();
-            return open;
-        }
-
-        /** Waits until the batch may be sent or is full, and closes it. */
-        void awaitTurn(Batch batch) {
-            try {
-                long nanos = waitMax.toNanos();
-                while (open == batch && inFlight >= IN_FLIGHT_MAX && nanos > 0) {
-                    nanos = changed.awaitNanos(nanos);
-                }
-            } catch (InterruptedException e) {
-                Thread.currentThread().interrupt();
+        } catch (RaftsmanException failure) {
+            boolean isOutage = failure instanceof UnavailableException;
+            if (isOutage && Thread.currentThread().isInterrupted()) {
+                // Another member takes over.
+                throw failure;
             }
-            if (open == batch) {
-                open = null;
-            }
-            inFlight++;
-        }
-
-        void endRequest() {
-            lock.lock();
-            try {
-                inFlight--;
-                changed.signalAll();
-                if (--batches == 0) {
-                    lanes.remove(key);
-                }
-            } finally {
-                lock.unlock();
-            }
-        }
-    }
-
-    private final class Batch {
-        private final List<String> jobs = new ArrayList<>();
-        private final CompletableFuture<Void> attempted = new CompletableFuture<>();
-        /** Held by the caller that is repeating the batch. */
-        private final ReentrantLock turn = new ReentrantLock();
-
-        private int chars;
-        private String key;
-        private String body;
-        private boolean isNotApplied;
-        private RaftsmanException firstFailure;
-        private volatile List<Map<String, Object>> results;
-
-        void attemptOnce(long deadline) {
-            key = OrderedIds.next();
-            body = "{\"jobs\":[" + String.join(",", jobs) + "]}";
-            ApiClient.Request request = request(deadline);
-            request.isRetried = false;
-            try {
-                send(request);
-            } catch (RaftsmanException e) {
-                firstFailure = e;
-                isNotApplied = !request.maybeDone;
-            }
-        }
-
-        /** Returns the result of one job, or null if the job should be sent alone. */
-        Map<String, Object> awaitResult(int index, long deadline) {
-            // An interrupt does not end the attempt of a lone submit either.
-            attempted.join();
-            if (isNotApplied) {
-                if (firstFailure instanceof UnavailableException && !mayRetry(deadline)) {
-                    throw unavailable(firstFailure, false);
-                }
-                return null;
-            }
-            if (results == null) {
-                repeat(deadline);
-            }
-            if (results == null) {
-                throw unavailable(firstFailure, true);
-            }
-            return results.get(index);
-        }
-
-        private void repeat(long deadline) {
-            try {
-                if (!turn.tryLock(MonotonicClock.remaining(deadline).toNanos(), TimeUnit.NANOSECONDS)) {
-                    return;
-                }
-            } catch (InterruptedException e) {
-                Thread.currentThread().interrupt();
+            boolean isSharedRejection = request.isShared && !isOutage && failure.status() / 100 == 4;
+            if (isSharedRejection && !request.maybeDone && failure.status() != 401) {
+                queue.split(sender);
                 return;
             }
-            try {
-                if (results == null && mayRetry(deadline)) {
-                    ApiClient.Request request = request(deadline);
-                    request.maybeDone = true;
-                    send(request);
-                }
-            } catch (InvalidRequestException | AccessException e) {
-                // The rejected job may be another caller's, and an earlier attempt may have been accepted.
-                throw unavailable(e, true);
-            } finally {
-                turn.unlock();
-            }
-        }
-
-        private ApiClient.Request request(long deadline) {
-            ApiClient.Request request = ApiClient.postRequest("/v1/jobs/batch", key, body, deadline);
-            request.isShared = true;
-            return request;
-        }
-
-        private void send(ApiClient.Request request) {
-            results = Json.objects(api.sendForJson(request.expecting("results", jobs.size())), "results");
+            // The rejected job may be another caller's, and an earlier attempt may have been accepted.
+            RaftsmanException outcome = isSharedRejection && request.maybeDone ? unavailable(failure, true) : failure;
+            queue.settle(sender, null, outcome);
+            throw outcome;
         }
     }
 
-    /** Gives each caller its own exception. The failure is null if the thread that sent the batch died of an error. */
-    private static UnavailableException unavailable(RaftsmanException failure, boolean maybeDone) {
-        return failure == null
-                ? new UnavailableException("INTERNAL", "sending a batch of submits failed", true, maybeDone, null)
-                : new UnavailableException(
-                        failure.reason(), failure.getMessage(), failure.isRetryable(), maybeDone, failure);
+    private void awaitWindow(SubmitCall sender, ApiClient.Request request) {
+        while (!queue.beginAttempt(sender, request)) {
+            park(sender, Long.MAX_VALUE);
+            requireTime(sender, request);
+        }
+    }
+
+    private void requireTime(SubmitCall sender, ApiClient.Request request) {
+        long neededMs = requestTimeout.compareTo(Duration.ofSeconds(1)) > 0
+                ? Backoff.ATTEMPT_MIN_MS
+                : Math.min(Backoff.ATTEMPT_MIN_MS, requestTimeout.toMillis() / 2);
+        if (mustGiveUp(sender, TimeUnit.MILLISECONDS.toNanos(neededMs))) {
+            throw waitFailure(sender, request.maybeDone);
+        }
+    }
+
+    private boolean mustGiveUp(SubmitCall call, long neededNanos) {
+        return nanosLeft(call) <= neededNanos
+                || (Thread.currentThread().isInterrupted() && call.lane.lastFailure != null);
+    }
+
+    /** A request timeout of zero allows one attempt, however long that takes. */
+    private long nanosLeft(SubmitCall call) {
+        return requestTimeout.compareTo(Duration.ZERO) > 0 ? call.deadline - MonotonicClock.now() : Long.MAX_VALUE;
+    }
+
+    private void park(SubmitCall call, long nanosMax) {
+        boolean wasInterrupted = Thread.interrupted();
+        LockSupport.parkNanos(this, Math.min(nanosLeft(call), wasInterrupted ? CHECK_NANOS : nanosMax));
+        if (wasInterrupted) {
+            Thread.currentThread().interrupt();
+        }
+    }
+
+    private UnavailableException waitFailure(SubmitCall call, boolean maybeDone) {
+        RaftsmanException cause = call.lane.lastFailure;
+        String text = "the submit waited " + Json.duration(requestTimeout)
+                + " for other submits; send fewer at a time, or raise requestTimeout (DEADLINE_EXCEEDED)";
+        return cause != null
+                ? unavailable(cause, maybeDone)
+                : new UnavailableException("DEADLINE_EXCEEDED", text, true, maybeDone, null);
+    }
+
+    private static UnavailableException unavailable(RaftsmanException cause, boolean maybeDone) {
+        return new UnavailableException(cause.reason(), cause.getMessage(), cause.isRetryable(), maybeDone, cause);
     }
 }

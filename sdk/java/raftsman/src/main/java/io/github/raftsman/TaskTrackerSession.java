@@ -111,6 +111,7 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
             Runtime.getRuntime().addShutdownHook(shutdownHook);
         }
         List<Schedule> schedules = config.registry.schedules(config.nodeGroup);
+        config.registry.warnAboutOtherGroups(schedules, config.nodeGroup);
         if (config.registersSchedules && (!schedules.isEmpty() || config.scheduleSet != null)) {
             registrar = new ScheduleRegistrar(schedules, config, this::fail);
             Threads.start(threadName("schedules"), essential(registrar::run));

@@ -14,20 +14,20 @@ final class TimedWrites {
     /** A request of this size fits into the socket buffers, so it needs no timer. */
     private static final int CHUNK_BYTES = 64 << 10;
 
-    private static final long CHUNK_TIMEOUT_SECONDS = 5;
+    private static final long CHUNK_TIMEOUT_MS = 5_000;
     private static final ScheduledThreadPoolExecutor TIMER =
             new ScheduledThreadPoolExecutor(1, Threads.numbered("raftsman-write-timer"));
 
     static {
         TIMER.setRemoveOnCancelPolicy(true);
-        TIMER.setKeepAliveTime(CHUNK_TIMEOUT_SECONDS, TimeUnit.SECONDS);
+        TIMER.setKeepAliveTime(CHUNK_TIMEOUT_MS, TimeUnit.MILLISECONDS);
         TIMER.allowCoreThreadTimeOut(true);
     }
 
     private TimedWrites() {}
 
     /** Writes the bytes, and closes the TCP socket if that stalls. */
-    static void write(OutputStream out, Socket tcpSocket, byte[] bytes) throws IOException {
+    static void write(OutputStream out, Socket tcpSocket, byte[] bytes, Timeouts timeouts) throws IOException {
         if (bytes.length <= CHUNK_BYTES) {
             out.write(bytes);
             return;
@@ -40,8 +40,8 @@ final class TimedWrites {
                         tcpSocket.close();
                         return null;
                     },
-                    CHUNK_TIMEOUT_SECONDS,
-                    TimeUnit.SECONDS);
+                    timeouts.limit(CHUNK_TIMEOUT_MS + timeouts.uploadMs(bytes.length)),
+                    TimeUnit.MILLISECONDS);
             try {
                 out.write(bytes, offset, Math.min(CHUNK_BYTES, bytes.length - offset));
             } catch (IOException e) {

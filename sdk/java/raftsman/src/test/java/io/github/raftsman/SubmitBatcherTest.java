@@ -17,8 +17,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
-import java.util.concurrent.ExecutorService;
-import java.util.concurrent.Executors;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
@@ -54,7 +52,7 @@ class SubmitBatcherTest {
         });
         server.on(BATCH, SubmitBatcherTest::accept);
         api = new ApiClient(Access.fromEnvironment().addresses(server.address()), LONG);
-        batcher = new SubmitBatcher(api, LONG, LONG);
+        batcher = new SubmitBatcher(api, (level, deadline) -> {}, LONG, LONG);
     }
 
     @AfterEach
@@ -77,53 +75,45 @@ class SubmitBatcherTest {
     }
 
     @Test
-    void clientBatchesOnlySubmitsWithoutARequestId() throws Exception {
-        try (JobClient client = JobClient.connect(server.address())) {
-            ExecutorService threads = Executors.newCachedThreadPool();
-            while (server.requests.stream().noneMatch(request -> request.route.equals(BATCH))) {
-                for (int i = 0; i < 4; i++) {
-                    threads.execute(() -> client.submit(job("blocker")));
-                }
-                Thread.sleep(20);
-            }
-            threads.shutdown();
-            client.submit(job("a"), "own-key");
-            assertEquals(SUBMIT, server.await(request -> "own-key".equals(request.key)).route);
-            released.complete(null);
-            assertTrue(threads.awaitTermination(20, TimeUnit.SECONDS));
-        }
+    void otherGroupsAndRequestIdsDoNotWaitEvenOnAnInterruptedThread() throws Exception {
+        fillLane();
+        queue("waiting");
+        assertEquals("a", new Caller(job("a").nodeGroup("other")).jobId());
+        Thread.currentThread().interrupt();
+        assertEquals("a", batcher.submit(job("a").json(), "own-key", 0).get("job_id"));
+        assertTrue(Thread.interrupted());
+        assertEquals(SUBMIT, server.await(request -> "own-key".equals(request.key)).route);
     }
 
     @Test
-    void dissimilarLargeOrInterruptedSubmitsDoNotWait() throws Exception {
-        fillLane();
-        queue("waiting");
-        String large = String.join("", Collections.nCopies(40_000, "x"));
-        for (Job job : Arrays.asList(job("a").nodeGroup("other"), job("a").owner("me"), job("a").payload(large))) {
-            assertEquals("a", new Caller(job).jobId());
-        }
-        Thread.currentThread().interrupt();
-        assertEquals("a", batcher.submit(job("a").json()).get("job_id"));
-        assertTrue(Thread.interrupted());
+    void submitWaitsOnlyForItsOwnGateKey() throws Exception {
+        new Caller(job("blocker").gate("ledger").gateKey("x"));
+        server.await("jobs");
+        Caller sameKey = new Caller(job("a").gate("ledger").gateKey("x")).awaitQueued();
+        assertEquals("b", new Caller(job("b").gate("ledger").gateKey("y")).jobId());
+        assertEquals(1, server.requests.size());
+        released.complete(null);
+        assertEquals("a", sameKey.jobId());
     }
 
     @Test
     void batchStopsWaitingForSlowRequests() throws Exception {
-        batcher = new SubmitBatcher(api, LONG);
+        batcher = new SubmitBatcher(api, (level, deadline) -> {}, LONG);
         fillLane();
         assertEquals("a", new Caller(job("a")).jobId());
         assertEquals(1, server.requests.size());
     }
 
     @Test
-    void fullBatchIsSentAtOnce() throws Exception {
+    void batchIsLimitedInSize() throws Exception {
         fillLane();
         String payload = String.join("", Collections.nCopies(20_000, "x"));
         Job large = job("a").payload(payload);
-        int fitting = (1 << 20) / Json.write(large.json()).length();
+        int fitting = (256 << 10) / Json.write(large.json()).length();
         for (int i = 0; i <= fitting; i++) {
             new Caller(large).awaitQueued();
         }
+        released.complete(null);
         assertEquals(
                 fitting, Json.objects(server.await("jobs/batch").body, "jobs").size());
     }
@@ -135,15 +125,14 @@ class SubmitBatcherTest {
     }
 
     @Test
-    void rejectedBatchIsSentJobByJob() throws Exception {
+    void rejectedBatchIsSplit() throws Exception {
         server.on(BATCH, any -> Response.error(403, "PERMISSION_DENIED", false));
         assertOnlyBadJobFails();
     }
 
     @Test
-    void batchThatExceedsARateLimitIsSentJobByJob() throws Exception {
-        server.on(BATCH, any -> Response.error(429, "BUSY", true).with("x-raftsman-outcome", "not-applied"));
-        assertOnlyBadJobFails();
+    void busyBatchIsRepeatedWhole() throws Exception {
+        assertRepeatedUnchanged(Response.error(429, "BUSY", true).with("x-raftsman-outcome", "not-applied"));
     }
 
     @Test
@@ -180,14 +169,16 @@ class SubmitBatcherTest {
         server.on(BATCH, any -> Response.error(504, "OUTCOME_UNKNOWN", true));
         fillLane();
         List<Caller> callers = queue("a", "b", "c");
-        for (Caller caller : callers.subList(0, 2)) {
+        released.complete(null);
+        server.await("jobs/batch");
+        for (Caller caller : callers.subList(1, 3)) {
             caller.thread.interrupt();
             assertTrue(caller.failure(UnavailableException.class).maybeDone());
             assertTrue(caller.wasInterrupted);
         }
-        assertFalse(callers.get(2).task.isDone());
+        assertFalse(callers.get(0).task.isDone());
         server.on(BATCH, SubmitBatcherTest::accept);
-        assertEquals("c", callers.get(2).jobId());
+        assertEquals("a", callers.get(0).jobId());
     }
 
     private void assertOnlyBadJobFails() throws Exception {
@@ -271,7 +262,7 @@ class SubmitBatcherTest {
         Caller(Job job) {
             task = new FutureTask<>(() -> {
                 try {
-                    return batcher.submit(job.json());
+                    return batcher.submit(job.json(), null, 0);
                 } finally {
                     wasInterrupted = Thread.currentThread().isInterrupted();
                 }
