@@ -366,7 +366,7 @@ class JobContext:
         """Reports progress, either as a fraction such as 0.4 or as `done` out of `total` units."""
         if total is None:
             done, total = round(min(max(done, 0), 1) * 100), 100
-        self._progress = (int(done), int(total))
+        self._progress = (max(int(done), 0), max(int(total), 0))
         self._job_log.progress(*self._progress)
 
     @property

@@ -14,7 +14,7 @@ import java.util.function.Supplier;
 final class Execution implements JobContext, BizLogger {
     private static final Log LOG = Log.of(TaskTracker.class);
     private static final byte[] EMPTY = {};
-    private static final int TRACE_CHARS_MAX = 4_000;
+    private static final int LOGGED_BYTES_MAX = 4_000;
     /** The part of the grace period for which a running {@code once} delays the interrupt. The rest is for cleanup. */
     private static final int ONCE_PERCENT_OF_GRACE = 80;
 
@@ -169,11 +169,14 @@ final class Execution implements JobContext, BizLogger {
     private Result resultOf(Throwable failure, Throwable printable) {
         Action action = Result.actionOf(failure);
         if (action == Action.EXECUTE_EXCEPTION) {
-            return Result.exception(cancelReason != null ? cancelReason + " (" + printable + ")" : describe(printable));
+            return Result.exception(
+                    cancelReason != null
+                            ? ErrorText.withCause(cancelReason + " (" + printable + ")", printable)
+                            : ErrorText.of(printable));
         }
         Duration retryAfter =
                 failure instanceof RetryLaterException ? ((RetryLaterException) failure).retryAfter() : null;
-        return Result.of(action, null, printable.getMessage(), retryAfter);
+        return Result.of(action, null, ErrorText.withCause(printable.getMessage(), printable), retryAfter);
     }
 
     private void logFailure(Result result, Throwable thrown) {
@@ -183,22 +186,12 @@ final class Execution implements JobContext, BizLogger {
         // The logger prints the stack of an exception, so the message omits it.
         String error = thrown == null ? result.error() : result.error().split("\\R", 2)[0];
         String text = Secrets.redact("job " + kind() + " (run " + runId() + ", attempt " + attempt() + ") ended with "
-                + result.action() + ": " + Excerpt.of(error, TRACE_CHARS_MAX));
+                + result.action() + ": " + Excerpt.of(error, LOGGED_BYTES_MAX));
         if (result.action() == Action.EXECUTE_LATER || cancelReason != null) {
             LOG.warn(text, Secrets.redact(thrown));
         } else {
             LOG.error(text, Secrets.redact(thrown));
         }
-    }
-
-    /** Formats an exception with its stack trace, omitting the SDK's frames below the job's code. */
-    private static String describe(Throwable failure) {
-        StringWriter output = new StringWriter();
-        failure.printStackTrace(new PrintWriter(output, true));
-        String trace = output.toString();
-        int sdkFrame = trace.indexOf("\tat " + Execution.class.getName() + ".runInScope(");
-        String trimmed = sdkFrame > 0 ? trace.substring(0, sdkFrame) : trace;
-        return (trimmed.length() > TRACE_CHARS_MAX ? trimmed.substring(0, TRACE_CHARS_MAX) + "..." : trimmed).trim();
     }
 
     /**
@@ -373,8 +366,8 @@ final class Execution implements JobContext, BizLogger {
     @Override
     public void progress(long done, long total) {
         synchronized (this) {
-            this.done = done;
-            this.total = total;
+            this.done = Math.max(done, 0);
+            this.total = Math.max(total, 0);
             hasProgress = true;
         }
         owner.signalUpdate();
