@@ -16,6 +16,7 @@ from cluster_cases import (
     checkpoints,
     connections,
     failover,
+    headroom,
     released,
     restarts,
     schedules,
@@ -25,7 +26,7 @@ from python_kit import ProcessExitedError, exit_on_signals, time_limit
 from suite.driver import Sdk
 
 # These parts have one case for each complete SDK.
-SCENARIOS = {"connections": connections.run, "failover": failover.run, "restarts": restarts.run}
+SCENARIOS = {"connections": connections.run, "failover": failover.run, "headroom": headroom.run, "restarts": restarts.run}
 PARTS = ("values", "schedules", "checkpoints", *SCENARIOS)
 # Each part takes less than a minute on an idle host.
 PART_SECONDS_MAX = 900

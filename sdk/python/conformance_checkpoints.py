@@ -13,7 +13,7 @@ from typing import Any, Callable
 
 from conformance_values import JOBS, TypedJob
 
-from raftsman import JobClient, JobContext, SignalTimeout
+from raftsman import Job, JobClient, JobContext, SignalTimeout
 
 UNENCODABLE = TypedJob(Any, lambda _: object(), repr)
 
@@ -52,6 +52,7 @@ class Script:
             "key": lambda: ctx.checkpoint_key(name),
             "progress": lambda: ctx.progress(call["percent"] / 100),
             "emit": lambda: ctx.emit(call["items"]),
+            "submit": lambda: _submit(name),
             "hold": lambda: _hold(Path(call["file"])),
             "parallel": lambda: self._parallel(call["branches"], call.get("until")),
             "until_ending": lambda: self._until_ending(name),
@@ -128,6 +129,12 @@ def run(client: JobClient, line: dict[str, Any]) -> dict[str, Any]:
 
 def _type_of(fields: dict[str, Any]) -> TypedJob:
     return UNENCODABLE if fields.get("type") == "unencodable" else JOBS[fields.get("type", "text")]
+
+
+def _submit(group: str) -> None:
+    with JobClient() as client:
+        client.submit("k", node_group=group, task_id="single")
+        client.submit_many([Job("k", node_group=group, task_id="batched")])
 
 
 def _hold(file: Path) -> None:

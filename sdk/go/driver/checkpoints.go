@@ -69,6 +69,8 @@ func (s script) perform(ctx context.Context, call scriptCall) (value any, err er
 		err = s.job.WaitUntil(ctx, call.Name, time.UnixMilli(call.UnixMs))
 	case "snooze":
 		err = s.job.Snooze(ctx, time.Duration(call.Duration))
+	case "submit":
+		err = submitFromJob(ctx, call.Name)
 	case "at_most_once":
 		err = s.job.AtMostOnce(ctx)
 	case "key":
@@ -149,6 +151,18 @@ func (s script) runAll(ctx context.Context, branches [][]scriptCall, until strin
 		}
 	}
 	return nil
+}
+
+func submitFromJob(ctx context.Context, group string) error {
+	client := raftsman.New("")
+	defer client.Close()
+	request := raftsman.Request{Kind: "k", Options: raftsman.Options{NodeGroup: group, TaskID: "single"}}
+	if _, err := client.SubmitRequest(ctx, request); err != nil {
+		return err
+	}
+	request.TaskID = "batched"
+	_, err := client.SubmitMany(ctx, request)
+	return err
 }
 
 func buildValue(valueType, notation string) any {

@@ -1,7 +1,7 @@
 /** The scripts and client commands of the checkpoint cases. */
 import { existsSync } from "node:fs";
 import { setTimeout } from "node:timers/promises";
-import { type JobClient, type JobContext, SignalTimeout } from "../src/index.js";
+import { defineJob, JobClient, type JobContext, SignalTimeout } from "../src/index.js";
 import { typedJob } from "./typed.js";
 
 // biome-ignore lint/suspicious/noExplicitAny: The members of a command depend on its name.
@@ -58,6 +58,12 @@ async function perform(job: JobContext, call: Command, write: (event: object) =>
       return describe(await job.receive(call.signal, { name, validate, timeout: call.timeout && toMilliseconds(call.timeout) }));
     case "snooze":
       return job.snooze(toMilliseconds(call.duration));
+    case "submit": {
+      const [client, definition] = [new JobClient({ nodeGroup: call.name }), defineJob("k")];
+      await client.submit(definition, undefined, { taskId: "single" });
+      await client.submitMany([{ definition, payload: undefined, options: { taskId: "batched" } }]);
+      return undefined;
+    }
     case "at_most_once":
       return job.atMostOnce();
     case "key":

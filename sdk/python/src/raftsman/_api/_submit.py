@@ -8,6 +8,7 @@ import json
 import uuid
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
+from urllib.parse import quote
 
 from .._runtime._job_log import current
 from .._support._ids import new_id
@@ -46,7 +47,19 @@ def submit_request(level: FeatureLevel, job: dict[str, Any], request_id: str | N
     """Returns the request for an encoded job."""
     group, required = str(job.get("node_group")), level.unconfirmed_for(job)
     key = request_id_text(request_id)
-    return Request("POST", "/v1/jobs", job, mutates=True, request_id=key, batch_group=group, required_level=required)
+    request = Request("POST", "/v1/jobs", job, mutates=True, request_id=key, batch_group=group, required_level=required)
+    return _naming_execution(request)
+
+
+def submitter_header(execution_fields: dict[str, Any]) -> str:
+    """Returns the header with which a running execution can submit to a full queue."""
+    return ",".join(quote(str(execution_fields[name]), safe="") for name in ("execution", "node_group", "identity"))
+
+
+def _naming_execution(request: Request) -> Request:
+    running = current.get()
+    fields = running._channel.execution_fields if running and running._channel else None
+    return request._replace(submitter=submitter_header(fields)) if fields else request
 
 
 def submit_many(submitter: Submitter, jobs: Sequence[Job], request_id: str | None) -> Operation[list[dict[str, Any] | Rejected]]:
@@ -67,7 +80,7 @@ def submit_many(submitter: Submitter, jobs: Sequence[Job], request_id: str | Non
         if pending:
             bodies = [body for _, _, body in pending]
             groups = ",".join(sorted({str(body.get("node_group")) for body in bodies}))
-            request = post("jobs", "batch", body={"jobs": bodies}, request_id=request_id)
+            request = _naming_execution(post("jobs", "batch", body={"jobs": bodies}, request_id=request_id))
             response = yield request._replace(batch_group=groups, required_level=submitter.level.unconfirmed_for(*bodies))
             # The contexts end in the reverse order of their start, as context variables require.
             for (index, stack, _), result in reversed(list(zip(pending, response["results"]))):

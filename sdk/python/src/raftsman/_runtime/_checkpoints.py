@@ -120,7 +120,7 @@ class Checkpoints:
             return self._order.ended[wait.name]
 
     async def wait_async(self, wait: Wait) -> dict[str, Any]:
-        with self._order.waiting(wait, TICK):
+        with self._order.waiting(wait, TICK), _unlogged_parking():
             for step in self._wait_steps(wait, None):
                 await (asyncio.to_thread(step) if callable(step) else asyncio.sleep(step))
                 if self._has_job_returned:
@@ -401,6 +401,17 @@ class Checkpoints:
         if self._ending is None or kind is Parked:
             self._ending = (kind, message)
         raise self._ending[0](self._ending[1]) from None
+
+
+@contextlib.contextmanager
+def _unlogged_parking() -> Iterator[None]:
+    """Every wait of a race raises `Parked`, and asyncio would log the tasks whose exception the job does not read."""
+    try:
+        yield
+    except Parked:
+        if task := asyncio.current_task():
+            task.add_done_callback(lambda done: done.cancelled() or done.exception())
+        raise
 
 
 def _seconds(duration: str | None) -> float:

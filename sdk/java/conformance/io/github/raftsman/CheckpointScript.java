@@ -5,6 +5,7 @@ import java.nio.file.Paths;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -78,6 +79,12 @@ final class CheckpointScript {
                         name == null ? job.receive(signal, type, timeout) : job.receive(signal, type, timeout, name));
             case "snooze":
                 job.snooze(duration(call, "duration"));
+                return null;
+            case "submit":
+                try (JobClient client = JobClient.connect()) {
+                    client.submit(Job.of("k").nodeGroup(name).taskId("single"));
+                    client.submitAll(Collections.singletonList(Job.of("k").nodeGroup(name).taskId("batched")));
+                }
                 return null;
             case "at_most_once":
                 job.atMostOnce();

@@ -127,6 +127,8 @@ final class ApiClient implements Closeable {
         Runnable beforeAttempt = () -> {};
 
         Consumer<RaftsmanException> afterFailure = failure -> {};
+        /** The header of the execution that submits the jobs, or null. */
+        String submitter;
 
         private Predicate<Map<String, Object>> isComplete = any -> true;
         /** Whether the caller needs a JSON object. A raw request can also return other text, such as metrics. */
@@ -151,6 +153,7 @@ final class ApiClient implements Closeable {
 
         private String headers() {
             return (key == null ? "" : "idempotency-key: " + key + "\r\n")
+                    + (submitter == null ? "" : "x-raftsman-submitter: " + submitter + "\r\n")
                     + (isShared ? "x-raftsman-shared: 1\r\n" : "");
         }
 

@@ -143,6 +143,12 @@ final class Execution implements JobContext, BizLogger {
         }
     }
 
+    /** Returns null unless the current thread runs a job. */
+    static String currentSubmitterHeader() {
+        JobContext job = JobScope.current();
+        return job instanceof Execution ? ((Execution) job).channel.submitterHeader() : null;
+    }
+
     boolean isParked() {
         return checkpoints != null && checkpoints.isParked();
     }

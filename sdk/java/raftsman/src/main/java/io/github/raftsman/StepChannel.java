@@ -43,6 +43,15 @@ final class StepChannel {
         this.executionFields = executionFields;
     }
 
+    /** Returns the header with which the execution can submit to a full queue. */
+    String submitterHeader() {
+        return Json.text(executionFields, "execution", "")
+                + ','
+                + Ids.encodePathSegment(Json.text(executionFields, "node_group", ""))
+                + ','
+                + Ids.encodePathSegment(Json.text(executionFields, "identity", ""));
+    }
+
     /** Buffers an item, after sending the current batch if the item does not fit into it. */
     synchronized void add(Object value) {
         if (failure != null) {

@@ -90,6 +90,11 @@ final class SubmitBatch {
             key = first.requestId != null ? first.requestId : OrderedIds.next();
         }
         request.key = key;
+        for (SubmitCall call : part) {
+            if (!call.hasLeft) {
+                request.submitter = call.submitter;
+            }
+        }
         request.isShared = part.size() > 1;
         int results = request.isShared ? part.size() : first.batchSize;
         request.path = results > 0 ? "/v1/jobs/batch" : "/v1/jobs";

@@ -16,6 +16,8 @@ final class SubmitCall {
     final String requestId;
     /** The number of jobs if the caller sends a batch of its own, and otherwise 0. */
     final int batchSize;
+    /** Set for a running job, whose submits have headroom and therefore never queue with the others. */
+    final String submitter = Execution.currentSubmitterHeader();
 
     final long deadline;
     final Object laneKey;
@@ -51,18 +53,19 @@ final class SubmitCall {
             groups.add(Arrays.asList(job.get("node_group"), job.get("submit_node_group")));
             addOrderKeys(job);
         }
-        this.laneKey = Arrays.asList(groups, requestId == null, level);
+        this.laneKey = Arrays.asList(groups, requestId == null, submitter == null, level);
     }
 
     /** Every gate counts, because only the cluster knows whether it is ordered. */
     private void addOrderKeys(Map<String, Object> job) {
+        Object scope = Arrays.asList(job.get("node_group"), submitter == null);
         Map<String, Object> gate = Json.object(job, "gate");
         if (!gate.isEmpty()) {
-            orderKeys.add(Arrays.asList(job.get("node_group"), gate.get("name"), Json.text(gate, "key", "")));
+            orderKeys.add(Arrays.asList(scope, gate.get("name"), Json.text(gate, "key", "")));
         }
         if (job.get("debounce") != null
                 || String.valueOf(job.get("on_conflict")).equals("REPLACE")) {
-            orderKeys.add(Arrays.asList(job.get("node_group"), job.get("task_id")));
+            orderKeys.add(Arrays.asList(scope, job.get("task_id")));
         }
     }
 
