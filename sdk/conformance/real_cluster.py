@@ -13,9 +13,11 @@ from pathlib import Path
 
 import kit_path  # noqa: F401
 from cluster_cases import (
+    bursts,
     checkpoints,
     connections,
     failover,
+    frozen_follower,
     headroom,
     released,
     restarts,
@@ -26,9 +28,10 @@ from python_kit import ProcessExitedError, exit_on_signals, time_limit
 from suite.driver import Sdk
 
 # These parts have one case for each complete SDK.
-SCENARIOS = {"connections": connections.run, "failover": failover.run, "headroom": headroom.run, "restarts": restarts.run}
+SCENARIOS = {"connections": connections.run, "failover": failover.run, "restarts": restarts.run, "bursts": bursts.run,
+             "frozen_follower": frozen_follower.run, "headroom": headroom.run}
 PARTS = ("values", "schedules", "checkpoints", *SCENARIOS)
-# Each part takes less than a minute on an idle host.
+# Each part takes at most a few minutes on an idle host.
 PART_SECONDS_MAX = 900
 
 

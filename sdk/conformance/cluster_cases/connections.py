@@ -5,13 +5,13 @@ from __future__ import annotations
 import contextlib
 import itertools
 import socket
-import threading
 import time
 from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 
-from proxy.listener import Listener, disconnect
+from proxy.link import Link
+from proxy.listener import Listener
 from suite.driver import Json, Sdk
 from suite.real import RealCluster
 
@@ -51,25 +51,11 @@ def check_job_succeeds(sdk: Sdk, cluster: RealCluster, group: str, serve: Callab
 
 def relay_slowly(address: str, client: socket.socket) -> None:
     time.sleep(HANDSHAKE_DELAY_SECONDS)
-    relay(address, client)
+    Link().relay(address, client)
 
 
 def cut_at_first(numbers: Iterator[int], address: str, client: socket.socket) -> None:
     if next(numbers) < HANDSHAKES_CUT:
         client.recv(RECEIVE_BYTES)
     else:
-        relay(address, client)
-
-
-def relay(address: str, client: socket.socket) -> None:
-    host, port = address.rsplit(":", 1)
-    with socket.create_connection((host, int(port))) as server:
-        threading.Thread(target=forward, args=(server, client), daemon=True).start()
-        forward(client, server)
-
-
-def forward(source: socket.socket, destination: socket.socket) -> None:
-    with contextlib.suppress(OSError):
-        while data := source.recv(RECEIVE_BYTES):
-            destination.sendall(data)
-    disconnect(destination)
+        Link().relay(address, client)

@@ -58,6 +58,8 @@ class Nginx:
             "/etc/raftsman/tls": str(self.folder),
             "jobtrackers.example.com": "localhost",
         }
+        if self.cluster.scheme == "http":
+            replacements |= {"https://": "http://", "grpcs://": "grpc://"}
         for old, new in replacements.items():
             assert old in documented, f"the configuration in {MANUAL} no longer contains {old}"
             documented = documented.replace(old, new)

@@ -18,7 +18,7 @@ from .values import ApiError, Json, canonical_duration
 
 DURATION_FIELDS = ("retry_after", "trigger_delay", "fixed", "run_timeout", "timeout")
 # An SDK makes these calls to set up its connections, and every JobTracker serves them.
-CONNECTION_CALLS = ("watch", "open_client")
+CONNECTION_CALLS = ("watch", "open_client", "cluster")
 
 
 class Cluster:
@@ -43,6 +43,7 @@ class Cluster:
             "return": self.trackers.return_executions, "emit": self.trackers.emit, "inputs": self.trackers.inputs,
             "feedback": self.feedback.poll, "watch": lambda _: self.leadership(), "open_client": self.open_client,
             "declare": lambda _: {"renew_after": "0.200s"}, "write_checkpoint": checkpoints.write, "read_checkpoints": checkpoints.read,
+            "cluster": lambda _: {"nodes": [], "feature_level": FEATURE_LEVEL},
         }
 
     def handle(self, node: int, call: str, request: Json) -> Json:

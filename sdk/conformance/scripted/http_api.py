@@ -17,6 +17,7 @@ ROUTES = {
     "cancel": f"POST {JOB}/cancel",
     "terminate": f"POST {JOB}/runs/(?P<number>[0-9]+)/terminate",
     "wait": f"GET (?:{JOB}|{TASK})(?:/runs/0)?(?:/result)?",
+    "cluster": "GET /v1/cluster",
     "watch": "GET /v1/leadership",
     "declare": "POST /v1/job-sets/(?P<job_set>[^/]+)/declare",
     "feedback": "POST /v1/hear",

@@ -68,6 +68,8 @@ class Jobs:
         self.changed = changed
         self.all: dict[str, Job] = {}
         self.responses: dict[str, tuple[str, Json]] = {}
+        # The specifications that were not rejected, in the order of their arrival.
+        self.accepted: list[Json] = []
         self.executions = 0
         self.stopped = False
 
@@ -87,6 +89,7 @@ class Jobs:
 
     def submit(self, request: Json) -> Json:
         results = [{"unchanged": False, **self._add(spec), **plan_of(spec)} for spec in request["jobs"]]
+        self.accepted += [spec for spec, result in zip(request["jobs"], results, strict=True) if result["outcome"] != "REFUSED"]
         self.changed.notify_all()
         return {"results": results, "committed": committed(len(self.all))}
 
@@ -107,7 +110,7 @@ class Jobs:
             return {"outcome": "ACCEPTED", "job_id": job.job_id, "revision": 1}
         if spec.get("on_conflict") == "REJECT":
             return rejection("JOB_EXISTS", "", f"job {live.job_id} is live and has this task id")
-        if spec.get("on_conflict") == "REPLACE":
+        if spec.get("on_conflict") == "REPLACE" or "debounce" in spec:
             live.spec, live.payload, live.revision = spec, payload_of(spec), live.revision + 1
             return {"outcome": "REPLACED", "job_id": live.job_id, "revision": live.revision}
         return {"outcome": "EXISTS", "job_id": live.job_id, "revision": live.revision}

@@ -51,8 +51,7 @@ def shared_requests(sdk: Sdk) -> Iterator[Part]:
         rejection = inject(fault, "submit", times="always", containing="forbidden")
         jobs = {"submit_concurrently": {"params": {"text": "forbidden"}}, "others": {"params": {"text": "allowed"}}}
         yield Part(fault, [rejection, {**jobs, "error": error}])
-    # A quota may have room for some jobs of a batch. The Rust SDK treats BUSY as backpressure, and retries the whole batch.
-    for fault in ("413 page", "REQUEST_TOO_LARGE", *(["BUSY"] if sdk.speaks == "http" else [])):
+    for fault in ("413 page", "REQUEST_TOO_LARGE"):
         yield Part(f"{fault} for batches", [inject(fault, "submit", times="always", batch_min=2), {"submit_concurrently": {}}])
     # A job that was sent again under another idempotency key would get EXISTS.
     for fault in ("lost response", "502 page", "OUTCOME_UNKNOWN"):

@@ -32,6 +32,7 @@ class RealCluster:
     def __init__(self, raftsman: Path, folder: Path, configuration: str = "# all defaults\n", scheme: str = "https") -> None:
         self.raftsman, self.folder, self.scheme = raftsman, folder, scheme
         self.clients = [reserve_address() for _ in range(JOBTRACKERS)]
+        self.advertised = self.clients
         self.peers = [reserve_address() for _ in range(JOBTRACKERS)]
         # An explicit file keeps the JobTrackers from reading the host's configuration.
         (folder / "raftsman.toml").write_text(configuration)
@@ -82,6 +83,7 @@ class RealCluster:
                  "--join", ",".join(self.peers), "--listen-client", self.clients[number], "--listen-peer", self.peers[number],
                  # The tests must also pass on a nearly full disk.
                  "--set", "limits.disk_free_min_percent=0", "--set", "auth.mode=token"]
+        words += [f"--set=node.advertise_client={self.advertised[number]}"]
         tls = {"client_mode": "require", "peer_mode": "require", "ca_file": self.folder / "ca.pem",
                "cert_file": self.folder / "127.0.0.1.pem", "key_file": self.folder / "127.0.0.1-key.pem"}
         if self.scheme == "https":
@@ -120,7 +122,7 @@ class RealCluster:
     def leader(self) -> int | None:
         status = self.get("/v1/cluster")
         leaders = [node["client_address"] for node in status["nodes"] if node.get("role") == "LEADER"]
-        return self.clients.index(leaders[0]) if leaders else None
+        return self.advertised.index(leaders[0]) if leaders else None
 
     def wait_for_leader(self) -> int:
         # The list keeps node 0 from counting as false.

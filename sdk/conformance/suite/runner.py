@@ -11,6 +11,7 @@ import json
 import tempfile
 import threading
 import time
+from base64 import b64encode
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
@@ -19,6 +20,7 @@ from typing import Any, NamedTuple, TypeVar
 from proxy import http1
 from proxy.faults import FAULTS
 from proxy.injector import Injection, Injector
+from proxy.link import Link
 from proxy.listener import Listener
 from python_kit import log_tail, read_log
 from scripted.cluster import CONNECTION_CALLS, Cluster
@@ -38,6 +40,8 @@ CHECK_INTERVAL = 0.25
 # The `call` numbers that the runner chooses start above those that stories use.
 FIRST_OWN_CALL = 1000
 BURST_JOBS = 24
+# A notification shows the first 512 bytes of an error, to which a workflow adds a prefix.
+ERROR_EXCERPT_BYTES = 400
 # A driver uses most of its CPU time to start. Many starts at once would delay the running cases beyond the SDKs' own timeouts.
 STARTUP_PERMITS = threading.Semaphore(2)
 
@@ -80,7 +84,11 @@ class Runner:
             from proxy import grpc_calls
 
             serve = grpc_calls.serve
-        self.listeners = [Listener(partial(serve, self.injector, node + 1)) for node in range(case.jobtrackers)]
+        self.link = Link()
+        handlers = [partial(serve, self.injector, node + 1) for node in range(case.jobtrackers)]
+        # The link hides for a moment that a caller has gone, so only the cases that need it use it.
+        has_link = any("link" in step for part in case.parts for step in part.steps)
+        self.listeners = [Listener(partial(self.link.serve, handler) if has_link else handler) for handler in handlers]
         self.cluster.addresses = [listener.address for listener in self.listeners]
         self.variables: Json = {"dir": str(folder / "results"), "token_file": str(self.token_file)}
         self.drivers: list[Driver] = []
@@ -155,6 +163,10 @@ class Runner:
     @property
     def driver(self) -> Driver:
         return self.drivers[-1]
+
+    def do_define(self, name: str, size: int) -> None:
+        """Binds a variable to the Base64 text of `size` bytes."""
+        self.variables[name] = b64encode(b"\xff" * size).decode()
 
     # Steps for the driver
 
@@ -258,6 +270,17 @@ class Runner:
 
     # Steps for the proxy
 
+    def do_link(self, change: Json) -> None:
+        self.link.bytes_per_second = change.get("bytes_per_second", 0)
+        if change.get("silence"):
+            self.link.silence()
+
+    def do_expect_connections(self, limits: Json) -> None:
+        counts = {"opened_max": self.link.connections, "dead_used_max": len(self.link.dead_connections_used)}
+        for name, limit in limits.items():
+            if counts[name] > limit:
+                raise Violation(f"{counts[name]} connections exceed {name}")
+
     def do_inject(self, fault: str, times: int | str = 1, **options: Any) -> None:
         injection = Injection(FAULTS[fault], times=None if times == "always" else int(times), **options)
         with self.cluster.changed:
@@ -293,6 +316,17 @@ class Runner:
                 raise Violation(f"the retry after {after['time'] - before['time']:.3f} s was too early")
 
     # Steps for the cluster
+
+    def do_expect_order(self, task_id: str, count: int, keys: int) -> None:
+        """The cluster must have accepted each job of a burst once, in call order for each key."""
+        indexes = [int(job["params"]["index"]) for job in self.cluster.jobs.accepted if job["task_id"].startswith(f"{task_id}-")]
+        for key in range(keys):
+            if (found := [index for index in indexes if index % keys == key]) != list(range(key, count, keys)):
+                raise Violation(f"the jobs of key {key} were accepted as {found}")
+
+    def do_expect_in_excerpt(self, text: str, error: str) -> None:
+        if text.encode() not in error.encode()[:ERROR_EXCERPT_BYTES]:
+            raise Violation(f"a notification would show only {error[:ERROR_EXCERPT_BYTES]!r}")
 
     def do_expect_acknowledged(self, run_id: str) -> None:
         if not self.wait(self.cluster.changed, lambda: self.cluster.feedback.items[run_id].acknowledged):
