@@ -1,4 +1,4 @@
-// Combines the concurrent requests of one route, without changing the outcome of any of them. An item that the cluster certainly
+// Combines the concurrent reports of a worker, without changing the outcome of any of them. An item that the cluster certainly
 // has not stored is sent again alone, and gets the errors and retries of a lone request. Only an unknown outcome is shared.
 
 package raftsman
@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// While a queue has this many items in flight, further ones wait and form a batch. Two goroutines never wait for each other.
+	// While this many items are in flight, further ones wait and form a batch. Two goroutines never wait for each other.
 	itemsInFlightMax = 2
 	// They wait no longer than this, so that a slow network or an outage adds little delay.
 	batchWaitMax = 10 * time.Millisecond
@@ -28,22 +28,15 @@ type batcher[R any] struct {
 	// send returns one result for each encoded item, or errSendAlone. Its context ends when no caller is waiting any more.
 	send func(ctx context.Context, items [][]byte) ([]R, error)
 
-	mutex sync.Mutex
-	// A queue exists only while it has a batch that is open or in flight.
-	queues map[string]*batchQueue[R]
-}
-
-type batchQueue[R any] struct {
-	key           string
+	mutex         sync.Mutex
 	open          *batch[R] // The batch that items can still join.
-	batches       int       // Those that are open or in flight.
 	itemsInFlight int
 }
 
 type batch[R any] struct {
 	members        []*batchMember[R]
 	bytes, callers int
-	turn           chan struct{} // Signalled when the batch is full or a request of its queue has ended.
+	turn           chan struct{} // Signalled when the batch is full or another request has ended.
 	done           chan struct{}
 	cancel         context.CancelFunc // Set once the batch is sent.
 	err            error
@@ -55,21 +48,21 @@ type batchMember[R any] struct {
 	result  R
 }
 
-// do sends an item, together with the concurrent ones that have the same key. If there are none, it calls alone at once.
-func (b *batcher[R]) do(ctx context.Context, key string, item []byte, alone func() (R, error)) (R, error) {
+// do sends an item, together with the concurrent ones. If there are none, it calls alone at once.
+func (b *batcher[R]) do(ctx context.Context, item []byte, alone func() (R, error)) (R, error) {
 	if len(item) > batchBytesMax/2 || ctx.Err() != nil {
 		return alone()
 	}
 	member := &batchMember[R]{item: item}
-	queue, joined, isFirst := b.join(key, member)
+	joined, isFirst := b.join(member)
 	if isFirst {
-		members, shared := b.close(ctx, queue, joined)
+		members, shared := b.close(ctx, joined)
 		if len(members) == 0 || len(members) == 1 && members[0] == member {
-			defer b.finish(queue, len(members))
+			defer b.finish(len(members))
 			defer joined.cancel()
 			return alone()
 		}
-		go b.sendShared(shared, queue, joined, members)
+		go b.sendShared(shared, joined, members)
 		if member.hasLeft {
 			return alone()
 		}
@@ -82,38 +75,30 @@ func (b *batcher[R]) do(ctx context.Context, key string, item []byte, alone func
 	case <-ctx.Done():
 		if wasSent := b.leave(joined, member); wasSent {
 			var zero R
-			return zero, interrupted(ctx)
+			return zero, interrupted(ctx.Err())
 		}
 	}
 	return alone()
 }
 
-func (b *batcher[R]) join(key string, member *batchMember[R]) (queue *batchQueue[R], joined *batch[R], isFirst bool) {
+func (b *batcher[R]) join(member *batchMember[R]) (joined *batch[R], isFirst bool) {
 	b.mutex.Lock()
 	defer b.mutex.Unlock()
-	if b.queues == nil {
-		b.queues = map[string]*batchQueue[R]{}
-	}
-	if queue = b.queues[key]; queue == nil {
-		queue = &batchQueue[R]{key: key}
-		b.queues[key] = queue
-	}
-	joined = queue.open
+	joined = b.open
 	if isFirst = joined == nil || len(joined.members) == batchItemsMax || joined.bytes+len(member.item) > batchBytesMax; isFirst {
-		queue.wakeOpenBatch()
+		b.wakeOpenBatch()
 		joined = &batch[R]{turn: make(chan struct{}, 1), done: make(chan struct{})}
-		queue.open = joined
-		queue.batches++
+		b.open = joined
 	}
 	joined.members, joined.bytes = append(joined.members, member), joined.bytes+len(member.item)
-	return queue, joined, isFirst
+	return joined, isFirst
 }
 
 // close is called by the first member. It waits for the batch's turn, and returns the remaining members and their request's context.
-func (b *batcher[R]) close(ctx context.Context, queue *batchQueue[R], closing *batch[R]) ([]*batchMember[R], context.Context) {
+func (b *batcher[R]) close(ctx context.Context, closing *batch[R]) ([]*batchMember[R], context.Context) {
 	b.mutex.Lock()
 	defer b.mutex.Unlock()
-	if queue.itemsInFlight >= itemsInFlightMax {
+	if b.itemsInFlight >= itemsInFlightMax {
 		b.mutex.Unlock()
 		timer := time.NewTimer(batchWaitMax)
 		select {
@@ -125,14 +110,14 @@ func (b *batcher[R]) close(ctx context.Context, queue *batchQueue[R], closing *b
 		b.mutex.Lock()
 	}
 	// One response wakes many goroutines. Those that are already runnable get the chance to join.
-	for size := 0; size < len(closing.members) && queue.open == closing; {
+	for size := 0; size < len(closing.members) && b.open == closing; {
 		size = len(closing.members)
 		b.mutex.Unlock()
 		runtime.Gosched()
 		b.mutex.Lock()
 	}
-	if queue.open == closing {
-		queue.open = nil
+	if b.open == closing {
+		b.open = nil
 	}
 	closing.members[0].hasLeft = ctx.Err() != nil
 	var members []*batchMember[R]
@@ -141,13 +126,13 @@ func (b *batcher[R]) close(ctx context.Context, queue *batchQueue[R], closing *b
 			members = append(members, member)
 		}
 	}
-	queue.itemsInFlight += len(members)
+	b.itemsInFlight += len(members)
 	shared, cancel := context.WithCancel(context.Background())
 	closing.callers, closing.cancel = len(members), cancel
 	return members, shared
 }
 
-func (b *batcher[R]) sendShared(ctx context.Context, queue *batchQueue[R], sent *batch[R], members []*batchMember[R]) {
+func (b *batcher[R]) sendShared(ctx context.Context, sent *batch[R], members []*batchMember[R]) {
 	defer sent.cancel()
 	items := make([][]byte, len(members))
 	for i, member := range members {
@@ -159,7 +144,7 @@ func (b *batcher[R]) sendShared(ctx context.Context, queue *batchQueue[R], sent 
 		members[i].result = result
 	}
 	close(sent.done)
-	b.finish(queue, len(members))
+	b.finish(len(members))
 }
 
 // leave withdraws an item, unless it has been sent.
@@ -176,29 +161,26 @@ func (b *batcher[R]) leave(left *batch[R], member *batchMember[R]) (wasSent bool
 	return true
 }
 
-func (b *batcher[R]) finish(queue *batchQueue[R], items int) {
+func (b *batcher[R]) finish(items int) {
 	b.mutex.Lock()
 	defer b.mutex.Unlock()
-	queue.itemsInFlight -= items
-	queue.wakeOpenBatch()
-	if queue.batches--; queue.batches == 0 {
-		delete(b.queues, queue.key)
-	}
+	b.itemsInFlight -= items
+	b.wakeOpenBatch()
 }
 
-func (q *batchQueue[R]) wakeOpenBatch() {
-	if q.open != nil {
+func (b *batcher[R]) wakeOpenBatch() {
+	if b.open != nil {
 		select {
-		case q.open.turn <- struct{}{}:
+		case b.open.turn <- struct{}{}:
 		default:
 		}
 	}
 }
 
 // interrupted returns the error of a caller whose context ended while its item was in flight.
-func interrupted(ctx context.Context) *Error {
-	failure := &Error{Reason: "CANCELLED", Message: "the context was cancelled", Retryable: true, MaybeDone: true, cause: ctx.Err()}
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+func interrupted(cause error) *Error {
+	failure := &Error{Reason: "CANCELLED", Message: "the context was cancelled", Retryable: true, MaybeDone: true, cause: cause}
+	if errors.Is(cause, context.DeadlineExceeded) {
 		failure.Reason, failure.Message = "DEADLINE_EXCEEDED", "no response in time from any JobTracker"
 	}
 	return failure

@@ -8,7 +8,7 @@ import (
 )
 
 // heldBatcher's first two items go alone and stay in flight, so that later ones form a batch.
-func heldBatcher(t *testing.T, send func(context.Context, [][]byte) ([]string, error)) (*batcher[string], *batchQueue[string]) {
+func heldBatcher(t *testing.T, send func(context.Context, [][]byte) ([]string, error)) *batcher[string] {
 	b, release := &batcher[string]{send: send}, make(chan struct{})
 	var lone sync.WaitGroup
 	for i := 0; i < itemsInFlightMax; i++ {
@@ -16,7 +16,7 @@ func heldBatcher(t *testing.T, send func(context.Context, [][]byte) ([]string, e
 		lone.Add(1)
 		go func() {
 			defer lone.Done()
-			_, _ = b.do(context.Background(), "g", nil, func() (string, error) {
+			_, _ = b.do(context.Background(), nil, func() (string, error) {
 				close(sent)
 				<-release
 				return "", nil
@@ -28,20 +28,20 @@ func heldBatcher(t *testing.T, send func(context.Context, [][]byte) ([]string, e
 		close(release)
 		lone.Wait()
 	})
-	return b, b.queues["g"]
+	return b
 }
 
 func TestItemThatLeavesAnOpenBatchIsNotSent(t *testing.T) {
 	t.Parallel()
-	b, queue := heldBatcher(t, nil)
+	b := heldBatcher(t, nil)
 	first, stays, leaves := &batchMember[string]{}, &batchMember[string]{}, &batchMember[string]{}
-	_, open, _ := b.join("g", first)
-	b.join("g", stays)
-	b.join("g", leaves)
+	open, _ := b.join(first)
+	b.join(stays)
+	b.join(leaves)
 	wasSent := b.leave(open, leaves)
 	ofFirst, cancel := context.WithCancel(context.Background())
 	cancel()
-	if members, _ := b.close(ofFirst, queue, open); wasSent || len(members) != 1 || members[0] != stays {
+	if members, _ := b.close(ofFirst, open); wasSent || len(members) != 1 || members[0] != stays {
 		t.Fatalf("wasSent is %v, and the batch has %d members", wasSent, len(members))
 	}
 }
@@ -49,7 +49,7 @@ func TestItemThatLeavesAnOpenBatchIsNotSent(t *testing.T) {
 func TestSharedRequestEndsWithItsLastCaller(t *testing.T) {
 	t.Parallel()
 	requests := make(chan context.Context)
-	b, _ := heldBatcher(t, func(ctx context.Context, _ [][]byte) ([]string, error) {
+	b := heldBatcher(t, func(ctx context.Context, _ [][]byte) ([]string, error) {
 		requests <- ctx
 		<-ctx.Done()
 		return nil, ctx.Err()
@@ -61,7 +61,7 @@ func TestSharedRequestEndsWithItsLastCaller(t *testing.T) {
 			ctx, cancel := context.WithCancel(context.Background())
 			cancels[i] = cancel
 			go func() {
-				_, err := b.do(ctx, "g", nil, func() (string, error) { return "", nil })
+				_, err := b.do(ctx, nil, func() (string, error) { return "", nil })
 				errs <- err
 			}()
 		}
@@ -88,8 +88,8 @@ func TestBatchesStayWithinTheirLimits(t *testing.T) {
 	t.Parallel()
 	for size, want := range map[int]int{1: batchItemsMax, 100 << 10: 5} {
 		b, count := &batcher[string]{}, 0
-		for _, first, _ := b.join("g", &batchMember[string]{item: make([]byte, size)}); b.queues["g"].open == first; count++ {
-			b.join("g", &batchMember[string]{item: make([]byte, size)})
+		for first, _ := b.join(&batchMember[string]{item: make([]byte, size)}); b.open == first; count++ {
+			b.join(&batchMember[string]{item: make([]byte, size)})
 		}
 		if count != want {
 			t.Errorf("a batch took %d items of %d bytes instead of %d", count, size, want)

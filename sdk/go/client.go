@@ -58,7 +58,7 @@ type Client struct {
 	middleware     []SubmitMiddleware
 	logger         *slog.Logger
 	featureLevel   atomic.Int32
-	submits        batcher[SubmitResult]
+	submits        *submitQueues
 }
 
 // NewClient returns a client, or an error if a setting is invalid or a file cannot be read. It does not contact the cluster.
@@ -74,7 +74,7 @@ func NewClient(config Config) (*Client, error) {
 		middleware:     slices.Clone(config.Middleware),
 		logger:         config.Logger,
 	}
-	client.submits.send = client.sendShared
+	client.submits = newSubmitQueues(client)
 	return client, nil
 }
 
@@ -90,11 +90,13 @@ func New(addresses string) *Client {
 	return client
 }
 
-// Close closes idle connections. The client reconnects if it is used again.
+// Close closes idle connections. Calls in flight continue, and the client reconnects if it is used again.
 func (c *Client) Close() {
 	if c.transport != nil {
 		c.transport.elections.Stop()
-		c.transport.http.CloseIdleConnections()
+		for _, pool := range c.transport.pools {
+			pool.CloseIdleConnections()
+		}
 	}
 }
 

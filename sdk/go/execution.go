@@ -47,6 +47,7 @@ type Execution struct {
 	startTime   time.Time
 	decoding    Decoding
 	tracker     *TaskTracker
+	worker      *Who
 	baseLogger  *slog.Logger
 	log         logBuffer
 	steps       stepChannel

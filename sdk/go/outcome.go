@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -108,7 +109,7 @@ func (e *Execution) result(data []byte, err error, limits limits) executionResul
 		result.Action, result.Result = ActionSuccess, data
 		return result
 	}
-	result.Action, result.Error = ActionException, truncateMiddle(err.Error(), limits.ErrorBytes)
+	result.Action, result.Error = ActionException, truncateMiddle(withInnermostCause(err), limits.ErrorBytes)
 	var outcome *Outcome
 	if errors.As(err, &outcome) && !errors.As(err, new(*PanicError)) {
 		result.Action = outcome.Action
@@ -117,6 +118,44 @@ func (e *Execution) result(data []byte, err error, limits limits) executionResul
 		}
 	}
 	return result
+}
+
+// withInnermostCause returns the error's text. It starts with the innermost cause if a notification would not show that otherwise.
+func withInnermostCause(err error) string {
+	// A notification shows only the start of an error. Two summaries of this size fit into it.
+	const summaryBytesMax = 190
+	text, cause := err.Error(), ""
+	// A wrapped nil pointer may panic, which must not cost the result.
+	_ = protect(func() error {
+		cause = redact(innermostCause(err).Error())
+		return nil
+	})
+	if strings.Contains(redact(text[:min(len(text), 2*summaryBytesMax)]), cause[:min(len(cause), summaryBytesMax)]) {
+		return text
+	}
+	summary := truncateMiddle(text, summaryBytesMax) + "\nCaused by: " + truncateMiddle(cause, summaryBytesMax)
+	if len(text) <= summaryBytesMax {
+		return summary
+	}
+	return summary + "\n\n" + text
+}
+
+// innermostCause follows the last of several wrapped errors, because a sentinel usually precedes the cause.
+func innermostCause(err error) error {
+	const depthMax = 32 // This ends a cycle.
+	for depth := 0; depth < depthMax; depth++ {
+		inner := errors.Unwrap(err)
+		if joined, ok := err.(interface{ Unwrap() []error }); ok {
+			for _, member := range joined.Unwrap() {
+				inner = member
+			}
+		}
+		if inner == nil {
+			break
+		}
+		err = inner
+	}
+	return err
 }
 
 func (e *Execution) logFailure(action string, err error) {

@@ -162,7 +162,7 @@ func (s *session) sendLines(ctx context.Context, execution string, log *logBuffe
 	var ack linesAck
 	item, err := json.Marshal(logs)
 	if err == nil && progress == nil {
-		ack, err = s.lines.do(ctx, "", item, alone)
+		ack, err = s.lines.do(ctx, item, alone)
 	} else {
 		ack, err = alone()
 	}
@@ -195,7 +195,7 @@ func (s *session) complete(result executionResult) error {
 		return append(response.Answers, resultAck{})[0], err
 	}
 	item, _ := json.Marshal(result) // It has only strings and bytes.
-	ack, err := s.results.do(s.ctx, "", item, alone)
+	ack, err := s.results.do(s.ctx, item, alone)
 	if rejectsContent(err) {
 		result.Action, result.Result, result.RetryAfter = ActionFailed, nil, ""
 		result.Error = truncateMiddle("the cluster rejected the result: "+err.Error(), defaultLimits.ErrorBytes)

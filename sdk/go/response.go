@@ -82,7 +82,7 @@ func clusterError(text []byte) *Error {
 			Message string
 			Details []struct {
 				Domain, Reason  string
-				FieldViolations []struct{ Field string } `json:"field_violations"`
+				FieldViolations []violation `json:"field_violations"`
 			}
 		}
 	}
@@ -92,14 +92,23 @@ func clusterError(text []byte) *Error {
 		if detail.Domain == "raftsman" {
 			failure.Reason = detail.Reason
 		}
-		for _, violation := range detail.FieldViolations {
-			failure.Fields = append(failure.Fields, violation.Field)
-		}
+		failure.addViolations(detail.FieldViolations)
 	}
 	if failure.Reason == "" {
 		return nil
 	}
 	return failure
+}
+
+type violation struct{ Field, Reason string }
+
+func (e *Error) addViolations(violations []violation) {
+	for _, each := range violations {
+		e.Fields = append(e.Fields, each.Field)
+		if each.Reason == "NO_OCCURRENCE" {
+			e.fieldsWithoutOccurrence++
+		}
+	}
 }
 
 // failureOf returns the Error in err, or an empty one.

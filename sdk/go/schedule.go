@@ -148,7 +148,7 @@ func (r *registrar) hasFinished(ctx context.Context, request Request, stored sto
 	} else if err != nil {
 		return false, err
 	}
-	jobs, err := r.client.encodeBatch(ctx, &Batch{Requests: []Request{request}})
+	jobs, err := encodeBatch(&Batch{Requests: []Request{request}})
 	if err != nil {
 		return false, err
 	}
@@ -170,10 +170,11 @@ func (s Schedule) describeFailure(err error) error {
 	return fmt.Errorf("cannot register the schedule %q: %w", s.Name, err)
 }
 
-// hasNoOccurrence matches the cluster's texts, because they have no reason of their own. Any further violation is still an error.
+// hasNoOccurrence matches the texts of an older cluster, which sends no reasons. Any further violation is still an error.
 func hasNoOccurrence(err error) bool {
 	failure := failureOf(err)
-	matches := strings.Count(failure.Message, "leaves no occurrence") + strings.Count(failure.Message, "never fires after")
+	texts := strings.Count(failure.Message, "leaves no occurrence") + strings.Count(failure.Message, "never fires after")
+	matches := firstOf(failure.fieldsWithoutOccurrence, texts)
 	return errors.Is(err, errScheduleFinished) || failure.Reason == "INVALID_ARGUMENT" && matches > 0 && matches == len(failure.Fields)
 }
 

@@ -246,6 +246,7 @@ func (s *session) accept(job *push, slots int) {
 // start requires the mutex.
 func (s *session) start(pushed *push, handler Handler) {
 	job, limits := &runningJob{Execution: &pushed.Execution, verdict: make(chan verdict, 1)}, s.limits
+	job.worker = &s.who
 	job.steps.backend = clusterSteps{s, job.ID}
 	job.checkpoints.needsRead, job.checkpoints.scope = pushed.HasCheckpoints, pushed.CheckpointScope
 	job.checkpoints.order.runTimeout = time.Duration(pushed.RunTimeout)

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -156,82 +157,57 @@ func (c *Client) sendOne(ctx context.Context, batch *Batch) ([]SubmitResult, err
 	if len(batch.Requests) != 1 {
 		return c.sendBatch(ctx, batch)
 	}
-	jobs, err := c.encodeBatch(ctx, batch)
-	if err != nil {
-		return nil, err
-	}
-	job, err := json.Marshal(jobs[0])
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := c.withTimeout(ctx)
-	defer cancel()
-	alone := func() (result SubmitResult, err error) {
-		request := post(apiPath("jobs"), json.RawMessage(job), "job_id")
-		request.key = batch.IdempotencyKey
-		err = c.request(ctx, request, &result)
-		return result, err
-	}
-	var result SubmitResult
-	if batch.IdempotencyKey != "" {
-		// The cluster stores one response under a key, so the caller's own key needs its own request.
-		result, err = alone()
-	} else if result, err = c.submits.do(ctx, queueOf(jobs[0]), job, alone); result.Outcome == "REFUSED" {
-		result, err = alone()
-	}
-	if failure, ok := err.(*Error); ok {
-		// Each caller gets an error of its own.
-		return nil, Ptr(*failure)
-	} else if err != nil {
-		return nil, err
-	}
-	return []SubmitResult{result}, nil
-}
-
-// queueOf separates node groups, because the cluster rejects a whole request for a group that is full or forbidden.
-func queueOf(job object) string {
-	group, _ := job["node_group"].(string)
-	feedbackGroup, _ := job["submit_node_group"].(string)
-	return group + " " + feedbackGroup
-}
-
-// sendShared submits the jobs of several callers.
-func (c *Client) sendShared(ctx context.Context, jobs [][]byte) ([]SubmitResult, error) {
-	var response struct{ Results []SubmitResult }
-	request := post(apiPath("jobs", "batch"), withList([]byte("{"), "jobs", jobs), "results")
-	request.count, request.isShared = len(jobs), true
-	if _, err := c.transport.send(ctx, request, &response); err != nil {
-		return nil, err
-	}
-	return response.Results, nil
+	return c.enqueue(ctx, batch, &pendingSubmit{})
 }
 
 func (c *Client) sendBatch(ctx context.Context, batch *Batch) ([]SubmitResult, error) {
-	jobs, err := c.encodeBatch(ctx, batch)
+	if len(batch.Requests) == 0 {
+		return nil, nil
+	}
+	return c.enqueue(ctx, batch, &pendingSubmit{listLength: len(batch.Requests)})
+}
+
+// enqueue fills in a submit from its batch, and waits for its outcome.
+func (c *Client) enqueue(ctx context.Context, batch *Batch, submit *pendingSubmit) ([]SubmitResult, error) {
+	jobs, err := encodeBatch(batch)
 	if err != nil {
 		return nil, err
 	}
-	var response struct {
-		Results []struct {
-			SubmitResult
-			Refusal refusal
-		}
+	body := jobs[0]
+	if submit.listLength > 0 {
+		body = object{"jobs": jobs}
 	}
-	request := post(apiPath("jobs", "batch"), object{"jobs": jobs}, "results")
-	request.key, request.count = batch.IdempotencyKey, len(jobs)
-	if err := c.request(ctx, request, &response); err != nil {
+	if submit.body, err = json.Marshal(body); err != nil {
 		return nil, err
 	}
-	results := make([]SubmitResult, len(response.Results))
-	for i, result := range response.Results {
-		if results[i] = result.SubmitResult; result.Outcome == "REFUSED" {
-			results[i].Err = result.Refusal.asError()
+	var needed feature
+	for _, job := range jobs {
+		if used := requiredFeature(job); used.level > needed.level {
+			needed = used
 		}
 	}
-	return results, nil
+	name := queueName{nodeGroup: batch.Requests[0].NodeGroup, feedbackGroup: batch.Requests[0].FeedbackGroup, level: needed.level}
+	name.submitter = submitterOf(ctx)
+	// The cluster stores one response under a key, so the caller's own key needs its own request.
+	if submit.listLength > 0 || batch.IdempotencyKey != "" {
+		name.unshared = submit
+	}
+	ctx, cancel := c.withTimeout(ctx)
+	defer cancel()
+	submit.ctx, submit.idempotencyKey, submit.keys = ctx, batch.IdempotencyKey, orderKeys(batch.Requests)
+	return c.submits.do(submit, name, needed)
 }
 
-func (c *Client) encodeBatch(ctx context.Context, batch *Batch) ([]object, error) {
+// submitterOf names the execution that ctx belongs to, if there is one. A full node group still accepts its submits.
+func submitterOf(ctx context.Context) string {
+	job, _ := ctx.Value(executionKey{}).(*Execution)
+	if job == nil || job.worker == nil {
+		return ""
+	}
+	return job.ID + "," + url.PathEscape(job.worker.NodeGroup) + "," + url.PathEscape(job.worker.Identity)
+}
+
+func encodeBatch(batch *Batch) ([]object, error) {
 	if err := checkIdempotencyKey(batch.IdempotencyKey); err != nil {
 		return nil, err
 	}
@@ -250,9 +226,6 @@ func (c *Client) encodeBatch(ctx context.Context, batch *Batch) ([]object, error
 		}
 		if retry, ok := job["retry"].(object); ok && request.Backoff == (Backoff{}) {
 			retry.set("fixed", request.backoffText)
-		}
-		if err := c.require(ctx, requiredFeature(job)); err != nil {
-			return nil, err
 		}
 	}
 	return jobs, nil
@@ -279,7 +252,7 @@ func checkParams(params ...map[string]string) error {
 
 type refusal struct {
 	Reason, Message string
-	Violations      []struct{ Field string }
+	Violations      []violation
 }
 
 // asError gives the error the status that a single submit would have had.
@@ -295,8 +268,6 @@ func (r refusal) asError() *Error {
 	case strings.HasSuffix(r.Reason, "_NOT_FOUND"):
 		failure.status = http.StatusNotFound
 	}
-	for _, violation := range r.Violations {
-		failure.Fields = append(failure.Fields, violation.Field)
-	}
+	failure.addViolations(r.Violations)
 	return failure
 }

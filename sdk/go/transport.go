@@ -17,10 +17,11 @@ import (
 	"time"
 
 	"github.com/raftsman/raftsman/sdk/go/internal/election"
+	"github.com/raftsman/raftsman/sdk/go/internal/flow"
 )
 
 const (
-	// A JobTracker has this long to respond before the next one is tried.
+	// After this time without progress, the next JobTracker is tried.
 	attemptTimeout = 5 * time.Second
 	// Long polls return within a second. The short timeout detects a frozen leader before the lease expires.
 	longPollTimeout = 2500 * time.Millisecond
@@ -34,7 +35,7 @@ const (
 
 type transport struct {
 	access           *access
-	http             *http.Client
+	pools            []*http.Client // The connections of each address.
 	current          atomic.Int32
 	unreachableUntil []atomic.Int64
 	elections        election.Watch
@@ -45,12 +46,20 @@ type transport struct {
 	retriesSetupErrors bool
 }
 
-// errAbandoned ends an attempt that should be repeated on a new leader.
-var errAbandoned = errors.New("another JobTracker is the leader")
+var (
+	// errAbandoned ends an attempt that should be repeated on a new leader.
+	errAbandoned     = errors.New("another JobTracker is the leader")
+	errStalled       = errors.New("the attempt made no progress")
+	errBatchRejected = errors.New("the shared request was rejected and had no effect")
+	errNotAdmitted   = errors.New("no caller is waiting for the request")
+)
 
 func newTransport(access *access, logger *slog.Logger) *transport {
 	count := len(access.addresses)
-	t := &transport{access: access, http: access.httpClient(), logger: logger, unreachableUntil: make([]atomic.Int64, count)}
+	t := &transport{access: access, logger: logger, unreachableUntil: make([]atomic.Int64, count)}
+	for range access.addresses {
+		t.pools = append(t.pools, access.httpClient())
+	}
 	t.elections = election.Watch{Count: count, Current: &t.current, Subscribe: t.subscribe, FindLeader: t.findLeader}
 	return t
 }
@@ -60,14 +69,18 @@ type call struct {
 	method, path   string
 	body           any           // A json.RawMessage is sent unchanged.
 	key            string        // The idempotency key. Default: a generated one.
+	submitter      string        // The execution that makes this submit.
 	attemptTimeout time.Duration // Default: attemptTimeout.
 	// field is in every success of this call. If count is not 0, it is a list of that length.
 	field string
 	count int
 	// isFirstPoll makes a web page a final error, because it probably means that the address is wrong.
 	isFirstPoll bool
-	// isShared marks a request with several callers. It is retried only while its outcome is unknown, and no rejection replaces that outcome.
+	// isShared marks a request with several callers. No rejection replaces an unknown outcome.
 	isShared bool
+	// admit waits until an attempt may start, and sets the other fields. It returns nil to end the call, or a function for the attempt's end.
+	admit    func(*call) (onEnd func(*Error))
+	timeouts int // How many attempts have timed out.
 	// isSingleAttempt leaves the retries to the caller.
 	isSingleAttempt bool
 	// isDryRun keeps the warnings of the response out of the log.
@@ -94,14 +107,25 @@ func (t *transport) send(ctx context.Context, request call, response any) (time.
 	maybeDone, backoff, setupFailures := false, backoffMin, 0
 	var firstUnknown, lastResponse *Error
 	for attempts := 1; ; attempts++ {
+		onEnd := func(*Error) {}
+		if request.admit != nil {
+			if onEnd = request.admit(&request); onEnd == nil {
+				return time.Time{}, errNotAdmitted
+			}
+			body = request.body.(json.RawMessage)
+		}
 		attemptCtx, abandon := context.WithCancelCause(ctx)
 		index, end := t.elections.Begin(func() { abandon(errAbandoned) })
 		sent := time.Now()
 		failure := t.attempt(attemptCtx, index, request, body, response)
 		end()
 		abandon(nil)
+		onEnd(failure)
 		if failure == nil {
 			return sent, nil
+		}
+		if failure.Reason == "DEADLINE_EXCEEDED" {
+			request.timeouts++
 		}
 		if firstUnknown == nil && failure.MaybeDone && !failure.isProxyRejection {
 			firstUnknown = failure
@@ -126,11 +150,12 @@ func (t *transport) send(ctx context.Context, request call, response any) (time.
 		if isOutage(failure) && !errors.Is(ctx.Err(), context.Canceled) {
 			t.current.CompareAndSwap(int32(index), int32((index+1)%count))
 		}
-		if request.isShared && firstUnknown == nil {
-			return sent, errSendAlone
-		}
 		if request.isShared && !failure.Retryable {
-			return sent, firstUnknown
+			if firstUnknown != nil {
+				return sent, firstUnknown
+			} else if failure.status != 0 {
+				return sent, errBatchRejected
+			}
 		}
 		if !failure.Retryable || request.isSingleAttempt || ctx.Err() != nil {
 			return sent, failure
@@ -160,8 +185,11 @@ func jittered(backoff time.Duration) time.Duration {
 }
 
 func (t *transport) attempt(parent context.Context, index int, request call, body []byte, result any) *Error {
-	ctx, cancel := context.WithTimeout(parent, firstOf(request.attemptTimeout, attemptTimeout))
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(parent)
+	defer cancel(nil)
+	timeout, allowance := firstOf(request.attemptTimeout, attemptTimeout), flow.UploadAllowance(len(body), request.timeouts)
+	timer := time.AfterFunc(timeout+allowance, func() { cancel(errStalled) })
+	defer timer.Stop()
 	// net/http itself resends a request whose pooled connection breaks, and the first copy may have arrived.
 	var connections atomic.Int32
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connections.Add(1) }})
@@ -169,6 +197,13 @@ func (t *transport) attempt(parent context.Context, index int, request call, bod
 	message, err := http.NewRequestWithContext(ctx, request.method, address.String()+request.path, bytes.NewReader(body))
 	if err != nil {
 		return invalid("addresses", "%v", err)
+	}
+	// A small body stays unwrapped, so that net/http writes it together with the headers.
+	if allowance > 0 {
+		message.GetBody = func() (io.ReadCloser, error) {
+			return io.NopCloser(flow.ProgressReader{Source: bytes.NewReader(body), Timer: timer, Timeout: timeout + allowance}), nil
+		}
+		message.Body, _ = message.GetBody()
 	}
 	if body != nil {
 		message.Header.Set("Content-Type", "application/json")
@@ -179,12 +214,15 @@ func (t *transport) attempt(parent context.Context, index int, request call, bod
 	if request.isShared {
 		message.Header.Set("X-Raftsman-Shared", "1")
 	}
+	if request.submitter != "" {
+		message.Header.Set("X-Raftsman-Submitter", request.submitter)
+	}
 	var text bytes.Buffer
-	response, err := t.do(message)
+	response, err := t.do(index, message)
 	if err == nil {
 		defer response.Body.Close()
 		text.Grow(int(min(response.ContentLength, responseBytesMax)) + bytes.MinRead)
-		_, err = text.ReadFrom(io.LimitReader(response.Body, responseBytesMax))
+		_, err = text.ReadFrom(flow.ProgressReader{Source: io.LimitReader(response.Body, responseBytesMax), Timer: timer, Timeout: timeout})
 	}
 	if err != nil {
 		failure := &Error{Reason: "NO_JOBTRACKER", Retryable: true, MaybeDone: connections.Load() > 0, cause: err}
@@ -192,7 +230,11 @@ func (t *transport) attempt(parent context.Context, index int, request call, bod
 		if parent.Err() == nil {
 			t.unreachableUntil[index].Store(time.Now().Add(unreachableFor).Unix())
 		}
-		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		if context.Cause(ctx) == errStalled || errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			// If the server has vanished, each pooled connection would cost another timeout. A slow handshake is left to finish.
+			if connections.Load() > 0 {
+				t.pools[index].CloseIdleConnections()
+			}
 			failure.Reason, failure.Message, failure.cause = "DEADLINE_EXCEEDED", "no response in time from "+address.Host, parent.Err()
 		} else if ctx.Err() != nil {
 			failure.Reason, failure.Message, failure.cause = "CANCELLED", "the context was cancelled", parent.Err()
@@ -221,14 +263,14 @@ func (t *transport) subscribe(ctx context.Context, index int) (*http.Response, e
 	if err != nil {
 		return nil, err
 	}
-	return t.do(message)
+	return t.do(index, message)
 }
 
-func (t *transport) do(message *http.Request) (*http.Response, error) {
+func (t *transport) do(index int, message *http.Request) (*http.Response, error) {
 	if token := t.access.currentToken(); token != "" {
 		message.Header.Set("Authorization", "Bearer "+token)
 	}
-	return t.http.Do(message)
+	return t.pools[index].Do(message)
 }
 
 // findLeader returns the index of the configured address that equals an advertised one, unless that JobTracker was unreachable.

@@ -95,6 +95,8 @@ func (d *driver) call(ctx context.Context, line command) (object, error) {
 			jobs = append(jobs, submitted(result))
 		}
 		return object{"jobs": jobs}, err
+	case "submit_burst":
+		return d.submitBurst(ctx, line), nil
 	case "submit_examples":
 		return object{}, submitExamples(ctx, d.client, line.NodeGroup)
 	case "result":

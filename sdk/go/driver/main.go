@@ -31,11 +31,14 @@ func (d *duration) UnmarshalText(text []byte) error {
 
 // command has the fields of all commands.
 type command struct {
-	Do, Level, Text, Action, Error, Identity, Execution, Group, Reason, Name, Type string
+	Do, Level, Text, Action, Error, Identity, Execution, Group, Reason, Name, Type, Order string
 
 	Call, Percent, Slots int
+	Count, Keys          int
+	Done, Total          int
+	Close                bool
 	Timeout              duration
-	Kinds, Items         []string
+	Kinds, Items, Causes []string
 	Kind                 string
 	Value                json.RawMessage
 	Typed                bool
@@ -89,7 +92,7 @@ func main() {
 func (d *driver) dispatch(line command) {
 	switch line.Do {
 	case "client": // An HTTP client has no identity.
-	case "submit", "submit_many", "submit_examples", "submit_typed", "result", "result_typed", "cancel", "terminate",
+	case "submit", "submit_many", "submit_burst", "submit_examples", "submit_typed", "result", "result_typed", "cancel", "terminate",
 		"signal", "checkpoints", "retry", "run":
 		go d.respond(line)
 	case "tasktracker":
@@ -198,7 +201,10 @@ func (d *driver) work(ctx context.Context, job *raftsman.Execution, payload []by
 			case "log":
 				job.Log(line.Level, line.Text)
 			case "progress":
-				job.Progress(line.Percent, 100)
+				if line.Total == 0 {
+					line.Done, line.Total = line.Percent, 100
+				}
+				job.Progress(line.Done, line.Total)
 			case "emit", "inputs":
 				response, err := callStep(ctx, job, line)
 				d.reply(line, response, err)
@@ -207,6 +213,9 @@ func (d *driver) work(ctx context.Context, job *raftsman.Execution, payload []by
 					return nil, err
 				}
 			case "throw":
+				if len(line.Causes) > 0 {
+					return nil, chain(line.Error, line.Causes)
+				}
 				panic(line.Error)
 			case "end":
 				return line.Result, outcome(line)
@@ -231,6 +240,13 @@ func callStep(ctx context.Context, job *raftsman.Execution, line command) (_ obj
 		described = append(described, object{"step": inputs.Value().Step, "result_base64": result})
 	}
 	return object{"inputs": described}, inputs.Err()
+}
+
+func chain(message string, causes []string) error {
+	if len(causes) == 0 {
+		return errors.New(message)
+	}
+	return fmt.Errorf("%s: %w", message, chain(causes[0], causes[1:]))
 }
 
 func outcome(line command) error {
