@@ -37,6 +37,10 @@ function toError(error: unknown): object {
   return { error: { reason, message, retryable, maybe_done: maybeDone, fields } };
 }
 
+function chain(message?: string, ...causes: string[]): Error {
+  return new Error(message, causes.length ? { cause: chain(...causes) } : {});
+}
+
 function toArguments(job: Command) {
   const options: JobOptions = {
     taskId: job.task_id,
@@ -68,6 +72,23 @@ const calls: Record<string, (command: Command) => Promise<object>> = {
   async submit({ job, timeout }) {
     const [definition, payload, options] = toArguments(job);
     return submitted(await client.submit(definition, payload, { ...options, requestTimeout: timeout }));
+  },
+  async submit_burst({ job, count, keys = 1, order, close, timeout }) {
+    const [definition, payload, options] = toArguments(job);
+    const sender = close ? new JobClient() : client;
+    const submits = Array.from({ length: count }, (_, index) =>
+      sender.submit(definition, payload, {
+        ...options,
+        taskId: `${job.task_id}-${order === "debounce" ? index % keys : index}`,
+        params: { index: String(index) },
+        requestTimeout: timeout,
+        ...(order === "gate" && { gate: { name: "ordered", ordered: true }, gateKey: String(index % keys) }),
+        ...(order === "debounce" && { debounce: "1h" }),
+      }),
+    );
+    const [outcomes] = await Promise.all([Promise.allSettled(submits), close && sender.close()]);
+    const errors = outcomes.flatMap((outcome) => (outcome.status === "rejected" ? [toError(outcome.reason)] : []));
+    return { succeeded: count - errors.length, ...errors[0] };
   },
   async submit_many({ jobs, timeout }) {
     const prepared = jobs.map((job: Command) => prepareJob(...toArguments(job)));
@@ -128,8 +149,8 @@ function work(job: JobContext<Uint8Array>): Promise<Uint8Array> {
     const follow = async (command: Command) => {
       if (command.do === "script") await runScript(job, command.calls, write);
       else if (command.do === "log") job.log(command.text, command.level);
-      else if (command.do === "progress") job.progress(command.percent);
-      else if (command.do === "throw" || command.action === "EXECUTE_EXCEPTION") reject(new Error(command.error));
+      else if (command.do === "progress") job.progress(command.done ?? command.percent, command.total);
+      else if (command.do === "throw" || command.action === "EXECUTE_EXCEPTION") reject(chain(command.error, ...(command.causes ?? [])));
       else if (command.action === "EXECUTE_FAILED") reject(new Failed(command.error));
       else if (command.action === "EXECUTE_LATER") reject(new Later(command.error, command.retry_after));
       else resolve(Buffer.from(command.result_base64 ?? "", "base64"));

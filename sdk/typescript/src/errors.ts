@@ -7,6 +7,8 @@ import { type Duration, formatDuration } from "./time.js";
 export class CallError extends Error {
   /** The invalid fields of the request, such as `cron.expression`. */
   fields: string[] = [];
+  /** @internal The reason of each invalid field, which is empty if it has none. */
+  fieldReasons: string[] = [];
   /** How long the cluster asked the caller to wait, in milliseconds. */
   retryAfter = 0;
   /** The HTTP status, or 0 if the error has no response of its own. */
@@ -25,6 +27,16 @@ export class CallError extends Error {
   ) {
     super(message);
   }
+}
+
+export interface Violation {
+  field: string;
+  reason?: string;
+}
+
+/** Returns the members of a `CallError` that describe its invalid fields. */
+export function invalidFields(violations: Violation[]): { fields: string[]; fieldReasons: string[] } {
+  return { fields: violations.map(({ field }) => field), fieldReasons: violations.map(({ reason }) => reason ?? "") };
 }
 
 /** Thrown by `JobHandle.result` if the job finished without success. */

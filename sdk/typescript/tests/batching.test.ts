@@ -1,21 +1,23 @@
 import assert from "node:assert/strict";
 import { describe, it, type TestContext } from "node:test";
-import { defineJob, JobClient, textCodec } from "raftsman";
+import { setTimeout } from "node:timers/promises";
+import { defineJob, JobClient, prepareJob, type SubmitMiddleware, textCodec } from "raftsman";
 import { fakeJobTracker, until } from "./support.js";
 
 const echo = defineJob("echo", { payloadCodec: textCodec });
 
 /** Returns a client, and the task ids of each request. The JobTracker responds once `gate` has resolved. */
-async function connect(t: TestContext, gate?: Promise<void>) {
+async function connect(t: TestContext, gate?: Promise<void>, middleware: SubmitMiddleware[] = []) {
   const requests: string[][] = [];
-  const addresses = await fakeJobTracker(t, async (_, body) => {
+  const addresses = await fakeJobTracker(t, async ({ url }, body) => {
+    if (url === "/v1/cluster") return { nodes: [], feature_level: 16 };
     const ids = (body.jobs ?? [body]).map((job) => String(job.task_id));
     requests.push(ids);
     await gate;
     const results = ids.map((job_id) => ({ job_id, outcome: "ACCEPTED" }));
     return body.jobs ? { results } : results[0];
   });
-  const client = new JobClient({ addresses });
+  const client = new JobClient({ addresses, middleware });
   t.after(() => client.close());
   return { client, requests };
 }
@@ -32,7 +34,7 @@ describe("concurrent submits", () => {
   it("stay within the limits of a batch", async (t) => {
     for (const [count, bytes, sizes] of [
       [300, 1, [256, 44]],
-      [5, 120_000, [3, 2]],
+      [5, 60_000, [3, 2]],
     ] as const) {
       const { client, requests } = await connect(t);
       await Promise.all(Array.from({ length: count }, () => client.submit(echo, "x".repeat(bytes))));
@@ -48,6 +50,36 @@ describe("concurrent submits", () => {
     t.mock.timers.enable();
     assert.equal((await client.submit(echo, "", { taskId: "a" })).id, "a");
     t.mock.timers.reset();
+  });
+
+  it("keep their call order through middleware, an own request id and submitMany", async (t) => {
+    const delayFirst: SubmitMiddleware = async (job, next) => {
+      if (job.payload === "first") await setTimeout(50);
+      return next(job);
+    };
+    const { client, requests } = await connect(t, undefined, [delayFirst]);
+    const options = (taskId: string) => ({ taskId, gate: "ledger", gateKey: "account" });
+    await Promise.all([
+      client.submit(echo, "first", options("a")),
+      client.submit(echo, "", { ...options("b"), requestId: "key" }),
+      client.submitMany([prepareJob(echo, "", options("c")), prepareJob(echo, "", options("d"))]),
+      client.submit(echo, "", options("e")),
+    ]);
+    assert.equal(requests.join(), "a,b,c,d,e");
+  });
+
+  it("wait only for their own key, and are never sent after their deadline", async (t) => {
+    let respond = () => {};
+    const { client, requests } = await connect(t, new Promise((resolve) => (respond = resolve)));
+    const submit = (taskId: string, options = {}) => client.submit(echo, "", { taskId, gate: "ledger", ...options });
+    const first = submit("first");
+    await until(() => requests.length === 1);
+    await assert.rejects(submit("expired", { requestTimeout: 20 }), { reason: "DEADLINE_EXCEEDED", maybeDone: false });
+    const others = [submit("last"), submit("other", { gateKey: "other" })];
+    await until(() => requests.length > 1);
+    respond();
+    await Promise.all([first, ...others]);
+    assert.equal(requests.join(), "first,other,last");
   });
 
   it("are aborted one by one", async (t) => {

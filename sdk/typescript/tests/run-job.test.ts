@@ -30,8 +30,10 @@ it("maps exceptions to outcomes", async () => {
   assert.deepEqual([later.outcome, later.retryAfter], ["EXECUTE_LATER", "1500ms"]);
   assert.match(
     (await throwing(new Error("outer", { cause: new TypeError("inner") }))).error ?? "",
-    /^Error: outer\n +at .*Caused by: TypeError: inner/s,
+    /^Error: outer\n +at .*Caused by: TypeError: inner/ms,
   );
+  const members = new AggregateError([new Error("first host"), new Error("second host")]);
+  assert.equal((await throwing(new Failed("no", { cause: members }))).error, "no\nCaused by: first host\nCaused by: second host");
   for (const odd of [undefined, null, Object.create(null), Symbol()]) assert.equal((await throwing(odd)).outcome, "EXECUTE_EXCEPTION");
   assert.ok(Buffer.byteLength((await throwing(new Error("é".repeat(50_000)))).error ?? "") <= 8192);
 });

@@ -2,7 +2,7 @@
 
 import * as is from "../checks/values.js";
 import { type Fields, path, query, toRecord } from "../http/json.js";
-import { type Feature, FeatureLevel, featureOf, PLANS } from "../http/levels.js";
+import { type Feature, FeatureLevel, PLANS } from "../http/levels.js";
 import type { Planned } from "../http/plans.js";
 import type { Request, Transport } from "../http/transport.js";
 import { orderedId } from "../ids.js";
@@ -50,7 +50,7 @@ export class Api {
     private readonly requestTimeoutMs: number,
   ) {
     this.#level = new FeatureLevel(transport);
-    this.#batcher = new Batcher(transport);
+    this.#batcher = new Batcher(transport, this.#level);
   }
 
   limits({ signal, requestTimeout }: CallOptions): { signal?: AbortSignal; timeoutMs: number } {
@@ -68,13 +68,9 @@ export class Api {
     return this.#call({ method: body ? "POST" : "DELETE", path, body, requestId, ...this.limits(options) });
   }
 
-  /** Submits one job. The cluster stores one response under an idempotency key, so the caller's own key needs its own request. */
-  async submit<T>(job: Fields, options: ChangeOptions): Promise<T> {
-    const feature = featureOf([job]);
-    if (options.requestId !== undefined) return this.change(path("jobs"), job, options, feature);
-    const limits = this.limits(options);
-    if (feature) await this.#level.require(feature, limits);
-    return toRecord(await this.#batcher.submit(job, limits));
+  /** Submits one job or a list of them. The call takes its position in the order at once. */
+  async submit<T>(jobs: Fields | Fields[], options: ChangeOptions, submitter?: string): Promise<T> {
+    return toRecord(await this.#batcher.submit(jobs, { requestId: options.requestId, submitter }, this.limits(options)));
   }
 
   /** Returns the response that a submit would get, or undefined if the cluster has no dry runs. */

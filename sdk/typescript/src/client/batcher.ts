@@ -1,151 +1,119 @@
 /**
- * Combines concurrent submits into shared requests, without changing the outcome of any of them.
+ * Queues submits and combines them into batches.
  *
- * The submits of one turn of the event loop share a request, so a lone submit waits for no timer and no other request. A job that was
- * certainly not stored is sent again alone, and gets the errors and retries of a lone submit. Only an unknown outcome is shared.
+ * The submits of one turn of the event loop share a request, so a lone submit waits for no timer. A submit is sent only when each earlier
+ * one with the same order key has ended, or precedes it in the same batch.
  */
 import * as timers from "node:timers";
-import { CallError } from "../errors.js";
-import { type Fields, path } from "../http/json.js";
-import { BACKOFF_MS_MIN } from "../http/retry.js";
+import type { Fields } from "../http/json.js";
+import { type FeatureLevel, featureOf } from "../http/levels.js";
 import type { Transport } from "../http/transport.js";
-import { orderedId } from "../ids.js";
-import { onAbort } from "../time.js";
+import { BatchSender } from "./batch-sender.js";
+import { orderKeys } from "./order.js";
+import { type Content, type Limits, PendingSubmit, type Queue } from "./pending-submit.js";
 
 /** A submit must not depend on the fake timers that an application's tests install later. */
-const { setImmediate, setTimeout, clearTimeout } = timers;
+const { setImmediate } = timers;
 
-/** While a queue has this many requests in flight, further submits wait and form a larger batch. */
-const IN_FLIGHT_MAX = 2;
-/** They wait no longer than this, so that a slow network or an outage adds little delay. */
-const WAIT_MS_MAX = 10;
-/** Larger batches save almost nothing more. The size stays below the 1 MiB that proxies commonly allow. */
+/** While a queue has this many unfinished batches, further submits wait and form a larger one. */
+const BATCHES_MAX = 4;
+/** Larger batches save almost nothing more, and two of them fit into the window. */
 const JOBS_MAX = 256;
-const CHARS_MAX = 512 << 10;
-
-interface Limits {
-  signal?: AbortSignal;
-  timeoutMs: number;
-}
-
-interface Submit extends Limits {
-  json: string;
-  since: number;
-  resolve(result: Fields | Promise<Fields>): void;
-}
-
-/** The submits that may share a request. A queue exists only while it has any. */
-interface Queue {
-  key: string;
-  waiting: Submit[];
-  inFlight: number;
-  timer?: NodeJS.Timeout;
-}
+const CHARS_MAX = 256 << 10;
 
 export class Batcher {
   readonly #queues = new Map<string, Queue>();
+  /** The latest unfinished submit of each order key. */
+  readonly #latest = new Map<string, PendingSubmit>();
+  readonly #sender: BatchSender;
+  #submits = 0;
 
-  constructor(private readonly transport: Transport) {}
-
-  /** Submits an encoded job under a generated idempotency key, and returns the API's result. */
-  submit(job: Fields, { signal, timeoutMs }: Limits): Promise<Fields> {
-    // The cluster rejects a whole request for a node group that is full or forbidden.
-    const key = `${timeoutMs} ${job.node_group} ${job.submit_node_group}`;
-    const json = encode(job);
-    const queue = this.#queues.get(key) ?? { key, waiting: [], inFlight: 0 };
-    this.#queues.set(key, queue);
-    if (queue.waiting.length === 0) setImmediate(() => this.#advance(queue));
-    return new Promise((resolve) => queue.waiting.push({ json, since: performance.now(), signal, timeoutMs, resolve }));
+  constructor(transport: Transport, level: FeatureLevel) {
+    this.#sender = new BatchSender(transport, level);
   }
 
-  #advance(queue: Queue): void {
-    if (queue.waiting.length === 0) {
-      if (queue.inFlight === 0 && this.#queues.get(queue.key) === queue) this.#queues.delete(queue.key);
-    } else if (queue.inFlight < IN_FLIGHT_MAX) this.#flush(queue);
-    else queue.timer ??= setTimeout(() => this.#flush(queue), WAIT_MS_MAX);
+  /** Submits an encoded job or a list of them, and returns the API's response. */
+  submit(given: Fields | Fields[], { requestId, submitter }: { requestId?: string; submitter?: string }, limits: Limits): Promise<Fields> {
+    const isList = Array.isArray(given);
+    const jobs = isList ? given : [given];
+    const [number, feature] = [++this.#submits, featureOf(jobs)];
+    const json = isList ? `{"jobs":[${given.map(encode).join(",")}]}` : encode(given);
+    const content: Content = { number, json, requestId, list: isList ? given : undefined, keys: jobs.flatMap(orderKeys) };
+    // The cluster stores one response under an idempotency key, and rejects a whole request for a node group that is full or forbidden.
+    const name =
+      isList || requestId !== undefined ? `${number}` : `${given.node_group} ${given.submit_node_group} ${feature?.level} ${submitter}`;
+    const queue = this.#queues.get(name) ?? { name, feature, submitter, ready: [], submits: 0, batches: 0, isScheduled: false };
+    this.#queues.set(name, queue);
+    queue.submits++;
+    return new Promise((resolve, reject) => this.#add(new PendingSubmit(content, queue, limits, { resolve, reject })));
   }
 
-  #flush(queue: Queue): void {
-    clearTimeout(queue.timer);
-    queue.timer = undefined;
-    let [batch, chars] = [[] as Submit[], 0];
-    for (const submit of queue.waiting.splice(0)) {
-      if (submit.signal?.aborted) {
-        submit.resolve(Promise.reject(submit.signal.reason));
-        continue;
+  #add(submit: PendingSubmit): void {
+    for (const key of submit.content.keys) {
+      const previous = this.#latest.get(key);
+      if (previous && previous !== submit && previous.successors.at(-1) !== submit) {
+        previous.successors.push(submit);
+        submit.predecessors++;
       }
-      if (batch.length === JOBS_MAX || (batch.length > 0 && chars + submit.json.length > CHARS_MAX)) {
-        void this.#send(queue, batch);
-        [batch, chars] = [[], 0];
-      }
-      batch.push(submit);
-      chars += submit.json.length;
+      this.#latest.set(key, submit);
     }
-    void this.#send(queue, batch);
+    if (submit.predecessors === 0) this.#makeReady(submit);
   }
 
-  async #send(queue: Queue, batch: Submit[]): Promise<void> {
-    queue.inFlight++;
-    const [first] = batch;
-    if (batch.length > 1) await this.#sendShared(batch);
-    else if (first) await this.#sendAlone(first);
-    queue.inFlight--;
+  #makeReady(submit: PendingSubmit): void {
+    submit.queue.ready.push(submit);
+    this.#schedule(submit.queue);
+  }
+
+  #schedule(queue: Queue): void {
+    if (queue.isScheduled || queue.ready.length === 0) return;
+    queue.isScheduled = true;
     // Callers that submit in a loop have queued their next jobs by then.
-    setImmediate(() => this.#advance(queue));
+    setImmediate(() => {
+      queue.isScheduled = false;
+      while (queue.ready.length > 0 && queue.batches < BATCHES_MAX) void this.#send(queue, takeBatch(queue));
+    });
   }
 
-  async #sendShared(batch: Submit[]): Promise<void> {
-    const abandoned = new AbortController();
-    let callers = batch.length;
-    const detachers = batch.map(({ signal }) => onAbort(signal, () => --callers || abandoned.abort()));
-    const json = `{"jobs":[${batch.map((submit) => submit.json).join(",")}]}`;
-    const request = { path: path("jobs", "batch"), body: { jobs: batch }, json, isShared: true, signal: abandoned.signal };
-    let results: Fields[] = [];
-    try {
-      const { value } = await this.transport.call<{ results: Fields[] }>({
-        ...request,
-        method: "POST",
-        requestId: orderedId(),
-        timeoutMs: timeLeft(batch[0] as Submit),
-      });
-      results = value.results;
-    } catch (error) {
-      // Sending a job under another key could create it twice, and an attempt without enough time would make its outcome unknown.
-      if (!(error instanceof CallError) || error.maybeDone || (error.retryable && timeLeft(batch[0] as Submit) <= BACKOFF_MS_MIN)) {
-        for (const submit of batch) submit.resolve(Promise.reject(error instanceof CallError ? copy(error) : error));
-        return;
-      }
-    } finally {
-      for (const detach of detachers) detach();
+  async #send(queue: Queue, batch: PendingSubmit[]): Promise<void> {
+    queue.batches++;
+    await this.#sender.send(queue, batch);
+    queue.batches--;
+    for (const submit of batch) {
+      for (const key of submit.content.keys) if (this.#latest.get(key) === submit) this.#latest.delete(key);
+      for (const next of submit.successors) if (--next.predecessors === 0 && !next.isTaken) this.#makeReady(next);
     }
-    for (const [index, submit] of batch.entries()) {
-      const result = results[index];
-      if (result && result.outcome !== "REFUSED") submit.resolve(result);
-      else void this.#sendAlone(submit);
-    }
+    queue.submits -= batch.length;
+    if (queue.submits === 0) this.#queues.delete(queue.name);
+    this.#schedule(queue);
   }
+}
 
-  /** Never rejects. */
-  async #sendAlone(submit: Submit): Promise<void> {
-    const { json, signal } = submit;
-    const request = { method: "POST", path: path("jobs"), json, requestId: orderedId(), signal, timeoutMs: timeLeft(submit) } as const;
-    const result = this.transport.call<Fields>(request).then(({ value }) => value);
-    submit.resolve(result);
-    await result.catch(() => {});
-  }
+/** Removes the oldest ready submits, each with the successors that wait only for this batch. Returns them in call order. */
+function takeBatch(queue: Queue): PendingSubmit[] {
+  const batch: PendingSubmit[] = [];
+  const predecessorsTaken = new Map<PendingSubmit, number>();
+  let chars = 0;
+  const take = (submit: PendingSubmit): boolean => {
+    const { length } = submit.content.json;
+    if (batch.length === JOBS_MAX || (batch.length > 0 && chars + length > CHARS_MAX)) return false;
+    batch.push(submit);
+    chars += length;
+    submit.isTaken = true;
+    for (const next of submit.successors) {
+      const taken = (predecessorsTaken.get(next) ?? 0) + 1;
+      predecessorsTaken.set(next, taken);
+      if (taken === next.predecessors && next.queue === queue) take(next);
+    }
+    return true;
+  };
+  const firstLeft = queue.ready.findIndex((submit) => !take(submit));
+  queue.ready.splice(0, firstLeft < 0 ? Infinity : firstLeft);
+  return batch.sort((a, b) => a.content.number - b.content.number);
 }
 
 /** `JSON.stringify` would spend most of its time on the payload, which needs no escaping. */
 function encode(job: Fields): string {
   const { payload_base64: payload = "", ...fields } = job;
   return `${JSON.stringify(fields).slice(0, -1)},"payload_base64":"${payload}"}`;
-}
-
-function timeLeft({ since, timeoutMs }: Submit): number {
-  return Math.max(since + timeoutMs - performance.now(), Math.min(timeoutMs, BACKOFF_MS_MIN));
-}
-
-/** Each caller gets an error of its own. */
-function copy(error: CallError): CallError {
-  return Object.assign(new CallError(error.reason, error.message, error.retryable, error.maybeDone), error);
 }

@@ -9,7 +9,7 @@ import { Transport } from "../http/transport.js";
 import { Log, type Logger } from "../logger.js";
 import type { SubmitMiddleware, SubmitResult } from "../middleware.js";
 import type { JobOptions } from "../options.js";
-import { type Duration, milliseconds } from "../time.js";
+import { abortable, type Duration, milliseconds } from "../time.js";
 import { Api, CALL_CHECKS, type CallOptions, CHANGE_CHECKS, type ChangeOptions, PAGE_CHECKS, type PageOptions } from "./api.js";
 import { Calendars } from "./calendars.js";
 import { type FeedbackHandler, Listener, type ListenOptions } from "./feedback.js";
@@ -202,10 +202,14 @@ export class JobClient {
     return listener;
   }
 
-  /** Closes the client's listeners and connections. Calls in flight reject with the reason `CLIENT_CLOSED`. */
+  /**
+   * Closes the client's listeners, waits for the submits that have started, and closes its connections. `signal` ends the wait.
+   * Calls that are still in flight reject with the reason `CLIENT_CLOSED`.
+   */
   async close(options: { signal?: AbortSignal } = {}): Promise<void> {
     is.checkOptions(options, { signal: is.signal });
     await Promise.all([...this.#listeners].map((listener) => listener.close(options)));
+    await abortable(this.#submitter.flush(), options.signal).catch(() => {});
     this.#api.transport.close();
   }
 

@@ -193,8 +193,9 @@ function occurrencesOf({ counts = {}, run }: StoredJob): number {
   return Math.max(retained, run ? Number(run.runId.split("/")[1]) + 1 + (counts.skipped ?? 0) : 0);
 }
 
-/** Matches the cluster's texts, because they have no reason of their own. Any further violation is still an error. */
+/** An older cluster sends no reasons, so its texts are matched. Any further violation is still an error. */
 function hasNoOccurrence(error: unknown): error is CallError {
   if (!(error instanceof CallError) || error.reason !== "INVALID_ARGUMENT") return false;
+  if (error.fieldReasons.some(Boolean)) return error.fieldReasons.every((reason) => reason === "NO_OCCURRENCE");
   return error.message.match(/leaves no occurrence|never fires after/g)?.length === error.fields.length;
 }

@@ -5,15 +5,15 @@ import { JOB_CHECKS } from "../checks/jobs.js";
 import { checkOptions } from "../checks/values.js";
 import type { AnyJobDefinition } from "../definition.js";
 import { encodeOptions } from "../encode.js";
-import { CallError, invalidArgument, messageOf } from "../errors.js";
-import { type Fields, path } from "../http/json.js";
-import { featureOf } from "../http/levels.js";
+import { CallError, invalidArgument, invalidFields, messageOf, type Violation } from "../errors.js";
+import type { Fields } from "../http/json.js";
 import { orderedId } from "../ids.js";
 import type { Submission, SubmitMiddleware, SubmitResult } from "../middleware.js";
 import { type JobOptions, withDefaults } from "../options.js";
 import { abortable } from "../time.js";
 import { currentJob } from "../worker/context.js";
 import type { Api, ChangeOptions } from "./api.js";
+import { CallOrder, orderKeys, type Reservation } from "./order.js";
 
 /** A job for `JobClient.submitMany`. Create it with `prepareJob`. */
 export interface PreparedJob {
@@ -22,9 +22,12 @@ export interface PreparedJob {
   readonly options: JobOptions;
 }
 
-type BatchResult = SubmitResult | { outcome: "REFUSED"; refusal: { reason: string; message: string; violations?: { field: string }[] } };
+type BatchResult = SubmitResult | { outcome: "REFUSED"; refusal: { reason: string; message: string; violations?: Violation[] } };
 
 export class Submitter {
+  readonly #order = new CallOrder();
+  readonly #pending = new Set<Promise<unknown>>();
+
   constructor(
     private readonly api: Api,
     private readonly nodeGroup: string,
@@ -33,21 +36,28 @@ export class Submitter {
 
   /** `adjust` can change the encoded job after all middleware has seen it. */
   one(job: PreparedJob, call: ChangeOptions, adjust?: (fields: Fields) => Promise<Fields>): Promise<SubmitResult> {
-    const send = (fields: Fields) =>
-      adjust ? adjust(fields).then((adjusted) => this.#sendOne(adjusted, call)) : this.#sendOne(fields, call);
-    return abortable(this.#throughMiddleware(job, call.requestId, send), call.signal);
+    const reservation = this.#order.reserve(this.#orderKeys(job));
+    const sendOne = (fields: Fields) => this.#send<BatchResult>(fields, call, reservation).then(accepted);
+    const send = (fields: Fields) => (adjust ? adjust(fields).then(sendOne) : sendOne(fields));
+    return this.#track(this.#throughMiddleware(job, call.requestId, send), call, reservation);
+  }
+
+  /** Waits for the outcomes of the submits that have started. */
+  async flush(): Promise<void> {
+    await Promise.allSettled(this.#pending);
   }
 
   /** Runs the middleware of all jobs concurrently, and sends the jobs that pass it in one request. */
   async many(jobs: readonly PreparedJob[], call: ChangeOptions): Promise<(SubmitResult | Error)[]> {
+    const reservation = this.#order.reserve(jobs.flatMap((job) => this.#orderKeys(job)));
     const encoded = new Map<number, Fields>();
     const arrivals: (() => void)[] = [];
     const allArrived = Promise.all(jobs.map(() => new Promise<void>((resolve) => arrivals.push(resolve))));
-    const batch = allArrived.then(() => this.#sendMany(encoded, call));
+    const batch = allArrived.then(() => this.#sendMany(encoded, call, reservation));
     const results = jobs.map((job, index) => {
       const send = async (fields: Fields) => {
         // Middleware that calls `next` again cannot join the batch, which has been sent.
-        if (encoded.has(index)) return this.#sendOne(fields, { ...call, requestId: undefined });
+        if (encoded.has(index)) return accepted(await this.#send(fields, { ...call, requestId: undefined }, reservation));
         encoded.set(index, fields);
         arrivals[index]?.();
         return accepted((await batch).get(index) as BatchResult);
@@ -58,12 +68,31 @@ export class Submitter {
     });
     const all = Promise.all(results);
     // A failure of the request itself rejects the whole call, after the middleware has seen it.
-    return abortable(
+    return this.#track(
       Promise.allSettled([batch, all])
         .then(() => batch)
         .then(() => all),
-      call.signal,
+      call,
+      reservation,
     );
+  }
+
+  #track<T>(submit: Promise<T>, { signal }: ChangeOptions, reservation: Reservation): Promise<T> {
+    const outcome = abortable(submit, signal);
+    const finish = () => {
+      reservation.release();
+      this.#pending.delete(outcome);
+    };
+    this.#pending.add(outcome);
+    outcome.then(finish, finish);
+    return outcome;
+  }
+
+  /** Returns the keys that the job has before any middleware. */
+  #orderKeys({ definition: { defaults }, options }: PreparedJob): string[] {
+    if (![options, defaults].some((each: JobOptions) => each.gate || each.debounce || each.onConflict)) return [];
+    const { nodeGroup = this.nodeGroup, taskId, gate, gateKey, debounce, onConflict } = withDefaults<JobOptions>(defaults, options);
+    return orderKeys(encodeOptions({ nodeGroup, taskId, gate, gateKey, debounce, onConflict }));
   }
 
   async #throughMiddleware(
@@ -97,15 +126,21 @@ export class Submitter {
     return dispatch(0, { kind: definition.kind, payload, options: withDefaults(defaults, job.options) });
   }
 
-  async #sendOne(fields: Fields, call: ChangeOptions): Promise<SubmitResult> {
-    return accepted(await this.api.submit(fields, call));
+  #send<T>(jobs: Fields | Fields[], call: ChangeOptions, reservation: Reservation): Promise<T> {
+    return reservation.inTurn(this.api.limits(call).timeoutMs, (requestTimeout) =>
+      this.api.submit<T>(jobs, { ...call, requestTimeout }, currentJob()?.submitter),
+    );
   }
 
-  async #sendMany(encoded: Map<number, Fields>, call: ChangeOptions): Promise<Map<number, BatchResult | undefined>> {
+  async #sendMany(
+    encoded: Map<number, Fields>,
+    call: ChangeOptions,
+    reservation: Reservation,
+  ): Promise<Map<number, BatchResult | undefined>> {
     if (encoded.size === 0) return new Map();
     const indexes = [...encoded.keys()].sort((a, b) => a - b);
     const jobs = indexes.map((index) => encoded.get(index) as Fields);
-    const { results } = await this.api.change<{ results: BatchResult[] }>(path("jobs", "batch"), { jobs }, call, featureOf(jobs));
+    const { results } = await this.#send<{ results: BatchResult[] }>(jobs, call, reservation);
     return new Map(indexes.map((index, position) => [index, results[position]]));
   }
 }
@@ -115,6 +150,5 @@ function accepted(result: BatchResult): SubmitResult {
     return { jobId: result.jobId, outcome: result.outcome, revision: result.revision, unchanged: result.unchanged ?? false };
   }
   const error = new CallError(result.refusal.reason, result.refusal.message, result.refusal.reason === "BUSY", false);
-  error.fields = result.refusal.violations?.map((violation) => violation.field) ?? [];
-  throw error;
+  throw Object.assign(error, invalidFields(result.refusal.violations ?? []));
 }

@@ -4,8 +4,9 @@ import * as https from "node:https";
 import { CallError, messageOf } from "../errors.js";
 import { onAbort } from "../time.js";
 import type { Address, Credentials } from "./access.js";
+import { type AttemptLimits, ProgressTimer } from "./progress-timer.js";
 
-export interface Exchange {
+export interface Exchange extends AttemptLimits {
   address: Address;
   agent: http.Agent;
   credentials: Credentials;
@@ -14,7 +15,7 @@ export interface Exchange {
   body?: Buffer;
   requestId?: string;
   isShared?: boolean;
-  timeoutMs: number;
+  submitter?: string;
   signal: AbortSignal;
   stream?: EventStream;
 }
@@ -45,6 +46,12 @@ export class SetupError extends CallError {
   }
 }
 
+/** An attempt that made no progress, or reached its caller's deadline. */
+export class AttemptTimeout extends CallError {}
+
+/** A larger body is written in pieces of this size, each of which counts as progress. */
+const PIECE_BYTES = 64 << 10;
+
 /** Sends the request. It rejects with a `CallError` if there is no complete response. */
 export function exchange({
   address,
@@ -55,18 +62,20 @@ export function exchange({
   body,
   requestId,
   isShared,
-  timeoutMs,
+  submitter,
   signal,
   stream,
+  ...limits
 }: Exchange): Promise<HttpResponse> {
   const isTls = agent instanceof https.Agent;
   if (credentials.token && !isTls && !address.isLoopback) {
     return Promise.reject(new SetupError(`cannot send a token to ${address.name} in plain text; use TLS (https://, RAFTSMAN_CA_FILE)`));
   }
   const headers: Record<string, string> = {};
-  if (body !== undefined) headers["content-type"] = "application/json";
+  if (body !== undefined) Object.assign(headers, { "content-type": "application/json", "content-length": String(body.length) });
   if (requestId) headers["idempotency-key"] = requestId;
   if (isShared) headers["x-raftsman-shared"] = "1";
+  if (submitter) headers["x-raftsman-submitter"] = submitter;
   if (credentials.token) headers.authorization = `Bearer ${credentials.token}`;
   let cleanUp = () => {};
   return new Promise<HttpResponse>((resolve, reject) => {
@@ -85,25 +94,54 @@ export function exchange({
     });
     request.on("response", (response) => {
       const chunks: Buffer[] = [];
+      timer.noteReceived();
       if (stream && response.statusCode === 200) {
-        clearTimeout(timer);
+        timer.stop();
         request.setTimeout(stream.readTimeoutMs, () => fail(new Error("the stream is silent")));
         readLines(response, stream, fail);
-      } else response.on("data", (chunk) => chunks.push(chunk));
+      } else {
+        response.on("data", (chunk) => {
+          chunks.push(chunk);
+          timer.noteReceived();
+        });
+      }
       response.on("error", fail);
       response.on("end", () =>
         resolve({ status: response.statusCode ?? 0, headers: response.headers, text: Buffer.concat(chunks).toString() }),
       );
     });
-    request.end(body);
-    const timer = setTimeout(() => fail(new Error(`timed out after ${Math.round(timeoutMs)} ms`)), timeoutMs);
-    if (stream) timer.unref();
+    const onTimeout = (silentMs: number) => {
+      const message = `no response from ${address.name} (timed out after ${Math.round(silentMs)} ms)`;
+      reject(new AttemptTimeout("NO_JOBTRACKER", message, true, wasSent));
+      request.destroy();
+      dropIdleConnections(agent, address);
+    };
+    const timer = new ProgressTimer(limits, onTimeout, { keepsNodeAlive: !stream });
+    writeBody(request, body, timer);
     const detach = onAbort(signal, () => fail(new Error("aborted")));
     cleanUp = () => {
-      clearTimeout(timer);
+      timer.stop();
       detach();
     };
   }).finally(() => cleanUp());
+}
+
+function writeBody(request: http.ClientRequest, body: Buffer | undefined, timer: ProgressTimer): void {
+  if (!body || body.length <= PIECE_BYTES) {
+    request.end(body);
+    return;
+  }
+  request.write(body.subarray(0, PIECE_BYTES), (error) => {
+    timer.noteSent();
+    if (!error) writeBody(request, body.subarray(PIECE_BYTES), timer);
+  });
+}
+
+/** If the server behind an address has vanished, each of its pooled connections would cost another timeout. */
+function dropIdleConnections(agent: http.Agent, { host, port }: Address): void {
+  for (const [name, sockets = []] of Object.entries(agent.freeSockets)) {
+    if (name.startsWith(`${host}:${port}:`)) for (const socket of [...sockets]) socket.destroy();
+  }
 }
 
 function readLines(response: http.IncomingMessage, stream: EventStream, fail: (error: Error) => void): void {

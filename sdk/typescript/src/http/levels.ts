@@ -55,6 +55,11 @@ export class FeatureLevel {
 
   constructor(private readonly transport: Transport) {}
 
+  /** Returns whether the feature needs no further check. */
+  has(feature: Feature | undefined): boolean {
+    return !feature || this.#level >= feature.level;
+  }
+
   /** Returns whether the cluster is known to support the feature. */
   async supports(feature: Feature, limits: Pick<Request, "signal" | "timeoutMs">): Promise<boolean> {
     await this.require(feature, limits).catch((error) => {

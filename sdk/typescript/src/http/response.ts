@@ -1,5 +1,5 @@
 /** Distinguishes the cluster's responses from foreign ones, such as a proxy's error page, by sdk/conformance/rules/responses.json. */
-import { CallError, redact } from "../errors.js";
+import { CallError, invalidFields, redact, type Violation } from "../errors.js";
 import type { HttpResponse } from "./exchange.js";
 import { CHECKPOINT_BYTES, type Fields, parseResponse, restoreAsJson } from "./json.js";
 
@@ -16,7 +16,7 @@ export interface Call {
 
 interface ErrorBody {
   message: string;
-  details: ({ domain?: string; reason?: string; field_violations?: { field: string }[] } | null)[];
+  details: ({ domain?: string; reason?: string; field_violations?: Violation[] } | null)[];
 }
 
 const RETRYABLE_STATUSES = [408, 429, 503, 504];
@@ -73,7 +73,7 @@ export function readResponse(call: Call, { status, headers, text }: HttpResponse
   throw Object.assign(new CallError(reason ?? "INTERNAL", message, retryable, maybeDone), {
     status,
     foreign: !reason,
-    fields: reason ? details.flatMap((detail) => detail?.field_violations ?? []).map((violation) => violation.field) : [],
+    ...invalidFields(reason ? details.flatMap((detail) => detail?.field_violations ?? []) : []),
     retryAfter: Math.min(1000 * Number(headers["retry-after"]) || 0, RETRY_AFTER_MS_MAX),
   });
 }

@@ -4,9 +4,9 @@ import * as https from "node:https";
 import { CallError, isDenied } from "../errors.js";
 import { Log, type Logger } from "../logger.js";
 import { onAbort, pause } from "../time.js";
-import { Access, type Address, type ConnectionOptions } from "./access.js";
+import { Access, type Address, type ConnectionOptions, type Credentials } from "./access.js";
 import { type Cluster, ElectionWatch, SUBSCRIBE_TIMEOUT_MS } from "./election.js";
-import { type Exchange, exchange, type HttpResponse, LEADER_HEADER, SetupError } from "./exchange.js";
+import { AttemptTimeout, type Exchange, exchange, type HttpResponse, LEADER_HEADER, SetupError } from "./exchange.js";
 import { type Planned, WarningLog } from "./plans.js";
 import { type Call, isOutage, readResponse } from "./response.js";
 import { BACKOFF_MS_MAX, BACKOFF_MS_MIN, delayAfter } from "./retry.js";
@@ -23,8 +23,12 @@ export interface Request extends Call {
   signal?: AbortSignal;
   /** Ends the call once every JobTracker has been tried. */
   isSingleRound?: boolean;
-  /** The request has several callers. It is retried only while its outcome is unknown, and no rejection replaces that outcome. */
+  /** The request has several callers. No rejection replaces an unknown outcome. */
   isShared?: boolean;
+  /** The execution that makes this submit. */
+  submitter?: string;
+  /** Waits until an attempt may start, and can change the request. The returned function is called when the attempt has ended. */
+  admit?(): Promise<(error?: CallError) => void>;
   onRetry?: (error: CallError) => void;
 }
 
@@ -34,13 +38,17 @@ export interface Response<T> {
   sentAt: number;
 }
 
-/** The time that a JobTracker has to respond before the next one is tried. */
+/** After this time without progress, the next JobTracker is tried. */
 export const ATTEMPT_TIMEOUT_MS = 5000;
 /** Long polls return within one second. Their limit is short, so that a frozen leader is detected quickly. */
 export const LONG_POLL_TIMEOUT_MS = 2500;
 /** A JobTracker that gave no response is not chosen for being the leader for this long. Only its peers may be able to reach it. */
 const UNREACHABLE_MS = 300_000;
-const AGENT_OPTIONS = { keepAlive: true, maxFreeSockets: 16, noDelay: true };
+/** The assumed rate of an upload whose progress is hidden. It halves after each timeout of a call. */
+const UPLOAD_BYTES_PER_MS = 64;
+const UPLOAD_HALVINGS_MAX = 5;
+export const IDLE_CONNECTIONS_MAX = 16;
+const AGENT_OPTIONS = { keepAlive: true, maxFreeSockets: IDLE_CONNECTIONS_MAX, noDelay: true };
 
 export class Transport {
   readonly #access: Access;
@@ -51,6 +59,8 @@ export class Transport {
   /** The attempts in flight, each with the index of its address. */
   readonly #attempts = new Map<AbortController, number>();
   readonly #elections: ElectionWatch;
+  /** The addresses at which the mode `prefer` has fallen back to plain text. */
+  readonly #plaintextPeers = new Set<Address>();
   #current = 0;
   readonly #warnings: WarningLog;
   #isClosed = false;
@@ -71,6 +81,16 @@ export class Transport {
 
   get hasTokenFile(): boolean {
     return this.#access.hasTokenFile;
+  }
+
+  /** Returns what another thread needs to reach the JobTrackers, starting with the current one. None of them exposes the token. */
+  endpoints(): { endpoints: (Address & { scheme: string })[]; credentials: Credentials } {
+    const { addresses, mode } = this.#access;
+    const credentials = this.#access.credentials();
+    const endpoints = [...addresses.slice(this.#current), ...addresses.slice(0, this.#current)]
+      .map((address) => ({ ...address, scheme: mode === "off" || this.#plaintextPeers.has(address) ? "http" : "https" }))
+      .filter(({ scheme, isLoopback }) => scheme === "https" || isLoopback || !credentials.token);
+    return { endpoints, credentials };
   }
 
   /** Rejects with a `CallError`, or with the reason of the request's signal. */
@@ -98,39 +118,44 @@ export class Transport {
 
   async #retry<T>(request: Request, signal: AbortSignal): Promise<Response<T>> {
     const { addresses } = this.#access;
-    const { method, path, requestId, isShared } = request;
     const deadline = performance.now() + (request.timeoutMs ?? Infinity);
-    const json = request.json ?? (request.body && JSON.stringify(request.body));
-    const body = json === undefined ? undefined : Buffer.from(json);
-    let [maybeDone, backoff, setupFailures] = [false, BACKOFF_MS_MIN, 0];
+    const encoded = request.json ?? (request.body && JSON.stringify(request.body));
+    const timeoutMs = request.attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS;
+    let [maybeDone, backoff, setupFailures, timeouts] = [false, BACKOFF_MS_MIN, 0, 0];
     let lastResponse: CallError | undefined;
-    let firstFailure: CallError | undefined;
+    let firstUnknown: CallError | undefined;
     for (let attempts = 1; ; attempts++) {
-      signal.throwIfAborted();
+      const onEnd = request.admit && (await request.admit());
+      const { method, path, requestId, isShared, submitter, json = encoded } = request;
+      const body = json === undefined ? undefined : Buffer.from(json);
       const index = this.#current;
       const sentAt = performance.now();
-      const timeoutMs = Math.min(Math.max(deadline - sentAt, 1), request.attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS);
+      const limits = { timeoutMs, deadline, uploadMs: uploadAllowanceMs(body?.length ?? 0, timeouts) };
       const attempt = new AbortController();
       try {
-        const response = await this.#watched(index, attempt, { method, path, body, requestId, isShared, timeoutMs, signal });
+        signal.throwIfAborted();
+        const response = await this.#watched(index, attempt, { method, path, body, requestId, isShared, submitter, signal, ...limits });
         const value = readResponse(request, response) as T;
         this.#current = this.#findLeader(String(response.headers[LEADER_HEADER])) ?? this.#current;
         if (requestId !== undefined) this.#warnings.add(value as Planned);
+        onEnd?.();
         return { value, sentAt };
       } catch (error) {
+        onEnd?.(error instanceof CallError ? error : undefined);
         signal.throwIfAborted();
         if (!(error instanceof CallError)) throw error;
         maybeDone ||= requestId !== undefined && error.maybeDone;
         error.maybeDone = maybeDone;
+        if (maybeDone) firstUnknown ??= error;
+        if (error instanceof AttemptTimeout) timeouts++;
         if (attempt.signal.aborted && error.retryable && performance.now() < deadline) {
           attempts--;
           continue;
         }
         // Even if this call ends here, the next one should not start at an address that has failed.
         if (index === this.#current && (isOutage(error) || error instanceof SetupError)) this.#current = (index + 1) % addresses.length;
-        firstFailure ??= error;
-        if (isShared && !(maybeDone && error.retryable)) throw Object.assign(firstFailure, { maybeDone });
-        if (error instanceof SetupError ? ++setupFailures === addresses.length : !error.retryable) throw error;
+        if (error instanceof SetupError ? ++setupFailures === addresses.length : !error.retryable)
+          throw (isShared && firstUnknown) || error;
         if (error.status) lastResponse = error;
         const triedAll = attempts % addresses.length === 0;
         const wait = delayAfter(error, triedAll ? backoff : 0);
@@ -193,9 +218,14 @@ export class Transport {
   async #send(attempt: Omit<Exchange, "agent">): Promise<HttpResponse> {
     const { mode } = this.#access;
     try {
-      return await exchange({ ...attempt, agent: mode === "off" ? this.#plain : this.#secure });
+      const response = await exchange({ ...attempt, agent: mode === "off" ? this.#plain : this.#secure });
+      this.#plaintextPeers.delete(attempt.address);
+      return response;
     } catch (error) {
-      if (mode === "prefer" && error instanceof SetupError && error.isPlaintextPeer) return exchange({ ...attempt, agent: this.#plain });
+      if (mode === "prefer" && error instanceof SetupError && error.isPlaintextPeer) {
+        this.#plaintextPeers.add(attempt.address);
+        return exchange({ ...attempt, agent: this.#plain });
+      }
       if (!attempt.signal.aborted && !attempt.stream) this.#unreachableUntil.set(attempt.address.name, performance.now() + UNREACHABLE_MS);
       throw error;
     }
@@ -205,6 +235,12 @@ export class Transport {
 /** Whether replacing a token file or certificate would fix the error. A running worker waits for that. */
 export function isCredentialError(error: unknown): error is CallError {
   return isDenied(error) || error instanceof SetupError;
+}
+
+/** A small request gets none, so that a long outage does not slow the polls. */
+function uploadAllowanceMs(bytes: number, timeouts: number): number {
+  const seconds = Math.floor(bytes / UPLOAD_BYTES_PER_MS / 1000);
+  return Math.min(1000 * seconds, ATTEMPT_TIMEOUT_MS) * 2 ** Math.min(timeouts, UPLOAD_HALVINGS_MAX);
 }
 
 function closedError(maybeDone: boolean): CallError {

@@ -7,6 +7,7 @@ import type { JobState, LogLevel } from "../client/records.js";
 import { type Codec, isTruncated, TRUNCATED, ValueType } from "../codecs.js";
 import { InvalidValueError, textOf } from "../errors.js";
 import { toRecord } from "../http/json.js";
+import type { Member } from "../member.js";
 import type { TraceContext } from "../options.js";
 import { type Continuation, type StepRef, stepName } from "../steps.js";
 import { type Duration, milliseconds } from "../time.js";
@@ -60,6 +61,7 @@ export class JobContext<Payload = unknown> {
   /** The name of the step that created the job. It is empty outside a workflow. */
   readonly step: string;
   readonly #push: Push;
+  readonly #member?: Member;
   readonly #log: JobLog;
   readonly #channel: StepChannel;
   #checkpoints?: Checkpoints;
@@ -71,8 +73,9 @@ export class JobContext<Payload = unknown> {
     readonly payload: Payload,
     /** Aborted after a cancellation, the run timeout, a lost connection or the drain timeout. Its reason is a `Stopped`. */
     readonly signal: AbortSignal,
-    output: { log: JobLog; channel: StepChannel },
+    output: { log: JobLog; channel: StepChannel; member?: Member },
   ) {
+    this.#member = output.member;
     this.jobId = push.job_id;
     this.runId = push.run_id;
     this.taskId = push.task_id;
@@ -85,6 +88,11 @@ export class JobContext<Payload = unknown> {
     this.#push = push;
     this.#log = output.log;
     this.#channel = output.channel;
+  }
+
+  /** @internal Names this execution in its submits, which a full node group still accepts. */
+  get submitter(): string | undefined {
+    return this.#member && [String(this.fencingToken), this.#member.node_group, this.#member.identity].map(encodeURIComponent).join();
   }
 
   /** The job's params, including its secret params. They do not appear when the context is logged. */

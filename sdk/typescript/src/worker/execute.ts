@@ -3,9 +3,11 @@ import { bytesCodec } from "../codecs.js";
 import type { AnyJobDefinition } from "../definition.js";
 import { Failed, Later, messageOf, Parked } from "../errors.js";
 import { bytes } from "../http/json.js";
+import type { Member } from "../member.js";
 import type { ExecutionMiddleware } from "../middleware.js";
 import { isContinuation } from "../steps.js";
 import { milliseconds } from "../time.js";
+import { describe, summarize } from "./causes.js";
 import { JobContext, type JobHandler, jobStorage } from "./context.js";
 import { type JobLog, truncate } from "./job-log.js";
 import type { Limits, Outcome, Push } from "./protocol.js";
@@ -24,6 +26,7 @@ export interface Environment {
   log: JobLog;
   channel: StepChannel;
   limits: Limits;
+  member?: Member;
 }
 
 export interface Completion {
@@ -70,21 +73,10 @@ function failPermanently(cause: unknown): never {
 }
 
 function failure(thrown: unknown, signal: AbortSignal): Outcome & { error: string } {
-  if (thrown instanceof Failed) return { action: "EXECUTE_FAILED", error: messageOf(thrown) };
+  if (thrown instanceof Failed) return { action: "EXECUTE_FAILED", error: summarize(thrown) };
   if (thrown instanceof Parked) return { action: "EXECUTE_LATER", error: thrown.message };
   if (thrown instanceof Later) return { action: "EXECUTE_LATER", error: messageOf(thrown), retry_after: thrown.after };
   // Node's own APIs wrap the signal's reason in an AbortError, whose message hides it.
   const wasStopped = signal.aborted && [thrown, (thrown as Error | undefined)?.cause].includes(signal.reason);
   return { action: "EXECUTE_EXCEPTION", error: wasStopped ? messageOf(signal.reason) : describe(thrown) };
-}
-
-/** The causes that an error's description includes. The limit also ends a cycle. */
-const CAUSES_MAX = 4;
-
-/** Returns the stack of an error and of its causes. Other properties are left out, because they often hold credentials. */
-export function describe(thrown: unknown, depth = 0): string {
-  const { stack, cause } = Object(thrown) as Partial<Error>;
-  const message = messageOf(thrown);
-  const text = typeof stack !== "string" ? message : stack.includes(message) ? stack : `${message}\n${stack}`;
-  return cause === undefined || depth === CAUSES_MAX ? text : `${text}\nCaused by: ${describe(cause, depth + 1)}`;
 }

@@ -13,6 +13,7 @@ import { type Completion, execute, type Runner } from "./execute.js";
 import type { FailStore } from "./fail-store.js";
 import type { WorkerState } from "./health.js";
 import type { JobLog } from "./job-log.js";
+import { Lease } from "./lease.js";
 import { DEFAULT_LIMITS, type PollResponse, type Push, type ReturnReason } from "./protocol.js";
 import { Reporter } from "./reporter.js";
 import { type StepCall, StepChannel } from "./step-channel.js";
@@ -41,6 +42,11 @@ interface Execution {
   isBlocked: boolean;
 }
 
+interface Poll {
+  poll_number: number;
+  leave: boolean;
+}
+
 const TICK_MS = 100;
 /** How long jobs have to stop after the drain timeout. They are then returned to the cluster although they still run. */
 const DRAIN_GRACE_MS = 2000;
@@ -59,6 +65,7 @@ export class Session {
   readonly #connecting = new AbortController();
   readonly #reporter: Reporter;
   readonly #level: FeatureLevel;
+  readonly #lease: Lease;
   readonly #running = new Map<string, Execution>();
   /** Executions whose functions are still pending although the cluster no longer counts them. */
   readonly #abandoned = new Set<Execution>();
@@ -69,8 +76,6 @@ export class Session {
   #rejection?: string;
   #hasConnected = false;
   #isDraining = false;
-  #leaseMs = 0;
-  #leaseUntil = 0;
   #drainUntil = Infinity;
   #idleSince = Infinity;
 
@@ -81,11 +86,12 @@ export class Session {
       (await transport.call<T>({ method: "POST", path: path(route), body: { ...member, ...fields }, signal, isSingleRound: true })).value;
     this.#reporter = new Reporter(send, signal, log, store);
     this.#level = new FeatureLevel(transport);
+    this.#lease = new Lease(transport, log);
   }
 
   get state(): WorkerState {
     const [oldest] = this.#reporter.unacknowledged.values();
-    const lease = this.#hasConnected ? { until: this.#leaseUntil, ms: this.#leaseMs } : undefined;
+    const lease = this.#hasConnected ? { until: this.#lease.until, ms: this.#lease.ms } : undefined;
     return { isDraining: this.#isDraining || this.#closed.signal.aborted, rejection: this.#rejection, lease, owedSince: oldest?.since };
   }
 
@@ -94,13 +100,14 @@ export class Session {
     const ticker = setInterval(() => this.#enforceDeadlines(), TICK_MS);
     try {
       this.#reporter.resendStored();
-      for (let number = 1; await this.#poll(number); ) number++;
+      for (let poll: Poll | undefined = this.#nextPoll(1); poll; ) poll = await this.#poll(poll);
     } catch (error) {
       if (!this.#closed.signal.aborted) throw error;
       const cause = this.#rejection ?? "no JobTracker responded";
       if (this.#hasConnected) this.settings.log.write("error", `${cause} during shutdown, so results may be unreported`);
     } finally {
       clearInterval(ticker);
+      this.#lease.close();
       this.#closed.abort();
       for (const execution of this.#running.values()) stop(execution, "DISCONNECTED");
     }
@@ -112,38 +119,36 @@ export class Session {
     this.#isDraining = true;
   }
 
-  /** Sends one poll, which is also the heartbeat. Returns whether the session continues. */
-  async #poll(number: number): Promise<boolean> {
+  /** A job can block before the poll is sent, so the heartbeat thread must get it before any new job's function starts. */
+  #nextPoll(number: number): Poll {
     const { member, runners, concurrency, labels } = this.settings;
     const running = [...this.#running.keys(), ...this.#reporter.returning.keys()];
     const owed = [...this.#reporter.unacknowledged.keys()];
-    const leave = this.#isDrained();
     const offer = { kinds: [...runners.keys()], capacity: concurrency, labels };
-    const response = await this.#sendPoll({
-      ...member,
-      ...offer,
-      poll_number: number,
-      running,
-      owed,
-      draining: this.#isDraining,
-      leave,
-    });
-    if (leave) return false;
+    const poll = { ...member, ...offer, poll_number: number, running, owed, draining: this.#isDraining, leave: this.#isDrained() };
+    this.#lease.announce(poll);
+    return poll;
+  }
+
+  /** Sends one poll, which is also the heartbeat. Returns the next one if the session continues. */
+  async #poll(poll: Poll): Promise<Poll | undefined> {
+    const { concurrency } = this.settings;
+    const response = await this.#sendPoll(poll);
+    if (poll.leave) return undefined;
     // An aborted poll may have opened a session, which the next one leaves.
-    if (!response) return true;
+    if (!response) return this.#nextPoll(poll.poll_number + 1);
     const { value, sentAt } = response;
     if (this.#rejection) this.settings.log.write("warn", "the worker's credentials are accepted again");
     this.#rejection = undefined;
-    this.#leaseMs = milliseconds(value.stop_working_after);
-    this.#leaseUntil = sentAt + this.#leaseMs;
+    this.#lease.renew(sentAt, milliseconds(value.stop_working_after));
     this.#limits = { ...this.#limits, ...Object.fromEntries(Object.entries(value.limits ?? {}).filter(([, limit]) => limit)) };
     if (value.drain?.leave) this.drain(Infinity);
     if (!this.#hasConnected) this.settings.onConnected();
     this.#hasConnected = true;
     // After the lease has expired, the cluster may have given these jobs to another worker.
-    if (performance.now() < this.#leaseUntil) for (const push of value.jobs ?? []) this.#accept(push, value.slots || concurrency);
+    if (performance.now() < sentAt + this.#lease.ms) for (const push of value.jobs ?? []) this.#accept(push, value.slots || concurrency);
     for (const request of value.stop ?? []) stop(this.#running.get(request.execution), "TERMINATED", request.reason);
-    return true;
+    return this.#nextPoll(poll.poll_number + 1);
   }
 
   /** Only the first poll gives up on a foreign response or on credentials. If the identity is in use, it waits for the previous holder. */
@@ -206,6 +211,7 @@ export class Session {
   }
 
   async #execute(push: Push, runner: Runner): Promise<void> {
+    this.#lease.watchEventLoop();
     const log = this.#reporter.openLog(push.execution, this.#limits.biz_log_bytes_max);
     const timeoutAt = performance.now() + milliseconds(push.run_timeout || Infinity);
     const execution = { push, log, timeoutAt, stop: new AbortController(), startTime: new Date().toISOString(), isBlocked: false };
@@ -214,7 +220,7 @@ export class Session {
     setMaxListeners(0, signal);
     this.#running.set(push.execution, execution);
     const channel = new StepChannel(this.#stepCall(push.execution, signal));
-    const completion = await execute(runner, push, { signal, log, channel, limits: this.#limits });
+    const completion = await execute(runner, push, { signal, log, channel, limits: this.#limits, member: this.settings.member });
     if (this.#abandoned.delete(execution)) return;
     const wasInterrupted = ["DISCONNECTED", "DRAINING"].includes((signal.reason as Stopped | undefined)?.code ?? "");
     if (wasInterrupted && completion.outcome.action === "EXECUTE_EXCEPTION") this.#interrupt(execution);
@@ -265,10 +271,11 @@ export class Session {
   }
 
   #enforceDeadlines(): void {
+    this.#lease.tick();
     const now = performance.now();
     const grace = milliseconds(this.#limits.terminate_grace);
     for (const execution of this.#running.values()) {
-      if (now >= this.#leaseUntil) stop(execution, "DISCONNECTED", this.#rejection);
+      if (now >= this.#lease.until) stop(execution, "DISCONNECTED", this.#rejection);
       else if (now >= this.#drainUntil) stop(execution, "DRAINING");
       else if (now >= execution.timeoutAt) stop(execution, "TIMED_OUT");
       execution.isBlocked ||= now >= execution.timeoutAt + GRACES_UNTIL_FREE * grace;

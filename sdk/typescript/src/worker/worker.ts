@@ -14,8 +14,9 @@ import { checkCloseOptions, DRAIN_TIMEOUT_MS, generateIdentity, newMember } from
 import type { ExecutionMiddleware } from "../middleware.js";
 import { type JobOptions, withDefaults } from "../options.js";
 import { type Duration, milliseconds, onAbort } from "../time.js";
+import { describe } from "./causes.js";
 import type { JobHandler } from "./context.js";
-import { type Completion, describe, type Runner } from "./execute.js";
+import type { Completion, Runner } from "./execute.js";
 import { FailStore } from "./fail-store.js";
 import { type Health, healthOf } from "./health.js";
 import type { Action, Push } from "./protocol.js";

@@ -1,0 +1,47 @@
+/** The program of the thread that lease.ts describes. It is a string, because bundlers drop separate files and rewrite functions. */
+import { LONG_POLL_TIMEOUT_MS } from "../http/transport.js";
+
+/** The indexes of the shared times. */
+export const LEASE_UNTIL = 0;
+export const LOOP_TICK = 1;
+
+const CHECK_INTERVAL_MS = 200;
+/** The event loop counts as blocked once it has missed a few ticks. */
+const BLOCKED_MS_MIN = 300;
+/** An endless chain of promise callbacks must not hold the worker's jobs forever. */
+const BLOCKED_MS_MAX = 600_000;
+
+export const HEARTBEAT_THREAD = `
+const { workerData: { times, progress, port, origin }, receiveMessageOnPort } = require("node:worker_threads");
+const now = () => Number(process.hrtime.bigint()) / 1e6 - origin;
+const read = (index) => Number(Atomics.load(times, index));
+let announced, progressAt = 0, failures = 0, isSending = false;
+
+setInterval(async () => {
+  for (let next; (next = receiveMessageOnPort(port)); ) announced = next.message;
+  if (Atomics.exchange(progress, 0, 0)) progressAt = now();
+  const blockedMs = now() - read(${LOOP_TICK});
+  if (!announced || isSending || blockedMs < ${BLOCKED_MS_MIN} || blockedMs > ${BLOCKED_MS_MAX}) return;
+  const { poll, leaseMs, endpoints, credentials } = JSON.parse(announced);
+  const until = Math.floor(progressAt + leaseMs);
+  // A lease that has expired stays expired, because the cluster may have reclaimed the jobs.
+  const canExtend = () => now() < read(${LEASE_UNTIL}) && read(${LEASE_UNTIL}) < until;
+  if (poll.leave || !canExtend() || read(${LEASE_UNTIL}) - now() > (leaseMs * 2) / 3) return;
+  isSending = true;
+  const isAcknowledged = await send(endpoints[failures % endpoints.length], credentials, poll).catch(() => false);
+  isSending = false;
+  if (!isAcknowledged) failures++;
+  else if (canExtend()) Atomics.store(times, ${LEASE_UNTIL}, BigInt(until));
+}, ${CHECK_INTERVAL_MS});
+
+async function send({ scheme, host, port }, { token, tls }, poll) {
+  const headers = { "content-type": "application/json", ...(token && { authorization: "Bearer " + token }) };
+  const options = { host, port, ...tls, method: "POST", path: "/v1/poll", headers, agent: false, timeout: ${LONG_POLL_TIMEOUT_MS} };
+  const response = await new Promise((resolve, reject) => {
+    const request = require("node:" + scheme).request(options, resolve);
+    request.on("error", reject).on("timeout", () => request.destroy()).end(JSON.stringify(poll));
+  });
+  const body = await require("node:stream/consumers").json(response);
+  return response.statusCode === 200 && Boolean(body.stop_working_after);
+}
+`;
