@@ -15,8 +15,10 @@ use tonic::Status;
 
 use crate::forwarding::leader_location::not_leader;
 
-/// The maximum size of the jobs in one response, as in one `Push`. One job is always sent, whatever its size.
-const JOBS_BYTES_MAX: usize = 2 << 20;
+/// The maximum size of the jobs in one response. One job is always sent, whatever its size.
+///
+/// The next poll waits for the transfer, so two consecutive responses must cross a slow link within one lease.
+const JOBS_BYTES_MAX: usize = 512 << 10;
 /// The maximum number of results, or of executions with log lines, in one call. It equals a TaskTracker's
 /// highest concurrency.
 pub(super) const EXECUTIONS_PER_CALL_MAX: usize = CAPACITY_MAX as usize;

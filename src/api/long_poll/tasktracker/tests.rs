@@ -154,7 +154,7 @@ fn large_jobs_are_split_across_non_empty_responses() {
     let mut state = PollState::new(&poll(1, &[]));
     let large =
         |execution, size| pb::JobPush { execution, payload: vec![7; size].into(), ..pb::JobPush::default() };
-    let sizes = [(1, 3 << 20), (2, 1 << 20), (3, 1 << 19), (4, 1 << 20)];
+    let sizes = [(1, 3 << 20), (2, 1 << 18), (3, 1 << 17), (4, 1 << 18)];
     let jobs_pushed = sizes.into_iter().map(|(execution, size)| large(execution, size)).collect();
     state.receive(FromSession::Push(pb::Push { jobs: jobs_pushed }));
     let mut received = Vec::new();
