@@ -1,5 +1,6 @@
 """Compares one Celery application on Raftsman and on Redis."""
 
 PROCESSES = 16
+GROUP_SIZE = 1000
 #: It holds the time of the latest start, a counter for each task, and a flag for each process.
 COUNTERS_FILE = "counters"

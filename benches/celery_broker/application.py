@@ -15,11 +15,11 @@ from pathlib import Path
 from typing import Any
 
 import raftsman.celery
-from celery import Celery
+from celery import Celery, group
 from python_harness.usage import tree_cpu_seconds
 from python_kit import wait_until
 
-from . import COUNTERS_FILE, PROCESSES
+from . import COUNTERS_FILE, GROUP_SIZE, PROCESSES
 
 PRODUCERS, LONE_TASKS, PAYLOAD = 16, 50, "x" * 200
 
@@ -84,6 +84,8 @@ def measure(task: Any, count: int, worker: int, brokers: list[int]) -> dict[str,
     wait_until(lambda: all(starts[-PROCESSES:]), "all processes are busy")
     publish(task, count)
     figures["backlog_per_second"] = count / timed(release_processes, count)[1]
+    members = group(task.s(number, PAYLOAD) for number in range(GROUP_SIZE))
+    figures["group_ms"] = 1000 * timed(members.delay, GROUP_SIZE)[0]
     lone = [timed(partial(task.delay, 0, PAYLOAD), 1) for _ in range(LONE_TASKS)]
     figures["delay_ms"], figures["start_ms"] = (1000 * statistics.median(times) for times in zip(*lone, strict=True))
     return figures | cpu

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Compares one Celery application on three JobTrackers and on one Redis with `appendfsync always`.
 
-setup.sh installs Celery and Redis. The output ends with one line of JSON. The exit status is 1 if Raftsman runs fewer tasks per second.
-benches/README.md explains the method.
+setup.sh installs Celery and Redis. The output ends with one line of JSON. The exit status is 1 if Raftsman runs fewer tasks per second,
+or takes longer to send a group. benches/README.md explains the method.
 """
 
 import argparse
@@ -24,7 +24,7 @@ from python_harness.peer_servers import describe_host, reason_to_skip, start_red
 from python_kit import HOST, Processes, exit_on_signals, reserve_port, run
 from workflow_peers.installation import PYTHON
 
-from celery_broker import COUNTERS_FILE, PROCESSES
+from celery_broker import COUNTERS_FILE, GROUP_SIZE, PROCESSES
 
 APPLICATION = "celery_broker.application"
 TIME_LIMIT_SECONDS = 1800
@@ -40,7 +40,7 @@ def measure(broker: str, binary: Path, tasks: int) -> dict[str, float]:
             servers, port = stack.enter_context(Processes(folder)), reserve_port()
             start_redis(servers, port)
             url = f"redis://{HOST}:{port}"
-        (folder / COUNTERS_FILE).write_bytes(bytes(8 + tasks + PROCESSES))
+        (folder / COUNTERS_FILE).write_bytes(bytes(8 + max(tasks, GROUP_SIZE) + PROCESSES))
         environment = {name: value for name, value in os.environ.items() if not name.startswith(("RAFTSMAN_", "CELERY_"))}
         environment.update(CELERY_BROKER_URL=url, PYTHONPATH=f"{SDK}:{ROOT / 'benches'}", PYTHONDONTWRITEBYTECODE="1")
         command = (PYTHON, "-m", "celery", "-A", APPLICATION, "worker", "--concurrency", PROCESSES)
@@ -72,6 +72,7 @@ def main() -> int:
         for name in rounds["ratio"][0]
     }
     missed = [name for name, row in medians.items() if name.endswith("_per_second") and row["ratio"] < 1]
+    missed += [name for name, row in medians.items() if name.endswith("group_ms") and row["ratio"] > 1]
     for name, row in medians.items():
         print(f"{name:<26}", *(f"{column} {value:<9}" for column, value in row.items()), "FAILED" if name in missed else "")
     print(json.dumps({"bench": "celery_broker", "host": host, **medians}))

@@ -4,12 +4,14 @@
 set -euo pipefail
 : "${RAFTSMAN_BINARY:?name the raftsman binary}"
 cd "$(dirname "$0")"
-versions=${CELERY_VERSIONS:-5.7.0 5.6.3}
+versions=${CELERY_VERSIONS:-5.7.0 5.6.3 5.5.3 5.4.0 5.3.6}
 # shellcheck source=sdk/python/celery_tests/setup.sh
 . ./setup.sh
 
 for version in $versions; do
-    venv=$(make_venv "celery-$version" "$python" "${PYTEST[@]}" pytest-xdist==3.8.0 "celery[redis]==$version" django==5.2.20)
+    # An application that keeps an old Celery usually keeps the kombu of that time, too.
+    venv=$(make_venv "celery-$version" "$python" "${PYTEST[@]}" pytest-xdist==3.8.0 "celery[redis]==$version" \
+        "kombu==${version%.*}.*" django==5.2.20 celery-redbeat==2.4.2)
     PATH=$venv/bin:$PATH pytest -q --numprocesses 3 --basetemp "$work/$version" "$@"
     echo "Celery $version: ok"
 done

@@ -10,11 +10,16 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import pytest
+from celery.result import AsyncResult
 
 import shop
 from python_kit import HOST, Processes, wait_until
+from raftsman._api._transport import Transport
 from servers import start_redis
 from suite.real import RealCluster
+
+# This finalizer unsubscribes from Redis. With redis-py 5, it can deadlock in a garbage collection, or outlast Redis.
+del AsyncResult.__del__
 
 
 def pytest_addoption(parser):
@@ -63,6 +68,19 @@ def site(cluster, redis_port, tmp_path):
     with Processes(tmp_path) as processes:
         yield Site(cluster, redis_port, processes)
         print(processes.log_tails())
+
+
+@pytest.fixture
+def requests(monkeypatch):
+    """The requests of this process, each with its timeout."""
+    made, fetch = [], Transport.fetch
+
+    def record(transport, request, timeout):
+        made.append((request, timeout))
+        return fetch(transport, request, timeout)
+
+    monkeypatch.setattr(Transport, "fetch", record)
+    return made
 
 
 class Site:

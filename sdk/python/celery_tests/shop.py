@@ -23,6 +23,10 @@ def create_app(folder):
 app = create_app(Path())
 
 
+class SoldOut(Exception):
+    pass
+
+
 def count_start(name):
     return current_app.backend.client.hincrby("starts", name)
 
@@ -46,12 +50,14 @@ def act(task, name, ending="return", hold=False):
             raise ValueError("card declined")
         if ending == "crash":
             os.kill(os.getpid(), signal.SIGKILL)
-        if error := {"reject": Reject("no"), "ignore": Ignore(), "exit": SystemExit(3)}.get(ending):
+        if error := {"reject": Reject("no"), "ignore": Ignore(), "sold out": SoldOut("none left"), "exit": SystemExit(3)}.get(
+            ending
+        ):
             raise error
     return name
 
 
-@shared_task(bind=True)
+@shared_task(bind=True, throws=(SoldOut,))
 def early(self, *args, **kwargs):
     return act(self, *args, **kwargs)
 
@@ -75,6 +81,7 @@ def length(value):
 @shared_task(bind=True)
 def tick(self):
     count_start(self.request.id)
+    current_app.backend.client.sadd("origins", self.request.origin)
 
 
 @shared_task(bind=True, name="shop." + "very_long_" * 8)

@@ -56,12 +56,13 @@ def test_a_warm_shutdown_of_a_minute_repeats_nothing(site):
 
 
 def test_an_expired_lease_stops_only_late_tasks(site):
-    site.worker()
+    worker = site.worker()
     results = [site.start_held(early, "early"), site.start_held(late, "late"), early.delay("prefetched")]
     site.wait_for_state(results[2].id, "EXECUTING")
     pids = {name: int(site.redis.hget("pids", name)) for name in ("early", "late")}
     with frozen_cluster(site):
         wait_until(lambda: not is_running(pids["late"]), "the late task is stopped")
+        worker.wait_for_output(rf"WARNING.*{results[1].id}.*cut off")
         assert is_running(pids["early"]) and not site.starts("prefetched")
     site.release("early", "late")
     assert [result.get(50) for result in results] == ["early", "late", "prefetched"]

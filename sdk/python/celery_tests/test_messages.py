@@ -3,6 +3,8 @@
 from pathlib import Path
 
 import pytest
+from celery import group
+from kombu import Exchange
 from kombu.exceptions import OperationalError
 
 from python_kit import reserve_address, wait_until
@@ -98,3 +100,50 @@ def test_task_protocol_1(site):
     assert (late.s("flaky", "retry") | length.s())().get(50) == len("flaky")
     site.operate("cancel", delayed.id)
     wait_until(lambda: delayed.state == "REVOKED")
+
+
+@pytest.mark.quick
+def test_the_members_of_a_group_share_requests(site, requests, monkeypatch):
+    monkeypatch.setattr("raftsman.celery._broker._outbox._LINGER", 600)
+    group(add.s(number, 1).set(queue="ab"[number % 2]) for number in range(200))()
+    assert [request.target for request, _ in requests if request.mutates] == ["/v1/jobs/batch"]
+    assert (site.count("ready", "a"), site.count("ready", "b")) == (100, 100)
+
+
+def test_unusual_members_of_a_group(site):
+    def slow_members():
+        yield from (add.s(number, 1) for number in range(5))
+        wait_until(lambda: site.count("ready"), "the first members are sent before the generator ends")
+
+    group(slow_members())()
+    group([length.s("x" * 900_000).set(task_id="same") for _ in range(6)])()
+    group([add.s(1, 2).set(task_id="twin") for _ in range(2)])()
+    with pytest.raises(MessageTooLarge):
+        group(add.s(1, 2), length.s("x" * (1 << 20)))()
+    with pytest.raises(OperationalError, match="token"):
+        group(add.s(1, 2), add.s(1, 2).set(queue="other"))()
+    assert site.count("ready") == 5 + 6 + 2 + 1 + 1
+
+
+def test_a_call_without_retry_has_the_connection_timeout(site, requests):
+    add.delay(1, 2)
+    add.apply_async((1, 2), retry=False)
+    group([add.s(1, 2)]).apply_async(retry=False)
+    site.configure("task_publish_retry = False\nbroker_connection_timeout = 7")
+    add.delay(1, 2)
+    assert [timeout for request, timeout in requests if request.mutates] == [30, 4, 4, 7]
+
+
+def test_each_shared_queue_of_a_fanout_exchange_runs_a_task_once(site):
+    exchange = Exchange("b", "fanout")
+    site.configure(
+        "import kombu\nb = kombu.Exchange('b', 'fanout')\ntask_queues = [kombu.Queue('a', b), kombu.Queue('celery', b)]"
+    )
+    site.worker("-Q", "a")
+    site.worker("-Q", "a", name="w2")
+    site.ended(early.delay("listed").id, "b")
+    site.configure("broker_url += '&priorities=redis'")  # With another URL, kombu reuses no connection of the first sender.
+    site.ended(early.apply_async(("unlisted",), exchange=exchange, routing_key="any", declare=[exchange]).id, "b")
+    wait_until(lambda: site.count("succeeded", "a") == 2)
+    assert (site.count("submitted", "a"), site.starts("listed"), site.starts("unlisted")) == (2, 1, 1)
+    assert site.count("ready") == 1, "the task waits in the queue that has no worker"

@@ -3,15 +3,17 @@
 import json
 
 import pytest
+from celery import chord
 
 from python_kit import wait_until
-from shop import add, early, late
+from shop import add, early, late, length
 
 #: For each ending: the run's state and a part of its result or error, with early and with late acknowledgement.
 ENDINGS = {
     "return": [("SUCCEEDED", "return")] * 2,
     "raise": [("DEAD", "ValueError: card declined")] * 2,
     "ignore": [("SUCCEEDED", "ignored")] * 2,
+    "sold out": [("SUCCEEDED", "expected SoldOut: none left"), ("DEAD", "SoldOut")],  # Only `early` lists it in `throws`.
     "replace": [("SUCCEEDED", "replaced by job")] * 2,
     "retry tomorrow": [("SUCCEEDED", "retried as job")] * 2,
     "reject": [("DEAD", "Reject")] * 2,
@@ -60,10 +62,11 @@ def test_messages_that_cannot_run(site):
 
 
 @pytest.mark.quick
-def test_retries_raise_no_alarm(site):
+def test_retries_and_expected_exceptions_raise_no_alarm(site):
     site.worker()
     assert late.delay("flaky", "retry").get(50) == "flaky"
-    wait_until(lambda: site.count("succeeded") == 4)
+    wait_until(early.delay("ticket", "sold out").failed)
+    wait_until(lambda: site.count("succeeded") == 5)
     assert (site.starts("flaky"), site.alarms()) == (4, set())
 
 
@@ -86,3 +89,23 @@ def test_a_task_that_always_crashes_ends(site):
     result = late.delay("always", "crash")
     wait_until(lambda: site.count("dead"), timeout_seconds=200, pause_seconds=0.5)
     assert "after 10 attempts: WorkerLostError" in site.ended(result.id)["error"]
+
+
+def test_a_chord_counts_a_retried_member_once(site):
+    def retry(task_id):
+        site.ended(task_id)
+        site.operate("retry", task_id)
+        return site.ended(task_id)
+
+    uncounted = chord([add.s(1, 2).set(task_id="revoked"), add.s(3, 4)])(length.s())
+    site.app.control.revoke("revoked", reply=True)
+    site.cluster.command("job", "retry", site.ended("revoked")["run_id"])
+    site.worker()
+    wait_until(uncounted.successful)
+    member, link = (early.s(name, "raise").set(task_id=name) for name in ("member", "link"))
+    result = chord([member, link | length.s(), early.s("slow", hold=True)])(length.s())
+    for name in ("member", "link"):
+        assert "already counted" in retry(name).get("error", "") and site.starts(name) == 1
+    site.release("slow")
+    wait_until(result.failed)
+    assert retry("member")["state"] == "SUCCEEDED"

@@ -1,7 +1,7 @@
 """Revokes through Celery and cancellations through Raftsman, in each state of a task."""
 
 import pytest
-from celery import chord
+from celery import chord, group
 from celery.exceptions import ChordError, TaskRevokedError
 
 from python_kit import wait_until
@@ -48,7 +48,8 @@ def test_a_plain_revoke_lets_a_task_finish_but_not_retry(site):
     assert site.ended(f"{retrying.id}~1")["state"] == "CANCELLED"
 
 
-def test_a_revoke_finds_a_retry_whose_first_job_is_gone(site):
+def test_a_revoke_finds_a_retry_whose_first_job_is_gone(site, monkeypatch):
+    monkeypatch.setattr("raftsman.celery._broker._queues._JOBS_PER_LOOKUP", 0)
     site.worker()
     result = late.delay("retrying", "retry tomorrow")
     site.cluster.command("job", "delete", site.ended(result.id)["job_id"])
@@ -91,3 +92,14 @@ def test_a_failing_backend_does_not_end_the_worker_at_a_cancellation(site):
     worker.wait_for_output("cannot store that task")
     site.release("running")
     assert (running.get(50), add.delay(1, 2).get(50), site.starts("prefetched")) == ("running", 3, 0)
+
+
+def test_many_ids_are_revoked_in_a_few_requests(site, requests):
+    results = group(add.s(number, 1).set(queue="ab"[number % 2], countdown=3600 * (number % 3)) for number in range(302))()
+    results[0].revoke()
+    assert not any("queue=" in request.target for request, _ in requests), "one id is looked up instead of listing a long queue"
+    requests.clear()
+    site.app.control.revoke([result.id for result in results[2:]])
+    assert len(requests) <= 20
+    assert [result.state for result in results] == ["REVOKED", "PENDING"] + ["REVOKED"] * 300
+    assert (site.count("cancelled", "a"), site.count("cancelled", "b")) == (151, 150)

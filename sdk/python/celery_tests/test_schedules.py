@@ -116,3 +116,19 @@ def test_a_prefetched_run_expires_without_ending_its_schedule(site):
     site.release("running")
     wait_until(lambda: site.redis.hlen("starts") > 3)
     assert (site.app.AsyncResult(first).state, site.starts(first)) == ("REVOKED", 0)
+
+
+def test_redbeat_leaves_out_the_synced_entries(site):
+    site.configure(TICK + "redbeat_redis_url = result_backend\nbeat_max_loop_interval = 1")
+    site.celery("raftsman", "sync")
+    beat = site.spawn("beat", "beat", "-l", "info", "--scheduler", "redbeat.RedBeatScheduler")
+    wait_until(lambda: beat.output().count("due task tick") >= 3)
+    assert (site.count("submitted"), "WARNING" in beat.output()) == (1, False)
+
+
+def test_a_sync_restarts_a_cancelled_schedule_and_reports_an_unknown_scheduler(site):
+    site.configure(TICK + "beat_scheduler = 'other.Scheduler'")
+    assert "other.Scheduler is unknown" in site.celery("raftsman", "sync")
+    site.operate("cancel", "tick")
+    assert "restarted  tick" in site.celery("raftsman", "sync")
+    assert not site.job("tick").get("end_time")

@@ -1,10 +1,22 @@
 """What cannot work is reported at start-up, with the alternative."""
 
+import re
+from pathlib import Path
+
 import celery
 import pytest
+from celery.contrib.testing.worker import start_worker
 from celery.exceptions import ImproperlyConfigured
 
+import raftsman.celery
 import shop
+from raftsman.celery._broker._transport import Transport
+
+
+@pytest.fixture(autouse=True)
+def restore_result_waits(monkeypatch):
+    """Creating a worker in this process forbids waiting for results."""
+    monkeypatch.setattr("celery._state._task_join_will_block", False)
 
 
 @pytest.mark.quick
@@ -12,8 +24,11 @@ import shop
     ("code", "advice"),
     [
         ("result_backend = 'rpc://'", "use Redis or a database"),
-        ("broker_use_ssl = True", "ca_file"),
-        ("broker_transport_options = {'global_keyprefix': 'x'}", "prefix such as"),
+        ("broker_use_ssl = True\nbroker_url += '&tls=off'", "ca_file"),
+        (
+            "broker_transport_options = {'global_keyprefix': 'x'}\nbroker_url = broker_url[: broker_url.index(',')]",
+            "prefix such as",
+        ),
         ("broker_url += '&timeout=1'", "unknown option 'timeout'"),
         ("broker_url += '&request_timeout=nan'", "positive number"),
         ("broker_url += '&priorities=high'", "redis or rabbitmq"),
@@ -29,10 +44,25 @@ def test_unsupported_settings(site, code, advice):
 
 
 @pytest.mark.quick
-def test_an_unsupported_version(site, monkeypatch):
-    monkeypatch.setattr(celery, "VERSION", (5, 5, 0))
-    with pytest.raises(ImproperlyConfigured, match=r"install Celery 5\.6 or 5\.7"):
+def test_only_a_worker_checks_the_version(site, monkeypatch, caplog):
+    monkeypatch.setattr(celery, "VERSION", (5, 2, 0))
+    shop.add.delay(1, 2)
+    with pytest.raises(SystemExit, match=r"install Celery 5\.3 to 5\.7"):
+        site.app.WorkController(pool="solo")
+    monkeypatch.setattr(celery, "VERSION", (6, 0, 0))
+    site.app.WorkController(pool="threads")
+    assert "has not been tested" in caplog.text
+    monkeypatch.delattr("celery.worker.request.Request._announce_revoked")
+    with pytest.raises(SystemExit, match=r"lacks .*_announce_revoked"):
+        site.app.WorkController(pool="solo")
+
+
+def test_an_unknown_exchange_type(site):
+    site.configure("task_default_exchange_type = 'headers'")
+    with pytest.raises(ImproperlyConfigured, match="use direct, topic or fanout"):
         shop.add.delay(1, 2)
+    with pytest.raises(SystemExit, match="use direct, topic or fanout"):
+        site.app.WorkController(pool="solo")
 
 
 def test_a_worker_that_cannot_work_exits(site, monkeypatch):
@@ -48,9 +78,18 @@ def test_a_worker_that_cannot_work_exits(site, monkeypatch):
 
 
 def test_settings_without_effect_are_logged(site):
-    site.configure("from kombu import Queue\ntask_queues = [Queue('celery', message_ttl=5, max_priority=9)]")
+    site.configure(
+        "from kombu import Queue\ntask_queues = [Queue('celery', message_ttl=5, max_priority=9, queue_arguments={'x-new': 1})]\n"
+        "task_annotations = {'shop.add': {'Strategy': 'unittest.mock:call'}}"
+    )
     output = site.worker("-E").output()
-    for advice in ("instead of Flower", "use the task option expires", "priorities=rabbitmq"):
+    for advice in (
+        "instead of Flower",
+        "use the task option expires",
+        "priorities=rabbitmq",
+        "x-new of queue",
+        "shop.add has its own strategy",
+    ):
         assert advice in output
 
 
@@ -58,3 +97,28 @@ def test_another_broker_still_works(site):
     site.configure("broker_url = result_backend")
     site.worker()
     assert shop.add.delay(1, 2).get(50) == 3
+
+
+def test_a_worker_with_many_revoked_ids_starts(site):
+    site.configure("from celery.worker import state\nimport uuid\nfor _ in range(40_000): state.revoked.add(str(uuid.uuid4()))")
+    assert "too many for one message" in site.worker().output()
+
+
+def test_celerys_test_worker_needs_no_install_and_opens_its_queues_together(site, monkeypatch):
+    waits, wait = [], Transport.wait_until_connected
+    monkeypatch.setattr(Transport, "wait_until_connected", lambda self: (waits.append(len(self.sessions)), wait(self)))
+    app = celery.Celery(broker=site.url, backend=site.backend)
+    with start_worker(app, perform_ping_check=False, queues=["celery", "a", "b"], shutdown_timeout=60):
+        assert site.ended(shop.add.delay(1, 2).id)["result"] == 3
+    assert waits == [4]
+
+
+@pytest.mark.quick
+def test_one_module_uses_celerys_internals():
+    internal = re.compile(
+        r"(from|import) (billiard|celery\.(app|backends|concurrency|utils|worker))"
+        r"|^(?!from).*(?<!self)(?<!session)\._(?!_|replace)",
+        re.M,
+    )
+    files = Path(raftsman.celery.__file__).parent.rglob("*.py")
+    assert [file.name for file in files if internal.search(file.read_text())] == ["_internals.py"]

@@ -8,20 +8,21 @@ The tasks, the `celery worker` command and the result backend stay as they are.
 
 from __future__ import annotations
 
-from celery import Celery, signals
-from kombu.transport import TRANSPORT_ALIASES
+from typing import Any
 
-from ._apps import installed_apps
+from celery import Celery, signals
+
+from . import _internals
+from ._apps import installed_apps, is_raftsman_url
 from ._beat._job_set import skip_synced_entries
+from ._broker._outbox import batching
 from ._broker._transport import Transport
+from ._caller import publish_timeout
 from ._cluster import SCHEME
 from ._messages import MessageTooLarge
 from ._worker._steps import add_worker_steps
 
 __all__ = ["MessageTooLarge", "install"]
-
-# The `celery` command imports this package, so `celery --broker URL inspect ping` needs no application.
-TRANSPORT_ALIASES[SCHEME] = f"{Transport.__module__}:Transport"
 
 
 def install(app: Celery) -> None:
@@ -29,7 +30,19 @@ def install(app: Celery) -> None:
 
     Call it in the module that creates the application. It reads no settings and opens no connection.
     """
-    signals.beat_init.connect(skip_synced_entries)
+    _internals.wrap_sending(publish_timeout, batching)
     if app not in installed_apps:
         installed_apps.add(app)
         add_worker_steps(app)
+
+
+def _install_for_worker(sender: Any, **_: Any) -> None:
+    """No worker may run without its hooks, and Celery's pytest fixtures create their own application."""
+    if is_raftsman_url(sender.app.conf.broker_read_url):
+        install(sender.app)
+
+
+# The `celery` command imports this package, so `celery --broker URL inspect ping` needs no application.
+_internals.register_transport(SCHEME, Transport)
+signals.worker_init.connect(_install_for_worker)
+signals.beat_init.connect(skip_synced_entries)

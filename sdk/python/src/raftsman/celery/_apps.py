@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 import weakref
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
-import celery
 from celery import Celery
 from celery.exceptions import ImproperlyConfigured
 
-from ._cluster import SCHEME
+from ._cluster import SCHEME, Cluster
+from ._internals import current_app
 
-#: The worker hooks depend on the internals of these releases, and the tests run on each.
-SUPPORTED_VERSIONS = ((5, 6), (5, 7))
+EXCHANGE_TYPES = ("direct", "topic", "fanout")
 
 installed_apps: weakref.WeakSet[Celery] = weakref.WeakSet()
 
@@ -24,45 +23,30 @@ def is_raftsman_url(url: object) -> bool:
 
 def app_for(url: str) -> Celery:
     """Returns the application of a connection, which kombu does not pass to its transport."""
-    current = celery.current_app._get_current_object()
+    current = current_app()
     candidates = sorted(installed_apps, key=lambda app: app is not current)
     return next((app for app in candidates if url in (app.conf.broker_read_url, app.conf.broker_write_url)), current)
 
 
-def check_settings(app: Celery) -> None:
+def check_settings(app: Celery, cluster: Cluster, further_problems: Iterable[str] = ()) -> None:
     """Raises `ImproperlyConfigured` with every setting that cannot work."""
-    if problems := list(_problems(app)):
+    if problems := [*_problems(app, cluster), *further_problems]:
         raise ImproperlyConfigured("this application cannot use Raftsman:\n" + "\n".join(f"- {text}" for text in problems))
 
 
-def _problems(app: Celery) -> Iterator[str]:
-    if tuple(celery.VERSION[:2]) not in SUPPORTED_VERSIONS:
-        versions = " or ".join(f"{major}.{minor}" for major, minor in SUPPORTED_VERSIONS)
-        yield f"Celery {celery.__version__} is not supported; install Celery {versions}"
+def exchange_problem(name: str | None, exchange_type: str | None) -> str | None:
+    """Returns why the transport cannot route through an exchange."""
+    if not exchange_type or exchange_type in EXCHANGE_TYPES:
+        return None
+    return f"exchange {name!r} has the unsupported type {exchange_type}; use direct, topic or fanout, and countdown for delays"
+
+
+def _problems(app: Celery, cluster: Cluster) -> Iterator[str]:
     if str(app.backend_cls or app.conf.result_backend).startswith("rpc"):
         yield "the result backend rpc:// is not supported; use Redis or a database (db+postgresql://...)"
-    if app.conf.broker_use_ssl:
-        yield "broker_use_ssl is not supported; remove it, and add ?ca_file=FILE or ?tls=require to the broker URL"
-    if (app.conf.broker_transport_options or {}).get("global_keyprefix"):
-        yield "global_keyprefix is not supported; remove it, and end the broker URL with a prefix such as /shop"
-
-
-def ignored_settings(app: Celery) -> Iterator[str]:
-    """Describes the settings that have no effect, each with its alternative."""
-    options = app.conf.broker_transport_options or {}
-    if app.conf.task_send_sent_event:
-        yield "task_send_sent_event has no effect, because events are discarded; use the Raftsman console"
-    if options.get("queue_order_strategy", "round_robin") != "round_robin":
-        yield "queue_order_strategy has no effect, because queues share a worker equally; use task priorities in one queue"
-    alternatives = {
-        "x-message-ttl": "use the task option expires",
-        "x-max-length": "use the cluster limit group_waiting_max",
-        "x-dead-letter-exchange": "failed tasks are in the dead queue of the Raftsman console",
-    }
-    for queue in app.amqp.queues.values():
-        arguments = {"x-message-ttl": queue.message_ttl, "x-max-length": queue.max_length, **(queue.queue_arguments or {})}
-        for name, alternative in alternatives.items():
-            if arguments.get(name) is not None:
-                yield f"{name} of queue {queue.name!r} has no effect; {alternative}"
-        if (queue.max_priority or arguments.get("x-max-priority")) and "priorities=" not in app.conf.broker_read_url:
-            yield f"queue {queue.name!r} runs priority 0 first; add ?priorities=rabbitmq to the broker URL to run it last"
+    if not (is_raftsman_url(app.conf.broker_read_url) and is_raftsman_url(app.conf.broker_write_url)):
+        return  # During a move, the following settings belong to the other broker.
+    if app.conf.broker_use_ssl and not cluster.transport.router.dialer.tls_context():
+        yield "broker_use_ssl does not apply to Raftsman; add ?ca_file=FILE or ?tls=require to the broker URL, or remove it"
+    if (app.conf.broker_transport_options or {}).get("global_keyprefix") and not cluster.prefix:
+        yield "global_keyprefix does not apply to Raftsman; end the broker URL with a prefix such as /shop, or remove it"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import contextvars
 import functools
 import hashlib
 import math
@@ -19,8 +18,11 @@ from kombu.exceptions import OperationalError
 from .._api._access import Access
 from .._api._operation import get
 from .._api._request import Request
+from .._api._submit import submitter_header
 from .._api._transport import Transport
+from .._support._ids import new_id
 from ..errors import NotFound, RaftsmanError, Rejected
+from ._caller import current_caller
 
 SCHEME = "raftsman"
 #: The cluster's limit for node groups, kinds and task ids.
@@ -32,10 +34,6 @@ _DEFAULTS = {"priorities": "redis", "request_timeout": "30"}
 #: Raftsman runs a smaller priority first, like Redis and unlike RabbitMQ.
 _PRIORITY_SIGNS = {"redis": 1, "rabbitmq": -1}
 _PRIORITY_DEFAULT = 100
-#: A task fails if it cannot send its retry or the next part of its chain, so it waits for this many seconds during an outage.
-_TIMEOUT_IN_TASK = 900.0
-
-is_in_task = contextvars.ContextVar("raftsman_in_task", default=False)
 
 
 class Cluster:
@@ -73,11 +71,24 @@ class Cluster:
 
     def call(self, request: Request) -> dict[str, Any]:
         """Sends a request, and retries it until the request timeout."""
-        return self.transport.fetch(request, max(self.timeout, _TIMEOUT_IN_TASK) if is_in_task.get() else self.timeout)
+        caller = current_caller.get()
+        if caller.claim:
+            request = request._replace(submitter=submitter_header(caller.claim))
+        return self.transport.fetch(request, caller.timeout(self.timeout))
 
     def submit(self, job: dict[str, Any]) -> dict[str, Any]:
         """Submits a job under a new idempotency key."""
         return self.call(Request("POST", "/v1/jobs", job, mutates=True, batch_group=job["node_group"]))
+
+    def submit_together(self, jobs: list[bytes]) -> list[str | None]:
+        """Submits encoded jobs, and returns their ids. A job without one was not stored, and may still be accepted alone."""
+        body = b'{"jobs":[%b]}' % b",".join(jobs)
+        request = Request("POST", "/v1/jobs/batch", mutates=True, request_id=new_id(), encoded=body, is_shared=True)
+        try:
+            response = self.call(request)
+        except Rejected:
+            return [None] * len(jobs)
+        return [result["job_id"] if result["outcome"] == "ACCEPTED" else None for result in response["results"]]
 
     def find_job(self, node_group: str, task_id: str) -> dict[str, Any] | None:
         """Returns the active or else the latest job with this task id, without its payload."""

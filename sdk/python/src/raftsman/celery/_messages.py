@@ -13,7 +13,6 @@ from typing import Any
 
 import kombu
 from celery import Celery
-from celery.utils.time import maybe_iso8601, maybe_make_aware
 from kombu import compression, serialization
 from kombu.exceptions import ContentDisallowed, DecodeError, EncodeError
 from kombu.utils import json
@@ -21,6 +20,7 @@ from kombu.utils import json
 from .._encoding._serialization import decode_field, encode_field
 from .._encoding._time_format import format_timestamp
 from ._cluster import Cluster, fit_name
+from ._internals import message_without_id, parse_eta
 
 #: A message in the form of kombu's virtual transports.
 Message = dict[str, Any]
@@ -38,7 +38,7 @@ class MessageTooLarge(EncodeError):
 
 def to_job(cluster: Cluster, queue: str, message: Message) -> dict[str, Any]:
     """Returns the API's `Job` without a task id. Raises `MessageTooLarge`."""
-    headers, properties, body = message["headers"], message["properties"], message["body"]
+    headers, properties, body = message["headers"], _without_body_encoding(message["properties"]), message["body"]
     name = str(headers.get("task") or "message")
     data = body.encode() if isinstance(body, str) else bytes(body)
     params = {HEADERS: json.dumps(headers), PROPERTIES: json.dumps({**properties, "encoding": message["content-encoding"]})}
@@ -75,7 +75,7 @@ def from_job(job: dict[str, Any]) -> Message:
         "content-type": job.get("content_type"),
         "content-encoding": properties.pop("encoding", None),
         "headers": headers,
-        "properties": properties,
+        "properties": _without_body_encoding(properties),
     }
 
 
@@ -100,7 +100,7 @@ def add_missing_headers(app: Celery, message: Message) -> None:
 def template(app: Celery, name: str, args: Any, kwargs: Any, options: dict[str, Any]) -> Message:
     """Returns a task's message without a Celery id, for a job that the cluster starts. Equal calls give equal messages."""
     known = {option: options[option] for option in TEMPLATE_OPTIONS if options.get(option) is not None}
-    headers, _, body, _ = app.amqp.as_task_v2(None, name, args, kwargs, origin="raftsman", **known)
+    headers, body = message_without_id(app, name, args, kwargs, origin="raftsman", **known)
     headers.update(options.get("headers") or {})
     content_type, encoding, data = serialization.dumps(body, options.get("serializer") or app.conf.task_serializer)
     if method := options.get("compression") or app.conf.task_compression:
@@ -128,9 +128,14 @@ def assign_id(message: Message, push: dict[str, Any]) -> None:
     message["properties"]["correlation_id"] = celery_id
 
 
+def _without_body_encoding(properties: dict[str, Any]) -> dict[str, Any]:
+    """`celery migrate` decodes a body from Redis, but passes on its label `base64`. An earlier release has stored that label."""
+    return {name: value for name, value in properties.items() if name != "body_encoding"}
+
+
 def _future_eta(headers: dict[str, Any]) -> datetime | None:
     if headers.get("eta"):
         with contextlib.suppress(AttributeError, TypeError, ValueError, OverflowError):  # The worker reports an invalid ETA.
-            eta: datetime = maybe_make_aware(maybe_iso8601(headers["eta"]))
+            eta: datetime = parse_eta(headers["eta"])
             return eta if eta > datetime.now(timezone.utc) else None
     return None

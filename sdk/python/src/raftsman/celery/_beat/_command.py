@@ -31,13 +31,15 @@ def sync(context: click.Context, dry_run: bool, allow_skipped: bool, remove: boo
     if not is_raftsman_url(app.conf.broker_write_url):
         raise click.ClickException("the broker URL does not start with raftsman://; set broker_url, or pass --broker")
     try:
-        check_settings(app)
         cluster = cluster_at(app.conf.broker_write_url)
+        check_settings(app, cluster)
         changes = _job_set.sync(app, cluster, {} if remove else entries(app), dry_run=dry_run)
     except (ImproperlyConfigured, RaftsmanError) as error:
         raise click.ClickException(str(error)) from None
     for change in changes:
         click.echo(f"{change.outcome:<10} {change.name}: {change.detail}")
+    if not remove and (warning := _job_set.scheduler_warning(app.conf.beat_scheduler)):
+        click.echo(f"Warning: {warning}", err=True)
     outcomes = [change.outcome for change in changes]
     if _job_set.INVALID in outcomes:
         raise click.ClickException("nothing was changed; correct the invalid entries")

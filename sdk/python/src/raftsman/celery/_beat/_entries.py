@@ -8,7 +8,6 @@ from datetime import timedelta
 from typing import Any
 
 from celery import Celery, Task, schedules
-from celery.backends.base import DisabledBackend
 from celery.beat import BeatLazyFunc
 from celery.exceptions import QueueNotFound
 from kombu.exceptions import KombuError
@@ -16,6 +15,7 @@ from kombu.exceptions import KombuError
 from ..._encoding._time_format import format_duration
 from ..._runtime._job_log import truncate_middle
 from .._cluster import Cluster, fit_name
+from .._internals import needs_result_cleanup, task_options
 from .._messages import TEMPLATE_OPTIONS, template, to_job
 
 _OPTIONS = {*TEMPLATE_OPTIONS, "queue", "exchange", "routing_key", "delivery_mode", "priority", "expires"}
@@ -32,7 +32,7 @@ def entries(app: Celery) -> dict[str, dict[str, Any]]:
     app.loader.init_worker()
     app.finalize()
     found = dict(app.conf.beat_schedule or {})
-    if app.conf.result_expires and not app.backend.supports_autoexpire and not isinstance(app.backend, DisabledBackend):
+    if needs_result_cleanup(app):
         found.setdefault(_CLEANUP, {"task": _CLEANUP, "schedule": schedules.crontab(0, 4), "options": {"expires": 12 * 3600}})
     return found
 
@@ -74,7 +74,7 @@ def _options(app: Celery, entry: dict[str, Any], args: list[Any], kwargs: dict[s
     if task:
         if type(task).apply_async is not Task.apply_async:
             raise NotExpressible("the task's class overrides apply_async, which the cluster would not call")
-        options = {"ignore_result": task.ignore_result, **task._get_exec_options(), **options}
+        options = {**task_options(task), **options}
     routed = app.amqp.router.route(options, entry["task"], args, kwargs, task)
     options = {name: value for name, value in routed.items() if value is not None}
     if unknown := options.keys() - _OPTIONS:

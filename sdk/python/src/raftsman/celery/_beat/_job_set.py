@@ -11,12 +11,13 @@ from ..._api._operation import post
 from ...errors import RaftsmanError
 from .._apps import is_raftsman_url
 from .._cluster import Cluster, cluster_at, fit_name
+from .._internals import filter_entries, is_known_scheduler
 from ._entries import NotExpressible, definition
 
 logger = logging.getLogger("raftsman")
 
 _REASON = "celery raftsman sync"
-INVALID, SKIPPED = "invalid", "skipped"
+INVALID, SKIPPED, _RESTARTED = "invalid", "skipped", "restarted"
 
 
 class Change(NamedTuple):
@@ -42,16 +43,19 @@ def sync(app: Celery, cluster: Cluster, entries: dict[str, dict[str, Any]], *, d
             changes.append(Change(SKIPPED, name, str(error)))
         except ValueError as error:
             changes.append(Change(INVALID, name, str(error)))
-    wanted = [{"node_group": job["node_group"], "task_id": job["task_id"]} for job in jobs.values()]
+    wanted = [_task(job) for job in jobs.values()]
     obsolete = [task for task in _members(app, cluster) if task not in wanted]
-    if jobs:
-        body = {"jobs": [{"job": job} for job in jobs.values()], "dry_run": dry_run or bool(_invalid(changes)), "reason": _REASON}
-        results = cluster.call(post("job-sets", job_set, "apply", body=body))["results"]
-        changes[:0] = [_change(app, name, job, result) for (name, job), result in zip(jobs.items(), results)]
+    changes[:0] = _apply(app, cluster, jobs, dry_run=dry_run or bool(_invalid(changes)))
     if invalid := _invalid(changes):
         return invalid
-    if obsolete and not dry_run:
-        cluster.call(post("job-sets", job_set, "prune", body={"tasks": obsolete, "reason": _REASON}))
+    # The cluster creates a cancelled schedule again only after it has left the job set.
+    ended = {change.name: jobs[change.name] for change in changes if change.outcome == _RESTARTED}
+    if (obsolete or ended) and not dry_run:
+        tasks = [*obsolete, *map(_task, ended.values())]
+        cluster.call(post("job-sets", job_set, "prune", body={"tasks": tasks, "reason": _REASON}))
+        for change in _apply(app, cluster, ended, dry_run=False):
+            if change.outcome in (INVALID, _RESTARTED):
+                raise RaftsmanError(f"cannot restart the cancelled schedule {change.name} ({change.detail}); sync again")
     return changes + [
         Change("pruned", task["task_id"], f"in {task['node_group']}; its due runs still start") for task in obsolete
     ]
@@ -59,20 +63,45 @@ def sync(app: Celery, cluster: Cluster, entries: dict[str, dict[str, Any]], *, d
 
 def skip_synced_entries(sender: Any, **_: Any) -> None:
     """Handles `beat_init`. Beat asks the cluster whenever an entry is due, so a sync takes effect without a restart."""
-    app, send = sender.app, sender.scheduler.apply_entry
+    app = sender.app
     if not is_raftsman_url(app.conf.broker_write_url):
         return
+    if warning := scheduler_warning(type(sender.scheduler)):
+        logger.warning("%s", warning)
 
-    def apply_entry(entry: Any, *arguments: Any, **options: Any) -> None:
+    def may_send(name: str) -> bool:
         try:
             synced = [task["task_id"] for task in _members(app, cluster_at(app.conf.broker_write_url))]
         except RaftsmanError as error:
-            logger.error("cannot send the due entry %s: %s", entry.name, error)
-            return
-        if fit_name(str(entry.name)) not in synced:
-            send(entry, *arguments, **options)
+            logger.error("cannot send the due entry %s: %s", name, error)
+            return False
+        if is_synced := fit_name(str(name)) in synced:
+            logger.info("the entry %s is not sent, because the cluster runs it", name)
+        return not is_synced
 
-    sender.scheduler.apply_entry = apply_entry
+    filter_entries(sender.scheduler, may_send)
+
+
+def scheduler_warning(scheduler: str | type) -> str | None:
+    """Returns a warning unless beat is known to leave out the synced entries."""
+    if is_known_scheduler(scheduler):
+        return None
+    return (
+        f"the beat scheduler {getattr(scheduler, '__name__', scheduler)} is unknown, and may send synced entries a second time;"
+        " use Celery's scheduler or RedBeat, or leave all entries to beat with `celery raftsman sync --remove`"
+    )
+
+
+def _apply(app: Celery, cluster: Cluster, jobs: dict[str, dict[str, Any]], *, dry_run: bool) -> list[Change]:
+    if not jobs:
+        return []
+    body = {"jobs": [{"job": job} for job in jobs.values()], "dry_run": dry_run, "reason": _REASON}
+    results = cluster.call(post("job-sets", job_set_name(app, cluster), "apply", body=body))["results"]
+    return [_change(app, name, job, result) for (name, job), result in zip(jobs.items(), results)]
+
+
+def _task(job: dict[str, Any]) -> dict[str, str]:
+    return {"node_group": job["node_group"], "task_id": job["task_id"]}
 
 
 def _members(app: Celery, cluster: Cluster) -> list[dict[str, str]]:
@@ -87,9 +116,7 @@ def _change(app: Celery, name: str, job: dict[str, Any], result: dict[str, Any])
     if result["outcome"] == "REFUSED":
         return Change(INVALID, name, result["refusal"]["message"])
     if result["outcome"] == "ENDED":
-        return Change(
-            "ended", name, f"it was cancelled; to start it again, run `raftsman job delete {result['job_id']}` and sync"
-        )
+        return Change(_RESTARTED, name, f"its job {result['job_id']} was cancelled; to pause a schedule, suspend it")
     schedule = " ".join(job["cron"].values()) if "cron" in job else f"every {job['repeat']['interval']}"
     notes = [f"{schedule} in {job['node_group']}", *result.get("warnings", [])]
     if "repeat" in job:

@@ -7,12 +7,14 @@ import sys
 from typing import Any, Callable
 
 from amqp.protocol import queue_declare_ok_t
+from celery.exceptions import ImproperlyConfigured
 from kombu.exceptions import OperationalError
 from kombu.transport import virtual
 
+from .._apps import exchange_problem
 from .._cluster import broker_errors
 from .._messages import Message, add_missing_headers, assign_id, from_job, is_template
-from . import _control, _queues
+from . import _control, _fanout, _queues
 from ._session import Delivery, QueueSession
 
 Callback = Callable[[virtual.Message], None]
@@ -30,7 +32,7 @@ class ReceivedMessage(virtual.Message):
             if error := self._handled_error():
                 self.delivery.fail(error)
             else:
-                self.delivery.succeed()
+                self.delivery.succeed("acknowledged by a consumer that reports no outcome")
 
     def reject(self, requeue: bool = False) -> None:
         """A discarded message ends in the dead queue."""
@@ -60,7 +62,7 @@ class Channel(virtual.Channel):
 
     def __init__(self, connection: Any, **options: Any) -> None:
         super().__init__(connection, **options)
-        self._sessions: dict[str, QueueSession] = {}
+        self._sessions: dict[str, list[QueueSession]] = {}
         self._reply_consumers: dict[str, tuple[_control.Replies | None, Callback]] = {}
 
     @property
@@ -84,24 +86,27 @@ class Channel(virtual.Channel):
                 self._publish_to_exchange(message, exchange, routing_key)
 
     def basic_consume(self, queue: str, no_ack: bool, callback: Callback, consumer_tag: str, **_: Any) -> None:
-        """The consumers of a fanout exchange form its node group, whatever their queues are called."""
+        """The consumers of a fanout exchange join its node group, whatever their queues are called."""
         exchanges = [binding.exchange for binding in self.state.queue_bindings(queue)]
         if self.connection.app.conf.event_exchange in exchanges:
             raise OperationalError("Raftsman carries no Celery events; use its console instead of Flower or `celery events`")
         if any(map(_control.is_reply_exchange, exchanges)):
             self._reply_consumers[consumer_tag] = (_control.take_replies(), callback)
         else:
-            name = next((exchange for exchange in exchanges if self.typeof(exchange).type == "fanout"), queue)
-            mailbox = _control.mailbox_labels(queue) if _control.is_command_exchange(name) else {}
-            deliver = functools.partial(self._deliver, callback, no_ack)
-            self._sessions[consumer_tag] = self.connection.open_session(name, mailbox, deliver)
+            names = [exchange for exchange in exchanges if exchange and self.typeof(exchange).type == "fanout"]
+            mailbox = _control.mailbox_labels(queue) if any(map(_control.is_command_exchange, names)) else {}
+            shared_queue = queue if names and _fanout.is_shared(self.connection.app.amqp.queues.get(queue)) else None
+            if shared_queue or not names:
+                names.append(queue)
+            deliver = functools.partial(self._deliver, callback, no_ack, shared_queue)
+            self._sessions[consumer_tag] = [self.connection.open_session(name, mailbox, deliver) for name in set(names)]
         self._consumers.add(consumer_tag)
 
     def basic_cancel(self, consumer_tag: str) -> None:
-        """The session continues until its deliveries have ended."""
+        """A session continues until its deliveries have ended."""
         self._consumers.discard(consumer_tag)
         self._reply_consumers.pop(consumer_tag, None)
-        if session := self._sessions.pop(consumer_tag, None):
+        for session in self._sessions.pop(consumer_tag, []):
             session.cancel()
 
     def deliver_reply(self, timeout: float | None) -> bool:
@@ -112,6 +117,12 @@ class Channel(virtual.Channel):
         if message:
             callback(self.Message(message, channel=self))
         return message is not None
+
+    def exchange_declare(self, exchange: str | None = None, type: str = "direct", *arguments: Any, **options: Any) -> None:
+        """Raises `ImproperlyConfigured` for an unknown type."""
+        if problem := exchange_problem(exchange, type):
+            raise ImproperlyConfigured(problem)
+        super().exchange_declare(exchange, type, *arguments, **options)
 
     def queue_declare(self, queue: str | None = None, passive: bool = False, **options: Any) -> Any:
         """A node group needs no declaration. Only a passive one, which monitoring code uses, counts the messages."""
@@ -142,11 +153,13 @@ class Channel(virtual.Channel):
 
     def _publish_to_exchange(self, message: Message, exchange: str, routing_key: str) -> None:
         # Other brokers know the bindings that the workers have declared, so the publisher may have declared none.
-        for queue in list(self.connection.app.amqp.queues.values()):
+        bound = [queue for queue in list(self.connection.app.amqp.queues.values()) if _is_bound(queue, exchange)]
+        for queue in bound:
             if not self.state.queue_index.get(queue.name):
                 queue(self).declare()
         if self.typeof(exchange).type == "fanout":
-            _queues.publish(self.connection.cluster, exchange, message, broadcast=True)
+            shared_queues = [queue.name for queue in bound if _fanout.is_shared(queue)]
+            _fanout.publish(self.connection.cluster, exchange, shared_queues, message)
             return
         queues = sorted(self._lookup(exchange, routing_key))
         if not queues:
@@ -154,7 +167,7 @@ class Channel(virtual.Channel):
         for name in queues:
             _queues.publish(self.connection.cluster, name, message)
 
-    def _deliver(self, callback: Callback, no_ack: bool, delivery: Delivery) -> None:
+    def _deliver(self, callback: Callback, no_ack: bool, shared_queue: str | None, delivery: Delivery) -> None:
         with delivery.lock:
             if delivery.session.is_cancelled:
                 delivery.give_back()
@@ -162,6 +175,9 @@ class Channel(virtual.Channel):
                 return
             delivery.is_started = True
         try:
+            if shared_queue and _fanout.is_broadcast(delivery):
+                _fanout.copy_to_queue(shared_queue, delivery)
+                return
             fields = from_job(delivery.push)
         except ValueError as error:
             delivery.fail(str(error))
@@ -180,3 +196,7 @@ class Channel(virtual.Channel):
                 callback(message)
         finally:
             delivery.succeed(replies[-1])
+
+
+def _is_bound(queue: Any, exchange: str) -> bool:
+    return any(binding.exchange and binding.exchange.name == exchange for binding in (queue, *queue.bindings))

@@ -4,28 +4,35 @@ from __future__ import annotations
 
 import contextlib
 import contextvars
+import logging
 import time
 import zlib
 from collections.abc import Iterator
 from typing import Any
 
 from celery import Celery
-from celery.utils.functional import maybe_list
 from kombu import serialization
 from kombu.utils import json
+from kombu.utils.functional import maybe_list
 
 from ..._api._operation import get
 from ..._encoding._serialization import decode_field
 from ..._runtime._job_function import RESULT_BYTES_MAX
 from ..._support._ids import new_id
+from ...errors import RaftsmanError
+from .._caller import calling_with
 from .._cluster import Cluster, fit_name
-from .._messages import Message, to_job
+from .._messages import Message, MessageTooLarge, to_job
 from . import _queues
+
+logger = logging.getLogger("raftsman")
 
 #: A worker that is missing or lost must neither fail the command nor raise an alarm. The deadline is below the default of
 #: `alarms.no_tasktracker_after`.
 _STEP = {"name": "workers", "broadcast": True, "optional": True, "tolerate": -1, "at_most_once": True, "start_deadline": "15s"}
 _REPLY_POLL = "50ms"
+#: For how many seconds a starting worker tries to greet the others.
+_HELLO_TIMEOUT = 3.0
 
 # kombu sends a command or a reply in the same thread as the related call, but on another connection.
 _sent: contextvars.ContextVar[Replies | None] = contextvars.ContextVar("raftsman_command", default=None)
@@ -49,7 +56,20 @@ def mailbox_labels(queue: str) -> dict[str, str]:
 
 def send_command(app: Celery, cluster: Cluster, exchange: str, message: Message) -> None:
     """Broadcasts a command. A revoke for all workers also cancels the jobs, so that it survives restarts."""
-    command, job = _decode_own(message), to_job(cluster, exchange, message)
+    command = _decode_own(message)
+    if command["method"] != "hello":
+        _broadcast(app, cluster, exchange, message, command)
+        return
+    try:  # A worker must start although the cluster rejects submits, because only workers can drain it.
+        with calling_with(timeout_max=_HELLO_TIMEOUT):
+            _broadcast(app, cluster, exchange, message, command)
+    except (RaftsmanError, MessageTooLarge) as error:
+        cause = "it has too many for one message" if isinstance(error, MessageTooLarge) else error
+        logger.warning("the worker starts without exchanging revoked ids with other workers: %s", cause)
+
+
+def _broadcast(app: Celery, cluster: Cluster, exchange: str, message: Message, command: dict[str, Any]) -> None:
+    job = to_job(cluster, exchange, message)
     destination, kind = command.get("destination") or [], fit_name(command["method"])
     if kind in ("revoke", "terminate") and not destination and not command.get("pattern"):
         _queues.revoke(app, cluster, maybe_list(command["arguments"].get("task_id")) or [])

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import contextvars
+import functools
 from collections.abc import Iterable, Iterator
 from typing import Any
 
@@ -19,28 +20,42 @@ from ..._api._request import Request
 from ..._support._ids import new_id
 from .._cluster import NAME_BYTES_MAX, Cluster, fit_name
 from .._messages import HEADERS, Message, to_job
+from ._outbox import current_outbox
 
 #: The reason of a cancellation that leaves a running task to Celery, which stops it only with `terminate=True`.
 REVOKE_REASON = "revoked through Celery"
+#: The reason in the result backend until a worker has notified the task's chord.
+REVOKED_WHILE_WAITING = "revoked while waiting"
 _SUFFIXES_MAX = 32
 #: Retention may have removed an earlier job, so a revoke searches until this many task ids in a row are unknown.
 _GAP_MAX = 3
 _BULK_MAX = 1000
+#: Looking up one Celery id takes about as long as listing this many jobs.
+_JOBS_PER_LOOKUP = 100
+#: The queues of active jobs in the order in which a job passes them, each with the counters of the jobs that may be in it by now.
+_ACTIVE_QUEUES = {
+    "suspended": ("suspended",),
+    "waiting": ("waiting",),
+    "ready": ("waiting", "ready"),
+    "executing": ("ready", "executing"),
+}
 
 _watched: contextvars.ContextVar[tuple[str, list[str]] | None] = contextvars.ContextVar("raftsman_successors", default=None)
 
 
-def publish(cluster: Cluster, queue: str, message: Message, **fields: Any) -> None:
-    """Returns once the job is committed. `fields` are further fields of the job."""
-    job, celery_id = {**to_job(cluster, queue, message), **fields}, str(message["headers"].get("id") or new_id())
-    for task_id in _task_ids(celery_id):
-        response = cluster.submit({**job, "task_id": task_id})
-        if response["outcome"] == "ACCEPTED":
-            break
+def publish(cluster: Cluster, queue: str, message: Message) -> None:
+    """Submits the job of a message."""
+    submit(cluster, to_job(cluster, queue, message), message["headers"].get("id"))
+
+
+def submit(cluster: Cluster, job: dict[str, Any], celery_id: object) -> None:
+    """Returns once the job is committed, or is in the outbox of its group."""
+    celery_id = str(celery_id or new_id())
+    finish = functools.partial(_finish_submit, cluster, job, celery_id)
+    if (outbox := current_outbox.get()) and outbox.is_open:
+        outbox.add(cluster, {**job, "task_id": next(_task_ids(celery_id))}, finish)
     else:
-        response = cluster.submit({**job, "task_id": new_id()})
-    if (watched := _watched.get()) and watched[0] == celery_id:
-        watched[1].append(response["job_id"])
+        finish(None)
 
 
 @contextlib.contextmanager
@@ -55,17 +70,21 @@ def record_successors(celery_id: str, job_ids: list[str]) -> Iterator[None]:
 
 def revoke(app: Celery, cluster: Cluster, celery_ids: Iterable[str]) -> None:
     """Cancels the jobs of tasks, and stores REVOKED for those that were waiting. A worker notifies their chords later."""
-    groups = list(_groups_with_active_jobs(cluster))
-    for celery_id in celery_ids:
-        for job in (job for group in groups for job in _active_jobs(cluster, group, str(celery_id))):
-            if cancel(cluster, job["job_id"]) == "CANCELLED":
-                task = app.tasks.get(json.loads(job["spec"]["params"][HEADERS]).get("task"))
-                (task or app).backend.mark_as_revoked(celery_id, "revoked")
+    wanted = set(map(str, celery_ids))
+    for group in _groups(cluster):
+        jobs = {job["job_id"]: job for job in _active_jobs(cluster, group, wanted)}
+        for job_ids in _chunks(list(jobs)):
+            cluster.call(post("jobs", "bulk", body={"act": "CANCEL", "ids": job_ids, "reason": REVOKE_REASON}))
+            filters = {"node_group": group["name"], "job_ids": job_ids, "states": ["CANCELLED"]}
+            for job_id in cluster.call(Request("POST", "/v1/jobs/select", filters))["ids"]:
+                if jobs[job_id]["state"] != "EXECUTING":
+                    headers = _headers(jobs[job_id])
+                    (app.tasks.get(headers.get("task")) or app).backend.mark_as_revoked(str(headers["id"]), REVOKED_WHILE_WAITING)
 
 
-def cancel(cluster: Cluster, job_id: str) -> str:
-    """Cancels a job without stopping its task, and returns the API's outcome."""
-    return str(cluster.call(post("jobs", job_id, "cancel", body={"reason": REVOKE_REASON}))["outcome"])
+def cancel(cluster: Cluster, job_id: str) -> object:
+    """Cancels a job without stopping its task."""
+    return cluster.call(post("jobs", job_id, "cancel", body={"reason": REVOKE_REASON}))
 
 
 def size(cluster: Cluster, queue: str) -> int:
@@ -81,34 +100,63 @@ def purge(cluster: Cluster, queue: str) -> int:
         selection: dict[str, Any] = {"more": True}
         while selection.get("more"):
             selection = cluster.call(Request("POST", "/v1/jobs/select", {**filters, "top_level_only": True}))
-            for start in range(0, len(selection["ids"]), _BULK_MAX):
-                body = {"act": "DELETE", "ids": selection["ids"][start : start + _BULK_MAX], "reason": "celery purge"}
+            for job_ids in _chunks(selection["ids"]):
+                body = {"act": "DELETE", "ids": job_ids, "reason": "celery purge"}
                 deleted += _count(cluster.call(post("jobs", "bulk", body=body)), "done")
     return deleted
 
 
-def _groups_with_active_jobs(cluster: Cluster) -> Iterator[str]:
+def _finish_submit(cluster: Cluster, job: dict[str, Any], celery_id: str, job_id: str | None) -> None:
+    """Submits the job unless it has an id already."""
+    task_ids = _task_ids(celery_id)
+    while job_id is None:
+        task_id = next(task_ids, None)
+        response = cluster.submit({**job, "task_id": task_id or new_id()})
+        if response["outcome"] == "ACCEPTED" or task_id is None:
+            job_id = str(response["job_id"])
+    if (watched := _watched.get()) and watched[0] == celery_id:
+        watched[1].append(job_id)
+
+
+def _groups(cluster: Cluster) -> Iterator[dict[str, Any]]:
     """A Celery id does not name its queue. A scoped token must ask for each of its node groups."""
     for name in cluster.call(get("access", "caller")).get("node_groups") or [None]:
-        for group in cluster.call(get("groups", node_group=name)).get("node_groups", []):
-            if group["name"].startswith(cluster.prefix) and _count(group["counts"], "waiting", "ready", "executing", "suspended"):
-                yield group["name"]
+        groups = cluster.call(get("groups", node_group=name)).get("node_groups", [])
+        yield from (group for group in groups if group["name"].startswith(cluster.prefix))
 
 
-def _active_jobs(cluster: Cluster, group: str, celery_id: str) -> Iterator[dict[str, Any]]:
+def _active_jobs(cluster: Cluster, group: dict[str, Any], celery_ids: set[str]) -> Iterator[dict[str, Any]]:
+    """Lists the node group, unless it is so long that looking up each id is faster."""
+    name, counts = group["name"], group["counts"]
+    if _count(counts, *_ACTIVE_QUEUES) > _JOBS_PER_LOOKUP * len(celery_ids):
+        jobs = (job for celery_id in celery_ids for job in _look_up(cluster, name, celery_id))
+    else:
+        queues = [queue.upper() for queue, counters in _ACTIVE_QUEUES.items() if _count(counts, *counters)]
+        jobs = (job for queue in queues for job in cluster.list_all("jobs", "jobs", node_group=name, queue=queue))
+    # A schedule or a job of another application may have the same task id.
+    return (job for job in jobs if not job.get("end_time") and (own := _headers(job).get("id")) and str(own) in celery_ids)
+
+
+def _look_up(cluster: Cluster, group: str, celery_id: str) -> Iterator[dict[str, Any]]:
     gap = 0
     for task_id in _task_ids(celery_id):
         job = cluster.find_job(group, task_id)
         gap = 0 if job else gap + 1
-        if gap == _GAP_MAX:
-            return
-        # A schedule or a job of another application may have the same task id.
-        if job and not job.get("end_time") and _celery_id(job) == celery_id:
+        if job:
             yield job
+        elif gap == _GAP_MAX:
+            return
 
 
-def _celery_id(job: dict[str, Any]) -> str:
-    return str(json.loads(job["spec"].get("params", {}).get(HEADERS, "{}")).get("id"))
+def _headers(job: dict[str, Any]) -> dict[str, Any]:
+    try:
+        return dict(json.loads(job["spec"]["params"][HEADERS]))
+    except (KeyError, TypeError, ValueError):
+        return {}
+
+
+def _chunks(job_ids: list[str]) -> Iterator[list[str]]:
+    return (job_ids[start : start + _BULK_MAX] for start in range(0, len(job_ids), _BULK_MAX))
 
 
 def _task_ids(celery_id: str) -> Iterator[str]:

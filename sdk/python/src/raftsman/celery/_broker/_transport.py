@@ -17,8 +17,9 @@ from ..._api._operation import get
 from ..._runtime._session import generate_identity
 from ..._runtime._shared_slots import SharedSlots
 from ...errors import NotApplied
-from .._apps import app_for, check_settings, installed_apps
-from .._cluster import SCHEME, Cluster, broker_errors, cluster_at, describe, fit_name, invalid_url, is_in_task
+from .._apps import EXCHANGE_TYPES, app_for, check_settings
+from .._caller import current_caller
+from .._cluster import SCHEME, Cluster, broker_errors, cluster_at, describe, fit_name, invalid_url
 from ._channel import Channel
 from ._inbox import Inbox
 from ._session import Delivery, QueueSession
@@ -37,7 +38,7 @@ class Transport(virtual.Transport):
     Channel = Channel
     can_parse_url = True
     driver_type = driver_name = SCHEME
-    implements = virtual.Transport.implements.extend(asynchronous=True, exchange_type=frozenset(["direct", "topic", "fanout"]))
+    implements = virtual.Transport.implements.extend(asynchronous=True, exchange_type=frozenset(EXCHANGE_TYPES))
 
     def __init__(self, client: Any, **options: Any) -> None:
         super().__init__(client, **options)
@@ -46,7 +47,8 @@ class Transport(virtual.Transport):
         self.url: str = client.hostname
         cluster_at(self.url)  # This rejects a URL with credentials before Celery prints it.
         self.app = app_for(self.url)
-        #: A worker replaces these three.
+        #: A worker replaces these four. While it starts, it opens all sessions before it waits for them.
+        self.is_starting = False
         self.name = socket.gethostname()
         self.prefetch_count: Callable[[], int] = lambda: max((each.qos.prefetch_count for each in self.channels), default=0)
         self.on_session_lost: Callable[[QueueSession], None] = _raise_session_error
@@ -70,10 +72,10 @@ class Transport(virtual.Transport):
 
     def establish_connection(self) -> Any:
         """Checks the settings, the addresses and the token. kombu retries only a connection error."""
-        check_settings(self.app)
+        check_settings(self.app, self.cluster)
         with broker_errors():
             try:
-                if not is_in_task.get():
+                if not current_caller.get().is_in_task:
                     self.cluster.transport.fetch(get("access", "caller"), self.client.connect_timeout or self.cluster.timeout)
             except NotApplied as error:
                 raise RecoverableConnectionError(describe(error)) from error
@@ -81,8 +83,6 @@ class Transport(virtual.Transport):
 
     def open_session(self, name: str, mailbox: dict[str, str], on_delivery: Callable[[Delivery], None]) -> QueueSession:
         """Starts to consume a queue or fanout exchange. `mailbox` holds the labels of a consumer of commands."""
-        if self.app not in installed_apps:
-            raise OperationalError("the worker hooks are missing; call raftsman.celery.install(app) for each application")
         with self._slots.lock:
             self._slots.resize(self._capacity())
             session = QueueSession(
@@ -95,12 +95,18 @@ class Transport(virtual.Transport):
             )
         self.sessions = [*(other for other in self.sessions if not other.has_ended.is_set()), session]
         threading.Thread(target=self._run_session, args=(session, self.inbox), name="raftsman-session", daemon=True).start()
-        deadline = time.monotonic() + _CONNECT_WAIT
-        while not session.connected.wait(0.05) and time.monotonic() < deadline:
-            if session.has_ended.is_set():
-                session.cancel()
-                self.on_session_lost(session)
+        if not self.is_starting:
+            self.wait_until_connected()
         return session
+
+    def wait_until_connected(self) -> None:
+        """A session with nothing to run gets its first response after a second. It can miss a broadcast until then."""
+        self.is_starting, deadline = False, time.monotonic() + _CONNECT_WAIT
+        for session in self.sessions:
+            while not (session.is_cancelled or session.connected.wait(0.05)) and time.monotonic() < deadline:
+                if session.has_ended.is_set():
+                    session.cancel()
+                    self.on_session_lost(session)
 
     def give_back(self, *, include_started: bool) -> None:
         """Ends all consuming, and returns the unfinished deliveries."""

@@ -12,13 +12,14 @@ import threading
 from collections.abc import Iterator
 from typing import Any
 
-from celery import Celery, signals
-from celery.app.task import Context, Task
+from celery import Celery, Task, signals
 
 from ..._api._operation import get, post
 from ..._support._throttled_log import ThrottledLog
 from ...errors import NotFound, RaftsmanError
+from .._broker._fanout import is_shared
 from .._cluster import Cluster, cluster_at
+from .._internals import request_context
 from .._messages import HEADERS, decode, from_job, template, to_job
 
 logger = logging.getLogger("raftsman")
@@ -59,7 +60,7 @@ class CancellationWatch:
     def _run(self) -> None:
         while not self._stopped.wait(_INTERVAL):
             for queue in list(self._app.amqp.queues.consume_from.values()):
-                if not queue.exchange or queue.exchange.type != "fanout":
+                if not queue.exchange or queue.exchange.type != "fanout" or is_shared(queue):
                     self._watch(queue.name)
 
     def _watch(self, queue: str) -> None:
@@ -105,17 +106,13 @@ def _revoke(app: Celery, cluster: Cluster, job_id: str) -> bool:
         fields = from_job(job["spec"])
     except (NotFound, ValueError):
         return False
-    request = Context(fields["headers"], delivery_info=fields["properties"]["delivery_info"])
+    body = decode(app, fields)
+    request = request_context(fields["headers"], fields["properties"]["delivery_info"], body)
     task = app.tasks.get(request.get("task"))
     backend = (task or app).backend
     if job["state"] != "CANCELLED" or request.id is None:  # It has been retried, or is a schedule.
         return False
-    body = decode(app, fields)
-    if isinstance(body, (list, tuple)) and len(body) == 3:
-        request.update(body[2] or {}, args=body[0], kwargs=body[1])
-    elif isinstance(body, dict):
-        request.update(body)
-    else:
+    if body is None:
         logger.warning("cannot decode the cancelled job %s, so no chord is notified", job_id)
     backend.mark_as_revoked(request.id, "revoked", request=request, store_result=not request.get("ignore_result"))
     if task:

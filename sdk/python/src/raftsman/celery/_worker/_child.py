@@ -7,22 +7,22 @@ import logging
 from dataclasses import dataclass, field
 from typing import Any, Callable, NamedTuple
 
-from billiard.einfo import ExceptionInfo
 from celery.exceptions import SoftTimeLimitExceeded
 
 from ..._api._request import Request, Sender
 from ..._runtime._job_log import JobLogBuffer, level_name
 from .._broker._queues import record_successors
-from .._cluster import cluster_at, is_in_task
+from .._caller import calling_with
+from .._cluster import cluster_at
+from .._internals import current_failure
 
 _log_buffer: contextvars.ContextVar[JobLogBuffer | None] = contextvars.ContextVar("raftsman_task_log", default=None)
 
 
 class Mark(NamedTuple):
-    """The broker URL, the execution and the timeout for the at-most-once mark."""
+    """The broker URL and the timeout for the at-most-once mark."""
 
     url: str
-    claim: dict[str, str]
     timeout: float
 
 
@@ -51,26 +51,24 @@ class _TaskLogHandler(logging.Handler):
 _handler, _task_logger = _TaskLogHandler(), logging.getLogger("celery.task")
 
 
-def run_task(mark: Mark | None, celery_id: str, trace: Callable[..., Any], *arguments: Any) -> Report:
+def run_task(claim: dict[str, str], mark: Mark | None, celery_id: str, trace: Callable[..., Any], *arguments: Any) -> Report:
     """Calls Celery's tracer. With `mark`, that happens only once the cluster will never start this run again."""
     if mark:
         try:
-            request = Request("POST", "/v1/checkpoints/write", {**mark.claim, "at_most_once": True}, sender=Sender.CONNECTED)
+            request = Request("POST", "/v1/checkpoints/write", {**claim, "at_most_once": True}, sender=Sender.CONNECTED)
             cluster_at(mark.url).transport.send(request, mark.timeout)
         except Exception as error:  # The soft time limit can also end the call.
             return Report(not_started=str(error) or repr(error))
     _task_logger.addHandler(_handler)  # Celery removes the handlers when it sets up a process.
     report, log_buffer = Report(), JobLogBuffer(lambda: None)
     _log_buffer.set(log_buffer)
-    is_in_task.set(True)
     try:
-        with record_successors(celery_id, report.successors):
+        with calling_with(claim=claim, is_in_task=True), record_successors(celery_id, report.successors):
             report.traced = trace(*arguments)
     except Exception:  # The thread and solo pools would call no callback.
-        report.error = ExceptionInfo()
+        report.error = current_failure()
     finally:
         _log_buffer.set(None)
-        is_in_task.set(False)
     log_buffer.close()
     report.lines = log_buffer.pending()[0]
     return report

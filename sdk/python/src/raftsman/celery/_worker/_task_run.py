@@ -5,42 +5,36 @@ Celery's acknowledgement cannot end the execution: it comes before the task star
 
 from __future__ import annotations
 
+import contextlib
 import logging
 import math
-import re
 import signal
 import time
 from typing import Any, Callable
 
-from billiard.einfo import ExceptionWithTraceback
-from celery.concurrency import prefork
 from celery.exceptions import Ignore, Reject, Retry, Terminated
-from celery.utils.functional import noop
-from celery.utils.saferepr import saferepr
-from celery.utils.serialization import get_pickled_exception
-from celery.worker import state
 
 from ..._runtime._execution import StopCause
 from .._apps import is_raftsman_url
 from .._broker import _queues
 from .._broker._inbox import Inbox
 from .._broker._session import Delivery
+from .._caller import calling_with
+from .._internals import WorkerRequest, is_shutting_down, read_failure, read_traced
 from ._child import Mark, Report, run_task
+from ._chords import retry_problem
 
 logger = logging.getLogger("raftsman")
 
 #: Celery would requeue a task forever if it always kills its process or reaches its time limit.
 _ATTEMPTS_MAX = 10
-#: Alarms show only the start of an error, so the frames of Celery's tracer are left out.
-_TRACER_FRAME = re.compile(r'^  File ".*/celery/app/trace\.py".*\n(?:    .*\n)*', re.MULTILINE)
 
 
 class TaskRun:
     """The session's threads call `_on_stop` and `_on_kill` with the delivery's lock. Celery calls the other methods."""
 
-    def __init__(self, request: Any, inbox: Inbox, pool: Any) -> None:
-        self._request, self._inbox, self._pool_time_limit = request, inbox, pool.options.get("timeout")
-        self._terminate_process = pool.terminate_job if isinstance(pool, prefork.TaskPool) else None
+    def __init__(self, request: WorkerRequest, inbox: Inbox) -> None:
+        self._request, self._inbox, self._terminate_process = request, inbox, request.terminate_process
         self._delivery: Delivery = request.message.delivery
         #: Whether Celery has stored REVOKED, and why.
         self._revoked_as = ""
@@ -51,6 +45,11 @@ class TaskRun:
         with self._delivery.lock:
             self._delivery.is_task, self._delivery.is_started = True, False
             self._delivery.on_stop, self._delivery.on_kill = self._on_stop, self._on_kill
+        if not self._delivery.is_template and not self._delivery.run_id.endswith("/0"):  # An operator has retried the job.
+            request.withdraw_revoke()
+            if problem := retry_problem(request):
+                logger.warning("task %s: %s", request, problem)
+                self._delivery.fail(problem)
 
     def start(self, apply_async: Callable[..., Any], trace: Any, args: Any, **options: Any) -> Any:
         """Passes the task to the pool."""
@@ -62,15 +61,15 @@ class TaskRun:
                 self._finish(value if isinstance(value, Report) else Report(error=value), on_return, on_error)
 
         # The hard time limit is already running during the mark, and must not fail a task that has not started.
-        timeout = min(cluster.timeout, (options.get("timeout") or self._pool_time_limit or math.inf) / 2)
-        mark = None if request.task.acks_late else Mark(cluster.url, self._delivery.claim, timeout)
-        arguments: tuple[Any, ...] = (mark, request.id, trace, *args)
+        timeout = min(cluster.timeout, (options.get("timeout") or request.pool_time_limit or math.inf) / 2)
+        mark = None if request.task.acks_late else Mark(cluster.url, timeout)
+        arguments: tuple[Any, ...] = (self._delivery.claim, mark, request.id, trace, *args)
         options.update(callback=on_end, error_callback=on_end)
         if not self._terminate_process:  # The thread pool has its own queue, in which a task has not started yet.
             return apply_async(lambda: run_task(*arguments) if self._begin() else None, **options)
         if self._begin():
             return apply_async(run_task, arguments, **options)
-        return apply_async(noop, callback=noop)  # The end of a call releases Celery's slot.
+        return apply_async(_do_nothing, callback=_do_nothing)  # The end of a call releases Celery's slot.
 
     def _begin(self) -> bool:
         """Returns whether the task may still start."""
@@ -79,12 +78,20 @@ class TaskRun:
             self._announce_revoked()
         with delivery.lock:
             if not (delivery.has_ended or delivery.is_ending):
-                if state.should_stop is None and state.should_terminate is None:
+                if not is_shutting_down():
                     delivery.mark_started()
                     return True
                 delivery.give_back()
-        self._forget()
+        self._request.remove_from_worker()
         return False
+
+    def may_be_revoked(self) -> bool:
+        """Another worker may have a task that was given back, so it must not expire here. `start` drops it."""
+        return not self._delivery.has_ended
+
+    def sending(self) -> contextlib.AbstractContextManager[None]:
+        """A full queue must not block the main process while it sends the task's error callbacks."""
+        return calling_with(claim=self._delivery.claim)
 
     def on_revoked(self, reason: str) -> None:
         """A started task keeps its execution until its process has stopped."""
@@ -120,28 +127,21 @@ class TaskRun:
         """It does not rely on the main thread, which is blocked during a warm shutdown."""
         if not self._terminate_process or self._stop_cause is None:
             return
-        if self._request.worker_pid is None:
+        if self._request.pid is None:
             self._delivery.kill_at = 0.0
             return
         self._signal = signal.SIGKILL if self._signal else signal.SIGTERM
-        self._terminate_process(self._request.worker_pid, self._signal)
+        self._terminate_process(self._request.pid, self._signal)
         if self._signal == signal.SIGTERM:
+            logger.warning("ending the process of task %s (%s)", self._request, self._stop_cause.value)
             self._delivery.kill_at = time.monotonic() + self._grace
 
     def _announce_revoked(self) -> None:
         if not (self._revoked_as or self._delivery.has_ended):
-            signum = self._signal or None
             try:
-                self._request._announce_revoked("terminated" if signum else "revoked", bool(signum), signum, False)
+                self._request.announce_revoked(self._signal)
             except Exception:  # An outage of the result backend must not end the worker's event loop.
                 logger.exception("cannot store that task %s is revoked", self._request)
-
-    def _forget(self) -> None:
-        """Removes the request from Celery's lists, which may already hold a redelivery with the same id."""
-        state.reserved_requests.discard(self._request)
-        state.active_requests.discard(self._request)
-        if state.requests.get(self._request.id) is self._request:
-            del state.requests[self._request.id]
 
     def _finish(self, report: Report, on_return: Callable[[Any], None], on_error: Callable[[Any], None]) -> None:
         delivery = self._delivery
@@ -156,11 +156,11 @@ class TaskRun:
             )
             delivery.is_started = False
         if report.not_started or (was_stopped and self._stop_cause in (StopCause.CUT_OFF, StopCause.DRAINING)):
-            self._forget()
+            self._request.remove_from_worker()
             delivery.give_back()
             return
         try:
-            with _queues.record_successors(self._request.id, report.successors):
+            with self.sending(), _queues.record_successors(self._request.id, report.successors):
                 if was_stopped:
                     self._announce_revoked()
                 elif report.error:
@@ -172,14 +172,11 @@ class TaskRun:
 
     def _report(self, report: Report) -> None:
         delivery = self._delivery
-        has_failed, value = (True, report.error) if report.error else report.traced[:2]
-        if not has_failed:
-            self._succeed(value or "")
+        failure, result = (report.error, "") if report.error else read_traced(report.traced)
+        if not failure:
+            self._succeed(result)
             return
-        error = get_pickled_exception(
-            value.exception.exc if isinstance(value.exception, ExceptionWithTraceback) else value.exception
-        )
-        traceback = _TRACER_FRAME.sub("", value.traceback)
+        error, traceback = read_failure(failure)
         description = f"{_summary(error)}\n{traceback}"
         if report.error and self._stop_cause is StopCause.TIMED_OUT:
             delivery.fail(StopCause.TIMED_OUT.value)
@@ -189,15 +186,17 @@ class TaskRun:
             delivery.requeue()
         elif self._wants_requeue and delivery.push["attempt"] >= _ATTEMPTS_MAX:
             delivery.fail(f"the task is not requeued after {delivery.push['attempt']} attempts: {description}")
-        elif self._wants_requeue or (report.error and self._request._already_cancelled) or isinstance(error, Terminated):
+        elif self._wants_requeue or (report.error and self._request.was_cancelled_by_worker) or isinstance(error, Terminated):
             delivery.give_back()
         elif isinstance(error, Ignore):
             self._end_with_successors("replaced by job" if report.successors else "ignored or replaced", report.successors)
         elif report.successors and (isinstance(error, Retry) or report.error):
             delivery.log_buffer.add_line("WARN", description)
             self._end_with_successors("retried as job", report.successors)
-        elif isinstance(error, Retry) and not is_raftsman_url(self._request.app.conf.broker_write_url):
+        elif isinstance(error, Retry) and not is_raftsman_url(self._request.task.app.conf.broker_write_url):
             self._succeed("retried on another broker")
+        elif not report.error and not isinstance(error, (Reject, Retry)) and isinstance(error, self._request.task.throws or ()):
+            self._succeed(f"raised the expected {_summary(error)}")  # A FAILED run would also raise an alarm.
         else:
             delivery.log_buffer.add_line("ERROR", traceback)  # A notification shows the last lines of the log.
             # After the mark, the cluster takes an exception for an unknown outcome. That is true only of a lost process.
@@ -232,4 +231,8 @@ def _summary(error: BaseException) -> str:
     try:
         return f"{type(error).__name__}: {error}"
     except Exception:
-        return str(saferepr(error))
+        return type(error).__name__
+
+
+def _do_nothing(*_: object) -> None:
+    pass

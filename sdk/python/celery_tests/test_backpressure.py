@@ -1,0 +1,61 @@
+"""A cluster that rejects submits is still drained."""
+
+import contextlib
+
+import pytest
+from celery import chord, group
+from kombu.exceptions import OperationalError
+
+from python_kit import wait_until
+from raftsman.celery._cluster import Cluster
+from raftsman.errors import NotApplied
+from shop import add, early, length
+
+
+@contextlib.contextmanager
+def waiting_max(site, count):
+    site.cluster.command("cluster", "limits", "--set", f"group_waiting_max={count}")
+    try:
+        yield
+    finally:
+        site.cluster.command("cluster", "limits", "--set", "group_waiting_max=0")
+
+
+def is_full(queue):
+    try:
+        add.apply_async((1, 2), queue=queue, countdown=86_400, retry=False)
+    except OperationalError as error:
+        return "group_waiting_max" in str(error)
+    return False
+
+
+@pytest.mark.quick
+def test_a_worker_starts_and_finishes_its_chains_although_all_queues_are_full(site):
+    site.configure("broker_connection_timeout = 2")
+    result = (early.s("flaky", "retry") | length.s() | chord([add.s(1), add.s(2)], length.s()))()
+    with waiting_max(site, 2):
+        for queue in ("celery", "celery.pidbox"):
+            wait_until(lambda queue=queue: is_full(queue))
+        site.configure()
+        assert "without exchanging revoked ids" in site.worker().output()
+        assert result.get(50) == 2
+
+
+def test_a_group_may_be_larger_than_the_queue(site):
+    site.worker()
+    with waiting_max(site, 10):
+        assert group(early.s(number) for number in range(30))().get(50) == list(range(30))
+    assert site.count("submitted") == 30
+
+
+def test_a_group_stops_at_its_first_error(site, monkeypatch):
+    batches = []
+
+    def fail(_cluster, jobs):
+        batches.append(jobs)
+        raise NotApplied("the disk is full", reason="DISK_LOW")
+
+    monkeypatch.setattr(Cluster, "submit_together", fail)
+    with pytest.raises(OperationalError, match="the disk is full"):
+        group(length.s("x" * 300_000) for _ in range(5))()
+    assert (len(batches), site.count("submitted")) == (1, 0)

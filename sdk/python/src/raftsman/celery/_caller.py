@@ -1,0 +1,49 @@
+"""Who is calling the cluster in this thread. Celery and kombu pass none of this to a transport."""
+
+from __future__ import annotations
+
+import contextlib
+import contextvars
+from collections.abc import Iterator
+from typing import Any, NamedTuple
+
+from celery import Celery
+
+#: A task fails if it cannot send its retry or the next part of its chain, so it waits for this many seconds during an outage.
+_TIMEOUT_IN_TASK = 900.0
+
+
+class Caller(NamedTuple):
+    """The default is a process that runs no task."""
+
+    #: The fields of the execution on whose behalf jobs are submitted. The cluster accepts these jobs although a queue is full.
+    claim: dict[str, str] | None = None
+    is_in_task: bool = False
+    timeout_max: float | None = None
+
+    def timeout(self, request_timeout: float) -> float:
+        """Returns for how many seconds a request is retried."""
+        if self.timeout_max:
+            return min(request_timeout, self.timeout_max)
+        return max(request_timeout, _TIMEOUT_IN_TASK) if self.is_in_task else request_timeout
+
+
+_DEFAULT = Caller()
+current_caller = contextvars.ContextVar("raftsman_caller", default=_DEFAULT)
+
+
+@contextlib.contextmanager
+def calling_with(**fields: Any) -> Iterator[None]:
+    """Changes fields of the current `Caller`."""
+    token = current_caller.set(current_caller.get()._replace(**fields))
+    try:
+        yield
+    finally:
+        current_caller.reset(token)
+
+
+def publish_timeout(app: Celery, retry: bool | None) -> contextlib.AbstractContextManager[None]:
+    """Applies the option `retry`. Its default, `task_publish_retry`, does not apply in a task, where it would break chains."""
+    if retry is None:
+        retry = current_caller.get().is_in_task or app.conf.task_publish_retry
+    return contextlib.nullcontext() if retry else calling_with(timeout_max=app.conf.broker_connection_timeout)

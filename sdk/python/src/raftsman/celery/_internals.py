@@ -1,0 +1,333 @@
+"""Every use of a private or undocumented part of Celery. Review this file for each new minor release.
+
+It adapts Celery's objects to plain callbacks, and knows nothing about the cluster. A process that only sends tasks uses only the
+first section.
+"""
+
+from __future__ import annotations
+
+import functools
+import re
+from collections.abc import Iterator
+from typing import Any, Callable, Protocol
+
+import celery
+from billiard.einfo import ExceptionInfo, ExceptionWithTraceback
+from celery import Celery, Task
+from celery.app.task import Context
+from celery.backends.base import Backend, DisabledBackend
+from celery.beat import Scheduler
+from celery.utils.imports import load_extension_class_names, symbol_by_name
+from celery.utils.serialization import get_pickled_exception
+from celery.utils.time import maybe_iso8601, maybe_make_aware
+from celery.worker import state
+from kombu.transport import TRANSPORT_ALIASES
+
+#: The tests run on each minor release in this range.
+VERSION_MIN, TESTED_VERSION_MAX = (5, 3), (5, 7)
+CONNECTION_STEP = "celery.worker.consumer.connection:Connection"
+
+_HOOKED_METHODS = {
+    "celery.worker.consumer:Consumer": ("connect", "on_ready", "update_strategies", "reset_rate_limits"),
+    "celery.worker.request:Request": ("revoked", "reject", "on_timeout", "_announce_revoked", "_context"),
+}
+_TRACER_FRAME = re.compile(r'^  File ".*/celery/app/trace\.py".*\n(?:    .*\n)*', re.MULTILINE)
+
+# Sending
+
+
+def register_transport(scheme: str, transport: type) -> None:
+    """Lets kombu find the transport of a URL."""
+    TRANSPORT_ALIASES[scheme] = f"{transport.__module__}:{transport.__name__}"
+
+
+def current_app() -> Celery:
+    """Returns the application itself instead of its proxy."""
+    return celery.current_app._get_current_object()
+
+
+def parse_eta(eta: Any) -> Any:
+    """Returns the aware `datetime` that a worker would read."""
+    return maybe_make_aware(maybe_iso8601(eta))
+
+
+@functools.cache
+def wrap_sending(around_task: Callable[[Celery, Any], Any], around_group: Callable[[], Any]) -> None:
+    """Sends each task and each group within a context manager. The first gets the option `retry`, which no transport sees."""
+    send_task, send_group = Celery.send_task, celery.group.apply_async
+
+    @functools.wraps(send_task)
+    def wrapped_task(self: Celery, /, *arguments: Any, **options: Any) -> Any:
+        with around_task(self, options.get("retry")):
+            return send_task(self, *arguments, **options)
+
+    @functools.wraps(send_group)
+    def wrapped_group(*arguments: Any, **options: Any) -> Any:
+        with around_group():
+            return send_group(*arguments, **options)
+
+    Celery.send_task, celery.group.apply_async = wrapped_task, wrapped_group
+
+
+# Schedules
+
+
+def task_options(task: Task) -> dict[str, Any]:
+    """Returns the options that `apply_async` takes from the task."""
+    return {"ignore_result": task.ignore_result, **task._get_exec_options()}
+
+
+def message_without_id(app: Celery, name: str, args: Any, kwargs: Any, **options: Any) -> tuple[dict[str, Any], Any]:
+    """Returns the headers and the body in task protocol 2."""
+    headers, _, body, _ = app.amqp.as_task_v2(None, name, args, kwargs, **options)
+    return headers, body
+
+
+def needs_result_cleanup(app: Celery) -> bool:
+    """Whether beat would add its entry that removes expired results."""
+    return bool(app.conf.result_expires) and not app.backend.supports_autoexpire and not isinstance(app.backend, DisabledBackend)
+
+
+def is_known_scheduler(scheduler: str | type) -> bool:
+    """Whether `filter_entries` is known to see every entry that this scheduler class sends."""
+    try:
+        tick = symbol_by_name(scheduler, dict(load_extension_class_names("celery.beat_schedulers"))).tick
+    except (ImportError, AttributeError, ValueError):
+        return False
+    return tick is Scheduler.tick or tick.__module__ == "redbeat.schedulers"
+
+
+def filter_entries(scheduler: Any, may_send: Callable[[str], bool]) -> None:
+    """Lets a due entry pass without a task unless `may_send` accepts its name."""
+    apply_entry, apply_async = scheduler.apply_entry, scheduler.apply_async
+
+    def filtered_entry(entry: Any, *arguments: Any, **options: Any) -> None:
+        if may_send(entry.name):
+            apply_entry(entry, *arguments, **options)
+
+    def filtered_async(entry: Any, producer: Any = None, advance: bool = True, **options: Any) -> Any:
+        if may_send(entry.name):
+            return apply_async(entry, producer=producer, advance=advance, **options)
+        if advance:
+            scheduler.reserve(entry)
+        return scheduler.app.AsyncResult("not sent")  # Schedulers log its id.
+
+    scheduler.apply_entry = filtered_entry
+    if type(scheduler).tick is not Scheduler.tick:  # RedBeat does not call `apply_entry`.
+        scheduler.apply_async = filtered_async
+
+
+# The worker and its pool
+
+
+def missing_worker_parts() -> Iterator[str]:
+    """Names the hooked methods that this release lacks."""
+    for owner, names in _HOOKED_METHODS.items():
+        found = symbol_by_name(owner, default=object)
+        yield from (f"{owner}.{name}" for name in names if not hasattr(found, name))
+
+
+def pool_name(pool: type) -> str | None:
+    """Returns the name of a pool class on which the hooks work, or of its base class."""
+    names = ("prefork", "thread", "solo")
+    return next((name for name in names if issubclass(pool, symbol_by_name(f"celery.concurrency.{name}:TaskPool"))), None)
+
+
+def has_default_strategy(task: Task) -> bool:
+    """Whether the worker passes each message of the task to the pool as one request."""
+    return symbol_by_name(task.Strategy) is symbol_by_name("celery.worker.strategy:default")
+
+
+def enable_mingle(scheme: str) -> None:
+    """Lets a new worker learn from the others which tasks are revoked."""
+    symbol_by_name("celery.worker.consumer:Mingle").compatible_transports.add(scheme)
+
+
+def reply_on_consumed_broker(app: Celery) -> None:
+    """By default, the replies to commands go to `broker_write_url`."""
+    app.control.mailbox.producer_pool = None
+
+
+def prefetch_count(consumer: Any) -> int:
+    """Unlike the channel's count, this one does not rise for each task with an ETA."""
+    return int(consumer.initial_prefetch_count)
+
+
+def is_shutting_down() -> bool:
+    """Whether the worker has received a signal to stop."""
+    return state.should_stop is not None or state.should_terminate is not None
+
+
+class TaskHooks(Protocol):
+    """Follows one request."""
+
+    def start(self, apply_async: Callable[..., Any], trace: Any, args: Any, **options: Any) -> Any:
+        """Replaces the pool's `apply_async`."""
+
+    def may_be_revoked(self) -> bool:
+        """Whether Celery may still discard the request as revoked or expired."""
+
+    def sending(self) -> Any:
+        """Returns the context in which the main process sends tasks for the request."""
+
+    def on_rejected(self, requeue: bool) -> None:
+        """Called before Celery rejects the message."""
+
+    def on_revoked(self, reason: str) -> None:
+        """Called after Celery has stored REVOKED."""
+
+
+def hook_consumer(
+    consumer: Any,
+    *,
+    on_connected: Callable[[Any], None],
+    before_ready: Callable[[], None],
+    on_request: Callable[[WorkerRequest], TaskHooks],
+    on_dropped: Callable[[Any], None],
+) -> None:
+    """`on_dropped` gets each message that was waiting for a rate limit that has changed."""
+    connect, on_ready, reset_rate_limits = consumer.connect, consumer.on_ready, consumer.reset_rate_limits
+
+    def hooked_connect() -> Any:
+        connection = connect()
+        on_connected(connection)
+        return connection
+
+    def hooked_ready() -> None:
+        before_ready()
+        on_ready()
+
+    def hooked_reset() -> None:
+        for bucket in filter(None, consumer.task_buckets.values()):
+            for request, _ in bucket.contents:
+                on_dropped(request.message)
+            bucket.clear_pending()
+        reset_rate_limits()
+
+    consumer.connect, consumer.on_ready, consumer.reset_rate_limits = hooked_connect, hooked_ready, hooked_reset
+    consumer.update_strategies = functools.partial(_update_strategies, consumer, consumer.update_strategies, on_request)
+
+
+def _update_strategies(consumer: Any, update: Callable[[], None], on_request: Callable[[WorkerRequest], TaskHooks]) -> None:
+    """Celery builds a request class for each task here, from the task's `Request` and the pool's `apply_async`."""
+    pool = consumer.pool
+    originals = {task: task.Request for task in consumer.app.tasks.values() if has_default_strategy(task)}
+    pool.apply_async = functools.partial(_apply_async, pool.apply_async)
+    for task, base in originals.items():
+        task.Request = _with_hooks(symbol_by_name(base), pool, on_request)
+    try:
+        update()
+    finally:
+        del pool.apply_async
+        for task, base in originals.items():
+            task.Request = base
+
+
+def _apply_async(apply_async: Callable[..., Any], *arguments: Any, **options: Any) -> Any:
+    hooks = getattr(getattr(options.get("callback"), "__self__", None), "raftsman_hooks", None)
+    return hooks.start(apply_async, *arguments, **options) if hooks else apply_async(*arguments, **options)
+
+
+def _with_hooks(base: Any, pool: Any, on_request: Callable[[WorkerRequest], TaskHooks]) -> type:
+    terminate_process = pool.terminate_job if pool_name(type(pool)) == "prefork" else None
+
+    class Request(base):
+        def __init__(self, *arguments: Any, **options: Any) -> None:
+            super().__init__(*arguments, **options)
+            self.raftsman_hooks = on_request(WorkerRequest(self, pool.options.get("timeout"), terminate_process))
+
+        def revoked(self) -> bool:
+            return self.raftsman_hooks.may_be_revoked() and bool(super().revoked())
+
+        def reject(self, requeue: bool = False) -> None:
+            if not self.acknowledged:
+                self.raftsman_hooks.on_rejected(requeue)
+            super().reject(requeue)
+
+        def on_timeout(self, *arguments: Any, **options: Any) -> None:
+            with self.raftsman_hooks.sending():
+                super().on_timeout(*arguments, **options)
+
+        def _announce_revoked(self, reason: str, *arguments: Any) -> None:
+            try:
+                with self.raftsman_hooks.sending():
+                    super()._announce_revoked(reason, *arguments)
+            finally:
+                self.raftsman_hooks.on_revoked(reason)
+
+    return Request
+
+
+# Requests and their results
+
+
+class WorkerRequest:
+    """A task that the worker's main process has received. Only the prefork pool has `terminate_process`."""
+
+    def __init__(self, request: Any, pool_time_limit: float | None, terminate_process: Callable[[int, int], None] | None) -> None:
+        self._request, self.pool_time_limit, self.terminate_process = request, pool_time_limit, terminate_process
+        self.id, self.task, self.message = request.id, request.task, request.message
+
+    def __str__(self) -> str:
+        return f"{self.task.name}[{self.id}]"
+
+    @property
+    def pid(self) -> int | None:
+        """The process that has accepted the task."""
+        pid: int | None = self._request.worker_pid
+        return pid
+
+    @property
+    def was_cancelled_by_worker(self) -> bool:
+        """Whether the worker has stopped the task, as in a cold shutdown."""
+        return bool(self._request._already_cancelled)
+
+    def counting_chords(self) -> list[dict[str, Any]]:
+        """Returns the bodies of the chords that count this task or its chain. A backend that polls the members counts nothing."""
+        backend, context = self.task.backend, self._request._context
+        method = type(backend).on_chord_part_return
+        if method.__module__ == Backend.__module__ and not getattr(backend, "implements_incr", False):
+            return []
+        return list(filter(None, [context.chord, *(part["options"].get("chord") for part in context.chain or ())]))
+
+    def announce_revoked(self, signum: int) -> None:
+        """Stores REVOKED, notifies the chord and sends `task_revoked`. `signum` is 0 if no process was stopped."""
+        self._request._announce_revoked("terminated" if signum else "revoked", bool(signum), signum or None, False)
+
+    def withdraw_revoke(self) -> None:
+        """Removes the id from the worker's revoked ids."""
+        state.revoked.discard(self.id)
+
+    def remove_from_worker(self) -> None:
+        """Removes the request from Celery's lists, which may already hold a redelivery with the same id."""
+        state.reserved_requests.discard(self._request)
+        state.active_requests.discard(self._request)
+        if state.requests.get(self.id) is self._request:
+            del state.requests[self.id]
+
+
+def request_context(headers: dict[str, Any], delivery_info: dict[str, Any], body: Any) -> Any:
+    """Returns a task's `request` for a message that no worker has received."""
+    context = Context(headers, delivery_info=delivery_info)
+    if isinstance(body, (list, tuple)) and len(body) == 3:
+        context.update(body[2] or {}, args=body[0], kwargs=body[1])
+    elif isinstance(body, dict):
+        context.update(body)
+    return context
+
+
+def current_failure() -> Any:
+    """Returns the exception that is being handled, in the form in which the pool reports failures."""
+    return ExceptionInfo()
+
+
+def read_traced(traced: Any) -> tuple[Any, str]:
+    """Splits the return value of Celery's tracer into the failure, if any, and the `repr` of the result."""
+    has_failed, value = traced[:2]
+    return (value, "") if has_failed else (None, value or "")
+
+
+def read_failure(failure: Any) -> tuple[BaseException, str]:
+    """Returns the exception and its traceback. Alarms show only the start of an error, so the tracer's frames are left out."""
+    error = failure.exception.exc if isinstance(failure.exception, ExceptionWithTraceback) else failure.exception
+    return get_pickled_exception(error), _TRACER_FRAME.sub("", failure.traceback)
