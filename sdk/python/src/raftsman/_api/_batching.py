@@ -42,7 +42,7 @@ class Batcher:
     """Batches the submits of threads."""
 
     def __init__(self, router: Router) -> None:
-        self._router, self._queue = router, SubmitQueue()
+        self._router, self._queue = router, SubmitQueue(wakes_max=1)  # Threads that wake together compete for the GIL.
 
     def submit(
         self, request: Request, timeout: float | None, attempt: Callable[[Request, Retries], dict[str, Any]]

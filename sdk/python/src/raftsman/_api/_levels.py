@@ -29,6 +29,10 @@ CHECKPOINTS_LEVEL = 16
 PLANS_LEVEL = 17
 #: The reasons with which a JobTracker rejects a call that it, or its cluster, is too old for.
 UNSUPPORTED_REASONS = ("PATH_UNKNOWN", "NODE_BEHIND")
+#: Most jobs have only these fields, which every level supports.
+_PLAIN_FIELDS = frozenset(
+    ("kind", "node_group", "task_id", "payload", "payload_base64", "content_type", "params", "priority", "retry", "trace")
+)
 #: The features of each level, for error messages.
 _FEATURES = {
     CHECKPOINTS_LEVEL: "at_most_once, fixed_delay, signal steps and from_start",
@@ -101,6 +105,8 @@ class FeatureLevel:
 
 
 def _level_of(job: dict[str, Any]) -> int:
+    if _PLAIN_FIELDS.issuperset(job):
+        return 0
     if uses_checkpoint_fields(job):
         return CHECKPOINTS_LEVEL
     if uses_health_fields(job):

@@ -38,6 +38,8 @@ class Submitter(NamedTuple):
 def submit(submitter: Submitter, job: Job, request_id: str | None) -> Operation[dict[str, Any]]:
     """Submits one job, and returns the API's result."""
     job = _resolve_with_task_id(job, submitter.node_group, request_id, 0)
+    if not submitter.middleware:
+        return (yield submit_request(submitter.level, encode_job(job), request_id))
     with contextlib.ExitStack() as stack:
         _enter_middleware(stack, submitter.middleware, job)
         return (yield submit_request(submitter.level, encode_job(job), request_id))

@@ -29,6 +29,8 @@ _BATCHES_MAX = 4
 #: Larger batches save almost nothing more, and two of them fit into the window.
 _JOBS_MAX, _BYTES_MAX = 256, 256 << 10
 
+_deadline_of = operator.attrgetter("deadline")
+
 
 class Submit:
     """One call. Raises `TypeError` or `ValueError` if the request cannot be encoded."""
@@ -77,18 +79,20 @@ class _Batch:
 
     def __init__(self, lane: _Lane) -> None:
         self.members: list[Submit] = []
-        size, candidates = 0, lane.ready
+        self.present, size, candidates = 0, 0, lane.ready
         while candidates and len(self.members) < (_JOBS_MAX if lane.is_shared else 1):
             size += len(candidates[0].body)
             if self.members and size > _BYTES_MAX:
                 break
             submit = candidates.popleft()
             submit.batch = self
+            self.present += submit.is_present
             self.members.append(submit)
             candidates = (submit.successors and self._successors_of(submit)) or lane.ready
-        self.present = sum(submit.is_present for submit in self.members)
         #: A stack of the members without an outcome. The top is being sent, and the rest are halves of rejected requests.
         self.parts = [self.members]
+        #: The members that have an outcome but may still be asleep, the earliest last.
+        self.unwoken: list[Submit] = []
         self.sender: Submit | None = None
         self.request: Request | None = None
 
@@ -96,7 +100,7 @@ class _Batch:
         self.sender = None
         while self.parts:
             if present := [submit for submit in self.parts[-1] if submit.is_present]:
-                self.sender = max(present, key=operator.attrgetter("deadline"))
+                self.sender = max(present, key=_deadline_of)
                 self.sender.wake()
                 return
             self.parts.pop()
@@ -124,8 +128,15 @@ class _Batch:
         else:
             for submit, own in zip(part, _split_outcome(outcome, len(part))):
                 submit.outcome = own
-                submit.wake()
+            self.unwoken += reversed(part)
         self.choose_sender()
+
+    def wake_settled(self, count: int) -> None:
+        while count and self.unwoken:
+            submit = self.unwoken.pop()
+            if submit.is_present:
+                submit.wake()
+                count -= 1
 
     def _successors_of(self, submit: Submit) -> collections.deque[Submit]:
         return collections.deque(
@@ -136,9 +147,13 @@ class _Batch:
 
 
 class SubmitQueue:
-    """The unfinished submits of one client. It is thread-safe."""
+    """The unfinished submits of one client. It is thread-safe.
 
-    def __init__(self) -> None:
+    Each member that leaves a batch wakes up to `wakes_max` others that have their outcome.
+    """
+
+    def __init__(self, wakes_max: int = _JOBS_MAX) -> None:
+        self._wakes_max = wakes_max
         self._lock, self._window = threading.Lock(), Window()
         self._lanes: dict[Hashable, _Lane] = {}
         self._newest_by_key: dict[Hashable, Submit] = {}
@@ -216,6 +231,7 @@ class SubmitQueue:
             self._start_batches([submit.lane])
             return
         batch.present -= 1
+        batch.wake_settled(self._wakes_max)
         if batch.sender is submit:
             self._window.leave(submit.wake)
             batch.choose_sender()

@@ -21,8 +21,11 @@ class Window:
 
     def enter(self, caller: Wake, size: int) -> bool:
         """Returns whether the attempt may start. Otherwise the caller is woken when it may."""
-        if caller not in self._in_flight:
-            self._waiting[caller] = size if size > _SMALL_BYTES_MAX else 0
+        size = size if size > _SMALL_BYTES_MAX else 0
+        if not self._in_flight:
+            self._in_flight[caller] = size
+        elif caller not in self._in_flight:
+            self._waiting[caller] = size
             self._admit(caller)
         return caller in self._in_flight
 
