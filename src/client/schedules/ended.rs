@@ -2,7 +2,7 @@
 
 use pb::job::Schedule::Repeat;
 use raftsman_domain::workflow::WORKFLOW_KIND;
-use raftsman_domain::{OnConflict, WarningCode};
+use raftsman_domain::{FieldError, OnConflict, WarningCode};
 use raftsman_protocol::{RpcError, pb, read_duration, read_timestamp};
 
 use crate::feature_level::PLANS;
@@ -38,13 +38,10 @@ pub(super) async fn would_repeat(schedule: &Submit, stored: &pb::StoredJob) -> R
     Ok(plan.warnings.iter().any(|warning| warning.code == WarningCode::RepeatsFinishedSchedule.as_str()))
 }
 
-/// Whether a submit was rejected only because no occurrence is left. Released servers have no reason code for this.
+/// Whether a submit was rejected only because no occurrence is left.
 pub(super) fn has_no_occurrence(error: &RpcError) -> bool {
     !error.violations.is_empty()
-        && error.violations.iter().all(|violation| {
-            violation.problem.contains("leaves no occurrence")
-                || violation.problem.contains("never fires after")
-        })
+        && error.violations.iter().all(|violation| violation.reason() == Some(FieldError::NO_OCCURRENCE))
 }
 
 /// Whether `stored` has used up the repetitions of `declared`. The cluster would accept it again as a new job.
