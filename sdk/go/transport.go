@@ -78,6 +78,8 @@ type call struct {
 	isFirstPoll bool
 	// isShared marks a request with several callers. No rejection replaces an unknown outcome.
 	isShared bool
+	// isIndivisible omits the header of a shared request.
+	isIndivisible bool
 	// admit waits until an attempt may start, and sets the other fields. It returns nil to end the call, or a function for the attempt's end.
 	admit    func(*call) (onEnd func(*Error))
 	timeouts int // How many attempts have timed out.
@@ -150,6 +152,11 @@ func (t *transport) send(ctx context.Context, request call, response any) (time.
 		if isOutage(failure) && !errors.Is(ctx.Err(), context.Canceled) {
 			t.current.CompareAndSwap(int32(index), int32((index+1)%count))
 		}
+		// A rate limit rejects a large shared batch, but this one may not split any more. Without the header, it can have any size.
+		if request.isShared && firstUnknown != nil && failure.Reason == "REQUEST_TOO_LARGE" && !request.isIndivisible {
+			request.isIndivisible = true
+			continue
+		}
 		if request.isShared && !failure.Retryable {
 			if firstUnknown != nil {
 				return sent, firstUnknown
@@ -211,7 +218,7 @@ func (t *transport) attempt(parent context.Context, index int, request call, bod
 	if request.method != http.MethodGet {
 		message.Header.Set("Idempotency-Key", request.key)
 	}
-	if request.isShared {
+	if request.isShared && !request.isIndivisible {
 		message.Header.Set("X-Raftsman-Shared", "1")
 	}
 	if request.submitter != "" {

@@ -123,10 +123,12 @@ export class Transport {
     const timeoutMs = request.attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS;
     let [maybeDone, backoff, setupFailures, timeouts] = [false, BACKOFF_MS_MIN, 0, 0];
     let lastResponse: CallError | undefined;
+    let isIndivisible = false;
     let firstUnknown: CallError | undefined;
     for (let attempts = 1; ; attempts++) {
       const onEnd = request.admit && (await request.admit());
-      const { method, path, requestId, isShared, submitter, json = encoded } = request;
+      const { method, path, requestId, submitter, json = encoded } = request;
+      const isShared: boolean | undefined = request.isShared && !isIndivisible;
       const body = json === undefined ? undefined : Buffer.from(json);
       const index = this.#current;
       const sentAt = performance.now();
@@ -152,10 +154,15 @@ export class Transport {
           attempts--;
           continue;
         }
+        // A rate limit rejects a large shared batch, but this one may not split any more. Without the header, it can have any size.
+        if (isShared && maybeDone && error.reason === "REQUEST_TOO_LARGE") {
+          isIndivisible = true;
+          continue;
+        }
         // Even if this call ends here, the next one should not start at an address that has failed.
         if (index === this.#current && (isOutage(error) || error instanceof SetupError)) this.#current = (index + 1) % addresses.length;
         if (error instanceof SetupError ? ++setupFailures === addresses.length : !error.retryable)
-          throw (isShared && firstUnknown) || error;
+          throw (request.isShared && firstUnknown) || error;
         if (error.status) lastResponse = error;
         const triedAll = attempts % addresses.length === 0;
         const wait = delayAfter(error, triedAll ? backoff : 0);
