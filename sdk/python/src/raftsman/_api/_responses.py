@@ -68,7 +68,7 @@ def is_complete(request: Request, value: dict[str, Any]) -> bool:
     if route == "jobs/batch" and request.body:
         return _has_one_outcome_each(value.get("results"), request.body["jobs"])
     if route.startswith("checkpoints/") and request.body:
-        has_outcome = not request.body.get("name") or bool(value.get("checkpoint") or value.get("park"))
+        has_outcome = not request.body.get("name") or any(map(value.get, ("checkpoint", "park", "compared_waits")))
         return has_outcome and str(value.get("execution")) == str(request.body["execution"])
     if route == "return":  # Its response has no fields. The cluster delivers an execution again if its return was lost.
         return "error" not in value
