@@ -1,4 +1,5 @@
 /** The conformance driver. sdk/conformance/README.md describes its commands and events. */
+import { AsyncResource } from "node:async_hooks";
 import { createInterface } from "node:readline";
 import {
   bytesCodec,
@@ -155,9 +156,10 @@ function work(job: JobContext<Uint8Array>): Promise<Uint8Array> {
       else if (command.action === "EXECUTE_LATER") reject(new Later(command.error, command.retry_after));
       else resolve(Buffer.from(command.result_base64 ?? "", "base64"));
     };
+    const followInJob = AsyncResource.bind(follow);
     let pending = Promise.resolve();
     inboxes.set(execution, (command) => {
-      pending = pending.then(() => follow(command));
+      pending = pending.then(() => followInJob(command));
       pending.catch(reject);
     });
   }).finally(() => write({ event: "returned", execution }));
