@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::future::join_all;
 use pb::job_service_client::JobServiceClient;
@@ -202,12 +203,20 @@ impl BatchSender {
         deadline: Instant,
     ) -> Result<Vec<BatchItem>, (ClientError, Option<pb::Idempotency>)> {
         let route = Route::for_jobs(jobs);
+        // With the header, a rate limit rejects a large batch. One with an unknown outcome could not be split in response.
+        let may_split = &AtomicBool::new(is_shared);
         let (item, key) = mutate(&self.caller, &self.sequences, (route, deadline), |via, idempotency| {
             let mut request = tonic::Request::new(pb::SubmitRequest { jobs: jobs.to_vec(), idempotency });
-            if is_shared {
+            let has_header = may_split.swap(false, Ordering::Relaxed);
+            if has_header {
                 request.metadata_mut().insert(SHARED_HEADER, MetadataValue::from_static("1"));
             }
-            async move { JobServiceClient::new(via).submit(request).await }
+            async move {
+                JobServiceClient::new(via).submit(request).await.inspect_err(|status| {
+                    let is_rejected = RpcError::from(status.clone()).certainty == Certainty::NotApplied;
+                    may_split.store(has_header && is_rejected, Ordering::Relaxed);
+                })
+            }
         })
         .await;
         let items = item.and_then(|response| split_response(response, jobs.len()));

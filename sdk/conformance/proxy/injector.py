@@ -23,6 +23,8 @@ class Injection:
     # These restrict the fault to requests whose JSON contains a text, or that have at least this many jobs or results.
     containing: str = ""
     batch_min: int = 0
+    # A correct SDK may avoid an optional fault.
+    is_optional: bool = False
     # These set the fields of an API error.
     retry_after: int | None = None
     not_applied: bool = True
@@ -35,7 +37,7 @@ class Injection:
                 and (not self.containing or self.containing in json.dumps(request)))
 
     def is_proven(self) -> bool:
-        return self.delivered >= (self.times or 1)
+        return self.is_optional or self.delivered >= (self.times or 1)
 
 
 @dataclass

@@ -51,7 +51,7 @@ class Cluster:
             raise ApiError(503, "NOT_LEADER")
         if call in self.handlers:
             return self.handlers[call](request)
-        body = {name: value for name, value in request.items() if name not in ("key", "token")}
+        body = {name: value for name, value in request.items() if name not in ("key", "token", "is_shared")}
         return self.jobs.deduplicate(request.get("key"), body, call)
 
     def open_client(self, _: Json) -> Json:

@@ -56,6 +56,10 @@ def shared_requests(sdk: Sdk) -> Iterator[Part]:
     # A job that was sent again under another idempotency key would get EXISTS.
     for fault in ("lost response", "502 page", "OUTCOME_UNKNOWN"):
         yield Part(f"{fault} for a batch", [inject(fault, "submit", batch_min=2), {"submit_concurrently": {}}])
+    # A rate limit rejects only a batch with the header. One with an unknown outcome may not split, so it is sent without the header.
+    faults = [inject("lost response", "submit", batch_min=2),
+              inject("REQUEST_TOO_LARGE", "submit", times="always", containing="is_shared", batch_min=2, is_optional=True)]
+    yield Part("rate limit after a lost response", [*faults, {"submit_concurrently": {}}])
     faults = [inject("lost response", "submit", batch_min=2), inject("PERMISSION_DENIED", "submit", times="always", batch_min=2)]
     yield Part("denied after a lost response", [*faults, {"submit_concurrently": {}, "alternative": {"error": {"maybe_done": True}}}])
 

@@ -97,7 +97,7 @@ class _Pool:
         address, timeouts = retries.next_attempt(body)
         reused = self._take_idle(router.dialer, address)
         connection = reused or _Connection(router.dialer, address)
-        exchange = asyncio.ensure_future(connection.send_request(request, body))
+        exchange = asyncio.ensure_future(connection.send_request(request, request.headers(maybe_done=retries.maybe_done), body))
         first_wait = min(timeouts.idle + timeouts.upload, timeouts.deadline - time.monotonic())
         try:
             with _watched(router.watch, connection, retries.news, exchange):
@@ -147,10 +147,9 @@ class _Connection:
         #: When the latest part of the response arrived, and how much of the request was last seen unwritten.
         self._received_at, self._unwritten = 0.0, 0
 
-    async def send_request(self, request: Request, body: bytes | None) -> HttpResponse:
+    async def send_request(self, request: Request, headers: dict[str, str], body: bytes | None) -> HttpResponse:
         self.was_sent, self._received_at = False, 0.0
         transport = self._transport or await self._connect()
-        headers = request.headers()
         if self._authorization:
             headers["Authorization"] = self._authorization
         self.was_sent = True

@@ -62,12 +62,13 @@ class Request(NamedTuple):
             raise ValueError(f"invalid request_id {self.request_id!r}; it is an HTTP header, so use printable ASCII")
         return None if self.body is None else _encode_json(self.body).encode()
 
-    def headers(self) -> dict[str, str]:
+    def headers(self, *, maybe_done: bool) -> dict[str, str]:
         """Returns the headers, other than those for the host, the length and the token."""
         headers = {} if self.body is None and self.encoded is None else {"Content-Type": "application/json"}
         if self.request_id:
             headers["Idempotency-Key"] = self.request_id
-        if self.is_shared:
+        # With this header, a rate limit rejects a large batch. One with an unknown outcome could not be split in response.
+        if self.is_shared and not maybe_done:
             headers["X-Raftsman-Shared"] = "1"
         if self.submitter:
             headers["X-Raftsman-Submitter"] = self.submitter

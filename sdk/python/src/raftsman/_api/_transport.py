@@ -118,8 +118,9 @@ class Transport:
         watch, attempt = self.router.watch, Attempt(connection.address, retries.news.changes, connection.interrupt)
         connection.on_slow = (lambda: watch.add(attempt)) if watch else None
         connection.deadline = timeouts.deadline
+        headers = request.headers(maybe_done=retries.maybe_done)
         try:
-            connection.send(request.method, request.target, request.headers(), body, timeouts.idle + timeouts.upload)
+            connection.send(request.method, request.target, headers, body, timeouts.idle + timeouts.upload)
             outcome = connection.read_response(timeouts)
         finally:
             if watch and connection.on_slow is None:

@@ -151,10 +151,15 @@ final class ApiClient implements Closeable {
             return this;
         }
 
+        /** A rate limit rejects a large batch with the shared header, and one with an unknown outcome may not split. */
+        private boolean maySplit() {
+            return isShared && !maybeDone;
+        }
+
         private String headers() {
             return (key == null ? "" : "idempotency-key: " + key + "\r\n")
                     + (submitter == null ? "" : "x-raftsman-submitter: " + submitter + "\r\n")
-                    + (isShared ? "x-raftsman-shared: 1\r\n" : "");
+                    + (maySplit() ? "x-raftsman-shared: 1\r\n" : "");
         }
 
         /** Returns whether the body of a success response is what the cluster returns for this request. */
@@ -199,6 +204,7 @@ final class ApiClient implements Closeable {
             Address address = attempt.address;
             RaftsmanException failure;
             Duration retryAfter = null;
+            boolean hasSharedHeader = request.maySplit();
             try {
                 request.sentAt = MonotonicClock.now();
                 HttpConnection.Response response =
@@ -215,6 +221,10 @@ final class ApiClient implements Closeable {
                 // After a rejection, the jobs of a shared request would be sent again under other keys.
                 request.maybeDone |= request.isShared && attempt.hasLostResponse;
                 failure = ErrorMapper.of(error, request.maybeDone);
+                if (hasSharedHeader && request.maybeDone && "REQUEST_TOO_LARGE".equals(failure.reason())) {
+                    // The pool has repeated the request with its first headers.
+                    continue;
+                }
                 lastError = error;
                 retryAfter = error.retryAfter;
             } catch (IOException e) {
