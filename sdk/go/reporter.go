@@ -221,7 +221,7 @@ func (s *session) attemptShared(ctx context.Context, route, list string, items [
 	start, _ := json.Marshal(s.request(route, object{}, field).body) // It has only strings and a number.
 	start[len(start)-1] = ','
 	request := post(apiPath(route), withList(start, list, items), field)
-	request.count, request.isSingleAttempt = len(items), true
+	request.count, request.isSingleAttempt, request.uploads = len(items), true, s.uploads
 	_, err := s.tracker.Client.transport.send(ctx, request, response)
 	return err == nil
 }
@@ -234,6 +234,7 @@ func (s *session) request(route string, body object, field string) call {
 // send also returns if a request with several items is too large for a proxy, so that the caller can split it. It retries a rejected
 // token, because the poll decides whether that ends the session.
 func (s *session) send(ctx context.Context, request call, response any, items int) error {
+	request.uploads = s.uploads
 	_, err := s.tracker.Client.persist(ctx, request, response, func(err error) bool {
 		return s.retryIf(!rejectsContent(err) && (items <= 1 || !exceedsProxyLimit(err)), err)
 	})

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/raftsman/raftsman/sdk/go/internal/flow"
 )
 
 // The reasons for returning an execution to the cluster.
@@ -31,6 +33,8 @@ type session struct {
 	store    *resultStore
 	results  batcher[resultAck]
 	lines    batcher[linesAck]
+	// uploads keeps large results and log lines from crowding out the polls on a slow link.
+	uploads *flow.Window
 	// ctx outlives the context of Run, because the drain needs the cluster. It is the parent of the jobs' contexts.
 	ctx   context.Context
 	abort context.CancelCauseFunc
@@ -69,7 +73,7 @@ type verdict struct {
 
 func newSession(ctx context.Context, tracker *TaskTracker) *session {
 	s := &session{
-		tracker: tracker, logger: tracker.logger(), limits: defaultLimits,
+		tracker: tracker, logger: tracker.logger(), limits: defaultLimits, uploads: flow.NewWindow(),
 		running: map[string]*runningJob{}, owed: map[string]time.Time{}, returning: map[string]bool{},
 	}
 	s.ctx, s.abort = context.WithCancelCause(context.WithoutCancel(ctx))

@@ -83,6 +83,8 @@ type call struct {
 	// admit waits until an attempt may start, and sets the other fields. It returns nil to end the call, or a function for the attempt's end.
 	admit    func(*call) (onEnd func(*Error))
 	timeouts int // How many attempts have timed out.
+	// uploads limits the attempts in flight, if the request is large.
+	uploads *flow.Window
 	// isSingleAttempt leaves the retries to the caller.
 	isSingleAttempt bool
 	// isDryRun keeps the warnings of the response out of the log.
@@ -115,6 +117,12 @@ func (t *transport) send(ctx context.Context, request call, response any) (time.
 				return time.Time{}, errNotAdmitted
 			}
 			body = request.body.(json.RawMessage)
+		} else if request.uploads != nil && flow.IsLarge(len(body)) {
+			leave := request.uploads.Enter(ctx, len(body))
+			if leave == nil {
+				return time.Time{}, interrupted(ctx.Err())
+			}
+			onEnd = func(*Error) { leave() }
 		}
 		attemptCtx, abandon := context.WithCancelCause(ctx)
 		index, end := t.elections.Begin(func() { abandon(errAbandoned) })
@@ -195,6 +203,10 @@ func (t *transport) attempt(parent context.Context, index int, request call, bod
 	ctx, cancel := context.WithCancelCause(parent)
 	defer cancel(nil)
 	timeout, allowance := firstOf(request.attemptTimeout, attemptTimeout), flow.UploadAllowance(len(body), request.timeouts)
+	// A poll must try another connection within the lease.
+	if timeout == longPollTimeout {
+		allowance = 0
+	}
 	timer := time.AfterFunc(timeout+allowance, func() { cancel(errStalled) })
 	defer timer.Stop()
 	// net/http itself resends a request whose pooled connection breaks, and the first copy may have arrived.

@@ -71,6 +71,7 @@ def worker_cases(sdk: Sdk) -> Iterator[Case]:
     yield startup(sdk)
     yield fixed_token(sdk)
     yield from undeliverable_results()
+    yield results_on_slow_link()
 
 
 def worker_case(name: str, parts: list[Part], setup: list[Json] | None = None, **options: Any) -> Case:
@@ -163,3 +164,14 @@ def undeliverable_results() -> Iterator[Case]:
     steps += [{"expect": {"event": "returned", "execution": execution}} for execution in executions]
     steps += [{**CLEAR_FAULTS, "then": inject("413 page", "complete", times="always", batch_min=2)}, *map(succeeded, executions)]
     yield worker_case("foreign 413 splits a batch of results", [Part("", steps)], [start_worker(slots=len(executions)), READY], only="http")
+
+
+def results_on_slow_link() -> Case:
+    """If all results were sent at once, they and the polls would time out, and each timeout would cost a connection."""
+    executions = [f"$e{number}" for number in range(32)]
+    steps = [step for execution in executions for step in start_job(execution[1:], execution)]
+    steps += [{"link": {"bytes_per_second": 125_000}}, {"define": "result", "size": 45_000}]
+    steps += [send("end", execution=execution, action="EXECUTE_SUCCESS", result_base64="$result") for execution in executions]
+    steps += [delivered("completed", execution=execution, action="EXECUTE_SUCCESS") for execution in executions]
+    steps += [{"expect_connections": {"opened_max": len(executions)}}]
+    return worker_case("large results share a slow link", [Part("", steps)], [start_worker(slots=len(executions)), READY], only="http")

@@ -5,18 +5,16 @@ import (
 	"time"
 )
 
-const (
-	// The assumed rate of an upload whose progress is hidden. It halves after each timeout of a call.
-	uploadBytesPerSecond = 64 << 10
-	uploadHalvingsMax    = 5
-	// This limits the time that a first attempt loses on a dead connection.
-	uploadSecondsMax = 5
-)
+// The extra time for a large request doubles after each timeout of its call.
+const uploadTime, uploadDoublingsMax = 5 * time.Second, 5
 
-// UploadAllowance returns the extra time for a response to start, because socket buffers and proxies hide the progress of an upload.
-// A small request gets none, so that a long outage does not slow the polls.
+// UploadAllowance returns the extra time for a response to start. Socket buffers and proxies hide the progress of a large request, and
+// it may share the link with a full window.
 func UploadAllowance(bytes, timeouts int) time.Duration {
-	return time.Duration(min(bytes/uploadBytesPerSecond, uploadSecondsMax)) * time.Second << min(timeouts, uploadHalvingsMax)
+	if !IsLarge(bytes) {
+		return 0
+	}
+	return uploadTime << min(timeouts, uploadDoublingsMax)
 }
 
 // ProgressReader restarts a timer at every read.

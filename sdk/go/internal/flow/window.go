@@ -25,7 +25,7 @@ func NewWindow() *Window {
 // Enter waits until there is room for a request, and returns the function that frees it. It returns nil if ctx ends first.
 func (w *Window) Enter(ctx context.Context, bytes int) (leave func()) {
 	units := 0
-	if bytes > unitBytes {
+	if IsLarge(bytes) {
 		units = min((bytes+unitBytes-1)/unitBytes, unitsMax)
 		if !w.turn.acquire(ctx, 1) {
 			return nil
@@ -44,6 +44,9 @@ func (w *Window) Enter(ctx context.Context, bytes int) (leave func()) {
 		w.units.release(units)
 	}
 }
+
+// IsLarge reports whether a request counts against the bytes of a window.
+func IsLarge(bytes int) bool { return bytes > unitBytes }
 
 type semaphore chan struct{}
 

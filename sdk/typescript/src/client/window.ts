@@ -1,13 +1,11 @@
 /** Limits the submits that are on the network at once, so that a burst does not share a slow link until every request times out. */
 
-import { IDLE_CONNECTIONS_MAX } from "../http/transport.js";
+import { IDLE_CONNECTIONS_MAX, SMALL_BYTES_MAX } from "../http/transport.js";
 
 /** A link of 1 Mbit/s carries this much within the timeout of an attempt. */
 const BYTES_MAX = 512 << 10;
 /** All of these connections return to the pool, so a burst opens no others. */
 const REQUESTS_MAX = IDLE_CONNECTIONS_MAX;
-/** A request of this size does not wait for the bytes of larger ones. */
-const SMALL_BYTES_MAX = 16 << 10;
 
 export class Window {
   readonly #bytes = new Semaphore(BYTES_MAX);

@@ -44,9 +44,11 @@ export const ATTEMPT_TIMEOUT_MS = 5000;
 export const LONG_POLL_TIMEOUT_MS = 2500;
 /** A JobTracker that gave no response is not chosen for being the leader for this long. Only its peers may be able to reach it. */
 const UNREACHABLE_MS = 300_000;
-/** The assumed rate of an upload whose progress is hidden. It halves after each timeout of a call. */
-const UPLOAD_BYTES_PER_MS = 64;
-const UPLOAD_HALVINGS_MAX = 5;
+/** The extra time for a large request, which may share the link with a full window. It doubles after each timeout of a call. */
+const UPLOAD_MS = 5000;
+const UPLOAD_DOUBLINGS_MAX = 5;
+/** A request of at most this size gets no extra time, and does not wait for the bytes of larger ones. */
+export const SMALL_BYTES_MAX = 16 << 10;
 export const IDLE_CONNECTIONS_MAX = 16;
 const AGENT_OPTIONS = { keepAlive: true, maxFreeSockets: IDLE_CONNECTIONS_MAX, noDelay: true };
 
@@ -132,7 +134,7 @@ export class Transport {
       const body = json === undefined ? undefined : Buffer.from(json);
       const index = this.#current;
       const sentAt = performance.now();
-      const limits = { timeoutMs, deadline, uploadMs: uploadAllowanceMs(body?.length ?? 0, timeouts) };
+      const limits = { timeoutMs, deadline, uploadMs: uploadAllowanceMs(request, body?.length ?? 0, timeouts) };
       const attempt = new AbortController();
       try {
         signal.throwIfAborted();
@@ -244,10 +246,10 @@ export function isCredentialError(error: unknown): error is CallError {
   return isDenied(error) || error instanceof SetupError;
 }
 
-/** A small request gets none, so that a long outage does not slow the polls. */
-function uploadAllowanceMs(bytes: number, timeouts: number): number {
-  const seconds = Math.floor(bytes / UPLOAD_BYTES_PER_MS / 1000);
-  return Math.min(1000 * seconds, ATTEMPT_TIMEOUT_MS) * 2 ** Math.min(timeouts, UPLOAD_HALVINGS_MAX);
+/** A poll gets none, because it must try another connection within the lease. */
+function uploadAllowanceMs(request: Request, bytes: number, timeouts: number): number {
+  const isUpload = bytes > SMALL_BYTES_MAX && request.attemptTimeoutMs !== LONG_POLL_TIMEOUT_MS;
+  return isUpload ? UPLOAD_MS * 2 ** Math.min(timeouts, UPLOAD_DOUBLINGS_MAX) : 0;
 }
 
 function closedError(maybeDone: boolean): CallError {

@@ -17,6 +17,7 @@ from ._leader_watch import LeaderWatch, News
 from ._plans import warning_log
 from ._request import Request, Sender
 from ._responses import AttemptFailed, final_error, is_complete, response_error
+from ._window import SMALL_BYTES_MAX
 
 #: The range of the exponential backoff that applies after every JobTracker has been tried without success.
 _BACKOFF_MIN, _BACKOFF_MAX = 0.05, 1.0
@@ -27,8 +28,8 @@ _RETRY_AFTER_MAX = 5.0
 #: How long, in seconds, a JobTracker that gave no response is not chosen for being the leader. It may be reachable only for
 #: its peers.
 _UNREACHABLE_FOR = 300.0
-#: Socket buffers hide the progress of an upload, so it gets the time that it would need at this rate, up to a limit in seconds.
-_UPLOAD_BYTES_PER_SECOND, _UPLOAD_TIME_MAX = 64 << 10, 5.0
+#: The extra seconds for a large request. Socket buffers hide its progress, and it may share the link with a full window.
+_UPLOAD_TIME = 5.0
 #: That time doubles after each timeout of a request, at most this many times.
 _UPLOAD_DOUBLINGS_MAX = 4
 
@@ -132,11 +133,10 @@ class Retries:
         """Returns the address and the timeouts of the next attempt."""
         self.news = self._router.read_news()
         self._index, self._attempts = self._router.current, self._attempts + 1
-        upload = min(len(body or b"") / _UPLOAD_BYTES_PER_SECOND, _UPLOAD_TIME_MAX) * 2 ** min(
-            self.timeouts, _UPLOAD_DOUBLINGS_MAX
-        )
-        # Small requests get none, because changing a socket's timeout is a system call.
-        return self._router.addresses[self._index], Timeouts(self._request.attempt_timeout, round(upload), self.deadline)
+        # A poll gets no extra time, because it must try another connection within the lease.
+        is_upload = len(body or b"") > SMALL_BYTES_MAX and self._request.target != "/v1/poll"
+        upload = _UPLOAD_TIME * 2 ** min(self.timeouts, _UPLOAD_DOUBLINGS_MAX) if is_upload else 0.0
+        return self._router.addresses[self._index], Timeouts(self._request.attempt_timeout, upload, self.deadline)
 
     def pauses_after(self, error: ConnectionSetupError | AttemptFailed) -> Iterator[float]:
         """Returns the times to sleep before the next attempt. Raises the request's error if there is no next attempt."""

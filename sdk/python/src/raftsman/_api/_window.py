@@ -7,7 +7,7 @@ from typing import Callable
 #: The limits for the attempts in flight. Each has a connection of its own.
 REQUESTS_MAX, _BYTES_MAX = 16, 512 << 10
 #: A request of at most this size does not wait for larger ones, so that a burst does not delay a lone submit.
-_SMALL_BYTES_MAX = 16 << 10
+SMALL_BYTES_MAX = 16 << 10
 
 Wake = Callable[[], None]
 
@@ -21,7 +21,7 @@ class Window:
 
     def enter(self, caller: Wake, size: int) -> bool:
         """Returns whether the attempt may start. Otherwise the caller is woken when it may."""
-        size = size if size > _SMALL_BYTES_MAX else 0
+        size = size if size > SMALL_BYTES_MAX else 0
         if not self._in_flight:
             self._in_flight[caller] = size
         elif caller not in self._in_flight:

@@ -139,7 +139,8 @@ final class HttpConnection implements Closeable {
         System.arraycopy(headBytes, 0, all, 0, headBytes.length);
         System.arraycopy(content, 0, all, headBytes.length, content.length);
         readTimeoutMs = readTimeout.toMillis();
-        uploadMs = timeouts.uploadMs(content.length);
+        // A poll gets no extra time, because it must try another connection within the lease.
+        uploadMs = path.equals("/v1/poll") ? 0 : timeouts.uploadMs(content.length);
         TimedWrites.write(socket.getOutputStream(), tcpSocket, all, timeouts);
     }
 

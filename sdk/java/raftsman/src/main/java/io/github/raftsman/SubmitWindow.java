@@ -16,7 +16,7 @@ final class SubmitWindow {
 
     private static final int CHARS_MAX = 512 << 10;
     /** A request of at most this size does not wait for larger ones, so that a burst does not delay a lone submit. */
-    private static final int SMALL_CHARS_MAX = 16 << 10;
+    static final int SMALL_CHARS_MAX = 16 << 10;
 
     private final Map<Thread, Integer> inFlight = new HashMap<>();
     private final Map<Thread, Integer> waiting = new LinkedHashMap<>();

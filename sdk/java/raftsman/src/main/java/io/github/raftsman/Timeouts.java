@@ -6,10 +6,8 @@ import java.time.temporal.ChronoUnit;
 
 /** The time limits of a request's attempts. They count the time without progress, and never exceed the deadline. */
 final class Timeouts {
-    /** Socket buffers hide the progress of an upload, so it gets the time that it would need at this rate. */
-    private static final int UPLOAD_BYTES_PER_MS = 64;
-
-    private static final int UPLOAD_MS_MAX = 5_000;
+    /** Socket buffers hide the progress of a large request, and it may share the link with a full window. */
+    private static final long UPLOAD_MS = 7_000;
     /** The time for an upload doubles after each timeout, at most this many times. */
     private static final int DOUBLINGS_MAX = 4;
 
@@ -33,7 +31,7 @@ final class Timeouts {
 
     /** Returns the additional time until the response to a request of this size starts. */
     long uploadMs(int bytes) {
-        return (long) Math.min(bytes / UPLOAD_BYTES_PER_MS, UPLOAD_MS_MAX) << doublings;
+        return bytes > SubmitWindow.SMALL_CHARS_MAX ? UPLOAD_MS << doublings : 0;
     }
 
     /** Returns a socket timeout that ends after {@code ms} or at the deadline. */
