@@ -22,7 +22,8 @@ FINAL_STATES = {"succeed": "SUCCEEDED", "later": "SUCCEEDED", "fail": "FAILED", 
 # The number of jobs that keep running during a fault. They leave each worker at least half of its slots.
 HELD_JOBS = 4
 BATCH_SIZE = 10
-CONCURRENT_READS = 20
+# Each read needs a connection. On a busy host, many TLS handshakes at once would cost an unoptimised cluster its leader.
+CONCURRENT_READS = 4
 PROBLEMS_SHOWN = 10
 
 
