@@ -134,8 +134,8 @@ impl Health<'_> {
             format_duration(limit)
         );
         let mut problem = Problem::new((Condition::Stale, "stale"), (id, &job.spec), since, description);
-        if let Some(failure) = summary.last_failure.filter(|_| summary.failures_in_a_row > 0) {
-            problem.run = Some(RunId { job: id, number: failure.number });
+        if let Some(run) = summary.failing_run(id) {
+            problem.run = Some(run);
             problem.error.clone_from(&summary.last_error);
         }
         problem.threshold = limit;

@@ -38,7 +38,7 @@ fn dismiss_run(change: &mut Change<'_>, run: RunId, dismiss: &Dismiss) -> Result
         return Ok(StoredReply::Rejected(Rejection::NotDead(run)));
     }
     let (Some(old), Some(job)) = (change.history_row(run)?, change.job(run.job)?) else {
-        return Ok(StoredReply::Rejected(Rejection::UnknownRun(run)));
+        return dismiss_expired_run(change, run);
     };
     let is_dismissible = old.final_state == FinalState::Dead
         || Rule::FailuresStayOpen.applies_at(change.feature_level())
@@ -63,5 +63,16 @@ fn dismiss_run(change: &mut Change<'_>, run: RunId, dismiss: &Dismiss) -> Result
         LoggedOperation::Dismissed,
         Requester::of(&dismiss.request, &dismiss.reason),
     )?;
+    Ok(OperationReply::Dismissed(run).into())
+}
+
+/// A periodic job stays failing after retention has removed its failed run. The run's job log is gone, so no line is added.
+fn dismiss_expired_run(change: &mut Change<'_>, run: RunId) -> Result<StoredReply, BaseError> {
+    if !Rule::FailuresStayOpen.applies_at(change.feature_level())
+        || change.periodic(run.job)?.is_none_or(|row| run.number >= row.next_number)
+    {
+        return Ok(StoredReply::Rejected(Rejection::UnknownRun(run)));
+    }
+    job_alarms::on_expired_run_dismissed(change, run)?;
     Ok(OperationReply::Dismissed(run).into())
 }

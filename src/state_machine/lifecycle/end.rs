@@ -112,6 +112,10 @@ pub(crate) fn end_run(
     if let Some(original) = live.extension.resolves {
         manual_retry::on_retry_ended(change, run, original, live.executions)?;
     }
+    // A backfill may have done the run's work already, and a retry that is cancelled takes its original's failure with it.
+    if let Some(job) = newest.as_ref().filter(|_| final_state != FinalState::Succeeded) {
+        job_alarms::on_failure_closed(change, (run.job, &job.spec))?;
+    }
     let is_tolerated = intent != Intent::Unintended
         || workflow::ending::is_tolerated_failure(change, &live.extension, final_state)?;
     change.count(&live.node_group, |group| {

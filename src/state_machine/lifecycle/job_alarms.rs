@@ -69,7 +69,7 @@ pub(crate) fn on_run_ended(
     }
 }
 
-/// Ends the failing state of a periodic job, if this command has closed the last failure that caused it.
+/// Ends the failing state of a periodic job, if the failures that caused it are closed.
 pub(crate) fn on_failure_closed(
     change: &mut Change<'_>,
     (id, spec): (JobId, &JobSpec),
@@ -78,12 +78,31 @@ pub(crate) fn on_failure_closed(
         return Ok(());
     }
     let Some(old) = change.run_summary(id)? else { return Ok(()) };
-    if failures::current_failure(&|key| change.get(key), (id, spec), &old)?.is_some()
-        || change.rows_before().current_failure((id, spec), &old)?.is_none()
-    {
+    // A failure that retention has removed was not closed, so its job is still failing.
+    let last = old.failing_run(id).map(|run| change.history_row(run)).transpose()?.flatten();
+    if last.is_none() && change.rows_before().current_failure((id, spec), &old)?.is_none() {
         return Ok(());
     }
-    let mut summary = RunSummaryRow { failures_in_a_row: 0, ..RunSummaryRow::clone(&old) };
+    settle(change, (id, spec), &old)
+}
+
+/// Like [`on_failure_closed`], for the dismissal of a run that retention has removed.
+pub(crate) fn on_expired_run_dismissed(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
+    let summary = change.run_summary(run.job)?.filter(|summary| summary.failing_run(run.job) == Some(run));
+    let Some((summary, job)) = summary.zip(change.job(run.job)?) else { return Ok(()) };
+    settle(change, (run.job, &job.spec), &summary)
+}
+
+/// Does nothing while a retained failure keeps the job failing.
+fn settle(
+    change: &mut Change<'_>,
+    (id, spec): (JobId, &JobSpec),
+    old: &RunSummaryRow,
+) -> Result<(), BaseError> {
+    if failures::current_failure(&|key| change.get(key), (id, spec), old)?.is_some() {
+        return Ok(());
+    }
+    let mut summary = RunSummaryRow { failures_in_a_row: 0, ..old.clone() };
     summary.extension.failed_triggers.clear();
     change.put_run_summary(id, summary)?;
     recover(change, &AlarmJob::new(id, spec, None), "its failures were dismissed or repaired")

@@ -6,7 +6,7 @@ mod successful_times;
 use std::fmt;
 
 use raftsman_domain::extension::{Extension as _, extension};
-use raftsman_domain::{Millis, Timestamp};
+use raftsman_domain::{JobId, Millis, RunId, Timestamp};
 use serde::{Deserialize, Serialize};
 
 pub use self::successful_times::SuccessfulTimes;
@@ -42,6 +42,13 @@ extension! {
 }
 
 impl RunSummaryRow {
+    /// Returns the job's last failed run, unless the job has stopped failing. The run may no longer be retained.
+    pub fn failing_run(&self, job: JobId) -> Option<RunId> {
+        self.last_failure
+            .filter(|_| self.failures_in_a_row > 0)
+            .map(|last| RunId { job, number: last.number })
+    }
+
     /// Returns the record of successful times. It lacks the successes from before feature level 17.
     pub fn successful_times(&self) -> SuccessfulTimes {
         self.extension.successful_times.clone().unwrap_or_else(|| SuccessfulTimes::new(self.last_success))

@@ -5,7 +5,7 @@
 
 use raftsman_domain::{RunId, Scope};
 use raftsman_jobtracker::alarm::offline::OfflineMonitor;
-use raftsman_jobtracker::health::{Action as Advised, Advice, Health, Problem, Search};
+use raftsman_jobtracker::health::{Action as Advised, Advice, Health, Search};
 use raftsman_protocol::{pb, timestamp};
 use raftsman_state_machine::schema::level::NEWEST;
 use raftsman_state_machine::schema::row::FinalState;
@@ -62,15 +62,6 @@ impl Scenario {
             self.play(&[Event::Drain]);
             if !has_acted {
                 let left = self.health(|health| Search::new(health, &Scope::default()).complete()).problems;
-                // A schedule whose last result is a failure is listed until it succeeds, even if no run is left to act on.
-                let awaits_success = |it: &Problem| it.code == "failed" && it.failure_group.is_none();
-                if !left.is_empty()
-                    && left.iter().all(awaits_success)
-                    && self.cluster.is_active(self.operator.job)
-                {
-                    self.play(&[Event::NextHour, Event::Drain]);
-                    continue;
-                }
                 if let Some(problem) = left.first() {
                     let advice = self.health(|health| Ok(health.advice(problem)));
                     self.report.fault("a problem outlasts its advice", (&problem.description, advice));

@@ -38,6 +38,11 @@ impl Health<'_> {
 
     pub(super) fn finished_run_advice(&self, run: RunId) -> Result<Advice, BaseError> {
         let (Some(job), Some(view)) = (self.rows.job_row(run.job)?, self.rows.run(run)?) else {
+            if self.rows.run_summary(run.job)?.is_some_and(|it| it.failing_run(run.job) == Some(run)) {
+                let introduction =
+                    "the run is no longer retained; wait for the next success, or dismiss it with";
+                return Ok(Advice::new(introduction, Action::Dismiss(run)));
+            }
             return Ok(Advice::new(
                 "the run is no longer retained; list the others with",
                 Action::Runs(run.job),

@@ -120,6 +120,10 @@ impl Model {
                 Err(rejection) => return Reply::Rejected(rejection),
             },
         };
+        let periodic = self.jobs.get(&id.job).filter(|job| takes_all && job.recurrence.is_some());
+        if periodic.is_some_and(|job| id.number < job.next_number && !job.runs.contains_key(&id.number)) {
+            return Reply::Operation(OperationReply::Dismissed(id));
+        }
         let Some(run) = self.run_mut(id) else { return Reply::Rejected(Rejection::UnknownRun(id)) };
         let is_dismissible = matches!(run.state, State::Ended(FinalState::Dead, _))
             || takes_all

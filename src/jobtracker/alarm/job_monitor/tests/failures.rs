@@ -1,8 +1,9 @@
 //! Tests what keeps a failure open, and what closes it.
 
-use raftsman_domain::RunOverrides;
+use raftsman_domain::{Backoff, RunOverrides};
 use raftsman_state_machine::query::backfills::{backfill_job, description};
-use raftsman_state_machine::schema::command::{JobOperation, Retry, RetryTarget, TriggerWith};
+use raftsman_state_machine::schema::checkpoint::{CheckpointOperation, WriteCheckpoint};
+use raftsman_state_machine::schema::command::{JobOperation, Retry, RetryTarget, Terminate, TriggerWith};
 use raftsman_state_machine::schema::level::CHECKPOINTS;
 
 use super::*;
@@ -11,6 +12,16 @@ impl Harness {
     fn execute(&mut self, second: u64, action: Action, error: &str) {
         self.start_runs(second);
         self.end_runs_with(second, action, error);
+    }
+
+    /// Backfills the first time of the job `load`.
+    fn backfill(&mut self, source: &JobSpec) {
+        let (job, range) = (self.run_of("load", 0).job, Timestamp::ZERO..Timestamp::from_millis(1));
+        let task = self.fixture.machine.tables().backfill_task_id((job, source), &range).unwrap();
+        let mut spec =
+            backfill_job(source, task, FanOut::of(Children::PlannedTimes(Arc::new(vec![range.start]))));
+        spec.extension.description = description(job, &range);
+        self.submit(spec);
     }
 
     fn export(&mut self, second: u64, customer: &'static str, action: Action) {
@@ -99,12 +110,7 @@ fn backfill_closes_the_failure_of_its_time() {
         harness.submit(source.clone());
         harness.execute(0, action, "");
         assert_eq!(harness.codes(0), [("failed", 1)]);
-        let (job, range) = (harness.run_of("load", 0).job, Timestamp::ZERO..Timestamp::from_millis(1));
-        let task = harness.fixture.machine.tables().backfill_task_id((job, &source), &range).unwrap();
-        let mut spec =
-            backfill_job(&source, task, FanOut::of(Children::PlannedTimes(Arc::new(vec![range.start]))));
-        spec.extension.description = description(job, &range);
-        harness.submit(spec);
+        harness.backfill(&source);
         harness.execute(1, Action::ExecuteSuccess, "");
         assert_eq!(harness.codes(1), []);
         assert_eq!(harness.raised_rules(), NOTHING);
@@ -121,4 +127,57 @@ fn different_exit_codes_have_different_alarms() {
         }
         assert_eq!(harness.raised_rules().len(), alarms);
     }
+}
+
+fn daily_with_one_retry() -> JobSpec {
+    let mut spec = repeating("load", 86_400, None);
+    (spec.retry.retries_max, spec.retry.backoff) = (1, Backoff::Fixed(Millis::from_secs(30)));
+    spec
+}
+
+#[test]
+fn failure_of_a_time_that_was_just_backfilled_leaves_no_problem() {
+    let mut harness = Harness::new();
+    harness.submit(daily_with_one_retry());
+    harness.execute(0, Action::ExecuteException, "");
+    harness.backfill(&daily_with_one_retry());
+    harness.execute(1, Action::ExecuteSuccess, "");
+    harness.execute(40, Action::ExecuteFailed, "");
+    assert_eq!(harness.counted_failures(), 1);
+    assert_eq!(harness.codes(40), []);
+    assert_eq!(harness.raised_rules(), NOTHING);
+}
+
+#[test]
+fn withdrawing_a_retry_that_has_begun_leaves_no_problem() {
+    let mut harness = Harness::new();
+    harness.submit(daily_with_one_retry());
+    harness.execute(0, Action::ExecuteFailed, "");
+    let target = RetryTarget::Run(harness.run_of("load", 0));
+    harness.apply(1, Command::Retry(Retry { request: RequestKey::None, target, reason: String::new() }));
+    harness.start_runs(1);
+    let (execution, run) = harness.fixture.machine.tables().indexes().executing_after(None).next().unwrap();
+    let operation = CheckpointOperation::Result("5000".into());
+    harness.apply(
+        1,
+        Command::Checkpoint(WriteCheckpoint { execution, name: "row".into(), operation, progress: None }),
+    );
+    harness.end_runs(1, Action::ExecuteLater);
+    assert_eq!(harness.raised_rules(), ["job_failed"]);
+    harness.apply(2, Command::Terminate(Terminate { request: RequestKey::None, run, reason: String::new() }));
+    assert_eq!(harness.codes(2), []);
+    assert_eq!(harness.raised_rules(), NOTHING);
+}
+
+#[test]
+fn last_failure_of_a_schedule_can_be_dismissed_after_its_retention() {
+    let (mut harness, later) = (Harness::new(), 10 * 86_400);
+    harness.submit(repeating("monthly", 30 * 86_400, None));
+    harness.execute(0, Action::ExecuteFailed, "");
+    harness.apply(later, Command::Expire);
+    assert!(harness.fixture.machine.tables().run(harness.run_of("monthly", 0)).unwrap().is_none());
+    assert_eq!(harness.codes(later), [("failed", 1)]);
+    harness.dismiss(later, "monthly", 0);
+    assert_eq!(harness.codes(later), []);
+    assert_eq!(harness.raised_rules(), NOTHING);
 }

@@ -29,7 +29,7 @@ impl Harness {
     }
 
     /// The failures that the rules about rates count.
-    fn counted_failures(&self) -> u64 {
+    pub(super) fn counted_failures(&self) -> u64 {
         readings::finished(self.fixture.machine.tables())
             .unwrap()
             .values()
