@@ -56,13 +56,13 @@ pub(crate) fn on_run_ended(
         };
     }
     let failures_before = run_summary::record(change, (run, spec), history, result)?;
-    let is_failing = failed_triggers::record(change, (run, spec), history, result)?;
+    failed_triggers::record(change, (run, spec), history, result)?;
     let failures = failures_before.saturating_add(1);
     match result {
         RunResult::Failure(error) if policy.on_failure && failures >= policy.failures_in_a_row => {
             periodic_failed(change, failed_job(error), failures, policy.failures_in_a_row)
         }
-        RunResult::Success if is_failing.map_or(failures_before > 0, |is_failing| !is_failing) => {
+        RunResult::Success if failures_before > 0 => {
             recover(change, &AlarmJob::new(run.job, spec, Some(run)), "a later run succeeded")
         }
         RunResult::Failure(_) | RunResult::Success | RunResult::Cancelled => Ok(()),

@@ -7,7 +7,7 @@ use raftsman_domain::{AlarmRule, Scope};
 use raftsman_state_machine::query::failures::error_cause;
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use raftsman_state_machine::schema::row::FinalState;
-use raftsman_state_machine::{BaseError, RunState};
+use raftsman_state_machine::{BaseError, Order, RunState};
 
 use super::AlarmView;
 use super::snapshot::Snapshot;
@@ -40,15 +40,20 @@ pub(super) fn of(snapshot: &Snapshot<'_>, alarms: &[Arc<AlarmView>]) -> Result<E
         let mut open = snapshot.health.open_failures(&scope)?;
         open.runs.retain(|failure| counting.iter().any(|alarm| counts(snapshot, alarm, failure)));
         ending = Ending {
-            is_unresolved: counting.iter().any(|it| {
-                is_rate(it) && (open.is_incomplete || open.runs.iter().any(|run| counts(snapshot, it, run)))
-            }),
+            // The success of one request to an on-demand job does not make up for another.
+            is_unresolved: open.runs.iter().any(|run| run.spec.is_on_demand())
+                || counting.iter().any(|it| {
+                    is_rate(it)
+                        && (open.is_incomplete || open.runs.iter().any(|run| counts(snapshot, it, run)))
+                }),
             open_failures: Some(open.runs.len()),
             is_lower_bound: open.is_incomplete,
         };
     }
-    for alarm in alarms.into_iter().filter(|alarm| !is_rate(alarm)) {
-        ending.is_unresolved |= !is_resolved(snapshot, alarm)?;
+    for alarm in alarms {
+        let is_over =
+            if is_rate(alarm) { is_made_up_for(snapshot, alarm)? } else { is_resolved(snapshot, alarm)? };
+        ending.is_unresolved |= !is_over;
     }
     Ok(ending)
 }
@@ -78,6 +83,15 @@ fn counts(snapshot: &Snapshot<'_>, alarm: &AlarmView, failure: &OpenFailure) -> 
             && has_same_cause()
     };
     failure.run.job == job.job || is_rate(alarm) && is_similar()
+}
+
+/// Whether the one-shot job that the alarm names has succeeded since. A dismissal, a deletion or retention also leaves no
+/// open failure.
+fn is_made_up_for(snapshot: &Snapshot<'_>, alarm: &AlarmView) -> Result<bool, BaseError> {
+    let Some(job) = alarm.row.extension.job.as_deref() else { return Ok(true) };
+    let Some(newest) = snapshot.rows.find_job(&job.node_group, &job.task_id)? else { return Ok(false) };
+    let last = snapshot.rows.runs(newest, Order::Newest, None, 1)?.rows.pop().map(|run| run.state);
+    Ok(matches!(last, Some(RunState::Ended(row)) if row.final_state == FinalState::Succeeded))
 }
 
 fn is_resolved(snapshot: &Snapshot<'_>, alarm: &AlarmView) -> Result<bool, BaseError> {

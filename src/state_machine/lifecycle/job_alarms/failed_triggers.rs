@@ -14,17 +14,17 @@ use crate::tables::transaction::Change;
 /// The summary is rewritten with every run, so it lists only the oldest and the newest failures.
 const TRACKED_MAX: usize = 64;
 
-/// Returns whether the job has a tracked failure that is not closed, or `None` if it tracks none.
+/// Does nothing for a job with a schedule.
 pub(super) fn record(
     change: &mut Change<'_>,
     (run, spec): (RunId, &JobSpec),
     history: &HistoryRow,
     result: RunResult<'_>,
-) -> Result<Option<bool>, BaseError> {
+) -> Result<(), BaseError> {
     if !spec.is_on_demand() || !Rule::FailuresStayOpen.applies_at(change.feature_level()) {
-        return Ok(None);
+        return Ok(());
     }
-    let Some(old) = change.run_summary(run.job)? else { return Ok(None) };
+    let Some(old) = change.run_summary(run.job)? else { return Ok(()) };
     let mut tracked = old.extension.failed_triggers.clone();
     match result {
         RunResult::Failure(_) => {
@@ -44,12 +44,11 @@ pub(super) fn record(
                 tracked.pop();
             }
         }
-        RunResult::Success | RunResult::Cancelled => return Ok(None),
+        RunResult::Success | RunResult::Cancelled => return Ok(()),
     }
-    let (mut summary, is_failing) = (RunSummaryRow::clone(&old), !tracked.is_empty());
+    let mut summary = RunSummaryRow::clone(&old);
     summary.extension.failed_triggers = tracked;
-    change.put_run_summary(run.job, summary)?;
-    Ok(Some(is_failing))
+    change.put_run_summary(run.job, summary)
 }
 
 fn close(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {

@@ -66,6 +66,12 @@ pub(super) fn candidates(snapshot: &Snapshot<'_>, alarm: &AlarmView) -> Result<V
     Ok(if cause == shortage(&group) { vec![outage(&group), cause] } else { vec![cause] })
 }
 
+/// Whether the alarm's job now fails with another error than the one that is the cause of its incident.
+pub(super) fn has_changed(alarm: &AlarmView, cause: &str) -> bool {
+    let job = alarm.row.extension.job.as_deref().filter(|_| Role::of(alarm.rule) == Role::Failure);
+    job.is_some_and(|job| cause != failure_of(job.job) && cause != of_error(job.job, &job.error))
+}
+
 /// Returns the causes of all problems of a job.
 pub(in crate::alarm::delivery) fn of_job(
     snapshot: &Snapshot<'_>,

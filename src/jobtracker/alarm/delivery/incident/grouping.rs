@@ -39,7 +39,11 @@ pub(in crate::alarm::delivery) fn command(
             };
             active.filter(|(member, _)| is_counted(member)).max_by_key(|(member, _)| member.row.seen)
         } else {
-            causes.iter().find_map(|cause| active.clone().find(|(_, incident)| incident.cause == *cause))
+            causes.iter().find_map(|cause| {
+                active
+                    .clone()
+                    .find(|(member, incident)| incident.cause == *cause && !cause::has_changed(member, cause))
+            })
         };
         let incident = match joined {
             Some((_, incident)) => incident.clone(),

@@ -3,10 +3,10 @@
 mod bad_day;
 mod world;
 
-use raftsman_domain::{AlarmRule, JobSpec, Millis, RepeatSchedule, Schedule, Timestamp};
+use raftsman_domain::{AlarmRule, JobSpec, Millis, RepeatSchedule, RunOverrides, Schedule, Timestamp};
 use raftsman_state_machine::Command;
 use raftsman_state_machine::schema::command::{
-    Cancel, Dismiss, Drain, JobRef, PauseQueue, RequestKey, RunRef, SilenceAlarm,
+    Cancel, Dismiss, Drain, JobOperation, JobRef, PauseQueue, RequestKey, RunRef, SilenceAlarm, TriggerWith,
 };
 use raftsman_state_machine::schema::level::{CHECKPOINTS, NEWEST};
 use raftsman_state_machine::schema::target::{TargetFormat, TargetRoute};
@@ -52,6 +52,14 @@ fn drain(world: &mut World, group: &str) {
 
 fn cancel(world: &mut World, job: JobRef) {
     world.apply(Command::Cancel(Cancel { request: RequestKey::None, job, reason: String::new() }));
+}
+
+fn trigger(world: &mut World, task: &str, payload: &'static str) {
+    let job = JobRef::Key("trade".parse().unwrap(), task.parse().unwrap());
+    let operation =
+        JobOperation { request: RequestKey::None, job, expected_revision: 0, reason: String::new() };
+    let overrides = RunOverrides { payload: Some(payload.into()), ..RunOverrides::default() }.into();
+    world.apply(Command::TriggerWith(TriggerWith { operation, overrides }));
 }
 
 fn titles(world: &World) -> Vec<&str> {
@@ -107,6 +115,33 @@ fn old_failure_of_a_daily_job_does_not_hide_a_new_one() {
 }
 
 #[test]
+fn job_that_now_fails_for_another_reason_does_not_hide_a_second_outage() {
+    let mut world = world();
+    world.errors.insert("broken", REFUSED);
+    world.submit([repeating("broken", 60), repeating("other", 60)]);
+    world.run_until(30);
+    world.errors.insert("broken", "invalid schema version");
+    world.run_until(100);
+    world.errors.insert("other", REFUSED);
+    world.run_until(160);
+    assert_eq!(titles(&world), ["WARNING job_failed trade/broken", "WARNING job_failed trade/other"]);
+}
+
+#[test]
+fn open_failure_of_an_on_demand_job_does_not_hide_a_later_one() {
+    let mut world = world();
+    world.submit([one_shot("export").into_on_demand()]);
+    for (customer, error, second) in
+        [("acme", Some("invalid address"), 30), ("globex", None, 60), ("initech", Some(REFUSED), 90)]
+    {
+        world.errors = error.map(|error| ("export", error)).into_iter().collect();
+        trigger(&mut world, "export", customer);
+        world.run_until(second);
+    }
+    assert_eq!(labels(&world), ["WARNING", "ENDED", "WARNING"]);
+}
+
+#[test]
 fn second_outage_is_a_new_incident_although_the_first_tasktracker_stays_offline() {
     let mut world = world();
     world.submit([repeating("sync", 10)]);
@@ -120,10 +155,10 @@ fn second_outage_is_a_new_incident_although_the_first_tasktracker_stays_offline(
 }
 
 #[test]
-fn rate_alarm_counts_its_open_failures_and_recovers_only_without_any() {
-    for (dismissed, label, rest) in
-        [(0, "ENDED", "; 2 failures are still open"), (2, "RECOVERED", "; 0 failures are still open")]
-    {
+fn rate_alarm_counts_its_open_failures_and_recovers_only_after_a_success() {
+    for (dismissed, resubmitted, label) in [(0, 0, "ENDED"), (2, 0, "ENDED"), (0, 2, "RECOVERED")] {
+        let open = 2 - dismissed - resubmitted;
+        let rest = format!("; {open} failures are still open");
         let mut world = world();
         let events = world.add_target("events", TargetFormat::Webhook, TargetRoute::default());
         world.errors.insert("invoice", "invalid VAT number");
@@ -134,11 +169,13 @@ fn rate_alarm_counts_its_open_failures_and_recovers_only_without_any() {
             let run = RunRef::Id(world.run_with("failed"));
             world.apply(Command::Dismiss(Dismiss { request: RequestKey::None, run, reason: String::new() }));
         }
+        world.errors.clear();
+        (1..=resubmitted).for_each(|n| world.submit([one_shot(&format!("invoice-{n}"))]));
         world.run_until(700);
         assert_eq!(labels(&world), ["WARNING", label]);
         let (chat, event) = (&world.receivers[CHAT].messages[1], &world.receivers[events].messages[1].body);
-        assert!(chat.text.contains(rest) && chat.body["state"] == label.to_lowercase(), "{chat:?}");
-        assert!(event["state"] == "recovered" && event["open_failures"] == 2 - dismissed, "{event}");
+        assert!(chat.text.contains(&rest) && chat.body["state"] == label.to_lowercase(), "{chat:?}");
+        assert!(event["state"] == "recovered" && event["open_failures"] == open, "{event}");
     }
 }
 
