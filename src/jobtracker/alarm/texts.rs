@@ -5,6 +5,7 @@ use raftsman_domain::AlarmRule;
 use raftsman_state_machine::query::failures::FailureState;
 use raftsman_state_machine::schema::alarm::AlarmTransition;
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
+use raftsman_state_machine::schema::level::Rule;
 use raftsman_state_machine::{BaseError, Rows};
 
 use super::AlarmView;
@@ -31,7 +32,9 @@ impl AlarmView {
     /// # Errors
     /// Fails if the disk cannot be read.
     pub fn add_advice(&mut self, rows: &Rows<'_>, health: &Health<'_>) -> Result<(), BaseError> {
-        if matches!(self.rule, AlarmRule::JobFailed | AlarmRule::RunFailures)
+        let is_dropped = self.subject.as_str().contains(AlarmJob::SKIPPED_ONE_SHOTS)
+            && Rule::FailuresStayOpen.applies_at(rows.meta().feature_level);
+        if (is_dropped || matches!(self.rule, AlarmRule::JobFailed | AlarmRule::RunFailures))
             && let Some(run) = self.row.extension.job.as_ref().and_then(|job| job.run)
             && rows.failure_state(run)? != FailureState::Closed
         {

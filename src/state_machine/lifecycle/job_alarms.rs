@@ -170,12 +170,13 @@ fn one_shot_dropped(
     (run, history): (RunId, &HistoryRow),
 ) -> Result<(), BaseError> {
     let (suffix, why) = if history.error != SKIPPED_BY_RESTORE {
-        (
-            "",
-            format!(
-                ", because it could not start before its start deadline; run it now with `raftsman job retry {run}`"
-            ),
-        )
+        // From this level on, the advice is added when the alarm is read, because a retry can become unsafe.
+        let advice = if Rule::FailuresStayOpen.applies_at(change.feature_level()) {
+            String::new()
+        } else {
+            format!("; run it now with `raftsman job retry {run}`")
+        };
+        ("", format!(", because it could not start before its start deadline{advice}"))
     } else if Rule::RestoresReportSkips.applies_at(change.feature_level()) {
         (
             "-restore",

@@ -240,6 +240,7 @@ fn retry_is_advised_only_while_it_is_safe() {
         (Definition::default(), Action::Deploy(Edit::Input), "inspect"),
         (resumable, Action::Update(Edit::Input), "review"),
         (hourly(), Action::BackfillMissing(1), "inspect"),
+        (hourly(), Action::Trigger, "check_outcome"),
         (pipeline(), Action::Update(Edit::Input), "retry"),
     ] {
         let mut scenario = played(NEWEST, Source::File, &job, &[Event::NextHour, Event::FailAt(0)]);

@@ -8,10 +8,13 @@ use raftsman_state_machine::schema::command::{JobOperation, JobRef, RequestKey, 
 use raftsman_state_machine::schema::reply::OperationReply;
 use raftsman_state_machine::schema::row::{FinalState, HistoryRow, JobRow, SkipReason};
 use raftsman_state_machine::schema::workflow::{RetrySteps, StepChoices};
-use raftsman_state_machine::{BaseError, Command, LogEvent, Reply, RunState};
+use raftsman_state_machine::{BaseError, Command, LogEvent, Order, Reply, RunState};
 
 use super::{Action, Advice};
 use crate::health::Health;
+
+/// How many runs after an unsuccessful one are searched for a trigger that has made up for it.
+const LATER_RUNS_MAX: usize = 16;
 
 #[expect(clippy::missing_errors_doc, reason = "every method fails only if the disk cannot be read")]
 impl Health<'_> {
@@ -121,6 +124,13 @@ impl Health<'_> {
         };
         Ok(match self.plan_retry(run, &rerun)? {
             Some(plan) if plan.warnings.is_empty() => {
+                if let Some(later) = self.trigger_after((run, row), job)? {
+                    let introduction = format!(
+                        "run {later} was triggered afterwards; retry this run only if that one does other work, and \
+                         otherwise settle it with"
+                    );
+                    return Ok(Advice::new(introduction, Action::CheckOutcome { run, steps: Vec::new() }));
+                }
                 let introduction = match row.final_state {
                     FinalState::Skipped { .. } => "if it is still needed, run it now with",
                     _ if rerun.is_empty() => "fix the cause, and retry it with",
@@ -140,6 +150,41 @@ impl Health<'_> {
                 Action::Review { run, rerun, warnings: Vec::new() },
             ),
         })
+    }
+
+    /// Returns an active or successful run that was triggered with the same input before the next occurrence. The planner
+    /// counts it as other work, because it has its own scheduled time, but people trigger a job to make up for a failure.
+    fn trigger_after(
+        &self,
+        (run, row): (RunId, &HistoryRow),
+        job: &JobRow,
+    ) -> Result<Option<RunId>, BaseError> {
+        if !job.spec.is_periodic() || job.spec.is_on_demand() {
+            return Ok(None);
+        }
+        for later in self.rows.runs(run.job, Order::Oldest, Some(run.number), LATER_RUNS_MAX)?.rows {
+            let (is_manual, planned, overrides, can_succeed) = match &later.state {
+                RunState::Active(it) => (it.manual, it.extension.planned, &it.extension.overrides, true),
+                RunState::Ended(it) if matches!(it.final_state, FinalState::Skipped { .. }) => continue,
+                RunState::Ended(it) => (
+                    it.manual,
+                    it.extension.planned,
+                    &it.extension.overrides,
+                    it.final_state == FinalState::Succeeded,
+                ),
+            };
+            if !is_manual {
+                break;
+            }
+            // The retry of a trigger has the trigger's time.
+            if can_succeed
+                && planned.is_none_or(|time| time >= row.ended)
+                && *overrides == row.extension.overrides
+            {
+                return Ok(Some(later.id));
+            }
+        }
+        Ok(None)
     }
 
     /// Whether another run or a backfill is doing the run's work, or has done it.

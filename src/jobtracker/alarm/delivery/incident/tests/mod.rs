@@ -302,3 +302,15 @@ fn backlog_age_names_the_job_that_has_waited_longest() {
     world.run_until(620);
     assert!(world.receivers[events].messages[0].text.contains("; job oldest has waited longest"));
 }
+
+#[test]
+fn reminder_does_not_advise_running_a_dropped_job_that_was_submitted_again() {
+    let mut world = world();
+    world.options.repeat_every = Millis::from_secs(100);
+    world.submit([JobSpec { start_deadline: Some(Millis::from_secs(1)), ..one_shot("invoice") }]);
+    world.run_until(30);
+    world.submit([one_shot("invoice")]);
+    world.run_until(150);
+    let messages = world.receivers[CHAT].messages.iter();
+    assert_eq!(Vec::from_iter(messages.map(|it| it.text.contains("job retry"))), [true, false]);
+}
