@@ -97,6 +97,7 @@ func (e *Execution) AtMostOnce(ctx context.Context) error {
 	if err := e.checkCanStart(ctx); err != nil {
 		return err
 	}
+	c.order.isMarked.Store(true)
 	_, err := e.write(ctx, checkpointWrite{operation: "at_most_once"})
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -97,15 +98,15 @@ func (e *Execution) sendWaits(ctx context.Context) error {
 	c := &e.checkpoints
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	waits, arePreceded, isIdle := c.order.due()
+	waits, arePreceded, mayPark := c.order.due()
 	if err := e.checkCanWait(ctx); err != nil || len(waits) == 0 || len(c.open.running()) > 0 {
 		return err
 	}
-	if arePreceded && isIdle {
+	if arePreceded && mayPark {
 		e.Log("WARN", idleWarning)
 	}
 	write := waits[0]
-	write.concurrent, write.keepRunning = waits[1:], arePreceded && !isIdle
+	write.concurrent, write.keepRunning = waits[1:], arePreceded && !mayPark
 	response, err := e.sendCheckpoint(ctx, write)
 	if err == nil {
 		c.order.record(waits, response)
@@ -120,6 +121,8 @@ func (c *checkpointState) rejectWait(write checkpointWrite, once string) error {
 // waitOrder decides when the open waits are sent, and when they return. Its mutex is never held during a request.
 type waitOrder struct {
 	runTimeout time.Duration
+	// isMarked is whether the run is marked at most once, so that an attempt to park it would fail it.
+	isMarked atomic.Bool
 
 	mutex                              sync.Mutex
 	open                               []*checkpointWrite
@@ -189,13 +192,13 @@ func (o *waitOrder) inspect(name string) (state waitState, hasTurn bool) {
 }
 
 // due returns the waits to send now, if any.
-func (o *waitOrder) due() (waits []checkpointWrite, arePreceded, isIdle bool) {
+func (o *waitOrder) due() (waits []checkpointWrite, arePreceded, mayPark bool) {
 	o.mutex.Lock()
 	defer o.mutex.Unlock()
 	if now := time.Now(); now.Before(o.sendAt) || now.Before(o.pollAt) {
 		return nil, false, false
 	}
-	arePreceded, isIdle = true, o.isIdle()
+	arePreceded, isIdle := true, o.isIdle()
 	for _, write := range o.open {
 		if state := o.state(write.name); state.ended == nil {
 			waits, arePreceded = append(waits, *write), arePreceded && state.precededBy != ""
@@ -203,7 +206,7 @@ func (o *waitOrder) due() (waits []checkpointWrite, arePreceded, isIdle bool) {
 			return nil, false, false
 		}
 	}
-	return waits, arePreceded, isIdle
+	return waits, arePreceded, isIdle && !o.isMarked.Load()
 }
 
 func (o *waitOrder) record(sent []checkpointWrite, response checkpointResponse) {

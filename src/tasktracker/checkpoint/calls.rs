@@ -67,6 +67,7 @@ impl<'a> Checkpoints<'a> {
         let _turn = self.state.turn.read().await;
         self.state.check()?;
         self.check_can_start()?;
+        self.state.waits.lock().is_marked = true;
         self.write("", Operation::AtMostOnce(true)).await.map(drop)
     }
 

@@ -28,6 +28,8 @@ pub(super) struct WaitOrder {
     pub(super) timers_ended: usize,
     /// Whether a receive was dropped after a timer with which the cluster had not compared it.
     pub(super) has_dropped_receive: bool,
+    /// Whether the run is marked at most once, so that an attempt to park it would fail it.
+    pub(super) is_marked: bool,
 }
 
 impl WaitOrder {
@@ -53,6 +55,11 @@ impl WaitOrder {
 
     pub(super) fn is_idle_for(&self, time: Duration) -> bool {
         self.active_at.is_none_or(|at| at.elapsed() >= time)
+    }
+
+    /// Whether the waits that remain after the first one may park the run.
+    pub(super) fn may_park(&self, idle_time: Duration) -> bool {
+        !self.is_marked && self.is_idle_for(idle_time)
     }
 
     /// Whether the wait that precedes this one has had its head start, or is no longer expected.

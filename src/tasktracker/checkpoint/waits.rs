@@ -137,7 +137,7 @@ impl OpenWait {
             return Ok(false);
         };
         let are_preceded = pending.iter().all(|(name, _)| self.order().preceded_by.contains_key(name));
-        let keep_running = are_preceded && !self.order().is_idle_for(self.idle_time());
+        let keep_running = are_preceded && !self.order().may_park(self.idle_time());
         if are_preceded && !keep_running {
             self.context.biz_logger().warn(IDLE_WARNING);
         }

@@ -161,6 +161,7 @@ export class Checkpoints {
   async atMostOnce(): Promise<void> {
     await this.#inTurn("atMostOnce", () => {
       this.#checkCanStart();
+      this.#order.isMarked = true;
       return this.#write("atMostOnce", { at_most_once: true });
     });
   }
@@ -248,7 +249,7 @@ export class Checkpoints {
     this.#checkCanStart();
     const fields: Fields = { ...first, concurrent_waits: others.length > 0 ? others : undefined };
     if (waits.every(({ name }) => this.#order.precededBy.has(name))) {
-      if (this.#order.isIdle) this.log.add("WARN", IDLE_WARNING);
+      if (this.#order.isIdle && !this.#order.isMarked) this.log.add("WARN", IDLE_WARNING);
       else fields.keep_running = true;
     }
     const { checkpoint, compared_waits } = await this.#send(subject, fields, this.signal);

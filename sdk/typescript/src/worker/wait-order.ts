@@ -25,6 +25,8 @@ export class WaitOrder {
   readonly ended = new Map<string, Checkpoint>();
   readonly precededBy = new Map<string, string>();
   readonly open = new Set<Wait>();
+  /** Whether the run is marked at most once, so that an attempt to park it would fail it. */
+  isMarked = false;
   readonly #returned = new Map<string, number>();
   #activeAt = 0;
   #sendAt = 0;

@@ -150,6 +150,7 @@ class Checkpoints:
         with self._lock:
             self.raise_if_ended()
             self._check_can_start()
+            self._order.is_marked = True
             self._write("", {"at_most_once": True})
 
     def encode(self, name: str, value: Any) -> dict[str, str]:
@@ -291,7 +292,7 @@ class Checkpoints:
             if waits[1:]:
                 concurrency["concurrent_waits"] = [{"name": wait.name, **wait.operation} for wait in waits[1:]]
             if all(wait.name in self._order.preceded_by for wait in waits):
-                if self._order.is_idle():
+                if self._order.is_idle() and not self._order.is_marked:
                     self._job._job_log.add_line("WARN", IDLE_WARNING)
                 else:
                     concurrency["keep_running"] = True

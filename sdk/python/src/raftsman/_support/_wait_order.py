@@ -30,6 +30,8 @@ class WaitOrder:
     def __init__(self, run_timeout: float) -> None:
         self.ended: dict[str, dict[str, Any]] = {}
         self.preceded_by: dict[str, str] = {}
+        #: Whether the run is marked at most once, so that an attempt to park it would fail it.
+        self.is_marked = False
         self._open: list[Wait] = []
         self._returned: dict[str, float] = {}
         self._idle_time = min(_IDLE_TIME, run_timeout / 4)

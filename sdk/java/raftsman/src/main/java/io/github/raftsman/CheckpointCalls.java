@@ -121,6 +121,7 @@ final class CheckpointCalls {
     void atMostOnce() {
         requireActive();
         requireNoStop();
+        order.noteMark();
         write("", "at_most_once", true);
     }
 
@@ -273,7 +274,7 @@ final class CheckpointCalls {
                     waits.stream().skip(1).map(wait -> wait.fields).collect(Collectors.toList()));
         }
         if (waits.stream().allMatch(order::isPreceded)) {
-            if (order.isIdle()) {
+            if (order.mayPark()) {
                 job.bizLogger().warn(WaitOrder.IDLE_WARNING);
             } else {
                 fields.put("keep_running", true);

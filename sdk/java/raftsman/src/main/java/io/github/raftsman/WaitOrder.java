@@ -39,6 +39,7 @@ final class WaitOrder {
     private long pollAt = idleAt;
     private boolean hasTimerEnded;
     private boolean hasCancelledReceive;
+    private boolean isMarked;
 
     /** A call that may park the run. A snooze has an empty name and no kind. */
     static final class Wait {
@@ -99,8 +100,14 @@ final class WaitOrder {
         return ended.get(wait.name);
     }
 
-    synchronized boolean isIdle() {
-        return MonotonicClock.hasPassed(idleAt);
+    /** Records that the run is marked at most once, so that an attempt to park it would fail it. */
+    synchronized void noteMark() {
+        isMarked = true;
+    }
+
+    /** Returns whether the waits that remain after the first one may park the run. */
+    synchronized boolean mayPark() {
+        return !isMarked && isIdle();
     }
 
     synchronized boolean isPreceded(Wait wait) {
@@ -142,6 +149,10 @@ final class WaitOrder {
     private boolean hasTurn(Wait wait) {
         return !isPreceded(wait)
                 || MonotonicClock.hasPassed(headStartEnds.getOrDefault(precededBy.get(wait.name), idleAt));
+    }
+
+    private boolean isIdle() {
+        return MonotonicClock.hasPassed(idleAt);
     }
 
     private boolean wouldLoseSignal(Wait wait) {
