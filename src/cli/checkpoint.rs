@@ -14,10 +14,13 @@ use bytes::Bytes;
 use clap::{Parser, Subcommand};
 use raftsman_domain::{Millis, Timestamp, redact_tokens};
 use raftsman_tasktracker::script_checkpoints::{Request, Script};
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::common::failure::Failure;
 use super::common::time_args::parse_timestamp;
+
+/// The status that a shell reports for a command that SIGTERM has ended.
+const EXIT_TERMINATED: u8 = 143;
 
 /// Store checkpoints and wait from inside a shell job
 ///
@@ -164,7 +167,7 @@ impl CheckpointCommand {
 impl Call {
     async fn run(self, mut script: Script) -> ExitCode {
         // If a signal ended this process, a script that handles the signal would continue without the response.
-        let _ignored_signals =
+        let [terminate, _interrupt, _hangup] =
             [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup()].map(signal);
         let bytes = |text: OsString| Bytes::from(text.into_vec());
         let request = match self {
@@ -187,7 +190,30 @@ impl Call {
             Call::AtMostOnce => Request::AtMostOnce,
             Call::Key { name } => Request::Key { name },
         };
-        print(script.request(&request).await)
+        match (&request, terminate) {
+            (
+                Request::Wait { name, .. } | Request::WaitUntil { name, .. } | Request::Receive { name, .. },
+                Ok(terminate),
+            ) => wait(script, &request, name, terminate).await,
+            _ => print(script.request(&request).await),
+        }
+    }
+}
+
+/// Sends the request of a wait, which SIGTERM cancels if it has lost a race.
+async fn wait(mut script: Script, request: &Request, name: &str, mut terminate: Signal) -> ExitCode {
+    let mut response = std::pin::pin!(script.request(request));
+    loop {
+        tokio::select! {
+            biased;
+            Some(()) = terminate.recv() => {}
+            value = &mut response => return print(value),
+        }
+        if let Some(mut second_connection) = Script::current()
+            && second_connection.request(&Request::MayCancel { name: name.into() }).await.is_some()
+        {
+            return ExitCode::from(EXIT_TERMINATED);
+        }
     }
 }
 

@@ -84,6 +84,11 @@ impl Checkpoints<'_> {
         !self.state.waits.lock().preceded_by.is_empty()
     }
 
+    /// Whether a concurrent wait has ended before the one with this name.
+    pub(crate) fn is_preceded(self, name: &str) -> bool {
+        self.state.waits.lock().preceded_by.contains_key(name)
+    }
+
     pub(crate) fn has_job_ended(self) -> bool {
         self.state.has_job_ended.load(SeqCst)
     }

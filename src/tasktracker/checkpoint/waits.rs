@@ -63,7 +63,7 @@ impl OpenWait {
 
     /// Whether a concurrent wait has ended before this one.
     pub(crate) fn is_preceded(&self) -> bool {
-        self.order().preceded_by.contains_key(&self.name)
+        self.context.checkpoints().is_preceded(&self.name)
     }
 
     /// Returns the payload of the signal, which is empty for a timer.

@@ -220,7 +220,7 @@ impl ShellRunner {
             tokio::select! {
                 biased;
                 ended = run.wait(&mut reader, self.grace, self.background) => ended.context(cannot_run)?,
-                halted = checkpoints.serve(&context) => {
+                (halted, _open_calls) = checkpoints.serve(&context) => {
                     Box::pin(run.kill(&mut reader)).await;
                     return Err(halted.error);
                 }

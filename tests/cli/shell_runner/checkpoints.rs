@@ -50,7 +50,7 @@ echo "$charge, $parcel, $late"
 }
 
 fn race_has_the_same_winner_in_every_execution(cluster: &DevCluster) {
-    for losers in ["kill $(jobs -p)", ":"] {
+    for losers in ["losers=$(jobs -p); kill $losers; wait $losers", ":"] {
         // The `once` keeps the first wait from parking the run before a busy host has started the others.
         let script = format!(
             r#"exec bash -c '
@@ -71,6 +71,8 @@ raftsman checkpoint receive next'"#
         let run = job.finished();
         assert_eq!(run["state"], "SUCCEEDED", "{run:#}");
         assert_eq!(job.trace(), "start\nno,no,next,");
+        let log = cluster.succeed(&["job", "logs", &job.id]);
+        assert!(!log.contains("cannot reach its TaskTracker"), "{log}");
     }
 }
 

@@ -60,6 +60,10 @@ pub enum Request {
         timeout: Option<Duration>,
         default: Option<Bytes>,
     },
+    /// Asks whether the command of this wait may exit after a SIGTERM. The response is `None` unless it has lost a race.
+    MayCancel {
+        name: String,
+    },
     Snooze {
         delay: Duration,
     },

@@ -46,17 +46,19 @@ impl CheckpointServer {
     }
 
     /// Serves requests until the script must not continue. Its running `once` commands may finish first.
-    pub(crate) async fn serve(&self, context: &JobContext) -> Halted {
+    ///
+    /// Also returns the other open calls, whose commands report a lost TaskTracker if they outlive this value.
+    pub(crate) async fn serve(&self, context: &JobContext) -> (Halted, impl Sized) {
         let Some(listener) = &self.0 else { return std::future::pending().await };
         let mut calls = FuturesUnordered::new();
         loop {
             tokio::select! {
                 accepted = listener.accept(), if calls.len() < CONNECTIONS_MAX => match accepted {
                     Ok((stream, _)) => calls.push(Box::pin(serve_connection(stream, context))),
-                    Err(error) => return cannot_accept(&error),
+                    Err(error) => return (cannot_accept(&error), calls),
                 },
                 Some(served) = calls.next() => if let Some(halted) = served {
-                    return halted;
+                    return (halted, calls);
                 },
             }
         }
@@ -109,6 +111,9 @@ async fn perform(caller: &mut Connection, context: &JobContext) -> JobResult<Opt
                 received => Some(received?),
             }
         }
+        Request::MayCancel { name } => {
+            (checkpoints.is_preceded(&name) && !context.is_cancelled()).then(Bytes::new)
+        }
         Request::Snooze { delay } => context.snooze(delay).await?,
         Request::AtMostOnce => context.at_most_once().await.map(|()| None)?,
         Request::Key { name } => Some(format!("{}\n", context.checkpoint_key(&name)).into()),
@@ -123,8 +128,8 @@ async fn wait(caller: &mut Connection, context: &JobContext, mut open: OpenWait)
     open.delay_request(WAIT_DELAY);
     let finished = tokio::select! {
         biased;
-        finished = open.finish() => Some(finished),
         _closed = caller.0.fill_buf() => None,
+        finished = open.finish() => Some(finished),
     };
     match finished {
         // The exit of the script has decided the outcome.
