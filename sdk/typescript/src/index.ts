@@ -47,7 +47,7 @@ export {
   step,
 } from "./steps.js";
 export type { Duration } from "./time.js";
-export type { CheckpointOptions, ReceiveOptions } from "./worker/checkpoints.js";
+export type { CheckpointOptions, RaceOptions, ReceiveOptions } from "./worker/checkpoints.js";
 export { currentJob, type JobContext, type JobHandler, type StepInput } from "./worker/context.js";
 export { type Health, healthHandler } from "./worker/health.js";
 export type { Action } from "./worker/protocol.js";

@@ -35,6 +35,20 @@ describe("checkpoints", { concurrency: true }, () => {
     assert.equal(last.result, 5);
   });
 
+  it("let a cancelled wait neither take a signal nor park the run", async () => {
+    const work = async (job: JobContext) => {
+      const race = new AbortController();
+      const options = { abortSignal: race.signal };
+      const losers = [job.receive("no", options), job.wait("limit", "1h", options)];
+      await Promise.race([job.receive("yes", options), ...losers]);
+      race.abort();
+      await Promise.all(losers.map((loser) => assert.rejects(loser, { name: "AbortError" })));
+      return job.receive("no", { name: "again" });
+    };
+    const signals = ["yes", "no"].map((name) => ({ name, payload: name }));
+    assert.equal((await runJob(task, work, undefined, { signals })).result, "no");
+  });
+
   it("let an at-most-once test run neither wait nor restart", async () => {
     const work = (job: JobContext) => job.atMostOnce().then(() => job.snooze(1).catch(() => "caught"));
     const previous = await runJob(task, work, undefined);

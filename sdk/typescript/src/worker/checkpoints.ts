@@ -25,8 +25,14 @@ export interface CheckpointOptions<Value> {
   validate?: Validator<Value, unknown>;
 }
 
+/** The options of a wait that may lose a race. */
+export interface RaceOptions {
+  /** Cancels the wait, which rejects with the reason. It then neither takes a signal nor parks the run. An abort cannot wake a parked run. */
+  abortSignal?: AbortSignal;
+}
+
 /** The options of `JobContext.receive`. */
-export interface ReceiveOptions<Value> extends CheckpointOptions<Value> {
+export interface ReceiveOptions<Value> extends CheckpointOptions<Value>, RaceOptions {
   /** The name of the checkpoint, which must differ in each pass of a loop. Defaults to the name of the signal. */
   name?: string;
   /** The limit of the wait. Defaults to 366 days. */
@@ -51,6 +57,7 @@ const STORE_GRACE_MS = 1000;
 const ONCE_PAUSE_MS_MAX = 600_000;
 
 const VALUE_CHECKS: is.Checks<CheckpointOptions<unknown>> = { codec: checkCodec, validate: checkValidator };
+const RACE_CHECKS: is.Checks<RaceOptions> = { abortSignal: is.signal };
 const checkName = is.satisfying(
   `1 to ${NAME_BYTES_MAX} bytes of printable text`,
   (name) => typeof name === "string" && /^[^\p{Cc}\p{Surrogate}]+$/u.test(name) && Buffer.byteLength(name) <= NAME_BYTES_MAX,
@@ -131,12 +138,16 @@ export class Checkpoints {
     return stored && this.#decode(stored, options);
   }
 
-  async wait(name: string, duration: Duration): Promise<void> {
-    await this.#waitFor(name, "WAIT", () => ({ wait: formatWait(duration, "duration") }));
+  async wait(name: string, duration: Duration, options: RaceOptions): Promise<void> {
+    await this.#waitFor(name, "WAIT", options, () => {
+      is.checkOptions(options, RACE_CHECKS);
+      return { wait: formatWait(duration, "duration") };
+    });
   }
 
-  async waitUntil(name: string, time: Date): Promise<void> {
-    await this.#waitFor(name, "WAIT", () => {
+  async waitUntil(name: string, time: Date, options: RaceOptions): Promise<void> {
+    await this.#waitFor(name, "WAIT", options, () => {
+      is.checkOptions(options, RACE_CHECKS);
       is.date(time, "time");
       return { wait_until: new Date(Math.max(time.getTime(), 0)).toISOString() };
     });
@@ -144,9 +155,9 @@ export class Checkpoints {
 
   async receive<Value>(signal: string, options: ReceiveOptions<Value>): Promise<Value> {
     const { name = signal, timeout = Infinity } = Object(options) as ReceiveOptions<Value>;
-    const stored = await this.#waitFor(name, "SIGNAL", () => {
+    const stored = await this.#waitFor(name, "SIGNAL", options, () => {
       checkName(signal, "signal");
-      is.checkOptions(options, { name: is.string, timeout: is.anything, ...VALUE_CHECKS });
+      is.checkOptions(options, { name: is.string, timeout: is.anything, ...VALUE_CHECKS, ...RACE_CHECKS });
       return { receive: { signal, timeout: timeout === Infinity ? undefined : formatWait(timeout, "timeout") } };
     });
     if (stored.timedOut) throw new SignalTimeout(`${subjectOf(name)}: timed out waiting for the signal "${signal}"`);
@@ -154,7 +165,7 @@ export class Checkpoints {
   }
 
   async snooze(delay: Duration): Promise<never> {
-    await this.#waitFor("", undefined, () => ({ snooze: formatWait(delay, "delay") }));
+    await this.#waitFor("", undefined, {}, () => ({ snooze: formatWait(delay, "delay") }));
     throw new Error("the cluster did not park the run");
   }
 
@@ -203,36 +214,41 @@ export class Checkpoints {
   }
 
   /** A snooze has no kind. */
-  async #waitFor(name: string, kind: "WAIT" | "SIGNAL" | undefined, encodeOperation: () => Fields): Promise<Checkpoint> {
+  async #waitFor(name: string, kind: "WAIT" | "SIGNAL" | undefined, race: RaceOptions, encodeFields: () => Fields): Promise<Checkpoint> {
     const [subject, enclosing] = [kind ? subjectOf(name) : "snooze", enclosingOnce.getStore()];
-    const wait = await this.#guard(subject, async () => ({ name, ...encodeOperation() }));
+    const wait = await this.#guard(subject, async () => ({ name, ...encodeFields() }));
     this.#order.open.add(wait);
     this.#order.noteActivity(TICK_MS);
+    const detach = onAbort(race.abortSignal, () => this.#order.cancel(wait));
     try {
       const entry = await this.#inTurn(subject, async () => {
         if (enclosing && this.#onces.has(enclosing)) throw blockedBy(enclosing);
         return kind && this.#claim(name, kind);
       });
-      const stored = await this.#haltOnError(subject, () => this.#finishOrPark(subject, name));
+      const stored = await this.#haltOnError(subject, () => this.#finishOrPark(subject, name, race));
+      if (!stored) throw race.abortSignal?.reason;
       if (entry) entry.stored = stored;
       this.#order.noteReturn(wait);
       return stored;
     } finally {
+      detach();
       this.#order.open.delete(wait);
     }
   }
 
-  async #finishOrPark(subject: string, name: string): Promise<Checkpoint> {
+  /** Returns `undefined` if the wait is cancelled. */
+  async #finishOrPark(subject: string, name: string, { abortSignal }: RaceOptions): Promise<Checkpoint | undefined> {
     const order = this.#order;
     while (!this.#hasJobReturned) {
       if (this.halt) throw this.halt;
+      if (abortSignal?.aborted) return undefined;
       const [hasTurn, ended] = [order.hasTurn(name), order.ended.get(name)];
       if (hasTurn && ended) return ended;
       this.#checkCanStart();
       const [once] = this.#onces;
       if (once) {
         // A parked run could not store the result. The winner of a race may work for any length of time.
-        const isBlocked = () => this.#onces.has(once) && !this.signal.aborted && !order.precededBy.has(name);
+        const isBlocked = () => this.#onces.has(once) && !this.signal.aborted && !abortSignal?.aborted && !order.precededBy.has(name);
         if (!(await pauseWhile(isBlocked, ONCE_PAUSE_MS_MAX))) throw blockedBy(once);
         order.noteActivity(HEAD_START_MS);
       }

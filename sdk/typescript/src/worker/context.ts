@@ -11,7 +11,7 @@ import type { Member } from "../member.js";
 import type { TraceContext } from "../options.js";
 import { type Continuation, type StepRef, stepName } from "../steps.js";
 import { type Duration, milliseconds } from "../time.js";
-import { type CheckpointOptions, Checkpoints, type ReceiveOptions } from "./checkpoints.js";
+import { type CheckpointOptions, Checkpoints, type RaceOptions, type ReceiveOptions } from "./checkpoints.js";
 import type { JobLog } from "./job-log.js";
 import type { Push } from "./protocol.js";
 import type { StepChannel } from "./step-channel.js";
@@ -189,13 +189,13 @@ export class JobContext<Payload = unknown> {
   }
 
   /** Throws `Parked` until `duration` has passed since the run's first call with this name. The limit is 366 days. */
-  wait(name: string, duration: Duration): Promise<void> {
-    return this.#openCheckpoints().wait(name, duration);
+  wait(name: string, duration: Duration, options: RaceOptions = {}): Promise<void> {
+    return this.#openCheckpoints().wait(name, duration, options);
   }
 
   /** Like `wait`, for a time on the cluster's clock. The run's first call with this name sets the time. */
-  waitUntil(name: string, time: Date): Promise<void> {
-    return this.#openCheckpoints().waitUntil(name, time);
+  waitUntil(name: string, time: Date, options: RaceOptions = {}): Promise<void> {
+    return this.#openCheckpoints().waitUntil(name, time, options);
   }
 
   /**

@@ -7,7 +7,8 @@ import type { Checkpoint } from "../client/records.js";
 import type { Fields } from "../http/json.js";
 
 export const RACE_ADVICE = "waits race only if they begin together on an upgraded cluster; otherwise use receive with a timeout";
-export const IDLE_WARNING = "the run parks for its remaining waits; if they have lost a race, do the later work in once";
+export const IDLE_WARNING =
+  "the run parks for its remaining waits; if they have lost a race, cancel them with abortSignal, or do the later work in once";
 
 /** How often a pause checks its condition, and how long concurrent waits have to begin. */
 export const TICK_MS = 10;
@@ -32,12 +33,13 @@ export class WaitOrder {
   #sendAt = 0;
   #pollAt = 0;
   #hasTimerEnded = false;
+  #hasCancelledReceive = false;
 
   constructor(private readonly runTimeoutMs: number) {}
 
   /** Whether a job that returns now has preferred a timer to a signal, which may have arrived first. */
   get hasReceiveLost(): boolean {
-    return this.#hasTimerEnded && [...this.open].some((wait) => wait.receive && !this.precededBy.has(wait.name));
+    return this.#hasCancelledReceive || [...this.open].some((wait) => this.#wouldLoseSignal(wait));
   }
 
   get isIdle(): boolean {
@@ -54,6 +56,11 @@ export class WaitOrder {
     this.#activeAt = performance.now();
     this.#sendAt = Math.max(this.#sendAt, this.#activeAt + delayMs);
     this.#pollAt = 0;
+  }
+
+  cancel(wait: Wait): void {
+    this.#hasCancelledReceive ||= this.#wouldLoseSignal(wait);
+    this.open.delete(wait);
   }
 
   noteReturn(wait: Wait): void {
@@ -85,5 +92,9 @@ export class WaitOrder {
     }
     for (const { name } of compared) if (name && name !== first.name) this.precededBy.set(name, first.name);
     this.ended.set(first.name, first);
+  }
+
+  #wouldLoseSignal(wait: Wait): boolean {
+    return this.#hasTimerEnded && Boolean(wait.receive) && !this.precededBy.has(wait.name);
   }
 }
