@@ -210,6 +210,17 @@ def test_the_timeout_of_wait_for_becomes_that_of_its_receive() -> None:
     assert run(job, resume=parked, signals=[("paid", 5)]).result() == 5
 
 
+if sys.version_info >= (3, 11):
+
+    @pytest.mark.parametrize(("timeout", "warnings"), [(None, 1), (60, 0)])
+    def test_a_receive_that_relies_on_asyncio_timeout_logs_a_warning(timeout: int | None, warnings: int) -> None:
+        async def job(ctx: JobContext) -> None:
+            async with asyncio.timeout(3600):
+                await ctx.receive_async("paid", timeout=timeout)
+
+        assert sum("cannot wake" in line.text for line in run(job).logs) == warnings
+
+
 def test_a_race_of_receives_keeps_its_winner() -> None:
     async def job(ctx: JobContext) -> Any:
         winner = await next(iter(asyncio.as_completed([asyncio.ensure_future(ctx.receive_async(name)) for name in "ab"])))

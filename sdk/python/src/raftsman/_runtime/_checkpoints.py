@@ -24,6 +24,7 @@ from .._api._levels import UNSUPPORTED_REASONS, level_error
 from .._api._transport import RequestAborted
 from .._encoding import _serialization
 from .._support._open_calls import TICK, Wait, pause_while
+from .._support._wait_for import TIMEOUT_WARNING, is_inside_timeout
 from .._support._wait_order import HEAD_START, IDLE_WARNING, RACE_ADVICE, WaitOrder
 from ..context import Failed, JobContext, Parked, SignalTimeout, Stopped
 from ..errors import Rejected, UnreadableValue
@@ -130,6 +131,8 @@ class Checkpoints:
     async def receive_async(self, wait: Wait, returns: Any, limit: float | None) -> Any:
         """`limit` is the timeout of an enclosing `asyncio.wait_for`."""
         signal, timeout = wait.operation["receive"]["signal"], wait.operation["receive"].get("timeout", "366d")
+        if limit is None and "timeout" not in wait.operation["receive"] and is_inside_timeout():
+            self._job._job_log.add_line("WARN", TIMEOUT_WARNING)
         if limit is None or limit >= _seconds(timeout):
             return self.payload(await self.wait_async(wait), signal, returns)
         try:
