@@ -124,12 +124,16 @@ function WholeValue({ runId, row }) {
 export function SignalButton({ runId, awaited, primary }) {
   /** @param {Record<string, string>} values */
   const save = async ({ name, payload }) => {
-    await write(`${runPath(runId)}/signal`, { name, payload: payload || undefined })
+    await write(`${runPath(runId)}/signal`, { name, payload })
     notify('good', t('signal.sent', { name, id: runId }))
   }
-  const fields = [
+  /** A run would continue with empty data, so the user must choose that. @param {Record<string, string>} values */
+  const fields = ({ empty }) => [
     { name: 'name', label: t('name'), value: awaited, required: true },
-    { name: 'payload', label: t('payload'), type: 'textarea', hint: t('signal.payload.hint') },
+    { name: 'empty', label: t('signal.empty'), type: 'checkbox' },
+    ...(empty
+      ? []
+      : [{ name: 'payload', label: t('payload'), type: 'textarea', required: true, hint: t('signal.payload.hint') }]),
   ]
   const action = t('signal.send')
   const open = () => confirm({ title: t('signal.title', { id: runId }), text: t('signal.text'), fields, action, save })

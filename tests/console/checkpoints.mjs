@@ -44,6 +44,7 @@ scenario('a parked run is signalled, loses its at-most-once execution, and is re
   const panel = page.getByRole('region', { name: 'Step wait', exact: true })
   await sees('Awaiting signal', panel)
   await click('Send signal', panel)
+  await page.getByLabel('The signal carries no data').check()
   await agree('Send signal')
   await sees('Succeeded', panel)
 

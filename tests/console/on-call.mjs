@@ -147,6 +147,18 @@ visit('a failure has one name, and its log shows lifecycle events only on reques
   await shoot(page, 'failure')
 })
 
+visit('a signal is not sent while its payload is missing', cluster, async ({ page, click, agree }, { call }) => {
+  const { add, entries } = newLedger('settlement')
+  const { id } = await submit(call, 'settlement', { payload: `amount=$('${process.env.RAFTSMAN}' checkpoint receive statement)\n${add('$amount')}` })
+  await page.goto(`/jobs/${id}`)
+  await click('Send signal')
+  await agree('Send signal')
+  await page.locator('dialog textarea:invalid').fill('120')
+  await agree('Send signal')
+  await reaches(call, `${id}/0`, 'SUCCEEDED')
+  assert.deepEqual(entries(), ['120'])
+})
+
 visit('the menu is grouped, and the form has retries and the timeout before sharding', cluster, async ({ page }) => {
   await page.goto('/jobs/new')
   const top = async (name) => (await page.locator(`[name=${name}]`).boundingBox()).y
