@@ -47,7 +47,7 @@ const isApproval = ({ advice }) => advice?.code === 'approve'
 /** @param {{problem: Api<'Problem'>, hasSteps: boolean, isFolded: boolean, primary: boolean}} props */
 function Banner({ problem, hasSteps, isFolded, primary }) {
   const { code, run_id, step, since_time } = problem
-  const hasAction = !(isApproval(problem) && isOfOtherRun(problem))
+  const hasAction = !((isApproval(problem) || problem.failure_group) && isOfOtherRun(problem))
   return html`<div class="banner job-problem ${problemTone(problem)}">
     <div>
       <p><b>${problemTitle(problem)}</b> <${Time} at=${since_time} /></p>

@@ -159,6 +159,20 @@ visit('a signal is not sent while its payload is missing', cluster, async ({ pag
   assert.deepEqual(entries(), ['120'])
 })
 
+visit('the link to a failure retries only its own run', cluster, async ({ page, click, sees }, { call }) => {
+  const { add, entries } = newLedger('invoice')
+  const { id } = await submit(call, 'invoice', { on_demand: true, params: { customer: 'none' }, payload: `${add('$RAFTSMAN_PARAM_CUSTOMER')}; exit 3` })
+  for (const [run, customer] of ['acme', 'initech'].entries()) {
+    await call('POST', `/v1/jobs/${id}/trigger`, { overrides: { params: { customer } } })
+    await reaches(call, `${id}/${run}`, 'DEAD')
+  }
+  await page.goto(`/jobs/${id}?open=${id}/0`)
+  await sees(`See run ${id}/1`)
+  await click('Retry')
+  await reaches(call, `${id}/2`, 'DEAD')
+  assert.deepEqual(entries(), ['acme', 'initech', 'acme'])
+})
+
 visit('the menu is grouped, and the form has retries and the timeout before sharding', cluster, async ({ page }) => {
   await page.goto('/jobs/new')
   const top = async (name) => (await page.locator(`[name=${name}]`).boundingBox()).y
