@@ -46,12 +46,18 @@ export function serverText(key, english, values = {}) {
   return text ? interpolate(text, values) : english
 }
 
+/** The server's phrases for the state DEAD. The surrounding words keep a job's own error from matching. */
+const DEAD_PHRASES = /(?<=\b(job|run) [\d./]+\)? )(is|became) dead|(is|are) dead(?= \(no retries| and is not retried)/g
+
+/** The console has one name for the states FAILED and DEAD. @param {string} message */
+export const deadAsFailed = (message) => message.replace(DEAD_PHRASES, 'failed')
+
 /**
  * Returns a wait reason, a run's error or a job log message for display. Only the beginning of a clause is replaced.
  * @param {string} message
  */
 export const displayMessage = (message = '') =>
-  message
+  deadAsFailed(message)
     .split(': ')
     .map((clause) => {
       const old = Object.keys(REWORDED_MESSAGES).find((start) => clause.startsWith(start))

@@ -4,7 +4,7 @@ import { html } from '../app/html.js'
 import { now } from '../app/live.js'
 import { allowedGroups, isRestricted, queryParam, setQuery, urlWith } from '../app/route.js'
 import { clockChangeNote, dateTime, inUnit, number, relativeTime } from '../app/format.js'
-import { enumLabel, errorText, serverText, t } from '../app/i18n.js'
+import { deadAsFailed, enumLabel, errorText, serverText, t } from '../app/i18n.js'
 
 const ICON_PATHS = {
   overview: 'M4 13h6V4H4zM14 20h6V4h-6zM4 20h6v-3H4z',
@@ -105,7 +105,7 @@ export function alarmText(alarm) {
         : ''
   // One alarm stands for all jobs for which a rule has no room.
   const key = subject === 'other jobs' && isJobRule(rule) ? 'other_jobs' : rule + variant
-  return serverText(`alarm.${key}`, text, {
+  return serverText(`alarm.${key}`, deadAsFailed(text), {
     subject,
     group: alarm.job?.node_group,
     kind: alarm.job?.kind,

@@ -4,7 +4,7 @@ import { get, jobPath } from '../app/api.js'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
 import { runUrl } from '../app/route.js'
-import { serverText, t } from '../app/i18n.js'
+import { deadAsFailed, serverText, t } from '../app/i18n.js'
 import { advisedPage } from './advice.js'
 import { SkippedBackfillButton } from './backfill.js'
 import { Card } from './common.js'
@@ -53,7 +53,7 @@ export const Causes = ({ causes, runId }) =>
     const { code, step, description, remedy, advice, related_run_id } = cause
     const title = [step && t('step.named', { name: step }), serverText(`cause.${code}`, '')].filter(Boolean).join(' · ')
     return html`<li>
-      <p>${title && html`<b>${title}:</b> `}<span lang="en">${withoutCommand(localTimes(plainText(description)))}</span></p>
+      <p>${title && html`<b>${title}:</b> `}<span lang="en">${withoutCommand(localTimes(deadAsFailed(plainText(description))))}</span></p>
       ${remedy && !remedy.includes('`') && html`<p class="muted">${t('explain.remedy')} <span lang="en">${localTimes(remedy)}</span></p>`}
       <p class="links">
         ${advice && html`<${Remedy} advice=${advice} runId=${runId} />`}
@@ -88,7 +88,7 @@ export function Explanation({ job, run, explanation }) {
   return (
     causes.length > 0 &&
     html`<${Card} title=${t('explain')}>
-      <p lang="en" class="explain-summary">${localTimes(explanation?.summary ?? '')}</p>
+      <p lang="en" class="explain-summary">${localTimes(deadAsFailed(explanation?.summary ?? ''))}</p>
       <${Causes} causes=${causes} runId=${explanation?.run_id} />
     <//>`
   )

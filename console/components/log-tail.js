@@ -213,7 +213,7 @@ function textOf({ type, text = '', tasktracker }) {
   if (!text) return tasktracker ? `→ ${tasktracker}` : ''
   if (type === 'BIZ') return text
   const [head, ...rest] = displayMessage(text).split(': ')
-  return [serverText(`line.${head}`, head), ...rest].join(': ')
+  return [serverText(`line.${head}`, head === 'dead' ? t('log.DEAD') : head), ...rest].join(': ')
 }
 
 /** @param {Api<'JobLogEntry'>} line @param {Source} source */

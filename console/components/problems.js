@@ -2,7 +2,7 @@
 import { plainText } from '../app/ansi.js'
 import { html } from '../app/html.js'
 import { runUrl } from '../app/route.js'
-import { enumLabel, serverText, t } from '../app/i18n.js'
+import { deadAsFailed, enumLabel, serverText, t } from '../app/i18n.js'
 import { lazy } from './lazy.js'
 import { gateValues, localTimes, withPlainKey } from './wait-reason.js'
 
@@ -25,9 +25,9 @@ export function problemText({ code, description, error, run_id, step, child_path
   const gate = waiting?.gate
   const values = { run: run_id, ...(gate && gateValues(gate)) }
   const sentence = serverText(`${gate?.code === code ? 'wait' : 'problem'}.${code}`, '', values)
-  if (!sentence)
-    return localTimes(plainText(withPlainKey(description, gate))).replace(/^./, (first) => first.toUpperCase())
-  return [step && t('step.named', { name: child_path || step }), sentence, plainText(error ?? '')]
+  const english = deadAsFailed(plainText(withPlainKey(description, gate)))
+  if (!sentence) return localTimes(english).replace(/^./, (first) => first.toUpperCase())
+  return [step && t('step.named', { name: child_path || step }), sentence, deadAsFailed(plainText(error ?? ''))]
     .filter(Boolean)
     .join('：')
 }

@@ -108,7 +108,6 @@ export default {
   // Job log messages, by their English text before the first colon
   'line.succeeded': '成功',
   'line.failed': '失败',
-  'line.dead': '重试耗尽',
   'line.cancelled': '已取消',
   'line.the TaskTracker was silent for too long': 'TaskTracker 心跳超时',
   'line.the TaskTracker disconnected without reporting a result': 'TaskTracker 已下线，未上报结果',
@@ -259,7 +258,7 @@ export default {
   'cause.skipped_suspended': '因任务暂停而跳过',
   'cause.stopping': '正在停止',
   'cause.failed': '执行失败',
-  'cause.dead': '重试耗尽',
+  'cause.dead': '执行失败',
   'cause.cancelled': '已取消',
   'cause.started_late': '启动延迟',
 }

@@ -4,7 +4,7 @@ import { encodeSegment, read, write } from '../app/api.js'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
 import { queryParam, runUrl, urlWith } from '../app/route.js'
-import { enumLabel, t } from '../app/i18n.js'
+import { deadAsFailed, enumLabel, t } from '../app/i18n.js'
 import { AlarmTargets } from '../components/alarm-targets.js'
 import {
   alarmText,
@@ -67,7 +67,7 @@ function describe(alarm) {
     return html`<b>${subject}</b> ${text}
       <br />
       <span class="muted">${rule}${local_to && ` · ${t('local.to', { name: local_to })}`}</span>`
-  const error = plainText(job.error)
+  const error = deadAsFailed(plainText(job.error))
   // The English text quotes the error on one line. Translations do not.
   const quotesError = text.includes(error.split('\n')[0])
   return html`<a class="row" href=${`/jobs/${job.job_id}`}>${job.task_id}</a> · ${enumLabel('rule', rule)}

@@ -173,6 +173,16 @@ visit('the link to a failure retries only its own run', cluster, async ({ page, 
   assert.deepEqual(entries(), ['acme', 'initech', 'acme'])
 })
 
+visit('the sentences of the server call a failure by the same name', cluster, async ({ page, sees }, { call }) => {
+  const { id } = await submit(call, 'report', { kind: 'workflow', steps: [shell('load', 'echo the link is dead >&2; exit 5')] })
+  await reaches(call, `${id}/0`, 'DEAD')
+  for (const at of ['/', `/jobs/${id}?open=${id}/0&step=load`, '/alarms']) {
+    await page.goto(at)
+    await sees('exit code 5: the link is dead')
+    assert.doesNotMatch(await page.locator('main').innerText(), /(?<!the link is )\bdead\b/i, at)
+  }
+})
+
 visit('the menu is grouped, and the form has retries and the timeout before sharding', cluster, async ({ page }) => {
   await page.goto('/jobs/new')
   const top = async (name) => (await page.locator(`[name=${name}]`).boundingBox()).y
