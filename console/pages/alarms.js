@@ -1,4 +1,4 @@
-// The Alarms page: active and resolved alarms, silences, and notification targets.
+// The Alarms page: active and ended alarms, silences, and notification targets.
 import { plainText } from '../app/ansi.js'
 import { encodeSegment, read, write } from '../app/api.js'
 import { html } from '../app/html.js'
@@ -77,17 +77,18 @@ function describe(alarm) {
 }
 
 export default function Alarms() {
-  const includeResolved = queryParam('past') === '1'
+  const includeEnded = queryParam('past') === '1'
   const { data, error } = usePolling(
-    (signal) => read('/v1/alarms', { raised_only: !includeResolved }, signal),
-    [includeResolved],
+    (signal) => read('/v1/alarms', { raised_only: !includeEnded }, signal),
+    [includeEnded],
   )
   if (!data) return html`<${Heading} title=${t('menu.alarms')} /><${LoadError} error=${error} />`
   const columns = [
     {
       label: t('severity'),
+      // An alarm can end without a recovery, such as when its time window passes while its failures are still open.
       cell: (/** @type {Api<'Alarm'>} */ alarm) =>
-        html`<${StateBadge} state=${alarm.raised ? alarm.severity : 'RECOVERED'} />`,
+        html`<${StateBadge} state=${alarm.raised ? alarm.severity : 'ENDED'} />`,
     },
     { label: t('alarm'), class: 'main-cell', cell: describe },
     {
@@ -103,8 +104,8 @@ export default function Alarms() {
       class: 'time',
       cell: (/** @type {Api<'Alarm'>} */ alarm) => html`<${Time} at=${alarm.raised_time} />`,
     },
-    includeResolved && {
-      label: t('resolved'),
+    includeEnded && {
+      label: t('alarm.ended'),
       class: 'time',
       cell: (/** @type {Api<'Alarm'>} */ alarm) => html`<${Time} at=${alarm.recovered_time} />`,
     },
@@ -147,8 +148,8 @@ export default function Alarms() {
   ]
   return html`<${Heading} title=${t('menu.alarms')} about=${t('alarms.about')}>
     <div class="segments" role="group" aria-label=${t('state')}>
-      <a href=${urlWith({ past: undefined })} aria-current=${includeResolved ? undefined : 'true'}>${t('alarms.show.active')}</a>
-      <a href=${urlWith({ past: 1 })} aria-current=${includeResolved ? 'true' : undefined}>${t('alarms.show.resolved')}</a></div>
+      <a href=${urlWith({ past: undefined })} aria-current=${includeEnded ? undefined : 'true'}>${t('alarms.show.active')}</a>
+      <a href=${urlWith({ past: 1 })} aria-current=${includeEnded ? 'true' : undefined}>${t('alarms.show.ended')}</a></div>
   <//>
     <${LoadError} error=${error} stale=${true} />
     <${Card}>

@@ -183,6 +183,15 @@ visit('the sentences of the server call a failure by the same name', cluster, as
   }
 })
 
+visit('an alarm that has ended is not presented as a recovery', cluster, async ({ page, sees }) => {
+  const times = { raised_time: '2027-01-01T09:00:00Z', recovered_time: '2027-01-01T09:10:00Z' }
+  const alarm = { rule: 'run_failures', subject: 'default/sh', severity: 'WARNING', raised: false, value: 1, threshold: 1, text: 'job refund failed', ...times }
+  await page.route('**/v1/alarms?*', (route) => route.fulfill({ json: { alarms: [alarm], silences: [], targets: [] } }))
+  await page.goto('/alarms?past=1')
+  await sees(alarm.text)
+  assert.equal(await rowOf(page, alarm.text).locator('.state').innerText(), 'Ended')
+})
+
 visit('the menu is grouped, and the form has retries and the timeout before sharding', cluster, async ({ page }) => {
   await page.goto('/jobs/new')
   const top = async (name) => (await page.locator(`[name=${name}]`).boundingBox()).y
