@@ -45,7 +45,7 @@ export function ApprovalPreview({ childRunId }) {
   const { data, error } = usePolling(load, [childRunId], 0)
   useSubmitBlock(!data && !error)
   if (!data?.approval) return html`<${LoadError} error=${error} />`
-  const links = data.others.map((id) => html` <a href=${runUrl(id)}>${id}</a>`)
+  const links = data.others.map((id) => html` <a class="run-link" href=${runUrl(id)}>${id}</a>`)
   return html`<${Details} ...${data} />${links.length > 0 && html`<p class="banner warn">${t('approval.others')}${links}</p>`}`
 }
 

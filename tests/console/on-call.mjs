@@ -96,7 +96,7 @@ visit('failures with one cause are counted, listed and dismissed together', clus
   for (const id of ids) await reaches(call, `${id}/0`, 'DEAD')
   await page.goto('/')
   await click('3 open failures')
-  await sees(/^3 (of 3|rows)/, page.locator('.pager'))
+  await sees(/^Rows: 3$/, page.locator('.pager'))
   await shoot(page, 'open failures')
   await page.goBack()
   await click(rowOf(page, 'exit code 41').getByRole('button', { name: 'Dismiss all' }))
