@@ -3,6 +3,7 @@
 import os
 import signal
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from celery import Celery, current_app, shared_task
@@ -70,6 +71,12 @@ def late(self, *args, **kwargs):
 @shared_task
 def add(a, b):
     return a + b
+
+
+@shared_task(bind=True)
+def add_from_thread(self, a, b):
+    with ThreadPoolExecutor() as threads:
+        return threads.submit(self.app.send_task, add.name, (a, b)).result().id
 
 
 @shared_task

@@ -9,7 +9,7 @@ from kombu.exceptions import OperationalError
 from python_kit import wait_until
 from raftsman.celery._cluster import Cluster
 from raftsman.errors import NotApplied
-from shop import add, early, length
+from shop import add, add_from_thread, early, length
 
 
 @contextlib.contextmanager
@@ -39,6 +39,16 @@ def test_a_worker_starts_and_finishes_its_chains_although_all_queues_are_full(si
         site.configure()
         assert "without exchanging revoked ids" in site.worker().output()
         assert result.get(50) == 2
+
+
+@pytest.mark.parametrize("pool", ["prefork", "threads"])
+def test_the_threads_of_a_task_send_to_a_full_queue(site, pool):
+    add.apply_async((1, 2), countdown=86_400)
+    sender = add_from_thread.delay(1, 2)
+    with waiting_max(site, 1):
+        wait_until(lambda: is_full("celery"))
+        site.worker("--pool", pool)
+        assert site.app.AsyncResult(sender.get(50)).get(50) == 3
 
 
 def test_a_group_may_be_larger_than_the_queue(site):

@@ -30,6 +30,8 @@ class Caller(NamedTuple):
 
 _DEFAULT = Caller()
 current_caller = contextvars.ContextVar("raftsman_caller", default=_DEFAULT)
+#: The claims of the tasks that run in this process, oldest first.
+_running_claims: list[dict[str, str]] = []
 
 
 @contextlib.contextmanager
@@ -40,6 +42,22 @@ def calling_with(**fields: Any) -> Iterator[None]:
         yield
     finally:
         current_caller.reset(token)
+
+
+@contextlib.contextmanager
+def running_task(claim: dict[str, str]) -> Iterator[None]:
+    """Makes the task with this claim the caller."""
+    _running_claims.append(claim)
+    try:
+        with calling_with(claim=claim, is_in_task=True):
+            yield
+    finally:
+        _running_claims.remove(claim)
+
+
+def current_claim() -> dict[str, str] | None:
+    """A thread that a task starts inherits no context. It can use any running task's claim, because all share one headroom."""
+    return current_caller.get().claim or next(iter(_running_claims), None)
 
 
 def publish_timeout(app: Celery, retry: bool | None) -> contextlib.AbstractContextManager[None]:

@@ -22,7 +22,7 @@ from .._api._submit import submitter_header
 from .._api._transport import Transport
 from .._support._ids import new_id
 from ..errors import NotFound, RaftsmanError, Rejected
-from ._caller import current_caller
+from ._caller import current_caller, current_claim
 
 SCHEME = "raftsman"
 #: The cluster's limit for node groups, kinds and task ids.
@@ -71,10 +71,9 @@ class Cluster:
 
     def call(self, request: Request) -> dict[str, Any]:
         """Sends a request, and retries it until the request timeout."""
-        caller = current_caller.get()
-        if caller.claim:
-            request = request._replace(submitter=submitter_header(caller.claim))
-        return self.transport.fetch(request, caller.timeout(self.timeout))
+        if claim := current_claim():
+            request = request._replace(submitter=submitter_header(claim))
+        return self.transport.fetch(request, current_caller.get().timeout(self.timeout))
 
     def submit(self, job: dict[str, Any]) -> dict[str, Any]:
         """Submits a job under a new idempotency key."""

@@ -18,7 +18,7 @@ from ..._api._operation import get, post
 from ..._support._throttled_log import ThrottledLog
 from ...errors import NotFound, RaftsmanError
 from .._broker._fanout import is_shared
-from .._cluster import Cluster, cluster_at
+from .._cluster import Cluster, cluster_at, describe
 from .._internals import request_context
 from .._messages import HEADERS, decode, from_job, template, to_job
 
@@ -72,7 +72,7 @@ class CancellationWatch:
                 self._handled[queue] = (count, now)
         except RaftsmanError as error:
             if error.reason != "IDEMPOTENCY_MISMATCH":
-                self._log.warn("cannot check for cancelled tasks, retrying: %s", error)
+                self._log.warn("cannot check for cancelled tasks, retrying: %s", describe(error))
 
     def _check(self, queue: str, since: str, now: str) -> bool:
         """Returns whether nothing is left to do. More runs can still end at `now`, so a range excludes that time."""

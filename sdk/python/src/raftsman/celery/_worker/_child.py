@@ -12,7 +12,7 @@ from celery.exceptions import SoftTimeLimitExceeded
 from ..._api._request import Request, Sender
 from ..._runtime._job_log import JobLogBuffer, level_name
 from .._broker._queues import record_successors
-from .._caller import calling_with
+from .._caller import running_task
 from .._cluster import cluster_at
 from .._internals import current_failure
 
@@ -63,7 +63,7 @@ def run_task(claim: dict[str, str], mark: Mark | None, celery_id: str, trace: Ca
     report, log_buffer = Report(), JobLogBuffer(lambda: None)
     _log_buffer.set(log_buffer)
     try:
-        with calling_with(claim=claim, is_in_task=True), record_successors(celery_id, report.successors):
+        with running_task(claim), record_successors(celery_id, report.successors):
             report.traced = trace(*arguments)
     except Exception:  # The thread and solo pools would call no callback.
         report.error = current_failure()
