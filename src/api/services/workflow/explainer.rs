@@ -11,6 +11,7 @@ use raftsman_state_machine::{
 };
 
 pub(super) const AWAITING_APPROVAL: &str = "awaiting_approval";
+pub(super) const GROUP_PAUSED: &str = "group_paused";
 
 /// Builds explanations from the rows of one moment.
 pub(super) struct Explainer<'a> {
@@ -132,7 +133,7 @@ impl<'a> Explainer<'a> {
             pb::WaitReason::Suspended => {
                 self.suspension_cause(job.id, job.row.suspended.unwrap_or(active.created))?
             }
-            pb::WaitReason::GroupPaused => cause("group_paused", sentence, ""),
+            pb::WaitReason::GroupPaused => cause(GROUP_PAUSED, sentence, ""),
             pb::WaitReason::NoTasktracker => cause("no_tasktracker", sentence, ""),
             pb::WaitReason::KindNotTaken => cause("kind_not_accepted", sentence, ""),
             pb::WaitReason::Drained => {

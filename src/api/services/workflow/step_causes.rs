@@ -8,7 +8,7 @@ use raftsman_state_machine::query::steps::{ChildOutcome, ChildView, StepsView};
 use raftsman_state_machine::schema::workflow::{Halt, StepRow, StepState, WorkflowRow};
 use raftsman_state_machine::{BaseError, RunState};
 
-use super::explainer::{AWAITING_APPROVAL, Explainer, cause, pin_of, related_to, with_detail};
+use super::explainer::{AWAITING_APPROVAL, Explainer, GROUP_PAUSED, cause, pin_of, related_to, with_detail};
 use super::steps::distinct_predecessors;
 use super::subject::Subject;
 
@@ -116,7 +116,7 @@ impl Explainer<'_> {
             if causes.len() == BROADCAST_EXPLAINED_MAX {
                 break;
             }
-            let Some(mut cause) = self.child_cause(child)? else { continue };
+            let Some(mut cause) = self.child_cause(run, child)? else { continue };
             if total > 1 {
                 cause.description = format!("child {}: {}", child.index, cause.description);
             }
@@ -161,7 +161,7 @@ impl Explainer<'_> {
         })
     }
 
-    fn child_cause(&self, child: &ChildView) -> Result<Option<pb::Cause>, BaseError> {
+    fn child_cause(&self, parent: RunId, child: &ChildView) -> Result<Option<pb::Cause>, BaseError> {
         let (Some(active), Some(job)) = (&child.active, self.rows.job_view(child.row.job)?) else {
             return Ok(None);
         };
@@ -174,7 +174,14 @@ impl Explainer<'_> {
                 format!("see `raftsman job explain {run}`"),
             )
         };
-        Ok(self.wait_cause(&job, (run, &**active))?.or_else(|| active.parent_state().map(|_| nested())))
+        let mut wait = self.wait_cause(&job, (run, &**active))?;
+        // The reader of a workflow may have no access to its step's node group, so only the child names who paused it and why.
+        if let Some(paused) = wait.as_mut().filter(|cause| cause.code == GROUP_PAUSED)
+            && self.rows.active_run(parent)?.is_none_or(|parent| parent.node_group != active.node_group)
+        {
+            paused.description = format!("node group {} is paused", active.node_group);
+        }
+        Ok(wait.or_else(|| active.parent_state().map(|_| nested())))
     }
 }
 

@@ -13,8 +13,8 @@ use raftsman_state_machine::fixture::Fixture;
 use raftsman_state_machine::query::backfills;
 use raftsman_state_machine::query::steps::ChildOutcome;
 use raftsman_state_machine::schema::command::{
-    Cancel, Complete, Completion, Dispatch, Drain, JobOperation, JobRef, RequestKey, RetryTarget, Submit,
-    Terminate, TrackerOnline,
+    Cancel, Complete, Completion, Dispatch, Drain, JobOperation, JobRef, PauseQueue, RequestKey, RetryTarget,
+    Submit, Terminate, TrackerOnline,
 };
 use raftsman_state_machine::schema::reply::SubmitReply;
 use raftsman_state_machine::{Command, JobFilter, JobListRequest, Order, Queue, Reply};
@@ -180,6 +180,26 @@ fn plain_run_is_explained_from_its_submit_to_its_late_start() {
         Route { labels: [("gpu".into(), "a100".into())].into(), ..Route::default() }.unless_empty();
     let labelled = it.submit(labelled);
     assert!(it.causes(labelled)[0].remedy.contains("--label gpu=a100"));
+}
+
+#[test]
+fn workflow_quotes_only_the_pause_of_its_own_node_group() {
+    let mut it = Harness::new();
+    let bank = NodeGroup::new("bank").unwrap();
+    let foreign = Step { node_group: Some(bank.clone()), ..step("pay", 1, &[]) };
+    let run = it.submit(workflow("order", vec![step("pack", 1, &[]), foreign]));
+    for node_group in [group(), bank] {
+        it.fixture.run(Command::PauseQueue(PauseQueue {
+            node_group,
+            by: "ada".into(),
+            reason: "audit".into(),
+        }));
+    }
+    let causes = it.causes(run);
+    let description =
+        |step: &str| causes.iter().find(|cause| cause.step == step).unwrap().description.clone();
+    assert!(description("pack").ends_with("by ada: audit"), "{causes:?}");
+    assert_eq!(description("pay"), "node group bank is paused");
 }
 
 #[test]
