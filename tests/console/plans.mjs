@@ -54,8 +54,8 @@ scenario('an edit, a rollback and a replacement warn of a started run before the
   const { id, task } = await submit(call, 'started', { kind: 'workflow', steps: [{ name: 'review', approval: true }] })
   await until('the run waits', async () => (await jobOf(call, id)).problems.length)
   await call('POST', `/v1/jobs/${id}/update`, { job: { payload: 'second' } })
-  const warnsAt = async (revision) => {
-    await sees('RUN_KEEPS_OLD_DEFINITION', page.getByRole('dialog'))
+  const warnsAt = async (revision, code = 'RUN_KEEPS_OLD_DEFINITION') => {
+    await sees(code, page.getByRole('dialog'))
     assert.equal((await jobOf(call, id)).revision, revision)
   }
   await page.goto(`/jobs/new?edit=${id}`)
@@ -76,9 +76,10 @@ scenario('an edit, a rollback and a replacement warn of a started run before the
   await click(page.getByText('Advanced'))
   await page.getByLabel('If the task ID exists').selectOption('REPLACE')
   await click('Submit')
-  await warnsAt(3)
+  await warnsAt(3, 'RUN_DROPPED')
   await agree('Submit')
   await sees('was replaced')
+  await until('the first run has ended', async () => (await runsOf(call, id)).find((run) => run.run_id === `${id}/0`).end_time)
   assert.equal((await jobOf(call, id)).revision, 4)
   await call('POST', `/v1/jobs/${id}/cancel`, {})
 })
