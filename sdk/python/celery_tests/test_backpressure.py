@@ -1,12 +1,15 @@
 """A cluster that rejects submits is still drained."""
 
 import contextlib
+import threading
+from types import SimpleNamespace
 
 import pytest
 from celery import chord, group
 from kombu.exceptions import OperationalError
 
 from python_kit import wait_until
+from raftsman.celery._broker._outbox import Outbox
 from raftsman.celery._cluster import Cluster
 from raftsman.errors import NotApplied
 from shop import add, add_from_thread, early, length
@@ -69,3 +72,25 @@ def test_a_group_stops_at_its_first_error(site, monkeypatch):
     with pytest.raises(OperationalError, match="the disk is full"):
         group(length.s("x" * 300_000) for _ in range(5))()
     assert (len(batches), site.count("submitted")) == (1, 0)
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("error", [None, OSError("no response")])
+def test_the_next_batch_of_a_group_fills_while_one_is_in_flight(error):
+    outbox, sizes, job_ids, may_respond = Outbox(), [], [], threading.Event()
+
+    def submit_together(jobs):
+        sizes.append(len(jobs))
+        assert may_respond.wait(30), "the sender waits for the batch in flight"
+        if error:
+            raise error
+        return jobs
+
+    cluster = SimpleNamespace(submit_together=submit_together)
+    for number in range(3):
+        outbox.add(cluster, number, job_ids.append)
+        wait_until(lambda: sizes, "the first batch is in flight")
+    may_respond.set()
+    with pytest.raises(OSError, match="no response") if error else contextlib.nullcontext():
+        outbox.close()
+    assert (sizes, job_ids) == (([1], []) if error else ([1, 2], [b"0", b"1", b"2"]))

@@ -42,23 +42,25 @@ class Outbox:
     """After an error it submits nothing more, and each call raises that error."""
 
     def __init__(self) -> None:
-        self._lock = threading.RLock()
+        #: One batch is in flight at a time, which keeps the members in order. Take the locks in this order.
+        self._submit_lock, self._batch_lock = threading.RLock(), threading.RLock()
         self._batch: _Batch | None = None
         self._error: Exception | None = None
         #: A copy of the context, such as that of an asyncio task, can outlive the group.
         self.is_open = True
 
     def add(self, cluster: Cluster, job: dict[str, Any], then: Continuation) -> None:
-        """Blocks while a batch is in flight."""
+        """The next batch fills while one is in flight, so this blocks only if the job does not fit into it."""
         body = json.dumps(job).encode()
-        with self._lock:
-            if self._batch and (self._batch.cluster is not cluster or self._batch.size + len(body) > _BYTES_MAX):
-                self._flush()
-            if self._error:
-                raise self._error
-            self._batch = self._batch or _Batch(cluster, self._flush)
-            self._batch.members.append((body, then))
-            self._batch.size += len(body)
+        while not self._error:
+            with self._batch_lock:
+                batch = self._batch = self._batch or _Batch(cluster, self._flush)
+                if not batch.members or (batch.cluster is cluster and batch.size + len(body) <= _BYTES_MAX):
+                    batch.members.append((body, then))
+                    batch.size += len(body)
+                    return
+            self._flush()
+        raise self._error
 
     def close(self) -> None:
         """Returns once every job is committed."""
@@ -68,10 +70,11 @@ class Outbox:
             raise self._error
 
     def _flush(self) -> None:
-        with self._lock:
-            batch, self._batch = self._batch, None
+        with self._submit_lock:
+            with self._batch_lock:
+                batch, self._batch = self._batch, None
             try:
-                if batch:
+                if batch and not self._error:
                     batch.context.run(batch.submit)
             except Exception as error:
                 self._error = error
