@@ -89,9 +89,11 @@ class Suite:
         return [case for case in cases if all(word in case.name for word in self.words)]
 
     def select_endings(self, sdks: list[Sdk]) -> dict[str, Ending]:
-        hosts: dict[str, Callable[[dict[str, str], Path], endings.Host]] = {sdk.name: partial(endings.DriverHost, sdk) for sdk in sdks}
-        hosts["shell"] = partial(ShellHost, self.raftsman)
-        cases = {f"{name}: endings: {cause}": partial(endings.check, host, cause) for name, host in hosts.items() for cause in endings.CAUSES}
+        cases: dict[str, Ending] = {}
+        for cause in endings.CAUSES:
+            for sdk in sdks:
+                cases[f"{sdk.name}: endings: {cause}"] = partial(endings.check, partial(endings.DriverHost, sdk), cause)
+            cases[f"shell: endings: {cause}"] = partial(endings.check, partial(ShellHost, self.raftsman, cause), cause)
         return {name: case for name, case in cases.items() if all(word in name for word in self.words)}
 
     def run_endings(self, cases: dict[str, Ending], folder: Path) -> bool:

@@ -27,7 +27,7 @@ CAUSES = ("cancel", "timeout", "drain", "failure")
 # The stages run in order, and the branches of a stage run concurrently. Each letter is a `once`.
 STAGES = (("a",), ("bc", "d"), ("e",))
 # On a slow host, the timeout stops a job before its point. The same rules apply there.
-RUN_TIMEOUT = "3s"
+RUN_TIMEOUT_SECONDS = 3
 # The part of a drain's grace period in which no worker interrupts a `once`.
 DRAIN_GRACE_MS = 800
 PAUSED = "key="
@@ -115,7 +115,7 @@ def check(open_host: Callable[[dict[str, str], Path], Host], cause: str, environ
         jobs = {}
         for point in points():
             calls = [concurrently(point.calls(), sibling)] if cause == "failure" else point.calls()
-            options = {"run_timeout": RUN_TIMEOUT} if cause == "timeout" else {}
+            options = {"run_timeout": f"{RUN_TIMEOUT_SECONDS}s"} if cause == "timeout" else {}
             jobs[point] = api.call("jobs", {"node_group": host.group, "task_id": point.name, **host.job(point.name, calls), **options})["job_id"]
         if cause != "timeout":
             wait(lambda: all(sum(line.startswith(PAUSED) for line in host.trace(point.name)) == len(point.positions) for point in jobs),

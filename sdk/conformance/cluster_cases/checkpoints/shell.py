@@ -15,7 +15,7 @@ from shlex import quote
 from python_kit import Process
 from suite.driver import Json
 
-from .endings import PAUSED, points, trigger_of
+from .endings import PAUSED, RUN_TIMEOUT_SECONDS, points, trigger_of
 from .worker import SLOTS
 
 # The branches of a script try to continue after SIGTERM, but the signal ends a `once` and its command.
@@ -25,8 +25,8 @@ FAILURE_MARGIN_SECONDS = 2
 
 
 class ShellHost:
-    def __init__(self, raftsman: Path, environment: dict[str, str], log: Path) -> None:
-        self.group, self._log, self._raftsman = log.stem, log, raftsman
+    def __init__(self, raftsman: Path, cause: str, environment: dict[str, str], log: Path) -> None:
+        self.group, self._log, self._raftsman, self._cause = log.stem, log, raftsman, cause
         os.mkfifo(trigger_of(log))
         self._trigger = os.open(trigger_of(log), os.O_RDWR)
         self._resume_path = log.with_suffix(".resume")
@@ -76,6 +76,9 @@ class ShellHost:
                 return f"({OBEY_STOP}; exec {quote(str(self._raftsman))} checkpoint once {call['name']} -- sh -c {quote(work)})"
             case "key":
                 return f'echo {PAUSED} >> "$TRACE"'
+            case "until_ending" if self._cause == "timeout":
+                # On a busy host, the last job can start after the grace period of the first one has ended.
+                return f"sleep {RUN_TIMEOUT_SECONDS + 1}"
             case "until_ending":
                 return f"read -r _ < {quote(str(self._resume_path))}"
             case "hold":
