@@ -88,7 +88,8 @@ class RealCluster:
                "cert_file": self.folder / "127.0.0.1.pem", "key_file": self.folder / "127.0.0.1-key.pem"}
         if self.scheme == "https":
             words += [f"--set=tls.{key}={value}" for key, value in tls.items()]
-        return self.processes.spawn(name, *words)
+        # Linux shares the CPU between sessions. In a shared one, the JobTrackers would starve while the drivers reconnect.
+        return self.processes.spawn(name, *words, start_new_session=True)
 
     def stop(self, number: int, how: signal.Signals) -> None:
         self.jobtrackers[number].send_signal(how)
