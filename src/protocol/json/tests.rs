@@ -217,7 +217,7 @@ fn path_and_query_values_set_fields() {
         assert_eq!(read_text_at(&mut message, path, text), Ok(()));
     }
     let written = serde_json::to_string(&write(&message)).expect("all keys are strings");
-    expect_test::expect![[r#"{"states":["READY","DEAD"],"page_size":10,"job_ids":[],"create_time":{"from_time":"2031-04-05T04:07:08.000Z"},"newest_first":true,"tags":[],"top_level_only":false,"held":false}"#]].assert_eq(&written);
+    expect_test::expect![[r#"{"states":["READY","DEAD"],"page_size":10,"job_ids":[],"create_time":{"from_time":"2031-04-05T04:07:08.000Z"},"newest_first":true,"tags":[],"top_level_only":false,"held":false,"open_failures":false,"retrying":false}"#]].assert_eq(&written);
     for (path, text) in
         [("page_size", "many"), ("nothing", "1"), ("create_time", "1"), ("create_time.x", "1")]
     {

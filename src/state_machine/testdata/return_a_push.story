@@ -16,7 +16,7 @@ at 4000 submit t4 trade + dispatch w1 1 + terminate 9.0/0 -> accepted 9.0, push 
 at 4000 return 9.1 -> ok, 9.0/0 failed
 show job 9.0
     | t4 rev 1 has ended
-    | 9.0/0 due 4000 rev 1 failed at 4000 error "terminated"
+    | 9.0/0 due 4000 rev 1 failed at 4000 error "terminated" {failure_closed: true}
 
 # Dispatched and returned: a cancel may still promise that it never ran.
 at 5000 submit t5 trade + dispatch w1 1 -> accepted 11.0, push 11.1 of 11.0/0 due 5000, ready trade

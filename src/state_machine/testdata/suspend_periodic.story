@@ -63,7 +63,7 @@ at 101100 tick + dispatch w1 9 -> ok, nothing
 show job 22.0
     | retries rev 1 lives, suspended since 101001
     | settled 101000 live 0 next 111000 every 10s remaining None suspended
-    | 22.0/0 due 101000 rev 1 failed at 101001 executions 1 retries 1 reclaims 0 [23.0 EXECUTE_LATER] error "its job was suspended"
+    | 22.0/0 due 101000 rev 1 failed at 101001 executions 1 retries 1 reclaims 0 [23.0 EXECUTE_LATER] error "its job was suspended" {failure_closed: true}
 at 101100 delete trade/retries -> DELETED 22.0, 22.0 ends, more to expire
 # Cron: the range comes with the plan, and only with one that knows of the resume.
 at 200000 submit c trade cron norely -> accepted 28.0, needs plan 28.0

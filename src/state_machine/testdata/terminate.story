@@ -7,7 +7,7 @@ at 1200 complete 3.0 exception -> accepted, 2.0/0 failed
 show job 2.0
     | r rev 1 lives
     | settled 1000 live 0 next 2000 every 1s remaining Some(2)
-    | 2.0/0 due 1000 rev 1 failed at 1200 executions 1 retries 0 reclaims 0 [3.0 EXECUTE_EXCEPTION]
+    | 2.0/0 due 1000 rev 1 failed at 1200 executions 1 retries 0 reclaims 0 [3.0 EXECUTE_EXCEPTION] {failure_closed: true}
 at 2000 tick + dispatch w1 1 -> ok, push 6.0 of 2.0/1 due 2000, ready trade
 at 2000 terminate 2.0/1 -> terminating 6.0, terminate 6.0 on 1.0
 at 2000 complete 6.0 success -> accepted, 2.0/1 succeeded
@@ -23,6 +23,6 @@ at 3000 terminate 2.0/2 -> terminating 13.0, terminate 13.0 on 1.0
 at 3000 reclaim 13.0 -> ok, terminate 13.0 on 1.0, 2.0/2 cancelled, 2.0 ends
 show job 2.0
     | r rev 1 has ended
-    | 2.0/0 due 1000 rev 1 failed at 1200 executions 1 retries 0 reclaims 0 [3.0 EXECUTE_EXCEPTION]
+    | 2.0/0 due 1000 rev 1 failed at 1200 executions 1 retries 0 reclaims 0 [3.0 EXECUTE_EXCEPTION] {failure_closed: true}
     | 2.0/1 due 2000 rev 1 succeeded at 2000 executions 1 retries 0 reclaims 0 [6.0 EXECUTE_SUCCESS]
     | 2.0/2 due 3000 rev 1 cancelled at 3000 executions 1 retries 0 reclaims 1 [13.0 Unknown] error "cancelled"

@@ -13,6 +13,7 @@ const FOLDERS: &str = ".ci .github benches console docs examples jepsen-style-te
 const LOOKALIKES: &[(&str, &str)] = &[
     ("auth login", "an audit action"),
     ("cluster time", "the subject of an alarm"),
+    ("import raftsman.", "a Python statement"),
     ("node group ", "a message"),
     ("raftsman failpoints", "a command that only test builds have"),
     ("src/main/java/", "a file in the reader's project"),

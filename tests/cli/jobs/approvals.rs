@@ -9,7 +9,7 @@ task_id: refund
 node_group: default
 on_demand: true
 params: {amount: "10", currency: EUR}
-secret_params: {key: hunter2}
+secret_params: {key: {env: PATH}}
 steps:
   - {name: quote, kind: sh, payload: "echo total-$RAFTSMAN_PARAM_AMOUNT"}
   - {name: unrelated, kind: sh, payload: "true"}

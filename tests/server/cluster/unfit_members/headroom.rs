@@ -19,7 +19,7 @@ fn only_a_current_execution_gets_headroom() {
     assert!(nodes.iter().any(|node| node.run("", &init).0));
     leader.eventually("", "cluster transfer-leader --to n0");
     let submit = |node: &Node, submitter: &str| {
-        let job = json!({ "nodeGroup": "trade", "kind": "k", "taskId": fastrand::u64(..).to_string() });
+        let job = json!({ "node_group": "trade", "kind": "k", "task_id": fastrand::u64(..).to_string() });
         let request = http().post(format!("http://{}/v1/jobs", node.tracker.client_addr()));
         let request = request
             .header(SUBMITTER_HEADER, submitter)
