@@ -112,6 +112,8 @@ fn import_lts(dev: &DevCluster, files: &[String], flags: &[&str]) -> (i32, serde
         vec!["import", "lts", "--time-zone", "Asia/Shanghai", "--kind", "default=echo", "--report", &report];
     line.extend(files.iter().map(String::as_str));
     line.extend(flags);
+    // A full batch can take an unoptimised server longer than the default on a busy host.
+    line.extend(["--request-timeout", "2m"]);
     let (code, _, stderr) = dev.run(&line);
     let text = std::fs::read_to_string(&report).unwrap_or_else(|error| panic!("{error}: {stderr}"));
     (code, serde_json::from_str(&text).expect("the report is JSON"))
