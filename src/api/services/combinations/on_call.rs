@@ -253,6 +253,17 @@ fn retry_is_advised_only_while_it_is_safe() {
 }
 
 #[test]
+fn advice_makes_up_for_an_occurrence_once_after_a_second_failure() {
+    for second_try in [Action::Trigger, Action::RetryJob(Choice::Continue)] {
+        let events = [Event::NextHour, Event::FailAt(0), Event::Send(second_try), Event::FailAt(0)];
+        let mut scenario = played(NEWEST, Source::File, &hourly(), &events);
+        scenario.settle();
+        let successes = scenario.ledger.entries.iter().filter(|entry| entry.ending == Ending::Success);
+        assert_eq!(successes.count(), 1, "{second_try:?}: {:#?}", scenario.report.transcript);
+    }
+}
+
+#[test]
 fn backfill_is_not_advised_for_the_times_of_an_older_schedule() {
     let events = [Event::NextHour, Event::NextHour, Event::NextHour, Event::Drain];
     let mut scenario = played(NEWEST, Source::File, &hourly(), &events);

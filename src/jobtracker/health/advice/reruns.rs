@@ -13,8 +13,8 @@ use raftsman_state_machine::{BaseError, Command, LogEvent, Order, Reply, RunStat
 use super::{Action, Advice};
 use crate::health::Health;
 
-/// How many runs after an unsuccessful one are searched for a trigger that has made up for it.
-const LATER_RUNS_MAX: usize = 16;
+/// How many runs may lie between a failed occurrence and a trigger that makes up for it.
+const NEARBY_RUNS_MAX: usize = 16;
 
 #[expect(clippy::missing_errors_doc, reason = "every method fails only if the disk cannot be read")]
 impl Health<'_> {
@@ -131,6 +131,13 @@ impl Health<'_> {
                     );
                     return Ok(Advice::new(introduction, Action::CheckOutcome { run, steps: Vec::new() }));
                 }
+                if let Some(earlier) = self.failed_occurrence_before((run, row), job)? {
+                    let introduction = format!(
+                        "it was triggered after run {earlier} failed; retry it only if it does other work than that one, \
+                         and otherwise settle it with"
+                    );
+                    return Ok(Advice::new(introduction, Action::CheckOutcome { run, steps: Vec::new() }));
+                }
                 let introduction = match row.final_state {
                     FinalState::Skipped { .. } => "if it is still needed, run it now with",
                     _ if rerun.is_empty() => "fix the cause, and retry it with",
@@ -162,7 +169,7 @@ impl Health<'_> {
         if !job.spec.is_periodic() || job.spec.is_on_demand() {
             return Ok(None);
         }
-        for later in self.rows.runs(run.job, Order::Oldest, Some(run.number), LATER_RUNS_MAX)?.rows {
+        for later in self.rows.runs(run.job, Order::Oldest, Some(run.number), NEARBY_RUNS_MAX)?.rows {
             let (is_manual, planned, overrides, can_succeed) = match &later.state {
                 RunState::Active(it) => (it.manual, it.extension.planned, &it.extension.overrides, true),
                 RunState::Ended(it) if matches!(it.final_state, FinalState::Skipped { .. }) => continue,
@@ -183,6 +190,30 @@ impl Health<'_> {
             {
                 return Ok(Some(later.id));
             }
+        }
+        Ok(None)
+    }
+
+    /// Returns the failed occurrence that a triggered run may have been meant to make up for. Retrying both would repeat
+    /// the work.
+    fn failed_occurrence_before(
+        &self,
+        (run, row): (RunId, &HistoryRow),
+        job: &JobRow,
+    ) -> Result<Option<RunId>, BaseError> {
+        if !row.manual || !job.spec.is_periodic() {
+            return Ok(None);
+        }
+        for earlier in self.rows.runs(run.job, Order::Newest, Some(run.number), NEARBY_RUNS_MAX)?.rows {
+            let RunState::Ended(occurrence) = &earlier.state else { continue };
+            if occurrence.manual || matches!(occurrence.final_state, FinalState::Skipped { .. }) {
+                continue;
+            }
+            // The retry of an occurrence is manual too, but it has that occurrence's time.
+            let is_substitute = occurrence.final_state != FinalState::Succeeded
+                && row.extension.planned.is_none_or(|time| time > occurrence.planned())
+                && row.extension.overrides == occurrence.extension.overrides;
+            return Ok(is_substitute.then_some(earlier.id));
         }
         Ok(None)
     }
