@@ -29,10 +29,14 @@ pub(super) fn next_runs(
             && may_have_continued(&active, change.now(), missed)
         {
             // Any job may have set the mark after its signal, so a restore for review holds every signal wait. So does any
-            // restore at a feature level that cannot hold the job later, at its timeout.
+            // restore at a feature level that cannot hold the job later, at its timeout. With `RunLate`, releases let a
+            // wait with time left continue.
             let can_hold_later = Rule::RestoredTimeoutsNeedReview.applies_at(change.feature_level());
             let awaits_signal = active.extension.wait.as_ref().is_some_and(|wait| wait.signal.is_some());
-            let is_protected = awaits_signal && !can_hold_later || leads_to_protected_work(change, run)?;
+            let continues = missed == MissedPolicy::RunLate
+                && active.extension.wait.as_ref().is_some_and(|wait| wait.until > change.now());
+            let is_protected =
+                awaits_signal && !can_hold_later && !continues || leads_to_protected_work(change, run)?;
             if is_protected || awaits_signal && missed == MissedPolicy::Hold {
                 protect(change, active.extension.child.as_ref().map_or(run, |link| link.root), is_protected)?;
             }
