@@ -108,6 +108,7 @@ export default {
   // Job log messages, by their English text before the first colon
   'line.succeeded': '成功',
   'line.failed': '失败',
+  'line.dead': '失败',
   'line.cancelled': '已取消',
   'line.the TaskTracker was silent for too long': 'TaskTracker 心跳超时',
   'line.the TaskTracker disconnected without reporting a result': 'TaskTracker 已下线，未上报结果',
