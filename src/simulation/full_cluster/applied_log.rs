@@ -120,9 +120,14 @@ impl AppliedLog {
         let record = record.ok_or_else(|| {
             format!("B1: a command was acknowledged at {index}, which no node applied: {command:?}")
         })?;
-        let commands = record.entry.iter().flat_map(|entry| &entry.commands);
-        let found =
-            commands.zip(record.replies.iter()).any(|(at, response)| at == command && response == reply);
+        let has = |record: &LogRecord, reply: &Reply| {
+            let commands = record.entry.iter().flat_map(|entry| &entry.commands);
+            commands.zip(record.replies.iter()).any(|(at, response)| at == command && response == reply)
+        };
+        // A leader that rejects submits responds to a retry with the stored reply, and logs nothing.
+        let found = has(record, reply)
+            || matches!(reply, Reply::Duplicate(first)
+                if self.records.range(..=index).any(|(_, earlier)| has(earlier, first)));
         if found {
             Ok(())
         } else {
