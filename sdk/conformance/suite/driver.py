@@ -54,6 +54,9 @@ class Driver:
     def read_output(self) -> None:
         assert self.process.stdout
         for line in self.process.stdout:
+            # The suite may kill a driver in the middle of a line.
+            if not line.endswith(b"\n") and self.process.wait() < 0:
+                break
             try:
                 lines = self.alter(json.loads(line))
             except ValueError:
