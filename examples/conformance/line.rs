@@ -10,8 +10,10 @@ use raftsman::domain::OnConflict;
 use raftsman::{JobClient, Retry};
 use serde_json::Value;
 
+/// Writes the line at once, because standard output is unbuffered while the process exits.
 pub(crate) fn emit(line: &Value) {
-    println!("{line}");
+    let line = format!("{line}\n");
+    print!("{line}");
 }
 
 pub(crate) fn respond(command: &Value, mut response: Value) {
