@@ -18289,6 +18289,11 @@ pub struct PollRequest {
     /// dispatched still arrive. An older JobTracker rejects or ignores this field.
     #[prost(bool, tag = "12")]
     pub full: bool,
+    /// Set this in a copy of a poll whose response is still downloading. The copy only renews the lease, and returns at once
+    /// without jobs. It fails with SESSION_UNKNOWN if the leader has no open session for the process. Until the cluster is at
+    /// feature level 17, it can be rejected. Do not send it over gRPC before then, because an older JobTracker ignores the field.
+    #[prost(bool, tag = "13")]
+    pub heartbeat_only: bool,
 }
 /// The jobs and instructions for a TaskTracker. The response also acknowledges the poll as a heartbeat: a quorum
 /// confirmed the leader after the poll arrived.
@@ -18304,8 +18309,8 @@ pub struct PollResponse {
     /// The limits that the TaskTracker must observe.
     #[prost(message, optional, tag = "3")]
     pub limits: ::core::option::Option<SessionLimits>,
-    /// The executions to run, at most 2 MiB. Because a response can be lost, an execution is redelivered unless it was
-    /// completed or a later poll lists it in `running` or `owed`. Start each execution only once.
+    /// The executions to run: at most 512 KiB, or a single larger one. Because a response can be lost, an execution is
+    /// redelivered unless it was completed or a later poll lists it in `running` or `owed`. Start each execution only once.
     #[prost(message, repeated, tag = "4")]
     pub jobs: ::prost::alloc::vec::Vec<JobPush>,
     /// The running executions that the TaskTracker must stop. Each is repeated in every response until it has ended.

@@ -116,6 +116,8 @@ pub enum Rule {
     RejectedSignalsCanBeRedelivered,
     /// The job log records signals, and a run that ends with unread signals raises `signal_unread`.
     SignalsAreReported,
+    /// A follower forwards a poll that is only a heartbeat. An older leader would dispatch jobs to it.
+    HeartbeatPollsAreForwarded,
     /// Alarms record their incident, webhooks can opt in to incidents, and the log may name `target_failing`.
     AlarmsFormIncidents,
     /// The retry of a step that ended on the timeout of a signal waits again.

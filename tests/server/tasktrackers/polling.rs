@@ -282,6 +282,36 @@ async fn identity_is_in_use_while_its_holder_polls_and_free_after_it_disconnects
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn heartbeat_needs_an_open_session_and_gets_no_jobs() {
+    let cluster = Cluster::with(1, long_sessions).await;
+    let mut poller = Poller::of(&cluster, "w1", 7).await;
+    let mut client = poller.clients[0].clone();
+    submit(&cluster, 0, "t1").await;
+    let heartbeat = pb::PollRequest { heartbeat_only: true, poll_number: 1, ..poller.request.clone() };
+    let rejected = client.poll(heartbeat.clone()).await.expect_err("there is no session");
+    assert_eq!(RpcError::from(rejected).reason, Reason::SessionUnknown);
+    let downloading = poller.next_jobs().await;
+    let response = client.poll(heartbeat).await.expect("the session is open").into_inner();
+    assert!(response.jobs.is_empty() && response.stop_working_after.is_some(), "{response:?}");
+    assert_eq!(poller.next_jobs().await, downloading);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn heartbeat_is_not_forwarded_to_a_leader_that_may_be_older() {
+    let cluster = Cluster::at_first_feature_level(3).await;
+    let poller = Poller::of(&cluster, "w1", 7).await;
+    let heartbeat = pb::PollRequest { heartbeat_only: true, ..poller.request.clone() };
+    wait::until_async("a follower to reject the heartbeat", async || {
+        let mut follower = poller.clients[(cluster.leader().await + 1) % 3].clone();
+        let rejected = follower.poll(heartbeat.clone()).await.expect_err("there is no session");
+        RpcError::from(rejected).reason == Reason::NodeBehind
+    })
+    .await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_request_names_fields_by_their_paths_in_that_request() {
     let cluster = Cluster::of(1).await;
     let poller = Poller::of(&cluster, "w1", 7).await;

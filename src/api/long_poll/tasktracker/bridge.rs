@@ -130,7 +130,7 @@ impl SessionBridge {
             sequence
         });
         let mut in_flight = InFlightPoll { bridge: self, sequence, responded: false };
-        if poll.leave {
+        if poll.leave && !poll.heartbeat_only {
             return match self.wait_with_timeout(|_| false).await {
                 Err(SessionEnd::Ended) => Ok(self.update(|state| state.response(sequence))),
                 other => other.map(|()| pb::PollResponse::default()),

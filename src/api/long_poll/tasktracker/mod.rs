@@ -70,6 +70,14 @@ impl TaskTrackerPolls {
         mut poll: pb::PollRequest,
     ) -> Result<pb::PollResponse, Status> {
         let (key, _) = self.identify(&poll.node_group, &poll.identity, poll.start_number)?;
+        if poll.heartbeat_only {
+            // A new session must not renew the lease, because the jobs in the download may have been reclaimed.
+            let Some(bridge) = self.existing_bridge(&key) else {
+                let text = "the leader has no open session for this TaskTracker; poll without heartbeat_only";
+                return Err(RpcError::not_applied(Reason::SessionUnknown, text).into());
+            };
+            return bridge.poll(&self.tracker, &poll).await.map_err(Status::from);
+        }
         poll.capacity = poll.capacity.max(1);
         for _ in 0..SESSIONS_PER_POLL_MAX {
             let bridge = self.bridge(leader, &key, &poll)?;

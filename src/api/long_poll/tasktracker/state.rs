@@ -17,7 +17,8 @@ use crate::forwarding::leader_location::not_leader;
 
 /// The maximum size of the jobs in one response. One job is always sent, whatever its size.
 ///
-/// The next poll waits for the transfer, so two consecutive responses must cross a slow link within one lease.
+/// The next poll waits for the transfer, so without `heartbeat_only`, two consecutive responses must cross a slow link
+/// within one lease.
 const JOBS_BYTES_MAX: usize = 512 << 10;
 /// The maximum number of results, or of executions with log lines, in one call. It equals a TaskTracker's
 /// highest concurrency.
@@ -63,7 +64,9 @@ pub(super) struct PollState {
     end_reason: Option<SessionEnd>,
     /// The number of the newest poll.
     newest: u64,
-    /// Counts the polls that were the newest on arrival. It is the sequence number of their heartbeats.
+    /// The sequence number of the newest poll.
+    newest_sequence: u64,
+    /// Counts all polls. It is the sequence number of their heartbeats.
     sequence: u64,
     /// The highest acknowledged heartbeat sequence number.
     confirmed: u64,
@@ -144,20 +147,20 @@ impl PollState {
     }
 
     /// Records a poll, and returns its sequence number and the messages for the session. A poll that arrives
-    /// after a newer one gets the number 0 and no messages.
+    /// after a newer one is only a heartbeat.
     pub(super) fn poll(
         &mut self,
         poll: &pb::PollRequest,
         is_at_most_once: impl Fn(u64) -> bool,
     ) -> (u64, Vec<ToSession>) {
-        if poll.poll_number < self.newest {
-            return (0, Vec::new());
-        }
-        self.newest = poll.poll_number;
         self.sequence += 1;
-        let mut messages = Vec::new();
         let running: BTreeSet<u64> = poll.running.iter().copied().collect();
         let named: BTreeSet<u64> = running.iter().chain(&poll.owed).copied().collect();
+        if poll.heartbeat_only || poll.poll_number < self.newest {
+            return (self.sequence, vec![self.heartbeat(named)]);
+        }
+        (self.newest, self.newest_sequence) = (poll.poll_number, self.sequence);
+        let mut messages = Vec::new();
         self.jobs.retain(|execution, _| !named.contains(execution));
         // An at-most-once job that was sent may have started, so a stop order does not return it as unstarted.
         let is_in_doubt = |execution: u64| execution <= self.sent_up_to && is_at_most_once(execution);
@@ -207,19 +210,21 @@ impl PollState {
             self.has_left = true;
             messages.push(ToSession::Leave(pb::Leave { done: true, highest_started: Some(self.sent_up_to) }));
         }
-        let running = named.into_iter().collect();
-        let heartbeat = pb::Heartbeat { sequence: self.sequence, running, ..pb::Heartbeat::default() };
-        messages.push(ToSession::Heartbeat(heartbeat));
+        messages.push(self.heartbeat(named));
         (self.sequence, messages)
     }
 
-    /// Whether a quorum confirmed the leader after the poll arrived. A superseded poll was sent before the
-    /// newest, so the newest one's confirmation covers it.
-    pub(super) fn is_confirmed(&self, sequence: u64) -> bool {
-        self.confirmed >= if sequence == 0 { self.sequence } else { sequence }
+    fn heartbeat(&self, named: BTreeSet<u64>) -> ToSession {
+        let running = named.into_iter().collect();
+        ToSession::Heartbeat(pb::Heartbeat { sequence: self.sequence, running, ..pb::Heartbeat::default() })
     }
 
-    /// Whether the poll should return now, because there is something to deliver or a newer poll has arrived.
+    /// Whether a quorum confirmed the leader after the poll arrived.
+    pub(super) fn is_confirmed(&self, sequence: u64) -> bool {
+        self.confirmed >= sequence
+    }
+
+    /// Whether the poll should return now, because there is something to deliver or it is not the newest.
     pub(super) fn should_respond(&self, sequence: u64) -> bool {
         let undelivered =
             self.stops.values().any(|stop| !stop.delivered) || self.drain.is_some() != self.drain_delivered;
@@ -230,7 +235,7 @@ impl PollState {
     }
 
     pub(super) fn is_newest(&self, sequence: u64) -> bool {
-        sequence == self.sequence
+        sequence == self.newest_sequence
     }
 
     /// Builds the response to a poll. Only the newest poll receives jobs.

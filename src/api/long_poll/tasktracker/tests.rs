@@ -55,21 +55,40 @@ fn pushed_jobs_are_resent_until_a_poll_names_them() {
 }
 
 #[test]
-fn superseded_poll_gets_no_jobs_and_sends_no_messages() {
+fn superseded_poll_gets_no_jobs_and_is_confirmed_by_its_own_heartbeat() {
     let mut state = PollState::new(&poll(4, &[]));
     let (older, _) = send_poll(&mut state, &poll(4, &[]));
     let (newer, _) = send_poll(&mut state, &poll(5, &[]));
     state.receive(push(&[7]));
-    let (late, messages) = state.poll(&poll(3, &[]), |_| false);
+    let (late, messages) = send_poll(&mut state, &poll(3, &[]));
     assert_eq!(messages, []);
     for superseded in [older, late] {
         assert!(state.should_respond(superseded), "a superseded poll returns at once");
         assert_eq!(jobs(&state.response(superseded)), [0; 0]);
     }
     assert_eq!(jobs(&state.response(newer)), [7]);
-    assert!(!state.is_confirmed(late));
     state.receive(FromSession::HeartbeatAck(pb::HeartbeatAck { sequence: newer }));
-    assert!(state.is_confirmed(late) && state.is_confirmed(older) && state.is_confirmed(newer));
+    assert!(state.is_confirmed(older) && state.is_confirmed(newer) && !state.is_confirmed(late));
+    state.receive(FromSession::HeartbeatAck(pb::HeartbeatAck { sequence: late }));
+    assert!(state.is_confirmed(late));
+}
+
+#[test]
+fn heartbeat_gets_the_stops_and_leaves_the_jobs_to_the_newest_poll() {
+    let mut state = PollState::new(&poll(1, &[6]));
+    let (newest, _) = send_poll(&mut state, &poll(1, &[6]));
+    state.receive(FromSession::HeartbeatAck(pb::HeartbeatAck { sequence: newest }));
+    state.receive(push(&[7]));
+    state.receive(stop(6));
+    let request = pb::PollRequest { heartbeat_only: true, draining: true, ..poll(9, &[]) };
+    let (heartbeat, messages) = send_poll(&mut state, &request);
+    assert_eq!(messages, []);
+    assert!(state.should_respond(heartbeat) && !state.is_confirmed(heartbeat));
+    let response = state.response(heartbeat);
+    assert_eq!((jobs(&response), stops(&response)), (vec![], vec![6]));
+    assert_eq!(jobs(&state.response(newest)), [7]);
+    let (next, _) = send_poll(&mut state, &poll(2, &[6]));
+    assert_eq!(jobs(&state.response(next)), [7]);
 }
 
 #[test]
