@@ -182,6 +182,9 @@ export default {
   // The warnings of a response, by their codes.
   'warning.REPEATS_SUCCESS': '已成功的工作将再次执行',
   'warning.REPEATS_UNKNOWN_OUTCOME': '结果未知的“至多执行一次”工作将再次执行',
+  'warning.REPEATS_TRIGGER': '手动触发的实例与失败的实例可能是同一项工作',
+  'warning.REPEATS_NEWER_JOB': '任务 ID 相同的新任务可能已执行此工作',
+  'warning.REPEATS_SETTLED_RUN': '此实例已被重试或忽略',
   'warning.REPEATS_STARTED_WORK': '另一个实例正在执行此工作，或已完成其中一部分',
   'warning.REPEATS_FINISHED_SCHEDULE': '已结束且未修改的调度将重新开始',
   'warning.CHECKPOINTS_OF_OTHER_INPUT': '重试会将旧检查点用于新的输入',

@@ -4,7 +4,7 @@ use raftsman_client::JobClient;
 use raftsman_protocol::pb;
 
 use crate::GlobalOptions;
-use crate::common::failure::CommandResult;
+use crate::common::failure::{CommandResult, Failure};
 use crate::common::json::{enum_name, time, to_json};
 use crate::common::output::{Format, Row, Shape, column, counted, print_stderr, printable, warn};
 
@@ -26,6 +26,24 @@ impl DryRunFlag {
         }
         Ok(())
     }
+}
+
+/// Fails if the plan for a command with `--if-safe` has a warning.
+pub(super) fn require_safe(plan: Option<&pb::Plan>) -> CommandResult {
+    if plan.is_none_or(|plan| plan.warnings.is_empty()) {
+        return Ok(());
+    }
+    print_warnings(plan);
+    Err(Failure::Conflict(
+        "the command may repeat work, so nothing changed; `raftsman job problems` has the current advice"
+            .into(),
+    ))
+}
+
+/// Returns a key that simultaneous commands with `--if-safe` share, because their dry runs predict the same new run.
+pub(super) fn shared_idempotency(target: &str, new_run: &str) -> pb::Idempotency {
+    let number = new_run.rsplit('/').next().unwrap_or_default();
+    pb::Idempotency { request_id: format!("if-safe-{target}-{number}"), ..pb::Idempotency::default() }
 }
 
 /// Prints the result of a dry run.

@@ -12,7 +12,7 @@ use super::super::common::json::{enum_name, run_state};
 use super::super::common::output::{printable, warn};
 use super::explain::find_cause;
 use super::outcome::print;
-use super::plan::{DryRunFlag, PLANS_LEVEL, print_plan, print_warnings};
+use super::plan::{DryRunFlag, PLANS_LEVEL, print_plan, print_warnings, require_safe, shared_idempotency};
 use super::run_choice;
 use super::target::RunTarget;
 use super::workflow_flags::require_workflows;
@@ -48,6 +48,9 @@ pub(super) struct Retry {
     /// Discard the run's checkpoints, signals and finished steps, and do all of its work again
     #[arg(long, conflicts_with_all = ["rerun", "skip"])]
     from_start: bool,
+    /// Change nothing and exit 6 if the plan has a warning, such as that the work was done since
+    #[arg(long)]
+    if_safe: bool,
     /// Reason to record in the job log
     #[arg(long, default_value = "", hide_default_value = true)]
     reason: String,
@@ -83,6 +86,13 @@ impl Retry {
                 confirm_choice(&client, &request).await?;
             }
         }
+        if self.if_safe {
+            client.require_feature_level(PLANS_LEVEL, "--if-safe").await?;
+            let trial = dry_run(&client, &request).await?;
+            retry_result(trial.outcome(), &id)?;
+            require_safe(trial.plan.as_ref())?;
+            request.idempotency = Some(shared_idempotency(&id, &trial.run_id));
+        }
         let response = client.call(request, async |via, request| jobs(via).retry(request).await).await?;
         let (outcome, state) = (response.outcome(), run_state(response.state()));
         if self.preview.dry_run {
@@ -107,13 +117,17 @@ async fn confirm_choice(client: &JobClient, request: &pb::RetryRequest) -> Comma
     if client.require_feature_level(PLANS_LEVEL, "plans").await.is_err() {
         return Ok(());
     }
-    let request = pb::RetryRequest { dry_run: true, idempotency: None, ..request.clone() };
-    let plan = client.call(request, async |via, request| jobs(via).retry(request).await).await?.plan;
+    let plan = dry_run(client, request).await?.plan;
     if plan.iter().flat_map(|plan| &plan.warnings).any(|it| it.code == WarningCode::OtherRunsMatch.as_str()) {
         print_warnings(plan.as_ref());
         run_choice::ask("retry the chosen run")?;
     }
     Ok(())
+}
+
+async fn dry_run(client: &JobClient, request: &pb::RetryRequest) -> Result<pb::RetryResponse, Failure> {
+    let request = pb::RetryRequest { dry_run: true, idempotency: None, ..request.clone() };
+    Ok(client.call(request, async |via, request| jobs(via).retry(request).await).await?)
 }
 
 fn retry_result(outcome: pb::RetryOutcome, id: &str) -> CommandResult {

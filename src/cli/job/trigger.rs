@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use raftsman_client::JobRef;
+use raftsman_client::{JobClient, JobRef};
 use raftsman_domain::Millis;
 use raftsman_protocol::pb;
 
@@ -13,7 +13,7 @@ use super::super::common::json::{enum_name, to_json};
 use super::super::common::output::{Format, print_stderr};
 use super::common_flags::CommonFlags;
 use super::outcome::{OutcomeRow, job_not_found, print};
-use super::plan::{DryRunFlag, print_plan, print_warnings};
+use super::plan::{DryRunFlag, PLANS_LEVEL, print_plan, print_warnings, require_safe, shared_idempotency};
 use super::submit::{name_and_value, read_payload};
 use super::target::{Target, target};
 use super::wait::Waiter;
@@ -55,6 +55,9 @@ pub(super) struct Trigger {
     /// Idempotency key: for 24 hours, a request with the same key returns the original run
     #[arg(long, value_name = "NAME")]
     request_id: Option<String>,
+    /// Change nothing and exit 6 if the plan has a warning, or if a periodic job has had runs and is not overdue
+    #[arg(long, conflicts_with = "request_id")]
+    if_safe: bool,
     /// Wait for this run to finish; exits 7 if it does not succeed
     #[arg(long, conflicts_with = "dry_run")]
     wait: bool,
@@ -88,7 +91,7 @@ impl Trigger {
         let CommonFlags { expected_revision, reason } = self.flags;
         let target = target!(trigger_request, job_ref);
         self.preview.require_support(&client).await?;
-        let request = pb::TriggerRequest {
+        let mut request = pb::TriggerRequest {
             dry_run: self.preview.dry_run,
             target,
             expected_revision,
@@ -96,6 +99,9 @@ impl Trigger {
             idempotency: named.or_else(new_idempotency),
             overrides,
         };
+        if self.if_safe {
+            guard(&client, &mut request).await?;
+        }
         let response = client.call(request, async |via, request| jobs(via).trigger(request).await).await?;
         let outcome = response.outcome();
         if self.preview.dry_run {
@@ -119,6 +125,29 @@ impl Trigger {
         }
         trigger_result(outcome, &response.run_id)
     }
+}
+
+/// Implements `--if-safe`.
+async fn guard(client: &JobClient, request: &mut pb::TriggerRequest) -> CommandResult {
+    client.require_feature_level(PLANS_LEVEL, "--if-safe").await?;
+    let dry_run = pb::TriggerRequest { dry_run: true, idempotency: None, ..request.clone() };
+    let trial = client.call(dry_run, async |via, request| jobs(via).trigger(request).await).await?;
+    trigger_result(trial.outcome(), &trial.run_id)?;
+    require_safe(trial.plan.as_ref())?;
+    let job = client.get(JobRef::Id(trial.job_id)).await?;
+    if !matches!(job.job_type(), pb::JobType::Cron | pb::JobType::Repeat) {
+        return Ok(());
+    }
+    // Every trigger of a periodic job is new work, so its plan cannot tell whether the run is still needed.
+    let is_advised = job.problems.iter().filter_map(|it| it.advice.as_ref()).any(|it| it.code == "trigger");
+    if !is_advised && !trial.run_id.ends_with("/0") {
+        return Err(Failure::Conflict(format!(
+            "job {} is running or is not overdue; nothing changed",
+            job.job_id
+        )));
+    }
+    request.idempotency = Some(shared_idempotency(&job.job_id, &trial.run_id));
+    Ok(())
 }
 
 fn trigger_result(outcome: pb::TriggerOutcome, run_id: &str) -> CommandResult {

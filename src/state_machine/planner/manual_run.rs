@@ -3,7 +3,7 @@
 use raftsman_domain::{JobSpec, RunId, Timestamp, WarningCode};
 
 use super::steps::{Earlier, StepPlanner};
-use super::{Plan, PlanEffect, Work, some_of};
+use super::{Plan, PlanEffect, Work, some_of, substitutes};
 use crate::lifecycle::checkpoints::{changed_input, store};
 use crate::lifecycle::workflow::graph_edits::cleanup::Preceding;
 use crate::lifecycle::workflow::reapproval;
@@ -38,6 +38,9 @@ pub(super) fn retry(
         let message = format!("{problem}, and the retry continues from them; `--from-start` discards them");
         plan.warn(WarningCode::CheckpointsOfOtherInput, message);
     }
+    if let Some(original) = original {
+        substitutes::warn(rows, &mut plan, original)?;
+    }
     Ok(plan)
 }
 
@@ -59,7 +62,9 @@ pub(super) fn trigger(change: &mut Change<'_>, run: RunId) -> Result<Plan, BaseE
         original = Some(last);
     }
     add_run(change, &mut plan, run, original)?;
-    if let Some(live) = change.active_run(run)?.filter(|_| original.is_none()) {
+    if let Some(original) = original {
+        substitutes::warn(rows, &mut plan, original)?;
+    } else if let Some(live) = change.active_run(run)? {
         warn_of_open_run(change, &mut plan, run, &live)?;
     }
     Ok(plan)

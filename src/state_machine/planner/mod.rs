@@ -7,6 +7,7 @@ mod backfill;
 mod definition;
 mod manual_run;
 mod steps;
+mod substitutes;
 
 use std::collections::BTreeMap;
 

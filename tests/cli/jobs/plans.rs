@@ -87,3 +87,26 @@ fn rejection_in_a_suspended_workflow_passes_over_an_approved_child() {
     dev.ok(&format!("job suspend {job}"));
     assert_ne!(dev.ok(&format!("job approve {job} pay --reject -o id")), approved);
 }
+
+#[test]
+fn advised_retry_is_refused_once_a_trigger_has_done_the_work() {
+    let (dev, directory) = (DevCluster::start(), tempfile::tempdir().unwrap());
+    let books = directory.path().join("books");
+    let steps =
+        format!("- {{name: pay, kind: sh, payload: echo $RAFTSMAN_PARAM_TO >> {}/ledger}}", books.display());
+    submit(&dev, &steps, "on_demand: true");
+    let trigger = |to: &str| dev.run_line(&format!("job trigger payout --param to={to} --wait")).0;
+    let [for_ann, for_bob] = ["ann", "bob"].map(|to| {
+        assert_eq!(trigger(to), 7);
+        let job = dev.json("job get payout");
+        job["problems"][0]["command"].as_str().expect("a command").replace("raftsman ", "")
+    });
+    fs::create_dir(&books).unwrap();
+    assert_eq!(trigger("ann"), 0);
+    let (code, _, stderr) = dev.run_line(&for_ann);
+    assert!(code == 6 && stderr.contains("[REPEATS_TRIGGER]"), "{stderr}");
+    let retry = dev.ok(&format!("{for_bob} -o id"));
+    dev.ok(&format!("job wait {}", retry.trim()));
+    assert_eq!([for_bob.as_str(), "job trigger payout --if-safe"].map(|line| dev.run_line(line).0), [6, 6]);
+    assert_eq!(fs::read_to_string(books.join("ledger")).unwrap(), "ann\nbob\n");
+}

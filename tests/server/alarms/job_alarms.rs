@@ -136,7 +136,7 @@ async fn failed_periodic_job_notifies_by_name_with_the_configured_severity() {
     assert_eq!(event["severity"], "critical");
     let run = event["job"]["run_id"].as_str().expect("the alarm names the run");
     let text = format!(
-        "job nightly in node group trade failed: disk full; fix the cause, and retry it with `raftsman job retry {run}`"
+        "job nightly in node group trade failed: disk full; fix the cause, and retry it with `raftsman job retry {run} --if-safe`"
     );
     assert_eq!(event["text"], text);
     assert_eq!(fixture.listed("job_failed").await[0].text, text);

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raftsman_domain::{JobId, Millis, RunId};
+use raftsman_domain::{JobId, Millis, RunId, WarningCode};
 use raftsman_protocol::{pb, timestamp};
 use raftsman_state_machine::RunState;
 use raftsman_state_machine::schema::row::FinalState;
@@ -113,12 +113,14 @@ impl Operator {
         }
     }
 
-    /// Whether a bulk retry names several runs that can stand for the same scheduled time.
-    pub(super) fn has_competing_runs(&self, call: &Call) -> bool {
+    /// Whether a bulk retry names several runs that can stand for the same work.
+    pub(super) fn has_competing_runs(&self, call: &Call, response: &Response) -> bool {
         let Request::Bulk(bulk) = &call.request else { return false };
         call.is_planned()
             && bulk.ids.len() > 1
-            && (self.definition.hours.is_none() || !self.backfills.is_empty())
+            && (self.definition.hours.is_none()
+                || !self.backfills.is_empty()
+                || response.warns_of(&[WarningCode::RepeatsTrigger]))
     }
 
     /// Returns the job, its predecessors and its backfills.

@@ -150,7 +150,11 @@ impl Prediction<'_> {
                     .any(|entry| whole_run.contains(&entry.work))
                     && !self.is_executing
                     && self.kept_runs().next().is_none()
-                    && !self.dry_run.warns_of(&[WarningCode::HistoryIncomplete]) =>
+                    && !self.dry_run.warns_of(&[
+                        WarningCode::HistoryIncomplete,
+                        WarningCode::RepeatsTrigger,
+                        WarningCode::RepeatsNewerJob,
+                    ]) =>
             {
                 Some("lists new work as a possible repeat")
             }

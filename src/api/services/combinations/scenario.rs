@@ -126,7 +126,7 @@ impl Scenario {
         }
         self.observe(&call, &response, dry_run.as_ref());
         // A bulk dry run plans each id alone, so it does not see that two of them compete for the same work.
-        if self.operator.has_competing_runs(&call) {
+        if self.operator.has_competing_runs(&call, &response) {
             self.report.reach("the runs of a bulk retry may compete");
         } else if let Some(dry_run) = &dry_run {
             let may_lack_plan =

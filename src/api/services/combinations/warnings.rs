@@ -9,7 +9,7 @@ use raftsman_state_machine::schema::level::{CHECKPOINTS, NEWEST};
 use super::definition::{Definition, Edit};
 use super::examples::{hourly, pipeline, played};
 use super::history::Action::{
-    Backfill, BackfillMissing, BulkRetry, Deploy, RetryJob, RetryRun, Suspend, Update,
+    Backfill, BackfillMissing, BulkRetry, Deploy, RetryJob, RetryRun, Suspend, Trigger, Update,
 };
 use super::history::Choice::Continue;
 use super::history::Event::{Drain, End, Expire, FailAt, NextHour, Send, Start};
@@ -60,6 +60,25 @@ fn about_runs() -> Vec<Example> {
         (
             Code::RepeatsStartedWork,
             [&resumable, &hourly()].map(|job| after(job, &[NextHour, FailAt(0), Send(Backfill(1))])),
+        ),
+        (
+            Code::RepeatsTrigger,
+            [Drain, FailAt(0)].map(|end| {
+                after(&hourly(), &[NextHour, FailAt(0), Send(Trigger), end, Send(RetryRun(1, Continue))])
+            }),
+        ),
+        (
+            Code::RepeatsNewerJob,
+            [Send(Deploy(Edit::Nothing)), Drain].map(|event| {
+                let mut scenario = played(NEWEST, Source::Code, &plain, &[FailAt(0)]);
+                let call = scenario.operator.prepare(&scenario.cluster, RetryRun(0, Continue)).unwrap();
+                scenario.play(&[event, Drain]);
+                send(&scenario, &call.request)
+            }),
+        ),
+        (
+            Code::RepeatsSettledRun,
+            [1, 0].map(|run| after(&plain, &[FailAt(0), retry, FailAt(0), Send(RetryRun(run, Continue))])),
         ),
         (
             Code::CheckpointsOfOtherInput,

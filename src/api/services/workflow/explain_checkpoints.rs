@@ -54,7 +54,7 @@ impl Explainer<'_> {
 
     /// Adds the result of a lost execution, if it has arrived after all.
     pub(super) fn describe_unknown_outcome(&self, run: RunId, row: &HistoryRow) -> Result<String, BaseError> {
-        Ok(match self.health.late_result(run, row)? {
+        Ok(match self.rows.late_result(run, row)? {
             Some(action) => format!("{}; its TaskTracker later reported {action}", row.error),
             None if row.error.is_empty() => "the outcome of an at-most-once step is unknown".to_owned(),
             None => row.error.clone(),

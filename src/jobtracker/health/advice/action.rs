@@ -99,20 +99,20 @@ impl Action {
         }
     }
 
-    pub(super) fn command(&self) -> String {
+    pub(super) fn command(&self, guard: &str) -> String {
         let in_group = |group: &NodeGroup| option("-g", group.as_str());
         let reruns = |names: &[StepName]| options("--rerun", names);
         let worker = |identity: Option<&Identity>| {
             identity.map_or_else(|| "<its identity>".to_owned(), |identity| operand(identity.as_str()))
         };
         let arguments = match self {
-            Action::Retry { run, rerun } => format!("job retry {run}{}", reruns(rerun)),
+            Action::Retry { run, rerun } => format!("job retry {run}{}{guard}", reruns(rerun)),
             Action::Review { run, rerun, .. } => format!("job retry {run}{} --dry-run", reruns(rerun)),
             Action::CheckOutcome { run, steps } if steps.is_empty() => {
                 format!("job dismiss {run} --reason <your finding>")
             }
             Action::CheckOutcome { run, steps } => {
-                format!("job retry {run}{} --reason <your finding>", options("--skip", steps))
+                format!("job retry {run}{}{guard} --reason <your finding>", options("--skip", steps))
             }
             Action::Dismiss(run) => format!("job dismiss {run}"),
             Action::Terminate(run) => format!("job terminate {run}"),
@@ -128,7 +128,7 @@ impl Action {
                 format!("job approve {parent} {}", operand(step.as_str()))
             }
             Action::Approve { child, step: None } => format!("job resume {}", child.job),
-            Action::Trigger(job) => format!("job trigger {job}"),
+            Action::Trigger(job) => format!("job trigger {job}{guard}"),
             Action::Backfill(job, Range { start, end }) => {
                 format!("job backfill {job} --from {start} --to {end} --missing")
             }
@@ -177,8 +177,8 @@ impl Action {
         format!("raftsman {arguments}")
     }
 
-    pub(super) fn to_wire(&self) -> pb::Advice {
-        let command = self.command();
+    pub(super) fn to_wire(&self, guard: &str) -> pb::Advice {
+        let command = self.command(guard);
         // A name that ends with this character is quoted.
         let needs_input = command.ends_with('>');
         let plain =
@@ -283,7 +283,7 @@ mod tests {
             (Action::StartTaskTracker(group(), Kind::new("k").unwrap(), Labels::default()), true),
             (Action::ReleaseKey { group: group(), gate: "orders".into(), key: "<a b>".into() }, false),
         ] {
-            let advice = action.to_wire();
+            let advice = action.to_wire("");
             let parsed = std::process::Command::new("sh").args(["-nc", &advice.command]).output().unwrap();
             assert_eq!(
                 [advice.needs_input, !parsed.status.success()],

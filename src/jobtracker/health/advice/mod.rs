@@ -21,11 +21,13 @@ pub use action::{Action, option, shell_word};
 pub struct Advice {
     introduction: String,
     pub action: Action,
+    /// The option that keeps a retry or trigger from repeating work when it is run later. It may be empty.
+    guard: &'static str,
 }
 
 impl Advice {
     pub fn new(introduction: impl Into<String>, action: Action) -> Advice {
-        Advice { introduction: introduction.into(), action }
+        Advice { introduction: introduction.into(), action, guard: "" }
     }
 
     pub fn inspect_job(job: JobId) -> Advice {
@@ -41,7 +43,7 @@ impl Advice {
     }
 
     pub fn command(&self) -> String {
-        self.action.command()
+        self.action.command(self.guard)
     }
 
     /// Returns one sentence that ends with the command.
@@ -52,7 +54,7 @@ impl Advice {
 
 impl From<&Advice> for pb::Advice {
     fn from(advice: &Advice) -> pb::Advice {
-        advice.action.to_wire()
+        advice.action.to_wire(advice.guard)
     }
 }
 

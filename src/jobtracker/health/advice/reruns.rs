@@ -1,20 +1,18 @@
 //! Advice that starts work: retries, triggers and backfills. Each is given only if the planner accepts the command and
-//! warns of no repeat.
+//! warns of no repeat. With `--if-safe`, the command asks the planner again when it is run.
 
 use raftsman_domain::{Action as Reported, JobId, Millis, RunId, StepName, Timestamp, WarningCode};
 use raftsman_state_machine::planner::{BackfillSource, Plan, PlanEffect};
 use raftsman_state_machine::query::failures::FailureState;
 use raftsman_state_machine::schema::command::{JobOperation, JobRef, RequestKey, Retry, RetryTarget};
+use raftsman_state_machine::schema::level::CHECKPOINTS;
 use raftsman_state_machine::schema::reply::OperationReply;
 use raftsman_state_machine::schema::row::{FinalState, HistoryRow, JobRow, SkipReason};
 use raftsman_state_machine::schema::workflow::{RetrySteps, StepChoices};
-use raftsman_state_machine::{BaseError, Command, LogEvent, Order, Reply, RunState};
+use raftsman_state_machine::{BaseError, Command, Reply, RunState};
 
 use super::{Action, Advice};
 use crate::health::Health;
-
-/// How many runs may lie between a failed occurrence and a trigger that makes up for it.
-const NEARBY_RUNS_MAX: usize = 16;
 
 #[expect(clippy::missing_errors_doc, reason = "every method fails only if the disk cannot be read")]
 impl Health<'_> {
@@ -27,16 +25,7 @@ impl Health<'_> {
             reason: String::new(),
         };
         let is_safe = self.plan(&Command::Trigger(operation))?.is_some_and(|plan| plan.warnings.is_empty());
-        Ok(is_safe.then(|| Advice::new(introduction, Action::Trigger(job))))
-    }
-
-    /// Returns the result of the run's last execution, if it arrived after the run had ended.
-    pub fn late_result(&self, run: RunId, row: &HistoryRow) -> Result<Option<Reported>, BaseError> {
-        let last = row.attempts.last().map(|attempt| attempt.execution);
-        Ok(self.rows.run_log(run)?.into_iter().find_map(|line| match line.event {
-            LogEvent::Stale(action) if line.execution == last => Some(action),
-            _ => None,
-        }))
+        Ok(is_safe.then(|| self.guarded(Advice::new(introduction, Action::Trigger(job)))))
     }
 
     pub(super) fn finished_run_advice(&self, run: RunId) -> Result<Advice, BaseError> {
@@ -61,11 +50,10 @@ impl Health<'_> {
             return Ok(advice);
         }
         match row.final_state {
-            _ if self.rows.is_skipped_by_restore(run.job, row)? => Ok(check_outcome(run, None)),
-            _ if row.extension.outcome_unknown && self.successor(run.job, &job)?.is_some() => {
-                Ok(check_outcome(run, None))
+            _ if self.rows.is_skipped_by_restore(run.job, row)? => Ok(check_outcome(run, Vec::new())),
+            _ if row.extension.outcome_unknown => {
+                Ok(self.guarded(check_outcome(run, self.skippable_steps(run)?)))
             }
-            _ if row.extension.outcome_unknown => Ok(check_outcome(run, self.plan_retry(run, &[])?)),
             FinalState::Skipped { last, count: 2.., .. } if !job.spec.extension.fixed_delay => {
                 self.backfill_advice((run.job, &job), (row.planned(), last))
             }
@@ -91,9 +79,11 @@ impl Health<'_> {
                 "it needs no retry, because it was stopped on purpose or a later run has taken over; see",
                 Action::Logs(run),
             )
-        } else if self.late_result(run, row)? == Some(Reported::ExecuteSuccess) {
+        } else if self.rows.late_result(run, row)? == Some(Reported::ExecuteSuccess) {
             ("the work succeeded, so dismiss the run with", Action::Dismiss(run))
-        } else if let Some(newer) = self.successor(run.job, job)?.filter(|_| !row.extension.outcome_unknown) {
+        } else if let Some(newer) =
+            self.rows.newer_job(run.job, &job.spec)?.filter(|_| !row.extension.outcome_unknown)
+        {
             (
                 "a newer job has its task id; dismiss the run if that job does its work, which is shown by",
                 Action::ExplainJob(newer),
@@ -104,10 +94,12 @@ impl Health<'_> {
         Ok(Some(Advice::new(introduction, action)))
     }
 
-    /// Returns the newer job with the same task id. The planner knows of it only if a job file has created it.
-    fn successor(&self, id: JobId, job: &JobRow) -> Result<Option<JobId>, BaseError> {
-        let key = JobRef::Key(job.spec.node_group.clone(), job.spec.task_id.clone());
-        Ok(self.rows.resolve_job(&key)?.filter(|newest| *newest > id))
+    /// `--if-safe` needs dry runs, which an older JobTracker would take for real requests.
+    fn guarded(&self, advice: Advice) -> Advice {
+        Advice {
+            guard: if self.rows.meta().feature_level > CHECKPOINTS { " --if-safe" } else { "" },
+            ..advice
+        }
     }
 
     fn retry_advice(&self, (run, row): (RunId, &HistoryRow), job: &JobRow) -> Result<Advice, BaseError> {
@@ -122,22 +114,8 @@ impl Health<'_> {
                 Action::Review { run, rerun: Vec::new(), warnings: Vec::new() },
             ));
         };
-        Ok(match self.plan_retry(run, &rerun)? {
+        Ok(match self.plan_retry(run, StepChoices { rerun: rerun.clone(), skip: Vec::new() })? {
             Some(plan) if plan.warnings.is_empty() => {
-                if let Some(later) = self.trigger_after((run, row), job)? {
-                    let introduction = format!(
-                        "run {later} was triggered afterwards; retry this run only if that one does other work, and \
-                         otherwise settle it with"
-                    );
-                    return Ok(Advice::new(introduction, Action::CheckOutcome { run, steps: Vec::new() }));
-                }
-                if let Some(earlier) = self.failed_occurrence_before((run, row), job)? {
-                    let introduction = format!(
-                        "it was triggered after run {earlier} failed; retry it only if it does other work than that one, \
-                         and otherwise settle it with"
-                    );
-                    return Ok(Advice::new(introduction, Action::CheckOutcome { run, steps: Vec::new() }));
-                }
                 let introduction = match row.final_state {
                     FinalState::Skipped { .. } => "if it is still needed, run it now with",
                     _ if rerun.is_empty() => "fix the cause, and retry it with",
@@ -145,9 +123,19 @@ impl Health<'_> {
                 };
                 let log =
                     row.extension.workflow.map(|_| format!("read `raftsman job logs {run} --children`, "));
-                Advice::new(log.unwrap_or_default() + introduction, Action::Retry { run, rerun })
+                self.guarded(Advice::new(
+                    log.unwrap_or_default() + introduction,
+                    Action::Retry { run, rerun },
+                ))
             }
             _ if self.is_covered((run, row), job)? => covered(run.job),
+            Some(Plan { warnings, .. }) if warnings[0].code == WarningCode::RepeatsTrigger => Advice::new(
+                format!(
+                    "{}; retry this run only if it does other work, and otherwise settle it with",
+                    warnings[0].message
+                ),
+                Action::CheckOutcome { run, steps: Vec::new() },
+            ),
             Some(Plan { warnings, .. }) => Advice::new(
                 "a retry may repeat work or use outdated checkpoints; dismiss the run, or review the plan with",
                 Action::Review { run, rerun, warnings },
@@ -157,65 +145,6 @@ impl Health<'_> {
                 Action::Review { run, rerun, warnings: Vec::new() },
             ),
         })
-    }
-
-    /// Returns an active or successful run that was triggered with the same input before the next occurrence. The planner
-    /// counts it as other work, because it has its own scheduled time, but people trigger a job to make up for a failure.
-    fn trigger_after(
-        &self,
-        (run, row): (RunId, &HistoryRow),
-        job: &JobRow,
-    ) -> Result<Option<RunId>, BaseError> {
-        if !job.spec.is_periodic() || job.spec.is_on_demand() {
-            return Ok(None);
-        }
-        for later in self.rows.runs(run.job, Order::Oldest, Some(run.number), NEARBY_RUNS_MAX)?.rows {
-            let (is_manual, planned, overrides, can_succeed) = match &later.state {
-                RunState::Active(it) => (it.manual, it.extension.planned, &it.extension.overrides, true),
-                RunState::Ended(it) if matches!(it.final_state, FinalState::Skipped { .. }) => continue,
-                RunState::Ended(it) => (
-                    it.manual,
-                    it.extension.planned,
-                    &it.extension.overrides,
-                    it.final_state == FinalState::Succeeded,
-                ),
-            };
-            if !is_manual {
-                break;
-            }
-            // The retry of a trigger has the trigger's time.
-            if can_succeed
-                && planned.is_none_or(|time| time >= row.ended)
-                && *overrides == row.extension.overrides
-            {
-                return Ok(Some(later.id));
-            }
-        }
-        Ok(None)
-    }
-
-    /// Returns the failed occurrence that a triggered run may have been meant to make up for. Retrying both would repeat
-    /// the work.
-    fn failed_occurrence_before(
-        &self,
-        (run, row): (RunId, &HistoryRow),
-        job: &JobRow,
-    ) -> Result<Option<RunId>, BaseError> {
-        if !row.manual || !job.spec.is_periodic() {
-            return Ok(None);
-        }
-        for earlier in self.rows.runs(run.job, Order::Newest, Some(run.number), NEARBY_RUNS_MAX)?.rows {
-            let RunState::Ended(occurrence) = &earlier.state else { continue };
-            if occurrence.manual || matches!(occurrence.final_state, FinalState::Skipped { .. }) {
-                continue;
-            }
-            // The retry of an occurrence is manual too, but it has that occurrence's time.
-            let is_substitute = occurrence.final_state != FinalState::Succeeded
-                && row.extension.planned.is_none_or(|time| time > occurrence.planned())
-                && row.extension.overrides == occurrence.extension.overrides;
-            return Ok(is_substitute.then_some(earlier.id));
-        }
-        Ok(None)
     }
 
     /// Whether another run or a backfill is doing the run's work, or has done it.
@@ -260,15 +189,31 @@ impl Health<'_> {
         })
     }
 
-    fn plan_retry(&self, run: RunId, rerun: &[StepName]) -> Result<Option<Plan>, BaseError> {
+    /// Returns the steps with an unknown outcome, provided that a retry which skips them is safe.
+    fn skippable_steps(&self, run: RunId) -> Result<Vec<String>, BaseError> {
+        let has_no_other_risk = |plan: &Plan| {
+            plan.warnings.len() == 1 && plan.warnings[0].code == WarningCode::RepeatsUnknownOutcome
+        };
+        let retry = self.plan_retry(run, StepChoices::default())?;
+        let mut in_doubt = retry.filter(has_no_other_risk).unwrap_or_default().items;
+        in_doubt.retain(|(effect, _)| *effect == PlanEffect::MayRepeat);
+        // A retry can only skip a whole top-level step, which would drop the other work in it.
+        if in_doubt.iter().any(|(_, work)| work.step.is_empty() || work.step.contains('/') || work.count != 1)
+        {
+            return Ok(Vec::new());
+        }
+        let steps = Vec::from_iter(in_doubt.into_iter().map(|(_, work)| work.step));
+        let skip = steps.iter().filter_map(|name| StepName::new(name).ok()).collect();
+        let plan = self.plan_retry(run, StepChoices { rerun: Vec::new(), skip })?;
+        Ok(if plan.is_some_and(|plan| plan.warnings.is_empty()) { steps } else { Vec::new() })
+    }
+
+    fn plan_retry(&self, run: RunId, steps: StepChoices) -> Result<Option<Plan>, BaseError> {
         let retry = Retry { request: RequestKey::None, target: RetryTarget::Run(run), reason: String::new() };
-        self.plan(&if rerun.is_empty() {
+        self.plan(&if steps == StepChoices::default() {
             Command::Retry(retry)
         } else {
-            Command::RetrySteps(RetrySteps {
-                retry,
-                steps: StepChoices { rerun: rerun.to_vec(), skip: Vec::new() },
-            })
+            Command::RetrySteps(RetrySteps { retry, steps })
         })
     }
 
@@ -287,17 +232,8 @@ fn covered(job: JobId) -> Advice {
     Advice::new("another run or a backfill has taken over its work; see", Action::Runs(job))
 }
 
-/// The command is for the case that the work was done, so it repeats nothing. `retry` is the plan of a plain retry.
-fn check_outcome(run: RunId, retry: Option<Plan>) -> Advice {
-    let has_no_other_risk =
-        |plan: &Plan| matches!(&plan.warnings[..], [only] if only.code == WarningCode::RepeatsUnknownOutcome);
-    let mut in_doubt = retry.filter(has_no_other_risk).unwrap_or_default().items;
-    in_doubt.retain(|(effect, _)| *effect == PlanEffect::MayRepeat);
-    // A retry can only skip a whole top-level step, which would drop the other work in it.
-    if in_doubt.iter().any(|(_, work)| work.step.is_empty() || work.step.contains('/') || work.count != 1) {
-        in_doubt.clear();
-    }
-    let steps = Vec::from_iter(in_doubt.into_iter().map(|(_, work)| work.step));
+/// The command is for the case that the work was done, so it repeats nothing.
+fn check_outcome(run: RunId, steps: Vec<String>) -> Advice {
     let introduction = if steps.is_empty() {
         "check whether the work was done; retry the run only if it was not, and otherwise settle it with"
     } else {

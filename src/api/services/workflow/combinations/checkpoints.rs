@@ -110,7 +110,7 @@ fn explanations_name_the_wait_and_what_the_run_has_stored() {
           cancelled: it was cancelled [it needs no retry, because it was stopped on purpose or a later run has taken over; see `raftsman job logs 3.0/0`]
           checkpoints: it has 1 checkpoint, from which a retry continues unless it has `--from-start` [see `raftsman job checkpoints 3.0/0`]
         Plain Parked
-          parked: it waits at checkpoint "wait-0-1" until 1970-01-01T00:21:40.006Z [wait, or end the wait now with `raftsman job trigger 3.0`]
+          parked: it waits at checkpoint "wait-0-1" until 1970-01-01T00:21:40.006Z [wait, or end the wait now with `raftsman job trigger 3.0 --if-safe`]
           checkpoints: it has 1 checkpoint, from which a later execution continues [see `raftsman job checkpoints 3.0/0`]
         Chain SignalStep
           awaiting_signal: it waits for signal "packed" until 1971-01-02T00:16:40.003Z [send the signal with `raftsman job signal 3.3/0 packed --payload <your data>`]
@@ -119,8 +119,8 @@ fn explanations_name_the_wait_and_what_the_run_has_stored() {
         Plain OutcomeUnknown
           outcome_unknown: the outcome is unknown: the run is at most once, and its execution was lost [check whether the work was done; retry the run only if it was not, and otherwise settle it with `raftsman job dismiss 3.0/0 --reason <your finding>`]
         Step OutcomeUnknown
-          outcome_unknown: step work failed: job 3.3 is dead: the outcome is unknown: the run is at most once, and its execution was lost [check whether the work was done, and keep --skip for each step that did it in `raftsman job retry 3.0/0 --skip work --reason <your finding>`]
-          step_failed: it failed: job 3.3 is dead: the outcome is unknown: the run is at most once, and its execution was lost [check whether the work was done, and keep --skip for each step that did it in `raftsman job retry 3.0/0 --skip work --reason <your finding>`]
+          outcome_unknown: step work failed: job 3.3 is dead: the outcome is unknown: the run is at most once, and its execution was lost [check whether the work was done, and keep --skip for each step that did it in `raftsman job retry 3.0/0 --skip work --if-safe --reason <your finding>`]
+          step_failed: it failed: job 3.3 is dead: the outcome is unknown: the run is at most once, and its execution was lost [check whether the work was done, and keep --skip for each step that did it in `raftsman job retry 3.0/0 --skip work --if-safe --reason <your finding>`]
     "#]].assert_eq(&text);
 }
 
@@ -196,7 +196,9 @@ fn unknown_outcome_asks_for_a_check_before_the_retry() {
 
 #[test]
 fn advice_after_a_signal_timeout_lets_the_run_wait_again() {
-    for (shape, ending) in [(Shape::Plain, "/0 --rerun wait-0-1"), (Shape::Step, "retry 3.0/0")] {
+    for (shape, ending) in
+        [(Shape::Plain, "/0 --rerun wait-0-1 --if-safe"), (Shape::Step, "retry 3.0/0 --if-safe")]
+    {
         let mut cluster = Cluster::in_state(shape, Timing::Once, State::AwaitingSignal);
         cluster.pass(Millis::from_secs(3601));
         cluster.finish(Action::ExecuteFailed);
