@@ -23,6 +23,15 @@ pub(super) fn apply(change: &mut Change<'_>, dismiss: &Dismiss) -> Result<Reply,
                 {
                     change.rows_before().last_failed_run(job)?.ok_or(Rejection::NoDeadRun(job))
                 }
+                // A retry that failed or was cancelled stands for its original.
+                Ok(dead)
+                    if Rule::FailuresStayOpen.applies_at(change.feature_level())
+                        && change
+                            .history_row(dead)?
+                            .is_some_and(|row| row.extension.retried_by.is_some()) =>
+                {
+                    Ok(change.rows_before().last_failed_run(dead.job)?.unwrap_or(dead))
+                }
                 found => found,
             },
         };

@@ -90,6 +90,9 @@ pub(crate) fn end_run(
     if intent == Intent::Deliberate {
         history.extension.failure_closed = true;
     }
+    if let Some(number) = live.extension.resolves {
+        manual_retry::inherit_failure(change, RunId { number, ..run }, &mut history)?;
+    }
     if let Some(client_group) = &live.feedback_to {
         feedback::write(change, client_group, run, &history)?;
     }
@@ -112,7 +115,7 @@ pub(crate) fn end_run(
     if let Some(original) = live.extension.resolves {
         manual_retry::on_retry_ended(change, run, original, live.executions)?;
     }
-    // A backfill may have done the run's work already, and a retry that is cancelled takes its original's failure with it.
+    // A backfill may have done the run's work already.
     if let Some(job) = newest.as_ref().filter(|_| final_state != FinalState::Succeeded) {
         job_alarms::on_failure_closed(change, (run.job, &job.spec))?;
     }

@@ -12,6 +12,7 @@ use super::{dead_queue, gates, manual_run, start};
 use crate::schema::effect::Effect;
 use crate::schema::extension::ActiveRunExtension;
 use crate::schema::key::Key;
+use crate::schema::level::Rule;
 use crate::schema::reply::Rejection;
 use crate::schema::row::{
     ActiveRun, ActiveState, FinalState, HistoryRow, JobRow, PeriodicRow, Recurrence, Row,
@@ -50,6 +51,23 @@ pub(crate) fn create(
         change.update_history(run, original, row)?;
     }
     Ok(created)
+}
+
+/// Passes the failure of `original` on to its cancelled retry. The retry holds the progress, so the next one must continue it.
+pub(crate) fn inherit_failure(
+    change: &Change<'_>,
+    original: RunId,
+    retry: &mut HistoryRow,
+) -> Result<(), BaseError> {
+    if retry.final_state == FinalState::Cancelled
+        && retry.executions > 0
+        && Rule::FailuresStayOpen.applies_at(change.feature_level())
+        && let Some(row) = change.history_row(original)?.filter(|row| row.has_failed() || row.is_dropped())
+    {
+        retry.extension.inherits_failure = true;
+        retry.extension.failure_closed = row.extension.failure_closed && !retry.extension.outcome_unknown;
+    }
+    Ok(())
 }
 
 /// Updates the run that `retry` was to resolve, now that `retry` has ended.

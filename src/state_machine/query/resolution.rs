@@ -52,9 +52,12 @@ impl Rows<'_> {
         Ok(self.last_runs_where(job, 1, |row| row.final_state == FinalState::Dead)?.pop())
     }
 
-    /// Like [`Rows::last_dead_run`], for any kind of failure.
+    /// Like [`Rows::last_dead_run`], for any kind of failure or, if there is none, a dropped run.
     pub(crate) fn last_failed_run(&self, job: JobId) -> Result<Option<RunId>, BaseError> {
-        Ok(self.last_runs_where(job, 1, HistoryRow::has_failed)?.pop())
+        match self.last_runs_where(job, 1, HistoryRow::has_failed)?.pop() {
+            None => Ok(self.last_runs_where(job, 1, HistoryRow::is_dropped)?.pop()),
+            failed => Ok(failed),
+        }
     }
 
     /// Up to `limit` recent dead runs that were neither retried nor dismissed, newest first.

@@ -159,6 +159,8 @@ extension! {
         /// Whether the run is no open failure, because an operator ended it or a later trigger did its work. Unlike a
         /// dismissal, this does not keep it from being retried.
         [tag 40, level 17] failure_closed: bool = false,
+        /// Whether the run is a retry that was cancelled after its start, and so stands for the failure of its original.
+        [tag 41, level 17] inherits_failure: bool = false,
     }
 }
 

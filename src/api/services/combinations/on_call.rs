@@ -16,7 +16,7 @@ use super::definition::{CLEANUP, Definition, Edit};
 use super::examples::{hourly, pipeline, played};
 use super::history::{Action, Choice, Event, History, Source};
 use super::operator::bulk;
-use super::requests::{Mode, Request, block_on};
+use super::requests::{Mode, Request, Response, block_on};
 use super::scenario::Scenario;
 use super::worker::{Ending, Entry};
 use crate::common::backend::Backend as _;
@@ -28,6 +28,9 @@ pub(super) const RARE_CASES: &[&str] = &[
     "the advice review",
     "the advice terminate",
     "a schedule stops",
+    "a colleague makes up for a failure",
+    "a retry is cancelled",
+    "outdated advice is refused",
     "failed work must finish",
 ];
 
@@ -39,6 +42,7 @@ impl Scenario {
     pub(super) fn take_the_shift(&mut self, history: &History) {
         // The other test checks this rule, which a dismissal would break.
         self.obligation = None;
+        let sent = self.advice();
         self.follow_advice();
         self.resume();
         self.play(&[Event::Drain]);
@@ -47,12 +51,83 @@ impl Scenario {
         if !history.events.iter().any(gives_up_work) {
             self.check_failed_work();
         }
+        self.follow_late(&sent);
         if self.operator.definition.hours.is_some() && self.cluster.is_active(self.operator.job) {
             let troubles =
                 [Event::Start, Event::FailAt(0), Event::End(Ending::Snooze), Event::End(Ending::Loss)];
             self.stop_the_schedule(troubles[history.events.len() % troubles.len()]);
             self.settle();
         }
+        self.share_a_failure(history);
+    }
+
+    /// Lets another run fail, and a colleague act before the person reads the message.
+    fn share_a_failure(&mut self, history: &History) {
+        let is_periodic = self.operator.definition.hours.is_some();
+        self.play(&[
+            if is_periodic { Event::NextHour } else { Event::Send(Action::Deploy(Edit::Input)) },
+            Event::FailAt(0),
+        ]);
+        self.obligation = None;
+        let (mut sent, newest) =
+            (self.advice(), self.cluster.runs(self.operator.job).first().map(|run| run.id));
+        sent.retain(|(run, advice)| *run == newest && advice.code() == "retry");
+        if sent.is_empty() {
+            return;
+        }
+        if history.events.len().is_multiple_of(3) {
+            let ended = self.operator.runs(&self.cluster, |state| state.is_some());
+            let position = ended.iter().position(|run| Some(*run) == newest).unwrap();
+            let retry = Event::Send(Action::RetryRun(position, Choice::Continue));
+            self.play(&[retry, Event::End(Ending::Snooze), Event::Send(Action::Cancel), Event::Drain]);
+            let is_cancelled = matches!(&self.cluster.runs(self.operator.job)[0].state, RunState::Ended(row) if row.final_state == FinalState::Cancelled);
+            if is_cancelled {
+                self.report.reach("a retry is cancelled");
+                if self.health(|health| health.open_failures(&Scope::default())).runs.is_empty() {
+                    self.report.fault("cancelling a retry closes the failure", newest);
+                }
+            }
+            return;
+        }
+        let resubmits = !is_periodic && history.source == Source::Code;
+        self.play(&[
+            Event::Send(if resubmits { Action::Deploy(Edit::Nothing) } else { Action::Trigger }),
+            Event::Drain,
+        ]);
+        self.report.reach("a colleague makes up for a failure");
+        // The ledger counts a trigger or a resubmission as other work, but the colleague meant the same.
+        if self.follow_late(&sent) {
+            self.report.fault("outdated advice repeats the work of a colleague", &sent);
+        }
+    }
+
+    /// Runs the retries of earlier messages, and returns whether any was accepted.
+    fn follow_late(&mut self, sent: &[(Option<RunId>, Advice)]) -> bool {
+        let mut has_acted = false;
+        for (run, advice) in sent.iter().filter(|(_, advice)| advice.code() == "retry") {
+            let request = self.request_for(*run, advice).unwrap();
+            if self.send_advised(&request, advice).is_accepted {
+                has_acted = true;
+                self.play(&[Event::Drain]);
+            } else {
+                self.report.reach("outdated advice is refused");
+            }
+        }
+        has_acted
+    }
+
+    /// Sends the request as the advised command does.
+    fn send_advised(&mut self, request: &Request, advice: &Advice) -> Response {
+        let trial = advice
+            .command()
+            .contains("--if-safe")
+            .then(|| block_on(request.send(&self.cluster, Mode::DryRun)));
+        let response = match trial {
+            Some(trial) if !trial.plan.warnings.is_empty() => Response { is_accepted: false, ..trial },
+            _ => block_on(request.send(&self.cluster, Mode::Real)),
+        };
+        self.report.transcript.push(format!("  {}\n    {response:?}", advice.remedy()));
+        response
     }
 
     /// Follows advice and lets the worker succeed, until no advice is left.
@@ -82,8 +157,7 @@ impl Scenario {
             .filter(|(_, advice)| !followed.contains(advice))
             .find_map(|(run, advice)| Some((self.request_for(run, &advice)?, advice)))
         {
-            let response = block_on(request.send(&self.cluster, Mode::Real));
-            self.report.transcript.push(format!("  {}\n    {response:?}", advice.remedy()));
+            let response = self.send_advised(&request, &advice);
             self.report.reach(&format!("{ORIGIN} {}", advice.code()));
             if !response.is_accepted {
                 self.report.fault(format!("the advice {} is rejected", advice.code()), &response);

@@ -27,7 +27,7 @@ pub(super) fn record(
     let Some(old) = change.run_summary(run.job)? else { return Ok(()) };
     let mut tracked = old.extension.failed_triggers.clone();
     match result {
-        RunResult::Failure(_) => {
+        _ if history.has_failed() && !history.extension.failure_closed => {
             if tracked.len() == TRACKED_MAX {
                 tracked.remove(TRACKED_MAX / 2);
             }
@@ -44,7 +44,7 @@ pub(super) fn record(
                 tracked.pop();
             }
         }
-        RunResult::Success | RunResult::Cancelled => return Ok(()),
+        RunResult::Failure(_) | RunResult::Success | RunResult::Cancelled => return Ok(()),
     }
     let mut summary = RunSummaryRow::clone(&old);
     summary.extension.failed_triggers = tracked;

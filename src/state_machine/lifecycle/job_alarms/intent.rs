@@ -5,7 +5,7 @@ use raftsman_domain::{RunId, When};
 use crate::lifecycle::gates;
 use crate::query::failures::has_failed_by_decision;
 use crate::schema::level::Rule;
-use crate::schema::row::{ActiveRun, FinalState, StopReason};
+use crate::schema::row::{ActiveRun, FinalState};
 use crate::schema::workflow::{Halt, StepState};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
@@ -37,7 +37,7 @@ impl Intent {
             final_state == FinalState::Failed && gates::is_ended_by_suspension(change, run, live)?;
         let mut is_decided = live.stop.is_some() || is_suspended;
         // A retry has taken over the failure of its original.
-        let mut had_failed = live.extension.resolves.is_some() && live.stop == Some(StopReason::Terminate);
+        let mut had_failed = live.extension.resolves.is_some();
         if let Some(id) = live.parent_state().and(live.extension.workflow) {
             let (definition, workflow) = (change.definition(id)?, change.workflow(id)?);
             if live.stop.is_none() && matches!(workflow.halt, Some(Halt::Timeout | Halt::Restore)) {

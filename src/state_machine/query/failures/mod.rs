@@ -34,11 +34,11 @@ pub enum FailureState {
 }
 
 impl HistoryRow {
-    /// Whether the run has failed or has an unknown outcome.
+    /// Whether the run has failed, has an unknown outcome, or is the cancelled retry of a failure.
     pub fn has_failed(&self) -> bool {
         match self.final_state {
             FinalState::Failed | FinalState::Dead => true,
-            FinalState::Cancelled => self.extension.outcome_unknown,
+            FinalState::Cancelled => self.extension.outcome_unknown || self.extension.inherits_failure,
             FinalState::Succeeded | FinalState::Skipped { .. } => false,
         }
     }

@@ -6,7 +6,7 @@ use super::{Model, Recurrence, State, Upcoming};
 use crate::schema::command::RunRef;
 use crate::schema::level::{CHECKPOINTS, EXTENSIONS, Rule};
 use crate::schema::reply::{OperationReply, Rejection, Reply};
-use crate::schema::row::FinalState;
+use crate::schema::row::{FinalState, SkipReason};
 
 const QUEUED: State = State::Waiting(Timestamp::MAX);
 
@@ -21,6 +21,17 @@ pub(in crate::tests) struct RetryState {
     pub(super) scope: Option<RunId>,
     resolves: Option<u64>,
     is_withdrawn: bool,
+    /// The run that failed, if this is its cancelled retry.
+    failure_of: Option<u64>,
+}
+
+fn has_failed(run: &super::Run) -> bool {
+    run.retry.failure_of.is_some()
+        || matches!(run.state, State::Ended(FinalState::Failed | FinalState::Dead, _))
+}
+
+fn is_dropped(run: &super::Run) -> bool {
+    matches!(run.state, State::Ended(FinalState::Skipped { reason: SkipReason::DeadlinePassed, .. }, _))
 }
 
 impl Model {
@@ -110,9 +121,15 @@ impl Model {
         let id = match run {
             RunRef::Id(id) => *id,
             RunRef::LastDead(job) => match self.last_dead(job) {
+                Ok(id) if takes_all && self.jobs[&id.job].runs[&id.number].retry.retried_by.is_some() => {
+                    self.last_run_where(id.job, has_failed).unwrap()
+                }
                 Ok(id) => id,
                 Err(Rejection::NoDeadRun(job)) if takes_all => {
-                    match self.last_ended_as(job, FinalState::Failed) {
+                    match self
+                        .last_run_where(job, has_failed)
+                        .or_else(|_| self.last_run_where(job, is_dropped))
+                    {
                         Ok(id) => id,
                         Err(rejection) => return Reply::Rejected(rejection),
                     }
@@ -127,7 +144,7 @@ impl Model {
         let Some(run) = self.run_mut(id) else { return Reply::Rejected(Rejection::UnknownRun(id)) };
         let is_dismissible = matches!(run.state, State::Ended(FinalState::Dead, _))
             || takes_all
-                && matches!(run.state, State::Ended(FinalState::Failed | FinalState::Skipped { .. }, _));
+                && (has_failed(run) || matches!(run.state, State::Ended(FinalState::Skipped { .. }, _)));
         Reply::Rejected(match run.retry.retried_by {
             _ if !is_dismissible => Rejection::NotDead(id),
             Some(_) => Rejection::AlreadyRetried(id),
@@ -152,6 +169,14 @@ impl Model {
                 .filter_map(|(number, run)| Some((*number, run.retry.resolves.take()?, run.executions)))
                 .collect();
             for (retry, original, executions) in ended {
+                if executions > 0
+                    && Rule::FailuresStayOpen.applies_at(self.level)
+                    && job.runs.get(&original).is_some_and(|run| has_failed(run) || is_dropped(run))
+                    && let Some(run) = job.runs.get_mut(&retry)
+                    && matches!(run.state, State::Ended(FinalState::Cancelled, _))
+                {
+                    run.retry.failure_of = Some(original);
+                }
                 let Some(original) = job.runs.get_mut(&original).map(|run| &mut run.retry) else { continue };
                 if executions == 0 && original.retried_by == Some(retry) {
                     (original.retried_by, original.is_withdrawn) = (None, true);

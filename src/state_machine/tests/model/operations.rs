@@ -226,17 +226,19 @@ impl Model {
     }
 
     pub(super) fn last_dead(&self, job: &JobRef) -> Result<RunId, Rejection> {
-        self.last_ended_as(self.find_job(job).ok_or(Rejection::UnknownJob)?, FinalState::Dead)
+        self.last_run_where(self.find_job(job).ok_or(Rejection::UnknownJob)?, |run| {
+            matches!(run.state, State::Ended(FinalState::Dead, _))
+        })
     }
 
-    pub(super) fn last_ended_as(&self, id: JobId, wanted: FinalState) -> Result<RunId, Rejection> {
+    pub(super) fn last_run_where(
+        &self,
+        id: JobId,
+        test: fn(&super::Run) -> bool,
+    ) -> Result<RunId, Rejection> {
         let job = &self.jobs[&id];
         let seen = job.next_number.saturating_sub(DEAD_RUN_LOOKBACK)..job.next_number;
-        let fits = |number: &u64| {
-            job.runs
-                .get(number)
-                .is_some_and(|run| matches!(run.state, State::Ended(state, _) if state == wanted))
-        };
+        let fits = |number: &u64| job.runs.get(number).is_some_and(test);
         seen.rev().find(fits).map(|number| RunId { job: id, number }).ok_or(Rejection::NoDeadRun(id))
     }
 

@@ -148,7 +148,7 @@ fn failure_of_a_time_that_was_just_backfilled_leaves_no_problem() {
 }
 
 #[test]
-fn withdrawing_a_retry_that_has_begun_leaves_no_problem() {
+fn withdrawing_a_retry_that_has_begun_leaves_the_failure_open() {
     let mut harness = Harness::new();
     harness.submit(daily_with_one_retry());
     harness.execute(0, Action::ExecuteFailed, "");
@@ -164,6 +164,9 @@ fn withdrawing_a_retry_that_has_begun_leaves_no_problem() {
     harness.end_runs(1, Action::ExecuteLater);
     assert_eq!(harness.raised_rules(), ["job_failed"]);
     harness.apply(2, Command::Terminate(Terminate { request: RequestKey::None, run, reason: String::new() }));
+    assert_eq!(harness.codes(2), [("failed", 1)]);
+    assert_eq!(harness.raised_rules(), ["job_failed"]);
+    harness.dismiss(2, "load", 1);
     assert_eq!(harness.codes(2), []);
     assert_eq!(harness.raised_rules(), NOTHING);
 }

@@ -314,3 +314,14 @@ fn reminder_does_not_advise_running_a_dropped_job_that_was_submitted_again() {
     let messages = world.receivers[CHAT].messages.iter();
     assert_eq!(Vec::from_iter(messages.map(|it| it.text.contains("job retry"))), [true, false]);
 }
+
+#[test]
+fn dropped_job_can_be_dismissed_by_its_id() {
+    let mut world = world();
+    world.submit([JobSpec { start_deadline: Some(Millis::from_secs(1)), ..one_shot("invoice") }]);
+    world.run_until(30);
+    let run = RunRef::LastDead(JobRef::Id(world.run_with("skipped_start_deadline").job));
+    world.apply(Command::Dismiss(Dismiss { request: RequestKey::None, run, reason: String::new() }));
+    world.run_until(700);
+    assert_eq!(world.receivers[CHAT].messages[1].body["open_failures"], 0);
+}
