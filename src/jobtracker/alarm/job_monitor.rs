@@ -115,7 +115,7 @@ impl JobMonitor {
                 AlarmRule::JobSkipped if key.1.as_str().contains(AlarmJob::SKIPPED_ONE_SHOTS) => {
                     rules.is_quiet(row)
                 }
-                AlarmRule::JobFailed => rules.is_obsolete(key, row)?,
+                AlarmRule::JobFailed => rules.is_obsolete(row)?,
                 _ => {
                     watched.insert(key.clone(), row.clone());
                     false

@@ -68,14 +68,14 @@ impl JobRules<'_> {
     }
 
     /// Whether no success will recover a `job_failed` alarm, or its job no longer wants it.
-    pub(super) fn is_obsolete(&self, key: &AlarmKey, row: &AlarmRow) -> Result<bool, BaseError> {
+    pub(super) fn is_obsolete(&self, row: &AlarmRow) -> Result<bool, BaseError> {
         let Some(failed) = &row.extension.job else { return Ok(true) };
         let Some(job) = self.rows.job_row(failed.job)? else { return Ok(true) };
         let policy = job.spec.extension.notify;
         let is_wanted = policy.on_failure
             && row.reading.value >= i64::from(policy.failures_in_a_row)
             && matches!(job.spec.job_type(), JobType::Cron | JobType::Repeat);
-        if !is_wanted || AlarmJob::new(failed.job, &job.spec, None).subject() != key.1 {
+        if !is_wanted || AlarmJob::new(failed.job, &job.spec, None).subject() != failed.subject() {
             return Ok(true);
         }
         if self.rows.periodic_row(failed.job)?.is_some() {

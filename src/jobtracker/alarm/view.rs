@@ -44,7 +44,12 @@ impl AlarmView {
     pub fn has_mixed_causes(&self) -> bool {
         let subject = self.subject.as_str();
         subject == AlarmJob::OVERFLOW_SUBJECT
-            || self.rule == AlarmRule::RunFailures && subject.ends_with("-other")
+            || subject.ends_with("-other") && (self.rule == AlarmRule::RunFailures || self.is_further_cause())
+    }
+
+    /// Whether the alarm reports another error of an on-demand job that was already failing.
+    pub fn is_further_cause(&self) -> bool {
+        self.row.main_subject(self.rule, &self.subject).is_some()
     }
 
     /// Whether both are occasions of one alarm.
@@ -217,7 +222,9 @@ pub(super) fn views(
         let as_dead_run =
             row.dead_run_subject(rule).and_then(|group| silenced_until(silences, AlarmRule::DeadRun, &group));
         let as_group = row.group_subject(&subject).and_then(|group| silenced_until(silences, rule, &group));
-        let silenced_until = silenced_until(silences, rule, &subject).max(as_group).max(as_dead_run);
+        let as_job = row.main_subject(rule, &subject).and_then(|main| silenced_until(silences, rule, &main));
+        let silenced_until =
+            silenced_until(silences, rule, &subject).max(as_job).max(as_group).max(as_dead_run);
         AlarmView { rule, subject, local, row, silenced_until, advice: None }
     })
 }

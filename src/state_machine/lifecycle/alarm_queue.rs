@@ -9,7 +9,7 @@ use raftsman_domain::{AlarmRule, AlarmSubject};
 use crate::schema::alarm::{AlarmRow, SilenceRow};
 use crate::schema::alarm_delivery::{AlarmOccasion, DeliveryState};
 use crate::schema::key::Key;
-use crate::schema::level::HEALTH;
+use crate::schema::level::{HEALTH, Rule};
 use crate::schema::limits::{
     ALARM_QUEUE_MAX, ALARM_QUEUE_MERGE_FROM, ALARM_QUEUE_PER_ALARM_MAX, ALARM_RETENTION, EXPIRE_MAX,
     SILENCE_MAX,
@@ -35,7 +35,12 @@ pub(crate) fn recover(
     };
     let group = row.dead_run_subject(rule);
     let own_group = row.group_subject(subject).filter(|_| change.feature_level() >= HEALTH);
+    let has_incidents = Rule::AlarmsFormIncidents.applies_at(change.feature_level());
     let silenced = is_silenced(rule, subject)?
+        || row
+            .main_subject(rule, subject)
+            .filter(|_| has_incidents)
+            .map_or(Ok(false), |main| is_silenced(rule, &main))?
         || own_group.as_ref().map_or(Ok(false), |group| is_silenced(rule, group))?
         || group.as_ref().map_or(Ok(false), |group| is_silenced(AlarmRule::DeadRun, group))?;
     let Some(mut row) = row.recover(now, silenced) else { return Ok(None) };

@@ -6,6 +6,7 @@
 
 mod failed_triggers;
 mod failure_group;
+mod further_causes;
 mod intent;
 pub(crate) mod rows;
 
@@ -60,10 +61,10 @@ pub(crate) fn on_run_ended(
     let failures = failures_before.saturating_add(1);
     match result {
         RunResult::Failure(error) if policy.on_failure && failures >= policy.failures_in_a_row => {
-            periodic_failed(change, failed_job(error), failures, policy.failures_in_a_row)
+            periodic_failed(change, failed_job(error), spec, failures)
         }
         RunResult::Success if failures_before > 0 => {
-            recover(change, &AlarmJob::new(run.job, spec, Some(run)), "a later run succeeded")
+            recover(change, (run.job, spec), "a later run succeeded")
         }
         RunResult::Failure(_) | RunResult::Success | RunResult::Cancelled => Ok(()),
     }
@@ -77,6 +78,7 @@ pub(crate) fn on_failure_closed(
     if !spec.is_periodic() || !Rule::FailuresStayOpen.applies_at(change.feature_level()) {
         return Ok(());
     }
+    further_causes::end_closed(change, (id, spec))?;
     let Some(old) = change.run_summary(id)? else { return Ok(()) };
     // A failure that retention has removed was not closed, so its job is still failing.
     let last = old.failing_run(id).map(|run| change.history_row(run)).transpose()?.flatten();
@@ -105,7 +107,7 @@ fn settle(
     let mut summary = RunSummaryRow { failures_in_a_row: 0, ..old.clone() };
     summary.extension.failed_triggers.clear();
     change.put_run_summary(id, summary)?;
-    recover(change, &AlarmJob::new(id, spec, None), "its failures were dismissed or repaired")
+    recover(change, (id, spec), "its failures were dismissed or repaired")
 }
 
 /// Raises `signal_unread` for the job of a root run.
@@ -127,24 +129,47 @@ pub(crate) fn on_unread_signals(
 fn periodic_failed(
     change: &mut Change<'_>,
     job: AlarmJob,
+    spec: &JobSpec,
     failures: u32,
-    threshold: u32,
 ) -> Result<(), BaseError> {
     let times = if failures == 1 { String::new() } else { format!(" {failures} times in a row") };
     let text = format!("job {} in node group {} failed{times}", job.task_id, job.node_group);
-    let reading = reading(i64::from(failures), i64::from(threshold), text, &job.error);
-    rows::raise(change, AlarmRule::JobFailed, &job.subject(), reading, Some(job))
+    let (failures, threshold) = (i64::from(failures), i64::from(spec.extension.notify.failures_in_a_row));
+    if let Some(main) = further_causes::unrelated_alarm(change, &job, spec)? {
+        let reading =
+            reading(failures, threshold, text, main.extension.job.as_ref().map_or("", |first| &first.error));
+        rows::recount(change, job.subject(), main, &reading)?;
+        return further_causes::raise(change, job, failures, threshold);
+    }
+    rows::raise(
+        change,
+        AlarmRule::JobFailed,
+        &job.subject(),
+        reading(failures, threshold, text, &job.error),
+        Some(job),
+    )
 }
 
-fn recover(change: &mut Change<'_>, job: &AlarmJob, why: &str) -> Result<(), BaseError> {
-    let subject = job.subject();
-    let Some(mut row) = change.alarm(AlarmRule::JobFailed, &subject)? else { return Ok(()) };
-    let Some(failed) = row.extension.job.as_mut().filter(|failed| failed.job == job.job) else {
+fn recover(change: &mut Change<'_>, (id, spec): (JobId, &JobSpec), why: &str) -> Result<(), BaseError> {
+    for (subject, _) in further_causes::raised(change, (id, spec))? {
+        recover_alarm(change, (id, spec), &subject, why)?;
+    }
+    recover_alarm(change, (id, spec), &AlarmJob::new(id, spec, None).subject(), why)
+}
+
+fn recover_alarm(
+    change: &mut Change<'_>,
+    (id, spec): (JobId, &JobSpec),
+    subject: &AlarmSubject,
+    why: &str,
+) -> Result<(), BaseError> {
+    let Some(mut row) = change.alarm(AlarmRule::JobFailed, subject)? else { return Ok(()) };
+    let Some(failed) = row.extension.job.as_mut().filter(|failed| failed.job == id) else {
         return Ok(());
     };
-    failed.notify_recovery = job.notify_recovery;
+    failed.notify_recovery = spec.extension.notify.on_recovery;
     row.reading.text = format!("{why}; {}", row.reading.text);
-    rows::recover(change, AlarmRule::JobFailed, &subject, &row)
+    rows::recover(change, AlarmRule::JobFailed, subject, &row)
 }
 
 fn one_shot_failed(change: &mut Change<'_>, job: AlarmJob) -> Result<(), BaseError> {

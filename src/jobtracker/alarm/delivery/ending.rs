@@ -82,7 +82,8 @@ fn counts(snapshot: &Snapshot<'_>, alarm: &AlarmView, failure: &OpenFailure) -> 
             && !spec.is_periodic()
             && has_same_cause()
     };
-    failure.run.job == job.job || is_rate(alarm) && is_similar()
+    failure.run.job == job.job && (!alarm.is_further_cause() || has_same_cause())
+        || is_rate(alarm) && is_similar()
 }
 
 /// Whether the one-shot job that the alarm names has succeeded since. A dismissal, a deletion or retention also leaves no

@@ -18,6 +18,9 @@ pub(super) fn is_routed(
     if alarm.rule.is_about_jobs() && !options.is_enabled(alarm.rule) {
         return false;
     }
+    if alarm.is_further_cause() && !target.takes_incidents() {
+        return false;
+    }
     match target.origin {
         Origin::Configured { .. } => options.is_routed_to(&target.name, alarm.rule),
         Origin::Stored => {

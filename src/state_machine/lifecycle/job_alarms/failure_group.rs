@@ -1,4 +1,5 @@
-//! Chooses the `run_failures` alarm that counts the failure of a one-shot job.
+//! Chooses the `run_failures` alarm that counts the failure of a one-shot job, and the alarm for a further error of an
+//! on-demand job.
 //!
 //! The subject is `node_group/kind#AUDIENCE-ERROR`. `AUDIENCE` is a hash of everything that routes select by,
 //! so that a failure never joins an alarm that is sent elsewhere. Tags that no route names are left out,
@@ -10,6 +11,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::rows::{self, OTHER_ERRORS};
 use crate::query::failures::{error_cause, without_numbers};
+use crate::schema::alarm::AlarmRow;
 use crate::schema::job_alarm::AlarmJob;
 use crate::schema::key::Key;
 use crate::schema::level::Rule;
@@ -19,24 +21,48 @@ use crate::tables::transaction::Change;
 
 /// How many different errors of one audience get their own alarm. Further errors share one more.
 const ERRORS_MAX: usize = 5;
-/// How much of the kind fits in a subject beside the node group and the hashes.
+/// How much of the kind or task id fits in a subject beside the node group and the hashes.
 const KIND_CHARS_MAX: usize = 40;
 
 /// Returns the subject for the failure. It may delete a recovered alarm of the audience to make room.
 pub(super) fn choose(change: &mut Change<'_>, job: &AlarmJob) -> Result<AlarmSubject, BaseError> {
     let audience = audience(job, &routed_tags(change, job)?);
-    let subject = |suffix: &str| {
-        AlarmSubject::new(format!("{audience}{suffix}"))
-            .expect("the shortened kind leaves room for the hashes")
-    };
+    choose_by_error(change, AlarmRule::RunFailures, &audience, job)
+}
+
+/// Like [`choose`], for a further error of an on-demand job.
+pub(super) fn choose_further(change: &mut Change<'_>, job: &AlarmJob) -> Result<AlarmSubject, BaseError> {
+    choose_by_error(change, AlarmRule::JobFailed, &prefix_of_job(job), job)
+}
+
+/// Returns the raised alarms among those that [`choose_further`] can choose.
+pub(super) fn raised_further(
+    change: &Change<'_>,
+    job: &AlarmJob,
+) -> Result<Vec<(AlarmSubject, Box<AlarmRow>)>, BaseError> {
+    let key = |suffix| Key::Alarm(AlarmRule::JobFailed, joined(&prefix_of_job(job), suffix));
+    let known = change.scan(&key("-"), &key("-z"), ERRORS_MAX + 1)?;
+    Ok(Vec::from_iter(known.into_iter().filter_map(|entry| match entry {
+        (Key::Alarm(_, subject), Row::Alarm(row)) if row.is_raised() => Some((subject, row)),
+        _ => None,
+    })))
+}
+
+fn choose_by_error(
+    change: &mut Change<'_>,
+    rule: AlarmRule,
+    prefix: &str,
+    job: &AlarmJob,
+) -> Result<AlarmSubject, BaseError> {
+    let subject = |suffix: &str| joined(prefix, suffix);
     let keeps_codes = Rule::CodesTellErrorsApart.applies_at(change.feature_level());
     let cause = if keeps_codes { error_cause(&job.error) } else { without_numbers(&job.error) };
     let own = subject(&format!("-{}", hash(&cause)));
-    if change.alarm(AlarmRule::RunFailures, &own)?.is_some() {
+    if change.alarm(rule, &own)?.is_some() {
         return Ok(own);
     }
     // Hexadecimal digits sort before `g`, so the range leaves out the alarm of the other errors.
-    let key = |suffix: &str| Key::Alarm(AlarmRule::RunFailures, subject(suffix));
+    let key = |suffix: &str| Key::Alarm(rule, subject(suffix));
     let known = change.scan(&key("-"), &key("-g"), ERRORS_MAX)?;
     if known.len() < ERRORS_MAX {
         return Ok(own);
@@ -46,7 +72,7 @@ pub(super) fn choose(change: &mut Change<'_>, job: &AlarmJob) -> Result<AlarmSub
         _ => None,
     });
     let Some((_, oldest)) = recovered.min() else { return Ok(subject(OTHER_ERRORS)) };
-    Ok(if rows::evict(change, AlarmRule::RunFailures, oldest)? { own } else { subject(OTHER_ERRORS) })
+    Ok(if rows::evict(change, rule, oldest)? { own } else { subject(OTHER_ERRORS) })
 }
 
 /// Returns the subject of the alarm that counts the one-shot jobs of a node group and owner that were dropped.
@@ -73,6 +99,15 @@ fn audience(job: &AlarmJob, tags: &[Tag]) -> String {
     names.extend(tags.iter().map(|tag| tag.as_str()));
     let kind: String = job.kind.as_str().chars().take(KIND_CHARS_MAX).collect();
     format!("{}/{kind}#{}", job.node_group, hash(&names.join("\n")))
+}
+
+fn prefix_of_job(job: &AlarmJob) -> String {
+    let task: String = job.task_id.as_str().chars().take(KIND_CHARS_MAX).collect();
+    format!("{}/{task}#{}", job.node_group, hash(job.task_id.as_str()))
+}
+
+fn joined(prefix: &str, suffix: &str) -> AlarmSubject {
+    AlarmSubject::new(format!("{prefix}{suffix}")).expect("the shortened name leaves room for the hashes")
 }
 
 fn hash(text: &str) -> String {

@@ -59,7 +59,10 @@ pub(crate) fn raise(
     let now = change.now();
     let mut row = AlarmRow::raise(continued, id, reading, now);
     row.extension.job = job.map(Box::new);
-    if is_overflow || rule == AlarmRule::RunFailures && is_shared(&subject) {
+    if is_overflow
+        || is_shared(&subject)
+            && (rule == AlarmRule::RunFailures || row.main_subject(rule, &subject).is_some())
+    {
         row.notified.retain(|notified| now.since(notified.at) < RENOTIFY_AFTER);
     }
     if continued.is_none() {
@@ -70,6 +73,17 @@ pub(crate) fn raise(
         }
     }
     change.put_untyped(Key::Alarm(rule, subject), Row::Alarm(Box::new(row)))
+}
+
+/// Updates the count of a `job_failed` alarm, without recording that its own error was seen again.
+pub(super) fn recount(
+    change: &mut Change<'_>,
+    subject: AlarmSubject,
+    mut row: Box<AlarmRow>,
+    reading: &AlarmReading,
+) -> Result<(), BaseError> {
+    row.reading = AlarmReading { text: one_line(&reading.text), ..*reading };
+    change.put_untyped(Key::Alarm(AlarmRule::JobFailed, subject), Row::Alarm(row))
 }
 
 /// Returns a row as it enters the queue of notifications. One that is still raised belongs to an earlier job.

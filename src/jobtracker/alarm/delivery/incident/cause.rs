@@ -62,6 +62,12 @@ pub(super) fn candidates(snapshot: &Snapshot<'_>, alarm: &AlarmView) -> Result<V
             }
         }
     };
+    // The job's first error may be just as vague, but the two are known to differ.
+    if alarm.is_further_cause()
+        && alarm.row.extension.job.as_ref().is_some_and(|job| cause == failure_of(job.job))
+    {
+        return Ok(vec![of_alarm(alarm.rule, &alarm.subject)]);
+    }
     // TaskTrackers that have just returned still have to work off the backlog.
     Ok(if cause == shortage(&group) { vec![outage(&group), cause] } else { vec![cause] })
 }

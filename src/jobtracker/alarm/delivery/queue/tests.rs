@@ -136,7 +136,7 @@ impl World {
         let reading =
             AlarmReading { severity: AlarmSeverity::Warning, value: 1, threshold: 1, text: "bad".into() };
         let to = if self.alarms[one].is_raised { AlarmState::Recovered } else { AlarmState::Raised(reading) };
-        let (rule, subject) = (RULES[one], "trade".parse().unwrap());
+        let (rule, subject) = (RULES[one], ["trade", "reports/ledger"][one].parse().unwrap());
         let change = AlarmChange { rule, subject, to };
         let key = Key::Alarm(rule, change.subject.clone());
         self.apply(if rule.is_about_jobs() {

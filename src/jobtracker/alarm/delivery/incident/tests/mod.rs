@@ -325,3 +325,47 @@ fn dropped_job_can_be_dismissed_by_its_id() {
     world.run_until(700);
     assert_eq!(world.receivers[CHAT].messages[1].body["open_failures"], 0);
 }
+
+#[test]
+fn each_error_of_an_on_demand_job_has_its_own_incident_and_no_further_plain_event() {
+    for (first, second) in [("the disk is full", REFUSED), ("exit code 1", "exit code 137")] {
+        let mut world = world();
+        let events = world.add_target("events", TargetFormat::Webhook, TargetRoute::default());
+        world.submit([one_shot("export").into_on_demand()]);
+        for (customer, error, until) in
+            [("acme", first, 30), ("globex", second, 60), ("acme", first, 90), ("globex", second, 120)]
+        {
+            world.errors.insert("export", error);
+            trigger(&mut world, "export", customer);
+            world.run_until(until);
+        }
+        world.errors.clear();
+        trigger(&mut world, "export", "globex");
+        world.run_until(150);
+        assert_eq!(labels(&world), ["WARNING", "WARNING", "ENDED", "RECOVERED"]);
+        for (message, error) in world.receivers[CHAT].messages.iter().zip([first, second, first, second]) {
+            assert_eq!(message.body["job"]["error"], error);
+        }
+        let sent = Vec::from_iter(world.receivers[events].messages.iter().map(|it| it.title.as_str()));
+        assert_eq!(sent, ["WARNING job_failed trade/export", "RECOVERED job_failed trade/export"]);
+    }
+}
+
+#[test]
+fn silence_of_an_on_demand_job_covers_all_its_errors() {
+    let mut world = world();
+    let (subject, until) = ("trade/export".parse().ok(), Some(Timestamp::from_millis(100_000)));
+    world.apply(Command::SilenceAlarm(SilenceAlarm {
+        rule: AlarmRule::JobFailed,
+        subject,
+        until,
+        by: "ann".parse().unwrap(),
+    }));
+    world.submit([one_shot("export").into_on_demand()]);
+    for (error, second) in [(Some("the disk is full"), 30), (Some(REFUSED), 60), (None, 150)] {
+        world.errors = error.map(|error| ("export", error)).into_iter().collect();
+        trigger(&mut world, "export", "acme");
+        world.run_until(second);
+    }
+    assert_eq!(titles(&world), [""; 0]);
+}
