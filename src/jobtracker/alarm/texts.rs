@@ -38,7 +38,10 @@ impl AlarmView {
             && let Some(run) = self.row.extension.job.as_ref().and_then(|job| job.run)
             && rows.failure_state(run)? != FailureState::Closed
         {
-            self.advice = Some(health.advice_for_failure(run).remedy());
+            let halt = health
+                .key_halted_by(run)
+                .map(|key| format!("it has halted key \"{}\" of gate {}; ", key.wait.key, key.wait.name));
+            self.advice = Some(halt.unwrap_or_default() + &health.advice_for_failure(run).remedy());
         }
         Ok(())
     }

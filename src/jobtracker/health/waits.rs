@@ -9,7 +9,10 @@ use raftsman_state_machine::{BaseError, GateCause, HaltedKey, RunState};
 
 use super::runs::Root;
 use super::wait_reasons::{WaitDetail, WaitExplanation, label_list, parked};
-use super::{Cause, Condition, Health, Problem};
+use super::{Cause, Condition, Health, Problem, read_indexes};
+
+/// How many halted keys are searched for a run, under the lock of the state machine.
+const HALTED_KEYS_MAX: usize = 1000;
 
 /// What a run that is ready, parked or suspended waits for.
 pub(super) enum Wait {
@@ -143,6 +146,12 @@ impl Health<'_> {
             problem.description = format!("{} until {deadline}", problem.description);
         }
         Ok(Problem { cause: Cause::Approval(run), ..problem })
+    }
+
+    pub(crate) fn key_halted_by(&self, run: RunId) -> Option<HaltedKey> {
+        read_indexes(self.indexes, |indexes| {
+            indexes.halted_keys().take(HALTED_KEYS_MAX).find(|key| key.wait.runs.contains(&run))
+        })
     }
 
     /// Reports a halted key to the node group of its gate, as a problem of the run that halted it.

@@ -133,6 +133,8 @@ fn works_again(snapshot: &Snapshot<'_>, alarm: &AlarmView, job: &AlarmJob) -> Re
     }
     let run = job.run.map(|run| rows.run(run)).transpose()?.flatten();
     Ok(match run.map(|run| run.state) {
+        // The alarm of a halted key can name the run that has failed.
+        Some(RunState::Ended(row)) if row.extension.retried_by.is_some() => is_made_up_for(snapshot, alarm)?,
         Some(RunState::Ended(row)) => row.final_state == FinalState::Succeeded,
         Some(RunState::Active(_)) | None => true,
     })

@@ -3,7 +3,7 @@
 
 use std::net::Ipv4Addr;
 
-use raftsman_domain::{AlarmRule, AlarmSubject, JobId, NodeGroup};
+use raftsman_domain::{AlarmRule, AlarmSubject, JobId, NodeGroup, RunId};
 use raftsman_state_machine::query::failures::error_cause;
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use raftsman_state_machine::schema::row::ActiveState;
@@ -57,7 +57,13 @@ pub(super) fn candidates(snapshot: &Snapshot<'_>, alarm: &AlarmView) -> Result<V
                         format!("late starts in node group {group}"),
                     ]);
                 }
+                Some(problem) if problem.code == "gate_halted" && problem.subject() == alarm.subject => {
+                    let gate = problem.waiting.as_ref().and_then(|waiting| waiting.gate.as_ref());
+                    return of_halt(snapshot, gate.and_then(|gate| gate.run_ids.first()?.parse().ok()), own);
+                }
                 Some(problem) => of_problem(snapshot, problem, &problems)?,
+                // While no run waits for a halted key, its alarm names the run that has halted it.
+                None if rule == AlarmRule::JobBlocked => return of_halt(snapshot, job.run, own),
                 None => own,
             }
         }
@@ -85,6 +91,18 @@ pub(in crate::alarm::delivery) fn of_job(
 ) -> Result<Vec<String>, BaseError> {
     let problems = snapshot.problems(job)?;
     problems.iter().map(|problem| of_problem(snapshot, problem, &problems)).collect()
+}
+
+/// A halted key joins the incident of the failure that has halted it, if there is one.
+fn of_halt(snapshot: &Snapshot<'_>, failed: Option<RunId>, own: String) -> Result<Vec<String>, BaseError> {
+    let Some(run) = failed.filter(|run| snapshot.health.key_halted_by(*run).is_some()) else {
+        return Ok(vec![own]);
+    };
+    Ok(match snapshot.rows.run(run)?.map(|run| run.state) {
+        Some(RunState::Ended(row)) if row.extension.outcome_unknown => vec![failure_of(run.job), own],
+        Some(RunState::Ended(row)) => vec![of_error(run.job, &row.failure_text()), own],
+        Some(RunState::Active(_)) | None => vec![own],
+    })
 }
 
 /// The run at the front of the queue shows whether a backlog has a more specific cause than a lack of slots.

@@ -40,9 +40,12 @@ pub(in crate::alarm::delivery) fn command(
             active.filter(|(member, _)| is_counted(member)).max_by_key(|(member, _)| member.row.seen)
         } else {
             causes.iter().find_map(|cause| {
-                active
-                    .clone()
-                    .find(|(member, incident)| incident.cause == *cause && !cause::has_changed(member, cause))
+                active.clone().find(|(member, incident)| {
+                    // The symptoms of a halted key follow it into the incident of its failure.
+                    incident.cause == *cause && !cause::has_changed(member, cause)
+                        || member.rule == AlarmRule::JobBlocked
+                            && cause::of_alarm(member.rule, &member.subject) == *cause
+                })
             })
         };
         let incident = match joined {
@@ -64,6 +67,7 @@ fn shows_cause_persists(member: &AlarmView, new: &AlarmView, window: Millis) -> 
     let is_about_a_job = member.rule.is_about_jobs();
     let observed = match Role::of(member.rule) {
         Role::Symptom if is_about_a_job && member.rule != AlarmRule::JobSlow => member.row.raised,
+        Role::Obstacle if Role::of(new.rule) == Role::Failure => member.row.raised,
         Role::Context => member.row.raised,
         Role::Failure => member.row.seen,
         Role::Alone | Role::Obstacle | Role::Symptom => new.row.raised,

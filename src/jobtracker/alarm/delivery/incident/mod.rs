@@ -20,10 +20,10 @@ use super::AlarmView;
 enum Role {
     /// The alarm is about the cluster itself, and never shares its incident.
     Alone,
-    /// The alarm is raised for as long as an obstacle exists.
-    Obstacle,
     /// Work has failed. The alarm may outlast its cause, because it ends only when the work runs again.
     Failure,
+    /// The alarm is raised for as long as an obstacle exists. A failure can leave one, by halting a key.
+    Obstacle,
     /// Work is delayed.
     Symptom,
     /// The alarm ends on a timer, so it keeps an incident open only if there are no other alarms in it.

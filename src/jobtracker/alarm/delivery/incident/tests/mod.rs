@@ -3,10 +3,14 @@
 mod bad_day;
 mod world;
 
-use raftsman_domain::{AlarmRule, JobSpec, Millis, RepeatSchedule, RunOverrides, Schedule, Timestamp};
+use raftsman_domain::{
+    AlarmRule, GateHold, GateLimits, JobGate, JobSpec, Millis, RepeatSchedule, RunOverrides, Schedule,
+    Timestamp,
+};
 use raftsman_state_machine::Command;
 use raftsman_state_machine::schema::command::{
-    Cancel, Dismiss, Drain, JobOperation, JobRef, PauseQueue, RequestKey, RunRef, SilenceAlarm, TriggerWith,
+    Cancel, Dismiss, Drain, JobOperation, JobRef, PauseQueue, RequestKey, Retry, RetryTarget, RunRef,
+    SilenceAlarm, TriggerWith,
 };
 use raftsman_state_machine::schema::level::{CHECKPOINTS, NEWEST};
 use raftsman_state_machine::schema::target::{TargetFormat, TargetRoute};
@@ -368,4 +372,32 @@ fn silence_of_an_on_demand_job_covers_all_its_errors() {
         world.run_until(second);
     }
     assert_eq!(titles(&world), [""; 0]);
+}
+
+#[test]
+fn halted_key_shares_the_incident_of_its_failure() {
+    for (tasks, error) in [(&["a"][..], "exit code 1"), (&["a", "b"], "exit code 1"), (&["a", "b"], REFUSED)]
+    {
+        let mut world = world();
+        let limits =
+            GateLimits { ordered: true, halt_on_failure: true, hold: GateHold::Run, ..GateLimits::default() };
+        let gate = JobGate {
+            limits: Some(limits),
+            ..JobGate::new("orders".parse().unwrap(), "acme".parse().unwrap())
+        };
+        world.errors.insert("a", error);
+        for task in tasks {
+            let mut spec = one_shot(task);
+            spec.extension.gate = Some(Box::new(gate.clone()));
+            world.submit([spec]);
+        }
+        world.run_until(100);
+        let text = &world.receivers[CHAT].messages[0].text;
+        assert!([error, "halted key \"acme\"", "job retry"].iter().all(|part| text.contains(part)), "{text}");
+        world.errors.clear();
+        let target = RetryTarget::Run(world.run_with("failed"));
+        world.apply(Command::Retry(Retry { request: RequestKey::None, target, reason: String::new() }));
+        world.run_until(700);
+        assert_eq!(labels(&world), ["WARNING", "RECOVERED"], "{tasks:?}");
+    }
 }
