@@ -107,7 +107,13 @@ fn settle(
     let mut summary = RunSummaryRow { failures_in_a_row: 0, ..old.clone() };
     summary.extension.failed_triggers.clear();
     change.put_run_summary(id, summary)?;
-    recover(change, (id, spec), "its failures were dismissed or repaired")
+    let why = match old.failing_run(id).map(|run| change.history_row(run)).transpose()?.flatten() {
+        Some(last) if failures::is_repaired(&|key| change.get(key), id, &last)? => {
+            "a backfill or another run has done the work"
+        }
+        Some(_) | None => "its failures were dismissed",
+    };
+    recover(change, (id, spec), why)
 }
 
 /// Raises `signal_unread` for the job of a root run.

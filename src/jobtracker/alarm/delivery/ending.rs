@@ -123,7 +123,9 @@ fn is_resolved(snapshot: &Snapshot<'_>, alarm: &AlarmView) -> Result<bool, BaseE
 
 fn works_again(snapshot: &Snapshot<'_>, alarm: &AlarmView, job: &AlarmJob) -> Result<bool, BaseError> {
     let rows = snapshot.rows;
-    if rows.run_summary(job.job)?.is_some_and(|summary| summary.last_success >= Some(alarm.row.raised)) {
+    if rows.run_summary(job.job)?.is_some_and(|summary| summary.last_success >= Some(alarm.row.raised))
+        || alarm.rule == AlarmRule::JobFailed && job.run.map_or(Ok(false), |run| rows.is_repaired(run))?
+    {
         return Ok(true);
     }
     let needs_success =

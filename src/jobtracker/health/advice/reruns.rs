@@ -70,6 +70,8 @@ impl Health<'_> {
         let is_skipped = matches!(row.final_state, FinalState::Skipped { .. });
         let (introduction, action) = if let Some(number) = row.extension.retried_by {
             ("it was retried; see", Action::Explain(RunId { number, ..run }))
+        } else if row.extension.dismissed && self.rows.is_repaired(run)? {
+            ("a backfill or another run has done its work; see", Action::Logs(run))
         } else if row.extension.dismissed {
             ("it was dismissed; see why with", Action::Logs(run))
         } else if matches!(row.final_state, FinalState::Skipped { reason: SkipReason::Superseded, .. }) {

@@ -69,6 +69,11 @@ impl Rows<'_> {
         state(&|key| self.get(key), run, row, spec)
     }
 
+    /// Whether the scheduled time of a finished run has succeeded, in any run or backfill.
+    pub fn is_repaired(&self, run: RunId) -> Result<bool, BaseError> {
+        self.finished_run(run)?.map_or(Ok(false), |row| is_repaired(&|key| self.get(key), run.job, &row))
+    }
+
     /// Returns the newest retained failure that makes a periodic job count as failing.
     pub fn current_failure(
         &self,
@@ -130,10 +135,13 @@ pub(crate) fn state(
     if !spec.is_periodic() {
         return one_shot_state(get, run, row, spec);
     }
-    let is_repaired = row.extension.overrides.is_none()
-        && matches!(get(&Key::RunSummary(run.job))?, Some(Row::RunSummary(summary))
-            if summary.extension.successful_times.as_ref().is_some_and(|times| times.contains(row.planned())));
-    Ok(if is_repaired { FailureState::Closed } else { FailureState::Open })
+    Ok(if is_repaired(get, run.job, row)? { FailureState::Closed } else { FailureState::Open })
+}
+
+pub(crate) fn is_repaired(get: RowSource<'_>, job: JobId, row: &HistoryRow) -> Result<bool, BaseError> {
+    Ok(row.extension.overrides.is_none()
+        && matches!(get(&Key::RunSummary(job))?, Some(Row::RunSummary(summary))
+            if summary.extension.successful_times.as_ref().is_some_and(|times| times.contains(row.planned()))))
 }
 
 /// The corrected version of a one-shot job is its next revision, or a newer job with its task id.

@@ -4,10 +4,11 @@ mod bad_day;
 mod world;
 
 use raftsman_domain::{
-    AlarmRule, GateHold, GateLimits, JobGate, JobSpec, Millis, RepeatSchedule, RunOverrides, Schedule,
-    Timestamp,
+    AlarmRule, Children, FanOut, GateHold, GateLimits, JobGate, JobSpec, Millis, RepeatSchedule,
+    RunOverrides, Schedule, Timestamp,
 };
 use raftsman_state_machine::Command;
+use raftsman_state_machine::query::backfills::{backfill_job, description};
 use raftsman_state_machine::schema::command::{
     Cancel, Dismiss, Drain, JobOperation, JobRef, PauseQueue, RequestKey, Retry, RetryTarget, RunRef,
     SilenceAlarm, TriggerWith,
@@ -400,4 +401,21 @@ fn halted_key_shares_the_incident_of_its_failure() {
         world.run_until(700);
         assert_eq!(labels(&world), ["WARNING", "RECOVERED"], "{tasks:?}");
     }
+}
+
+#[test]
+fn repair_by_a_backfill_is_a_recovery() {
+    let (mut world, source) = (world(), repeating("load", 86_400));
+    world.errors.insert("", REFUSED);
+    world.submit([source.clone()]);
+    world.run_until(30);
+    world.errors.clear();
+    let (job, range) = (world.run_with("failed").job, Timestamp::ZERO..Timestamp::from_millis(1));
+    let task = world.fixture.machine.tables().backfill_task_id((job, &source), &range).unwrap();
+    let mut spec = backfill_job(&source, task, FanOut::of(Children::PlannedTimes(vec![range.start].into())));
+    spec.extension.description = description(job, &range);
+    world.submit([spec]);
+    world.run_until(90);
+    assert_eq!(labels(&world), ["WARNING", "RECOVERED"]);
+    assert!(world.receivers[CHAT].messages[1].text.contains("a backfill"));
 }
