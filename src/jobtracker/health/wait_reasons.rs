@@ -361,6 +361,15 @@ fn why_ready(rows: &Rows<'_>, busy: &LoadSnapshot, demand: &Demand) -> Result<Wa
         return Ok(paused);
     }
     let mut capable = rows.trackers_of(group, busy)?;
+    // Stopping the last TaskTracker is part of the maintenance for which it was drained, unless it was asked to leave.
+    let last = capable.iter().max_by_key(|t| (t.row.is_online(), t.row.since));
+    if let Some(last) = last.filter(|t| pin.is_none() && !t.row.is_online())
+        && last.row.drained.as_ref().is_some_and(|drained| !drained.leave)
+    {
+        let sentence =
+            format!("{}, the last TaskTracker of node group {group}, is drained and offline", last.identity);
+        return Ok(WaitExplanation::new(pb::WaitReason::Drained, sentence));
+    }
     capable.retain(|t| t.row.is_online() && pin.as_ref().is_none_or(|pin| *pin == t.identity));
     if capable.is_empty() {
         let Some(pin) = pin else {

@@ -10,8 +10,8 @@ use raftsman_domain::{
 use raftsman_state_machine::Command;
 use raftsman_state_machine::query::backfills::{backfill_job, description};
 use raftsman_state_machine::schema::command::{
-    Cancel, Dismiss, Drain, JobOperation, JobRef, PauseQueue, RequestKey, Retry, RetryTarget, RunRef,
-    SilenceAlarm, TriggerWith,
+    Cancel, Dismiss, Drain, JobOperation, JobRef, OfflineReason, PauseQueue, RequestKey, Retry, RetryTarget,
+    RunRef, SilenceAlarm, TriggerWith,
 };
 use raftsman_state_machine::schema::level::{CHECKPOINTS, NEWEST};
 use raftsman_state_machine::schema::target::{TargetFormat, TargetRoute};
@@ -276,11 +276,13 @@ fn alarm_that_was_sent_before_the_upgrade_recovers_under_its_old_key() {
 }
 
 #[test]
-fn drain_is_quiet() {
+fn drain_is_quiet_even_after_the_tasktracker_stops() {
     let mut world = world();
     drain(&mut world, "trade");
     world.submit([repeating("rollup", 60)]);
     world.run_until(700);
+    world.disconnect("trade", OfflineReason::Left);
+    world.run_until(1400);
     assert_eq!(titles(&world), [""; 0]);
 }
 

@@ -130,8 +130,12 @@ impl World {
     }
 
     pub(super) fn lose_worker(&mut self, group: &str) {
+        self.disconnect(group, OfflineReason::Silent);
+    }
+
+    pub(super) fn disconnect(&mut self, group: &str, reason: OfflineReason) {
         let session = self.sessions.remove(group).unwrap();
-        self.apply(Command::TrackerOffline(TrackerOffline { session, reason: OfflineReason::Silent }));
+        self.apply(Command::TrackerOffline(TrackerOffline { session, reason }));
     }
 
     /// Forgets everything that only the leader knows.
