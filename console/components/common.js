@@ -105,7 +105,9 @@ export function alarmText(alarm) {
         : ''
   // One alarm stands for all jobs for which a rule has no room.
   const key = subject === 'other jobs' && isJobRule(rule) ? 'other_jobs' : rule + variant
+  const command = /`(raftsman job [^`]+)`$/.exec(text)?.[1]
   return serverText(`alarm.${key}`, deadAsFailed(text), {
+    advice: command ? serverText('alarm.advice', '', { command }) : '',
     subject,
     group: alarm.job?.node_group,
     kind: alarm.job?.kind,
