@@ -18,6 +18,8 @@ type pollRequest struct {
 	Owed     []string          `json:"owed"`
 	Draining bool              `json:"draining"`
 	Leave    bool              `json:"leave"`
+	// An older JobTracker rejects this field.
+	HeartbeatOnly bool `json:"heartbeat_only,omitempty"`
 }
 
 type pollResponse struct {

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/raftsman/raftsman/sdk/go/internal/flow"
@@ -143,6 +144,7 @@ func (s *session) pollUntilLeft() error {
 		body, response := s.describe(number), pollResponse{Limits: defaultLimits}
 		ctx, request := s.ctx, post(apiPath("poll"), body, "stop_working_after")
 		request.attemptTimeout, request.isFirstPoll = longPollTimeout, !hasConnected
+		request.onSlowDownload = s.heartbeatsFor(body)
 		if !hasConnected && !body.Draining {
 			ctx = s.connecting
 		}
@@ -165,6 +167,29 @@ func (s *session) pollUntilLeft() error {
 		}
 		hasConnected = true
 		s.acceptAll(response)
+	}
+}
+
+// heartbeatsFor returns a function that renews the lease in the background while the response to a poll is downloading. It does nothing
+// while a heartbeat is in flight, or after one was rejected.
+func (s *session) heartbeatsFor(poll pollRequest) func() {
+	poll.HeartbeatOnly = true
+	var isPaused atomic.Bool
+	send := func() {
+		request, response := post(apiPath("poll"), poll, "stop_working_after"), pollResponse{Limits: defaultLimits}
+		request.attemptTimeout, request.isSingleAttempt = longPollTimeout, true
+		sent, err := s.tracker.Client.transport.send(s.ctx, request, &response)
+		if err == nil {
+			s.apply(response, sent)
+			s.acceptAll(pollResponse{Stop: response.Stop})
+		}
+		// The JobTracker may be older, or the session may have ended. The next poll reports any lasting problem.
+		isPaused.Store(err != nil && !isOutage(err))
+	}
+	return func() {
+		if !isPaused.Swap(true) {
+			s.spawn(send)
+		}
 	}
 }
 
@@ -203,6 +228,9 @@ func (s *session) isIdle() bool { return len(s.running)+len(s.owed)+len(s.return
 func (s *session) apply(response pollResponse, sent time.Time) {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
+	if sent.Add(s.lease).Before(s.leaseUntil) {
+		return // The lease comes from a request that was sent later.
+	}
 	s.lease = time.Duration(response.Lease)
 	s.leaseUntil, s.limits = sent.Add(s.lease), response.Limits
 }

@@ -89,6 +89,8 @@ type call struct {
 	isSingleAttempt bool
 	// isDryRun keeps the warnings of the response out of the log.
 	isDryRun bool
+	// onSlowDownload is called at intervals while a slow response makes progress. It must not block.
+	onSlowDownload func()
 }
 
 func get(path, field string) call { return call{method: http.MethodGet, path: path, field: field} }
@@ -241,7 +243,8 @@ func (t *transport) attempt(parent context.Context, index int, request call, bod
 	if err == nil {
 		defer response.Body.Close()
 		text.Grow(int(min(response.ContentLength, responseBytesMax)) + bytes.MinRead)
-		_, err = text.ReadFrom(flow.ProgressReader{Source: io.LimitReader(response.Body, responseBytesMax), Timer: timer, Timeout: timeout})
+		source := flow.WatchDownload(io.LimitReader(response.Body, responseBytesMax), request.onSlowDownload)
+		_, err = text.ReadFrom(flow.ProgressReader{Source: source, Timer: timer, Timeout: timeout})
 	}
 	if err != nil {
 		failure := &Error{Reason: "NO_JOBTRACKER", Retryable: true, MaybeDone: connections.Load() > 0, cause: err}

@@ -43,7 +43,7 @@ class Cluster:
             "return": self.trackers.return_executions, "emit": self.trackers.emit, "inputs": self.trackers.inputs,
             "feedback": self.feedback.poll, "watch": lambda _: self.leadership(), "open_client": self.open_client,
             "declare": lambda _: {"renew_after": "0.200s"}, "write_checkpoint": checkpoints.write, "read_checkpoints": checkpoints.read,
-            "cluster": lambda _: {"nodes": [], "feature_level": FEATURE_LEVEL},
+            "cluster": lambda _: {"nodes": [], "feature_level": FEATURE_LEVEL}, "heartbeat": self.trackers.heartbeat,
         }
 
     def handle(self, node: int, call: str, request: Json) -> Json:

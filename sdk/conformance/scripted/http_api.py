@@ -48,6 +48,8 @@ def decode(method: str, target: str, headers: Message, body: str) -> tuple[str, 
     request = {**fields, **({"task": path_fields} if "task_id" in path_fields else path_fields), **dict(parse_qsl(url.query))}
     if call == "submit" and "jobs" not in request:
         request = {"jobs": [request]}
+    if request.get("heartbeat_only"):
+        call = "heartbeat"
     if "number" in request:
         request["run_id"] = f"{request.pop('job_id')}/{request.pop('number')}"
     if call == "wait" and "timeout" not in request:

@@ -33,6 +33,8 @@ class Trackers:
     def __init__(self, jobs: Jobs, stop_working_after: str) -> None:
         self.jobs, self.changed = jobs, jobs.changed
         self.stop_working_after = stop_working_after
+        # If this is set, heartbeats get another lease than polls.
+        self.heartbeat_lease = ""
         self.sessions: dict[str, Session] = {}
         # These executions are delivered once more, although polls list them.
         self.redelivered: set[str] = set()
@@ -61,6 +63,12 @@ class Trackers:
         if session.drain:
             response["drain"], session.drain_sent = session.drain, True
         return response
+
+    def heartbeat(self, request: Json) -> Json:
+        """Serves a poll with `heartbeat_only`."""
+        self.session(request)
+        lease = self.heartbeat_lease or self.stop_working_after
+        return {"session_id": "41.0", "stop_working_after": lease, "limits": LIMITS, "stop": self.stops(request)}
 
     def executions_of(self, identity: str) -> list[tuple[Job, Execution]]:
         """Returns the unfinished executions of a TaskTracker."""

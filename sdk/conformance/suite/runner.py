@@ -386,6 +386,8 @@ class Runner:
                     cluster.trackers.sessions[value].gone = True
                 case "stop_working_after":
                     cluster.trackers.stop_working_after = value
+                case "heartbeat_lease":
+                    cluster.trackers.heartbeat_lease = value
                 case "has_majority":
                     cluster.has_majority = value
                 case _:

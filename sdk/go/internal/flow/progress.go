@@ -31,3 +31,29 @@ func (r ProgressReader) Read(buffer []byte) (int, error) {
 	const readBytesMax = 32 << 10
 	return r.Source.Read(buffer[:min(len(buffer), readBytesMax)])
 }
+
+// slowDownloadInterval is short because the leader closes a worker's session after three silent seconds.
+const slowDownloadInterval = 500 * time.Millisecond
+
+// WatchDownload returns a reader that calls onSlow at intervals while a slow source makes progress. onSlow may be nil.
+func WatchDownload(source io.Reader, onSlow func()) io.Reader {
+	if onSlow == nil {
+		return source
+	}
+	return &download{source, onSlow, time.Now()}
+}
+
+type download struct {
+	source     io.Reader
+	onSlow     func()
+	reportedAt time.Time
+}
+
+func (d *download) Read(buffer []byte) (int, error) {
+	count, err := d.source.Read(buffer)
+	if err == nil && time.Since(d.reportedAt) >= slowDownloadInterval {
+		d.reportedAt = time.Now()
+		d.onSlow()
+	}
+	return count, err
+}

@@ -18,6 +18,8 @@ export interface Exchange extends AttemptLimits {
   submitter?: string;
   signal: AbortSignal;
   stream?: EventStream;
+  /** Called at intervals while a slow response makes progress. */
+  onSlowDownload?: () => void;
 }
 
 /** Reads a successful response line by line. `timeoutMs` then limits only the wait for its headers. It does not keep Node alive. */
@@ -51,6 +53,8 @@ export class AttemptTimeout extends CallError {}
 
 /** A larger body is written in pieces of this size, each of which counts as progress. */
 const PIECE_BYTES = 64 << 10;
+/** It is short because the leader closes a worker's session after three silent seconds. */
+const SLOW_DOWNLOAD_INTERVAL_MS = 500;
 
 /** Sends the request. It rejects with a `CallError` if there is no complete response. */
 export function exchange({
@@ -65,6 +69,7 @@ export function exchange({
   submitter,
   signal,
   stream,
+  onSlowDownload,
   ...limits
 }: Exchange): Promise<HttpResponse> {
   const isTls = agent instanceof https.Agent;
@@ -100,9 +105,13 @@ export function exchange({
         request.setTimeout(stream.readTimeoutMs, () => fail(new Error("the stream is silent")));
         readLines(response, stream, fail);
       } else {
+        let reportedAt = performance.now();
         response.on("data", (chunk) => {
           chunks.push(chunk);
           timer.noteReceived();
+          if (!onSlowDownload || performance.now() - reportedAt < SLOW_DOWNLOAD_INTERVAL_MS) return;
+          reportedAt = performance.now();
+          onSlowDownload();
         });
       }
       response.on("error", fail);

@@ -11,7 +11,7 @@ import { type Planned, WarningLog } from "./plans.js";
 import { type Call, isOutage, readResponse } from "./response.js";
 import { BACKOFF_MS_MAX, BACKOFF_MS_MIN, delayAfter } from "./retry.js";
 
-export interface Request extends Call {
+export interface Request extends Call, Pick<Exchange, "onSlowDownload"> {
   method: "GET" | "POST" | "DELETE";
   /** The body, if it is already encoded. */
   json?: string;
@@ -129,7 +129,7 @@ export class Transport {
     let firstUnknown: CallError | undefined;
     for (let attempts = 1; ; attempts++) {
       const onEnd = request.admit && (await request.admit());
-      const { method, path, requestId, submitter, json = encoded } = request;
+      const { method, path, requestId, submitter, onSlowDownload, json = encoded } = request;
       const isShared: boolean | undefined = request.isShared && !isIndivisible;
       const body = json === undefined ? undefined : Buffer.from(json);
       const index = this.#current;
@@ -138,7 +138,8 @@ export class Transport {
       const attempt = new AbortController();
       try {
         signal.throwIfAborted();
-        const response = await this.#watched(index, attempt, { method, path, body, requestId, isShared, submitter, signal, ...limits });
+        const message = { method, path, body, requestId, isShared, submitter };
+        const response = await this.#watched(index, attempt, { ...message, ...limits, signal, onSlowDownload });
         const value = readResponse(request, response) as T;
         this.#current = this.#findLeader(String(response.headers[LEADER_HEADER])) ?? this.#current;
         if (requestId !== undefined) this.#warnings.add(value as Planned);

@@ -15,6 +15,8 @@ import { HEARTBEAT_THREAD, LEASE_UNTIL, LOOP_TICK } from "./heartbeat-thread.js"
 export class Lease {
   /** The duration, which is 0 until the first poll has succeeded. */
   ms = 0;
+  /** When the request that last renewed the lease was sent. The thread's polls do not count. */
+  renewedAt = -Infinity;
   /** Monotonic times in milliseconds, which the thread shares. */
   readonly #times = new BigInt64Array(new SharedArrayBuffer(16));
   readonly #channel = new MessageChannel();
@@ -31,9 +33,11 @@ export class Lease {
     return Number(Atomics.load(this.#times, LEASE_UNTIL));
   }
 
-  /** Records a successful poll. */
+  /** Records a successful poll, unless one that was sent later has already succeeded. */
   renew(sentAt: number, ms: number): void {
     this.tick();
+    if (sentAt < this.renewedAt) return;
+    this.renewedAt = sentAt;
     const until = Math.max(sentAt + ms, ms === this.ms ? this.until : 0);
     this.ms = ms;
     Atomics.store(this.#times, LEASE_UNTIL, BigInt(Math.floor(until)));

@@ -146,9 +146,34 @@ export class Session {
     if (!this.#hasConnected) this.settings.onConnected();
     this.#hasConnected = true;
     // After the lease has expired, the cluster may have given these jobs to another worker.
-    if (performance.now() < sentAt + this.#lease.ms) for (const push of value.jobs ?? []) this.#accept(push, value.slots || concurrency);
-    for (const request of value.stop ?? []) stop(this.#running.get(request.execution), "TERMINATED", request.reason);
+    const hasLease = performance.now() < this.#lease.renewedAt + this.#lease.ms;
+    if (hasLease) for (const push of value.jobs ?? []) this.#accept(push, value.slots || concurrency);
+    this.#terminate(value);
     return this.#nextPoll(poll.poll_number + 1);
+  }
+
+  #terminate(response: PollResponse): void {
+    for (const request of response.stop ?? []) stop(this.#running.get(request.execution), "TERMINATED", request.reason);
+  }
+
+  /** Returns a function that renews the lease while a poll's response is downloading, unless a heartbeat is in flight or was rejected. */
+  #heartbeatsFor(poll: object): () => void {
+    let isPaused = false;
+    return async () => {
+      if (isPaused) return;
+      isPaused = true;
+      const request = { method: "POST", path: path("poll"), body: { ...poll, heartbeat_only: true } } as const;
+      const limits = { attemptTimeoutMs: LONG_POLL_TIMEOUT_MS, isSingleRound: true, signal: this.#closed.signal };
+      try {
+        const { value, sentAt } = await this.settings.transport.call<PollResponse>({ ...request, ...limits });
+        this.#lease.renew(sentAt, milliseconds(value.stop_working_after));
+        this.#terminate(value);
+        isPaused = false;
+      } catch (error) {
+        // The JobTracker may be older, or the session may have ended. The next poll reports any lasting problem.
+        isPaused = !isOutage(error);
+      }
+    };
   }
 
   /** Only the first poll gives up on a foreign response or on credentials. If the identity is in use, it waits for the previous holder. */
@@ -173,6 +198,7 @@ export class Session {
       isFirstPoll,
       signal,
       onRetry,
+      onSlowDownload: this.#heartbeatsFor(body),
     } as const;
     try {
       return await persist(() => this.settings.transport.call<PollResponse>(request), onError, signal);

@@ -21,6 +21,8 @@ SLOW_AFTER = 0.05
 HANDSHAKE_TIMEOUT = 3.0
 #: A TLS socket reports progress only after a whole write, so larger requests are written in parts.
 _WRITE_BYTES_MAX = 64 << 10
+#: How often, in seconds, a slow download is reported. The leader closes a worker's session after three silent seconds.
+_SLOW_DOWNLOAD_INTERVAL = 0.5
 
 
 class Timeouts(NamedTuple):
@@ -77,11 +79,16 @@ class Connection:
         assert self._socket is not None
         return self._wait_for(self._socket.recv, RECEIVE_BYTES, timeout)
 
-    def read_response(self, timeouts: Timeouts) -> tuple[HttpResponse, bool]:
+    def read_response(self, timeouts: Timeouts, on_slow_download: Callable[[], None] | None) -> tuple[HttpResponse, bool]:
         """Returns the whole response, and whether the connection can carry another request."""
         parser, timeout = ResponseParser(), timeouts.idle + timeouts.upload
+        reported_at = float("inf")
         while not parser.feed(self.receive(timeout)):
-            timeout = timeouts.idle
+            timeout, now = timeouts.idle, time.monotonic()
+            reported_at = min(reported_at, now)
+            if on_slow_download and now - reported_at >= _SLOW_DOWNLOAD_INTERVAL:
+                reported_at = now
+                on_slow_download()
         return parser.response(), parser.can_reuse_connection
 
     def interrupt(self) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import enum
 import json
 import re
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, Callable, NamedTuple
 
 if TYPE_CHECKING:
     from ._levels import RequiredLevel
@@ -51,6 +51,8 @@ class Request(NamedTuple):
     is_splittable: bool = False
     #: If false, the cluster's BUSY is raised at once.
     waits_while_busy: bool = True
+    #: The blocking transport calls it at intervals while a slow response makes progress. It must not block.
+    on_slow_download: Callable[[], None] | None = None
 
     def encode_body(self) -> bytes | None:
         """Returns the body as JSON. Raises `TypeError` or `ValueError` if the request cannot be sent at all."""

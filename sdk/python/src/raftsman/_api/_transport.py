@@ -121,7 +121,7 @@ class Transport:
         headers = request.headers(maybe_done=retries.maybe_done)
         try:
             connection.send(request.method, request.target, headers, body, timeouts.idle + timeouts.upload)
-            outcome = connection.read_response(timeouts)
+            outcome = connection.read_response(timeouts, request.on_slow_download)
         finally:
             if watch and connection.on_slow is None:
                 watch.remove(attempt)

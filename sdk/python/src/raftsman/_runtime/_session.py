@@ -16,6 +16,7 @@ import time
 from collections.abc import Mapping
 from typing import Any, Callable, NamedTuple
 
+from .._api._heartbeats import DownloadHeartbeats
 from .._api._transport import RequestAborted, Response, Transport, long_poll
 from .._encoding._time_format import parse_duration
 from .._support._throttled_log import ThrottledLog
@@ -110,6 +111,8 @@ class Session:
         self._closed = threading.Event()
         self._draining = False
         self._drain_until = self._lease = self._lease_until = self._idle_since = float("inf")
+        #: When the request that obtained the lease was sent.
+        self._lease_from = float("-inf")
         self._grace = GRACE_DEFAULT
         self._result_max, self._error_max, self._lines_max = RESULT_BYTES_MAX, ERROR_BYTES_MAX, 64 << 10
         #: Set after the first successful poll.
@@ -259,9 +262,11 @@ class Session:
     def _send_poll(self, body: dict[str, Any], abort: threading.Event) -> Response:
         """Retries the same poll until it succeeds. If the identity is in use, waits for the previous holder to go offline."""
         retry_until = float("inf")
+        heartbeats = DownloadHeartbeats(self._transport, body, self._apply_heartbeat)
         while True:
+            request = long_poll("poll", body, has_connected=self.connected.is_set())
             try:
-                return self._transport.send(long_poll("poll", body, has_connected=self.connected.is_set()), None, abort)
+                return self._transport.send(request._replace(on_slow_download=heartbeats.start_next), None, abort)
             except Conflict as error:
                 retry_until = min(retry_until, time.monotonic() + _IDENTITY_WAIT)
                 if time.monotonic() >= retry_until:
@@ -279,9 +284,14 @@ class Session:
             if abort.wait(_SHORT_GRACE):
                 raise RequestAborted
 
+    def _apply_heartbeat(self, response: Response) -> None:
+        with self._changed:
+            self._apply_response(*response, is_newest=False)
+
     def _apply_response(self, response: dict[str, Any], sent_at: float, *, is_newest: bool) -> None:
-        self._lease = parse_duration(response["stop_working_after"], 7.0)
-        self._lease_until = sent_at + self._lease if is_newest else max(self._lease_until, sent_at + self._lease)
+        if sent_at >= self._lease_from:
+            self._lease = parse_duration(response["stop_working_after"], 7.0)
+            self._lease_from, self._lease_until = sent_at, sent_at + self._lease
         self._apply_limits(response.get("limits", {}))
         if self._processes:
             self._processes.stalled_after = self._lease

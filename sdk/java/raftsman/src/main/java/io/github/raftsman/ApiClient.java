@@ -129,6 +129,8 @@ final class ApiClient implements Closeable {
         Consumer<RaftsmanException> afterFailure = failure -> {};
         /** The header of the execution that submits the jobs, or null. */
         String submitter;
+        /** See {@link Attempt#onSlowDownload}. */
+        Runnable onSlowDownload;
 
         private Predicate<Map<String, Object>> isComplete = any -> true;
         /** Whether the caller needs a JSON object. A raw request can also return other text, such as metrics. */
@@ -201,6 +203,7 @@ final class ApiClient implements Closeable {
             String body = request.body.get();
             Attempt attempt = pool.begin(() -> !MonotonicClock.hasPassed(request.deadline) && !caller.isInterrupted());
             attempt.timeouts = timeouts;
+            attempt.onSlowDownload = request.onSlowDownload;
             Address address = attempt.address;
             RaftsmanException failure;
             Duration retryAfter = null;

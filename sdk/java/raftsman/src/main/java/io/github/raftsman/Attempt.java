@@ -8,6 +8,8 @@ import java.util.function.BooleanSupplier;
 final class Attempt {
     final Address address;
     Timeouts timeouts = Timeouts.withoutDeadline();
+    /** Called at intervals while a slow response makes progress, or null. It must not block. */
+    Runnable onSlowDownload;
     /** Whether a pooled connection broke before another one was tried. The request may have arrived on it. */
     boolean hasLostResponse;
 

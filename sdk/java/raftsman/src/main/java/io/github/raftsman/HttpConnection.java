@@ -25,6 +25,8 @@ final class HttpConnection implements Closeable {
     private static final int HEADER_BYTES_MAX = 64 << 10;
     /** Larger than any valid response, because lists are paginated. */
     private static final int BODY_BYTES_MAX = 256 << 20;
+    /** It is short because the leader closes a worker's session after three silent seconds. */
+    private static final Duration SLOW_DOWNLOAD_INTERVAL = Duration.ofMillis(500);
 
     /** The TCP socket, which differs from {@link #socket} if the connection uses TLS. */
     private final Socket tcpSocket;
@@ -40,6 +42,9 @@ final class HttpConnection implements Closeable {
     /** The additional time for the first read of a response. */
     private long uploadMs;
 
+    private Runnable onSlowDownload;
+    private boolean isDownloading;
+    private long nextDownloadReport;
     private boolean isUsed;
     private boolean isUnusable;
 
@@ -73,6 +78,8 @@ final class HttpConnection implements Closeable {
     /** Lets an attempt limit and abandon the next request. */
     void assignTo(Attempt attempt) throws IOException {
         timeouts = attempt.timeouts;
+        onSlowDownload = attempt.onSlowDownload;
+        isDownloading = false;
         attempt.use(tcpSocket);
     }
 
@@ -94,6 +101,8 @@ final class HttpConnection implements Closeable {
         writeRequest(method, path, extraHeaders, body, readTimeout);
         Map<String, String> headers = new HashMap<>();
         int status = readHead(headers);
+        isDownloading = true;
+        nextDownloadReport = MonotonicClock.deadlineAfter(SLOW_DOWNLOAD_INTERVAL);
         byte[] content = readBody(status, headers);
         isUsed = true;
         isUnusable = "close".equalsIgnoreCase(headers.get("connection"));
@@ -242,6 +251,10 @@ final class HttpConnection implements Closeable {
 
         @Override
         public int read(byte[] into, int offset, int length) throws IOException {
+            if (isDownloading && onSlowDownload != null && MonotonicClock.hasPassed(nextDownloadReport)) {
+                nextDownloadReport = MonotonicClock.deadlineAfter(SLOW_DOWNLOAD_INTERVAL);
+                onSlowDownload.run();
+            }
             socket.setSoTimeout(timeouts.limit(readTimeoutMs + uploadMs));
             uploadMs = 0;
             return super.read(into, offset, length);

@@ -38,6 +38,9 @@ final class Poller {
     private final CountDownLatch firstWakeUpEnded = new CountDownLatch(1);
 
     private final AtomicBoolean hasWokenUp = new AtomicBoolean();
+    /** When the request that obtained the lease was sent. */
+    private long leaseStart = MonotonicClock.now();
+
     private volatile long leaseDeadline;
     private volatile boolean hasResponse;
     private volatile Duration stopWorkingAfter = Duration.ofSeconds(7);
@@ -118,6 +121,7 @@ final class Poller {
             long pollNumber = lastPollNumber.incrementAndGet();
             boolean[] isFinalPoll = new boolean[1];
             ApiClient.Request poll = pollRequest(pollNumber, isFinalPoll);
+            poll.onSlowDownload = heartbeatsFor(pollNumber);
             try {
                 Map<String, Object> response = retries.send(poll, () -> attemptEnded.countDown());
                 hasLeft = isFinalPoll[0];
@@ -160,7 +164,7 @@ final class Poller {
 
     private void sendExtraPoll(boolean isFinalPoll) {
         try {
-            String body = body(lastPollNumber.incrementAndGet(), isFinalPoll);
+            String body = Json.write(body(lastPollNumber.incrementAndGet(), isFinalPoll));
             HttpConnection.Response response =
                     api.pool().send(api.pool().begin(() -> false), "POST", "/v1/poll", null, body, READ_TIMEOUT);
             // The TaskTracker is draining, so this returns the jobs to the cluster.
@@ -181,13 +185,40 @@ final class Poller {
                         attemptEnded = new CountDownLatch(1);
                     }
                     isFinalPoll[0] = owner.isDraining() && executions.isEmpty();
-                    return body(pollNumber, isFinalPoll[0]);
+                    return Json.write(body(pollNumber, isFinalPoll[0]));
                 },
                 READ_TIMEOUT,
                 MonotonicClock.deadlineAfter(Duration.ofDays(36_500)));
     }
 
-    private String body(long pollNumber, boolean isFinalPoll) {
+    /** Renews the lease while the response to a poll is downloading, unless a heartbeat is in flight or was rejected. */
+    private Runnable heartbeatsFor(long pollNumber) {
+        AtomicBoolean isPaused = new AtomicBoolean();
+        return () -> {
+            if (!isPaused.getAndSet(true)) {
+                Threads.start("raftsman-heartbeat", () -> isPaused.set(!sendHeartbeat(pollNumber)));
+            }
+        };
+    }
+
+    /** Returns whether another heartbeat can succeed. */
+    private boolean sendHeartbeat(long pollNumber) {
+        Map<String, Object> body = body(pollNumber, false);
+        body.put("heartbeat_only", true);
+        ApiClient.Request request =
+                ApiClient.postRequest("/v1/poll", null, Json.write(body), MonotonicClock.deadlineAfter(READ_TIMEOUT));
+        try {
+            Map<String, Object> response = api.sendForJson(request);
+            renewLease(response, request.sentAt);
+            stopExecutions(response);
+            return true;
+        } catch (RaftsmanException e) {
+            // The JobTracker may be older, or the session may have ended. The next poll reports any lasting problem.
+            return PollRetries.isOutage(e) || e.isForeign();
+        }
+    }
+
+    private Map<String, Object> body(long pollNumber, boolean isFinalPoll) {
         Map<String, Object> body = new LinkedHashMap<>(sessionFields);
         body.put("poll_number", pollNumber);
         body.put("capacity", owner.concurrency());
@@ -200,25 +231,50 @@ final class Poller {
         body.put("owed", executions.unacknowledgedTokens());
         body.put("draining", owner.isDraining());
         body.put("leave", isFinalPoll);
-        return Json.write(body);
+        return body;
     }
 
     private void handleResponse(Map<String, Object> response, long sentAt) throws InterruptedException {
-        Duration stopAfter = Json.duration(response, "stop_working_after");
-        if (stopAfter != null) {
-            stopWorkingAfter = stopAfter;
-        }
-        leaseDeadline = sentAt + stopWorkingAfter.toNanos();
+        renewLease(response, sentAt);
         hasResponse = true;
         owner.onResponse();
         Map<String, Object> limits = Json.object(response, "limits");
         int logBytesMax = (int) Json.number(limits, "biz_log_bytes_max", 64 << 10);
         List<Map<String, Object>> jobs = Json.objects(response, "jobs");
         boolean isNew = jobs.isEmpty();
-        for (Map<String, Object> job : jobs) {
-            isNew |= owner.start(job, logBytesMax);
+        // After the lease has expired, the cluster may have given these jobs to another TaskTracker.
+        if (!isCutOff()) {
+            for (Map<String, Object> job : jobs) {
+                isNew |= owner.start(job, logBytesMax);
+            }
         }
-        Duration grace = Json.duration(limits, "terminate_grace");
+        stopExecutions(response);
+        Map<String, Object> drain = Json.object(response, "drain");
+        if (Boolean.TRUE.equals(drain.get("leave"))) {
+            owner.drainAndLeave(Json.text(drain, "reason", ""));
+        }
+        if (!isNew) {
+            // No job of this response was started, so it is stale. Pause to avoid a busy loop if the server keeps
+            // sending it.
+            Thread.sleep(STALE_RESPONSE_DELAY_MS);
+        }
+    }
+
+    /** Does nothing if a request that was sent later has already renewed the lease. */
+    private synchronized void renewLease(Map<String, Object> response, long sentAt) {
+        if (sentAt - leaseStart < 0) {
+            return;
+        }
+        Duration stopAfter = Json.duration(response, "stop_working_after");
+        if (stopAfter != null) {
+            stopWorkingAfter = stopAfter;
+        }
+        leaseStart = sentAt;
+        leaseDeadline = sentAt + stopWorkingAfter.toNanos();
+    }
+
+    private void stopExecutions(Map<String, Object> response) {
+        Duration grace = Json.duration(Json.object(response, "limits"), "terminate_grace");
         if (grace != null) {
             terminateGrace = grace;
         }
@@ -228,15 +284,6 @@ final class Poller {
                     Json.text(stop, "execution", ""),
                     Json.text(stop, "reason", "stop requested by the cluster"),
                     stopGrace != null ? stopGrace : grace);
-        }
-        Map<String, Object> drain = Json.object(response, "drain");
-        if (Boolean.TRUE.equals(drain.get("leave"))) {
-            owner.drainAndLeave(Json.text(drain, "reason", ""));
-        }
-        if (!isNew) {
-            // Every job in this response was a duplicate, so the response is stale. Pause to avoid a busy loop if the
-            // server keeps sending it.
-            Thread.sleep(STALE_RESPONSE_DELAY_MS);
         }
     }
 }

@@ -210,10 +210,10 @@ class TaskTrackerTest {
     void interruptedExecutionDoesNotStartAgainWhileOrAfterItsReturnIsLost() throws InterruptedException {
         AtomicInteger starts = new AtomicInteger();
         jobTracker.on("POST /v1/return", any -> null);
-        jobTracker.stopWorkingAfter = "0s";
         jobTracker.push("7", "k", "");
         run(job -> {
             if (starts.incrementAndGet() == 1) {
+                jobTracker.stopWorkingAfter = "0s";
                 new CountDownLatch(1).await();
             }
             return null;

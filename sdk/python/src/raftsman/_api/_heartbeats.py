@@ -1,0 +1,34 @@
+"""Renews a worker's lease while the response to a poll is downloading, because the next poll must wait for that."""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from typing import Any, Callable
+
+from ..errors import RaftsmanError, Rejected
+from ._transport import LONG_POLL_TIMEOUT, Response, Transport, long_poll
+
+
+class DownloadHeartbeats:
+    """The heartbeats of one poll."""
+
+    def __init__(self, transport: Transport, poll: dict[str, Any], on_response: Callable[[Response], None]) -> None:
+        self._transport, self._poll, self._on_response = transport, poll, on_response
+        self._thread: threading.Thread | None = None
+        self._was_rejected = False
+
+    def start_next(self) -> None:
+        """Sends a heartbeat in the background, unless one is in flight or was rejected."""
+        if not self._was_rejected and not (self._thread and self._thread.is_alive()):
+            self._thread = threading.Thread(target=self._send, name="raftsman-heartbeat", daemon=True)
+            with contextlib.suppress(RuntimeError):  # The process may have reached its limit of threads.
+                self._thread.start()
+
+    def _send(self) -> None:
+        request = long_poll("poll", {**self._poll, "heartbeat_only": True}, has_connected=True)
+        try:
+            self._on_response(self._transport.send(request, LONG_POLL_TIMEOUT))
+        except RaftsmanError as error:
+            # The JobTracker may be older, or the session may have ended. The next poll reports any lasting problem.
+            self._was_rejected = isinstance(error, Rejected)
