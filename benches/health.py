@@ -7,17 +7,15 @@ benchmark fails if the difference exceeds 2% of a core.
 """
 
 import argparse
-import json
 import sys
 import time
-import urllib.request
 from pathlib import Path
 from typing import Any
 
 sys.dont_write_bytecode = True
 
 from python_harness.arguments import executable, positive_int
-from python_harness.cluster import Cluster, ClusterOptions, running_cluster
+from python_harness.cluster import ClusterOptions, running_cluster
 from python_harness.usage import cpu_seconds
 from python_kit import wait_until
 
@@ -26,13 +24,6 @@ BATCH = 1_000
 #: Long enough for the planning of the new schedules and for the first flush to end.
 SETTLE_SECONDS = 20
 TIMEOUT_SECONDS = 7_200
-
-
-def call(cluster: Cluster, path: str, body: object = None) -> Any:
-    data = None if body is None else json.dumps(body).encode()
-    request = urllib.request.Request(f"http://{cluster.nodes[0].address}/v1/{path}", data, {"content-type": "application/json"})
-    with urllib.request.urlopen(request) as response:
-        return json.load(response)
 
 
 def schedule(name: str, no_success_for: str = "720h") -> dict[str, Any]:
@@ -50,14 +41,14 @@ def measure(binary: Path, count: int) -> tuple[float, float, float]:
         clusters = (evaluating, resting)
         for first in range(0, count, BATCH):
             for cluster in clusters:
-                call(cluster, "jobs/batch", {"jobs": [schedule(f"s{n}") for n in range(first, min(first + BATCH, count))]})
+                cluster.call("jobs/batch", {"jobs": [schedule(f"s{n}") for n in range(first, min(first + BATCH, count))]})
         time.sleep(SETTLE_SECONDS)
         began, before = time.monotonic(), [cpu_seconds(cluster.jobtrackers[0].pid) for cluster in clusters]
         for cluster in clusters:
-            call(cluster, "jobs", schedule("last", no_success_for="1ms"))
+            cluster.call("jobs", schedule("last", no_success_for="1ms"))
         # Both clusters are asked, so that the questions cost them the same.
         wait_until(
-            lambda: any(call(cluster, "alarms?rule=job_stale").get("alarms") for cluster in (resting, evaluating)),
+            lambda: any(cluster.call("alarms?rule=job_stale").get("alarms") for cluster in (resting, evaluating)),
             "the sweep has reached the last job",
             timeout_seconds=TIMEOUT_SECONDS,
             pause_seconds=5,

@@ -67,18 +67,18 @@ def stuck_loop(binary: Path) -> float:
 
 def hovering(binary: Path, seconds: int) -> int:
     with cluster_on_own_disks(binary, ClusterOptions()) as cluster:
-        first_term, end = leadership(cluster)[1], time.monotonic() + seconds
+        first_term, end = cluster.leadership()[1], time.monotonic() + seconds
         while time.monotonic() < end:
             for node in cluster.nodes:
                 set_free_percent(cluster, node, random.randint(7, 13))
                 accepting_term(node)
             time.sleep(2 * MEASURE_SECONDS)
-        return leadership(cluster)[1] - first_term
+        return cluster.leadership()[1] - first_term
 
 
 def longest_gap(cluster: Cluster, inject: Callable[[Node], None]) -> float:
     """Submits through a follower until a later leader has accepted a job."""
-    leader, first_term = leadership(cluster)
+    leader, first_term = cluster.leadership()
     follower = next(node for node in cluster.nodes if node != leader)
     inject(leader)
     accepted, gap = time.monotonic(), 0.0
@@ -101,11 +101,6 @@ def accepting_term(node: Node) -> int:
             return int(json.load(response)["committed"]["term"])
     except OSError:
         return 0
-
-
-def leadership(cluster: Cluster) -> tuple[Node, int]:
-    leader = wait_until(lambda: [row for row in cluster.command("cluster", "status") if row["role"] == "leader"], "a node leads")[0]
-    return next(node for node in cluster.nodes if node.name == leader["name"]), int(leader["term"])
 
 
 def set_free_percent(cluster: Cluster, node: Node, percent: int) -> None:

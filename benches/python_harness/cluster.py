@@ -9,6 +9,7 @@ import os
 import signal
 import sys
 import tempfile
+import urllib.request
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -120,6 +121,27 @@ class Cluster:
         """Runs a `raftsman` command against this cluster, and returns its JSON output."""
         options = ("--addr", self.addresses, "--request-timeout", "120s", "--output", "json")
         return json.loads(run(self.binary, *options, *words, timeout_seconds=COMMAND_TIMEOUT_SECONDS, env=self._environment))
+
+    def call(self, path: str, body: object = None) -> Any:
+        """Calls the HTTP API of the first node. A call with a body is a POST."""
+        data = None if body is None else json.dumps(body).encode()
+        request = urllib.request.Request(f"http://{self.nodes[0].address}/v1/{path}", data, {"content-type": "application/json"})
+        with urllib.request.urlopen(request, timeout=COMMAND_TIMEOUT_SECONDS) as response:
+            return json.load(response)
+
+    def leadership(self) -> tuple[Node, int]:
+        """Waits for a leader, and returns it with its term."""
+        leader = wait_until(lambda: [row for row in self.command("cluster", "status") if row["role"] == "leader"], "a node leads")[0]
+        return next(node for node in self.nodes if node.name == leader["name"]), int(leader["term"])
+
+    def run_counts(self, group: str) -> dict[str, int]:
+        """The number of a node group's runs in each state."""
+        counts = next(each["counts"] for each in self.command("group", "list") if each["name"] == group)
+        return {state: int(count) for state, count in counts.items()}
+
+    def is_drained(self, group: str) -> bool:
+        counts = self.run_counts(group)
+        return counts["ready"] + counts["executing"] == 0
 
     def node_arguments(self, node: Node) -> list[str]:
         """The arguments that `raftsman jobtracker` and `raftsman snapshot restore` have in common."""

@@ -7,7 +7,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from python_kit import HOST, CommandError, Processes, run, wait_until
+from python_kit import HOST, CommandError, Processes, reserve_port, run, wait_until
 
 #: The installed peers, and the data of running systems.
 PEERS = Path(os.environ.get("RAFTSMAN_PEERS") or Path.home() / ".cache/raftsman/peers").resolve()
@@ -36,8 +36,28 @@ def redis_version() -> str:
 
 
 def start_redis(servers: Processes, port: int, fsync: str = "always") -> None:
-    storage = ("--dir", servers.folder, "--appendonly", "yes", "--appendfsync", fsync, "--save", "")
-    servers.spawn("redis", PROGRAMS / "redis-server", "--bind", HOST, "--port", port, *storage)
+    spawn_redis(servers, "redis", port, fsync)
+
+
+def add_redis_replicas(servers: Processes, port: int, count: int) -> None:
+    """Each replica syncs its own file, but the primary does not wait for it."""
+    # The first transfer would otherwise wait five seconds for more replicas.
+    query_redis(port, "config", "set", "repl-diskless-sync-max-replicas", str(count))
+    for number in range(count):
+        spawn_redis(servers, f"replica{number}", reserve_port(), "always", "--replicaof", HOST, port)
+    wait_until(
+        lambda: query_redis(port, "info", "replication").count("state=online") == count,
+        "the replicas are online",
+        pause_seconds=0.1,
+        check=servers.check_running,
+    )
+
+
+def spawn_redis(servers: Processes, name: str, port: int, fsync: str, *options: object) -> None:
+    data = servers.folder / name
+    data.mkdir(exist_ok=True)
+    storage = ("--dir", data, "--appendonly", "yes", "--appendfsync", fsync, "--save", "")
+    servers.spawn(name, PROGRAMS / "redis-server", "--bind", HOST, "--port", port, *storage, *options)
     servers.wait_for_port(port)
 
 
@@ -51,11 +71,7 @@ def postgres_version() -> str:
 
 def start_postgres(servers: Processes, port: int) -> None:
     """Starts it with default settings. The user and the database are both named `bench`."""
-    data, address = servers.folder / "postgres", ("-h", HOST, "-p", port)
-    data.mkdir()
-    if AS_POSTGRES_USER:
-        servers.folder.chmod(0o755)
-        os.chown(data, POSTGRES_UID, POSTGRES_UID)
+    data, address = postgres_folder(servers, "postgres"), ("-h", HOST, "-p", port)
     run(PROGRAMS / "initdb", "-D", data, "-U", "bench", "-A", "trust", "-E", "UTF8", "--locale=C", cwd=data, **AS_POSTGRES_USER)
     servers.spawn("postgres", PROGRAMS / "postgres", "-D", data, *address, "-k", "", **AS_POSTGRES_USER)
     wait_until(
@@ -65,6 +81,32 @@ def start_postgres(servers: Processes, port: int) -> None:
         tolerate=(CommandError,),
         check=servers.check_running,
     )
+
+
+def add_postgres_standbys(servers: Processes, port: int, count: int) -> None:
+    """Each commit then waits until a majority of all copies has synced it."""
+    for number in range(count):
+        data = postgres_folder(servers, f"standby{number}")
+        source = ("-h", HOST, "-p", port, "-U", "bench", "--checkpoint=fast", "--create-slot", "--slot", data.name)
+        run(PROGRAMS / "pg_basebackup", *source, "-D", data, "--write-recovery-conf", cwd=data, **AS_POSTGRES_USER)
+        servers.spawn(data.name, PROGRAMS / "postgres", "-D", data, "-h", HOST, "-p", reserve_port(), "-k", "", **AS_POSTGRES_USER)
+    query_postgres(port, f"ALTER SYSTEM SET synchronous_standby_names = 'ANY {(count + 1) // 2} (*)'")
+    query_postgres(port, "SELECT pg_reload_conf()")
+    wait_until(
+        lambda: int(query_postgres(port, "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum'")) == count,
+        "the standbys are in the quorum",
+        pause_seconds=0.1,
+        check=servers.check_running,
+    )
+
+
+def postgres_folder(servers: Processes, name: str) -> Path:
+    data = servers.folder / name
+    data.mkdir(mode=0o700)
+    if AS_POSTGRES_USER:
+        servers.folder.chmod(0o755)
+        os.chown(data, POSTGRES_UID, POSTGRES_UID)
+    return data
 
 
 def query_postgres(port: int, statement: str) -> str:

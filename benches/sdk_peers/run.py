@@ -6,28 +6,33 @@ if a job is lost or starts twice. benches/README.md explains the method and its 
 """
 
 import argparse
+import dataclasses
+import functools
 import json
-import statistics
+import subprocess
 import sys
+from collections.abc import Callable
 from pathlib import Path
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
+from python_harness import ROOT
 from python_harness.arguments import (
     executable,
     names_among,
     positive_float,
     positive_int,
 )
+from python_harness.figures import Figures, medians, print_row
 from python_harness.peer_servers import describe_host
 from python_kit import exit_on_signals
 
 from sdk_peers import workloads
-from sdk_peers.systems import LANGUAGES, RAFTSMAN, System, systems_of
-from sdk_peers.workloads import Figures
+from sdk_peers.systems import BUILDS, FLOOR, LANGUAGES, RAFTSMAN, RELEASE, SIDES, System
+from sdk_peers.targets import Ratios, print_targets, ratios_of
 
-WORKLOADS = {"speed": workloads.speed, "isolation": workloads.isolation, "memory": workloads.memory}
+WORKLOADS = ("speed", "isolation", "memory")
 
 
 def main() -> None:
@@ -35,48 +40,65 @@ def main() -> None:
     exit_on_signals()
     host = describe_host()
     print(host)
+    measures: dict[str, Callable[[System], Figures]] = {
+        "speed": functools.partial(workloads.speed, scale=arguments.scale, seconds=arguments.seconds),
+        "isolation": functools.partial(workloads.isolation, scale=arguments.scale),
+        "memory": functools.partial(workloads.memory, scale=arguments.scale),
+    }
     summary = {}
+    all_ratios: Ratios = {}
     for workload in arguments.workloads:
         # Only the Rust client can saturate the cluster.
         for language in ["rust"] if workload == "isolation" else arguments.only:
-            own = System(language, RAFTSMAN, arguments.binary, arguments.rust_client)
-            systems = systems_of(own, arguments.python_baseline) if workload == "speed" and not arguments.no_peers else [own]
-            summary[f"{workload}/{language}"] = compare(workload, systems, arguments.rounds, arguments.scale)
+            print(f"\n{workload}, {language}")
+            results = alternate(measures[workload], prepare_systems(workload, language, arguments), arguments.rounds)
+            ratios = ratios_of(results)
+            rows = {str(system): medians(rounds) for system, rounds in results.items()}
+            rows |= {f"{own} / {other}": medians(rounds) for (own, other), rounds in ratios.items()}
+            for name, figures in rows.items():
+                print_row(f"median, {name}", figures)
+            summary[f"{workload}/{language}"] = rows
+            all_ratios |= ratios
+    if all_ratios and "3" in arguments.copies:
+        print_targets(all_ratios)
     print(json.dumps({"bench": "sdk_peers", "host": host, **summary}))
 
 
-def compare(workload: str, systems: list[System], rounds: int, scale: float) -> dict[str, Figures]:
-    """Runs the systems in alternating order. Returns each one's medians, and the medians of Raftsman's ratios within a round."""
-    print(f"\n{workload}, {systems[0].language}")
-    results: dict[str, list[Figures]] = {}
-    for system in systems:
+def prepare_systems(workload: str, language: str, arguments: argparse.Namespace) -> list[System]:
+    """Returns the selected systems that can run. Only `speed` compares several."""
+    sides = [side for side in SIDES if side in arguments.sides and (language != "rust" or side in (RAFTSMAN, FLOOR))]
+    counts = [int(count) for count in arguments.copies]
+    if workload != "speed":
+        sides, counts = [RAFTSMAN], [max(counts)]
+    systems = []
+    for side in sides:
+        system = System(language, side, counts[0], arguments.binary, arguments.rust_client, arguments.release)
         if reason := system.reason_to_skip():
             print(f"  skipped {system.name}: {reason}")
         else:
-            results[system.name] = []
+            systems.append(install_release(system) if side == RELEASE else system)
+    return [dataclasses.replace(system, copies=count) for count in counts for system in systems]
+
+
+def install_release(system: System) -> System:
+    """Builds the client with the release's SDK, and returns the system with the release's server."""
+    script = Path(__file__).with_name("setup-release.sh")
+    try:
+        subprocess.check_call([script, system.name, system.language, system.build, BUILDS / "java/libraries"])
+        binary = subprocess.check_output([ROOT / "tests/released/binary.sh", system.name], text=True)
+    except subprocess.CalledProcessError:
+        raise SystemExit(f"could not install release {system.name}") from None
+    return dataclasses.replace(system, binary=Path(binary.strip()))
+
+
+def alternate(measure: Callable[[System], Figures], systems: list[System], rounds: int) -> dict[System, list[Figures]]:
+    """Every second round runs the systems in reverse order."""
+    results: dict[System, list[Figures]] = {system: [] for system in systems}
     for number in range(rounds):
         for system in systems[:: -1 if number % 2 else 1]:
-            if system.name in results:
-                results[system.name].append(WORKLOADS[workload](system, scale))
-                print_row(f"round {number + 1}, {system.name}", results[system.name][-1])
-    for other in [name for name in results if name != RAFTSMAN and RAFTSMAN in results]:
-        pairs = zip(results[RAFTSMAN], results[other])
-        results[f"{RAFTSMAN} / {other}"] = [{name: own[name] / peer[name] for name in ("jobs_per_second", "p50_ms")} for own, peer in pairs]
-    medians = {name: {key: round(statistics.median(row[key] for row in rows), 3) for key in rows[0]} for name, rows in results.items()}
-    for name, figures in medians.items():
-        print_row(f"median, {name}", figures)
-    return medians
-
-
-def print_row(label: str, figures: Figures) -> None:
-    cells = (f"{name} {value:,.{0 if value >= 100 else 2}f}" for name, value in figures.items())
-    print(f"  {label + ':':<33}", "  ".join(cells), flush=True)
-
-
-def existing_path(text: str) -> Path:
-    if not Path(text).exists():
-        raise argparse.ArgumentTypeError(f"{text} does not exist")
-    return Path(text).resolve()
+            results[system].append(measure(system))
+            print_row(f"round {number + 1}, {system}", results[system][-1])
+    return results
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -87,10 +109,15 @@ def parse_arguments() -> argparse.Namespace:
     add("--workloads", type=names_among(WORKLOADS), default="speed", help=f"among {', '.join(WORKLOADS)}, or all")
     add("--rounds", type=positive_int, default=3, help="the number of runs of each system")
     add("--scale", type=positive_float, default=1.0, help="multiplies the durations and job counts")
-    add("--no-peers", action="store_true", help="measure only Raftsman")
-    add("--python-baseline", type=existing_path, nargs=2, metavar=("BINARY", "WHEEL"), help="also compare Python with another release")
+    add("--seconds", type=positive_float, help=f"the time for which `speed` counts starts, in place of {workloads.THROUGHPUT_SECONDS} times --scale")
+    add("--copies", type=names_among(("1", "3")), default="1,3", help="the numbers of copies that each system stores")
+    add("--sides", type=names_among([side for side in SIDES if side != RELEASE]), default="raftsman,peer,floor", help="the systems")
+    add("--release", metavar="COMMIT", help="also measure the server and the SDKs of this release, except in Rust")
     add("--rust-client", type=executable, help="the program built from clients/rust; `make bench` passes it")
-    return parser.parse_args()
+    arguments = parser.parse_args()
+    if arguments.release:
+        arguments.sides.append(RELEASE)
+    return arguments
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the peers of the SDK comparison under RAFTSMAN_PEERS, and builds the clients there with this checkout's SDKs. The arguments
-# name the languages; the default is all. If a step fails, the benchmark skips the systems that need it and quotes the step's log.
+# name the languages or `floor`; the default is all. If a step fails, the benchmark skips the systems that need it and names its log.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 sdk=$here/../../sdk
@@ -37,8 +37,12 @@ java() {
         "$sdk/java/raftsman/src/main/java/io/github/raftsman/jackson/Jackson2Codec.java"
 }
 
+floor() {
+    rustc --edition 2024 -C opt-level=3 -o floor "$here/floor.rs"
+}
+
 "$here/../python_harness/install-servers.sh"
-[ $# -gt 0 ] || set -- python typescript go java
+[ $# -gt 0 ] || set -- python typescript go java floor
 for language in "$@"; do
     mkdir -p "$language"
     rm -f "$language/ready"

@@ -4,12 +4,12 @@ import math
 import random
 import time
 
+from python_harness.figures import Figures, percentile
 from python_harness.usage import host_cpu_seconds, resident_bytes, tree_cpu_seconds
 
 from .client import Client, Load
-from .systems import System, deploy
-
-Figures = dict[str, float]
+from .deployments import deploy
+from .systems import FLOOR, System
 
 WARM_UP_SECONDS, THROUGHPUT_SECONDS = 6, 20
 #: On two busy cores, the JVM takes this long to compile the code of a job.
@@ -22,39 +22,53 @@ IDLE_SECONDS, FLOOD_SECONDS = 30, 90
 MEMORY_JOBS = (50_000, 500_000)
 
 
-def speed(system: System, scale: float) -> Figures:
-    """The time from submit to start on an idle system, and then the sustained throughput."""
+def speed(system: System, scale: float, seconds: float | None = None) -> Figures:
+    """The time from submit to start on an idle system, and then the sustained throughput. The floor has only the former."""
+    seconds = seconds or THROUGHPUT_SECONDS * scale
     with deploy(system) as deployment:
         client = deployment.start_client(Load())
+        if system.side == FLOOR:
+            return idle_latency(client, scale)
         client.send("load")
         time.sleep((JAVA_WARM_UP_SECONDS if system.language == "java" else WARM_UP_SECONDS) * scale)
         deployment.verify("bench", client.drain())
         deployment.end_warm_up()
-        samples = math.ceil(LATENCY_JOBS * scale)
-        # The first jobs warm up the code that only a lone job runs.
-        latencies = [probe_alone(client) for _ in range(samples // 2 + samples)][-samples:]
+        leader = deployment.leader_pid()
+        followers = [pid for pid in deployment.servers.pids if pid != leader]
+        latency = idle_latency(client, scale)
 
         def read() -> tuple[float, ...]:
-            cpu = tree_cpu_seconds(deployment.clients.pids), tree_cpu_seconds(deployment.servers.pids), host_cpu_seconds()
-            return client.ask("count"), time.monotonic(), *cpu
+            count, now = client.ask("count"), time.monotonic()
+            return count, now, *map(tree_cpu_seconds, (deployment.clients.pids, [leader], followers)), host_cpu_seconds()
 
         client.send("load")
         readings = []
-        for seconds in (1, THROUGHPUT_SECONDS / 2, THROUGHPUT_SECONDS / 2):
-            time.sleep(seconds * scale)
+        for pause in (scale, seconds / 2, seconds / 2):
+            time.sleep(pause)
             readings.append(read())
         deployment.verify("bench", client.drain())
+        if deployment.leader_pid() != leader:
+            print("  the leader changed, so the next row attributes CPU time to the wrong roles")
     first, middle, last = readings
-    jobs, duration, client_cpu, server_cpu, host_cpu = (after - before for before, after in zip(first, last))
+    jobs, duration, client_cpu, leader_cpu, followers_cpu, host_cpu = (after - before for before, after in zip(first, last))
+    server_cpu = leader_cpu + followers_cpu
     return {
         "jobs_per_second": jobs / duration,
         "second_half": (last[0] - middle[0]) / (last[1] - middle[1]) / (jobs / duration),
-        "p50_ms": percentile(latencies, 50),
-        "p99_ms": percentile(latencies, 99),
+        **latency,
         "client_cpu_ms": 1000 * client_cpu / max(jobs, 1),
         "server_cpu_ms": 1000 * server_cpu / max(jobs, 1),
+        "leader_cpu_ms": 1000 * leader_cpu / max(jobs, 1),
+        "follower_cpu_ms": 1000 * followers_cpu / max(jobs * len(followers), 1),
         "other_cores": max(host_cpu - client_cpu - server_cpu, 0) / duration,
     }
+
+
+def idle_latency(client: Client, scale: float) -> Figures:
+    samples = math.ceil(LATENCY_JOBS * scale)
+    # The first jobs warm up the code that only a lone job runs.
+    latencies = [probe_alone(client) for _ in range(samples // 2 + samples)][-samples:]
+    return {"p50_ms": percentile(latencies, 50), "p99_ms": percentile(latencies, 99)}
 
 
 def probe_alone(client: Client) -> float:
@@ -111,7 +125,3 @@ def memory(system: System, scale: float) -> Figures:
                 figures[f"{name}_heap_mib"] = heap / 2**20
     kinds = [kind for kind in ("resident", "heap") if f"late_{kind}_mib" in figures]
     return figures | {f"{kind}_ratio": figures[f"late_{kind}_mib"] / figures[f"early_{kind}_mib"] for kind in kinds}
-
-
-def percentile(values: list[float], percent: int) -> float:
-    return sorted(values)[math.ceil(len(values) * percent / 100) - 1]
