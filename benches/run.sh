@@ -13,6 +13,7 @@ Usage: make bench NAME=<benchmark> [ARGS="<options>"] [BINARY=<raftsman>] [PROFI
   failover        the gap in processing when the leader is killed, frozen or shut down
   versions        the last three against another binary, or with TLS and tokens
   unfit_leader    the gap in submits when the leader's disk runs low or its loop stops, and elections on disks near their limit
+  cron_lateness   how late cron jobs start at a steady rate and in a burst, also when the leader is killed
   scale           a million waiting jobs and cron jobs, 100,000 jobs due at once, and a large backlog
   sessions        10,000 TaskTrackers
   readers         the load time of console pages, and the effect of reads on submits
@@ -70,13 +71,14 @@ case $name in
         fi
         run_cargo bench --bench "$name" -- "$@"
         ;;
-    realistic | versions | unfit_leader | restore | second_fan_out | health | sdk_peers | workflow_peers | checkpoints | celery_broker | sdk_python_cpu)
+    realistic | versions | unfit_leader | cron_lateness | restore | second_fan_out | health | sdk_peers | workflow_peers | checkpoints | celery_broker | sdk_python_cpu)
         script=benches/$name.py
         [ -f "$script" ] || script=benches/$name/run.py
         [ "${1:-}" != --help ] || exec "$script" --help
         build_binary
         [ ! -f "benches/$name/setup.sh" ] || "benches/$name/setup.sh"
-        if [ "$name" = sdk_peers ]; then
+        # The Rust client takes minutes to build, so it is left out if the options cannot select it.
+        if [[ $name = sdk_peers && ($* != *--only* || $* =~ rust|isolation|all) ]]; then
             client=$(run_cargo bench --bench sdk_peers_client --no-run --message-format json-render-diagnostics |
                 sed -n 's/.*"executable":"\([^"]*sdk_peers_client[^"]*\)".*/\1/p')
             set -- "$@" --rust-client "$client"

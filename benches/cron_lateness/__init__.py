@@ -1,0 +1,1 @@
+"""The measurement of how late the runs of cron jobs start."""
