@@ -14,20 +14,15 @@ Usage: make bench NAME=<benchmark> [ARGS="<options>"] [BINARY=<raftsman>] [PROFI
   versions        the last three against another binary, or with TLS and tokens
   unfit_leader    the gap in submits when the leader's disk runs low or its loop stops, and elections on disks near their limit
   cron_lateness   how late cron jobs start at a steady rate and in a burst, also when the leader is killed
-  scale           a million waiting jobs and cron jobs, 100,000 jobs due at once, and a large backlog
+  scale           a million waiting jobs and cron jobs, and a large backlog
   sessions        10,000 TaskTrackers
-  readers         the load time of console pages, and the effect of reads on submits
-  workflows       the CPU time of a fan-out, and the log entries between steps
   gates           the CPU time of gated jobs, and the memory per key
   purge_cost      the CPU time to purge a run, and disk usage over time
-  second_fan_out  the CPU time of a shell fan-out that follows another one
   health          the CPU time of evaluating the health of 100,000 idle schedules
-  restore         the time to restore a million jobs from a snapshot
   sdk_peers       each SDK against Celery, BullMQ, River or db-scheduler; isolation between node groups; the memory of workers
   workflow_peers  chains and fan-outs against Celery, DBOS, Restate and Temporal
   checkpoints     ten checkpointed steps against Restate and DBOS, side effects after kills, and the memory of a parked run
   celery_broker   one Celery application on Raftsman against Redis
-  sdk_python_cpu  CPU-bound Python jobs in processes against threads
 
 ARGS=--help lists a benchmark's options. Without BINARY, the checkout is built and measured. See benches/README.md.
 EOF
@@ -62,7 +57,7 @@ build_binary() {
 name=${1:-}
 [ $# -eq 0 ] || shift
 case $name in
-    end_to_end | steady_state | failover | scale | sessions | readers | workflows | gates | purge_cost)
+    end_to_end | steady_state | failover | scale | sessions | gates | purge_cost)
         [ "${1:-}" != --help ] || exec sed -nE 's|^//! ?||p' "benches/$name.rs"
         # `purge_cost` runs the storage engine in its own process, and starts no cluster.
         if [ "$name" != purge_cost ]; then
@@ -71,7 +66,7 @@ case $name in
         fi
         run_cargo bench --bench "$name" -- "$@"
         ;;
-    realistic | versions | unfit_leader | cron_lateness | restore | second_fan_out | health | sdk_peers | workflow_peers | checkpoints | celery_broker | sdk_python_cpu)
+    realistic | versions | unfit_leader | cron_lateness | health | sdk_peers | workflow_peers | checkpoints | celery_broker)
         script=benches/$name.py
         [ -f "$script" ] || script=benches/$name/run.py
         [ "${1:-}" != --help ] || exec "$script" --help

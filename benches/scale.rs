@@ -1,27 +1,24 @@
 //! Measures the capacity of a cluster with `--waiting N` waiting runs, `--crons N` cron jobs that are not
-//! due, `--due N` runs that become due in the same second, and `--backlog N` ready runs that a TaskTracker
-//! then drains. `--retained N` retains only N finished runs, so that purging starts during the drain.
+//! due, and `--backlog N` ready runs that a TaskTracker then drains. `--retained N` retains only N finished
+//! runs, so that purging starts during the drain.
 //!
 //! Three JobTrackers with default settings run as separate processes on loopback. The benchmark first checks
 //! that there is enough disk space. It reports the insert rate, memory and disk usage per job and node, idle
-//! CPU time, the times until a killed leader is replaced and until it serves again, the start delay of the
-//! due runs, and the drain rate in the first and last tenth. The output ends with one line of JSON.
+//! CPU time, the times until a killed leader is replaced and until it serves again, and the drain rate
+//! in the first and last tenth. The output ends with one line of JSON.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use bytes::Bytes;
 use raftsman::JobClient;
 use raftsman::client::Submit;
-use raftsman::domain::{Clock as _, Millis, SystemClock};
 use raftsman::protocol::pb;
 use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
 use raftsman_benches::clock::monotonic_ns;
 use raftsman_benches::job_starts::Start;
 use raftsman_benches::leader_faults::{signal_leader, wait_for_recovery};
 use raftsman_benches::load::submit_batches;
-use raftsman_benches::percentiles::Times;
 use raftsman_benches::usage::{disk_bytes, disk_free_bytes, host_busy_us, memory_bytes};
 use raftsman_benches::{BenchCluster, Worker, option, try_until};
 use raftsman_test_kit::Signal;
@@ -31,7 +28,6 @@ use tokio::time::Instant;
 
 const WAITING: u64 = 1_000_000;
 const CRONS: u64 = 1_000_000;
-const DUE: u64 = 100_000;
 const BACKLOG: u64 = 1_000_000;
 /// The requests in flight while jobs are inserted.
 const CALLS: u64 = 16;
@@ -41,24 +37,21 @@ const ONE_MONTH: Duration = Duration::from_secs(30 * 24 * 3600);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(1_800);
 /// Three idle JobTrackers use fewer cores than this.
 const IDLE_CORES_MAX: f64 = 0.1;
-/// The time allowed for inserting the runs that become due together.
-const UNTIL_DUE: Duration = Duration::from_secs(20);
 const IDLE_SAMPLE_TIME: Duration = Duration::from_secs(15);
 /// An upper bound per node, which includes the log, a snapshot in progress and uncompacted data.
 const DISK_BYTES_PER_JOB: u64 = 2_000;
 const MIB: f64 = 1_048_576.0;
 
 fn main() -> anyhow::Result<()> {
-    raftsman_benches::run(&["--waiting", "--crons", "--due", "--backlog"], bench())
+    raftsman_benches::run(&["--waiting", "--crons", "--backlog"], bench())
 }
 
 async fn bench() -> anyhow::Result<()> {
     let waiting = option("--waiting", WAITING)?;
     let crons = option("--crons", CRONS)?;
-    let due = option("--due", DUE)?;
     let backlog = option("--backlog", BACKLOG)?;
     let (needed, free) =
-        ((waiting + crons + due + backlog) * DISK_BYTES_PER_JOB * 3, disk_free_bytes(&std::env::temp_dir())?);
+        ((waiting + crons + backlog) * DISK_BYTES_PER_JOB * 3, disk_free_bytes(&std::env::temp_dir())?);
     anyhow::ensure!(
         needed < free,
         "the benchmark needs {} GiB of disk, but only {} are free",
@@ -75,9 +68,6 @@ async fn bench() -> anyhow::Result<()> {
     if crons > 0 {
         summary["crons"] = measure_stored_jobs(&mut cluster, crons, "crons", &empty).await?;
     }
-    if due > 0 {
-        summary["due"] = measure_burst(&cluster, due).await?;
-    }
     if backlog > 0 {
         summary["backlog"] = drain(&cluster, backlog).await?;
     }
@@ -93,7 +83,7 @@ async fn measure_stored_jobs(
     empty: &IdleCpu,
 ) -> anyhow::Result<Value> {
     let before = NodeFootprint::of(cluster)?;
-    let rate = insert(&cluster.client, jobs, label, move |submit, _| match label {
+    let rate = insert(&cluster.client, jobs, label, move |submit| match label {
         "crons" => submit.cron("0 0 1 1 *", "UTC"),
         _ => submit.run_in(ONE_MONTH),
     })
@@ -124,10 +114,10 @@ async fn insert(
     client: &JobClient,
     jobs: u64,
     group: &'static str,
-    schedule: impl Fn(Submit, u64) -> Submit + Copy + Send + Sync + 'static,
+    schedule: impl Fn(Submit) -> Submit + Copy + Send + Sync + 'static,
 ) -> anyhow::Result<f64> {
     let began = Instant::now();
-    submit_batches(client, jobs, CALLS, move |job, number| schedule(job.node_group(group), number)).await?;
+    submit_batches(client, jobs, CALLS, move |job| schedule(job.node_group(group))).await?;
     Ok(jobs as f64 / began.elapsed().as_secs_f64())
 }
 
@@ -205,40 +195,9 @@ async fn restart_leader(cluster: &mut BenchCluster) -> anyhow::Result<(f64, f64)
     Ok((failover_ms, restart_ms))
 }
 
-/// Measures the start delays of runs that become due within one second.
-async fn measure_burst(cluster: &BenchCluster, jobs: u64) -> anyhow::Result<Value> {
-    let group = "due";
-    let mut worker = Worker::start(cluster, group)?;
-    // Due times use the wall clock and starts use the monotonic clock. `offset` converts between them.
-    let wall_ns = || i128::from(SystemClock.wall().as_millis()) * 1_000_000;
-    let second = SystemClock.wall() + Millis::from(UNTIL_DUE);
-    let offset = wall_ns() - i128::from(monotonic_ns());
-    let due_at = move |number: u64| second + Millis::new(number * 1_000 / jobs);
-    let rate =
-        insert(&cluster.client, jobs, group, move |submit, number| submit.run_at(due_at(number))).await?;
-    anyhow::ensure!(SystemClock.wall() < second, "the insert took longer than {UNTIL_DUE:?}");
-    println!("{jobs} due in one second ({rate:.0} jobs/s inserted)");
-    worker.drain(jobs).await?;
-    let starts = worker.finish().await?;
-    let distinct: BTreeSet<u64> = starts.iter().map(|start| start.job).collect();
-    let late =
-        |at_ns: u64, job: u64| i128::from(at_ns) + offset - i128::from(due_at(job).as_millis()) * 1_000_000;
-    // The wall clock is read in milliseconds.
-    let early = starts.iter().filter(|start| late(start.at_ns, start.job) < -1_000_000).count();
-    let lateness = starts.iter().map(|start| u64::try_from(late(start.at_ns, start.job)).unwrap_or(0));
-    let times = Times::of_ns(lateness);
-    let (missed, duplicated) = (jobs - distinct.len() as u64, starts.len() - distinct.len());
-    println!("  start delay      {times}");
-    anyhow::ensure!(
-        early == 0 && missed == 0 && duplicated == 0,
-        "{early} jobs started early, {missed} did not start, and {duplicated} started more than once"
-    );
-    Ok(json!({ "jobs": jobs, "delay_ms": times.json() }))
-}
-
 async fn drain(cluster: &BenchCluster, jobs: u64) -> anyhow::Result<Value> {
     let group = "backlog";
-    let rate = insert(&cluster.client, jobs, group, |submit, _| submit).await?;
+    let rate = insert(&cluster.client, jobs, group, |submit| submit).await?;
     println!("a backlog of {jobs} ({rate:.0} jobs/s inserted)");
     wait_until_idle(cluster).await?;
     let mut worker = Worker::start(cluster, group)?;

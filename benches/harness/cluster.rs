@@ -48,10 +48,7 @@ pub struct BenchCluster {
 impl BenchCluster {
     /// Starts a cluster of the binary that `--binary` names.
     pub async fn start() -> anyhow::Result<BenchCluster> {
-        BenchCluster::start_binary(&options::binary()?).await
-    }
-
-    pub async fn start_binary(binary: &Path) -> anyhow::Result<BenchCluster> {
+        let binary = &options::binary()?;
         anyhow::ensure!(binary.is_file(), "the binary {} does not exist", binary.display());
         let dir = TempDir::with_prefix("raftsman-bench-")?;
         std::fs::write(dir.path().join(CONFIG_FILE), "")?;

@@ -1,7 +1,5 @@
 //! Measures the CPU time that the JobTrackers spend per job, with a TaskTracker in the benchmark's own process.
 
-use std::path::Path;
-
 use raftsman::{RawRunner, TaskTracker};
 use raftsman_test_kit::wait::Wait;
 use tokio_util::task::AbortOnDropHandle;
@@ -11,18 +9,7 @@ use crate::{BenchCluster, timeout_for, try_until};
 
 pub const GROUP: &str = "bench";
 /// The slots of the TaskTracker. It equals the number of concurrent submits.
-pub const SLOTS: u32 = CALLERS as u32;
-
-/// Starts a cluster and a TaskTracker, and waits until a first job of the kind `noop` has succeeded.
-pub async fn start_with(
-    binary: &Path,
-    runner: impl RawRunner + 'static,
-) -> anyhow::Result<(BenchCluster, AbortOnDropHandle<()>)> {
-    let cluster = BenchCluster::start_binary(binary).await?;
-    let tracker = start_tasktracker(&cluster, runner);
-    cluster.client.submit_raw("noop", "").node_group(GROUP).await?.wait(None).await?;
-    Ok((cluster, tracker))
-}
+const SLOTS: u32 = CALLERS as u32;
 
 /// Starts a TaskTracker that runs until the handle is dropped.
 pub fn start_tasktracker(cluster: &BenchCluster, runner: impl RawRunner + 'static) -> AbortOnDropHandle<()> {

@@ -3,7 +3,6 @@
 
 pub mod clock;
 mod cluster;
-pub mod console_pages;
 pub mod disk_probe;
 mod http;
 pub mod job_cost;

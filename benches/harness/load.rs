@@ -151,7 +151,7 @@ pub async fn submit_batches(
     client: &JobClient,
     jobs: u64,
     calls: u64,
-    options: impl Fn(Submit, u64) -> Submit + Copy + Send + Sync + 'static,
+    options: impl Fn(Submit) -> Submit + Copy + Send + Sync + 'static,
 ) -> anyhow::Result<()> {
     const BATCH: u64 = 500;
     let mut tasks = JoinSet::new();
@@ -159,8 +159,7 @@ pub async fn submit_batches(
         let client = client.clone();
         tasks.spawn(async move {
             for first in (caller * BATCH..jobs).step_by(usize::try_from(calls * BATCH)?) {
-                let job =
-                    |n: u64| options(client.submit_raw("noop", payload(n)).task_id(format!("{n:09}")), n);
+                let job = |n: u64| options(client.submit_raw("noop", payload(n)).task_id(format!("{n:09}")));
                 let batch = (first..(first + BATCH).min(jobs)).map(job);
                 client.submit_all(batch).await.into_iter().collect::<Result<Vec<_>, _>>()?;
             }

@@ -27,8 +27,8 @@ from python_kit import (
 
 from .sync_delay import SyncDelay
 
-#: Saving or restoring a snapshot of millions of jobs takes minutes.
-COMMAND_TIMEOUT_SECONDS = 1_800
+#: This exceeds the request timeout of a command.
+COMMAND_TIMEOUT_SECONDS = 180
 
 
 @dataclass(frozen=True)
@@ -89,7 +89,7 @@ class Cluster:
         join = ",".join(f"{HOST}:{node.advertised_port}" for node in self.nodes)
         for number, node in enumerate(self.nodes):
             environment = self._environment | dict(self.options.environment) | (self.disks[number].environment if self.disks else {})
-            command = [self.binary, "jobtracker", *self.node_arguments(node), "--join", join]
+            command = [self.binary, "jobtracker", *self._node_arguments(node), "--join", join]
             self.jobtrackers.append(self.processes.spawn(node.name, *command, env=environment))
 
     def initialize(self) -> None:
@@ -143,8 +143,7 @@ class Cluster:
         counts = self.run_counts(group)
         return counts["ready"] + counts["executing"] == 0
 
-    def node_arguments(self, node: Node) -> list[str]:
-        """The arguments that `raftsman jobtracker` and `raftsman snapshot restore` have in common."""
+    def _node_arguments(self, node: Node) -> list[str]:
         arguments = ["--config", str(self._config), "--node-name", node.name, "--data-dir", str(self.folder / node.name)]
         arguments += ["--listen-client", node.address, "--listen-peer", f"{HOST}:{node.peer_port}"]
         arguments += ["--advertise", f"{HOST}:{node.advertised_port}"]

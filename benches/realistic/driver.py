@@ -50,10 +50,9 @@ class Driver:
     def scaled(self, count: int) -> int:
         return max(1, int(count * self.options.scale))
 
-    def connect(self, role: str = "leader") -> Connection:
-        """Returns a new connection to the `leader` or to a `follower`."""
-        node = {"leader": self.leader, "follower": self.followers[0]}[role]
-        self._connections.append(Connection(self.cluster.nodes[node].client_port))
+    def connect(self) -> Connection:
+        """Returns a new connection to the leader."""
+        self._connections.append(Connection(self.cluster.nodes[self.leader].client_port))
         return self._connections[-1]
 
     def spawn(self, work: Coroutine[Any, Any, None]) -> None:

@@ -45,14 +45,12 @@ class Submitter:
     callers: int = 2
     #: The limit on unfinished jobs. It applies if `submit` is given the fleet that runs them.
     window: int = 4000
-    #: `leader` or `follower`.
-    connects_to: str = "leader"
 
     async def submit(self, driver: Driver, make: Callable[[int], Json], count: int, fleet: Fleet | None = None) -> None:
         firsts = iter(range(0, count, self.batch))
 
         async def call_repeatedly() -> None:
-            connection = driver.connect(self.connects_to)
+            connection = driver.connect()
             for first in firsts:
                 deadline = time.monotonic() + WINDOW_TIMEOUT_SECONDS
                 while fleet and first - len(fleet.succeeded) > self.window and time.monotonic() < deadline:

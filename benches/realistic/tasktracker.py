@@ -10,8 +10,6 @@ from .connection import Json
 from .driver import Driver
 from .values import format_time, parse_time, random_text
 
-#: A job of this kind never finishes.
-ENDLESS_KIND = "long"
 #: Bounds the size of one request.
 RESULTS_PER_CALL_MAX = 1000
 LOG_LINE_BYTES = 100
@@ -26,9 +24,6 @@ class Behaviour:
     kinds: tuple[str, ...] = ()
     log_lines: int = 0
     result_bytes: int = 0
-    failures_per_job: int = 0
-    #: `leader` or `follower`.
-    connects_to: str = "leader"
 
 
 class Fleet:
@@ -76,7 +71,7 @@ class TaskTracker:
         self._has_finished = asyncio.Event()
 
     async def poll_forever(self) -> None:
-        connection = self._fleet.driver.connect(self._behaviour.connects_to)
+        connection = self._fleet.driver.connect()
         poll = {**self._session, "capacity": self._behaviour.slots, "kinds": self._behaviour.kinds}
         number, seen = 0, set()
         while True:
@@ -91,7 +86,7 @@ class TaskTracker:
                     self._start(job, now)
 
     async def complete_forever(self) -> None:
-        connection = self._fleet.driver.connect(self._behaviour.connects_to)
+        connection = self._fleet.driver.connect()
         while True:
             while not self._finished:
                 self._has_finished.clear()
@@ -102,17 +97,16 @@ class TaskTracker:
                 await connection.post("/v1/report", {**self._session, "logs": [self._log(job, now) for job in jobs]})
             await connection.post("/v1/complete", {**self._session, "results": [self._result(job) for job in jobs]})
             self._running.difference_update(job["execution"] for job in jobs)
-            self._fleet.succeeded.update(job["task_id"] for job in jobs if self._succeeds(job))
+            self._fleet.succeeded.update(job["task_id"] for job in jobs)
             self._fleet.last_completion_epoch_seconds = time.time()
 
     def _start(self, job: Json, now: float) -> None:
         self._running.add(job["execution"])
-        if job["kind"] != ENDLESS_KIND:
-            self._fleet.delays_ms.append((now - parse_time(job["planned_time"])) * 1000)
-            self._fleet.log_indexes.append(int(job["execution"]) >> EXECUTION_POSITION_BITS)
-            self._fleet.last_start_epoch_seconds = now
-            self._finished.append(job)
-            self._has_finished.set()
+        self._fleet.delays_ms.append((now - parse_time(job["planned_time"])) * 1000)
+        self._fleet.log_indexes.append(int(job["execution"]) >> EXECUTION_POSITION_BITS)
+        self._fleet.last_start_epoch_seconds = now
+        self._finished.append(job)
+        self._has_finished.set()
 
     def _log(self, job: Json, now: str) -> Json:
         numbers = range(1, self._behaviour.log_lines + 1)
@@ -120,9 +114,4 @@ class TaskTracker:
         return {"execution": job["execution"], "lines": lines}
 
     def _result(self, job: Json) -> Json:
-        if self._succeeds(job):
-            return {"execution": job["execution"], "action": "EXECUTE_SUCCESS", "result": random_text(self._behaviour.result_bytes)}
-        return {"execution": job["execution"], "action": "EXECUTE_EXCEPTION", "error": "once more"}
-
-    def _succeeds(self, job: Json) -> bool:
-        return int(job["attempt"]) > self._behaviour.failures_per_job
+        return {"execution": job["execution"], "action": "EXECUTE_SUCCESS", "result": random_text(self._behaviour.result_bytes)}

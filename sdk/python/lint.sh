@@ -19,7 +19,7 @@ django=src/raftsman/django,django_tests
 "$TOOLS/bin/ruff" check --quiet --exclude "$django" .
 "$TOOLS/bin/ruff" format --quiet --check --exclude "$django" .
 "$TOOLS/bin/mypy" --strict --cache-dir "$TOOLS/mypy-cache" --no-error-summary --exclude src/raftsman/django/ \
-    src tests conformance_*.py ../../benches/sdk_python*.py
+    src tests conformance_*.py
 MYPYPATH=src:celery_tests:../conformance:../../benches "$TOOLS/bin/mypy" --python-version 3.11 --cache-dir "$TOOLS/mypy-cache" \
     --no-error-summary celery_tests/upstream ../../benches/celery_broker
 django_tests/lint.sh

@@ -1,20 +1,18 @@
-"""The cost of idle TaskTrackers, and of jobs that are dispatched among them."""
+"""The cost of jobs that are dispatched among idle TaskTrackers."""
 
 import asyncio
 from dataclasses import dataclass, replace
 
-from ..connection import Json
 from ..driver import Driver, RunOptions
 from ..figures import Figures, costs_per_job, start_delays
-from ..submitter import Jobs, Submitter
-from ..tasktracker import ENDLESS_KIND, Behaviour, Fleet
+from ..submitter import Jobs
+from ..tasktracker import Behaviour, Fleet
 from .base import Scenario
 
 #: Long polls keep the idle TaskTrackers' own cost out of the cost of a job.
 LONG_POLLS = ("scheduler.session_heartbeat=60s", "scheduler.stop_working_after=180s", "scheduler.reclaim_after=200s")
 SERIAL_JOBS = 300
 SLOTS = 4
-IDLE_SECONDS = 3
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -25,13 +23,10 @@ class SerialJobs(Scenario):
     idle: int
     kinds: int
     idle_group: str = "g0"
-    #: Jobs that the first TaskTracker runs throughout.
-    endless_jobs: int = 0
     settings: tuple[str, ...] = LONG_POLLS
 
     async def run(self, driver: Driver) -> Figures:
         fleet, connection = await self._start_fleet(driver), driver.connect()
-        await Submitter().submit(driver, endless_job, self.endless_jobs)
         await asyncio.sleep(0.3)
         before, jobs = await driver.usage(), Jobs(kinds=self.kinds, random_ids=True)
         for number in range(driver.scaled(SERIAL_JOBS)):
@@ -41,7 +36,7 @@ class SerialJobs(Scenario):
 
     async def _start_fleet(self, driver: Driver) -> Fleet:
         fleet, kinds = Fleet(driver), tuple(f"k{number}" for number in range(self.kinds))
-        fleet.add("g0", Behaviour(SLOTS + self.endless_jobs, (*kinds, ENDLESS_KIND)))
+        fleet.add("g0", Behaviour(SLOTS, kinds))
         for number in range(self.idle):
             fleet.add(self.idle_group, Behaviour(SLOTS, kinds))
             # The pauses keep the connections from overflowing the listen queue.
@@ -65,29 +60,3 @@ class FleetRatio(SerialJobs):
             "jobs": same["jobs"],
             "elections": same["elections"] + other["elections"],
         }
-
-
-@dataclass(frozen=True)
-class IdleFleet(Scenario):
-    """Measures TaskTrackers that only poll, with default settings."""
-
-    tasktrackers: int
-
-    async def run(self, driver: Driver) -> Figures:
-        fleet = Fleet(driver)
-        for _ in range(self.tasktrackers):
-            fleet.add("g0", Behaviour(SLOTS))
-            await asyncio.sleep(1 / self.tasktrackers)
-        await fleet.wait_until_connected()
-        before = await driver.usage()
-        await asyncio.sleep(IDLE_SECONDS)
-        after = await driver.usage()
-        seconds = after.epoch_seconds - before.epoch_seconds
-        return {
-            "leader_cores": (after.leader_cpu_seconds - before.leader_cpu_seconds) / seconds,
-            "follower_cores": (after.follower_cpu_seconds - before.follower_cpu_seconds) / seconds,
-        }
-
-
-def endless_job(number: int) -> Json:
-    return {"task_id": f"long{number}", "node_group": "g0", "kind": ENDLESS_KIND}
