@@ -1,5 +1,7 @@
 """Routing, encodings and limits."""
 
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -9,6 +11,7 @@ from kombu.exceptions import OperationalError
 
 from python_kit import reserve_address, wait_until
 from raftsman.celery import MessageTooLarge
+from raftsman.celery._cluster import Cluster
 from shop import add, describe, early, late, length
 
 
@@ -108,6 +111,29 @@ def test_the_members_of_a_group_share_requests(site, requests, monkeypatch):
     group(add.s(number, 1).set(queue="ab"[number % 2]) for number in range(200))()
     assert [request.target for request, _ in requests if request.mutates] == ["/v1/jobs/batch"]
     assert (site.count("ready", "a"), site.count("ready", "b")) == (100, 100)
+
+
+@pytest.mark.quick
+def test_more_threads_than_celerys_pool_allows_send_at_once(site, monkeypatch):
+    count, submit = 70, Cluster.submit  # The last six use that pool.
+    barrier = threading.Barrier(count, timeout=50)
+
+    def submit_with_the_others(cluster, job):
+        barrier.wait()
+        return submit(cluster, job)
+
+    add.delay(1, 2)
+    monkeypatch.setattr(Cluster, "submit", submit_with_the_others)
+    with ThreadPoolExecutor(count) as threads:
+        list(threads.map(lambda number: add.apply_async((number, 1), ignore_result=True), range(2 * count)))
+    assert site.count("ready") == 1 + 2 * count
+
+
+def test_a_task_goes_to_the_connection_that_its_caller_passes(site):
+    with site.app.connection_for_write(site.backend) as other:
+        add.apply_async((1, 2), connection=other)
+        add.apply_async((1, 2), producer=other.Producer())
+    assert site.redis.llen("celery") == 2
 
 
 def test_unusual_members_of_a_group(site):

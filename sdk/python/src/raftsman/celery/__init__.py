@@ -16,8 +16,8 @@ from . import _internals
 from ._apps import installed_apps, is_raftsman_url
 from ._beat._job_set import skip_synced_entries
 from ._broker._outbox import batching
+from ._broker._senders import sending_task
 from ._broker._transport import Transport
-from ._caller import publish_timeout
 from ._cluster import SCHEME
 from ._messages import MessageTooLarge
 from ._worker._steps import add_worker_steps
@@ -30,7 +30,7 @@ def install(app: Celery) -> None:
 
     Call it in the module that creates the application. It reads no settings and opens no connection.
     """
-    _internals.wrap_sending(publish_timeout, batching)
+    _internals.wrap_sending(sending_task, batching)
     if app not in installed_apps:
         installed_apps.add(app)
         add_worker_steps(app)

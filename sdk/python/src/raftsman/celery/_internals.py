@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from typing import Any, Callable, Protocol
 
 import celery
+import kombu
 from billiard.einfo import ExceptionInfo, ExceptionWithTraceback
 from celery import Celery, Task
 from celery.app.task import Context
@@ -51,14 +52,22 @@ def parse_eta(eta: Any) -> Any:
     return maybe_make_aware(maybe_iso8601(eta))
 
 
+class Producer(kombu.Producer):
+    """Celery declares a task's queue with every message."""
+
+    def maybe_declare(self, entity: Any, *arguments: Any, **options: Any) -> Any:
+        """Reads kombu's cache first. kombu itself would copy the queue and its exchange before that."""
+        return hash(entity) not in self.connection.declared_entities and super().maybe_declare(entity, *arguments, **options)
+
+
 @functools.cache
-def wrap_sending(around_task: Callable[[Celery, Any], Any], around_group: Callable[[], Any]) -> None:
-    """Sends each task and each group within a context manager. The first gets the option `retry`, which no transport sees."""
+def wrap_sending(around_task: Callable[[Celery, dict[str, Any]], Any], around_group: Callable[[], Any]) -> None:
+    """Sends each task and each group within a context manager. The first may change the options, which no transport sees."""
     send_task, send_group = Celery.send_task, celery.group.apply_async
 
     @functools.wraps(send_task)
     def wrapped_task(self: Celery, /, *arguments: Any, **options: Any) -> Any:
-        with around_task(self, options.get("retry")):
+        with around_task(self, options):
             return send_task(self, *arguments, **options)
 
     @functools.wraps(send_group)
