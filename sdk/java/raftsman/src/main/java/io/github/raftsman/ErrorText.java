@@ -58,8 +58,8 @@ final class ErrorText {
     private static String summary(String message, Throwable failure) {
         Set<Throwable> seen = Collections.newSetFromMap(new IdentityHashMap<>());
         Throwable innermost = failure;
-        while (seen.add(innermost) && innermost.getCause() != null) {
-            innermost = innermost.getCause();
+        for (Throwable next = failure; next != null && seen.add(next); next = next.getCause()) {
+            innermost = next;
         }
         return Excerpt.of(String.valueOf(message), SUMMARY_BYTES_MAX) + "\nCaused by: "
                 + Excerpt.of(String.valueOf(innermost.toString()), BYTES_MAX / 4);
