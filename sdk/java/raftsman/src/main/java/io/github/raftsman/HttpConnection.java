@@ -13,6 +13,7 @@ import java.time.Duration;
 import java.util.HashMap;
 import java.util.Locale;
 import java.util.Map;
+import java.util.regex.Pattern;
 
 /**
  * One HTTP/1.1 connection to a JobTracker. It carries one request at a time.
@@ -22,6 +23,7 @@ import java.util.Map;
  * state.
  */
 final class HttpConnection implements Closeable {
+    private static final Pattern STATUS = Pattern.compile("[1-5][0-9][0-9]");
     private static final int HEADER_BYTES_MAX = 64 << 10;
     /** Larger than any valid response, because lists are paginated. */
     private static final int BODY_BYTES_MAX = 256 << 20;
@@ -155,7 +157,9 @@ final class HttpConnection implements Closeable {
 
     private int readHead(Map<String, String> headers) throws IOException {
         String[] first = readLine().split(" ", 3);
-        if (first.length < 2 || !first[0].startsWith("HTTP/1.") || !first[1].matches("[1-5][0-9][0-9]")) {
+        if (first.length < 2
+                || !first[0].startsWith("HTTP/1.")
+                || !STATUS.matcher(first[1]).matches()) {
             throw new IOException("the response is not HTTP/1.1");
         }
         int bytes = 0;

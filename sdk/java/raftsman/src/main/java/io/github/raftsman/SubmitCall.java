@@ -1,5 +1,7 @@
 package io.github.raftsman;
 
+import static java.util.stream.Collectors.toSet;
+
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collections;
@@ -48,12 +50,16 @@ final class SubmitCall {
         this.batchSize = batchJobs.size();
         this.deadline = deadline;
         // The cluster rejects a whole request if one of its groups is full.
-        Set<Object> groups = new HashSet<>();
+        Object groups =
+                batchSize > 0 ? batchJobs.stream().map(SubmitCall::groupsOf).collect(toSet()) : groupsOf(body);
         for (Map<String, Object> job : batchSize > 0 ? batchJobs : Collections.singletonList(body)) {
-            groups.add(Arrays.asList(job.get("node_group"), job.get("submit_node_group")));
             addOrderKeys(job);
         }
         this.laneKey = Arrays.asList(groups, requestId == null, submitter == null, level);
+    }
+
+    private static Object groupsOf(Map<String, Object> job) {
+        return Arrays.asList(job.get("node_group"), job.get("submit_node_group"));
     }
 
     /** Every gate counts, because only the cluster knows whether it is ordered. */
