@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import pickle
+import socket
 import ssl
 import subprocess
 import threading
+import time
 import uuid
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
@@ -84,6 +86,22 @@ def test_submit_is_retried_on_the_next_jobtracker_with_the_same_key() -> None:
 
 
 NOT_APPLIED = {"x-raftsman-outcome": "not-applied", "retry-after": "5"}
+
+
+def test_the_addresses_of_one_host_share_the_deadline(monkeypatch: pytest.MonkeyPatch) -> None:
+    waits: list[float] = []
+
+    def time_out(connection: socket.socket, _: object) -> None:
+        waits.append(connection.gettimeout() or 0.0)
+        time.sleep(waits[-1])
+        raise TimeoutError
+
+    addresses = socket.getaddrinfo("127.0.0.1", 1, type=socket.SOCK_STREAM) * 3
+    monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: addresses)
+    monkeypatch.setattr(socket.socket, "connect", time_out)
+    with pytest.raises(NotApplied):
+        JobClient("127.0.0.1:1", request_timeout=0.3).submit("k")
+    assert sum(waits) < 0.5
 
 
 def test_no_retry_starts_just_before_the_deadline() -> None:

@@ -5,12 +5,14 @@ Unset values are read from the same environment variables that the other SDKs an
 
 from __future__ import annotations
 
+import contextlib
 import ipaddress
 import os
 import re
 import socket
 import ssl
 import threading
+import time
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Callable
@@ -93,10 +95,10 @@ class Dialer:
         return f"Bearer {token}"
 
     def connect(
-        self, address: str, shake_hands: Callable[[ssl.SSLSocket], None], *, has_token: bool, timeout: float
+        self, address: str, shake_hands: Callable[[ssl.SSLSocket], None], *, has_token: bool, deadline: float
     ) -> socket.socket:
         """Opens a connection. With `has_token`, a plain-text connection is allowed only to a loopback address."""
-        connection = _open(address, timeout)
+        connection = _open(address, deadline)
         try:
             if context := self.tls_context():
                 try:
@@ -107,7 +109,7 @@ class Dialer:
                 except ssl.SSLError as error:
                     connection.close()
                     self.check_fallback(address, error)
-                    connection = _open(address, timeout)
+                    connection = _open(address, deadline)
             self.check_plain_text(address, connection.getpeername()[0], has_token=has_token)
         except BaseException:
             connection.close()
@@ -163,10 +165,23 @@ def split_address(address: str) -> tuple[str, int]:
     return host.strip("[]"), int(port)
 
 
-def _open(address: str, timeout: float) -> socket.socket:
-    connection = socket.create_connection(split_address(address), timeout=min(timeout, CONNECT_TIMEOUT))
-    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    return connection
+def _open(address: str, deadline: float) -> socket.socket:
+    """`socket.create_connection` would give each address of the host the whole timeout."""
+    failure: OSError = TimeoutError("timed out")
+    for family, kind, protocol, _, peer in socket.getaddrinfo(*split_address(address), type=socket.SOCK_STREAM):
+        if (remaining := deadline - time.monotonic()) <= 0:
+            break
+        try:
+            with contextlib.ExitStack() as on_failure:
+                connection = on_failure.enter_context(socket.socket(family, kind, protocol))
+                connection.settimeout(min(remaining, CONNECT_TIMEOUT))
+                connection.connect(peer)
+                connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                on_failure.pop_all()
+                return connection
+        except OSError as error:
+            failure = error
+    raise failure
 
 
 def _is_loopback(host: str) -> bool:

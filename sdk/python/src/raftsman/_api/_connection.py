@@ -64,7 +64,7 @@ class Connection:
             self._authorization = self._dialer.authorization()
             shake_hands = partial(self._shake_hands, min(timeout, HANDSHAKE_TIMEOUT))
             self._socket = self._dialer.connect(
-                self.address, shake_hands, has_token=self._authorization is not None, timeout=self._within_deadline(timeout)
+                self.address, shake_hands, has_token=self._authorization is not None, deadline=self.deadline
             )
         if self._authorization:
             headers = {**headers, "Authorization": self._authorization}
