@@ -15,7 +15,9 @@ import (
 
 const (
 	// While a queue has this many unfinished batches, further submits wait and form a larger one.
-	queueBatchesMax = 4
+	queueBatchesMax = 2
+	// A batch with the maximum number of jobs cannot grow, so it has a higher limit.
+	queueFullBatchesMax = 4
 	// Two batches fit into the window.
 	submitBatchBytesMax = 256 << 10
 )
@@ -137,7 +139,8 @@ func (q *submitQueues) makeReady(submit *pendingSubmit) {
 }
 
 func (q *submitQueues) startSender(queue *submitQueue) {
-	if len(queue.ready) > 0 && !queue.isGathering && queue.senders < queueBatchesMax {
+	hasRoom := queue.senders < queueBatchesMax || len(queue.ready) >= batchItemsMax && queue.senders < queueFullBatchesMax
+	if len(queue.ready) > 0 && !queue.isGathering && hasRoom {
 		queue.isGathering = true
 		queue.senders++
 		go q.sendNextBatch(queue)

@@ -16,7 +16,9 @@ import { type Content, type Limits, PendingSubmit, type Queue } from "./pending-
 const { setImmediate } = timers;
 
 /** While a queue has this many unfinished batches, further submits wait and form a larger one. */
-const BATCHES_MAX = 4;
+const BATCHES_MAX = 2;
+/** A batch with the maximum number of jobs cannot grow, so it has a higher limit. */
+const FULL_BATCHES_MAX = 4;
 /** Larger batches save almost nothing more, and two of them fit into the window. */
 const JOBS_MAX = 256;
 const CHARS_MAX = 256 << 10;
@@ -71,7 +73,7 @@ export class Batcher {
     // Callers that submit in a loop have queued their next jobs by then.
     setImmediate(() => {
       queue.isScheduled = false;
-      while (queue.ready.length > 0 && queue.batches < BATCHES_MAX) void this.#send(queue, takeBatch(queue));
+      while (canStartBatch(queue)) void this.#send(queue, takeBatch(queue));
     });
   }
 
@@ -87,6 +89,10 @@ export class Batcher {
     if (queue.submits === 0) this.#queues.delete(queue.name);
     this.#schedule(queue);
   }
+}
+
+function canStartBatch({ ready, batches }: Queue): boolean {
+  return ready.length > 0 && batches < (ready.length >= JOBS_MAX ? FULL_BATCHES_MAX : BATCHES_MAX);
 }
 
 /** Removes the oldest ready submits, each with the successors that wait only for this batch. Returns them in call order. */
