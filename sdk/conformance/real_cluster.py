@@ -22,6 +22,7 @@ from cluster_cases import (
     released,
     restarts,
     schedules,
+    slow_download,
     values,
 )
 from python_kit import ProcessExitedError, exit_on_signals, time_limit
@@ -29,7 +30,7 @@ from suite.driver import Sdk
 
 # These parts have one case for each complete SDK.
 SCENARIOS = {"connections": connections.run, "failover": failover.run, "restarts": restarts.run, "bursts": bursts.run,
-             "frozen_follower": frozen_follower.run, "headroom": headroom.run}
+             "frozen_follower": frozen_follower.run, "headroom": headroom.run, "slow_download": slow_download.run}
 PARTS = ("values", "schedules", "checkpoints", *SCENARIOS)
 # Each part takes at most a few minutes on an idle host.
 PART_SECONDS_MAX = 900

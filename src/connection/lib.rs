@@ -249,6 +249,15 @@ impl ClusterConnection {
         &self.shared.config.token
     }
 
+    /// Opens another connection, for calls that must not wait behind the data on the shared one.
+    ///
+    /// # Errors
+    /// If the JobTracker does not accept the connection in time, or the token cannot be loaded.
+    #[doc(hidden)]
+    pub async fn separate_channel(&self, address: &Address) -> Result<GrpcChannel, tonic::codegen::StdError> {
+        Ok(channel::connect(&self.shared.config, address, &Traffic::default()).await?.0)
+    }
+
     /// Subscribes to the current view and its changes.
     pub fn watch(&self) -> watch::Receiver<ClusterView> {
         self.shared.view.subscribe()

@@ -34,6 +34,7 @@ mod health;
 #[cfg(feature = "cli")]
 mod http;
 mod journal;
+mod lease_renewal;
 #[cfg(feature = "cli")]
 mod metadata;
 mod middleware;

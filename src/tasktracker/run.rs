@@ -293,6 +293,12 @@ impl EventLoop {
                     self.drop_stream(&why, more);
                 }
             }
+            Effect::RenewLease(request) => {
+                let now = self.now();
+                if let Some(stream) = &mut self.stream {
+                    stream.renew_lease(&self.link, *request, now);
+                }
+            }
             Effect::Start(push, payload) => {
                 self.pool.grace = self.session.grace().into();
                 self.pool.start(push, payload);
@@ -395,13 +401,8 @@ impl EventLoop {
         match event {
             StreamEvent::Received(number, message) if Some(number) == current => {
                 let is_welcome = matches!(message, pb::session_response::Message::Welcome(_));
-                if let (pb::session_response::Message::Welcome(welcome), Some(stream)) =
-                    (&message, &mut self.stream)
-                {
-                    stream.term = Some(welcome.term);
-                }
                 if let Some(stream) = &mut self.stream {
-                    stream.take_progress();
+                    stream.on_received(&message);
                 }
                 self.received_at = self.now();
                 self.session.on(Event::Received(message), self.received_at, effects);
@@ -410,6 +411,9 @@ impl EventLoop {
                     self.backoff.reset();
                     self.failure = None;
                 }
+            }
+            StreamEvent::LeaseRenewed(number, at) if Some(number) == current => {
+                self.on(Event::LeaseRenewed(at), effects)
             }
             StreamEvent::Lost(number, status) if Some(number) == current => {
                 let Some(stream) = &self.stream else { return };
@@ -428,7 +432,7 @@ impl EventLoop {
                 }
             }
             // The event belongs to an earlier stream.
-            StreamEvent::Received(..) | StreamEvent::Lost(..) => {}
+            StreamEvent::Received(..) | StreamEvent::LeaseRenewed(..) | StreamEvent::Lost(..) => {}
         }
     }
 

@@ -4,13 +4,16 @@
 use pb::session_request::Message as ToCluster;
 use pb::session_response::Message as FromCluster;
 use pb::task_tracker_service_client::TaskTrackerServiceClient;
-use raftsman_connection::{MESSAGE_BYTES_MAX, Target};
+use raftsman_connection::{ClusterConnection, MESSAGE_BYTES_MAX, Target};
+use raftsman_domain::Millis;
 use raftsman_protocol::{Reason, RpcError, pb};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
+
+use super::lease_renewal;
 
 /// The capacity of the outgoing queue. A full queue means that the connection is stalled. The stream is then
 /// replaced, and the new one resends all important messages.
@@ -22,6 +25,8 @@ const PROGRESS_BYTES_MIN: u64 = 16 << 10;
 #[derive(Debug)]
 pub(super) enum StreamEvent {
     Received(u64, FromCluster),
+    /// The lease now counts from this time.
+    LeaseRenewed(u64, Millis),
     Lost(u64, Status),
 }
 
@@ -36,6 +41,11 @@ pub(super) struct Stream {
     pub(super) drop_at: Option<Instant>,
     /// The bytes that the connection had received at the latest [`Stream::take_progress`].
     received_bytes: u64,
+    /// The bytes that the connection had received at the latest acknowledgement or renewal of the lease.
+    bytes_at_renewal: u64,
+    /// Drives the task that renews the lease, while there is one.
+    renewals: watch::Sender<Millis>,
+    events: mpsc::Sender<StreamEvent>,
     queue: Option<mpsc::Sender<pb::SessionRequest>>,
     reader: JoinHandle<()>,
 }
@@ -43,8 +53,19 @@ pub(super) struct Stream {
 impl Stream {
     pub(super) fn open(number: u64, target: Target, events: mpsc::Sender<StreamEvent>) -> Stream {
         let (queue, requests) = mpsc::channel(QUEUE_MAX);
-        let reader = tokio::spawn(read(number, target.clone(), requests, events));
-        Stream { number, target, term: None, drop_at: None, received_bytes: 0, queue: Some(queue), reader }
+        let reader = tokio::spawn(read(number, target.clone(), requests, events.clone()));
+        Stream {
+            number,
+            bytes_at_renewal: target.traffic().received_bytes(),
+            renewals: watch::Sender::new(Millis::ZERO),
+            events,
+            target,
+            term: None,
+            drop_at: None,
+            received_bytes: 0,
+            queue: Some(queue),
+            reader,
+        }
     }
 
     /// # Errors
@@ -59,6 +80,36 @@ impl Stream {
     pub(super) fn take_progress(&mut self) -> bool {
         let before = std::mem::replace(&mut self.received_bytes, self.target.traffic().received_bytes());
         self.received_bytes - before >= PROGRESS_BYTES_MIN
+    }
+
+    pub(super) fn on_received(&mut self, message: &FromCluster) {
+        self.take_progress();
+        if let FromCluster::Welcome(welcome) = message {
+            self.term = Some(welcome.term);
+        } else if let FromCluster::HeartbeatAck(_) = message {
+            self.bytes_at_renewal = self.received_bytes;
+        }
+    }
+
+    /// Renews the lease only while a download progresses. A slow leader must not get a connection from every TaskTracker.
+    pub(super) fn renew_lease(&mut self, link: &ClusterConnection, request: pb::PollRequest, now: Millis) {
+        let received = self.target.traffic().received_bytes();
+        if received - self.bytes_at_renewal < PROGRESS_BYTES_MIN {
+            return;
+        }
+        self.bytes_at_renewal = received;
+        self.renewals.send_replace(now);
+        if !self.renewals.is_closed() {
+            return;
+        }
+        let (number, events, due_at) = (self.number, self.events.clone(), self.renewals.subscribe());
+        let destination = (link.clone(), self.target.address.clone());
+        tokio::spawn(async move {
+            let report = |at| events.send(StreamEvent::LeaseRenewed(number, at));
+            if let Err(error) = lease_renewal::run(destination, request, due_at, report).await {
+                raftsman_log::debug!(%error, "failed to renew the lease during a download");
+            }
+        });
     }
 
     /// Makes the leader end the stream behind its last push. Later messages are discarded, as on a lost stream.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 from urllib.parse import quote
@@ -26,14 +27,21 @@ def run(sdks: list[Sdk], raftsman: Path, folder: Path) -> bool:
     return run_cases("bursts", {sdk.name: partial(check_burst, sdk, raftsman, folder / sdk.name) for sdk in sdks}, concurrency=1)
 
 
-def check_burst(sdk: Sdk, raftsman: Path, folder: Path) -> None:
+@contextlib.contextmanager
+def cluster_behind(link: Link, raftsman: Path, folder: Path) -> Iterator[RealCluster]:
     folder.mkdir()
-    cluster, link = RealCluster(raftsman, folder), Link(BYTES_PER_SECOND)
+    cluster = RealCluster(raftsman, folder)
     with contextlib.ExitStack() as stack:
         relays = [stack.enter_context(contextlib.closing(Listener(partial(link.relay, address)))) for address in cluster.clients]
         # A gRPC client connects to the advertised address of the leader, so that address must cross the link too.
         cluster.advertised = [relay.address for relay in relays]
         stack.enter_context(cluster)
+        yield cluster
+
+
+def check_burst(sdk: Sdk, raftsman: Path, folder: Path) -> None:
+    link = Link(BYTES_PER_SECOND)
+    with cluster_behind(link, raftsman, folder) as cluster:
         leader = cluster.advertised[cluster.wait_for_leader()]
         environment = {**cluster.environment, "RAFTSMAN_ADDR": f"https://{reserve_address()},https://{leader}"}
         before = link.connections

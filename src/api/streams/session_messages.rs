@@ -172,6 +172,7 @@ pub(crate) struct SessionParams {
     pub(crate) times: SessionTimes,
     pub(crate) limits: Limits,
     pub(crate) leader: String,
+    pub(crate) accepts_heartbeat_polls: bool,
 }
 
 /// Converts a message to its wire form. The result is a single message, except for a push of large jobs.
@@ -193,6 +194,7 @@ pub(crate) fn to_tracker(message: ToTracker, params: &SessionParams) -> Vec<pb::
                 terminate_grace: Some(duration(params.times.terminate_grace.into())),
             }),
             leader: params.leader.clone(),
+            accepts_heartbeat_polls: params.accepts_heartbeat_polls,
         }),
         ToTracker::Rejected(rejected) => Response::Refused(rejection(rejected)),
         ToTracker::HeartbeatAck(sequence) => Response::HeartbeatAck(pb::HeartbeatAck { sequence }),

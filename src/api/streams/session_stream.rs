@@ -19,6 +19,7 @@ use raftsman_jobtracker::session_messages::{FromTracker, LogLines, OUTBOX_MESSAG
 use raftsman_jobtracker::tasktracker_info::{TaskTrackerInfo, TaskTrackerRegistration};
 use raftsman_protocol::pb::session_request::Message;
 use raftsman_protocol::{pb, truncate_utf8};
+use raftsman_state_machine::schema::level::Rule;
 use tokio::sync::mpsc::{self, WeakSender};
 use tokio::sync::watch;
 use tokio_stream::wrappers::ReceiverStream;
@@ -67,6 +68,8 @@ pub(crate) fn open(
         times: tracker.options().sessions,
         limits: tracker.with_state(|machine| machine.tables().meta().limits),
         leader: tracker.name().to_owned(),
+        accepts_heartbeat_polls: tracker
+            .with_state(|machine| Rule::HeartbeatPollsAreForwarded.applies_at(machine.feature_level())),
     };
     let responses = ReceiverStream::new(inbox).flat_map(move |message| {
         let _ = &responses_live;

@@ -17809,6 +17809,9 @@ pub struct Welcome {
     /// The leader's node id, for display.
     #[prost(string, tag = "6")]
     pub leader: ::prost::alloc::string::String,
+    /// Whether every JobTracker accepts a `heartbeat_only` poll for this session.
+    #[prost(bool, tag = "7")]
+    pub accepts_heartbeat_polls: bool,
 }
 /// The limits that a TaskTracker must observe.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -18294,6 +18297,10 @@ pub struct PollRequest {
     /// feature level 17, it can be rejected. Do not send it over gRPC before then, because an older JobTracker ignores the field.
     #[prost(bool, tag = "13")]
     pub heartbeat_only: bool,
+    /// With `heartbeat_only`, this names the session of a stream whose acknowledgements are queued behind pushes. Send such a
+    /// poll on another connection. Its response has only the session id and the lease.
+    #[prost(string, tag = "14")]
+    pub session_id: ::prost::alloc::string::String,
 }
 /// The jobs and instructions for a TaskTracker. The response also acknowledges the poll as a heartbeat: a quorum
 /// confirmed the leader after the poll arrived.

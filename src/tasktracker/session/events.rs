@@ -33,6 +33,8 @@ pub(crate) enum Event {
     Opened,
     /// A message arrived from the cluster.
     Received(FromCluster),
+    /// The cluster confirmed an [`Effect::RenewLease`] of this time.
+    LeaseRenewed(Millis),
     /// The stream ended.
     StreamLost,
     /// An execution finished, with its last log lines.
@@ -60,6 +62,8 @@ pub(crate) enum Event {
 )]
 pub(crate) enum Effect {
     Send(ToCluster),
+    /// Send this heartbeat beside the stream, whose acknowledgements are late.
+    RenewLease(Box<pb::PollRequest>),
     /// Start an execution. The payload has been moved out of the push, so the runner is its only owner.
     Start(Arc<pb::JobPush>, Bytes),
     Stop(ExecutionId, StopCause),

@@ -16,6 +16,8 @@ const UNACKNOWLEDGED_MAX: usize = 64;
 pub(super) struct Heartbeats {
     pub(super) interval: Millis,
     pub(super) stop_working_after: Millis,
+    /// Whether the cluster accepts heartbeats beside the stream.
+    pub(super) may_poll: bool,
     sequence: u64,
     next_at: Millis,
     /// The sequence number and send time of each unacknowledged heartbeat on this stream.
@@ -30,6 +32,7 @@ impl Heartbeats {
         Heartbeats {
             interval,
             stop_working_after,
+            may_poll: false,
             sequence: 0,
             next_at: Millis::ZERO,
             unacknowledged,
@@ -72,8 +75,16 @@ impl Heartbeats {
             self.unacknowledged.front().copied().filter(|(sent, _)| *sent <= sequence)
         {
             self.unacknowledged.pop_front();
-            self.last_acknowledged = self.last_acknowledged.max(Some(sent_at));
+            self.renew(sent_at);
         }
+    }
+
+    pub(super) fn renew(&mut self, sent_at: Millis) {
+        self.last_acknowledged = self.last_acknowledged.max(Some(sent_at));
+    }
+
+    pub(super) fn awaits_acknowledgement(&self) -> bool {
+        !self.unacknowledged.is_empty()
     }
 
     /// Returns when to stop working, unless another acknowledgement arrives first.

@@ -180,6 +180,10 @@ impl Session {
         match event {
             Event::Opened => self.send_hello(now, effects),
             Event::Received(message) => self.on_message(message, now, effects),
+            Event::LeaseRenewed(sent_at) => {
+                self.heartbeats.renew(sent_at);
+                self.resume_if_leased(now);
+            }
             Event::StreamLost => self.phase = Phase::Detached,
             Event::Ended(ended, lines) => self.on_finished(ended, lines, now, effects),
             Event::Lines(execution, lines) => self.add_lines(execution.as_u64(), lines, now),
@@ -320,7 +324,10 @@ impl Session {
             FromCluster::Refused(rejection) => self.on_rejection(rejection, effects),
             FromCluster::Push(push) => push.jobs.into_iter().for_each(|job| self.on_push(job, now, effects)),
             FromCluster::CompletedAck(ack) => self.on_completed_ack(ack, now, effects),
-            FromCluster::HeartbeatAck(ack) => self.on_heartbeat_ack(ack.sequence, now),
+            FromCluster::HeartbeatAck(ack) => {
+                self.heartbeats.acknowledge(ack.sequence);
+                self.resume_if_leased(now);
+            }
             FromCluster::Terminate(order) => {
                 let grace = order.grace.and_then(|grace| read_duration(grace).ok()).unwrap_or(self.grace);
                 self.stop(order.execution, StopCause::Terminated(order.reason), plus(now, grace), effects);
@@ -337,10 +344,8 @@ impl Session {
         }
     }
 
-    /// Handles a heartbeat acknowledgement. A TaskTracker that was cut off accepts work again if the
-    /// heartbeat is recent enough.
-    fn on_heartbeat_ack(&mut self, sequence: u64, now: Millis) {
-        self.heartbeats.acknowledge(sequence);
+    /// A TaskTracker that was cut off accepts work again if the acknowledged heartbeat is recent enough.
+    fn resume_if_leased(&mut self, now: Millis) {
         if self.cut_off && self.heartbeats.stop_working_at().is_some_and(|at| at > now) {
             self.cut_off = false;
             self.must_report_slots = true;
@@ -370,6 +375,7 @@ impl Session {
                 .filter(|received| !received.is_zero())
                 .unwrap_or(or)
         };
+        self.heartbeats.may_poll = welcome.accepts_heartbeat_polls;
         self.heartbeats.interval = duration(welcome.heartbeat_interval, self.heartbeats.interval);
         self.heartbeats.stop_working_after =
             duration(welcome.stop_working_after, self.heartbeats.stop_working_after);

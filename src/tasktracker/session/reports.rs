@@ -37,7 +37,22 @@ impl Session {
             effects.push(Effect::Send(ToCluster::Pull(pb::Pull { free_slots })));
         }
         if self.heartbeats.due_at() <= now {
+            if self.heartbeats.may_poll && self.heartbeats.awaits_acknowledgement() {
+                effects.push(Effect::RenewLease(Box::new(self.heartbeat_poll())));
+            }
             effects.push(Effect::Send(ToCluster::Heartbeat(self.heartbeat(now))));
+        }
+    }
+
+    fn heartbeat_poll(&self) -> pb::PollRequest {
+        pb::PollRequest {
+            node_group: self.info.node_group.clone(),
+            identity: self.info.identity.clone(),
+            start_number: self.info.start_number,
+            kinds: self.info.kinds.clone(),
+            heartbeat_only: true,
+            session_id: self.session_id.clone(),
+            ..pb::PollRequest::default()
         }
     }
 

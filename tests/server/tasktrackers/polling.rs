@@ -298,6 +298,25 @@ async fn heartbeat_needs_an_open_session_and_gets_no_jobs() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn heartbeat_renews_a_named_session_only_for_its_owner_and_while_it_is_open() {
+    let cluster = Cluster::with(1, long_sessions).await;
+    let poller = Poller::of(&cluster, "w1", 7).await;
+    let mut client = poller.clients[0].clone();
+    submit(&cluster, 0, "t1").await;
+    let session_id =
+        client.poll(poller.request.clone()).await.expect("a session opens").into_inner().session_id;
+    let heartbeat = pb::PollRequest { heartbeat_only: true, session_id, ..poller.request.clone() };
+    let response = client.poll(heartbeat.clone()).await.expect("the session is open").into_inner();
+    assert!(response.jobs.is_empty() && response.stop_working_after.is_some(), "{response:?}");
+    let foreign = client.poll(pb::PollRequest { identity: "w2".into(), ..heartbeat.clone() }).await;
+    assert_eq!(RpcError::from(foreign.expect_err("w1 owns the session")).reason, Reason::SessionUnknown);
+    client.poll(pb::PollRequest { leave: true, ..poller.request.clone() }).await.expect("the session ends");
+    let ended = client.poll(heartbeat).await.expect_err("the session has ended");
+    assert_eq!(RpcError::from(ended).reason, Reason::SessionUnknown);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn heartbeat_is_not_forwarded_to_a_leader_that_may_be_older() {
     let cluster = Cluster::at_first_feature_level(3).await;
     let poller = Poller::of(&cluster, "w1", 7).await;

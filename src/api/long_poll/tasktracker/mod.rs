@@ -7,6 +7,7 @@
 mod bridge;
 mod sessionless;
 mod state;
+mod streamed;
 #[cfg(test)]
 mod tests;
 
@@ -70,6 +71,10 @@ impl TaskTrackerPolls {
         mut poll: pb::PollRequest,
     ) -> Result<pb::PollResponse, Status> {
         let (key, _) = self.identify(&poll.node_group, &poll.identity, poll.start_number)?;
+        if poll.heartbeat_only && !poll.session_id.is_empty() {
+            return with_commit_timeout(streamed::renew_lease(&self.tracker, leader, key, poll.session_id))
+                .await;
+        }
         if poll.heartbeat_only {
             // A new session must not renew the lease, because the jobs in the download may have been reclaimed.
             let Some(bridge) = self.existing_bridge(&key) else {

@@ -150,6 +150,16 @@ impl LeaderState {
                     self.handle_tracker_message(now, session, payload, permit)?;
                 }
             }
+            ToLeader::RenewLease { session, owner, permit: _permit, reply } => {
+                let is_open = self.streams.contains_key(&session)
+                    && !self.ending.contains(&session)
+                    && self.machine.read().tables().indexes().session(session) == Some(&owner);
+                if is_open {
+                    self.dispatcher.step(now, Event::MessageReceived { session });
+                }
+                // The caller may have gone away.
+                let _ = reply.send(is_open);
+            }
             ToLeader::Detached { stream } => self.detach(now, stream),
             ToLeader::PauseDispatch(pause) => self.deliveries.pauses.push(pause),
             ToLeader::Listen { listening, outbox, stream } => self.listen(listening, outbox, stream),

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use raftsman_dispatch::client_notifier::Subscription;
-use raftsman_domain::{ExecutionId, Kind, NodeGroup, RunId, SessionId};
+use raftsman_domain::{ExecutionId, Identity, Kind, NodeGroup, RunId, SessionId};
 use raftsman_state_machine::schema::command::{JobPlan, OfflineReason, Purge};
 use raftsman_state_machine::{Applied, Command, LogEntry, Reply};
 use tokio::sync::{oneshot, watch};
@@ -44,6 +44,13 @@ pub enum ToLeader {
         stream: u64,
         message: FromTracker,
         permit: AdmissionPermit,
+    },
+    /// A heartbeat that arrived beside the session's stream. The reply says whether that stream is open.
+    RenewLease {
+        session: SessionId,
+        owner: (NodeGroup, Identity),
+        permit: AdmissionPermit,
+        reply: oneshot::Sender<bool>,
     },
     Detached {
         stream: u64,
