@@ -88,6 +88,7 @@ def test_a_chord_survives_a_leader_kill(site, request):
     assert site.redis.hvals("starts") == [b"1"] * (size + 1)
 
 
+@pytest.mark.timeout(1800)  # The delay grows with the load of the host.
 def test_delayed_tasks_stay_in_the_cluster_and_survive_its_restart(site):
     size, cluster = 10_000, site.cluster
     site.worker("-c", "8")
