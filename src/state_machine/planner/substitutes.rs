@@ -5,11 +5,14 @@
 use raftsman_domain::{Action, JobId, JobSpec, RunId, Timestamp, Warning, WarningCode};
 
 use super::Plan;
-use crate::schema::row::{FinalState, HistoryRow};
-use crate::{BaseError, LogEvent, Order, Rows, RunState};
+use crate::query::backfills::{named_source, shares_scope};
+use crate::schema::row::{FinalState, HistoryRow, JobRow};
+use crate::{BaseError, LogEvent, Order, Rows, RunState, RunView};
 
 /// How many runs may lie between a failed occurrence and a trigger that makes up for it.
 const NEARBY_RUNS_MAX: usize = 16;
+/// How many of a periodic job's newest runs are searched for a trigger that makes up for its backfill.
+const SOURCE_RUNS_MAX: usize = 256;
 
 #[expect(clippy::missing_errors_doc, reason = "every method fails only if the disk cannot be read")]
 impl Rows<'_> {
@@ -32,7 +35,7 @@ impl Rows<'_> {
 pub(super) fn warn(rows: &Rows<'_>, plan: &mut Plan, original: RunId) -> Result<(), BaseError> {
     let row = rows.finished_run(original)?.filter(|row| row.final_state != FinalState::Succeeded);
     let Some((row, job)) = row.zip(rows.job_row(original.job)?) else { return Ok(()) };
-    if let Some(warning) = substitute(rows, (original, &row), &job.spec)? {
+    if let Some(warning) = substitute(rows, (original, &row), &job)? {
         plan.warnings.push(warning);
         plan.doubt_from(0);
     } else if plan.warnings.is_empty() && row.resolution().is_some() {
@@ -50,8 +53,9 @@ pub(super) fn warn(rows: &Rows<'_>, plan: &mut Plan, original: RunId) -> Result<
 fn substitute(
     rows: &Rows<'_>,
     (run, row): (RunId, &HistoryRow),
-    spec: &JobSpec,
+    job: &JobRow,
 ) -> Result<Option<Warning>, BaseError> {
+    let spec = &job.spec;
     if rows.late_result(run, row)? == Some(Action::ExecuteSuccess) {
         let message = format!("the last execution of run {run} reported a success after the run had ended");
         return Ok(Some(Warning::new(WarningCode::RepeatsSuccess, message)));
@@ -68,9 +72,13 @@ fn substitute(
         is_requested_again(rows, run, row)?
             .then(|| format!("another trigger with the input of run {run} is active or may have succeeded"))
     } else if !spec.is_periodic() {
-        None
-    } else if let Some(later) = trigger_after(rows, run, row)? {
-        Some(format!("run {later} was triggered after run {run}, and may have made up for it"))
+        trigger_beside_backfill(rows, job)?.map(|later| {
+            format!(
+                "run {later} was triggered after this backfill, and may have made up for one of its times"
+            )
+        })
+    } else if let Some(later) = run_in_same_period(rows, run, row)? {
+        Some(format!("run {later} was triggered or retried, and may have made up for run {run}"))
     } else {
         failed_occurrence_before(rows, run, row)?.map(|earlier| {
             format!("run {run} was triggered after run {earlier} failed, and may stand for the same work")
@@ -88,36 +96,82 @@ fn is_requested_again(rows: &Rows<'_>, run: RunId, row: &HistoryRow) -> Result<b
         }))
 }
 
-/// Returns a run that was triggered with the same input before the next occurrence, unless it has failed without an effect.
-fn trigger_after(rows: &Rows<'_>, run: RunId, row: &HistoryRow) -> Result<Option<RunId>, BaseError> {
-    let mut next_occurrence = Timestamp::MAX;
-    for later in rows.runs(run.job, Order::Oldest, Some(run.number), NEARBY_RUNS_MAX)?.rows {
-        let (is_manual, due, planned, overrides, may_have_effect) = match &later.state {
-            RunState::Active(it) => (it.manual, it.due, it.extension.planned, &it.extension.overrides, true),
-            RunState::Ended(it) if matches!(it.final_state, FinalState::Skipped { .. }) => continue,
-            RunState::Ended(it) => (
-                it.manual,
-                it.due,
-                it.extension.planned,
-                &it.extension.overrides,
-                it.final_state == FinalState::Succeeded
-                    || it.extension.outcome_unknown
-                    || rows.has_partial_work(it.extension.workflow, it.extension.store)?,
-            ),
+/// Returns another manual run with the same input whose time lies between the same two occurrences, if it may have had an
+/// effect since this work became due. A retry has the time of its original, so run numbers do not show the order.
+fn run_in_same_period(rows: &Rows<'_>, run: RunId, row: &HistoryRow) -> Result<Option<RunId>, BaseError> {
+    let mut nearby = rows.runs(run.job, Order::Oldest, Some(run.number), NEARBY_RUNS_MAX)?.rows;
+    nearby.extend(rows.runs(run.job, Order::Newest, Some(run.number), NEARBY_RUNS_MAX)?.rows);
+    let (nearby, time) = (Vec::from_iter(nearby.iter().filter_map(OtherRun::of)), row.planned());
+    let occurrences =
+        || nearby.iter().filter(|it| !it.is_manual).map(OtherRun::time).chain((!row.manual).then_some(time));
+    let start = occurrences().filter(|at| *at <= time).max();
+    let end = occurrences().filter(|at| *at > time).min().unwrap_or(Timestamp::MAX);
+    for other in &nearby {
+        let has_same_input = match &other.view.state {
+            RunState::Active(it) => it.extension.overrides == row.extension.overrides,
+            RunState::Ended(it) => it.extension.overrides == row.extension.overrides,
         };
-        // The retry of a trigger has the trigger's time.
-        let time = planned.unwrap_or(due);
-        if !is_manual {
-            next_occurrence = next_occurrence.min(time);
-        } else if may_have_effect
-            && (planned.is_none() || time >= row.ended && time != row.planned())
-            && time < next_occurrence
-            && *overrides == row.extension.overrides
+        // `apply` itself compares a run with its original and with the other retries of that.
+        let is_related = other.time() == time && (other.planned.is_some() || other.view.id < run);
+        if other.is_manual
+            && has_same_input
+            && !is_related
+            && (start..Some(end)).contains(&Some(other.time()))
+            && other.may_have_effect_since(rows, time)?
         {
-            return Ok(Some(later.id));
+            return Ok(Some(other.view.id));
         }
     }
     Ok(None)
+}
+
+/// Returns a run of a backfill's periodic job that was triggered after the backfill was created, and may have had an effect.
+fn trigger_beside_backfill(rows: &Rows<'_>, backfill: &JobRow) -> Result<Option<RunId>, BaseError> {
+    let Some(source) = named_source(&backfill.spec) else { return Ok(None) };
+    if !rows.job_row(source)?.is_some_and(|job| shares_scope(&backfill.spec, &job.spec)) {
+        return Ok(None);
+    }
+    for other in rows.runs(source, Order::Newest, None, SOURCE_RUNS_MAX)?.rows.iter().filter_map(OtherRun::of)
+    {
+        if other.is_manual
+            && other.time() >= backfill.created
+            && other.may_have_effect_since(rows, backfill.created)?
+        {
+            return Ok(Some(other.view.id));
+        }
+    }
+    Ok(None)
+}
+
+/// An active or finished run that was not skipped.
+struct OtherRun<'a> {
+    view: &'a RunView,
+    is_manual: bool,
+    due: Timestamp,
+    planned: Option<Timestamp>,
+}
+
+impl OtherRun<'_> {
+    fn of(view: &RunView) -> Option<OtherRun<'_>> {
+        let (is_manual, due, planned) = match &view.state {
+            RunState::Active(it) => (it.manual, it.due, it.extension.planned),
+            RunState::Ended(it) if matches!(it.final_state, FinalState::Skipped { .. }) => return None,
+            RunState::Ended(it) => (it.manual, it.due, it.extension.planned),
+        };
+        Some(OtherRun { view, is_manual, due, planned })
+    }
+
+    fn time(&self) -> Timestamp {
+        self.planned.unwrap_or(self.due)
+    }
+
+    fn may_have_effect_since(&self, rows: &Rows<'_>, since: Timestamp) -> Result<bool, BaseError> {
+        let RunState::Ended(it) = &self.view.state else { return Ok(true) };
+        Ok(it.ended >= since
+            && (it.final_state == FinalState::Succeeded
+                || it.extension.outcome_unknown
+                || rows.has_partial_work(it.extension.workflow, it.extension.store)?))
+    }
 }
 
 /// Returns the failed occurrence that a triggered run may have been meant to make up for. Retrying both would repeat the work.

@@ -23,7 +23,8 @@ type Example = (Code, [Response; 2]);
 
 #[test]
 fn every_warning_appears_only_with_its_cause() {
-    let examples = [about_runs(), about_changes(), about_backfills(), about_definitions()].concat();
+    let examples =
+        [about_runs(), about_substitutes(), about_changes(), about_backfills(), about_definitions()].concat();
     let wrong = Vec::from_iter(examples.iter().filter(|(code, [with, without])| {
         !with.warns_of(&[*code])
             || !without.error.is_empty()
@@ -33,6 +34,22 @@ fn every_warning_appears_only_with_its_cause() {
     assert!(wrong.is_empty(), "{wrong:#?}");
     let covered = BTreeSet::from_iter(examples.iter().map(|(code, _)| code.as_str()));
     assert_eq!(covered, BTreeSet::from_iter(Code::ALL.iter().map(|(name, _)| *name)));
+}
+
+/// Each history ends with the retry of a failure for which another run has made up, or has tried to.
+fn about_substitutes() -> Vec<Example> {
+    let (fail, trigger, retry) = (FailAt(0), Send(Trigger), |run| Send(RetryRun(run, Continue)));
+    let histories = [
+        (vec![trigger, fail, trigger, fail, retry(1)], retry(1)),
+        (vec![NextHour, fail, trigger, fail, retry(1), fail, retry(1)], retry(1)),
+        (vec![NextHour, fail, Send(Backfill(1)), fail, trigger], retry(0)),
+    ];
+    Vec::from_iter(histories.map(|(before, last)| {
+        (
+            Code::RepeatsTrigger,
+            [Drain, fail].map(|end| after(&hourly(), &[&before[..], &[end, last]].concat())),
+        )
+    }))
 }
 
 fn about_runs() -> Vec<Example> {
