@@ -355,7 +355,32 @@ pub fn label_list(labels: &Labels, separator: &str) -> String {
     labels.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(separator)
 }
 
+/// A drain explains a wait only if no other TaskTracker for the run has gone offline since.
 fn why_ready(rows: &Rows<'_>, busy: &LoadSnapshot, demand: &Demand) -> Result<WaitExplanation, BaseError> {
+    let explanation = why_not_taken(rows, busy, demand)?;
+    if explanation.details.reason() != pb::WaitReason::Drained || demand.pin.is_some() {
+        return Ok(explanation);
+    }
+    let mut trackers = rows.trackers_of(&demand.group, busy)?;
+    trackers.retain(|t| t.row.kinds.is_empty() || t.row.kinds.contains(&demand.kind));
+    let drained_at = trackers.iter().filter_map(|t| t.row.drained.as_ref()).map(|it| it.hold.since).max();
+    let lost = trackers
+        .iter()
+        .find(|t| !t.row.is_online() && t.row.drained.is_none() && Some(t.row.since) > drained_at);
+    Ok(lost.map_or(explanation, |lost| {
+        let sentence = format!(
+            "TaskTracker {} of node group {} is offline, and the others are drained",
+            lost.identity, demand.group
+        );
+        WaitExplanation::new(pb::WaitReason::NoTasktracker, sentence)
+    }))
+}
+
+fn why_not_taken(
+    rows: &Rows<'_>,
+    busy: &LoadSnapshot,
+    demand: &Demand,
+) -> Result<WaitExplanation, BaseError> {
     let Demand { group, kind, labels, pin, .. } = demand;
     if let Some(paused) = paused(rows, group)? {
         return Ok(paused);

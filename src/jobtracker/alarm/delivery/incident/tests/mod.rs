@@ -276,6 +276,21 @@ fn alarm_that_was_sent_before_the_upgrade_recovers_under_its_old_key() {
 }
 
 #[test]
+fn drain_does_not_hide_the_loss_of_another_tasktracker() {
+    for reason in [OfflineReason::Left, OfflineReason::Silent] {
+        let mut world = world();
+        drain(&mut world, "trade");
+        world.start_worker("trade", "w2");
+        world.submit([repeating("rollup", 60)]);
+        world.run_until(100);
+        world.disconnect("trade", reason);
+        world.run_until(1400);
+        let messages = format!("{:?}", world.receivers[CHAT].messages);
+        assert!(messages.contains("rollup") && !messages.contains("ENDED"), "{messages}");
+    }
+}
+
+#[test]
 fn drain_is_quiet_even_after_the_tasktracker_stops() {
     let mut world = world();
     drain(&mut world, "trade");
