@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt, stream};
@@ -40,12 +41,14 @@ pub(crate) const HEARTBEATS_MISSED: u32 = 3;
 
 pub(crate) type Responses = Pin<Box<dyn Stream<Item = Result<pb::SessionResponse, Status>> + Send>>;
 
-/// Opens a session. `messages` holds the messages that follow the hello.
+/// Opens a session. `messages` holds the messages that follow the hello. While `is_downloading` is set, the
+/// TaskTracker may be silent for its whole lease, because closing the stream would lose the pushes in transit.
 pub(crate) fn open(
     tracker: &JobTracker,
     leader: LeaderHandle,
     hello: pb::Hello,
     messages: impl Stream<Item = Result<pb::SessionRequest, Status>> + Send + Unpin + 'static,
+    is_downloading: Arc<AtomicBool>,
 ) -> Result<Responses, Status> {
     let [version, host] =
         [&hello.sdk_version, &hello.host].map(|text| truncate_utf8(text.clone(), DETAIL_BYTES_MAX));
@@ -88,6 +91,7 @@ pub(crate) fn open(
         progress: ProgressReporter::new(Arc::clone(tracker.progress()), identity, number),
         scope,
         idle_timeout,
+        is_downloading,
         ended,
         error_sender,
     };
@@ -113,6 +117,7 @@ struct SessionReader {
     scope: TrackerScope,
     /// How long the stream may be idle.
     idle_timeout: Duration,
+    is_downloading: Arc<AtomicBool>,
     /// Cancelled when the response stream ends, which ends the session even if the TaskTracker keeps sending.
     ended: CancellationToken,
     error_sender: ErrorSender,
@@ -136,6 +141,17 @@ impl SessionReader {
         }
     }
 
+    /// Returns how long it has waited.
+    async fn wait_until_idle(&self) -> Duration {
+        tokio::time::sleep(self.idle_timeout).await;
+        if !self.is_downloading.load(Ordering::Relaxed) {
+            return self.idle_timeout;
+        }
+        let extension = self.tracker.options().sessions.stop_working_after.saturating_sub(self.idle_timeout);
+        tokio::time::sleep(extension).await;
+        self.idle_timeout + extension
+    }
+
     async fn read_messages(
         &mut self,
         mut messages: impl Stream<Item = Result<pb::SessionRequest, Status>> + Unpin,
@@ -146,8 +162,8 @@ impl SessionReader {
                 message = messages.next() => message.transpose(),
                 () = self.ended.cancelled() => return Ok(()),
                 () = self.tracker.stopping().cancelled() => return Ok(()),
-                () = tokio::time::sleep(self.idle_timeout) => {
-                    raftsman_log::info!(stream = self.stream, silence = ?self.idle_timeout, "closing a TaskTracker's stream after missed heartbeats");
+                silence = self.wait_until_idle() => {
+                    raftsman_log::info!(stream = self.stream, ?silence, "closing a TaskTracker's stream after missed heartbeats");
                     return Ok(());
                 }
             };

@@ -317,6 +317,25 @@ async fn heartbeat_renews_a_named_session_only_for_its_owner_and_while_it_is_ope
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn session_outlasts_missed_heartbeats_during_a_large_response() {
+    let cluster = Cluster::with(1, |options| {
+        long_sessions(options);
+        options.sessions.heartbeat = Duration::from_secs(1);
+    })
+    .await;
+    let mut poller = Poller::of(&cluster, "w1", 7).await;
+    let large = pb::Job { payload: vec![b'x'; 100_000].into(), ..job("large") };
+    let request = pb::SubmitRequest { jobs: vec![large], idempotency: None };
+    cluster.jobs(0).await.submit(request).await.expect("the job is accepted");
+    poller.next_jobs().await;
+    // Only time can show that nothing closes the session.
+    tokio::time::sleep(Duration::from_secs(4)).await;
+    let heartbeat = pb::PollRequest { heartbeat_only: true, ..poller.request.clone() };
+    poller.clients[0].poll(heartbeat).await.expect("the session is still open");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn heartbeat_is_not_forwarded_to_a_leader_that_may_be_older() {
     let cluster = Cluster::at_first_feature_level(3).await;
     let poller = Poller::of(&cluster, "w1", 7).await;

@@ -3,9 +3,11 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::StreamExt;
+use prost::Message as _;
 use raftsman_domain::{ExecutionId, Labels, Scope};
 use raftsman_jobtracker::leader::LeaderHandle;
 use raftsman_jobtracker::{CallerContext, JobTracker};
@@ -24,6 +26,8 @@ use crate::streams::session_stream::{self, HEARTBEATS_MISSED, Responses};
 const QUEUED_MESSAGES_MAX: usize = 64;
 /// The maximum number of session messages that one poll produces.
 const MESSAGES_PER_POLL_MAX: usize = 7;
+/// On a slow link, a response of this size can still be in transit when the next heartbeat is due.
+const LARGE_RESPONSE_BYTES: usize = 64 << 10;
 
 pub(super) struct SessionBridge {
     send: mpsc::Sender<pb::SessionRequest>,
@@ -34,6 +38,8 @@ pub(super) struct SessionBridge {
     scope: Scope,
     /// How long a poll waits for something to deliver.
     poll_timeout: Duration,
+    /// Whether the newest poll has received a large response.
+    is_downloading: Arc<AtomicBool>,
     /// Cancelled when the poller disconnects before its response, or when the token that opened the session
     /// expires or is revoked.
     cancelled: CancellationToken,
@@ -60,7 +66,14 @@ impl SessionBridge {
             ..pb::Hello::default()
         };
         let (send, requests) = mpsc::channel(QUEUED_MESSAGES_MAX);
-        let responses = session_stream::open(tracker, leader, hello, ReceiverStream::new(requests).map(Ok))?;
+        let is_downloading = Arc::<AtomicBool>::default();
+        let responses = session_stream::open(
+            tracker,
+            leader,
+            hello,
+            ReceiverStream::new(requests).map(Ok),
+            Arc::clone(&is_downloading),
+        )?;
         let bridge = SessionBridge {
             send,
             state: watch::Sender::new(PollState::new(poll)),
@@ -68,6 +81,7 @@ impl SessionBridge {
             labels: poll.labels.clone(),
             scope: CallerContext::scope(),
             poll_timeout: tracker.options().sessions.heartbeat,
+            is_downloading,
             cancelled: CallerContext::cancelled_with_access(),
         };
         Ok((Arc::new(bridge), responses))
@@ -143,7 +157,13 @@ impl SessionBridge {
                 .await;
         waited.unwrap_or(Ok(()))?;
         in_flight.responded = true;
-        Ok(self.update(|state| state.response(sequence)))
+        Ok(self.update(|state| {
+            let response = state.response(sequence);
+            if state.is_newest(sequence) {
+                self.is_downloading.store(response.encoded_len() >= LARGE_RESPONSE_BYTES, Ordering::Relaxed);
+            }
+            response
+        }))
     }
 
     /// Reports results and returns their acknowledgements, or `None` if the session ended before all had
