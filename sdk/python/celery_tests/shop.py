@@ -6,6 +6,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from billiard.connection import Connection
 from celery import Celery, current_app, shared_task
 from celery.exceptions import Ignore, Reject
 from celery.utils.log import get_task_logger
@@ -77,6 +78,22 @@ def add(a, b):
 def add_from_thread(self, a, b):
     with ThreadPoolExecutor() as threads:
         return threads.submit(self.app.send_task, add.name, (a, b)).result().id
+
+
+@shared_task
+def stop_worker_within_result():
+    """Writes its result in two parts, as the pool does with a large one."""
+    send = Connection._send
+
+    def send_in_parts(connection, data):
+        Connection._send = send
+        send(connection, data[:4])
+        time.sleep(2)
+        os.kill(os.getppid(), signal.SIGTERM)
+        time.sleep(5)
+        send(connection, data[4:])
+
+    Connection._send = send_in_parts
 
 
 @shared_task

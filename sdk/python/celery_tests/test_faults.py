@@ -10,7 +10,7 @@ import pytest
 from celery import chord
 
 from python_kit import is_running, wait_until
-from shop import add, early, late, length
+from shop import add, early, late, length, stop_worker_within_result
 
 
 @contextlib.contextmanager
@@ -53,6 +53,12 @@ def test_a_warm_shutdown_of_a_minute_repeats_nothing(site):
     assert site.processes.wait_for_exit(worker) == 0
     assert [site.job(result.id)["state"] for result in running] == ["SUCCEEDED"] * 2
     assert [site.starts(name) for name in ("early", "late", "prefetched")] == [1, 1, 1]
+
+
+def test_a_warm_shutdown_keeps_a_partly_read_result(site):
+    worker, result = site.worker(), stop_worker_within_result.delay()
+    assert site.processes.wait_for_exit(worker) == 0
+    assert site.job(result.id)["state"] == "SUCCEEDED"
 
 
 def test_an_expired_lease_stops_only_late_tasks(site):

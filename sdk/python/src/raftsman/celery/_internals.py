@@ -6,8 +6,11 @@ first section.
 
 from __future__ import annotations
 
+import contextlib
 import functools
+import inspect
 import re
+import selectors
 from collections.abc import Iterator
 from typing import Any, Callable, Protocol
 
@@ -32,6 +35,8 @@ _HOOKED_METHODS = {
     "celery.worker.consumer:Consumer": ("connect", "on_ready", "update_strategies", "reset_rate_limits"),
     "celery.worker.request:Request": ("revoked", "reject", "on_timeout", "_announce_revoked", "_context"),
 }
+#: For how many seconds a shutdown waits for the next part of a result. Its process may have died.
+_RESULT_PART_WAIT = 10.0
 _TRACER_FRAME = re.compile(r'^  File ".*/celery/app/trace\.py".*\n(?:    .*\n)*', re.MULTILINE)
 
 # Sending
@@ -167,6 +172,17 @@ def is_shutting_down() -> bool:
     return state.should_stop is not None or state.should_terminate is not None
 
 
+def finish_reading_results(consumer: Any) -> None:
+    """Before Celery 5.7, the prefork pool loses a large result that the event loop has read only in part when it stops."""
+    for descriptor, entry in list(consumer.hub.readers.items()) if consumer.hub else ():
+        if entry and inspect.isgenerator(reader := entry[0]) and reader.__name__ == "_recv_message":
+            with contextlib.suppress(OSError, EOFError), selectors.DefaultSelector() as selector:
+                selector.register(descriptor, selectors.EVENT_READ)
+                for _ in reader:
+                    if not selector.select(_RESULT_PART_WAIT):
+                        break
+
+
 class TaskHooks(Protocol):
     """Follows one request."""
 
@@ -215,6 +231,16 @@ def hook_consumer(
 
     consumer.connect, consumer.on_ready, consumer.reset_rate_limits = hooked_connect, hooked_ready, hooked_reset
     consumer.update_strategies = functools.partial(_update_strategies, consumer, consumer.update_strategies, on_request)
+    if consumer.hub:
+        consumer.hub.reset = functools.partial(_reset_event_loop, consumer, consumer.hub.reset)
+
+
+def _reset_event_loop(consumer: Any, reset: Callable[[], None]) -> None:
+    """Older releases discard the event loop's readers before they stop any bootstep."""
+    try:
+        finish_reading_results(consumer)
+    finally:
+        reset()
 
 
 def _update_strategies(consumer: Any, update: Callable[[], None], on_request: Callable[[WorkerRequest], TaskHooks]) -> None:

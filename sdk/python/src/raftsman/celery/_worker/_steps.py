@@ -83,6 +83,7 @@ class RaftsmanHooks(bootsteps.StartStopStep):
             self._watch.stop()
         if consumer.connection:
             consumer.connection.transport.give_back(include_started=False)
+        _internals.finish_reading_results(consumer)
 
     shutdown = stop
 
