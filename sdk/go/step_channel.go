@@ -191,7 +191,9 @@ func (c clusterSteps) send(ctx context.Context, path string, body object, field 
 	s := c.session
 	body["node_group"], body["identity"], body["execution"] = s.who.NodeGroup, s.who.Identity, c.execution
 	items, _ := body["items"].([]Item)
-	_, err := s.tracker.Client.persist(ctx, post(path, body, field), response, func(err error) bool {
+	request := post(path, body, field)
+	request.uploads = s.uploads
+	_, err := s.tracker.Client.persist(ctx, request, response, func(err error) bool {
 		if lacksCall(err) {
 			return false
 		}
