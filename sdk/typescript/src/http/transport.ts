@@ -47,6 +47,9 @@ const UNREACHABLE_MS = 300_000;
 /** The extra time for a large request, which may share the link with a full window. It doubles after each timeout of a call. */
 const UPLOAD_MS = 5000;
 const UPLOAD_DOUBLINGS_MAX = 5;
+/** A request's size adds more time. The limit leaves time for a failover within the default deadline. */
+const UPLOAD_BYTES_PER_SECOND = 128 << 10;
+const TRANSFER_SECONDS_MAX = 10;
 /** A request of at most this size gets no extra time, and does not wait for the bytes of larger ones. */
 export const SMALL_BYTES_MAX = 16 << 10;
 export const IDLE_CONNECTIONS_MAX = 16;
@@ -250,7 +253,8 @@ export function isCredentialError(error: unknown): error is CallError {
 /** A poll gets none, because it must try another connection within the lease. */
 function uploadAllowanceMs(request: Request, bytes: number, timeouts: number): number {
   const isUpload = bytes > SMALL_BYTES_MAX && request.attemptTimeoutMs !== LONG_POLL_TIMEOUT_MS;
-  return isUpload ? UPLOAD_MS * 2 ** Math.min(timeouts, UPLOAD_DOUBLINGS_MAX) : 0;
+  const transferMs = 1000 * Math.min(Math.floor(bytes / UPLOAD_BYTES_PER_SECOND), TRANSFER_SECONDS_MAX);
+  return isUpload ? UPLOAD_MS * 2 ** Math.min(timeouts, UPLOAD_DOUBLINGS_MAX) + transferMs : 0;
 }
 
 function closedError(maybeDone: boolean): CallError {

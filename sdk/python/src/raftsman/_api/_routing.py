@@ -32,6 +32,8 @@ _UNREACHABLE_FOR = 300.0
 _UPLOAD_TIME = 5.0
 #: That time doubles after each timeout of a request, at most this many times.
 _UPLOAD_DOUBLINGS_MAX = 4
+#: A request's size adds more time. The limit leaves time for a failover within the default deadline.
+_UPLOAD_BYTES_PER_SECOND, _TRANSFER_SECONDS_MAX = 128 << 10, 10
 
 
 class Undelivered(Exception):
@@ -133,9 +135,11 @@ class Retries:
         """Returns the address and the timeouts of the next attempt."""
         self.news = self._router.read_news()
         self._index, self._attempts = self._router.current, self._attempts + 1
+        size, upload = len(body or b""), 0.0
         # A poll gets no extra time, because it must try another connection within the lease.
-        is_upload = len(body or b"") > SMALL_BYTES_MAX and self._request.target != "/v1/poll"
-        upload = _UPLOAD_TIME * 2 ** min(self.timeouts, _UPLOAD_DOUBLINGS_MAX) if is_upload else 0.0
+        if size > SMALL_BYTES_MAX and self._request.target != "/v1/poll":
+            upload = _UPLOAD_TIME * 2 ** min(self.timeouts, _UPLOAD_DOUBLINGS_MAX)
+            upload += min(size // _UPLOAD_BYTES_PER_SECOND, _TRANSFER_SECONDS_MAX)
         return self._router.addresses[self._index], Timeouts(self._request.attempt_timeout, upload, self.deadline)
 
     def pauses_after(self, error: ConnectionSetupError | AttemptFailed) -> Iterator[float]:

@@ -10,6 +10,10 @@ final class Timeouts {
     private static final long UPLOAD_MS = 7_000;
     /** The time for an upload doubles after each timeout, at most this many times. */
     private static final int DOUBLINGS_MAX = 4;
+    /** The size of a request adds the time that it takes at this rate. */
+    private static final int UPLOAD_BYTES_PER_SECOND = 128 << 10;
+    /** This limit leaves time for a failover within the default deadline. */
+    private static final int TRANSFER_SECONDS_MAX = 10;
 
     private final long deadline;
     private int doublings;
@@ -31,7 +35,8 @@ final class Timeouts {
 
     /** Returns the additional time until the response to a request of this size starts. */
     long uploadMs(int bytes) {
-        return bytes > SubmitWindow.SMALL_CHARS_MAX ? UPLOAD_MS << doublings : 0;
+        long transferMs = 1_000L * Math.min(bytes / UPLOAD_BYTES_PER_SECOND, TRANSFER_SECONDS_MAX);
+        return bytes > SubmitWindow.SMALL_CHARS_MAX ? (UPLOAD_MS << doublings) + transferMs : 0;
     }
 
     /** Returns a socket timeout that ends after {@code ms} or at the deadline. */
