@@ -34,14 +34,15 @@ type session struct {
 	store    *resultStore
 	results  batcher[resultAck]
 	lines    batcher[linesAck]
-	// uploads keeps large results and log lines from crowding out the polls on a slow link.
+	// uploads keeps large results, log lines, items and checkpoints from crowding out the polls on a slow link.
 	uploads *flow.Window
 	// ctx outlives the context of Run, because the drain needs the cluster. It is the parent of the jobs' contexts.
 	ctx   context.Context
 	abort context.CancelCauseFunc
-	// connecting is the context of the first poll, for which a drain waits only briefly.
-	connecting     context.Context
-	stopConnecting context.CancelFunc
+	// connecting is the context of the first poll, for which a drain waits only briefly unless its response is downloading.
+	connecting          context.Context
+	stopConnecting      context.CancelFunc
+	hasSeenSlowDownload atomic.Bool
 	// background counts the SDK's goroutines, but not those of jobs, which may never end.
 	background sync.WaitGroup
 
@@ -133,7 +134,11 @@ func (s *session) drain(timeout time.Duration, failure error) {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 	s.isDraining, s.failure = true, errors.Join(s.failure, failure)
-	time.AfterFunc(firstPollWait, s.stopConnecting)
+	time.AfterFunc(firstPollWait, func() {
+		if !s.hasSeenSlowDownload.Load() {
+			s.stopConnecting()
+		}
+	})
 	if timeout > 0 && s.drainUntil.IsZero() {
 		s.drainUntil = time.Now().Add(timeout)
 	}
@@ -144,7 +149,11 @@ func (s *session) pollUntilLeft() error {
 		body, response := s.describe(number), pollResponse{Limits: defaultLimits}
 		ctx, request := s.ctx, post(apiPath("poll"), body, "stop_working_after")
 		request.attemptTimeout, request.isFirstPoll = longPollTimeout, !hasConnected
-		request.onSlowDownload = s.heartbeatsFor(body)
+		heartbeat := s.heartbeatsFor(body)
+		request.onSlowDownload = func() {
+			s.postponeLeaving()
+			heartbeat()
+		}
 		if !hasConnected && !body.Draining {
 			ctx = s.connecting
 		}

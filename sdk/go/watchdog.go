@@ -90,6 +90,14 @@ func (s *session) mustLeave(now time.Time) bool {
 	return hasPassed(s.idleSince, leaveTimeout, now) || hasPassed(s.drainUntil, leaveTimeout, now)
 }
 
+// postponeLeaving records the progress of a poll response, whose jobs a drain has to return.
+func (s *session) postponeLeaving() {
+	s.hasSeenSlowDownload.Store(true)
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	s.idleSince = time.Time{}
+}
+
 // occupiedSlots requires the mutex.
 func (s *session) occupiedSlots() int {
 	count, now := 0, time.Now()

@@ -53,7 +53,7 @@ export class AttemptTimeout extends CallError {}
 
 /** A larger body is written in pieces of this size, each of which counts as progress. */
 const PIECE_BYTES = 64 << 10;
-/** It is short because the leader closes a worker's session after three silent seconds. */
+/** It is short because the leader may close a worker's session after three silent seconds. */
 const SLOW_DOWNLOAD_INTERVAL_MS = 500;
 
 /** Sends the request. It rejects with a `CallError` if there is no complete response. */

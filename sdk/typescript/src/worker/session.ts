@@ -61,7 +61,7 @@ const GRACES_UNTIL_FAILED = 4;
 
 export class Session {
   readonly #closed = new AbortController();
-  /** Aborts the first poll, for which a drain waits only briefly. */
+  /** Aborts the first poll, for which a drain waits only briefly unless its response is downloading. */
   readonly #connecting = new AbortController();
   readonly #reporter: Reporter;
   readonly #level: FeatureLevel;
@@ -75,6 +75,7 @@ export class Session {
   /** Why the credentials of the last poll were rejected, until a poll succeeds. */
   #rejection?: string;
   #hasConnected = false;
+  #hasSeenSlowDownload = false;
   #isDraining = false;
   #drainUntil = Infinity;
   #idleSince = Infinity;
@@ -190,6 +191,13 @@ export class Session {
       else if (isFirstPoll || !isOutage(error)) throw error;
       onRetry(error);
     };
+    const heartbeat = this.#heartbeatsFor(body);
+    const onSlowDownload = () => {
+      // A drain waits for the response, to return its jobs.
+      this.#hasSeenSlowDownload = true;
+      this.#idleSince = Infinity;
+      heartbeat();
+    };
     const request = {
       method: "POST",
       path: path("poll"),
@@ -198,7 +206,7 @@ export class Session {
       isFirstPoll,
       signal,
       onRetry,
-      onSlowDownload: this.#heartbeatsFor(body),
+      onSlowDownload,
     } as const;
     try {
       return await persist(() => this.settings.transport.call<PollResponse>(request), onError, signal);
@@ -312,7 +320,7 @@ export class Session {
       }
     }
     this.#idleSince = this.#isDrained() ? Math.min(this.#idleSince, now) : Infinity;
-    if (now >= this.#idleSince + FIRST_POLL_WAIT_MS) this.#connecting.abort();
+    if (now >= this.#idleSince + FIRST_POLL_WAIT_MS && !this.#hasSeenSlowDownload) this.#connecting.abort();
     if (now >= Math.min(this.#idleSince, this.#drainUntil + DRAIN_GRACE_MS) + LEAVE_TIMEOUT_MS) this.#closed.abort();
   }
 

@@ -21,7 +21,7 @@ SLOW_AFTER = 0.05
 HANDSHAKE_TIMEOUT = 3.0
 #: A TLS socket reports progress only after a whole write, so larger requests are written in parts.
 _WRITE_BYTES_MAX = 64 << 10
-#: How often, in seconds, a slow download is reported. The leader closes a worker's session after three silent seconds.
+#: How often, in seconds, a slow download is reported. The leader may close a worker's session after three silent seconds.
 _SLOW_DOWNLOAD_INTERVAL = 0.5
 
 

@@ -113,6 +113,8 @@ class Session:
         self._drain_until = self._lease = self._lease_until = self._idle_since = float("inf")
         #: When the request that obtained the lease was sent.
         self._lease_from = float("-inf")
+        #: When a slow poll response last made progress. A drain waits for it, to return its jobs.
+        self._downloaded_at = float("-inf")
         self._grace = GRACE_DEFAULT
         self._result_max, self._error_max, self._lines_max = RESULT_BYTES_MAX, ERROR_BYTES_MAX, 64 << 10
         #: Set after the first successful poll.
@@ -263,10 +265,15 @@ class Session:
         """Retries the same poll until it succeeds. If the identity is in use, waits for the previous holder to go offline."""
         retry_until = float("inf")
         heartbeats = DownloadHeartbeats(self._transport, body, self._apply_heartbeat)
+
+        def on_slow_download() -> None:
+            self._downloaded_at = time.monotonic()
+            heartbeats.start_next()
+
         while True:
             request = long_poll("poll", body, has_connected=self.connected.is_set())
             try:
-                return self._transport.send(request._replace(on_slow_download=heartbeats.start_next), None, abort)
+                return self._transport.send(request._replace(on_slow_download=on_slow_download), None, abort)
             except Conflict as error:
                 retry_until = min(retry_until, time.monotonic() + _IDENTITY_WAIT)
                 if time.monotonic() >= retry_until:
@@ -478,7 +485,7 @@ class Session:
         """Returns when to shut down even if the cluster does not respond. This is soon if only the final poll is left to send."""
         is_idle = self._draining and not (self._running or self._reporter.unacknowledged or self._reporter.returning)
         self._idle_since = min(self._idle_since, now) if is_idle else float("inf")
-        return min(self._idle_since, self._drain_until) + 4 * _SHORT_GRACE
+        return min(max(self._idle_since, self._downloaded_at), self._drain_until) + 4 * _SHORT_GRACE
 
     def _stop_remaining(self) -> None:
         """Stops all executions at the end of the session, because other TaskTrackers will run them again."""

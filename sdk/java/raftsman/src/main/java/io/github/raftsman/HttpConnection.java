@@ -27,7 +27,7 @@ final class HttpConnection implements Closeable {
     private static final int HEADER_BYTES_MAX = 64 << 10;
     /** Larger than any valid response, because lists are paginated. */
     private static final int BODY_BYTES_MAX = 256 << 20;
-    /** It is short because the leader closes a worker's session after three silent seconds. */
+    /** It is short because the leader may close a worker's session after three silent seconds. */
     private static final Duration SLOW_DOWNLOAD_INTERVAL = Duration.ofMillis(500);
 
     /** The TCP socket, which differs from {@link #socket} if the connection uses TLS. */

@@ -20,6 +20,8 @@ final class Poller {
     private static final Log LOG = Log.of(TaskTracker.class);
     /** A JobTracker responds within one second, and a lease of seven must leave time for further attempts. */
     private static final Duration READ_TIMEOUT = Duration.ofMillis(2_500);
+    /** The longest time between two progress reports of a download that has not timed out. */
+    private static final Duration DOWNLOAD_SILENCE_MAX = Duration.ofSeconds(3);
 
     private static final long RETRY_DELAY_MS = 1_000;
     private static final long STALE_RESPONSE_DELAY_MS = 50;
@@ -42,6 +44,7 @@ final class Poller {
     private long leaseStart = MonotonicClock.now();
 
     private volatile long leaseDeadline;
+    private volatile long downloadingUntil = MonotonicClock.now();
     private volatile boolean hasResponse;
     private volatile Duration stopWorkingAfter = Duration.ofSeconds(7);
     private volatile Duration terminateGrace = TERMINATE_GRACE_DEFAULT;
@@ -106,6 +109,11 @@ final class Poller {
         return hasResponse && MonotonicClock.hasPassed(leaseDeadline);
     }
 
+    /** Returns whether a slow poll response has recently made progress. */
+    boolean isDownloading() {
+        return !MonotonicClock.hasPassed(downloadingUntil);
+    }
+
     /**
      * Polls until the TaskTracker has left the cluster.
      *
@@ -121,7 +129,11 @@ final class Poller {
             long pollNumber = lastPollNumber.incrementAndGet();
             boolean[] isFinalPoll = new boolean[1];
             ApiClient.Request poll = pollRequest(pollNumber, isFinalPoll);
-            poll.onSlowDownload = heartbeatsFor(pollNumber);
+            Runnable heartbeat = heartbeatsFor(pollNumber);
+            poll.onSlowDownload = () -> {
+                downloadingUntil = MonotonicClock.deadlineAfter(DOWNLOAD_SILENCE_MAX);
+                heartbeat.run();
+            };
             try {
                 Map<String, Object> response = retries.send(poll, () -> attemptEnded.countDown());
                 hasLeft = isFinalPoll[0];
@@ -144,6 +156,10 @@ final class Poller {
 
     /** Sends an extra poll, which ends the pending long poll so that the cluster learns of the drain immediately. */
     void wakeUp() {
+        if (isDownloading()) {
+            // The cluster would send the at-most-once jobs of that response a second time.
+            return;
+        }
         hasWokenUp.set(true);
         sendExtraPoll(false);
         firstWakeUpEnded.countDown();

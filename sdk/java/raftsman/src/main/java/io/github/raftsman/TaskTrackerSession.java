@@ -280,11 +280,11 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
             }
             if (poller.hasResponse()) {
                 Threads.start(threadName("leave"), poller::wakeUp);
-            } else if (!poller.awaitPendingPoll(LEAVE_TIMEOUT) && stopped.getCount() > 0) {
+            } else if (!poller.awaitPendingPoll(LEAVE_TIMEOUT) && !shouldAwaitDownload() && stopped.getCount() > 0) {
                 Threads.start(threadName("leave"), poller::leaveUnconfirmedSession)
                         .join(LEAVE_TIMEOUT.toMillis());
             }
-            if (!stopped.await(poller.hasConnected() ? LEAVE_TIMEOUT.toMillis() : 0, TimeUnit.MILLISECONDS)) {
+            if (!awaitLeft()) {
                 LOG.warn(
                         "TaskTracker " + identity
                                 + " is stopping without notifying the cluster, which is not responding",
@@ -296,6 +296,19 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
             api.close();
             Thread.currentThread().interrupt();
         }
+    }
+
+    private boolean awaitLeft() throws InterruptedException {
+        boolean hasLeft = stopped.await(poller.hasConnected() ? LEAVE_TIMEOUT.toMillis() : 0, TimeUnit.MILLISECONDS);
+        while (!hasLeft && shouldAwaitDownload()) {
+            hasLeft = stopped.await(LEAVE_TIMEOUT.toMillis(), TimeUnit.MILLISECONDS);
+        }
+        return hasLeft;
+    }
+
+    /** A drain waits for a poll response that makes progress, to return its jobs. */
+    private boolean shouldAwaitDownload() {
+        return poller.isDownloading() && !MonotonicClock.hasPassed(drainDeadline);
     }
 
     /** Hands executions that did not stop back to the cluster, so that they run elsewhere immediately. */
