@@ -80,6 +80,7 @@ visit('under a path prefix no link, call or stream leaves it', behindProxy, asyn
 visit('after 502s from the proxy the live log reconnects, and a click is applied once', behindProxy, async ({ page, click, sees }, { call, beginOutage, endOutage }) => {
   const { id } = await submit(call, 'reconnected', { trigger_delay: '1h', payload: 'echo "back at $((6 * 7))"' })
   await Promise.all([page.waitForResponse('**/logs/tail?*'), page.goto(`${PREFIX}/jobs/${id}`)])
+  await page.getByLabel('Lifecycle events').check()
   await sees('received', page.getByRole('log'))
   const failed = beginOutage()
   await click('Run now')
