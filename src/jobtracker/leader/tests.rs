@@ -1,6 +1,7 @@
 //! Tests a leader term without Raft. Each scenario applies or rejects the proposed entries directly.
 
 mod delivery;
+mod identities;
 mod isolation;
 mod routes;
 
@@ -108,6 +109,14 @@ impl Term {
     /// Commits entries until nothing is left to propose, and returns their commands.
     fn commit(&mut self) -> Vec<Command> {
         std::iter::from_fn(|| self.commit_entry()).flatten().collect()
+    }
+
+    /// Lets time pass, and commits the entries before and after it.
+    fn wait(&mut self, seconds: u64) {
+        self.commit();
+        self.now += Duration::from_secs(seconds);
+        self.state.tick(self.now);
+        self.commit();
     }
 
     /// Commits one entry, if there is anything to propose, and returns its commands.
@@ -482,7 +491,7 @@ fn run_reclaimed_twice_runs_alone() {
             // The process died, and its successor does not know these executions.
             term.send(ToLeader::Detached { stream });
             (stream, inbox) = term.hello_of("g", start, &[]);
-            term.commit();
+            term.wait(2);
             assert_eq!(pushed(&mut inbox).len(), together, "level {level}, start {start}");
         }
         term.submit("c");
@@ -499,7 +508,7 @@ fn suspects_occupy_a_quarter_of_the_tasktrackers_and_other_runs_pass_them() {
     for start in 1..=3 {
         trackers.drain(..).for_each(|(stream, _)| term.send(ToLeader::Detached { stream }));
         trackers.extend((0..4).map(|n| term.hello_as(&format!("w{n}"), "g", start, &[])));
-        term.commit();
+        term.wait(2);
     }
     let mut pushes = |term: &mut Term| {
         term.commit();

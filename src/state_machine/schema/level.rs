@@ -134,6 +134,8 @@ pub enum Rule {
     CodesTellErrorsApart,
     /// A one-shot job that a restore skips raises `job_skipped`.
     RestoresReportSkips,
+    /// A disconnected TaskTracker with executions gets time to reconnect before another process can take its identity.
+    IdentitiesSurviveReconnects,
 }
 
 impl Rule {

@@ -9,6 +9,7 @@ mod cleanup_schedule;
 mod delivery;
 mod entry;
 mod feedback;
+mod identities;
 mod proposal;
 mod quarantine;
 mod sessions;
@@ -37,7 +38,8 @@ use crate::session_messages::{SessionRejection, ToTracker};
 use cleanup_schedule::CleanupSchedule;
 use delivery::Deliveries;
 use feedback::FeedbackDelivery;
-use proposal::Origin;
+use identities::Identities;
+use proposal::{Origin, PendingSession};
 use sessions::{OpenStream, send};
 use stats_collector::StatsCollector;
 
@@ -63,6 +65,7 @@ pub struct LeaderState {
     entries_in_flight: usize,
     streams: BTreeMap<SessionId, OpenStream>,
     by_stream: BTreeMap<u64, SessionId>,
+    identities: Identities,
     /// The sessions whose stream did not accept a message and must be closed.
     stalled: Vec<SessionId>,
     /// The groups that may have runs to dispatch.
@@ -112,6 +115,7 @@ impl LeaderState {
             entries_in_flight: 0,
             streams: BTreeMap::new(),
             by_stream: BTreeMap::new(),
+            identities: Identities::default(),
             stalled: Vec::new(),
             dirty: BTreeSet::new(),
             expected: ExpectedRuns::default(),
@@ -142,7 +146,9 @@ impl LeaderState {
                 let weight = permit.bytes();
                 self.queues.push_weighed(queue, weight, command, Origin::Caller { reply, _permit: permit });
             }
-            ToLeader::Hello { hello, outbox, stream } => self.handle_hello(hello, outbox, stream)?,
+            ToLeader::Hello { hello, outbox, stream } => {
+                self.handle_hello(now, PendingSession { hello, outbox, stream })?
+            }
             ToLeader::FromTracker { stream, message: payload, permit } => {
                 // Ignore messages from a stream that was replaced or closed.
                 if let Some(session) = self.by_stream.get(&stream).copied() {
@@ -213,6 +219,7 @@ impl LeaderState {
                 Intent::Offline { .. } | Intent::Dispatch { .. } => {}
             }
         }
+        self.retry_waiting_hellos(now);
         self.fail_timed_out_feedback(now);
         if self.cleanup.is_due(now) && !(self.can_search() && self.cleanup.want_search(now)) {
             self.queues.push(AdmissionQueue::Completion, Command::Expire, Origin::Internal);
@@ -318,6 +325,9 @@ impl LeaderState {
         }
         if let Origin::Feedback { group, runs, .. } = origin {
             self.feedback.concluded(group, runs);
+        }
+        if let Origin::Hello(pending) = origin {
+            self.identities.release(pending);
         }
         if let Origin::Search = origin {
             self.cleanup.end_search();
@@ -450,8 +460,9 @@ impl LeaderState {
     pub fn end(mut self, now: Instant) {
         let waiting: Vec<Origin> = self.queues.drain().map(|(_, origin)| origin).collect();
         self.handle_failed_entry(now, waiting, true);
-        for (_, stream) in std::mem::take(&mut self.streams) {
-            send(&stream.outbox, ToTracker::Rejected(SessionRejection::NotLeader));
+        let waiting = self.identities.waiting.into_values().map(|pending| pending.outbox);
+        for outbox in self.streams.into_values().map(|stream| stream.outbox).chain(waiting) {
+            send(&outbox, ToTracker::Rejected(SessionRejection::NotLeader));
         }
     }
 }

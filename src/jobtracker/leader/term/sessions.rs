@@ -25,7 +25,7 @@ use super::cleanup_schedule::{BACKLOG_RUNS, RETENTION_OVERSHOOT_MAX};
 use super::proposal::{Origin, PendingSession};
 use crate::leader::admission::controller::{AdmissionPermit, AdmissionQueue};
 use crate::session_messages::{
-    ExecutionResult, FromTracker, Hello, LogLines, Outbox, Sample, SessionRejection, ToTracker,
+    ExecutionResult, FromTracker, LogLines, Outbox, Sample, SessionRejection, ToTracker,
 };
 
 /// The number of heartbeats between comparisons of a session's executions with the ones that its TaskTracker
@@ -49,21 +49,9 @@ pub(super) struct OpenStream {
 const COMPLETE_BYTES_MAX: usize = 2 << 20;
 
 impl LeaderState {
-    pub(super) fn handle_hello(
-        &mut self,
-        hello: Hello,
-        outbox: Outbox,
-        stream: u64,
-    ) -> Result<(), BaseError> {
-        let known = self.machine.read().tables().tracker_row(&hello.node_group, &hello.identity)?;
-        let rival =
-            known.filter(|row| row.is_online() && row.incarnation != hello.start).map(|row| row.session);
-        if rival.is_some_and(|session| self.dispatcher.roster().is_attached(session)) {
-            // The other process still has a stream and may be alive. Two processes must not hold one
-            // identity.
-            send(&outbox, ToTracker::Rejected(SessionRejection::IdentityInUse));
-            return Ok(());
-        }
+    /// Proposes the command that opens or resumes a session.
+    pub(super) fn propose_online(&mut self, pending: PendingSession) {
+        let hello = &pending.hello;
         let online = TrackerOnline {
             node_group: hello.node_group.clone(),
             identity: hello.identity.clone(),
@@ -74,12 +62,7 @@ impl LeaderState {
         };
         let has_level = self.machine.read().feature_level() >= level::WORKFLOWS;
         let command = online_command(online, has_level.then_some(&hello.labels));
-        self.queues.push(
-            AdmissionQueue::Completion,
-            command,
-            Origin::Hello(Box::new(PendingSession { hello, outbox, stream })),
-        );
-        Ok(())
+        self.queues.push(AdmissionQueue::Completion, command, Origin::Hello(Box::new(pending)));
     }
 
     /// Once the cluster supports labels, makes the TaskTrackers whose labels were ignored send a new hello. They keep
@@ -337,6 +320,7 @@ impl LeaderState {
     }
 
     pub(super) fn detach(&mut self, now: Instant, stream: u64) {
+        self.identities.waiting.remove(&stream);
         if let Some(session) = self.by_stream.get(&stream).copied() {
             self.close_stream(session);
             self.dispatcher.step(now, Event::Detached { session, stream });

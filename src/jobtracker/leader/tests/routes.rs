@@ -217,7 +217,7 @@ fn routed_suspect_runs_alone_on_a_tasktracker_that_matches() {
     for (start, together) in [(8, 2), (9, 1)] {
         term.send(ToLeader::Detached { stream });
         (stream, inbox) = term.hello_with(("labelled", "g", start), &[], gpu());
-        term.commit();
+        term.wait(2);
         assert_eq!(pushed(&mut inbox).len(), together, "start {start}");
     }
     assert_eq!(pushed(&mut plain), []);

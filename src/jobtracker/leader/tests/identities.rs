@@ -1,0 +1,58 @@
+//! Two processes that claim the same identity.
+
+use raftsman_domain::ExecutionId;
+use raftsman_state_machine::schema::level::{self, Rule};
+
+use super::{Term, pushed};
+use crate::leader::ToLeader;
+use crate::session_messages::{SessionRejection, ToTracker};
+
+/// Returns a term in which a TaskTracker with one execution has lost its stream, or its leader.
+fn disconnected(level: u32, has_new_leader: bool) -> (Term, Vec<ExecutionId>) {
+    let mut term = Term::begin_at(level);
+    let (stream, mut inbox) = term.hello(&[]);
+    term.submit("a");
+    let running = pushed(&mut inbox);
+    assert_eq!(running.len(), 1);
+    term.send(ToLeader::Detached { stream });
+    (if has_new_leader { term.next() } else { term }, running)
+}
+
+#[test]
+fn process_that_reconnects_keeps_its_identity_and_executions() {
+    let without_rule = Rule::IdentitiesSurviveReconnects.level() - 1;
+    for (level, has_new_leader) in [(level::NEWEST, false), (level::NEWEST, true), (without_rule, true)] {
+        let (mut term, running) = disconnected(level, has_new_leader);
+        let (_, mut rival) = term.hello_of("g", 8, &[]);
+        term.wait(1);
+        let _holder = term.hello(&running);
+        term.wait(2);
+        let is_rejected =
+            matches!(rival.try_recv(), Ok(ToTracker::Rejected(SessionRejection::IdentityInUse)));
+        let is_running = term.machine.read().tables().indexes().execution(running[0]).is_some();
+        assert_eq!([is_rejected, is_running], [level != without_rule; 2]);
+    }
+}
+
+#[test]
+fn restarted_process_is_admitted_after_the_grace_unless_it_has_left() {
+    for has_left in [false, true] {
+        let (mut term, running) = disconnected(level::NEWEST, true);
+        let (stream, mut restarted) = term.hello_of("g", 8, &[]);
+        if has_left {
+            term.send(ToLeader::Detached { stream });
+        }
+        term.wait(2);
+        assert_eq!(matches!(restarted.try_recv(), Ok(ToTracker::Welcome { .. })), !has_left);
+        assert_eq!(term.machine.read().tables().indexes().execution(running[0]).is_some(), has_left);
+    }
+}
+
+#[test]
+fn only_the_first_of_two_simultaneous_processes_is_admitted() {
+    let mut term = Term::begin();
+    let [(_, mut first), (_, mut second)] = [7, 8].map(|start| term.hello_of("g", start, &[]));
+    term.wait(0);
+    assert!(matches!(first.try_recv(), Ok(ToTracker::Welcome { .. })));
+    assert!(matches!(second.try_recv(), Ok(ToTracker::Rejected(SessionRejection::IdentityInUse))));
+}
