@@ -248,6 +248,14 @@ impl RaftNode {
         self.shared.reads.request().await
     }
 
+    /// Checks that this node may renew the lease of a TaskTracker. Frequent calls share one confirmation by a majority.
+    ///
+    /// # Errors
+    /// As for [`RaftNode::read_index`].
+    pub async fn confirm_lease_renewal(&self) -> Result<(), ReadError> {
+        self.shared.reads.confirm_recently(self.shared.peers.local_clock.monotonic()).await
+    }
+
     /// Prepares a linearizable read of the local tables, on a leader or a follower. It gets the read index,
     /// from the leader if necessary, waits until that index is applied locally, and returns it.
     ///

@@ -1,7 +1,7 @@
 //! A TaskTracker's session stream at the leader: validates incoming messages, passes them to the leader's
 //! loop, and sends back its responses.
 //!
-//! A heartbeat is acknowledged only after a majority has confirmed, later than its arrival, that this node is
+//! A heartbeat is acknowledged only if a majority has just confirmed that this node is
 //! the leader. A deposed leader, or one that resumes after a pause, therefore cannot keep its TaskTrackers
 //! working.
 
@@ -280,7 +280,7 @@ async fn acknowledge_heartbeats(
 ) {
     while heartbeats.changed().await.is_ok() {
         let sequence = *heartbeats.borrow_and_update();
-        if tracker.raft().read_index().await.is_ok()
+        if tracker.raft().confirm_lease_renewal().await.is_ok()
             && let Some(outbox) = outbox.upgrade()
         {
             // A TaskTracker that does not read its stream misses acknowledgements and stops working, as

@@ -18087,7 +18087,7 @@ pub struct Heartbeat {
     #[prost(uint32, tag = "4")]
     pub free_slots: u32,
 }
-/// Acknowledges heartbeats. It is sent only once a quorum has confirmed the leader after the heartbeat arrived.
+/// Acknowledges heartbeats. It is sent only if a quorum confirmed the leader at most 100 ms before the heartbeat arrived.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HeartbeatAck {
     /// The highest acknowledged heartbeat number. All earlier heartbeats are also acknowledged.
@@ -18303,7 +18303,7 @@ pub struct PollRequest {
     pub session_id: ::prost::alloc::string::String,
 }
 /// The jobs and instructions for a TaskTracker. The response also acknowledges the poll as a heartbeat: a quorum
-/// confirmed the leader after the poll arrived.
+/// confirmed the leader at most 100 ms before the poll arrived.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PollResponse {
     /// The session id, which is a position in the log. For display only.

@@ -179,7 +179,7 @@ impl World {
         let Some(up) = self.hosts[host].up.as_ref() else { return };
         let raft = up.tracker.raft().clone();
         self.hosts[host].spawn(async move {
-            if raft.read_index().await.is_ok() {
+            if raft.confirm_lease_renewal().await.is_ok() {
                 // The stream may have closed.
                 let _ = outbox.try_send(Tells::HeartbeatAck(sequence));
             }

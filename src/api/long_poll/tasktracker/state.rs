@@ -219,7 +219,7 @@ impl PollState {
         ToSession::Heartbeat(pb::Heartbeat { sequence: self.sequence, running, ..pb::Heartbeat::default() })
     }
 
-    /// Whether a quorum confirmed the leader after the poll arrived.
+    /// Whether the session has acknowledged the poll's heartbeat.
     pub(super) fn is_confirmed(&self, sequence: u64) -> bool {
         self.confirmed >= sequence
     }

@@ -32,7 +32,7 @@ pub(super) async fn renew_lease(
         let text = format!("this TaskTracker has no open stream for session {session}; send a new hello");
         return Err(RpcError::not_applied(Reason::SessionUnknown, text).into());
     }
-    tracker.raft().read_index().await.map_err(|_| lost_leadership())?;
+    tracker.raft().confirm_lease_renewal().await.map_err(|_| lost_leadership())?;
     let stop_working_after = Some(duration(tracker.options().sessions.stop_working_after.into()));
     Ok(pb::PollResponse { session_id, stop_working_after, ..pb::PollResponse::default() })
 }
