@@ -38,62 +38,88 @@ pub fn base64(bytes: &[u8]) -> String {
 /// Returns the JSON representation of the bytes, and whether a typical client can recover the bytes from it.
 /// Such a client takes a string as UTF-8 text and serializes any other value without whitespace.
 pub fn bytes_to_json(bytes: &[u8]) -> (Json, bool) {
-    let Ok(text) = std::str::from_utf8(bytes) else {
-        return (json!({ "binary_bytes": bytes.len() }).into(), false);
-    };
-    let Ok(value) = serde_json::from_str::<Value>(text) else {
-        return (Value::String(text.into()).into(), true);
-    };
-    let (minified, is_canonical) = minify(text);
-    let reserialized = value.to_string();
-    // A duplicate member is lost in parsing, which changes the length. Reordered members do not change it.
-    // Many clients cannot tell `null` from an absent field, and in an update it resets the payload.
-    let round_trips = is_canonical
-        && minified == text
-        && reserialized.len() == minified.len()
-        && !value.is_string()
-        && !value.is_null();
-    if reserialized == minified {
-        return (value.into(), round_trips);
+    match ParsedJson::of(bytes) {
+        Some(json) => {
+            let reserialized = json.value.to_string();
+            if reserialized == json.minified {
+                return (json.value.into(), json.round_trips);
+            }
+            let raw = RawValue::from_string(json.minified).expect("JSON stays valid without its whitespace");
+            (Json::AsItCame(raw), json.round_trips)
+        }
+        None => text_or_length(bytes),
     }
-    let raw = RawValue::from_string(minified).expect("JSON stays valid without its whitespace");
-    (Json::AsItCame(raw), round_trips)
 }
 
-/// Removes the whitespace between JSON tokens. Also returns whether a typical serializer would write every
-/// token the same way.
-fn minify(json: &str) -> (String, bool) {
-    let (mut text, mut is_canonical) = (String::with_capacity(json.len()), true);
-    let mut rest = json;
-    while let Some(first) = rest.chars().next() {
-        let length = match first {
-            '"' => string_length(rest),
-            '-' | '0'..='9' => rest.find(|c: char| !matches!(c, '0'..='9' | '+' | '-' | '.' | 'e' | 'E')),
-            _ => Some(first.len_utf8()),
-        };
-        let (part, after) = rest.split_at(length.unwrap_or(rest.len()));
-        is_canonical &= match first {
-            '"' => !part.contains("\\u") && !part.contains("\\/"),
-            '-' | '0'..='9' => is_canonical_number(part),
-            _ => true,
-        };
-        if !first.is_ascii_whitespace() {
-            text.push_str(part);
-        }
-        rest = after;
+/// Like [`bytes_to_json`], but appends the representation to `out`, which saves serializing it twice.
+pub(super) fn write(bytes: &[u8], out: &mut Vec<u8>) -> Option<bool> {
+    if let Some(json) = ParsedJson::of(bytes) {
+        out.extend_from_slice(json.minified.as_bytes());
+        return Some(json.round_trips);
     }
-    (text, is_canonical)
+    let (shown, round_trips) = text_or_length(bytes);
+    serde_json::to_writer(out, &shown).ok().map(|()| round_trips)
+}
+
+fn text_or_length(bytes: &[u8]) -> (Json, bool) {
+    match std::str::from_utf8(bytes) {
+        Ok(text) => (Value::String(text.into()).into(), true),
+        Err(_) => (json!({ "binary_bytes": bytes.len() }).into(), false),
+    }
+}
+
+struct ParsedJson {
+    value: Value,
+    /// The text without the whitespace between its tokens.
+    minified: String,
+    round_trips: bool,
+}
+
+impl ParsedJson {
+    fn of(bytes: &[u8]) -> Option<ParsedJson> {
+        let mut rest = std::str::from_utf8(bytes).ok()?;
+        let value: Value = serde_json::from_str(rest).ok()?;
+        let (mut minified, mut members) = (String::with_capacity(rest.len()), 0);
+        // Many clients cannot tell `null` from an absent field, and in an update it resets the payload.
+        let mut round_trips = !value.is_string() && !value.is_null();
+        while let Some(first) = rest.chars().next() {
+            let length = match first {
+                '"' => string_length(rest),
+                '-' | '0'..='9' => rest.find(|c: char| !matches!(c, '0'..='9' | '+' | '-' | '.' | 'e' | 'E')),
+                _ => Some(first.len_utf8()),
+            };
+            let (token, after) = rest.split_at(length.unwrap_or(rest.len()));
+            // A typical serializer must write every token the same way.
+            round_trips &= match first {
+                '"' => !token.contains("\\u") && !token.contains("\\/"),
+                '-' | '0'..='9' => is_canonical_number(token),
+                _ => !first.is_ascii_whitespace(),
+            };
+            members += usize::from(first == ':');
+            if !first.is_ascii_whitespace() {
+                minified.push_str(token);
+            }
+            rest = after;
+        }
+        // A duplicate member is lost in parsing.
+        round_trips &= members == count_members(&value);
+        Some(ParsedJson { value, minified, round_trips })
+    }
+}
+
+fn count_members(value: &Value) -> usize {
+    match value {
+        Value::Object(members) => members.values().map(|member| 1 + count_members(member)).sum(),
+        Value::Array(items) => items.iter().map(count_members).sum(),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => 0,
+    }
 }
 
 /// Returns the length of the string token at the start of `text`, including both quotes.
 fn string_length(text: &str) -> Option<usize> {
-    let mut escaped = false;
-    let end = text.bytes().skip(1).position(|byte| {
-        let ends = byte == b'"' && !escaped;
-        escaped = byte == b'\\' && !escaped;
-        ends
-    });
-    end.map(|end| end + 2)
+    let backslashes =
+        |before: usize| text.as_bytes()[..before].iter().rev().take_while(|byte| **byte == b'\\').count();
+    text.match_indices('"').skip(1).find(|(at, _)| backslashes(*at).is_multiple_of(2)).map(|(end, _)| end + 1)
 }
 
 fn is_canonical_number(text: &str) -> bool {
@@ -109,6 +135,9 @@ mod tests {
 
     fn render(bytes: &[u8]) -> String {
         let (json, round_trips) = bytes_to_json(bytes);
+        let mut written = Vec::new();
+        assert_eq!(write(bytes, &mut written), Some(round_trips));
+        assert_eq!(written, json.to_string().as_bytes());
         let mut object = Object::default();
         object.add("result", json);
         if !round_trips {
@@ -157,7 +186,17 @@ mod tests {
 
     #[test]
     fn original_bytes_can_always_be_recovered() {
-        for bytes in [&b"1.10"[..], b" [1 , 2]\n", b"\xd6\xd0", b"\"\"", b"-0", b"[1,[\"\\\\\"]]", b"{}"] {
+        for bytes in [
+            &b"1.10"[..],
+            b" [1 , 2]\n",
+            b"\xd6\xd0",
+            b"\"\"",
+            b"-0",
+            b"[1,[\"\\\\\"]]",
+            b"{}",
+            br#"[{"a":{"b":1,"b":2}}]"#,
+            br#"["\\", ":"]"#,
+        ] {
             let rendered: Value = serde_json::from_str(&render(bytes)).expect("the output is valid JSON");
             let read = match (&rendered["result_base64"], &rendered["result"]) {
                 (Value::String(base64), _) => {

@@ -72,8 +72,7 @@ fn take<'a>(wire_type: WireType, rest: &mut &'a [u8]) -> Option<Encoded<'a>> {
 fn put_field(field: &Field, occurrences: &[Occurrence<'_>], out: &mut Vec<u8>) -> Option<()> {
     match (field.shape, occurrences) {
         (Shape::Single, [(_, Encoded::Delimited(content))]) if field.value == ValueType::Bytes => {
-            let (shown, round_trips) = bytes::bytes_to_json(content);
-            put(&shown, out)?;
+            let round_trips = bytes::write(content, out)?;
             if !round_trips {
                 out.push(b',');
                 put_name(&field.name, BASE64, out);
