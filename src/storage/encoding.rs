@@ -134,11 +134,17 @@ pub fn decode_snapshot_meta(bytes: Bytes) -> Result<SnapshotMeta, EncodingError>
 
 /// Encodes a log entry. The proposal's bytes are copied once, into the result.
 pub fn encode_entry(entry: &Entry) -> Bytes {
+    encode_entry_after(&[], entry).freeze()
+}
+
+/// Returns `prefix`, followed by the encoded entry.
+pub(crate) fn encode_entry_after(prefix: &[u8], entry: &Entry) -> BytesMut {
     let proposal = match &entry.payload {
         Payload::Normal(proposal) => proposal.bytes().len(),
         Payload::Blank | Payload::Membership(_) => 0,
     };
-    let mut out = BytesMut::with_capacity(ENTRY_HEADER_BYTES + proposal);
+    let mut out = BytesMut::with_capacity(prefix.len() + ENTRY_HEADER_BYTES + proposal);
+    out.put_slice(prefix);
     out.put_u8(VERSION);
     put_log_id(&mut out, &entry.log_id);
     match &entry.payload {
@@ -152,7 +158,7 @@ pub fn encode_entry(entry: &Entry) -> Bytes {
             put_membership(&mut out, membership);
         }
     }
-    out.freeze()
+    out
 }
 
 /// The size of the header before an entry's payload: version, term, index and kind.

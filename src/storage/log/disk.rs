@@ -314,11 +314,10 @@ pub(in super::super) fn readable_after(
 
 /// Encodes an entry as a record: the checksum, followed by the entry's bytes.
 pub(super) fn encode(entry: &Entry) -> Bytes {
-    let bytes = encoding::encode_entry(entry);
-    let mut record = Vec::with_capacity(CRC_BYTES + bytes.len());
-    record.extend_from_slice(&checksum(entry.log_id.index, &bytes).to_be_bytes());
-    record.extend_from_slice(&bytes);
-    Bytes::from(record)
+    let mut record = encoding::encode_entry_after(&[0; CRC_BYTES], entry);
+    let (crc, bytes) = record.split_at_mut(CRC_BYTES);
+    crc.copy_from_slice(&checksum(entry.log_id.index, bytes).to_be_bytes());
+    record.freeze()
 }
 
 fn decode(index: u64, record: Bytes) -> Result<Entry, LogError> {

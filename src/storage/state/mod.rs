@@ -66,8 +66,8 @@ pub use durable_index::DurableIndex;
 pub use flusher::FlushPolicy;
 pub use openraft_adapter::{SnapshotBuilder, StateMachineAdapter};
 
-/// Entries above this size are applied as blocking work. An entry of this size takes one or two milliseconds.
-const SLOW_ENTRY_BYTES: usize = 64 << 10;
+/// Entries above this size are applied as blocking work. An entry of this size takes at most about 8 ms, with small jobs.
+const SLOW_ENTRY_BYTES: usize = 256 << 10;
 
 /// Called on every node for each applied entry, in log order, after its changes are visible in the state
 /// machine. It must be fast. Installing a snapshot calls it once, with only the snapshot's last index.
