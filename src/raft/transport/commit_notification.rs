@@ -1,28 +1,24 @@
-//! Holds back commit notifications (appends without entries): while earlier appends are unacknowledged, and briefly
-//! after that, so that the leader can dispatch jobs first.
+//! Holds back commit notifications (appends without entries), so that the next entries can carry the commit instead.
 //!
-//! openraft notifies every follower of each commit immediately, just before the leader sends out the jobs
-//! that the commit starts. Followers that apply the commit then compete with those jobs for CPU time,
-//! although no request waits for the notification.
+//! openraft notifies every follower of each commit immediately. That doubles the messages, and the leader would send them
+//! while it dispatches the jobs that the commit starts. A linearizable read on a follower does not wait for a notification,
+//! because the heartbeat that confirms the read carries the commit too.
 //!
-//! The stream delays by waking itself. With `yield_now`, replication stalled once for 78 to 142 ms in most
-//! runs, for an unknown reason. The notification is not held until the next entries either: followers would
-//! then apply the previous commit before syncing the next entry, which raises the start latency of a job on
-//! an idle cluster by 5%.
+//! A notification is not held for long: an idle follower would otherwise apply the previous commit before it syncs the next
+//! entry, which raises the start latency of a lone job by 5%.
 
-use std::task::Poll;
+use std::time::Duration;
 
 use futures_util::stream::{self, Stream, StreamExt};
 use tokio::sync::watch;
 
 use crate::core::Append;
 
-/// The number of runtime scheduling rounds needed to send the jobs: one each for the leader's loop, the
-/// session and the connection.
-const DELAY_ROUNDS: u32 = 3;
+/// How long a notification is held after the last acknowledgement. The result of a short job arrives within this time.
+const DELAY: Duration = Duration::from_millis(2);
 
-/// Passes `appends` through and counts them in `unacknowledged`. While that is not 0, it asks openraft for another append only if the
-/// log has new entries, so openraft creates no notification. Under load, the next entries then carry the commit.
+/// Passes `appends` through and counts them in `unacknowledged`. Until that has been 0 for [`DELAY`], it asks openraft for another
+/// append only if the log has new entries, so openraft creates no notification.
 pub(crate) fn hold_while_unacknowledged(
     appends: impl Stream<Item = Append> + Unpin,
     unacknowledged: watch::Sender<usize>,
@@ -30,10 +26,14 @@ pub(crate) fn hold_while_unacknowledged(
 ) -> impl Stream<Item = Append> {
     let state = (appends, unacknowledged.subscribe(), unacknowledged, appended, None);
     stream::unfold(state, |(mut appends, mut count, unacknowledged, mut appended, sent)| async move {
+        let idle = async {
+            drop(count.wait_for(|count| *count == 0).await);
+            tokio::time::sleep(DELAY).await;
+        };
         tokio::select! {
             biased;
-            _ = count.wait_for(|count| *count == 0) => {}
             _ = appended.wait_for(|last| *last > sent) => {}
+            () = idle => {}
         }
         let append: Append = appends.next().await?;
         unacknowledged.send_modify(|count| *count += 1);
@@ -43,38 +43,11 @@ pub(crate) fn hold_while_unacknowledged(
     })
 }
 
-/// Passes `appends` through, but delays an append without entries for a few rounds. If another append arrives
-/// in the meantime, it supersedes the delayed one.
-pub(crate) fn delay_empty_appends(appends: impl Stream<Item = Append> + Unpin) -> impl Stream<Item = Append> {
-    let mut appends = appends.fuse();
-    let mut delayed: Option<(Append, u32)> = None;
-    stream::poll_fn(move |context| {
-        if let Some((_, rounds @ 1..)) = &mut delayed {
-            *rounds -= 1;
-            context.waker().wake_by_ref();
-            return Poll::Pending;
-        }
-        let next = appends.poll_next_unpin(context);
-        let waited = delayed.take();
-        match next {
-            Poll::Ready(Some(append)) if append.entries.is_empty() && waited.is_none() => {
-                delayed = Some((append, DELAY_ROUNDS));
-                context.waker().wake_by_ref();
-                Poll::Pending
-            }
-            Poll::Ready(Some(append)) => Poll::Ready(Some(append)),
-            nothing => waited.map_or(nothing, |(append, _)| Poll::Ready(Some(append))),
-        }
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use futures_util::FutureExt;
     use raftsman_storage::types::log_id;
     use raftsman_storage::{Entry, Payload, Vote};
-    use tokio::sync::mpsc;
-    use tokio_stream::wrappers::UnboundedReceiverStream;
 
     use super::*;
 
@@ -108,34 +81,7 @@ mod tests {
         assert_eq!(appends.next().now_or_never(), Some(Some((5, 1))));
         assert_eq!((appends.next().now_or_never(), requested.get(), *unacknowledged.borrow()), (None, 2, 2));
         unacknowledged.send_replace(0);
-        assert_eq!(appends.next().now_or_never(), Some(Some((6, 0))));
-    }
-
-    #[tokio::test]
-    async fn commit_notification_is_delayed_or_superseded_but_entries_are_not() {
-        let (sender, receiver) = mpsc::unbounded_channel();
-        let mut appends = delay_empty_appends(UnboundedReceiverStream::new(receiver)).map(commit_and_count);
-        sender.send(append(4, 1)).unwrap();
-        assert_eq!(appends.next().now_or_never(), Some(Some((4, 1))));
-        sender.send(append(5, 0)).unwrap();
-        assert_eq!(appends.next().now_or_never(), None, "the notification must be delayed");
-        assert_eq!(appends.next().await, Some((5, 0)));
-        sender.send(append(6, 0)).unwrap();
-        assert_eq!(appends.next().now_or_never(), None);
-        sender.send(append(6, 2)).unwrap();
-        assert_eq!(appends.next().await, Some((6, 2)));
-        assert_eq!(
-            appends.next().now_or_never(),
-            None,
-            "the append with entries must supersede the notification"
-        );
-        sender.send(append(9, 0)).unwrap();
-        drop(sender);
-        assert_eq!(
-            appends.next().await,
-            Some((9, 0)),
-            "the end of the stream must not drop a delayed notification"
-        );
-        assert_eq!(appends.next().await, None);
+        assert_eq!((appends.next().now_or_never(), requested.get()), (None, 2));
+        assert_eq!(appends.next().await, Some((6, 0)));
     }
 }

@@ -279,9 +279,8 @@ impl<P: SendableSnapshot> RaftClient<P> {
         let open_timeout = self.timeout();
         let unacknowledged = watch::Sender::new(0);
         let rejected = self.rejected.load(Ordering::Relaxed);
-        let requests = commit_notification::delay_empty_appends(input);
         let requests = commit_notification::hold_while_unacknowledged(
-            requests,
+            input,
             unacknowledged.clone(),
             self.appended.clone(),
         )
