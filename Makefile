@@ -1,7 +1,7 @@
 # Raftsman's build and test commands. Run `make` to list them. Each target is a few plain commands that also work in a shell.
 #
-# `make dev`, `make test` and plain cargo share one unoptimised build. `make build`, `make install` and the cluster tests use the
-# `release` profile. Release files and benchmarks use `dist`, which is the slowest to build and the fastest to run.
+# `make dev`, `make test` and plain cargo share one unoptimised build. `make build`, `make install`, benchmarks and cluster tests use the
+# `release` profile. Release files use `dist` with profile-guided optimisation, which is the slowest to build and the fastest to run.
 
 export CARGO_TARGET_DIR ?= $(CURDIR)/target
 # Tools that `make lint` needs and that the Rust toolchain does not include.
@@ -9,10 +9,9 @@ export RAFTSMAN_TOOLS ?= $(HOME)/.cache/raftsman/tools
 
 STATIC := scripts/build/with-static-rocksdb.sh
 # Selecting the package leaves out the features that only tests need.
-BUILD_PRODUCT := $(STATIC) cargo build -p raftsman --features server
-BUILD_RELEASE := $(BUILD_PRODUCT) --release --config scripts/build/quick-build.toml
+BUILD_RELEASE := $(STATIC) cargo build -p raftsman --features server --release --config scripts/build/quick-build.toml
 DEBUG := $(CARGO_TARGET_DIR)/debug
-DIST := "$(CARGO_TARGET_DIR)/dist/raftsman"
+DIST := "$(CARGO_TARGET_DIR)/pgo/raftsman"
 PACKAGED = $(if $(RELEASE),$(RAFTSMAN),$(DIST))
 GENERATOR := cargo run --quiet --locked --manifest-path proto/generator/Cargo.toml --
 PREFIX ?= /usr/local
@@ -222,7 +221,7 @@ bench: ## run a benchmark; without NAME, list them (NAME=, ARGS=, BINARY=, PROFI
 
 dist:
 	scripts/build/setup.sh --no-libraries
-	$(BUILD_PRODUCT) --profile dist
+	scripts/build/build-with-profile.sh
 
 # These are all features but `server`, which would compile jemalloc to check two lines.
 clippy: setup

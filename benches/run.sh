@@ -5,7 +5,7 @@ cd "$(dirname "$0")/.."
 
 usage() {
     cat << 'EOF'
-Usage: make bench NAME=<benchmark> [ARGS="<options>"] [BINARY=<raftsman>] [PROFILE=dist|release|dev]
+Usage: make bench NAME=<benchmark> [ARGS="<options>"] [BINARY=<raftsman>] [PROFILE=release|dist|dev]
 
   realistic       typical and batched jobs over HTTP, retention, large payloads, fleets, timers, slow networks and disks
   end_to_end      peak throughput, latency and CPU time per job with the Rust SDK
@@ -28,7 +28,7 @@ ARGS=--help lists a benchmark's options. Without BINARY, the checkout is built a
 EOF
 }
 
-profile=${PROFILE:-dist}
+profile=${PROFILE:-release}
 
 [[ $profile =~ ^(dev|release|dist)$ ]] || { echo "unknown PROFILE \"$profile\"; use dev, release or dist" >&2; exit 2; }
 [[ -z ${BINARY:-} || -x $BINARY ]] || { echo "BINARY \"$BINARY\" is not an executable file" >&2; exit 2; }

@@ -113,8 +113,8 @@ class Cluster:
         self.processes.wait_for_exit(self.jobtrackers[node])
 
     def stop(self) -> None:
-        # SIGKILL also ends a node that a benchmark has frozen.
-        self.processes.stop(signal.SIGKILL)
+        # SIGKILL also ends a node that a benchmark has frozen. An instrumented binary writes its profile only when it exits by itself.
+        self.processes.stop(signal.SIGTERM if "LLVM_PROFILE_FILE" in self._environment else signal.SIGKILL)
         self.jobtrackers.clear()
 
     def command(self, *words: object) -> Any:
