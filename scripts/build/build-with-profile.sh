@@ -26,7 +26,8 @@ build() {
         cargo rustc -p raftsman --bin raftsman --features server --profile dist --target "$host" -- "${@:2}"
 }
 
-# The counters are inserted before the link, so optimising at the link would only cost time.
+# The counters are inserted before the link, so optimising at the link would only cost time. LLVM then warns that it cannot use
+# the counts of the few functions in src/main.rs.
 build -Cprofile-generate -Copt-level=0
 rm -rf "$target/pgo"
 LLVM_PROFILE_FILE=$target/pgo/%m.profraw benches/realistic/run.py "$binary" \
