@@ -243,7 +243,7 @@ fault-binaries: setup
 # each planted bug needs a rebuild.
 simulation-binary:
 	CARGO_TARGET_DIR="$(CARGO_TARGET_DIR)/simulation" RUSTFLAGS="--cfg tokio_unstable" CARGO_PROFILE_RELEASE_OPT_LEVEL=2 CARGO_INCREMENTAL=1 \
-		cargo build --release -p raftsman-simulation --features simulation
+		CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 cargo build --release -p raftsman-simulation --features simulation
 
 # The former name of `fault-binaries`.
 hurt: fault-binaries
