@@ -147,4 +147,5 @@ def effects(times: int) -> Json:
 
 
 def requests(call: str, times: int) -> Json:
-    return {"expect_total": {"request": {"call": call}, "times": times}}
+    """Counts only the current execution's requests, because a `receive` that an earlier job abandoned may still be retried."""
+    return {"expect_total": {"request": {"call": call, "execution": "$e"}, "times": times}}
