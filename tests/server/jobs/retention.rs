@@ -80,7 +80,7 @@ async fn leader_purges_the_runs_above_the_limit() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
-async fn idle_node_frees_purged_history_in_its_tables_snapshot_and_log() {
+async fn idle_node_frees_purged_history_and_keeps_its_log_until_the_disk_is_low() {
     const MIB: u64 = 1 << 20;
     let cluster = Cluster::of(1).await;
     let (node, mut jobs) = (&cluster.nodes[0], cluster.jobs(0).await);
@@ -95,12 +95,18 @@ async fn idle_node_frees_purged_history_in_its_tables_snapshot_and_log() {
     }
     node.raft().trigger_snapshot().await.unwrap();
     wait::until_async("a snapshot", async || node.raft().metrics().snapshot_index > 0).await;
-    let dir = &node.options().data_dir;
+    let dir = &node.options().data_dir.clone();
     assert!(tree_bytes(dir) > 60 * MIB);
 
     set_limit(&cluster, "finished_bytes_max", MIB).await;
-    wait::until_async("the space to return", async || tree_bytes(dir) < 12 * MIB).await;
+    let log_bytes = || tree_bytes(&dir.join("log"));
+    wait::until_async("the state to shrink", async || tree_bytes(dir) < log_bytes() + 12 * MIB).await;
     drop(jobs);
+    let data = cluster.stop_and_keep_dirs().await.remove(0);
+    assert!(log_bytes() > 20 * MIB);
+
+    let cluster = Cluster::on_with(data, "n1", |options| options.disk_free_min_percent = 101).await;
+    wait::until_async("the log to shrink", async || tree_bytes(dir) < 12 * MIB).await;
     let cluster = Cluster::on(cluster.stop_and_keep_dirs().await.remove(0), "n1").await;
     assert!(!cluster.nodes[0].found_damage());
     assert_eq!(cluster.nodes[0].read(StateMachine::check).unwrap(), []);
