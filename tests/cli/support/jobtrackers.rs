@@ -43,7 +43,7 @@ impl JobTrackers {
         let (clients, peers) = (reserve(), reserve());
         // An explicit file keeps the nodes from reading this host's configuration.
         let config = directory.path().join("raftsman.toml");
-        fs::write(&config, "# all defaults\n").expect("the directory is writable");
+        fs::write(&config, "limits.disk_free_min_percent = 0\n").expect("the directory is writable");
         let (addresses, last_failure) = (clients.join(","), RefCell::default());
         let mut cluster = JobTrackers { nodes: Vec::new(), addresses, last_failure, directory };
         for (number, (client, peer)) in clients.iter().zip(&peers).enumerate() {

@@ -61,6 +61,7 @@ impl TlsCluster {
         command.args(["jobtracker", "--node-name", &format!("n{}", n + 1)]);
         command.args(["--data-dir", &format!("n{}", n + 1), "--join", &self.addresses(1)]);
         command.args(["--listen-client", &client, "--listen-peer", &peer]);
+        command.args(["--set", "limits.disk_free_min_percent=0"]);
         for (key, value) in [
             ("client_mode", mode),
             ("peer_mode", mode),
