@@ -37,6 +37,8 @@ WRONG_IN_RELEASE = {
         r".* as collections\.\S*\[.*\]: '",  # A string arrived instead of the collection.
     ],
 }
+# Release d6990772 still delivered these wrong values.
+WRONG_IN_NEWEST_RELEASE = {"rust": [r"huge number as f32: -?inf$"]}
 PROBE_SECONDS_MAX = 900
 PRINTED_PROBLEMS_MAX = 40
 
@@ -50,7 +52,8 @@ def main() -> None:
     inputs = generate(seed, rounds)
     *releases, current = (run_probe(command, inputs) for command in arguments.probes)
     older = {key: value for release in releases[:-1] for key, value in release.items()}
-    expected = {key: value for key, value in older.items() if not was_wrong(arguments.language, *key, value)} | releases[-1]
+    expected = without(older, WRONG_IN_RELEASE.get(arguments.language, [])) | releases[-1]
+    expected = without(expected, WRONG_IN_NEWEST_RELEASE.get(arguments.language, []))
     problems = list(differences(expected, current))
     summary = f"{len(expected)} conversions that released SDKs accepted (SEED={seed} ROUNDS={rounds})"
     if problems:
@@ -70,8 +73,9 @@ def run_probe(command: str, inputs: list[Input]) -> Accepted:
     return accepted
 
 
-def was_wrong(language: str, item: Input, name: str, value: str) -> bool:
-    return any(re.match(pattern, f"{item.category} as {name}: {value}") for pattern in WRONG_IN_RELEASE.get(language, []))
+def without(accepted: Accepted, patterns: list[str]) -> Accepted:
+    return {(item, name): value for (item, name), value in accepted.items()
+            if not any(re.match(pattern, f"{item.category} as {name}: {value}") for pattern in patterns)}
 
 
 def differences(expected: Accepted, current: Accepted) -> Iterator[str]:
