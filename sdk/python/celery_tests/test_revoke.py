@@ -5,6 +5,8 @@ from celery import chord, group
 from celery.exceptions import ChordError, TaskRevokedError
 
 from python_kit import wait_until
+from raftsman.celery._broker._queues import revoke
+from raftsman.celery._cluster import cluster_at
 from shop import add, early, late, length
 
 
@@ -103,3 +105,9 @@ def test_many_ids_are_revoked_in_a_few_requests(site, requests):
     assert len(requests) <= 20
     assert [result.state for result in results] == ["REVOKED", "PENDING"] + ["REVOKED"] * 300
     assert (site.count("cancelled", "a"), site.count("cancelled", "b")) == (151, 150)
+
+
+def test_a_revoke_leaves_the_tasks_of_a_longer_prefix_alone(site):
+    add.apply_async((1, 2), task_id="order-42")
+    revoke(site.app, cluster_at(site.url.replace(f"/{site.prefix}?", "?")), ["order-42"])
+    assert site.job("order-42")["state"] == "READY"

@@ -26,6 +26,8 @@ from ._internals import message_without_id, parse_eta
 Message = dict[str, Any]
 
 HEADERS, PROPERTIES = "celery.headers", "celery.properties"
+#: The param with the sender's prefix. The name of a node group does not show where its prefix ends.
+PREFIX = "celery.prefix"
 _BODY_BYTES_MAX, _PARAMS_BYTES_MAX = 1 << 20, 64 << 10
 #: The options of `apply_async` that a template supports, apart from routing and encoding.
 TEMPLATE_OPTIONS = ("time_limit", "soft_time_limit", "shadow", "ignore_result", "argsrepr", "kwargsrepr")
@@ -42,6 +44,8 @@ def to_job(cluster: Cluster, queue: str, message: Message) -> dict[str, Any]:
     name = str(headers.get("task") or "message")
     data = body.encode() if isinstance(body, str) else bytes(body)
     params = {HEADERS: json.dumps(headers), PROPERTIES: json.dumps({**properties, "encoding": message["content-encoding"]})}
+    if cluster.prefix and headers.get("id"):
+        params[PREFIX] = cluster.prefix
     params_bytes = sum(len(key) + len(value) for key, value in params.items())
     for part, size, limit in (("arguments", len(data), _BODY_BYTES_MAX), ("headers", params_bytes, _PARAMS_BYTES_MAX)):
         if size > limit:

@@ -19,7 +19,7 @@ from ..._api._operation import get, post
 from ..._api._request import Request
 from ..._support._ids import new_id
 from .._cluster import NAME_BYTES_MAX, Cluster, fit_name
-from .._messages import HEADERS, Message, to_job
+from .._messages import HEADERS, PREFIX, Message, to_job
 from ._outbox import current_outbox
 
 #: The reason of a cancellation that leaves a running task to Celery, which stops it only with `terminate=True`.
@@ -133,8 +133,11 @@ def _active_jobs(cluster: Cluster, group: dict[str, Any], celery_ids: set[str]) 
     else:
         queues = [queue.upper() for queue, counters in _ACTIVE_QUEUES.items() if _count(counts, *counters)]
         jobs = (job for queue in queues for job in cluster.list_all("jobs", "jobs", node_group=name, queue=queue))
-    # A schedule or a job of another application may have the same task id.
-    return (job for job in jobs if not job.get("end_time") and (own := _headers(job).get("id")) and str(own) in celery_ids)
+    for job in jobs:
+        # A schedule may have the same task id, and an application with a longer prefix the same Celery id.
+        is_own = cluster.prefix.startswith(job["spec"].get("params", {}).get(PREFIX, ""))
+        if is_own and not job.get("end_time") and (celery_id := _headers(job).get("id")) and str(celery_id) in celery_ids:
+            yield job
 
 
 def _look_up(cluster: Cluster, group: str, celery_id: str) -> Iterator[dict[str, Any]]:
