@@ -132,3 +132,18 @@ def test_a_sync_restarts_a_cancelled_schedule_and_reports_an_unknown_scheduler(s
     site.operate("cancel", "tick")
     assert "restarted  tick" in site.celery("raftsman", "sync")
     assert not site.job("tick").get("end_time")
+
+
+def test_a_suspended_schedule_stays_suspended_in_another_queue(site):
+    def is_suspended_after_sync(queue):
+        site.configure(TICK + f"task_default_queue = {queue!r}")
+        site.celery("raftsman", "sync")
+        return site.job("tick", queue)["state"] == "SUSPENDED"
+
+    assert not is_suspended_after_sync("celery")
+    site.operate("suspend", "tick")
+    assert is_suspended_after_sync("a")
+    assert is_suspended_after_sync("a"), "the next deployment does not resume it"
+    site.cluster.command("job", "resume", site.job("tick", "a")["job_id"])
+    assert not is_suspended_after_sync("a")
+    assert not is_suspended_after_sync("celery")

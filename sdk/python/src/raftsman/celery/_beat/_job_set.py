@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from celery import Celery
 
-from ..._api._operation import post
+from ..._api._operation import get, post
 from ...errors import RaftsmanError
 from .._apps import is_raftsman_url
 from .._cluster import Cluster, cluster_at, fit_name
@@ -44,8 +44,12 @@ def sync(app: Celery, cluster: Cluster, entries: dict[str, dict[str, Any]], *, d
         except ValueError as error:
             changes.append(Change(INVALID, name, str(error)))
     wanted = [_task(job) for job in jobs.values()]
-    obsolete = [task for task in _members(app, cluster) if task not in wanted]
-    changes[:0] = _apply(app, cluster, jobs, dry_run=dry_run or bool(_invalid(changes)))
+    members = _members(app, cluster)
+    obsolete = [member["task"] for member in members if member["task"] not in wanted]
+    # An entry that moves to another queue becomes a new job. Its definition holds the suspension until an operator resumes it.
+    candidates = [member for member in members if member["task"] in obsolete or member.get("declared_suspended")]
+    suspended = _suspended_entries(cluster, candidates, {task["task_id"] for task in wanted})
+    changes[:0] = _apply(app, cluster, jobs, suspended, dry_run=dry_run or bool(_invalid(changes)))
     if invalid := _invalid(changes):
         return invalid
     # The cluster creates a cancelled schedule again only after it has left the job set.
@@ -53,7 +57,7 @@ def sync(app: Celery, cluster: Cluster, entries: dict[str, dict[str, Any]], *, d
     if (obsolete or ended) and not dry_run:
         tasks = [*obsolete, *map(_task, ended.values())]
         cluster.call(post("job-sets", job_set, "prune", body={"tasks": tasks, "reason": _REASON}))
-        for change in _apply(app, cluster, ended, dry_run=False):
+        for change in _apply(app, cluster, ended, set(), dry_run=False):
             if change.outcome in (INVALID, _RESTARTED):
                 raise RaftsmanError(f"cannot restart the cancelled schedule {change.name} ({change.detail}); sync again")
     return changes + [
@@ -71,7 +75,7 @@ def skip_synced_entries(sender: Any, **_: Any) -> None:
 
     def may_send(name: str) -> bool:
         try:
-            synced = [task["task_id"] for task in _members(app, cluster_at(app.conf.broker_write_url))]
+            synced = [member["task"]["task_id"] for member in _members(app, cluster_at(app.conf.broker_write_url))]
         except RaftsmanError as error:
             logger.error("cannot send the due entry %s: %s", name, error)
             return False
@@ -92,10 +96,11 @@ def scheduler_warning(scheduler: str | type) -> str | None:
     )
 
 
-def _apply(app: Celery, cluster: Cluster, jobs: dict[str, dict[str, Any]], *, dry_run: bool) -> list[Change]:
+def _apply(app: Celery, cluster: Cluster, jobs: dict[str, dict[str, Any]], suspended: set[str], *, dry_run: bool) -> list[Change]:
     if not jobs:
         return []
-    body = {"jobs": [{"job": job} for job in jobs.values()], "dry_run": dry_run, "reason": _REASON}
+    definitions = [{"job": job, "suspended": job["task_id"] in suspended} for job in jobs.values()]
+    body = {"jobs": definitions, "dry_run": dry_run, "reason": _REASON}
     results = cluster.call(post("job-sets", job_set_name(app, cluster), "apply", body=body))["results"]
     return [_change(app, name, job, result) for (name, job), result in zip(jobs.items(), results)]
 
@@ -104,8 +109,14 @@ def _task(job: dict[str, Any]) -> dict[str, str]:
     return {"node_group": job["node_group"], "task_id": job["task_id"]}
 
 
-def _members(app: Celery, cluster: Cluster) -> list[dict[str, str]]:
-    return [member["task"] for member in cluster.list_all("members", "job-sets", job_set_name(app, cluster))]
+def _members(app: Celery, cluster: Cluster) -> list[dict[str, Any]]:
+    return list(cluster.list_all("members", "job-sets", job_set_name(app, cluster)))
+
+
+def _suspended_entries(cluster: Cluster, members: list[dict[str, Any]], task_ids: set[str]) -> set[str]:
+    job_ids = [member["job_id"] for member in members if member["active"] and member["task"]["task_id"] in task_ids]
+    jobs = (cluster.call(get("jobs", job_id, payload_bytes_max=0))["job"] for job_id in job_ids)
+    return {job["spec"]["task_id"] for job in jobs if job.get("suspend_time")}
 
 
 def _invalid(changes: list[Change]) -> list[Change]:
