@@ -12,6 +12,29 @@ from celery import chord
 from python_kit import is_running, wait_until
 from shop import add, early, late, length, stop_worker_within_result
 
+#: Settings with which the file `lose-requests` or `lose-responses` breaks the worker's calls whose path contains its text.
+BROKEN_LINK = """
+def break_link():
+    import sys
+    from pathlib import Path
+    from raftsman._api._transport import Transport
+
+    def lose(file, request):
+        if file.exists() and file.read_text() in request.target:
+            raise ConnectionResetError
+
+    def exchange(transport, connection, request, *arguments, send=Transport._exchange):
+        lose(Path("lose-requests"), request)
+        response = send(transport, connection, request, *arguments)
+        lose(Path("lose-responses"), request)
+        return response
+
+    if "w1@test" in sys.argv:
+        Transport._exchange = exchange
+
+break_link()
+"""
+
 
 @contextlib.contextmanager
 def frozen_cluster(site):
@@ -173,3 +196,14 @@ def test_a_chain_outlasts_an_outage_that_exceeds_the_request_timeout(site):
         site.release("first")
         time.sleep(30)
     assert result.get(50) == len("first")
+
+
+def test_a_success_that_is_reported_too_late_leaves_the_dead_queue(site):
+    site.configure(BROKEN_LINK)
+    site.worker()
+    result = site.start_held(early, "paid")
+    (site.folder / "lose-requests").write_text("/")
+    site.release("paid")
+    assert site.ended(result.id)["outcome_unknown"]
+    (site.folder / "lose-requests").unlink()
+    wait_until(lambda: site.ended(result.id)["dismissed"], pause_seconds=0.2)

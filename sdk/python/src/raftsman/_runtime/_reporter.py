@@ -12,7 +12,7 @@ import logging
 import threading
 import time
 from collections.abc import Iterator
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, Callable, NamedTuple, TypeVar
 
 from .._api._request import Request, Sender
 from .._api._routing import Undelivered
@@ -62,6 +62,8 @@ class Reporter:
         self.unacknowledged: dict[str, dict[str, Any]] = {}
         #: Returned executions that the cluster has not acknowledged, with the return reason.
         self.returning: dict[str, str] = {}
+        #: What to call if the cluster ignores a result, by execution id. The call must not block.
+        self.on_stale: dict[str, Callable[[], None]] = {}
         #: When each unacknowledged result was queued, oldest first.
         self._queued_at: dict[str, float] = {}
         #: Executions with a new result or return.
@@ -246,10 +248,13 @@ class Reporter:
                 logger.warning(
                     "the result of execution %s was ignored because the execution is no longer current", item["execution"]
                 )
+                if on_stale := self.on_stale.get(item["execution"]):
+                    on_stale()
         with self._changed:
             for result in results:
                 del self.unacknowledged[result["execution"]], self._queued_at[result["execution"]]
                 self._log_buffers.pop(result["execution"], None)
+                self.on_stale.pop(result["execution"], None)
             self._changed.notify_all()
         if self._fail_store:
             for result in results:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import functools
 import logging
 import threading
 from typing import Any, Callable
@@ -25,6 +26,7 @@ logger = logging.getLogger("raftsman")
 
 #: The reason of a stop request for an execution that the cluster has already taken back.
 _RECLAIMED = "reclaimed"
+_LATE_SUCCESS = "the task succeeded after its worker had lost contact with the cluster"
 _ANY_KIND: dict[str | None, JobFunction] = {None: JobFunction(lambda: None, None, False, ())}
 
 
@@ -55,9 +57,12 @@ class Delivery(Execution):
         self.is_started, self._start_time = True, now()
 
     def succeed(self, result: str | bytes = b"") -> None:
-        """Ends the run as SUCCEEDED."""
+        """Ends the run as SUCCEEDED. If the cluster has reclaimed a task's execution by then, its dead run is dismissed."""
         data = truncate_middle(result, self._limits[0]).encode() if isinstance(result, str) else result
-        self._end({"action": "EXECUTE_SUCCESS", "result_base64": base64.b64encode(data).decode()})
+        with self.lock:
+            if self.is_task and not self.has_ended:
+                self.session.dismiss_if_stale(self)
+            self._end({"action": "EXECUTE_SUCCESS", "result_base64": base64.b64encode(data).decode()})
 
     def fail(self, error: str, action: str = "EXECUTE_EXCEPTION") -> None:
         """Ends the run as DEAD, or as CANCELLED if its job was cancelled."""
@@ -71,19 +76,6 @@ class Delivery(Execution):
         """Delivers the message again. A snooze, unlike a return, does not pause the dispatch of other messages."""
         snooze = Request("POST", "/v1/checkpoints/write", {**self.claim, "snooze": "0ms"})
         self.end_after(lambda: self.session.cluster.call(snooze), lambda: self.fail("requeued", "EXECUTE_LATER"))
-
-    def dismiss_if_dead(self, reason: str) -> None:
-        """Takes the run out of the dead queue as soon as the cluster can be reached."""
-        job_id, _, number = self.run_id.partition("/")
-        request = post("jobs", job_id, "runs", number, "dismiss", body={"reason": reason})
-
-        def run() -> None:
-            try:
-                self.session.cluster.transport.send(request, None, self.session.has_ended)
-            except (RaftsmanError, RequestAborted) as error:
-                logger.warning("cannot dismiss run %s, although %s: %r", self.run_id, reason, error)
-
-        self.session.threads.submit(run)
 
     def end_after(self, call: Callable[[], object], end: Callable[[], None]) -> None:
         """Calls the cluster without blocking the consumer, and then ends the execution."""
@@ -149,6 +141,7 @@ class QueueSession(Session):
         self.cluster, self.node_group, self.threads = cluster, identity_fields["node_group"], WorkerPool("raftsman-celery")
         self._capacity, self._on_delivery = capacity, on_delivery
         self.has_ended, self.is_cancelled = threading.Event(), False
+        self._dismissals: list[threading.Thread] = []
         super().__init__(
             cluster.transport,
             identity_fields,
@@ -171,6 +164,8 @@ class QueueSession(Session):
             if self._slots and self._group:
                 with self.lock:
                     self._slots.remove_group(self._group)
+            for dismissal in self._dismissals:
+                dismissal.join()
             self.threads.close()
             self.has_ended.set()
 
@@ -183,6 +178,23 @@ class QueueSession(Session):
         """Returns the deliveries that have not ended."""
         with self.lock:
             return [execution for execution in self._running.values() if isinstance(execution, Delivery)]
+
+    def dismiss_if_stale(self, delivery: Delivery) -> None:
+        """Takes the run out of the dead queue if its result arrives too late, so that nobody retries it."""
+        self._reporter.on_stale[delivery.id] = functools.partial(self._start_dismissal, delivery.run_id)
+
+    def _start_dismissal(self, run_id: str) -> None:
+        thread = threading.Thread(target=self._dismiss, args=(run_id,), name="raftsman-dismissal", daemon=True)
+        thread.start()
+        self._dismissals = [*(other for other in self._dismissals if other.is_alive()), thread]
+
+    def _dismiss(self, run_id: str) -> None:
+        job_id, _, number = run_id.partition("/")
+        request = post("jobs", job_id, "runs", number, "dismiss", body={"reason": _LATE_SUCCESS})
+        try:
+            self.cluster.transport.send(request, None, self._closed)
+        except (RaftsmanError, RequestAborted) as error:
+            logger.warning("cannot dismiss run %s, although %s: %r", run_id, _LATE_SUCCESS, error)
 
     def _usable_slots(self) -> int:
         return self._capacity()

@@ -38,7 +38,7 @@ class TaskRun:
         self._delivery: Delivery = request.message.delivery
         #: Whether Celery has stored REVOKED, and why.
         self._revoked_as = ""
-        self._is_cancelled = self._was_cut_off = self._wants_requeue = False
+        self._is_cancelled = self._wants_requeue = False
         #: Why the task's process is being stopped, and the signal that it has received.
         self._stop_cause: StopCause | None = None
         self._signal, self._grace = 0, 0.0
@@ -111,7 +111,6 @@ class TaskRun:
     def _on_stop(self, cause: StopCause, reason: str, grace: float) -> None:
         delivery, was_cancelled = self._delivery, self._is_cancelled
         self._is_cancelled |= cause is StopCause.TERMINATED
-        self._was_cut_off |= cause is StopCause.CUT_OFF
         if not delivery.is_started:
             if not self._is_cancelled and not delivery.is_ending:
                 delivery.give_back()
@@ -174,7 +173,7 @@ class TaskRun:
         delivery = self._delivery
         failure, result = (report.error, "") if report.error else read_traced(report.traced)
         if not failure:
-            self._succeed(result)
+            delivery.succeed(result)
             return
         error, traceback = read_failure(failure)
         description = f"{_summary(error)}\n{traceback}"
@@ -194,9 +193,9 @@ class TaskRun:
             delivery.log_buffer.add_line("WARN", description)
             self._end_with_successors("retried as job", report.successors)
         elif isinstance(error, Retry) and not is_raftsman_url(self._request.task.app.conf.broker_write_url):
-            self._succeed("retried on another broker")
+            delivery.succeed("retried on another broker")
         elif not report.error and not isinstance(error, (Reject, Retry)) and isinstance(error, self._request.task.throws or ()):
-            self._succeed(f"raised the expected {_summary(error)}")  # A FAILED run would also raise an alarm.
+            delivery.succeed(f"raised the expected {_summary(error)}")  # A FAILED run would also raise an alarm.
         else:
             delivery.log_buffer.add_line("ERROR", traceback)  # A notification shows the last lines of the log.
             # After the mark, the cluster takes an exception for an unknown outcome. That is true only of a lost process.
@@ -209,12 +208,7 @@ class TaskRun:
             cluster = delivery.session.cluster
             delivery.end_after(lambda: [_queues.cancel(cluster, job_id) for job_id in job_ids], lambda: delivery.succeed(result))
         else:
-            self._succeed(result)
-
-    def _succeed(self, result: str) -> None:
-        self._delivery.succeed(result)
-        if self._was_cut_off:  # Nobody must retry the run if the cluster has ended it with an unknown outcome in the meantime.
-            self._delivery.dismiss_if_dead("the task succeeded after its worker had lost contact with the cluster")
+            delivery.succeed(result)
 
     def _end_as_revoked(self) -> None:
         delivery, error = self._delivery, f"TaskRevokedError: {self._revoked_as}"
