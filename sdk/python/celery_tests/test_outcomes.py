@@ -109,3 +109,11 @@ def test_a_chord_counts_a_retried_member_once(site):
     site.release("slow")
     wait_until(result.failed)
     assert retry("member")["state"] == "SUCCEEDED"
+
+
+def test_a_chord_whose_body_cannot_be_sent_fails_a_run(site):
+    site.worker()
+    result = chord([add.s("x" * 600_000, "") for _ in range(2)])(length.s())
+    runs = {run["state"]: run for run in (site.ended(member.id) for member in result.parent.results)}
+    assert runs.keys() == {"SUCCEEDED", "FAILED"} and "MessageTooLarge" in runs["FAILED"]["error"]
+    assert site.alarms()

@@ -37,6 +37,7 @@ _HOOKED_METHODS = {
 }
 #: For how many seconds a shutdown waits for the next part of a result. Its process may have died.
 _RESULT_PART_WAIT = 10.0
+_UNSENT_BODY = "Callback error: "
 _TRACER_FRAME = re.compile(r'^  File ".*/celery/app/trace\.py".*\n(?:    .*\n)*', re.MULTILINE)
 
 # Sending
@@ -349,6 +350,20 @@ def request_context(headers: dict[str, Any], delivery_info: dict[str, Any], body
     elif isinstance(body, dict):
         context.update(body)
     return context
+
+
+@functools.cache
+def watch_chord_bodies(on_unsent: Callable[[str], None]) -> None:
+    """Reports why a chord's body cannot be sent. Celery catches that error, and lets the task that sends the body succeed."""
+    fail_chord = Backend.chord_error_from_stack
+
+    @functools.wraps(fail_chord)
+    def wrapped(self: Backend, callback: Any, exc: Exception | None = None) -> Any:
+        if str(exc).startswith(_UNSENT_BODY):
+            on_unsent(str(exc).removeprefix(_UNSENT_BODY))
+        return fail_chord(self, callback, exc)
+
+    Backend.chord_error_from_stack = wrapped
 
 
 def current_failure() -> Any:

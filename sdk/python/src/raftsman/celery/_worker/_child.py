@@ -14,9 +14,10 @@ from ..._runtime._job_log import JobLogBuffer, level_name
 from .._broker._queues import record_successors
 from .._caller import running_task
 from .._cluster import cluster_at
-from .._internals import current_failure
+from .._internals import current_failure, watch_chord_bodies
 
 _log_buffer: contextvars.ContextVar[JobLogBuffer | None] = contextvars.ContextVar("raftsman_task_log", default=None)
+_report: contextvars.ContextVar[Report | None] = contextvars.ContextVar("raftsman_task_report", default=None)
 
 
 class Mark(NamedTuple):
@@ -33,6 +34,8 @@ class Report:
     traced: Any = None
     error: Any = None
     not_started: str = ""
+    #: Why the body of a chord that this task has completed was not sent.
+    chord_error: str = ""
     successors: list[str] = field(default_factory=list)
     lines: list[dict[str, Any]] = field(default_factory=list)
 
@@ -62,6 +65,8 @@ def run_task(claim: dict[str, str], mark: Mark | None, celery_id: str, trace: Ca
     _task_logger.addHandler(_handler)  # Celery removes the handlers when it sets up a process.
     report, log_buffer = Report(), JobLogBuffer(lambda: None)
     _log_buffer.set(log_buffer)
+    _report.set(report)
+    watch_chord_bodies(_record_chord_error)
     try:
         with running_task(claim), record_successors(celery_id, report.successors):
             report.traced = trace(*arguments)
@@ -69,6 +74,12 @@ def run_task(claim: dict[str, str], mark: Mark | None, celery_id: str, trace: Ca
         report.error = current_failure()
     finally:
         _log_buffer.set(None)
+        _report.set(None)
     log_buffer.close()
     report.lines = log_buffer.pending()[0]
     return report
+
+
+def _record_chord_error(error: str) -> None:
+    if report := _report.get():
+        report.chord_error = error

@@ -173,7 +173,7 @@ class TaskRun:
         delivery = self._delivery
         failure, result = (report.error, "") if report.error else read_traced(report.traced)
         if not failure:
-            delivery.succeed(result)
+            self._end_as_returned(result, report.chord_error)
             return
         error, traceback = read_failure(failure)
         description = f"{_summary(error)}\n{traceback}"
@@ -209,6 +209,12 @@ class TaskRun:
             delivery.end_after(lambda: [_queues.cancel(cluster, job_id) for job_id in job_ids], lambda: delivery.succeed(result))
         else:
             delivery.succeed(result)
+
+    def _end_as_returned(self, result: str, chord_error: str) -> None:
+        if chord_error:  # The run stays out of the dead queue, because a retry would only repeat the member.
+            self._delivery.fail(f"the task succeeded, but its chord's body was not sent: {chord_error}", "EXECUTE_FAILED")
+        else:
+            self._delivery.succeed(result)
 
     def _end_as_revoked(self) -> None:
         delivery, error = self._delivery, f"TaskRevokedError: {self._revoked_as}"
