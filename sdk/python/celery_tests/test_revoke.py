@@ -111,3 +111,12 @@ def test_a_revoke_leaves_the_tasks_of_a_longer_prefix_alone(site):
     add.apply_async((1, 2), task_id="order-42")
     revoke(site.app, cluster_at(site.url.replace(f"/{site.prefix}?", "?")), ["order-42"])
     assert site.job("order-42")["state"] == "READY"
+
+
+def test_a_task_that_expires_while_the_backend_fails_becomes_revoked_later(site):
+    key = site.app.backend.get_key_for_task("expired")
+    site.redis.sadd(key, "a value of the wrong type")
+    worker, result = site.worker(), add.apply_async((1, 2), task_id="expired", countdown=0.2, expires=0.1)
+    worker.wait_for_output("cannot store that task")
+    site.redis.delete(key)
+    wait_until(lambda: result.state == "REVOKED", pause_seconds=0.2)

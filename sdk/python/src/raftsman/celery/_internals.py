@@ -199,8 +199,8 @@ class TaskHooks(Protocol):
     def on_rejected(self, requeue: bool) -> None:
         """Called before Celery rejects the message."""
 
-    def on_revoked(self, reason: str) -> None:
-        """Called after Celery has stored REVOKED."""
+    def on_revoked(self, reason: str, error: Exception | None) -> None:
+        """Called after Celery has stored REVOKED, or has failed to with `error`."""
 
 
 def hook_consumer(
@@ -288,8 +288,11 @@ def _with_hooks(base: Any, pool: Any, on_request: Callable[[WorkerRequest], Task
             try:
                 with self.raftsman_hooks.sending():
                     super()._announce_revoked(reason, *arguments)
-            finally:
-                self.raftsman_hooks.on_revoked(reason)
+            except Exception as error:  # An outage of the result backend must not end the worker's event loop.
+                self._already_revoked = True
+                self.raftsman_hooks.on_revoked(reason, error)
+            else:
+                self.raftsman_hooks.on_revoked(reason, None)
 
     return Request
 

@@ -36,9 +36,9 @@ class TaskRun:
     def __init__(self, request: WorkerRequest, inbox: Inbox) -> None:
         self._request, self._inbox, self._terminate_process = request, inbox, request.terminate_process
         self._delivery: Delivery = request.message.delivery
-        #: Whether Celery has stored REVOKED, and why.
+        #: Whether Celery has revoked the task, and why.
         self._revoked_as = ""
-        self._is_cancelled = self._wants_requeue = False
+        self._is_cancelled = self._is_revoke_stored = self._wants_requeue = False
         #: Why the task's process is being stopped, and the signal that it has received.
         self._stop_cause: StopCause | None = None
         self._signal, self._grace = 0, 0.0
@@ -93,9 +93,11 @@ class TaskRun:
         """A full queue must not block the main process while it sends the task's error callbacks."""
         return calling_with(claim=self._delivery.claim)
 
-    def on_revoked(self, reason: str) -> None:
+    def on_revoked(self, reason: str, error: Exception | None) -> None:
         """A started task keeps its execution until its process has stopped."""
-        self._revoked_as = reason
+        self._revoked_as, self._is_revoke_stored = reason, error is None
+        if error:
+            logger.error("cannot store that task %s is revoked", self._request, exc_info=error)
         if not self._delivery.is_started:
             self._end_as_revoked()
 
@@ -137,10 +139,7 @@ class TaskRun:
 
     def _announce_revoked(self) -> None:
         if not (self._revoked_as or self._delivery.has_ended):
-            try:
-                self._request.announce_revoked(self._signal)
-            except Exception:  # An outage of the result backend must not end the worker's event loop.
-                logger.exception("cannot store that task %s is revoked", self._request)
+            self._request.announce_revoked(self._signal)
 
     def _finish(self, report: Report, on_return: Callable[[Any], None], on_error: Callable[[Any], None]) -> None:
         delivery = self._delivery
@@ -218,13 +217,15 @@ class TaskRun:
 
     def _end_as_revoked(self) -> None:
         delivery, error = self._delivery, f"TaskRevokedError: {self._revoked_as}"
+        # A cancelled job that is given back looks as if no worker had received it, so `CancellationWatch` revokes it later.
+        end: Callable[[], None] = (lambda: delivery.fail(error)) if self._is_revoke_stored else delivery.give_back
         if self._is_cancelled or delivery.has_ended:
-            delivery.fail(error)
+            end()
         elif delivery.is_template:  # Cancelling the job would end its schedule.
             delivery.fail(error, "EXECUTE_FAILED")
         else:
             cluster = delivery.session.cluster
-            delivery.end_after(lambda: _queues.cancel(cluster, delivery.push["job_id"]), lambda: delivery.fail(error))
+            delivery.end_after(lambda: _queues.cancel(cluster, delivery.push["job_id"]), end)
 
 
 def _summary(error: BaseException) -> str:
