@@ -120,3 +120,19 @@ def test_a_task_that_expires_while_the_backend_fails_becomes_revoked_later(site)
     worker.wait_for_output("cannot store that task")
     site.redis.delete(key)
     wait_until(lambda: result.state == "REVOKED", pause_seconds=0.2)
+
+
+def wait_for_earlier_cancellations(site):
+    canary = add.apply_async((1, 2), countdown=86_400)
+    site.operate("cancel", canary.id)
+    wait_until(lambda: canary.state == "REVOKED" and site.count("executing") == 0, pause_seconds=0.2)
+
+
+def test_a_revoked_task_that_fails_ends_only_once(site):
+    site.worker()
+    results = [site.start_held(task, task.name, "raise") for task in (early, late)]
+    site.app.control.revoke([result.id for result in results], reply=True, timeout=30)
+    site.release(early.name, late.name)
+    assert [site.ended(result.id)["state"] for result in results] == ["CANCELLED"] * 2
+    wait_for_earlier_cancellations(site)
+    assert [result.state for result in results] == ["FAILURE"] * 2

@@ -94,8 +94,9 @@ class CancellationWatch:
 def _cancelled_jobs(cluster: Cluster, queue: str, since: str | None, until: str | None) -> Iterator[dict[str, Any]]:
     filters = {"node_group": cluster.node_group(queue), "end_time.from_time": since, "end_time.to_time": until}
     for job in cluster.list_all("jobs", "jobs", queue="FINISHED", states="CANCELLED", **filters):
-        attempts = job["run"].get("attempts") or [{}]
-        is_known_to_celery = attempts[-1].get("action") == "EXECUTE_EXCEPTION"
+        attempt = (job["run"].get("attempts") or [{}])[-1]
+        # A task without `acks_late` fails with EXECUTE_LATER. A requeue has the same action, but no error.
+        is_known_to_celery = attempt.get("action") in ("EXECUTE_EXCEPTION", "EXECUTE_LATER") and attempt.get("error")
         if HEADERS in job["spec"].get("params", {}) and not is_known_to_celery:
             yield job
 
