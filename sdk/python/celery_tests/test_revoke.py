@@ -136,3 +136,12 @@ def test_a_revoked_task_that_fails_ends_only_once(site):
     assert [site.ended(result.id)["state"] for result in results] == ["CANCELLED"] * 2
     wait_for_earlier_cancellations(site)
     assert [result.state for result in results] == ["FAILURE"] * 2
+
+
+def test_a_cancellation_does_not_revoke_a_later_task_with_the_same_id(site):
+    add.apply_async((1, 2), task_id="reminder", countdown=86_400)
+    site.operate("cancel", "reminder")
+    result = add.apply_async((1, 2), task_id="reminder", countdown=3600)
+    site.worker()
+    wait_for_earlier_cancellations(site)
+    assert result.state == "PENDING"

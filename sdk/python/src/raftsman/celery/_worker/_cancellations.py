@@ -18,7 +18,7 @@ from ..._api._operation import get, post
 from ..._support._throttled_log import ThrottledLog
 from ...errors import NotFound, RaftsmanError
 from .._broker._fanout import is_shared
-from .._cluster import Cluster, cluster_at, describe
+from .._cluster import Cluster, cluster_at, describe, fit_name
 from .._internals import request_context
 from .._messages import HEADERS, decode, from_job, template, to_job
 
@@ -115,7 +115,14 @@ def _revoke(app: Celery, cluster: Cluster, job_id: str) -> bool:
         return False
     if body is None:
         logger.warning("cannot decode the cancelled job %s, so no chord is notified", job_id)
-    backend.mark_as_revoked(request.id, "revoked", request=request, store_result=not request.get("ignore_result"))
+    store_result = not (request.get("ignore_result") or _was_sent_again(cluster, job, str(request.id)))
+    backend.mark_as_revoked(request.id, "revoked", request=request, store_result=store_result)
     if task:
         signals.task_revoked.send(task, request=request, terminated=False, signum=None, expired=False)
     return True
+
+
+def _was_sent_again(cluster: Cluster, job: dict[str, Any], celery_id: str) -> bool:
+    """The stored state belongs to the newest task with an id. Job ids grow with each submit."""
+    latest = cluster.find_job(job["spec"]["node_group"], fit_name(celery_id)) or job
+    return [*map(int, latest["job_id"].split("."))] > [*map(int, job["job_id"].split("."))]
