@@ -42,8 +42,10 @@ def act(task, name, ending="return", hold=False):
         raise task.retry(exc=OSError("try again"), countdown=0.1)
     if ending == "retry tomorrow":
         raise task.retry(countdown=86_400)
-    if ending == "requeue" and starts < 12:
+    if ending.startswith("requeue") and starts < 12:
         raise Reject("not now", requeue=True)
+    if ending == "requeue and crash" and starts == 12:
+        os.kill(os.getpid(), signal.SIGKILL)
     if ending == "replace":
         task.replace(add.s(1, 2))
     if starts == 1 or name.startswith("always"):

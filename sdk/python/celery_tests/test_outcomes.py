@@ -117,3 +117,9 @@ def test_a_chord_whose_body_cannot_be_sent_fails_a_run(site):
     runs = {run["state"]: run for run in (site.ended(member.id) for member in result.parent.results)}
     assert runs.keys() == {"SUCCEEDED", "FAILED"} and "MessageTooLarge" in runs["FAILED"]["error"]
     assert site.alarms()
+
+
+def test_requeues_do_not_count_as_crashes(site):
+    site.configure("worker_lost_wait = 0.1")
+    site.worker()
+    assert site.ended(late.delay("patient", "requeue and crash").id)["state"] == "SUCCEEDED"

@@ -14,6 +14,7 @@ from typing import Any, Callable
 
 from celery.exceptions import Ignore, Reject, Retry, Terminated
 
+from ..._api._operation import get
 from ..._runtime._execution import StopCause
 from .._apps import is_raftsman_url
 from .._broker import _queues
@@ -183,7 +184,7 @@ class TaskRun:
         elif self._wants_requeue and isinstance(error, Reject):
             delivery.requeue()
         elif self._wants_requeue and delivery.push["attempt"] >= _ATTEMPTS_MAX:
-            delivery.fail(f"the task is not requeued after {delivery.push['attempt']} attempts: {description}")
+            self._limit_attempts(description)
         elif self._wants_requeue or (report.error and self._request.was_cancelled_by_worker) or isinstance(error, Terminated):
             delivery.give_back()
         elif isinstance(error, Ignore):
@@ -200,6 +201,23 @@ class TaskRun:
             # After the mark, the cluster takes an exception for an unknown outcome. That is true only of a lost process.
             is_known = not self._request.task.acks_late and not report.error
             delivery.fail(description, "EXECUTE_LATER" if is_known else "EXECUTE_EXCEPTION")
+
+    def _limit_attempts(self, description: str) -> None:
+        """The requeues that the task has asked for do not count. Only the cluster knows their number."""
+        delivery, attempts = self._delivery, self._delivery.push["attempt"]
+
+        def subtract_requeues() -> None:
+            nonlocal attempts
+            job_id, _, number = delivery.run_id.partition("/")
+            attempts -= delivery.session.cluster.call(get("jobs", job_id, "runs", number))["run"]["parks"]
+
+        def end() -> None:
+            if attempts < _ATTEMPTS_MAX:
+                delivery.give_back()
+            else:
+                delivery.fail(f"the task is not requeued after {attempts} attempts: {description}")
+
+        delivery.end_after(subtract_requeues, end)
 
     def _end_with_successors(self, outcome: str, job_ids: list[str]) -> None:
         delivery, result = self._delivery, f"{outcome} {', '.join(job_ids)}".strip()
