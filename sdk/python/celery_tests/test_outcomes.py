@@ -123,3 +123,10 @@ def test_requeues_do_not_count_as_crashes(site):
     site.configure("worker_lost_wait = 0.1")
     site.worker()
     assert site.ended(late.delay("patient", "requeue and crash").id)["state"] == "SUCCEEDED"
+
+
+def test_an_operators_retry_does_not_expire(site):
+    site.worker()
+    result = add.apply_async((1, 2), countdown=0.2, expires=0.1)
+    site.cluster.command("job", "retry", site.ended(result.id)["run_id"])
+    assert site.ended(result.id)["state"] == "SUCCEEDED"

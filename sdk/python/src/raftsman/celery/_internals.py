@@ -334,8 +334,9 @@ class WorkerRequest:
         self._request._announce_revoked("terminated" if signum else "revoked", bool(signum), signum or None, False)
 
     def withdraw_revoke(self) -> None:
-        """Removes the id from the worker's revoked ids."""
+        """Removes the id from the worker's revoked ids, and the expiry that would revoke the task again."""
         state.revoked.discard(self.id)
+        self._request._expires = self._request.request_dict["expires"] = None
 
     def remove_from_worker(self) -> None:
         """Removes the request from Celery's lists, which may already hold a redelivery with the same id."""
