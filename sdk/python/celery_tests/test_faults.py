@@ -207,3 +207,12 @@ def test_a_success_that_is_reported_too_late_leaves_the_dead_queue(site):
     assert site.ended(result.id)["outcome_unknown"]
     (site.folder / "lose-requests").unlink()
     wait_until(lambda: site.ended(result.id)["dismissed"], pause_seconds=0.2)
+
+
+def test_a_task_starts_after_the_responses_to_its_mark_were_lost(site):
+    site.configure(BROKEN_LINK)
+    (site.folder / "lose-responses").write_text("/checkpoints/write")
+    worker, result = site.worker(), early.apply_async(("limited",), time_limit=10)
+    worker.wait_for_output("did not confirm its start")
+    (site.folder / "lose-responses").unlink()
+    assert (site.ended(result.id)["state"], site.starts("limited")) == ("SUCCEEDED", 1)

@@ -45,6 +45,8 @@ class Delivery(Execution):
         self.on_kill: Callable[[], None] | None = None
         #: Whether the consumer may have begun the work.
         self.is_started = False
+        #: How often the task did not start because its at-most-once mark got no response.
+        self.unconfirmed_marks = 0
         self._return_reason = ""
 
     @property
@@ -76,6 +78,13 @@ class Delivery(Execution):
         """Delivers the message again. A snooze, unlike a return, does not pause the dispatch of other messages."""
         snooze = Request("POST", "/v1/checkpoints/write", {**self.claim, "snooze": "0ms"})
         self.end_after(lambda: self.session.cluster.call(snooze), lambda: self.fail("requeued", "EXECUTE_LATER"))
+
+    def retry_mark(self) -> None:
+        """Hands the message to its consumer again, within the same execution."""
+        with self.lock:
+            self.on_stop, self.is_task = None, False
+            self.unconfirmed_marks += 1
+        self.session._on_delivery(self)
 
     def end_after(self, call: Callable[[], object], end: Callable[[], None]) -> None:
         """Calls the cluster without blocking the consumer, and then ends the execution."""

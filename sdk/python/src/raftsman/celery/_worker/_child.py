@@ -11,6 +11,7 @@ from celery.exceptions import SoftTimeLimitExceeded
 
 from ..._api._request import Request, Sender
 from ..._runtime._job_log import JobLogBuffer, level_name
+from ...errors import NotApplied, OutcomeUnknown
 from .._broker._queues import record_successors
 from .._caller import running_task
 from .._cluster import cluster_at
@@ -34,6 +35,8 @@ class Report:
     traced: Any = None
     error: Any = None
     not_started: str = ""
+    #: Whether the cluster may have committed the mark of a task that did not start.
+    may_be_marked: bool = False
     #: Why the body of a chord that this task has completed was not sent.
     chord_error: str = ""
     successors: list[str] = field(default_factory=list)
@@ -61,7 +64,8 @@ def run_task(claim: dict[str, str], mark: Mark | None, celery_id: str, trace: Ca
             request = Request("POST", "/v1/checkpoints/write", {**claim, "at_most_once": True}, sender=Sender.CONNECTED)
             cluster_at(mark.url).transport.send(request, mark.timeout)
         except Exception as error:  # The soft time limit can also end the call.
-            return Report(not_started=str(error) or repr(error))
+            may_be_marked = isinstance(error, (NotApplied, OutcomeUnknown, SoftTimeLimitExceeded))
+            return Report(not_started=str(error) or repr(error), may_be_marked=may_be_marked)
     _task_logger.addHandler(_handler)  # Celery removes the handlers when it sets up a process.
     report, log_buffer = Report(), JobLogBuffer(lambda: None)
     _log_buffer.set(log_buffer)

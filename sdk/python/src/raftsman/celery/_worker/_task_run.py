@@ -29,6 +29,8 @@ logger = logging.getLogger("raftsman")
 
 #: Celery would requeue a task forever if it always kills its process or reaches its time limit.
 _ATTEMPTS_MAX = 10
+#: A worker whose pool cannot reach the cluster must not keep its tasks forever.
+_MARK_RETRIES_MAX = 10
 
 
 class TaskRun:
@@ -115,6 +117,8 @@ class TaskRun:
         delivery, was_cancelled = self._delivery, self._is_cancelled
         self._is_cancelled |= cause is StopCause.TERMINATED
         if not delivery.is_started:
+            if cause is StopCause.CUT_OFF and delivery.unconfirmed_marks:
+                return  # The task needs no lease, because the cluster rejects the mark of a reclaimed execution.
             if not self._is_cancelled and not delivery.is_ending:
                 delivery.give_back()
             elif not was_cancelled:
@@ -150,11 +154,9 @@ class TaskRun:
             delivery.log_buffer.add_line_at(line["time"], line["level"], line["text"])
         was_stopped = bool(report.error and self._signal)
         if report.not_started:
-            logger.warning(
-                "task %s returns to the cluster, which did not confirm its start: %s", self._request, report.not_started
-            )
-            delivery.is_started = False
-        if report.not_started or (was_stopped and self._stop_cause in (StopCause.CUT_OFF, StopCause.DRAINING)):
+            self._postpone_start(report)
+            return
+        if was_stopped and self._stop_cause in (StopCause.CUT_OFF, StopCause.DRAINING):
             self._request.remove_from_worker()
             delivery.give_back()
             return
@@ -168,6 +170,18 @@ class TaskRun:
                     on_return(report.traced)
         finally:
             self._report(report)
+
+    def _postpone_start(self, report: Report) -> None:
+        """Returning a run whose mark was committed would end it as DEAD, so this worker first tries the mark again."""
+        delivery = self._delivery
+        logger.warning("task %s waits, because the cluster did not confirm its start: %s", self._request, report.not_started)
+        self._request.remove_from_worker()
+        is_stopping = self._is_cancelled or self._revoked_as or self._stop_cause or delivery.session.is_cancelled
+        if report.may_be_marked and not is_stopping and delivery.unconfirmed_marks < _MARK_RETRIES_MAX:
+            delivery.retry_mark()
+        else:
+            delivery.is_started = False
+            delivery.give_back()
 
     def _report(self, report: Report) -> None:
         delivery = self._delivery
