@@ -59,3 +59,10 @@ def test_a_new_rate_limit_releases_waiting_tasks(site):
 def test_a_probe_needs_no_application(site):
     site.worker()
     assert "pong" in run("celery", "--broker", site.url, "inspect", "ping", "--destination", "w1@test", "--timeout", "30")
+
+
+def test_a_new_autoscale_maximum_adds_slots(site):
+    site.worker("--autoscale", "1,1", "--prefetch-multiplier", "1")
+    site.app.control.autoscale(2, 1, reply=True, timeout=30)
+    site.start_held(early, "running")
+    assert add.delay(1, 2).get(50) == 3

@@ -165,6 +165,8 @@ def reply_on_consumed_broker(app: Celery) -> None:
 
 def prefetch_count(consumer: Any) -> int:
     """Unlike the channel's count, this one does not rise for each task with an ETA."""
+    if autoscaler := getattr(consumer.controller, "autoscaler", None):  # `control autoscale` leaves the initial count too low.
+        return int(max(autoscaler.max_concurrency, 1) * consumer.prefetch_multiplier)
     return int(consumer.initial_prefetch_count)
 
 
