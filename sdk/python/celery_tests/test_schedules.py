@@ -147,3 +147,12 @@ def test_a_suspended_schedule_stays_suspended_in_another_queue(site):
     site.cluster.command("job", "resume", site.job("tick", "a")["job_id"])
     assert not is_suspended_after_sync("a")
     assert not is_suspended_after_sync("celery")
+
+
+def test_a_sync_may_exceed_one_request(site):
+    many = "beat_schedule = {f'tenant-{number}': {'task': 'shop.tick', 'schedule': 86400} for number in range(1001)}\n"
+    site.configure(many + "beat_schedule['bad'] = {'task': 'shop.tick', 'schedule': 0}")
+    assert "invalid    bad" in site.celery("raftsman", "sync", status=1)
+    site.configure(many)
+    assert site.celery("raftsman", "sync").count("created ") == 1001
+    assert site.celery("raftsman", "sync", "--remove").count("pruned ") == 1001

@@ -10,7 +10,7 @@ import os
 import re
 import urllib.parse
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, TypeVar
 
 from celery.exceptions import ImproperlyConfigured
 from kombu.exceptions import OperationalError
@@ -27,6 +27,8 @@ from ._caller import current_caller, current_claim
 SCHEME = "raftsman"
 #: The cluster's limit for node groups, kinds and task ids.
 NAME_BYTES_MAX = 64
+#: The cluster's limit for the jobs of one request.
+BULK_MAX = 1000
 
 _URL = re.compile(rf"{SCHEME}://(?P<addresses>[^/?]*)/*(?P<prefix>[^?]*?)/*(?:\?(?P<query>.*))?", re.IGNORECASE)
 _ACCESS_OPTIONS = ("tls", "ca_file", "cert_file", "key_file", "token_file")
@@ -34,6 +36,8 @@ _DEFAULTS = {"priorities": "redis", "request_timeout": "30"}
 #: Raftsman runs a smaller priority first, like Redis and unlike RabbitMQ.
 _PRIORITY_SIGNS = {"redis": 1, "rabbitmq": -1}
 _PRIORITY_DEFAULT = 100
+
+T = TypeVar("T")
 
 
 class Cluster:
@@ -130,6 +134,11 @@ def broker_errors() -> Iterator[None]:
 def describe(error: RaftsmanError) -> str:
     """Returns the error's text, with advice that fits a Celery application."""
     return str(error).replace("check RAFTSMAN_ADDR", "check the broker URL")
+
+
+def chunks(items: list[T]) -> Iterator[list[T]]:
+    """Splits jobs or their ids into one list for each request."""
+    return (items[start : start + BULK_MAX] for start in range(0, len(items), BULK_MAX))
 
 
 def fit_name(name: str, bytes_max: int = NAME_BYTES_MAX) -> str:

@@ -10,7 +10,7 @@ from celery import Celery
 from ..._api._operation import get, post
 from ...errors import RaftsmanError
 from .._apps import is_raftsman_url
-from .._cluster import Cluster, cluster_at, fit_name
+from .._cluster import BULK_MAX, Cluster, chunks, cluster_at, fit_name
 from .._internals import filter_entries, is_known_scheduler
 from ._entries import NotExpressible, definition
 
@@ -49,14 +49,18 @@ def sync(app: Celery, cluster: Cluster, entries: dict[str, dict[str, Any]], *, d
     # An entry that moves to another queue becomes a new job. Its definition holds the suspension until an operator resumes it.
     candidates = [member for member in members if member["task"] in obsolete or member.get("declared_suspended")]
     suspended = _suspended_entries(cluster, candidates, {task["task_id"] for task in wanted})
+    if len(jobs) > BULK_MAX and not (dry_run or _invalid(changes)):  # Only a single request is atomic.
+        invalid = _invalid(_apply(app, cluster, jobs, suspended, dry_run=True))
+        if invalid:
+            return invalid
     changes[:0] = _apply(app, cluster, jobs, suspended, dry_run=dry_run or bool(_invalid(changes)))
     if invalid := _invalid(changes):
         return invalid
     # The cluster creates a cancelled schedule again only after it has left the job set.
     ended = {change.name: jobs[change.name] for change in changes if change.outcome == _RESTARTED}
     if (obsolete or ended) and not dry_run:
-        tasks = [*obsolete, *map(_task, ended.values())]
-        cluster.call(post("job-sets", job_set, "prune", body={"tasks": tasks, "reason": _REASON}))
+        for tasks in chunks([*obsolete, *map(_task, ended.values())]):
+            cluster.call(post("job-sets", job_set, "prune", body={"tasks": tasks, "reason": _REASON}))
         for change in _apply(app, cluster, ended, set(), dry_run=False):
             if change.outcome in (INVALID, _RESTARTED):
                 raise RaftsmanError(f"cannot restart the cancelled schedule {change.name} ({change.detail}); sync again")
@@ -97,11 +101,11 @@ def scheduler_warning(scheduler: str | type) -> str | None:
 
 
 def _apply(app: Celery, cluster: Cluster, jobs: dict[str, dict[str, Any]], suspended: set[str], *, dry_run: bool) -> list[Change]:
-    if not jobs:
-        return []
     definitions = [{"job": job, "suspended": job["task_id"] in suspended} for job in jobs.values()]
-    body = {"jobs": definitions, "dry_run": dry_run, "reason": _REASON}
-    results = cluster.call(post("job-sets", job_set_name(app, cluster), "apply", body=body))["results"]
+    results = []
+    for chunk in chunks(definitions):
+        body = {"jobs": chunk, "dry_run": dry_run, "reason": _REASON}
+        results += cluster.call(post("job-sets", job_set_name(app, cluster), "apply", body=body))["results"]
     return [_change(app, name, job, result) for (name, job), result in zip(jobs.items(), results)]
 
 

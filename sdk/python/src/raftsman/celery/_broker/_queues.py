@@ -18,7 +18,7 @@ from kombu.utils import json
 from ..._api._operation import get, post
 from ..._api._request import Request
 from ..._support._ids import new_id
-from .._cluster import NAME_BYTES_MAX, Cluster, fit_name
+from .._cluster import NAME_BYTES_MAX, Cluster, chunks, fit_name
 from .._messages import HEADERS, PREFIX, Message, to_job
 from ._outbox import current_outbox
 
@@ -29,7 +29,6 @@ REVOKED_WHILE_WAITING = "revoked while waiting"
 _SUFFIXES_MAX = 32
 #: Retention may have removed an earlier job, so a revoke searches until this many task ids in a row are unknown.
 _GAP_MAX = 3
-_BULK_MAX = 1000
 #: Looking up one Celery id takes about as long as listing this many jobs.
 _JOBS_PER_LOOKUP = 100
 #: The queues of active jobs in the order in which a job passes them, each with the counters of the jobs that may be in it by now.
@@ -73,7 +72,7 @@ def revoke(app: Celery, cluster: Cluster, celery_ids: Iterable[str]) -> None:
     wanted = set(map(str, celery_ids))
     for group in _groups(cluster):
         jobs = {job["job_id"]: job for job in _active_jobs(cluster, group, wanted)}
-        for job_ids in _chunks(list(jobs)):
+        for job_ids in chunks(list(jobs)):
             cluster.call(post("jobs", "bulk", body={"act": "CANCEL", "ids": job_ids, "reason": REVOKE_REASON}))
             filters = {"node_group": group["name"], "job_ids": job_ids, "states": ["CANCELLED"]}
             for job_id in cluster.call(Request("POST", "/v1/jobs/select", filters))["ids"]:
@@ -100,7 +99,7 @@ def purge(cluster: Cluster, queue: str) -> int:
         selection: dict[str, Any] = {"more": True}
         while selection.get("more"):
             selection = cluster.call(Request("POST", "/v1/jobs/select", {**filters, "top_level_only": True}))
-            for job_ids in _chunks(selection["ids"]):
+            for job_ids in chunks(selection["ids"]):
                 body = {"act": "DELETE", "ids": job_ids, "reason": "celery purge"}
                 deleted += _count(cluster.call(post("jobs", "bulk", body=body)), "done")
     return deleted
@@ -156,10 +155,6 @@ def _headers(job: dict[str, Any]) -> dict[str, Any]:
         return dict(json.loads(job["spec"]["params"][HEADERS]))
     except (KeyError, TypeError, ValueError):
         return {}
-
-
-def _chunks(job_ids: list[str]) -> Iterator[list[str]]:
-    return (job_ids[start : start + _BULK_MAX] for start in range(0, len(job_ids), _BULK_MAX))
 
 
 def _task_ids(celery_id: str) -> Iterator[str]:
