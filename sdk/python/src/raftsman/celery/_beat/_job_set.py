@@ -129,7 +129,9 @@ def _invalid(changes: list[Change]) -> list[Change]:
 
 def _change(app: Celery, name: str, job: dict[str, Any], result: dict[str, Any]) -> Change:
     if result["outcome"] == "REFUSED":
-        return Change(INVALID, name, result["refusal"]["message"])
+        problem, has_other_owner, _ = result["refusal"]["message"].partition("; apply with take_over")
+        fix = "; rename the entry, or run `celery raftsman sync --remove` with the application of that name"
+        return Change(INVALID, name, problem + fix if has_other_owner else problem)
     if result["outcome"] == "ENDED":
         return Change(_RESTARTED, name, f"its job {result['job_id']} was cancelled; to pause a schedule, suspend it")
     schedule = " ".join(job["cron"].values()) if "cron" in job else f"every {job['repeat']['interval']}"
