@@ -173,3 +173,11 @@ def test_each_shared_queue_of_a_fanout_exchange_runs_a_task_once(site):
     wait_until(lambda: site.count("succeeded", "a") == 2)
     assert (site.count("submitted", "a"), site.starts("listed"), site.starts("unlisted")) == (2, 1, 1)
     assert site.count("ready") == 1, "the task waits in the queue that has no worker"
+
+
+@pytest.mark.parametrize(("key", "counts"), [("order.paid", [1, 0]), ("order.eu.paid", [0, 1]), ("order.eu", [1, 1])])
+def test_topic_wildcards_match_whole_words(site, key, counts):
+    queues = "[Queue('a', orders, 'order.*'), Queue('b', orders, 'order.eu.#')]"
+    site.configure(f"from kombu import Exchange, Queue\norders = Exchange('orders', 'topic')\ntask_queues = {queues}")
+    add.apply_async((1, 2), exchange="orders", routing_key=key)
+    assert [site.count("ready", queue) for queue in "ab"] == counts

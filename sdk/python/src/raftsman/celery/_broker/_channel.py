@@ -16,6 +16,7 @@ from .._cluster import broker_errors
 from .._messages import Message, add_missing_headers, assign_id, from_job, is_template
 from . import _control, _fanout, _queues
 from ._session import Delivery, QueueSession
+from ._topics import TopicExchange
 
 Callback = Callable[[virtual.Message], None]
 
@@ -62,6 +63,7 @@ class Channel(virtual.Channel):
 
     def __init__(self, connection: Any, **options: Any) -> None:
         super().__init__(connection, **options)
+        self.exchange_types["topic"] = TopicExchange(self)
         self._sessions: dict[str, list[QueueSession]] = {}
         self._reply_consumers: dict[str, tuple[_control.Replies | None, Callback]] = {}
 

@@ -1,0 +1,39 @@
+"""Topic exchanges, as AMQP defines them: `*` is exactly one word, and `#` is any number of words.
+
+In kombu's own patterns, `#` needs at least one word. Before kombu 5.7, `*` also matches several.
+"""
+
+from __future__ import annotations
+
+import functools
+import logging
+import re
+from typing import Any
+
+from kombu.transport.virtual.exchange import TopicExchange as KombuTopicExchange
+
+logger = logging.getLogger("raftsman")
+
+_WILDCARDS = {"*": r"\.[^.]*", "#": r"(?:\..*)?"}
+
+
+class TopicExchange(KombuTopicExchange):
+    """An application that comes from Redis may rely on kombu's patterns, so they apply to a message that matches no queue."""
+
+    def lookup(self, table: list[tuple[str, Any, str]], exchange: str, routing_key: str, default: Any) -> set[str]:
+        """Returns the queues of a message."""
+        on_redis: set[str] = super().lookup(table, exchange, routing_key, default)
+        queues = {queue for binding_key, _, queue in table if _matches(binding_key, routing_key)} or on_redis
+        for queue in queues ^ on_redis:
+            _warn_once(queue)
+        return queues
+
+
+def _matches(binding_key: str, routing_key: str) -> bool:
+    pattern = "".join(_WILDCARDS.get(word) or re.escape(f".{word}") for word in binding_key.split("."))
+    return re.fullmatch(pattern, routing_key and f".{routing_key}") is not None
+
+
+@functools.cache
+def _warn_once(queue: str) -> None:
+    logger.warning("queue %r is routed as on RabbitMQ, and unlike on Redis: * matches one word, and # zero or more", queue)
