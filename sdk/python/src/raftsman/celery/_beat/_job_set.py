@@ -48,7 +48,7 @@ def sync(app: Celery, cluster: Cluster, entries: dict[str, dict[str, Any]], *, d
     obsolete = [member["task"] for member in members if member["task"] not in wanted]
     # An entry that moves to another queue becomes a new job. Its definition holds the suspension until an operator resumes it.
     candidates = [member for member in members if member["task"] in obsolete or member.get("declared_suspended")]
-    suspended = _suspended_entries(cluster, candidates, {task["task_id"] for task in wanted})
+    suspended = _read_suspensions(cluster, candidates, {task["task_id"] for task in wanted})
     if len(jobs) > BULK_MAX and not (dry_run or _invalid(changes)):  # Only a single request is atomic.
         invalid = _invalid(_apply(app, cluster, jobs, suspended, dry_run=True))
         if invalid:
@@ -61,7 +61,7 @@ def sync(app: Celery, cluster: Cluster, entries: dict[str, dict[str, Any]], *, d
     if (obsolete or ended) and not dry_run:
         for tasks in chunks([*obsolete, *map(_task, ended.values())]):
             cluster.call(post("job-sets", job_set, "prune", body={"tasks": tasks, "reason": _REASON}))
-        for change in _apply(app, cluster, ended, set(), dry_run=False):
+        for change in _apply(app, cluster, ended, {}, dry_run=False):
             if change.outcome in (INVALID, _RESTARTED):
                 raise RaftsmanError(f"cannot restart the cancelled schedule {change.name} ({change.detail}); sync again")
     return changes + [
@@ -100,12 +100,20 @@ def scheduler_warning(scheduler: str | type) -> str | None:
     )
 
 
-def _apply(app: Celery, cluster: Cluster, jobs: dict[str, dict[str, Any]], suspended: set[str], *, dry_run: bool) -> list[Change]:
-    definitions = [{"job": job, "suspended": job["task_id"] in suspended} for job in jobs.values()]
+def _apply(
+    app: Celery, cluster: Cluster, jobs: dict[str, dict[str, Any]], suspended: dict[str, bool], *, dry_run: bool
+) -> list[Change]:
+    definitions = [{"job": job, "suspended": suspended.get(job["task_id"], False)} for job in jobs.values()]
     results = []
     for chunk in chunks(definitions):
         body = {"jobs": chunk, "dry_run": dry_run, "reason": _REASON}
         results += cluster.call(post("job-sets", job_set_name(app, cluster), "apply", body=body))["results"]
+    for job, result in zip(jobs.values(), results):
+        # The cluster restores an old suspension when an entry returns to a queue, even if it was resumed in another.
+        if result.get("suspended") and suspended.get(job["task_id"]) is False and result["outcome"] in ("CREATED", "UPDATED"):
+            result["suspended"] = False
+            if not dry_run and all(other["outcome"] != "REFUSED" for other in results):
+                cluster.call(post("jobs", result["job_id"], "resume", body={"reason": _REASON}))
     return [_change(app, name, job, result) for (name, job), result in zip(jobs.items(), results)]
 
 
@@ -117,10 +125,10 @@ def _members(app: Celery, cluster: Cluster) -> list[dict[str, Any]]:
     return list(cluster.list_all("members", "job-sets", job_set_name(app, cluster)))
 
 
-def _suspended_entries(cluster: Cluster, members: list[dict[str, Any]], task_ids: set[str]) -> set[str]:
+def _read_suspensions(cluster: Cluster, members: list[dict[str, Any]], task_ids: set[str]) -> dict[str, bool]:
     job_ids = [member["job_id"] for member in members if member["active"] and member["task"]["task_id"] in task_ids]
     jobs = (cluster.call(get("jobs", job_id, payload_bytes_max=0))["job"] for job_id in job_ids)
-    return {job["spec"]["task_id"] for job in jobs if job.get("suspend_time")}
+    return {job["spec"]["task_id"]: bool(job.get("suspend_time")) for job in jobs}
 
 
 def _invalid(changes: list[Change]) -> list[Change]:
