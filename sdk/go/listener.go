@@ -91,6 +91,7 @@ type feedbackLoop struct {
 	unsent                   []handledFeedback
 	handled                  recent[handledFeedback]
 	polls, handlers          int
+	lastPoll                 int
 	isStopping, hasConnected bool
 }
 
@@ -99,9 +100,12 @@ type handledFeedback struct {
 	RunID   string `json:"run_id"`
 	Attempt int    `json:"attempt"`
 	Error   string `json:"error"`
+	// lastPoll was the newest poll when the handler ended. Later ones repeat a failed attempt only if an operator has retried it.
+	lastPoll int
 }
 
 type feedbackPoll struct {
+	number   int
 	reported []handledFeedback
 	received []Feedback
 	isLast   bool
@@ -130,6 +134,7 @@ func (l *feedbackLoop) run(stop <-chan struct{}) error {
 			return nil
 		case outcome := <-l.finished:
 			l.handlers--
+			outcome.lastPoll = l.lastPoll
 			l.handled.put(outcome.RunID, outcome)
 			l.unsent = append(l.unsent, outcome)
 		case poll := <-l.polled:
@@ -141,14 +146,15 @@ func (l *feedbackLoop) run(stop <-chan struct{}) error {
 				delete(l.handling, outcome.RunID)
 			}
 			for _, feedback := range poll.received {
-				l.accept(feedback)
+				l.accept(feedback, poll.number)
 			}
 		}
 	}
 }
 
 func (l *feedbackLoop) startPoll() {
-	poll := feedbackPoll{reported: l.unsent}
+	l.lastPoll++
+	poll := feedbackPoll{number: l.lastPoll, reported: l.unsent}
 	l.unsent = nil
 	heard, failed, reported := []string{}, []handledFeedback{}, map[string]bool{}
 	for _, outcome := range poll.reported {
@@ -192,12 +198,13 @@ func (l *feedbackLoop) startPoll() {
 }
 
 // accept starts the handler. For a duplicate, it reports the earlier outcome again, because that was lost.
-func (l *feedbackLoop) accept(feedback Feedback) {
+func (l *feedbackLoop) accept(feedback Feedback, pollNumber int) {
 	if l.isStopping || l.handling[feedback.RunID] {
 		return
 	}
 	l.handling[feedback.RunID] = true
-	if earlier, ok := l.handled.values[feedback.RunID]; ok && (earlier.Error == "" || earlier.Attempt >= feedback.Attempt) {
+	earlier, ok := l.handled.values[feedback.RunID]
+	if ok && (earlier.Error == "" || earlier.Attempt >= feedback.Attempt && pollNumber <= earlier.lastPoll) {
 		l.unsent = append(l.unsent, earlier)
 		return
 	}

@@ -22,6 +22,8 @@ class Item:
     attempt: int = 1
     due: float = 0.0
     acknowledged: bool = False
+    #: Whether an operator retries the item after its next failure, which resets the attempt.
+    is_retried: bool = False
 
 
 class Feedback:
@@ -51,7 +53,8 @@ class Feedback:
         for failed in request.get("failed", []):
             item = self.items[failed["run_id"]]
             if failed["attempt"] == item.attempt:
-                item.attempt, item.due = item.attempt + 1, time.monotonic() + REDELIVERY_DELAY
+                item.attempt = 1 if item.is_retried else item.attempt + 1
+                item.is_retried, item.due = False, time.monotonic() + REDELIVERY_DELAY
         if request.get("leave"):
             return {"feedback": []}
         self.changed.wait_for(lambda: bool(self.due(request)) or self.jobs.stopped, POLL_WAIT)

@@ -378,6 +378,8 @@ class Runner:
                     cluster.trackers.redelivered.add(value)
                 case "redeliver_feedback":
                     cluster.feedback.items[value].acknowledged = False
+                case "retry_feedback_after_failure":
+                    cluster.feedback.items[value].is_retried = True
                 case "drain":
                     cluster.trackers.sessions[value].drain = {"draining": True, "leave": True, "reason": "host replacement"}
                 case "open_session":

@@ -13,7 +13,7 @@ import threading
 import time
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any, Callable
+from typing import Any, Callable, NamedTuple
 
 from ._api._routing import Undelivered
 from ._api._transport import RequestAborted, Transport, long_poll
@@ -86,6 +86,15 @@ class Feedback:
         )
 
 
+class _Handled(NamedTuple):
+    """The last handled attempt of a run."""
+
+    attempt: int
+    error: str | None
+    #: The newest poll when the handler ended. Later ones repeat a failed attempt only if an operator has retried it.
+    last_poll: int
+
+
 class Listener:
     """Receives feedback as one member of a node group, from its creation until `stop`. Create it with `JobClient.listen`."""
 
@@ -99,8 +108,8 @@ class Listener:
         self._handling: set[str] = set()
         self._succeeded: list[str] = []
         self._failed: list[dict[str, Any]] = []
-        #: The last handled attempt of each run, with its error if the handler failed.
-        self._handled: collections.OrderedDict[str, tuple[int, str | None]] = collections.OrderedDict()
+        self._handled: collections.OrderedDict[str, _Handled] = collections.OrderedDict()
+        self._last_poll = 0
         self._worker_pool = WorkerPool(f"raftsman-{group}")
         self._polls_in_flight, self._stopping, self._stopped = 0, False, False
         self._closed, self._has_connected = threading.Event(), False
@@ -172,6 +181,7 @@ class Listener:
             # While stopping, shrink the window so that the cluster sends no more feedback.
             window = max(len(handling), 1) if self._stopping else self._concurrency
             self._polls_in_flight += 1
+            poll_number = self._last_poll = self._last_poll + 1
         body = {
             **self._identity_fields,
             "window": window,
@@ -185,9 +195,8 @@ class Listener:
             self._polls_in_flight -= 1
             self._handling -= reported
             self._changed.notify_all()
-            accepted = (
-                [] if self._stopping else [item for item in map(Feedback.of, response.get("feedback", [])) if self._accept(item)]
-            )
+            received = [] if self._stopping else response.get("feedback", [])
+            accepted = [item for item in map(Feedback.of, received) if self._accept(item, poll_number)]
         for feedback in accepted:
             self._worker_pool.submit(functools.partial(contextvars.Context().run, self._handle, feedback))
         if is_last:
@@ -227,17 +236,17 @@ class Listener:
             self._changed.notify_all()
         self._worker_pool.close()
 
-    def _accept(self, feedback: Feedback) -> bool:
+    def _accept(self, feedback: Feedback, poll_number: int) -> bool:
         """Returns whether the feedback needs handling. For a duplicate, queues the earlier outcome again, since it was lost."""
         run_id = feedback.run_id
         if run_id in self._handling:
             return False
         self._handling.add(run_id)
-        handled_attempt, error = self._handled.get(run_id, (0, None))
-        if handled_attempt and error is None:
+        earlier = self._handled.get(run_id)
+        if earlier and earlier.error is None:
             self._succeeded.append(run_id)
-        elif handled_attempt >= feedback.attempt:
-            self._failed.append({"run_id": run_id, "attempt": handled_attempt, "error": error})
+        elif earlier and earlier.attempt >= feedback.attempt and poll_number <= earlier.last_poll:
+            self._failed.append({"run_id": run_id, "attempt": earlier.attempt, "error": earlier.error})
         else:
             return True
         return False
@@ -255,7 +264,7 @@ class Listener:
         _django.close_stale_connections()
         run_id, attempt = feedback.run_id, feedback.attempt
         with self._changed:
-            self._handled[run_id] = (attempt, error)
+            self._handled[run_id] = _Handled(attempt, error, self._last_poll)
             self._handled.move_to_end(run_id)
             if len(self._handled) > _HANDLED_MAX:
                 self._handled.popitem(last=False)

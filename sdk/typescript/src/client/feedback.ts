@@ -64,9 +64,10 @@ export class Listener {
   /** Runs whose feedback was accepted, and whose outcome the cluster has not confirmed. */
   readonly #handling = new Set<string>();
   /** The last handled attempt of recent runs, with the error if the handler failed. */
-  readonly #handled = new Recent<{ attempt: number; error?: string }>();
+  readonly #handled = new Recent<{ attempt: number; error?: string; lastPoll: number }>();
   #unreported: string[] = [];
   #polls = 0;
+  #lastPoll = 0;
   #hasConnected = false;
   #isClosing = false;
   #failure?: unknown;
@@ -121,13 +122,14 @@ export class Listener {
     // While closing, the window shrinks so that the cluster sends no more feedback.
     const window = this.#isClosing ? Math.max(handling.length, 1) : this.#concurrency;
     const heard = outcomes.filter(({ error }) => error === undefined).map(({ run_id }) => run_id);
-    const failed = outcomes.filter(({ error }) => error !== undefined);
+    const failed = outcomes.filter(({ error }) => error !== undefined).map(({ run_id, attempt, error }) => ({ run_id, attempt, error }));
     this.#polls++;
+    const pollNumber = ++this.#lastPoll;
     const items = await this.#send({ ...this.#member, window, handling, heard, failed, leave });
     this.#polls--;
     if (leave) return this.#end.abort();
     for (const runId of reported) this.#handling.delete(runId);
-    for (const item of this.#isClosing ? [] : items) this.#accept(toFeedback(item));
+    for (const item of this.#isClosing ? [] : items) this.#accept(toFeedback(item), pollNumber);
     this.#pump();
   }
 
@@ -147,11 +149,13 @@ export class Listener {
   }
 
   /** Feedback that was already handled is delivered again if its acknowledgement was lost. The outcome is then repeated. */
-  #accept(feedback: Feedback): void {
+  #accept(feedback: Feedback, pollNumber: number): void {
     if (this.#handling.has(feedback.runId)) return;
     this.#handling.add(feedback.runId);
     const earlier = this.#handled.get(feedback.runId);
-    if (earlier && (earlier.error === undefined || earlier.attempt >= feedback.attempt)) this.#unreported.push(feedback.runId);
+    // A poll that began after the handler had failed repeats that attempt only if an operator has retried it.
+    const isStale = earlier && earlier.attempt >= feedback.attempt && pollNumber <= earlier.lastPoll;
+    if (earlier && (earlier.error === undefined || isStale)) this.#unreported.push(feedback.runId);
     else void this.#handle(feedback);
   }
 
@@ -164,7 +168,7 @@ export class Listener {
       this.#log.write("error", `the feedback handler for run ${runId} failed`, { runId, attempt, error: thrown });
       error = truncate(messageOf(thrown), ERROR_BYTES_MAX);
     }
-    this.#handled.set(runId, { attempt, error });
+    this.#handled.set(runId, { attempt, error, lastPoll: this.#lastPoll });
     this.#unreported.push(runId);
     this.#pump();
   }
