@@ -29,7 +29,7 @@ class FailStore:
         self._directory = Path(directory)
         self._directory.mkdir(_DIRECTORY_MODE, parents=True, exist_ok=True)
         _restrict(self._directory, _DIRECTORY_MODE)
-        for pattern in ("lock", "identity", "*.json", "*.new"):
+        for pattern in ("lock", "identity", "[0-9]*.json", "*.new"):
             for file in self._directory.glob(pattern):
                 _restrict(file, _FILE_MODE)
         self._lock, self._pid = _acquire_lock(self._directory / "lock"), os.getpid()
@@ -44,7 +44,7 @@ class FailStore:
     def load(self) -> dict[str, dict[str, Any]]:
         """Returns the `result` and `lines` that earlier processes could not deliver, by execution id."""
         stored = {}
-        for file in self._directory.glob("*.json"):
+        for file in _result_files(self._directory):
             try:
                 stored[file.stem] = json.loads(file.read_text(encoding="utf-8"))
             except ValueError:
@@ -79,19 +79,24 @@ def move_results(source: Path, stores: list[FailStore]) -> None:
 
     A result does not name its node group. The cluster ignores it from every group but its own.
     """
-    if not stores or not any(source.glob("*.json")):
+    if not stores or not _result_files(source):
         return
     # If the directory is locked, its own TaskTracker sends the results.
     with contextlib.suppress(Rejected), contextlib.closing(FailStore(source)):
-        files, identity = list(source.glob("*.json")), source / "identity"
+        files, identity = _result_files(source), source / "identity"
         for store in stores:
             # The cluster accepts the result of a running execution only from the identity that received it.
-            needs_identity = identity.exists() and not any(store._directory.glob("*.json"))
+            needs_identity = identity.exists() and not _result_files(store._directory)
             for file in [identity, *files] if needs_identity else files:
                 _write_atomically(store._directory / file.name, file.read_text(encoding="utf-8"))
         for file in [*files, identity]:
             file.unlink(missing_ok=True)
         logger.info("sending %d results stored in %s; other node groups may report them as ignored", len(files), source)
+
+
+def _result_files(directory: Path) -> list[Path]:
+    """Returns the files that are named after an execution. Other files belong to the application."""
+    return [file for file in directory.glob("*.json") if file.stem.isdecimal()]
 
 
 def _restrict(path: Path, mode: int) -> None:
