@@ -90,7 +90,7 @@ def _serve(parent: _Parent, groups: Mapping[str, _Group], loop: asyncio.Abstract
     tasks = asyncio.all_tasks(loop)
     # Background tasks, such as those of a connection pool, keep running between jobs.
     while execution := run_until_done(loop, loop.run_in_executor(waiter, executions.get)) if tasks else executions.get():
-        if execution._job_function.is_async:
+        if execution._job_function.is_async or execution._job_function.may_return_coroutine:
             _run_async(parent, execution, loop)
             tasks = asyncio.all_tasks(loop)
         else:
@@ -104,7 +104,11 @@ def _run_async(parent: _Parent, execution: Execution, loop: asyncio.AbstractEven
     """
     earlier, result, calls = asyncio.all_tasks(loop), dict[str, Any](), set[object]()
     token = _thread_calls.set(calls)
-    run_until_done(loop, execution.run_async(lambda _, message: result.update(message)))
+    if execution._job_function.is_async:
+        run_until_done(loop, execution.run_async(lambda _, message: result.update(message)))
+    else:
+        execution.run_coroutine = functools.partial(run_until_done, loop)
+        execution.run(lambda _, message: result.update(message))
     _thread_calls.reset(token)
     has_failed = result["action"] != "EXECUTE_SUCCESS"
     if has_failed and (calls or asyncio.all_tasks(loop) - earlier):

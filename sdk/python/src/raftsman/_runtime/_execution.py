@@ -11,10 +11,11 @@ import contextvars
 import ctypes
 import decimal
 import enum
+import inspect
 import logging
 import threading
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Coroutine, Iterator, Mapping
 from typing import Any, Callable
 
 from .._api._transport import RequestAborted
@@ -72,6 +73,8 @@ class Execution:
         self.is_blocked = False
         #: The context variables that start hooks have set in another thread.
         self.variables: Mapping[contextvars.ContextVar[Any], Any] = {}
+        #: Runs a coroutine on the event loop of the async jobs, and waits for its result.
+        self.run_coroutine: Callable[[Coroutine[Any, Any, Any]], Any] = asyncio.run
         #: How long, in seconds, running work may continue after a failure or, once there is one, after the stop request.
         self.grace = GRACE_DEFAULT
         self._stopped_at, self._start_time = float("inf"), now()
@@ -111,12 +114,7 @@ class Execution:
         """Runs an async function on the current event loop."""
         start_time = now()
         self._prepare_context()
-        task = asyncio.current_task()
-        assert task is not None
-        with self._lock:
-            self._task = (asyncio.get_running_loop(), task)
-            if self.cause is not None:
-                self._cancel_task()
+        self._attach_task()
         outcome = None
         try:
             async with _django.around_async_job():
@@ -133,6 +131,15 @@ class Execution:
         with self._lock:
             self._task = None
         on_finished(self, self._result_message(outcome, start_time))
+
+    def _attach_task(self) -> None:
+        """Makes the current task the one that a stop request cancels."""
+        task = asyncio.current_task()
+        assert task is not None
+        with self._lock:
+            self._task = (asyncio.get_running_loop(), task)
+            if self.cause is not None:
+                self._cancel_task()
 
     def _settle(self) -> Iterator[float]:
         """Pauses after a failure, so that the `once` calls of other threads and tasks can store their results."""
@@ -231,12 +238,34 @@ class Execution:
                 for middleware in self._job_function.middleware:
                     stack.enter_context(middleware.around_execute(self.job))
                 value = self._job_function.invoke(self.job)
+                if self._job_function.may_return_coroutine and inspect.iscoroutine(value):
+                    self._detach_thread()
+                    value, failure = self.run_coroutine(self._await_returned(value))
+                    if failure is not None:
+                        raise failure
                 if self._close_channel(value):
                     self._channel.send()
                 outcome = self._success_outcome(value)
             return outcome or self._success_outcome(None)  # Middleware may have suppressed an exception.
         except BaseException as error:
             return error
+
+    async def _await_returned(self, coroutine: Coroutine[Any, Any, Any]) -> tuple[Any, BaseException | None]:
+        """Returns an exception instead of raising it, because futures replace or intercept some, such as a cancellation."""
+        self.job._thread = threading.get_ident()
+        self._attach_task()
+        try:
+            async with _django.around_async_job():
+                try:
+                    return await coroutine, None
+                finally:
+                    with self._lock:
+                        self._task = None
+        except BaseException as error:
+            with self._lock:
+                self._task = None
+            await sleep_async(self._settle())
+            return None, error
 
     async def _call_async(self) -> dict[str, Any]:
         outcome = None

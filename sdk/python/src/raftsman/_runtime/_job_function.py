@@ -49,6 +49,8 @@ class JobFunction:
         self.call, self.kind, self.interrupt, self.middleware = call, kind, interrupt, middleware
         call_method = getattr(call, "__call__", None)  # noqa: B004 (the job may be a callable object)
         self.is_async = inspect.iscoroutinefunction(call) or inspect.iscoroutinefunction(call_method)
+        #: A synchronous decorator around an async function either runs the coroutine itself or returns it.
+        self.may_return_coroutine = inspect.iscoroutinefunction(inspect.unwrap(call))
         #: Returns a text to append to the error of an attempt. A framework uses it to recognize the exception later.
         self.error_suffix: Callable[[BaseException], str] = lambda _: ""
         self._retry_on = check_retry_on(retry_on)

@@ -370,6 +370,7 @@ class Session:
         if function.is_async and not self._processes:
             self._loop.submit(execution.run_async(self._on_finished))
         else:
+            execution.run_coroutine = lambda coroutine: self._loop.submit(coroutine).result()
             self._worker_pool.submit(functools.partial(execution.run, self._on_finished))
 
     def _on_finished(self, execution: Execution, result: dict[str, Any]) -> None:

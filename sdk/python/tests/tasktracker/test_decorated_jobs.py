@@ -1,0 +1,40 @@
+"""Async jobs under synchronous decorators."""
+
+from pathlib import Path
+
+import pytest
+
+from workers import worker_command
+
+JOBS = """
+import asyncio
+import functools
+
+from raftsman import Failed, TaskTracker
+
+tracker = TaskTracker("trade")
+
+
+@tracker.job("plain")
+async def work(action: str) -> int:
+    if action == "fail":
+        raise Failed("no such order")
+    if action == "hang":
+        await asyncio.Event().wait()
+    return id(asyncio.get_running_loop())
+
+
+tracker.job("returns the coroutine")(functools.wraps(work)(lambda action: work(action)))
+tracker.job("runs the coroutine")(functools.wraps(work)(lambda action: asyncio.run(work(action))))
+"""
+
+
+@pytest.mark.parametrize("pool", ["threads", "processes"])
+def test_a_returned_coroutine_runs_like_an_async_job(tmp_path: Path, pool: str) -> None:
+    (tmp_path / "decorated.py").write_text(JOBS)
+    with worker_command(tmp_path, "decorated:tracker", "--pool", pool, "--concurrency", "1") as worker:
+        assert worker.run("returns the coroutine", "succeed").get("result") == worker.run("plain", "succeed")["result"]
+        assert worker.run("runs the coroutine", "succeed")["action"] == "EXECUTE_SUCCESS"
+        assert worker.run("returns the coroutine", "fail")["error"] == "no such order"
+        hanging = worker.push("returns the coroutine", "hang", run_timeout="1s")
+        assert worker.result(hanging)["error"] == "ran longer than its run timeout"
