@@ -14,7 +14,7 @@ import java.time.Instant;
  * Cancels a job with LTS's semantics: no further runs start, but an executing run is allowed to finish. The cluster's
  * own cancel operation would stop that run.
  *
- * <p>A periodic job that is executing is therefore replaced by a placeholder revision that never starts, because it was
+ * <p>A job that is executing is therefore replaced by a placeholder revision that never starts, because it was
  * due long ago and its start deadline has passed.
  */
 final class Cancellation {
@@ -22,7 +22,7 @@ final class Cancellation {
 
     private Cancellation() {}
 
-    /** Cancels the job. Returns false if it does not exist, has finished, or is a one-time job that is executing. */
+    /** Cancels the job. Returns false if it does not exist, has finished, or has no run after the executing one. */
     static boolean cancel(JobClient client, String taskId, String nodeGroup) {
         JobStatus status;
         try {
@@ -34,8 +34,7 @@ final class Cancellation {
             Outcome outcome = client.job(status.jobId()).cancel("cancelJob");
             return outcome == Outcome.CANCELLED || outcome == Outcome.CANCEL_REQUESTED;
         }
-        String type = JsonFields.text(JsonFields.read(status.toJson()), "job_type");
-        if (!"CRON".equals(type) && !"REPEAT".equals(type)) {
+        if (!new TaskHolder(status).hasLaterRuns()) {
             return false;
         }
         client.submit(Job.of(JobFields.KIND)

@@ -3,7 +3,6 @@ package io.github.raftsman.lts;
 import com.github.ltsopensource.core.cluster.NodeType;
 import com.github.ltsopensource.core.domain.Job;
 import com.github.ltsopensource.core.domain.JobResult;
-import com.github.ltsopensource.core.domain.JobType;
 import com.github.ltsopensource.core.logger.Logger;
 import com.github.ltsopensource.core.logger.LoggerFactory;
 import com.github.ltsopensource.jobclient.domain.Response;
@@ -12,9 +11,7 @@ import com.github.ltsopensource.jobclient.support.JobCompletedHandler;
 import io.github.raftsman.Feedback;
 import io.github.raftsman.InvalidRequestException;
 import io.github.raftsman.JobClient;
-import io.github.raftsman.JobState;
 import io.github.raftsman.NotFoundException;
-import io.github.raftsman.OnConflict;
 import io.github.raftsman.Outcome;
 import io.github.raftsman.RaftsmanException;
 import io.github.raftsman.SubmittedJob;
@@ -23,7 +20,9 @@ import io.github.raftsman.internal.OrderedIds;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
+import java.util.HashSet;
 import java.util.List;
+import java.util.Set;
 import java.util.concurrent.CountDownLatch;
 
 /** Implements LTS's JobClient on top of the Raftsman SDK. Internal; not an API for applications. */
@@ -73,13 +72,14 @@ public final class ClusterClient implements AutoCloseable {
 
     /** Submits jobs and returns a response that lists the failed ones. */
     public Response submit(List<Job> jobs) {
-        return submit(client, new SavedJobs.Submit(OrderedIds.next(), System.currentTimeMillis(), jobs)).response;
+        return submit(client, new SavedJobs.Submit(OrderedIds.next(), System.currentTimeMillis(), jobs), new HashSet<>()).response;
     }
 
-    SubmitResult submit(JobClient sdkClient, SavedJobs.Submit submit) {
+    /** {@code backlogJobIds} collects the jobs created for submits that have waited on disk together with this one. */
+    SubmitResult submit(JobClient sdkClient, SavedJobs.Submit submit, Set<String> backlogJobIds) {
         SubmitResult result = new SubmitResult();
         try {
-            List<SubmittedJob> results = send(sdkClient, submit);
+            List<SubmittedJob> results = send(sdkClient, submit, backlogJobIds);
             result.response.setSuccess(true);
             for (int i = 0; i < results.size(); i++) {
                 if (results.get(i).rejection() != null) {
@@ -128,33 +128,54 @@ public final class ClusterClient implements AutoCloseable {
         }
     }
 
-    private List<SubmittedJob> send(JobClient sdkClient, SavedJobs.Submit submit) {
+    private List<SubmittedJob> send(JobClient sdkClient, SavedJobs.Submit submit, Set<String> backlogJobIds) {
         List<Job> jobs = submit.jobs;
         List<io.github.raftsman.Job> submitted = new ArrayList<>();
         for (Job job : jobs) {
             submitted.add(JobFields.toRaftsmanJob(job, submit.submitTime, settings));
         }
-        List<SubmittedJob> results = sdkClient.submitAll(submitted, submit.requestId);
+        List<SubmittedJob> results = new ArrayList<>(sdkClient.submitAll(submitted, submit.requestId));
+        Set<String> batchJobIds = new HashSet<>();
         for (int i = 0; i < results.size(); i++) {
-            if (results.get(i).outcome() == Outcome.EXISTS && runsAgain(sdkClient, jobs.get(i), results.get(i))) {
-                sdkClient.submitAll(Collections.singletonList(submitted.get(i).onConflict(OnConflict.REPLACE)), submit.requestId + "-again" + i);
+            SubmittedJob result = results.get(i);
+            // A second copy in one batch is a duplicate, even if the first has started by now.
+            if (result.rejection() != null || !batchJobIds.add(result.jobId())) {
+                continue;
+            }
+            if (result.outcome() != Outcome.EXISTS) {
+                backlogJobIds.add(result.jobId());
+                continue;
+            }
+            TaskHolder holder = holder(sdkClient, result.jobId());
+            // A saved job may have started before this submit, if only its response was lost.
+            if (holder == null || (backlogJobIds.contains(result.jobId()) && holder.wasCreatedAfter(submit.submitTime))) {
+                continue;
+            }
+            io.github.raftsman.Job again = holder.resubmission(jobs.get(i), submitted.get(i));
+            if (again != null) {
+                results.set(i, resubmit(sdkClient, again, submit.requestId + "-again" + i, result));
             }
         }
         return results;
     }
 
-    /**
-     * Returns whether the job must run again. In LTS, a one-time job that is resubmitted while it executes runs again
-     * afterwards.
-     */
-    private static boolean runsAgain(JobClient sdkClient, Job job, SubmittedJob existing) {
-        JobType type = JobFields.type(job);
-        boolean isOneTime = type == JobType.REAL_TIME || type == JobType.TRIGGER_TIME;
-        boolean isIgnored = Boolean.parseBoolean(job.getParam("__LTS_ignoreAddOnExecuting"));
+    /** Returns null if the job was deleted in the meantime. */
+    private static TaskHolder holder(JobClient sdkClient, String jobId) {
         try {
-            return isOneTime && !isIgnored && sdkClient.job(existing.jobId()).status().state() == JobState.EXECUTING;
+            return new TaskHolder(sdkClient.job(jobId).status());
         } catch (NotFoundException e) {
-            return false; // The job was deleted in the meantime.
+            return null;
+        }
+    }
+
+    private static SubmittedJob resubmit(JobClient sdkClient, io.github.raftsman.Job job, String requestId, SubmittedJob existing) {
+        try {
+            return sdkClient.submitAll(Collections.singletonList(job), requestId).get(0);
+        } catch (RaftsmanException e) {
+            if (e.reason().equals("IDEMPOTENCY_MISMATCH")) {
+                return existing; // An earlier attempt has resubmitted the job, when the holder was in another state.
+            }
+            throw e;
         }
     }
 

@@ -97,7 +97,7 @@ public final class SavedJobs implements AutoCloseable {
 
     private Response submit(Submit submit) {
         if (!mustWait(submit)) {
-            ClusterClient.SubmitResult result = attempt(submit);
+            ClusterClient.SubmitResult result = attempt(submit, new HashSet<>());
             if (!result.isTransient()) {
                 return result.response;
             }
@@ -137,8 +137,8 @@ public final class SavedJobs implements AutoCloseable {
         return false;
     }
 
-    private ClusterClient.SubmitResult attempt(Submit submit) {
-        ClusterClient.SubmitResult result = cluster.submit(client, submit);
+    private ClusterClient.SubmitResult attempt(Submit submit, Set<String> backlogJobIds) {
+        ClusterClient.SubmitResult result = cluster.submit(client, submit, backlogJobIds);
         isUnreachable = result.isTransient() && !result.isBusy;
         return result;
     }
@@ -206,6 +206,7 @@ public final class SavedJobs implements AutoCloseable {
                 return;
             }
             Set<String> waiting = new HashSet<>();
+            Set<String> backlogJobIds = new HashSet<>();
             for (Path file : files()) {
                 if (closed.getCount() == 0) {
                     return;
@@ -215,7 +216,7 @@ public final class SavedJobs implements AutoCloseable {
                     waiting.addAll(groups);
                     continue;
                 }
-                ClusterClient.SubmitResult result = send(file);
+                ClusterClient.SubmitResult result = send(file, backlogJobIds);
                 if (result.isTransient() || result.isUndelivered) {
                     if (!result.isBusy) {
                         return;
@@ -226,9 +227,9 @@ public final class SavedJobs implements AutoCloseable {
         }
     }
 
-    private ClusterClient.SubmitResult send(Path file) throws IOException {
+    private ClusterClient.SubmitResult send(Path file, Set<String> backlogJobIds) throws IOException {
         Submit submit = read(file);
-        ClusterClient.SubmitResult result = attempt(submit);
+        ClusterClient.SubmitResult result = attempt(submit, backlogJobIds);
         if (result.isTransient() || result.isUndelivered) {
             Submit remaining = submit.remaining(result);
             if (remaining != submit) {

@@ -1,0 +1,66 @@
+package io.github.raftsman.lts;
+
+import com.github.ltsopensource.core.domain.Job;
+import io.github.raftsman.JobState;
+import io.github.raftsman.JobStatus;
+import io.github.raftsman.OnConflict;
+import java.time.Instant;
+import java.util.Map;
+
+/**
+ * The job that holds a task id, as LTS would see it.
+ *
+ * <p>In LTS, only schedules and waiting jobs hold their task ids. In the cluster, an executing run does too. A job that
+ * must follow such a run, its successor, therefore replaces the run's job, which lets the run finish.
+ */
+final class TaskHolder {
+    /** Names the run that a successor follows, which distinguishes it from an operator's update of that run's job. */
+    private static final String FOLLOWS = "__LTS_follows";
+
+    private final JobStatus status;
+    private final Map<String, Object> json;
+    private final Map<String, Object> params;
+
+    TaskHolder(JobStatus status) {
+        this.status = status;
+        this.json = JsonFields.read(status.toJson());
+        this.params = JsonFields.object(JsonFields.object(json, "spec"), "params");
+    }
+
+    /** Returns what to submit for a job that got EXISTS because of this holder, or null if the job is a duplicate. */
+    io.github.raftsman.Job resubmission(Job job, io.github.raftsman.Job submitted) {
+        boolean isSchedule = job.isCron() || job.isRepeatable();
+        if (status.state().isFinal()) {
+            return isCancelled() || (isSchedule && !isPeriodic()) ? submitted : null;
+        }
+        if (!isCancelled() && (status.state() != JobState.EXECUTING || status.runId().equals(params.get(FOLLOWS)))) {
+            return null;
+        }
+        if (isSchedule) {
+            return isPeriodic() ? null : submitted.onConflict(OnConflict.REPLACE);
+        }
+        if (Boolean.parseBoolean(job.getParam("__LTS_ignoreAddOnExecuting"))) {
+            return null;
+        }
+        // A replacement would end the schedule, so the caller gets the cluster's rejection.
+        return isPeriodic() ? submitted.onConflict(OnConflict.REJECT) : submitted.param(FOLLOWS, status.runId()).onConflict(OnConflict.REPLACE);
+    }
+
+    /** Returns whether a schedule or a successor follows the executing run. */
+    boolean hasLaterRuns() {
+        return !isCancelled() && (isPeriodic() || JsonFields.number(JsonFields.object(json, "run"), "revision") < status.revision());
+    }
+
+    boolean wasCreatedAfter(long epochMillis) {
+        return Instant.parse(JsonFields.text(json, "create_time")).toEpochMilli() > epochMillis;
+    }
+
+    private boolean isCancelled() {
+        return params.containsKey(JobFields.PLACEHOLDER);
+    }
+
+    private boolean isPeriodic() {
+        String type = JsonFields.text(json, "job_type");
+        return "CRON".equals(type) || "REPEAT".equals(type);
+    }
+}

@@ -1,0 +1,147 @@
+package io.github.raftsman.lts;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import com.github.ltsopensource.core.domain.Action;
+import com.github.ltsopensource.core.domain.Job;
+import com.github.ltsopensource.jobclient.JobClient;
+import com.github.ltsopensource.tasktracker.Result;
+import com.github.ltsopensource.tasktracker.TaskTracker;
+import com.github.ltsopensource.tasktracker.runner.JobContext;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.UUID;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.LinkedBlockingQueue;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.condition.EnabledIf;
+import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+
+/** Tests a JobClient and a TaskTracker on a real cluster. Jobs keep executing until the test releases them. */
+@Timeout(60)
+@EnabledIf(value = "io.github.raftsman.lts.Cluster#isAvailable", disabledReason = "no server: pass -Draftsman.binary=PATH")
+class NodesTest {
+    @TempDir static Path directory;
+    private static Cluster cluster;
+    private static io.github.raftsman.JobClient operator;
+
+    private final String group = UUID.randomUUID().toString();
+    private final BlockingQueue<String> started = new LinkedBlockingQueue<>();
+    private final CountDownLatch released = new CountDownLatch(1);
+    private final JobClient<?, ?> client = new JobClient<>();
+    private final TaskTracker tracker = new TaskTracker();
+
+    @BeforeAll
+    static void startCluster() throws IOException {
+        cluster = new Cluster(directory).start();
+        operator = cluster.client();
+    }
+
+    @AfterAll
+    static void stopCluster() {
+        operator.close();
+        cluster.close();
+    }
+
+    @BeforeEach
+    void start() {
+        client.setNodeGroup(group);
+        client.setRegistryAddress(cluster.addresses());
+        client.start();
+        tracker.setNodeGroup(group);
+        tracker.setRegistryAddress(cluster.addresses());
+        tracker.setDataPath(directory.toString());
+        tracker.setRunnerFactory(() -> this::run);
+        tracker.start();
+    }
+
+    @AfterEach
+    void stop() {
+        released.countDown();
+        tracker.stop();
+        client.stop();
+    }
+
+    /** The first operation's job executes during the others. An operation with "!" must fail. */
+    @ParameterizedTest
+    @CsvSource({
+        "once1 once2,               once2",
+        "once1 cron2,               cron2",
+        "once1 once2 once3,         once2",
+        "once1 once2 cron3,         once2",
+        "once1 update once2,        once2",
+        "once1 !cancel,",
+        "once1 once2 cancel,",
+        "once1 cron2 cancel,",
+        "once1 once2 cancel once3,  once3",
+        "cron1 cron2,               cron1",
+        "cron1 !once2,              cron1",
+        "cron1 cancel !cancel,",
+        "cron1 cancel cron2,        cron2",
+        "cron1 cancel once2,        once2",
+    })
+    void an_executing_run_does_not_hold_its_task_id(String script, String next) throws InterruptedException {
+        String[] operations = script.split(" ");
+        assertTrue(perform(operations[0]));
+        assertEquals(operations[0], started.take());
+        for (int i = 1; i < operations.length; i++) {
+            assertEquals(!operations[i].startsWith("!"), perform(operations[i].replace("!", "")), operations[i]);
+        }
+        released.countDown();
+        if (next == null) {
+            operator.task(group, "task").result();
+        }
+        assertEquals(next, next == null ? started.poll() : started.take());
+    }
+
+    @Test
+    void copies_in_one_batch_run_once() {
+        List<Job> copies = new ArrayList<>();
+        // With this many, the first copy starts while the client could still be looking at the others.
+        for (int i = 0; i < 200; i++) {
+            copies.add(job("once" + i));
+        }
+        assertTrue(client.submitJob(copies).isSuccess());
+        released.countDown();
+        operator.task(group, "task").result();
+        assertEquals("[once0]", started.toString());
+    }
+
+    private boolean perform(String operation) {
+        if (operation.equals("update")) {
+            operator.task(group, "task").update(io.github.raftsman.Job.changes().priority(1), "urgent");
+            return true;
+        }
+        return (operation.equals("cancel") ? client.cancelJob("task", group) : client.submitJob(job(operation))).isSuccess();
+    }
+
+    private Job job(String name) {
+        Job job = new Job();
+        job.setTaskId("task");
+        job.setTaskTrackerNodeGroup(group);
+        job.setParam("name", name);
+        job.setCronExpression(name.startsWith("cron") ? "* * * * * ?" : null);
+        return job;
+    }
+
+    private Result run(JobContext context) {
+        started.add(context.getJob().getParam("name"));
+        try {
+            released.await();
+            return new Result(Action.EXECUTE_SUCCESS);
+        } catch (InterruptedException e) {
+            return new Result(Action.EXECUTE_FAILED, "interrupted");
+        }
+    }
+}
