@@ -11,6 +11,7 @@ import com.github.ltsopensource.tasktracker.TaskTracker;
 import com.github.ltsopensource.tasktracker.runner.JobContext;
 import java.io.IOException;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.UUID;
@@ -116,6 +117,14 @@ class NodesTest {
         released.countDown();
         operator.task(group, "task").result();
         assertEquals("[once0]", started.toString());
+    }
+
+    @Test
+    void a_job_that_catches_its_interrupt_runs_again() throws InterruptedException {
+        operator.submit(io.github.raftsman.Job.of("lts").nodeGroup(group).param("name", "slow")
+                .timeout(Duration.ofSeconds(2)).retries(3).retryDelay(Duration.ofSeconds(1)));
+        assertEquals("slow", started.take());
+        assertEquals("slow", started.take());
     }
 
     private boolean perform(String operation) {

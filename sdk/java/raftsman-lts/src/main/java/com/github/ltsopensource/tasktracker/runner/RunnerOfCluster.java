@@ -34,7 +34,11 @@ public final class RunnerOfCluster implements io.github.raftsman.JobRunner {
         context.setBizLogger(new JobLogWriter(execution.bizLogger(), level));
         try {
             JobRunner runner = runners.newRunner();
-            return result(runner instanceof InterruptibleJobRunner ? runInterruptibly((InterruptibleJobRunner) runner, context) : runWithLogger(runner, context));
+            io.github.raftsman.Result result =
+                    result(runner instanceof InterruptibleJobRunner ? runInterruptibly((InterruptibleJobRunner) runner, context) : runWithLogger(runner, context));
+            // LTS runners usually catch every exception and return a failure. Only an exception lets an interrupted job run again.
+            boolean wasStopped = execution.isCancelled() && result.action() != io.github.raftsman.Action.EXECUTE_SUCCESS;
+            return wasStopped ? io.github.raftsman.Result.exception(result.error()) : result;
         } catch (Throwable e) {
             LOGGER.error("job " + context.getJob() + " failed", e);
             return io.github.raftsman.Result.exception(StringUtils.toString(e));
