@@ -87,11 +87,11 @@ public class JobClient<T extends JobClientNode, Context extends AppContext> exte
         return cluster().cancel(taskId, taskTrackerNodeGroup);
     }
 
-    /**
-     * Sets the handler for the results of jobs submitted with {@link Job#setNeedFeedback}. Call this before starting
-     * the client.
-     */
+    /** Sets the handler for the results of jobs submitted with {@link Job#setNeedFeedback}. */
     public void setJobCompletedHandler(JobCompletedHandler jobCompletedHandler) {
         this.jobCompletedHandler = jobCompletedHandler;
+        if (cluster != null) {
+            cluster.handler(jobCompletedHandler);
+        }
     }
 }

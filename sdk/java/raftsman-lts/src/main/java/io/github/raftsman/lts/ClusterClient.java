@@ -34,6 +34,8 @@ public final class ClusterClient implements AutoCloseable {
     private final JobMetadataCache metadata;
     private final NodeWatch watch;
     private final CountDownLatch closed = new CountDownLatch(1);
+    private volatile JobCompletedHandler handler;
+    private boolean isListening;
 
     public ClusterClient(NodeSettings settings, JobCompletedHandler handler) {
         this.settings = settings;
@@ -41,9 +43,24 @@ public final class ClusterClient implements AutoCloseable {
         this.client = connect(settings, identity, settings.requestTimeout());
         this.metadata = new JobMetadataCache(() -> client);
         this.watch = NodeWatch.start(client, NodeType.JOB_CLIENT, settings, identity);
-        if (handler != null) {
-            client.listen(settings.nodeGroup, feedback -> handler.onComplete(Collections.singletonList(result(feedback))));
+        handler(handler);
+    }
+
+    /** Sets the feedback handler. A candidate for master listens even without one, because the cluster lists only listeners. */
+    public synchronized void handler(JobCompletedHandler handler) {
+        this.handler = handler;
+        if (!isListening && closed.getCount() > 0 && (handler != null || !settings.masterListeners.isEmpty())) {
+            isListening = true;
+            client.listen(settings.nodeGroup, this::handle);
         }
+    }
+
+    private void handle(Feedback feedback) {
+        JobCompletedHandler current = handler;
+        if (current == null) {
+            throw new IllegalStateException("the JobClient has no handler for this feedback: call setJobCompletedHandler");
+        }
+        current.onComplete(Collections.singletonList(result(feedback)));
     }
 
     /** Creates an SDK client. A null timeout selects the SDK's default. */

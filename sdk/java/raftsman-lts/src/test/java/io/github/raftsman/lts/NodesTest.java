@@ -127,6 +127,26 @@ class NodesTest {
         assertEquals("slow", started.take());
     }
 
+    @Test
+    void a_handler_can_be_set_after_the_start() throws InterruptedException {
+        BlockingQueue<String> completed = new LinkedBlockingQueue<>();
+        client.setJobCompletedHandler(results -> completed.add(results.get(0).getJob().getTaskId()));
+        Job job = job("once");
+        job.setNeedFeedback(true);
+        client.submitJob(job);
+        released.countDown();
+        assertEquals("task", completed.take());
+    }
+
+    @Test
+    void a_client_without_a_handler_becomes_master() throws InterruptedException {
+        BlockingQueue<Boolean> changes = new LinkedBlockingQueue<>();
+        client.stop();
+        client.addMasterChangeListener((master, isMaster) -> changes.add(isMaster));
+        client.start();
+        assertTrue(changes.take());
+    }
+
     private boolean perform(String operation) {
         if (operation.equals("update")) {
             operator.task(group, "task").update(io.github.raftsman.Job.changes().priority(1), "urgent");
