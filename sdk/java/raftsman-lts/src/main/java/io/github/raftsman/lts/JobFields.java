@@ -39,7 +39,7 @@ public final class JobFields {
      *     identical
      */
     static io.github.raftsman.Job toRaftsmanJob(Job job, long submitTime, NodeSettings settings) {
-        String feedbackGroup = job.getSubmitNodeGroup() == null ? settings.nodeGroup : job.getSubmitNodeGroup();
+        String feedbackGroup = job.getSubmitNodeGroup() == null || job.getSubmitNodeGroup().isEmpty() ? settings.nodeGroup : job.getSubmitNodeGroup();
         io.github.raftsman.Job submitted = io.github.raftsman.Job.of(KIND)
                 .taskId(job.getTaskId())
                 .nodeGroup(job.getTaskTrackerNodeGroup())

@@ -147,6 +147,14 @@ class NodesTest {
         assertTrue(changes.take());
     }
 
+    @Test
+    void an_empty_submit_node_group_selects_that_of_the_client() {
+        Job job = job("once");
+        job.setNeedFeedback(true);
+        job.setSubmitNodeGroup("");
+        assertTrue(client.submitJob(job).isSuccess());
+    }
+
     private boolean perform(String operation) {
         if (operation.equals("update")) {
             operator.task(group, "task").update(io.github.raftsman.Job.changes().priority(1), "urgent");
