@@ -211,7 +211,13 @@ public final class SavedJobs implements AutoCloseable {
                 if (closed.getCount() == 0) {
                     return;
                 }
-                Set<String> groups = groups(file);
+                Set<String> groups;
+                try {
+                    groups = groups(file);
+                } catch (IllegalArgumentException e) {
+                    LOGGER.error("a file of saved jobs is damaged, so its jobs are not submitted; it was moved to " + setAside(file), e);
+                    continue;
+                }
                 if (!Collections.disjoint(groups, waiting)) {
                     waiting.addAll(groups);
                     continue;
@@ -239,12 +245,15 @@ public final class SavedJobs implements AutoCloseable {
         } else if (result.response.isSuccess()) {
             Files.delete(file);
         } else {
-            // The submit already returned success to the application, so keep the file for an operator to inspect.
-            Path rejected = PrivateFiles.createDirectory(directory.resolve("refused")).resolve(file.getFileName());
-            Files.move(file, rejected, StandardCopyOption.REPLACE_EXISTING);
-            LOGGER.error("the cluster rejected saved jobs; they were moved to {}: {}", rejected, result.response.getMsg());
+            LOGGER.error("the cluster rejected saved jobs; they were moved to {}: {}", setAside(file), result.response.getMsg());
         }
         return result;
+    }
+
+    /** The submit already returned success to the application, so the file is kept for an operator to inspect. */
+    private Path setAside(Path file) throws IOException {
+        Path target = PrivateFiles.createDirectory(directory.resolve("refused")).resolve(file.getFileName());
+        return Files.move(file, target, StandardCopyOption.REPLACE_EXISTING);
     }
 
     @Override

@@ -99,6 +99,18 @@ class SavedJobsTest {
     }
 
     @Test
+    void a_damaged_file_does_not_block_later_submits() throws IOException, InterruptedException {
+        client.stop();
+        Path store = Files.createDirectories(directory.resolve(".lts/JOB_CLIENT/shop/raftsman-jobs"));
+        Files.write(store.resolve("0-empty.json"), new byte[0]);
+        Files.write(store.resolve("0-cut.json"), "{\"jobs\":[{\"task".getBytes(StandardCharsets.UTF_8));
+        client.start();
+        client.submitJob(job("free", "a"));
+        assertAccepted("a");
+        assertTrue(Files.exists(store.resolve("refused/0-cut.json")));
+    }
+
+    @Test
     @DisabledOnOs(OS.WINDOWS)
     void only_the_owner_can_read_new_and_existing_files() throws IOException {
         client.submitJob(job("full", "f1"));
