@@ -54,6 +54,8 @@ public final class SavedJobs implements AutoCloseable {
     private final CountDownLatch closed = new CountDownLatch(1);
     /** Caches each saved file's node groups, so that a submit does not read every file. */
     private final Map<Path, Set<String>> groupsByFile = new ConcurrentHashMap<>();
+    /** The file that this client saved last for each node group. While it exists, a submit need not list the directory. */
+    private final Map<String, Path> newestByGroup = new ConcurrentHashMap<>();
     /** Whether the last attempt reached no leader. */
     private volatile boolean isUnreachable;
 
@@ -105,7 +107,9 @@ public final class SavedJobs implements AutoCloseable {
         }
         try {
             String name = String.format("%013d-%06d-%s.json", submit.submitTime, sequence.incrementAndGet(), submit.requestId);
-            save(submit, PrivateFiles.createDirectory(directory).resolve(name));
+            Path file = PrivateFiles.createDirectory(directory).resolve(name);
+            save(submit, file);
+            submit.groups().forEach(group -> newestByGroup.put(group, file));
         } catch (IOException e) {
             Response response = new Response();
             response.setMsg("the cluster is unavailable, and the jobs cannot be saved in " + directory + ": " + e);
@@ -123,6 +127,9 @@ public final class SavedJobs implements AutoCloseable {
     /** A submit waits behind saved jobs of its node group, and behind all saved jobs while the cluster is unreachable. */
     private boolean mustWait(Submit submit) {
         Set<String> groups = submit.groups();
+        if (groups.stream().map(newestByGroup::get).anyMatch(file -> file != null && Files.exists(file))) {
+            return true;
+        }
         for (Path file : files()) {
             try {
                 if (isUnreachable || !Collections.disjoint(groups, groups(file))) {
