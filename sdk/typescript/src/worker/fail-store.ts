@@ -1,5 +1,5 @@
 /** The FailStore: keeps each result in a file until the cluster acknowledges it, so that results survive a process crash. */
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { messageOf } from "../errors.js";
 import type { Log } from "../logger.js";
@@ -30,7 +30,7 @@ export class FailStore {
   ) {
     mkdirSync(root, { recursive: true, mode: DIRECTORY_MODE });
     const identityFile = join(root, "identity");
-    if (!identity && !existsSync(identityFile)) writeAtomically(identityFile, generateIdentity());
+    if (!identity && !statSync(identityFile, { throwIfNoEntry: false })?.size) writeAtomically(identityFile, generateIdentity());
     this.identity = identity || readFileSync(identityFile, "utf8").trim();
     this.#directory = join(root, `results-${encodeURIComponent(this.identity)}`);
     mkdirSync(this.#directory, { recursive: true, mode: DIRECTORY_MODE });

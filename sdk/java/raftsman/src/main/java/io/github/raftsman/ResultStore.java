@@ -78,7 +78,7 @@ final class ResultStore implements Closeable {
     String identity(String configured) {
         Path file = directory.resolve("identity");
         try {
-            if (configured == null && Files.exists(file)) {
+            if (configured == null && Files.exists(file) && Files.size(file) > 0) {
                 return new String(Files.readAllBytes(file), StandardCharsets.UTF_8);
             }
             String identity = configured == null ? Ids.processIdentity() : configured;

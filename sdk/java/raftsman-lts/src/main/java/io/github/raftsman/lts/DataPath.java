@@ -74,7 +74,7 @@ public final class DataPath {
         /** Returns the stored identity. If there is none yet, stores and returns the given one. */
         public String identity(String initial) throws IOException {
             Path file = directory.resolve("identity");
-            if (!Files.exists(file)) {
+            if (!Files.exists(file) || Files.size(file) == 0) {
                 try (FileChannel output = PrivateFiles.open(file)) {
                     PrivateFiles.write(output, initial);
                 }

@@ -10,6 +10,7 @@ import com.github.ltsopensource.tasktracker.Result;
 import com.github.ltsopensource.tasktracker.TaskTracker;
 import com.github.ltsopensource.tasktracker.runner.JobContext;
 import java.io.IOException;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -153,6 +154,15 @@ class NodesTest {
         job.setNeedFeedback(true);
         job.setSubmitNodeGroup("");
         assertTrue(client.submitJob(job).isSuccess());
+    }
+
+    @Test
+    void an_empty_identity_file_is_replaced() throws IOException, InterruptedException {
+        tracker.stop();
+        Files.write(directory.resolve(".lts/TASK_TRACKER/" + group + "/raftsman-0/identity"), new byte[0]);
+        tracker.start();
+        client.submitJob(job("once"));
+        assertEquals("once", started.take());
     }
 
     private boolean perform(String operation) {
