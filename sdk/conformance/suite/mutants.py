@@ -48,7 +48,7 @@ class Mutant:
 
     def response(self, response: Json) -> Json:
         if self.bug == "keeps working while disconnected" and "stop_working_after" in response:
-            return {**response, "stop_working_after": "1h"}
+            return {**response, "stop_working_after": "3600s"}
         if self.bug == "ignores stop requests" and "stop" in response:
             return {**response, "stop": []}
         dropped = {"ignores the run timeout": "run_timeout", "drops the trace context": "trace"}.get(self.bug)
