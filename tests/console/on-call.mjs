@@ -179,7 +179,7 @@ visit('the sentences of the server call a failure by the same name', cluster, as
   for (const at of ['/', `/jobs/${id}?open=${id}/0&step=load`, '/alarms']) {
     await page.goto(at)
     await sees('exit code 5: the link is dead')
-    assert.doesNotMatch(await page.locator('main').innerText(), /(?<!the link is )\bdead\b/i, at)
+    assert.deepEqual((await page.locator('main').innerText()).match(/.*(?<!the link is )\bdead\b.*/gi), null, at)
   }
 })
 
