@@ -125,7 +125,7 @@ test-sdk: $(if $(BINARY),,build) setup ## run the conformance tests on every pac
 	tests/released/binary.sh 11ab109 > /dev/null
 	scripts/test/test-sdk.sh $(if $(QUICK),--quick) $(or $(BINARY),$(RAFTSMAN)) $(SDK)
 
-test-celery: $(if $(BINARY),,build) ## take workers of each supported Celery version through all scenarios; 15 min (BINARY=)
+test-celery: $(if $(BINARY),,build) ## take workers of each supported Celery version through all scenarios; 55 CPU min (BINARY=)
 	RAFTSMAN_BINARY="$$(realpath $(or $(BINARY),$(RAFTSMAN)))" sdk/python/celery_tests/check.sh --full
 
 test-celery-upstream: $(if $(BINARY),,build) ## download Celery's integration tests, and compare Raftsman with the Redis broker; 30 min (BINARY=)
