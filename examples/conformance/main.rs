@@ -111,6 +111,7 @@ async fn call(client: &JobClient, line: &Value) -> Result<Value, ClientError> {
             let indexes = 0..line["count"].as_u64().unwrap_or_default();
             let submits: Vec<_> =
                 indexes.map(|index| line::burst_submit(client, line, index).into_future()).collect();
+            line::emit(&json!({ "event": "burst_started" }));
             let results = futures_util::future::join_all(submits).await;
             let mut response =
                 results.iter().find_map(|result| result.as_ref().err()).map_or(json!({}), failure);

@@ -111,6 +111,7 @@ async def burst(line: dict[str, Any]) -> None:
         elif line.get("order") == "debounce":
             options.update(task_id=f"{task_id}-{key}", debounce="1h")
         tasks.append(asyncio.ensure_future(client.submit(spec.kind, spec.payload, **options)))
+    emit(event="burst_started")
     await (client.close() if line.get("close") else asyncio.wait(tasks))
     outcomes = [task.exception() for task in tasks if task.done()]
     errors = [{"error": error(outcome)} for outcome in outcomes if isinstance(outcome, RaftsmanError)]

@@ -36,6 +36,7 @@ func (d *driver) submitBurst(ctx context.Context, line command) object {
 		}()
 		<-waiting
 	}
+	d.emit(object{"event": "burst_started"})
 	if line.Close {
 		client.Close()
 	}

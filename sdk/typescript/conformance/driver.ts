@@ -87,6 +87,7 @@ const calls: Record<string, (command: Command) => Promise<object>> = {
         ...(order === "debounce" && { debounce: "1h" }),
       }),
     );
+    write({ event: "burst_started" });
     const [outcomes] = await Promise.all([Promise.allSettled(submits), close && sender.close()]);
     const errors = outcomes.flatMap((outcome) => (outcome.status === "rejected" ? [toError(outcome.reason)] : []));
     return { succeeded: count - errors.length, ...errors[0] };

@@ -16,7 +16,7 @@ final class Burst {
     final AtomicInteger succeeded = new AtomicInteger();
     final AtomicReference<RaftsmanException> firstFailure = new AtomicReference<>();
 
-    void run(JobClient client, Job template, Map<String, Object> line) {
+    void run(JobClient client, Job template, Map<String, Object> line, Runnable onStarted) {
         Semaphore threads = new Semaphore(THREADS_MAX);
         for (long index = 0; index < Json.number(line, "count", 0); index++) {
             Job job = job(template, line, index);
@@ -32,6 +32,7 @@ final class Burst {
                 }
             }));
         }
+        onStarted.run();
         if (Boolean.TRUE.equals(line.get("close"))) {
             client.close();
         }

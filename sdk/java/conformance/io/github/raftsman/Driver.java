@@ -195,7 +195,7 @@ final class Driver {
                     break;
                 case "submit_burst":
                     Burst burst = new Burst();
-                    burst.run(client, job(Json.object(line, "job")), line);
+                    burst.run(client, job(Json.object(line, "job")), line, () -> emit(event("burst_started")));
                     response.put("succeeded", burst.succeeded.get());
                     if (burst.firstFailure.get() != null) {
                         throw burst.firstFailure.get();
