@@ -254,7 +254,11 @@ fn check_final_state(
             rare.push((RareEvent::DeadByReclaims, 1));
             false
         }
-        (FinalState::Dead, Some(ExecutionEnd::Interrupted)) => !row.extension.outcome_unknown,
+        (FinalState::Dead, Some(ExecutionEnd::Interrupted)) => {
+            // A manual retry that a new revision cuts short returns to the dead queue.
+            let is_replaced_retry = is_sealed && history.manual_retries.contains_key(&run);
+            !(row.extension.outcome_unknown || is_replaced_retry)
+        }
         (FinalState::Dead, _) => true,
         (FinalState::Cancelled, _) if history.withdrawn.contains(&run) => false,
         (FinalState::Cancelled, _) if history.children.contains_key(&run) => {

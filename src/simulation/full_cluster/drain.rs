@@ -116,6 +116,8 @@ impl World {
         no_active_runs == Some(true)
             && self.feature_level() == self.options.levels.last()
             && trackers_idle
+            && self.pending_shutdowns == 0
+            && self.hosts.iter().all(|host| host.up.is_some())
             && self.clients.open.is_empty()
             && self.periodic_jobs().is_empty()
     }

@@ -137,6 +137,7 @@ impl World {
                     self.covered("graceful shutdowns");
                     self.hosts[host].spawn(async move { tracker.shutdown().await });
                     let start = self.hosts[host].start;
+                    self.pending_shutdowns += 1;
                     self.after(SIGKILL_AFTER, SimEvent::Ends { host, start });
                 }
             }
@@ -273,6 +274,7 @@ impl World {
 
     /// Kills a process after a graceful shutdown request, if it has not been restarted since.
     pub(super) fn kill_after_shutdown(&mut self, host: usize, start: u64) {
+        self.pending_shutdowns -= 1;
         if self.hosts[host].start == start {
             self.host_down(host, Crash::Killed, 100);
         }

@@ -96,6 +96,8 @@ pub(super) struct World {
     pub(super) ignores_stop: BTreeSet<ExecutionId>,
     /// The number of active faults.
     pub(super) active_faults: usize,
+    /// The number of graceful shutdowns whose process may still be killed. Healing cannot undo them.
+    pub(super) pending_shutdowns: usize,
     /// The time at which the last fault ended or the leader last changed.
     healthy_since: Ms,
     led_by: Option<usize>,
@@ -152,6 +154,7 @@ impl World {
             streams: 0,
             ignores_stop: BTreeSet::new(),
             active_faults: 0,
+            pending_shutdowns: 0,
             healthy_since: 0,
             led_by: None,
             healing: false,
