@@ -258,8 +258,6 @@ async fn identity_is_in_use_while_its_holder_polls_and_free_after_it_disconnects
     holder.take().await;
     let mut client = holder.clients[0].clone();
     let rival = pb::PollRequest { start_number: 8, running: Vec::new(), ..holder.request.clone() };
-    let rejected = client.poll(rival.clone()).await.expect_err("the identity is in use");
-    assert_eq!(RpcError::from(rejected).reason, Reason::IdentityInUse);
 
     // The changed capacity shows that the leader has received the poll. Dropping the poll then disconnects.
     holder.request.capacity = 5;
@@ -268,9 +266,15 @@ async fn identity_is_in_use_while_its_holder_polls_and_free_after_it_disconnects
         let listed = nodes.list_nodes(pb::ListNodesRequest::default()).await;
         listed.expect("the nodes are listed").into_inner().nodes.iter().any(|node| node.capacity == 5)
     });
+    // A holder that polled again after the rival's hello would keep its identity for its whole lease.
+    let rival_is_rejected = async {
+        has_arrived.await;
+        let rejected = client.poll(rival.clone()).await.expect_err("the identity is in use");
+        assert_eq!(RpcError::from(rejected).reason, Reason::IdentityInUse);
+    };
     tokio::select! {
         response = holder.poll() => panic!("the poll returned with nothing to deliver: {response:?}"),
-        () = has_arrived => {}
+        () = rival_is_rejected => {}
     }
     // The rival's first accepted poll returns with the reclaimed job.
     wait::until_async("the identity to be free", async || {

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use raftsman_domain::{Identity, NodeGroup};
+use raftsman_domain::{Identity, NodeGroup, SessionId};
 use raftsman_state_machine::BaseError;
 use raftsman_state_machine::schema::level::Rule;
 
@@ -27,6 +27,8 @@ pub(super) struct Identities {
     in_flight: BTreeSet<Claim>,
     /// The hellos that wait for the previous process to reconnect or stay silent, by stream.
     pub(super) waiting: BTreeMap<u64, PendingSession>,
+    /// When a rival of each session was first rejected.
+    contested: BTreeMap<SessionId, Instant>,
 }
 
 impl Identities {
@@ -47,7 +49,7 @@ fn claim(hello: &Hello, start: u64, stream: u64) -> Claim {
 enum Admission {
     Admit,
     Wait,
-    Reject,
+    Reject { holder: SessionId },
 }
 
 impl LeaderState {
@@ -60,7 +62,8 @@ impl LeaderState {
             Admission::Wait => {
                 self.identities.waiting.insert(pending.stream, pending);
             }
-            Admission::Reject => {
+            Admission::Reject { holder } => {
+                self.identities.contested.entry(holder).or_insert(now);
                 send(&pending.outbox, ToTracker::Rejected(SessionRejection::IdentityInUse));
             }
         }
@@ -68,6 +71,8 @@ impl LeaderState {
     }
 
     pub(super) fn retry_waiting_hellos(&mut self, now: Instant) {
+        let roster = self.dispatcher.roster();
+        self.identities.contested.retain(|session, _| roster.silence(now, *session).is_some());
         for pending in std::mem::take(&mut self.identities.waiting).into_values() {
             // A disk failure here closes the stream. It also fails the next hello, which stops the node.
             let _ = self.handle_hello(now, pending);
@@ -79,18 +84,29 @@ impl LeaderState {
         let known = machine.tables().tracker_row(&hello.node_group, &hello.identity)?;
         let rival =
             known.filter(|row| row.is_online() && row.incarnation != hello.start).map(|row| row.session);
-        if rival.is_some_and(|session| roster.is_attached(session)) {
-            return Ok(Admission::Reject);
+        if let Some(holder) = rival.filter(|session| roster.is_attached(*session)) {
+            return Ok(Admission::Reject { holder });
         }
-        let may_be_working = rival.is_some_and(|session| {
-            let executions = || machine.tables().indexes().executions_of(session);
+        if !Rule::IdentitiesSurviveReconnects.applies_at(machine.feature_level()) {
+            return Ok(Admission::Admit);
+        }
+        let may_be_working = |session: &SessionId| {
+            let executions = || machine.tables().indexes().executions_of(*session);
             // Only the successor of a process can have one of its results.
             let is_successor = executions().any(|execution| hello.unacknowledged.contains(&execution));
-            let is_recent = roster.silence(now, session).is_some_and(|silence| silence < RECONNECT_GRACE);
-            is_recent && !is_successor && executions().next().is_some()
-        });
-        let must_wait = Rule::IdentitiesSurviveReconnects.applies_at(machine.feature_level())
-            && (may_be_working || self.identities.has_rival_in_flight(hello));
-        Ok(if must_wait { Admission::Wait } else { Admission::Admit })
+            !is_successor && executions().next().is_some()
+        };
+        if let Some(holder) = rival.filter(may_be_working)
+            && let Some(silence) = roster.silence(now, holder)
+        {
+            // A message after a rival's hello shows that two processes run, so a new hello does not suggest a crash.
+            if self.identities.contested.get(&holder).is_some_and(|since| *since + silence < now) {
+                return Ok(Admission::Reject { holder });
+            }
+            if silence < RECONNECT_GRACE {
+                return Ok(Admission::Wait);
+            }
+        }
+        Ok(if self.identities.has_rival_in_flight(hello) { Admission::Wait } else { Admission::Admit })
     }
 }

@@ -5,7 +5,7 @@ use raftsman_state_machine::schema::level::{self, Rule};
 
 use super::{Term, pushed};
 use crate::leader::ToLeader;
-use crate::session_messages::{SessionRejection, ToTracker};
+use crate::session_messages::{FromTracker, SessionRejection, ToTracker};
 
 /// Returns a term in which a TaskTracker with one execution has lost its stream, or its leader.
 fn disconnected(level: u32, has_new_leader: bool) -> (Term, Vec<ExecutionId>) {
@@ -55,4 +55,28 @@ fn only_the_first_of_two_simultaneous_processes_is_admitted() {
     term.wait(0);
     assert!(matches!(first.try_recv(), Ok(ToTracker::Welcome { .. })));
     assert!(matches!(second.try_recv(), Ok(ToTracker::Rejected(SessionRejection::IdentityInUse))));
+}
+
+#[test]
+fn process_that_ran_beside_a_rival_keeps_its_executions_for_the_whole_lease() {
+    for ran_beside in [false, true] {
+        let mut term = Term::begin_at(level::NEWEST);
+        let is_rival_admitted = |term: &mut Term| {
+            let (_, mut rival) = term.hello_of("g", 8, &[]);
+            term.wait(1);
+            matches!(rival.try_recv(), Ok(ToTracker::Welcome { .. }))
+        };
+        let (stream, mut inbox) = term.hello(&[]);
+        term.submit("a");
+        let running = pushed(&mut inbox).into_iter().collect();
+        assert!(!is_rival_admitted(&mut term));
+        if ran_beside {
+            term.receive(stream, FromTracker::Heartbeat { sequence: 1, running });
+        }
+        term.send(ToLeader::Detached { stream });
+        (0..5).for_each(|_| term.wait(1));
+        assert_eq!(is_rival_admitted(&mut term), !ran_beside);
+        (0..5).for_each(|_| term.wait(1));
+        assert!(is_rival_admitted(&mut term));
+    }
 }
