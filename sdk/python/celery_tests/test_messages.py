@@ -175,9 +175,14 @@ def test_each_shared_queue_of_a_fanout_exchange_runs_a_task_once(site):
     assert site.count("ready") == 1, "the task waits in the queue that has no worker"
 
 
-@pytest.mark.parametrize(("key", "counts"), [("order.paid", [1, 0]), ("order.eu.paid", [0, 1]), ("order.eu", [1, 1])])
-def test_topic_wildcards_match_whole_words(site, key, counts):
+@pytest.mark.parametrize(
+    ("amqp", "key", "counts"),
+    [(True, "order.paid", [1, 0]), (True, "order.eu.paid", [0, 1]), (True, "order.eu", [1, 1]), (False, "order.eu", [1, 0])],
+)
+def test_topic_wildcards_follow_redis_unless_amqp_is_chosen(site, caplog, amqp, key, counts):
+    options = f"broker_transport_options = {{'amqp_topics': {amqp}}}"
     queues = "[Queue('a', orders, 'order.*'), Queue('b', orders, 'order.eu.#')]"
-    site.configure(f"from kombu import Exchange, Queue\norders = Exchange('orders', 'topic')\ntask_queues = {queues}")
+    site.configure(f"from kombu import Exchange, Queue\norders = Exchange('orders', 'topic')\ntask_queues = {queues}\n{options}")
     add.apply_async((1, 2), exchange="orders", routing_key=key)
+    assert ("set amqp_topics" in caplog.text) != amqp
     assert [site.count("ready", queue) for queue in "ab"] == counts

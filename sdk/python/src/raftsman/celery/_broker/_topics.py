@@ -18,15 +18,17 @@ _WILDCARDS = {"*": r"\.[^.]*", "#": r"(?:\..*)?"}
 
 
 class TopicExchange(KombuTopicExchange):
-    """An application that comes from Redis may rely on kombu's patterns, so they apply to a message that matches no queue."""
+    """An application that comes from Redis may rely on kombu's patterns, so they apply unless it sets `amqp_topics`."""
 
     def lookup(self, table: list[tuple[str, Any, str]], exchange: str, routing_key: str, default: Any) -> set[str]:
         """Returns the queues of a message."""
+        on_rabbitmq = {queue for binding_key, _, queue in table if _matches(binding_key, routing_key)}
+        if self.channel.connection.client.transport_options.get("amqp_topics"):
+            return on_rabbitmq
         on_redis: set[str] = super().lookup(table, exchange, routing_key, default)
-        queues = {queue for binding_key, _, queue in table if _matches(binding_key, routing_key)} or on_redis
-        for queue in queues ^ on_redis:
+        for queue in on_rabbitmq ^ on_redis:
             _warn_once(queue)
-        return queues
+        return on_redis
 
 
 def _matches(binding_key: str, routing_key: str) -> bool:
@@ -36,4 +38,4 @@ def _matches(binding_key: str, routing_key: str) -> bool:
 
 @functools.cache
 def _warn_once(queue: str) -> None:
-    logger.warning("queue %r is routed as on RabbitMQ, and unlike on Redis: * matches one word, and # zero or more", queue)
+    logger.warning("queue %r is routed as on Redis; set amqp_topics in broker_transport_options to follow RabbitMQ", queue)
