@@ -20,6 +20,10 @@ const PANICKED: &str = "panicked";
 const NOT_REACHED: &str = "not reached";
 /// How long to wait for a process to reach its failpoint.
 const REACH_TIMEOUT: Duration = Duration::from_secs(10);
+/// A log is purged in batches of 1,024 entries, however frequent its snapshots are. A snapshot at this index allows the first one.
+const FIRST_PURGE_INDEX: u64 = 1_100;
+/// How long a busy host may need for such a batch.
+const PURGE_TIMEOUT: Duration = Duration::from_secs(180);
 const AGREE_TIMEOUT: Duration = Duration::from_secs(10);
 const READMIT_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(10);
@@ -48,6 +52,8 @@ enum FailpointTrigger {
     Truncate,
     /// The node rejoins with an empty disk, so it receives a snapshot.
     Install,
+    /// The normal traffic fills a batch of entries to purge.
+    Purge,
 }
 
 impl FailpointTrigger {
@@ -55,6 +61,7 @@ impl FailpointTrigger {
         match name {
             "leader::before_step_down" => FailpointTrigger::StepDown,
             "leader::before_redispatch" => FailpointTrigger::LoseTracker,
+            "log::before_purge" | "log::after_purge" => FailpointTrigger::Purge,
             "log::before_truncate" => FailpointTrigger::Truncate,
             "snapshot::before_install" | "snapshot::before_current" | "snapshot::after_current" => {
                 FailpointTrigger::Install
@@ -67,7 +74,7 @@ impl FailpointTrigger {
 
     /// Returns whether a process reaches the failpoint repeatedly.
     fn is_frequent(self, name: &str) -> bool {
-        let rare = ["recover", "plan", "welcome", "terminate", "snapshot::", "purge", "flush", "layer"];
+        let rare = ["recover", "plan", "welcome", "terminate", "snapshot::", "flush", "layer"];
         let rare = rare.iter().any(|label| name.contains(label));
         matches!(self, FailpointTrigger::Traffic | FailpointTrigger::Lead) && !rare
     }
@@ -150,6 +157,9 @@ async fn in_a_node(injection: &Injection, name: &str, pass: u32) {
     let node = &cluster.nodes[injection.plan.measure as usize % cluster.nodes.len()];
     let role = if leads || trigger == FailpointTrigger::Lead { "the leader" } else { "a follower" };
     let detail = format!("{name} at pass {} in {role}", pass + 1);
+    if trigger == FailpointTrigger::Install {
+        await_purged_logs(cluster).await;
+    }
     let fault = cluster.faults.open(FAULT_KIND, detail, vec![node.name.clone()]);
     let attempt = async {
         node.kill().await?;
@@ -175,6 +185,20 @@ async fn in_a_node(injection: &Injection, name: &str, pass: u32) {
     }
 }
 
+/// If the wait times out, the failpoint is reported as not reached.
+async fn await_purged_logs(cluster: &Cluster) {
+    let until = Instant::now() + PURGE_TIMEOUT;
+    while Instant::now() < until {
+        let status = cluster.admin.status(&cluster.leader().await.name).await;
+        if status
+            .is_some_and(|status| status.nodes.iter().all(|node| node.snapshot_index >= FIRST_PURGE_INDEX))
+        {
+            return;
+        }
+        sleep(Duration::from_millis(200)).await;
+    }
+}
+
 /// Drives the node towards its failpoint until it exits or the timeout expires.
 async fn provoke(
     injection: &Injection,
@@ -183,7 +207,8 @@ async fn provoke(
     leads: bool,
 ) -> anyhow::Result<()> {
     let cluster = &injection.cluster;
-    let until = Instant::now() + REACH_TIMEOUT;
+    let until =
+        Instant::now() + if trigger == FailpointTrigger::Purge { PURGE_TIMEOUT } else { REACH_TIMEOUT };
     let must_lead = matches!(
         trigger,
         FailpointTrigger::Lead
@@ -196,7 +221,7 @@ async fn provoke(
         let _ = cluster.admin.add_node(node, REACH_TIMEOUT).await;
     }
     while Instant::now() < until && node.is_running().await {
-        if must_lead || (leads && trigger == FailpointTrigger::Traffic) {
+        if must_lead || (leads && matches!(trigger, FailpointTrigger::Traffic | FailpointTrigger::Purge)) {
             let leads_now = cluster.admin.transfer(&node.name).await;
             if leads_now {
                 trigger_as_leader(injection, node, trigger).await?;
@@ -238,7 +263,8 @@ async fn trigger_as_leader(
         FailpointTrigger::Traffic
         | FailpointTrigger::Lead
         | FailpointTrigger::Elect
-        | FailpointTrigger::Install => {}
+        | FailpointTrigger::Install
+        | FailpointTrigger::Purge => {}
     }
     Ok(())
 }
