@@ -68,8 +68,9 @@ fn shows_cause_persists(member: &AlarmView, new: &AlarmView, window: Millis) -> 
     let observed = match Role::of(member.rule) {
         Role::Symptom if is_about_a_job && member.rule != AlarmRule::JobSlow => member.row.raised,
         Role::Obstacle if Role::of(new.rule) == Role::Failure => member.row.raised,
-        Role::Context => member.row.raised,
-        Role::Failure => member.row.seen,
+        Role::Failure if new.is_context() => member.row.seen,
+        // A job can keep failing for weeks, and the jobs that join its incident send no message.
+        Role::Context | Role::Failure => member.row.raised,
         Role::Alone | Role::Obstacle | Role::Symptom => new.row.raised,
     };
     member.row.recovered.is_none_or(|at| at > new.row.raised)

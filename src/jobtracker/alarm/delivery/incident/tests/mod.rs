@@ -1,6 +1,7 @@
 //! Tests incidents by what their receivers get.
 
 mod bad_day;
+mod unreported;
 mod world;
 
 use raftsman_domain::{
