@@ -4,6 +4,7 @@
 //! `docs/decisions/job-alarms.md` explains the design.
 
 mod advice;
+mod audience;
 mod failures;
 mod outcomes;
 mod problem;
@@ -13,12 +14,13 @@ mod search;
 pub mod wait_reasons;
 mod waits;
 
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::sync::Arc;
 
 use raftsman_domain::{JobId, Millis, RunId, Timestamp};
 use raftsman_protocol::pb;
 use raftsman_state_machine::schema::row::{JobRow, PeriodicRow};
+use raftsman_state_machine::schema::target::TargetRoute;
 use raftsman_state_machine::{BaseError, Indexes, LoadSnapshot, Rows, RunState, Tables};
 
 use crate::JobTracker;
@@ -72,6 +74,8 @@ pub struct Health<'a> {
     late_after: Millis,
     /// Set once a job has had more runs or descendants than are examined.
     has_reached_a_limit: Cell<bool>,
+    /// The routes of the stored targets, which are read on first use.
+    routes: OnceCell<Vec<TargetRoute>>,
 }
 
 /// The health of one job.
@@ -101,6 +105,7 @@ impl<'a> Health<'a> {
             now,
             late_after,
             has_reached_a_limit: Cell::new(false),
+            routes: OnceCell::new(),
         }
     }
 
@@ -146,6 +151,9 @@ impl<'a> Health<'a> {
                     problems.extend(self.late_finish(job, run.id, row));
                 }
             }
+        }
+        for problem in &mut problems {
+            problem.routed_tags = self.routed_tags(&problem.spec);
         }
         problems.sort_by_key(|problem| problem.condition);
         let mut assessment = Assessment { problems, is_paused, is_held_back };

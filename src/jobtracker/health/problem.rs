@@ -87,6 +87,8 @@ pub struct Problem {
     pub error: String,
     /// What the problem has in common with those of other jobs, such as a gate. They then share one alarm.
     pub shared_cause: Option<String>,
+    /// The tags that separate the alarm from those of other jobs with this cause.
+    pub(super) routed_tags: String,
     /// Set if the problem stands for open failures.
     pub failure_group: Option<String>,
     pub outcome_unknown: bool,
@@ -135,6 +137,7 @@ impl Problem {
             waiting: None,
             error: String::new(),
             shared_cause: None,
+            routed_tags: String::new(),
             failure_group: None,
             outcome_unknown: false,
             runs: 1,
@@ -154,7 +157,7 @@ impl Problem {
     }
 
     /// Returns the subject of the alarm that covers exactly what the problem's command resolves. It begins with the job's
-    /// node group. Jobs with different owners do not share an alarm, because routes select by the owner.
+    /// node group. Jobs with different owners or routed tags do not share an alarm, because routes select by them.
     pub fn subject(&self) -> AlarmSubject {
         match (&self.shared_cause, self.child) {
             // Each approval notifies, even if it follows another one closely.
@@ -186,7 +189,8 @@ impl Problem {
 
     fn of_cause(&self, names: &[&str]) -> AlarmSubject {
         let path = Vec::from_iter([self.code].iter().chain(names).copied().filter(|name| !name.is_empty()))
-            .join("/");
+            .join("/")
+            + self.routed_tags.as_str();
         match &self.spec.extension.owner {
             Some(owner) => self.in_group(&format!("{path}@{owner}")),
             None => self.in_group(&path),

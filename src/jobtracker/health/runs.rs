@@ -50,8 +50,10 @@ impl Root {
     }
 
     /// Whether an alarm about this node group reaches everyone whom an alarm about the job reaches.
-    pub(super) fn is_routed_like(&self, group: &NodeGroup) -> bool {
-        *group == self.job.spec.node_group && self.job.spec.extension.owner.is_none()
+    pub(super) fn is_routed_like(&self, group: &NodeGroup, health: &Health<'_>) -> bool {
+        *group == self.job.spec.node_group
+            && self.job.spec.extension.owner.is_none()
+            && !health.has_own_route(&self.job.spec)
     }
 
     pub(super) fn node_group(&self) -> &NodeGroup {

@@ -153,8 +153,8 @@ impl<'a> Search<'a> {
         Ok(last)
     }
 
-    /// Examines the one-shot jobs that are held or may have missed a deadline, among a page of active runs. Returns the
-    /// last run if the page is full.
+    /// Examines the one-shot jobs that are held, may have missed a deadline or have their own route, among a page of active
+    /// runs. Returns the last run if the page is full.
     pub fn add_waiting_runs(
         &mut self,
         after: Option<RunId>,
@@ -163,6 +163,7 @@ impl<'a> Search<'a> {
         let end = RunId::of_whole(JobId::from_u64(u64::MAX));
         let (from, to) = (Key::Active(after.unwrap_or_default()), Key::Active(end));
         let (rows, mut last) = (self.health.rows, None);
+        let mut audiences = BTreeSet::new();
         for (count, row) in rows.scan(Bound::Excluded(&from), &to).take(limit).enumerate() {
             let (Key::Active(run), Row::Active(live)) = row? else { continue };
             let has_waited =
@@ -170,11 +171,20 @@ impl<'a> Search<'a> {
             if has_waited
                 && !live.periodic
                 && live.extension.child.is_none()
-                && rows
-                    .job_row(run.job)?
-                    .is_some_and(|job| job.is_held() || job.spec.extension.finish_within.is_some())
+                && let Some(job) = rows.job_row(run.job)?
             {
-                self.add_job(run.job)?;
+                // The first run of a queue stands for the others, but its alarm may go to other targets.
+                let is_first_of_audience = matches!(live.state, ActiveState::Ready { .. })
+                    && self.health.has_own_route(&job.spec)
+                    && audiences.insert((
+                        live.node_group.clone(),
+                        live.kind.clone(),
+                        job.spec.extension.owner.clone(),
+                        self.health.routed_tags(&job.spec),
+                    ));
+                if is_first_of_audience || job.is_held() || job.spec.extension.finish_within.is_some() {
+                    self.add_job(run.job)?;
+                }
             }
             last = (count + 1 == limit).then_some(run);
         }
@@ -208,15 +218,17 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    fn add(&mut self, problem: Problem, indexed: Option<u64>) {
+    fn add(&mut self, mut problem: Problem, indexed: Option<u64>) {
         if !self.scope.has_job(&problem.spec) {
             return;
         }
-        let Problem { code, job, run, step, child, spec, .. } = &problem;
+        problem.routed_tags = self.health.routed_tags(&problem.spec);
+        let Problem { code, job, run, step, child, spec, routed_tags, .. } = &problem;
         let key = match (&problem.failure_group, &problem.shared_cause) {
             (Some(group), _) => group.clone(),
             (None, Some(cause)) => {
-                format!("{:?}", (code, &spec.node_group, &spec.extension.owner, cause, problem.gate_key()))
+                let audience = (&spec.node_group, &spec.extension.owner, routed_tags);
+                format!("{:?}", (code, audience, cause, problem.gate_key()))
             }
             (None, None) => format!("{:?}", (code, job, run, step, child)),
         };

@@ -74,7 +74,7 @@ impl Health<'_> {
             (detail, WaitReason::NoTasktracker) => {
                 // The rule `no_tasktracker` counts a TaskTracker that is shutting down as online. It reaches neither the
                 // job's owner nor the team of a workflow in another node group.
-                let is_covered = detail.is_none() && root.is_routed_like(group);
+                let is_covered = detail.is_none() && root.is_routed_like(group, self);
                 let condition = if is_covered { Condition::NoTaskTracker } else { Condition::Blocked };
                 lacks_worker(condition, "no_tasktracker", "")?
             }

@@ -2,6 +2,8 @@
 
 use super::*;
 
+const TASKS: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
+
 #[test]
 fn job_that_keeps_failing_does_not_hide_a_later_failure_with_its_error() {
     for later in [repeating("payroll", 86_400), one_shot("payroll")] {
@@ -14,4 +16,42 @@ fn job_that_keeps_failing_does_not_hide_a_later_failure_with_its_error() {
         assert_eq!(labels(&world), ["WARNING"; 2]);
         assert!(world.receivers[CHAT].messages[1].text.contains("payroll"));
     }
+}
+
+/// Submits eight jobs, of which a route selects only the fifth, and checks that its target learns of that job.
+fn assert_routes_are_served(prepare: impl Fn(&mut World), spec_of: impl Fn(&str) -> JobSpec) {
+    let by_tag = TargetRoute { tags: vec!["urgent".parse().unwrap()], ..TargetRoute::default() };
+    let by_owner = TargetRoute { owners: vec!["sales".parse().unwrap()], ..TargetRoute::default() };
+    for route in [by_tag, by_owner] {
+        let mut world = world();
+        let team = world.add_target("team", TargetFormat::Slack, route.clone());
+        prepare(&mut world);
+        let mut jobs = TASKS.map(&spec_of);
+        jobs[4].extension.tags = route.tags.iter().map(|tag| tag.as_str().parse().unwrap()).collect();
+        jobs[4].extension.owner = route.owners.first().cloned();
+        world.submit(jobs);
+        world.run_until(100);
+        let named = Vec::from_iter(
+            world.receivers[team].messages.iter().map(|it| it.body["job"]["task_id"].as_str()),
+        );
+        assert_eq!(named, [Some(TASKS[4])], "{route:?}");
+    }
+}
+
+#[test]
+fn every_route_learns_of_its_blocked_job() {
+    assert_routes_are_served(|world| world.lose_worker("trade"), one_shot);
+    assert_routes_are_served(|world| world.lose_worker("trade"), |task| repeating(task, 86_400));
+}
+
+#[test]
+fn every_route_learns_of_its_late_job() {
+    assert_routes_are_served(
+        |world| world.hung.extend(TASKS),
+        |task| {
+            let mut spec = one_shot(task);
+            spec.extension.finish_within = Some(Millis::from_secs(50));
+            spec
+        },
+    );
 }
