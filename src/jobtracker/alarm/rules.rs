@@ -310,7 +310,8 @@ fn calendars(findings: &mut Findings<'_>, numbers: &ClusterReadings) {
 fn targets(findings: &mut Findings<'_>, numbers: &ClusterReadings) {
     for (name, attempts, error) in &numbers.failing_targets {
         let error = truncate_utf8(error.replace(char::is_control, " "), ALARM_TEXT_BYTES_MAX / 2);
-        let text = format!("notification target {name} cannot be reached: {error}; repair it, or delete it");
+        let text =
+            format!("notification target {name} accepts no messages: {error}; repair it, or delete it");
         findings.add(
             AlarmRule::TargetFailing,
             name.as_str(),

@@ -40,6 +40,8 @@ pub(super) struct Schedule {
     paused_until: Option<Instant>,
     /// The number of consecutive failures of the target.
     failures: u32,
+    /// The number of messages that were rejected for the first time since the last delivery.
+    rejected: u32,
     /// When the wait for further notifications ends.
     batch_ends: Option<Instant>,
     retries: BTreeMap<NotificationKey, Retry>,
@@ -78,8 +80,9 @@ impl Schedule {
         retries.chain(deferred).chain(self.batch_ends).filter(|due| *due > now).min()
     }
 
+    /// Rejections count too, because a receiver may reject every message, for example if its key is invalid.
     pub(super) fn failures_in_a_row(&self) -> u32 {
-        self.failures
+        self.failures.saturating_add(self.rejected)
     }
 
     pub(super) fn has_failures(&self) -> bool {
@@ -101,7 +104,7 @@ impl Schedule {
         now: Instant,
     ) -> Vec<Notification> {
         if pending.is_empty() {
-            self.failures = 0;
+            (self.failures, self.rejected) = (0, 0);
         }
         if !self.retries.is_empty() {
             let keys: BTreeSet<NotificationKey> = pending.iter().map(key).collect();
@@ -147,7 +150,7 @@ impl Schedule {
     }
 
     pub(super) fn record_success(&mut self, batch: &[Notification]) {
-        self.failures = 0;
+        (self.failures, self.rejected) = (0, 0);
         for notification in batch {
             self.retries.remove(&key(notification));
         }
@@ -163,6 +166,8 @@ impl Schedule {
         if let SendError::Unavailable { retry_after, .. } = error {
             self.failures = self.failures.saturating_add(1);
             self.paused_until = Some(now + retry_delay(self.failures).max(RETRY_AFTER_MAX.min(*retry_after)));
+        } else if batch.iter().any(|notification| self.retry(notification).rejections == 0) {
+            self.rejected = self.rejected.saturating_add(1);
         }
         let mut given_up = 0;
         for notification in batch {
@@ -261,6 +266,16 @@ mod tests {
             schedule.record_failure(&pending[..1], &rejected(), now);
         }
         assert_eq!(schedule.select(pending.clone(), Duration::ZERO, now), pending[1..]);
+    }
+
+    #[test]
+    fn target_that_rejects_messages_is_failing_until_it_accepts_one() {
+        let (mut schedule, pending, now) = (Schedule::default(), failures(2), SystemClock.monotonic());
+        schedule.record_failure(&pending[..1], &rejected(), now);
+        assert_eq!(schedule.failures_in_a_row(), 1);
+        schedule.record_success(&pending[1..]);
+        schedule.record_failure(&pending[..1], &rejected(), now);
+        assert_eq!(schedule.failures_in_a_row(), 0, "the target rejects only this message");
     }
 
     #[test]
