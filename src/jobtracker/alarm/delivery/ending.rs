@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use raftsman_domain::{AlarmRule, Scope};
-use raftsman_state_machine::query::failures::error_cause;
+use raftsman_domain::{AlarmRule, RunId, Scope};
+use raftsman_state_machine::query::failures::{FailureState, error_cause};
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use raftsman_state_machine::schema::row::FinalState;
 use raftsman_state_machine::{BaseError, Order, RunState};
@@ -123,6 +123,11 @@ fn is_resolved(snapshot: &Snapshot<'_>, alarm: &AlarmView) -> Result<bool, BaseE
 
 fn works_again(snapshot: &Snapshot<'_>, alarm: &AlarmView, job: &AlarmJob) -> Result<bool, BaseError> {
     let rows = snapshot.rows;
+    if alarm.rule == AlarmRule::JobFailed
+        && job.run.map_or(Ok(false), |run| is_still_failing(snapshot, run))?
+    {
+        return Ok(false);
+    }
     if rows.run_summary(job.job)?.is_some_and(|summary| summary.last_success >= Some(alarm.row.raised))
         || alarm.rule == AlarmRule::JobFailed && job.run.map_or(Ok(false), |run| rows.is_repaired(run))?
     {
@@ -140,4 +145,20 @@ fn works_again(snapshot: &Snapshot<'_>, alarm: &AlarmView, job: &AlarmJob) -> Re
         Some(RunState::Ended(row)) => row.final_state == FinalState::Succeeded,
         Some(RunState::Active(_)) | None => true,
     })
+}
+
+/// Any success ends a `job_failed` alarm, but one for an earlier time or with other input does not show that the job works.
+fn is_still_failing(snapshot: &Snapshot<'_>, run: RunId) -> Result<bool, BaseError> {
+    let rows = snapshot.rows;
+    let Some(RunState::Ended(failed)) = rows.run(run)?.map(|run| run.state) else { return Ok(false) };
+    let summary = rows.run_summary(run.job)?.unwrap_or_default();
+    for success in summary.recent.iter().filter(|it| it.final_state == FinalState::Succeeded) {
+        let state = rows.run(RunId { number: success.number, ..run })?.map(|run| run.state);
+        let is_other_work = matches!(state, Some(RunState::Ended(row))
+            if row.planned() < failed.planned() || row.extension.overrides.is_some());
+        if success.ended >= failed.ended && !is_other_work {
+            return Ok(false);
+        }
+    }
+    Ok(rows.failure_state(run)? == FailureState::Open)
 }

@@ -55,3 +55,23 @@ fn every_route_learns_of_its_late_job() {
         },
     );
 }
+
+#[test]
+fn success_for_an_earlier_time_or_with_other_input_is_not_a_recovery() {
+    for is_retry in [true, false] {
+        let mut world = world();
+        world.errors.insert("", REFUSED);
+        world.submit([repeating("load", 100)]);
+        world.run_until(30);
+        let target = RetryTarget::Run(world.run_with("failed"));
+        world.run_until(130);
+        world.errors.clear();
+        if is_retry {
+            world.apply(Command::Retry(Retry { request: RequestKey::None, target, reason: String::new() }));
+        } else {
+            trigger(&mut world, "load", "dry run");
+        }
+        world.run_until(160);
+        assert_eq!(labels(&world), ["WARNING", "ENDED"]);
+    }
+}
