@@ -216,7 +216,7 @@ fn one_shot_dropped(
     } else {
         return Ok(());
     };
-    let subject = failure_group::of_skipped(&job, suffix);
+    let subject = failure_group::of_skipped(change, &job, suffix)?;
     let raised = change.alarm(AlarmRule::JobSkipped, &subject)?.filter(|row| row.is_raised());
     let count = raised.map_or(0, |row| row.reading.value).saturating_add(1);
     let others = if count == 1 { String::new() } else { format!(", the latest of {count}") };

@@ -132,6 +132,8 @@ pub enum Rule {
     DeliberateEndsAreQuiet,
     /// Errors that differ in a short number, such as an exit code, have separate alarms.
     CodesTellErrorsApart,
+    /// Routed tags separate the alarms of dropped one-shot jobs, and failures that share only a vague error notify again.
+    SharedAlarmsHideNoJob,
     /// A one-shot job that a restore skips raises `job_skipped`.
     RestoresReportSkips,
     /// A disconnected TaskTracker with executions gets time to reconnect before another process can take its identity.

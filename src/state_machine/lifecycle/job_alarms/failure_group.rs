@@ -75,11 +75,18 @@ fn choose_by_error(
     Ok(if rows::evict(change, rule, oldest)? { own } else { subject(OTHER_ERRORS) })
 }
 
-/// Returns the subject of the alarm that counts the one-shot jobs of a node group and owner that were dropped.
-pub(super) fn of_skipped(job: &AlarmJob, suffix: &str) -> AlarmSubject {
-    let owner = hash(job.owner.as_ref().map_or("", |owner| owner.as_str()));
-    AlarmSubject::new(format!("{}{}{owner}{suffix}", job.node_group, AlarmJob::SKIPPED_ONE_SHOTS))
-        .expect("the subject is short")
+/// Returns the subject of the alarm that counts the dropped one-shot jobs with this node group, owner and routed tags.
+pub(super) fn of_skipped(
+    change: &Change<'_>,
+    job: &AlarmJob,
+    suffix: &str,
+) -> Result<AlarmSubject, BaseError> {
+    let mut names = vec![job.owner.as_ref().map(ToString::to_string).unwrap_or_default()];
+    if Rule::SharedAlarmsHideNoJob.applies_at(change.feature_level()) {
+        names.extend(routed_tags(change, job)?.iter().map(ToString::to_string));
+    }
+    let audience = hash(&names.join("\n"));
+    Ok(joined(&format!("{}{}{audience}", job.node_group, AlarmJob::SKIPPED_ONE_SHOTS), suffix))
 }
 
 /// Returns the job's tags that the route of some target names.

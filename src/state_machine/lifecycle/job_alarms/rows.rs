@@ -8,9 +8,11 @@ use raftsman_domain::{AlarmId, AlarmRule, AlarmSubject, Millis, Position};
 
 use crate::lifecycle::alarm_queue;
 use crate::lifecycle::run_summary::excerpt;
+use crate::query::failures::described_cause;
 use crate::schema::alarm::{AlarmReading, AlarmRow};
 use crate::schema::job_alarm::AlarmJob;
 use crate::schema::key::Key;
+use crate::schema::level::Rule;
 use crate::schema::limits::{ALARM_SUBJECTS_MAX, ALARM_TEXT_BYTES_MAX};
 use crate::schema::row::Row;
 use crate::tables::base_store::BaseError;
@@ -59,7 +61,13 @@ pub(crate) fn raise(
     let now = change.now();
     let mut row = AlarmRow::raise(continued, id, reading, now);
     row.extension.job = job.map(Box::new);
+    // Unrelated jobs fail with the same bare exit code.
+    let is_vague = rule == AlarmRule::RunFailures
+        && Rule::SharedAlarmsHideNoJob.applies_at(change.feature_level())
+        && row.notified.iter().any(|notified| now.since(notified.at) >= RENOTIFY_AFTER)
+        && row.extension.job.as_ref().is_some_and(|job| described_cause(&job.error).is_none());
     if is_overflow
+        || is_vague
         || is_shared(&subject)
             && (rule == AlarmRule::RunFailures || row.main_subject(rule, &subject).is_some())
     {

@@ -16,6 +16,15 @@ const HEX_ID_CHARS_MIN: usize = 8;
 /// The words after which a short number is a code.
 const CODE_LABELS: [&str; 8] = ["code", "errno", "error", "exit", "http", "returned", "signal", "status"];
 const CODE_DIGITS_MAX: usize = 3;
+/// Raftsman's own errors, which say how a run ended and not why. A stored error is only text.
+const GENERIC_ERRORS: [&str; 6] = [
+    "exit code",
+    "exit status",
+    "killed by signal",
+    "run timeout",
+    "reclaimed more than",
+    "before the timeout",
+];
 
 /// Returns an id that the failures of one job with one cause share. One-shot jobs without steps often fail by the
 /// thousand, so those of one kind and owner count as one job.
@@ -40,6 +49,17 @@ pub fn error_cause(error: &str) -> String {
             name.len() > 1 && word.len() == name.len() + 1 && name.chars().all(|c| c.is_ascii_alphabetic())
         }
     })
+}
+
+/// Like [`error_cause`] without the names of steps, provided that the error describes a cause in more than a word.
+pub fn described_cause(error: &str) -> Option<String> {
+    let names_a_step = |part: &&str| part.starts_with("step ") && part.ends_with(" failed");
+    let parts: Vec<&str> = error.split(": ").skip_while(names_a_step).collect();
+    let specific = parts.iter().filter(|part| !GENERIC_ERRORS.iter().any(|generic| part.contains(generic)));
+    // Some languages are written without spaces.
+    let is_described =
+        specific.flat_map(|part| part.split_ascii_whitespace()).count() > 1 || !parts.concat().is_ascii();
+    is_described.then(|| error_cause(&parts.join(": ")))
 }
 
 /// The cause of an error below feature level 17.

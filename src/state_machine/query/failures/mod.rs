@@ -11,7 +11,7 @@ use std::sync::Arc;
 use raftsman_domain::{JobId, JobSpec, RunId};
 
 pub(crate) use self::cause::without_numbers;
-pub use self::cause::{error_cause, failure_group};
+pub use self::cause::{described_cause, error_cause, failure_group};
 pub(crate) use self::decisions::has_failed_by_decision;
 use crate::schema::key::Key;
 use crate::schema::row::{FinalState, HistoryRow, Row, SKIPPED_BY_RESTORE, SkipReason};

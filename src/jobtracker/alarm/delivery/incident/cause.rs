@@ -4,7 +4,7 @@
 use std::net::Ipv4Addr;
 
 use raftsman_domain::{AlarmRule, AlarmSubject, JobId, NodeGroup, RunId};
-use raftsman_state_machine::query::failures::error_cause;
+use raftsman_state_machine::query::failures::described_cause;
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use raftsman_state_machine::schema::row::ActiveState;
 use raftsman_state_machine::{BaseError, RunState};
@@ -12,16 +12,6 @@ use raftsman_state_machine::{BaseError, RunState};
 use super::super::snapshot::Snapshot;
 use super::{AlarmView, Role};
 use crate::health::{Cause, Condition, Problem, read_indexes};
-
-/// Raftsman's own errors, which say how a run ended and not why. A stored error is only text.
-const GENERIC_ERRORS: [&str; 6] = [
-    "exit code",
-    "exit status",
-    "killed by signal",
-    "run timeout",
-    "reclaimed more than",
-    "before the timeout",
-];
 
 /// Returns the causes that would explain the alarm. It joins an incident with the first that has one, or opens one with
 /// the last.
@@ -152,16 +142,9 @@ fn of_workers(
 
 /// Different jobs share a cause only if their error describes one, in more than a word.
 fn of_error(job: JobId, error: &str) -> String {
-    let names_a_step = |part: &&str| part.starts_with("step ") && part.ends_with(" failed");
-    let parts: Vec<&str> = error.split(": ").skip_while(names_a_step).collect();
-    let specific = parts.iter().filter(|part| !GENERIC_ERRORS.iter().any(|generic| part.contains(generic)));
-    // Some languages are written without spaces.
-    if specific.flat_map(|part| part.split_whitespace()).count() > 1 || !parts.concat().is_ascii() {
-        let address = last_address(error).map(|address| format!(" at {address}")).unwrap_or_default();
-        format!("the error \"{}\"{address}", error_cause(&parts.join(": ")))
-    } else {
-        failure_of(job)
-    }
+    let Some(cause) = described_cause(error) else { return failure_of(job) };
+    let address = last_address(error).map(|address| format!(" at {address}")).unwrap_or_default();
+    format!("the error \"{cause}\"{address}")
 }
 
 /// Addresses are masked like ids, but they tell dependencies apart. The remote end of a connection is named last.

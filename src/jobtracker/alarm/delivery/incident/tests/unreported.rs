@@ -75,3 +75,26 @@ fn success_for_an_earlier_time_or_with_other_input_is_not_a_recovery() {
         assert_eq!(labels(&world), ["WARNING", "ENDED"]);
     }
 }
+
+#[test]
+fn every_route_learns_of_its_dropped_job() {
+    assert_routes_are_served(
+        |_| (),
+        |task| JobSpec { start_deadline: Some(Millis::from_secs(1)), ..one_shot(task) },
+    );
+}
+
+#[test]
+fn failures_without_a_described_cause_notify_again() {
+    for (level, error, messages) in
+        [(NEWEST, "exit code 1", 2), (NEWEST, REFUSED, 1), (CHECKPOINTS, "exit code 1", 1)]
+    {
+        let mut world = world_at(level);
+        world.errors.insert("", error);
+        for (task, second) in [("thumbnail", 400), ("preview", 800), ("backup", 830)] {
+            world.submit([one_shot(task)]);
+            world.run_until(second);
+        }
+        assert_eq!(labels(&world), vec!["WARNING"; messages], "{error} at level {level}");
+    }
+}
