@@ -93,6 +93,8 @@ export const Toasts = () =>
 const openDialog = signal(null)
 /** Whether the open dialog is loading something that the user must see before submitting it. */
 export const previewPending = signal(false)
+/** Each throws if the open dialog is out of date. @type {Set<() => Promise<void>>} */
+export const submitChecks = new Set()
 
 /**
  * Opens a confirmation dialog.
@@ -165,10 +167,12 @@ function OpenDialog({ options }) {
     event.preventDefault()
     const values = formValues(event)
     if (values.by) localStorage.setItem(NAME_KEY, values.by)
-    if (options.save) {
+    if (options.save || submitChecks.size) {
       setSaving(true)
       try {
-        await options.save(values)
+        for (const check of [...submitChecks]) await check()
+        if (!dialog.current?.open) return
+        await options.save?.(values)
       } catch (error) {
         // The user may have closed the dialog while the request was in flight.
         return dialog.current

@@ -1,11 +1,11 @@
 // The server's plan for a request, and the warnings of a response.
-import { useLayoutEffect } from 'preact/hooks'
+import { useLayoutEffect, useState } from 'preact/hooks'
 import { ApiError, write } from '../app/api.js'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
 import { dateTime, number } from '../app/format.js'
 import { enumLabel, serverText, t } from '../app/i18n.js'
-import { confirm, errorDetails, notify, perform, previewPending } from './notifications.js'
+import { confirm, errorDetails, notify, perform, previewPending, submitChecks } from './notifications.js'
 import { localTimes } from './wait-reason.js'
 
 /** @typedef {Partial<Api<'Plan'>>} PlanData */
@@ -49,10 +49,34 @@ export async function confirmPlan(label, load, dialog) {
   const response = await perform(label, load, () => null)
   if (response === false) return false
   const plan = response?.plan
-  return (
-    (isExpected(plan) && !dialog.text) || Boolean(await confirm({ ...dialog, body: html`<${Plan} plan=${plan} />` }))
-  )
+  const body = html`<${CheckedPlan} plan=${plan} load=${load} />`
+  return (isExpected(plan) && !dialog.text) || Boolean(await confirm({ ...dialog, body }))
 }
+
+/**
+ * A dialog's plan, which is loaded again on submit, because someone else may have done the work meanwhile. A new warning keeps the
+ * dialog open.
+ * @param {{plan?: PlanData, load: (signal: AbortSignal) => Promise<{plan?: PlanData} | undefined>}} props
+ */
+export function CheckedPlan({ plan, load }) {
+  const [newer, setNewer] = useState(/** @type {PlanData | undefined} */ (undefined))
+  const shown = newer ?? plan
+  useLayoutEffect(() => {
+    const check = async () => {
+      const current = (await load(new AbortController().signal))?.plan
+      const seen = new Set(shown?.warnings?.map(warningKey))
+      if (!current?.warnings?.some((warning) => !seen.has(warningKey(warning)))) return
+      setNewer(current)
+      throw new Error(t('plan.changed'))
+    }
+    submitChecks.add(check)
+    return () => void submitChecks.delete(check)
+  })
+  return html`<${Plan} plan=${shown} />`
+}
+
+/** Other warnings can name the current run of a frequent job, which changes all the time. @param {Api<'Warning'>} warning */
+const warningKey = ({ code, message }) => (code.startsWith('REPEATS_') ? message : code)
 
 /** Whether a plan needs no confirmation. @param {PlanData} [plan] */
 export const isExpected = (plan) =>
@@ -83,7 +107,8 @@ export function PlanPreview({ load, input, optional, strict }) {
       signal.throwIfAborted()
       try {
         const { summary, plan } = (await load(signal)) ?? {}
-        return { key, content: html`${summary && html`<p class="banner">${summary}</p>`}<${Plan} plan=${plan} />` }
+        const details = html`<${optional ? Plan : CheckedPlan} plan=${plan} load=${load} />`
+        return { key, content: html`${summary && html`<p class="banner">${summary}</p>`}${details}` }
       } catch (error) {
         return { key, content: html`<p class="banner bad">${errorDetails(error)}</p>`, isRejected: true }
       }

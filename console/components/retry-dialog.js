@@ -3,7 +3,7 @@ import { ApiError, jobPath, read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { t } from '../app/i18n.js'
 import { confirm, perform, reasonField } from './notifications.js'
-import { dryRun, isExpected, Plan, PlanPreview } from './plan.js'
+import { CheckedPlan, dryRun, isExpected, PlanPreview } from './plan.js'
 
 /** @typedef {{rerun_steps?: string[], skip_steps?: string[], from_start?: boolean, reason?: string}} RetryRequest */
 
@@ -34,7 +34,8 @@ export async function confirmRetry(runId, dialog, { request = {}, inDoubt = [] }
   const { plan, steps } = trial
   if (!steps.length) {
     if (isExpected(plan) && !dialog.text) return request
-    const values = await confirm({ ...dialog, body: html`<${Plan} plan=${plan} />`, fields: [reasonField()] })
+    const body = html`<${CheckedPlan} plan=${plan} load=${() => dryRun(path, request)} />`
+    const values = await confirm({ ...dialog, body, fields: [reasonField()] })
     return values && { ...request, reason: values.reason }
   }
   /** @param {string} step */

@@ -542,6 +542,7 @@ export default {
   // Job actions: buttons, confirmations and outcomes
   'plan.loading': 'Loading the plan…',
   'plan.unavailable': 'This JobTracker is too old to show a plan. Check yourself whether the action would repeat or drop work.',
+  'plan.changed': 'The plan has a new warning. Read it before you confirm again.',
   'plan.warning': 'Warning',
   'plan.effect.REPEAT': 'Runs again although it succeeded',
   'plan.effect.MAY_REPEAT': 'Runs although it may already be done',

@@ -544,6 +544,7 @@ export default {
   // Job actions: buttons, confirmations and outcomes
   'plan.loading': '正在获取执行计划…',
   'plan.unavailable': '此 JobTracker 版本较旧，无法显示执行计划。请自行确认此操作是否会重复或丢弃工作。',
+  'plan.changed': '执行计划有新的警告，请阅读后再次确认。',
   'plan.warning': '警告',
   'plan.effect.REPEAT': '已成功，仍将再次执行',
   'plan.effect.MAY_REPEAT': '可能已执行，仍将执行',

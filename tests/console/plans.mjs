@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { faultsOf, scenario, SHOTS, submit } from './browser.mjs'
-import { newLedger } from './cluster.mjs'
+import { newLedger, scratchFile } from './cluster.mjs'
 import { until } from './until.mjs'
 
 const jobOf = async (call, id) => (await call('GET', `/v1/jobs/${id}`)).job
@@ -49,6 +49,35 @@ scenario('a plan does nothing, and the confirmed action does what it lists', asy
   assert.deepEqual(entries(), ['pay', 'mail', 'mail', 'pay', 'mail'])
   assert.deepEqual([...keys], [undefined])
 })
+
+for (const way of ['retry', 'trigger', 'bulk trigger'])
+  scenario(`the dialog of a ${way} does not repeat work that was done while it was open`, async ({ page, click, choose, agree, sees }, call) => {
+    const { add, entries } = newLedger(`outdated ${way}`)
+    const repaired = scratchFile(`repaired ${way}`, '')
+    const steps = [{ name: 'read', kind: 'sh' }, { name: 'pay', kind: 'sh', payload: `test -s '${repaired}' && ${add('pay')}`, after: ['read'] }]
+    const { id, task } = await submit(call, 'outdated', { kind: 'workflow', steps })
+    await idle(call, id, 1)
+    await page.goto(way === 'bulk trigger' ? `/jobs?task=${task}` : `/jobs/${id}`)
+    if (way === 'retry') await click(`Retry failed steps ${id}/0`)
+    else if (way === 'trigger') await choose('Run now')
+    else {
+      await page.getByLabel('Select all on this page').check()
+      await click('Run now', page.getByRole('region', { name: 'Bulk actions' }))
+    }
+    await sees('Step pay', listed(page, 'Will run'))
+    scratchFile(`repaired ${way}`, 'yes')
+    await call('POST', `/v1/jobs/${id}/runs/0/retry`, {})
+    await idle(call, id, 2)
+    const action = way === 'retry' ? 'Retry failed steps' : 'Run now'
+    await agree(action)
+    await page.getByRole('dialog').getByRole('alert').waitFor()
+    await idle(call, id, 2)
+    assert.deepEqual(entries(), ['pay'])
+    if (way === 'retry') return
+    await sees('Step pay', listed(page, 'Runs again although it succeeded'))
+    await agree(action)
+    await idle(call, id, 3)
+  })
 
 scenario('an edit, a rollback and a replacement warn of a started run before they change anything', async ({ page, click, agree, sees }, call) => {
   const { id, task } = await submit(call, 'started', { kind: 'workflow', steps: [{ name: 'review', approval: true }] })
