@@ -124,6 +124,11 @@ export async function releaseKey({ node_group, name }, key, run_ids) {
   /** The dialog would cover the page that a link opens. @param {MouseEvent & {target: Element}} event */
   const leave = ({ target, ctrlKey, metaKey }) =>
     !ctrlKey && !metaKey && target.closest('a')?.closest('dialog')?.close()
+  // Someone else may have released the key, and the next run may have halted it again.
+  const checkHalt = async () => {
+    const id = (await read(gatePath(node_group, name), { key: [key], keys_max: 1 })).key?.halted_by_run_id
+    if (id && run_ids && !run_ids.includes(id)) throw new Error(t('gate.halted.again', { id }))
+  }
   if (
     !(await confirm({
       title: t('gate.release.title', values),
@@ -132,6 +137,7 @@ export async function releaseKey({ node_group, name }, key, run_ids) {
         run_ids &&
         html`<p class="links" onClick=${leave}><${GateWaitLinks} group=${node_group} gate=${{ name, key, run_ids }} /></p>`,
       action: t('gate.release'),
+      save: checkHalt,
     }))
   )
     return

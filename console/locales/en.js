@@ -809,6 +809,7 @@ export default {
   'gate.release.title': 'Release {key}?',
   'gate.release.text': 'The next run of this key starts, and the failed run is not retried. To keep the order, retry the failed job instead.',
   'gate.released': 'Released {key}',
+  'gate.halted.again': 'Run {id} has halted the key since. Check that run first.',
   'gate.not.halted': '{key} is not halted',
   'debounce': 'Debounce',
   'debounce.hint': 'Merges submits with the same task ID until they pause for this long.',

@@ -811,6 +811,7 @@ export default {
   'gate.release.title': '放行 {key}？',
   'gate.release.text': '此键的下一个实例将开始执行，失败的实例不会重试。如需保持顺序，请改为重试失败的任务。',
   'gate.released': '已放行 {key}',
+  'gate.halted.again': '此键已被实例 {id} 再次中止，请先检查该实例。',
   'gate.not.halted': '{key} 未中止',
   'debounce': '防抖时长',
   'debounce.hint': '合并任务 ID 相同的提交，直到此时长内没有新的提交。',

@@ -124,7 +124,10 @@ function Keys({ label, gate, rows }) {
   const actions = ({ key = '', halted_by_run_id }) => html`
     ${
       halted_by_run_id &&
-      html`<${Button} needs="OPERATE" aria-label=${`${t('gate.release')} ${keyName(key)}`} onClick=${() => releaseKey(gate, key)}>
+      html`<${Button}
+        needs="OPERATE"
+        aria-label=${`${t('gate.release')} ${keyName(key)}`}
+        onClick=${() => releaseKey(gate, key, [halted_by_run_id])}>
         ${t('gate.release')}
       <//> `
     }

@@ -83,12 +83,19 @@ scenario('a waiting job leads to its key and the holder of the permit, and an ov
   await call('POST', `/v1/jobs/${holder.id}/cancel`, {})
 })
 
-scenario('a halted key is released', async ({ page, click, agree, sees }, call) => {
+scenario('a halted key is released, unless another run has halted it since the dialog opened', async ({ page, click, agree, sees }, call) => {
   const gate = { name: 'ledger', key: 'acme', limits: { ordered: true, halt_on_failure: true } }
   await submit(call, 'breaks', { gate, payload: 'exit 1' })
+  const second = await submit(call, 'breaks', { gate, payload: 'exit 1' })
   const next = await submit(call, 'follows', { gate })
   await until('the key is halted', async () => (await call('GET', pathOf('ledger'))).gate.halted_keys === 1)
   await page.goto('/gates/default/ledger')
+  await click('Release acme', tableOf(page, 'Halted keys'))
+  await call('POST', `${pathOf('ledger')}/release`, { key: 'acme' })
+  await sees(`${second.id}/0`, page.locator('table .state.failed').locator('..'))
+  await agree('Release')
+  await sees(`Run ${second.id}/0 has halted the key since`)
+  await agree('Cancel')
   await click('Release acme', tableOf(page, 'Halted keys'))
   await agree('Release')
   await sees('Released acme')
