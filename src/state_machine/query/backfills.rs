@@ -7,11 +7,11 @@
 mod definition;
 mod partial_work;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Range};
 use std::sync::Arc;
 
-use raftsman_domain::{Children, JobId, JobSpec, RunId, TaskId, Timestamp};
+use raftsman_domain::{Children, JobId, JobSpec, Millis, RunId, TaskId, Timestamp};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::listing::Order;
@@ -56,6 +56,8 @@ pub struct CoveredTimes {
     /// The job's successful runs are retained from this time on.
     pub retained_since: Option<Timestamp>,
     pub has_active_run: bool,
+    /// The outcomes of the job's retained occurrences. A skipped range is listed under its first time.
+    pub occurrences: BTreeMap<Timestamp, FinalState>,
 }
 
 impl CoveredTimes {
@@ -66,6 +68,25 @@ impl CoveredTimes {
     /// Whether neither the record nor the retained runs reach back to this time.
     pub fn is_unrecorded(&self, time: Timestamp) -> bool {
         Some(time) <= self.record.incomplete_until && self.retained_since.is_none_or(|since| time < since)
+    }
+
+    /// Returns a success that may have stood for `time` before the schedule was moved. Such a success lies between `time` and
+    /// one of its neighbours in `schedule`, which holds the current schedule's times in `range`.
+    pub fn moved_success(
+        &self,
+        time: Timestamp,
+        schedule: &[Timestamp],
+        range: &Range<Timestamp>,
+    ) -> Option<Timestamp> {
+        let was_scheduled = self.occurrences.range(..=time).next_back().is_some_and(|(first, state)| {
+            *first == time || matches!(state, FinalState::Skipped { last, .. } if *last >= time)
+        });
+        let at = schedule.binary_search(&time).ok().filter(|_| !was_scheduled)?;
+        let start = at.checked_sub(1).map_or(range.start, |before| schedule[before] + Millis::new(1));
+        let end = schedule.get(at + 1).copied().unwrap_or(range.end);
+        let mut retained = self.occurrences.range(start..end).map(|(time, _)| *time);
+        let recorded = self.record.first_from(start).filter(|found| *found < end);
+        recorded.or_else(|| retained.find(|time| self.succeeded.contains(time)))
     }
 
     pub(crate) fn add(&mut self, other: CoveredTimes) {
@@ -176,6 +197,9 @@ impl Rows<'_> {
             // Dead runs are retained for longer than the others.
             if row.final_state == FinalState::Succeeded {
                 covered.retained_since = Some(row.due);
+            }
+            if !row.manual && row.due < range.end {
+                covered.occurrences.insert(row.due, row.final_state);
             }
             // All earlier runs were created before the range began.
             if row.ended < range.start {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use raftsman_domain::{Principal, Scope};
 use raftsman_jobtracker::CallerContext;
+use raftsman_protocol::pb;
 use raftsman_state_machine::schema::guard::Guard;
 use raftsman_state_machine::schema::level::{CHECKPOINTS, NEWEST};
 
@@ -111,5 +112,20 @@ fn dry_run_does_not_confirm_a_viewers_guess_of_a_secret() {
             (guesses(Err("a viewer may only read".into())), guesses(Ok(())));
         assert_eq!(correct, wrong, "{job:?}, {edit:?}");
         assert_ne!(of_submitter[0], of_submitter[1], "{job:?}, {edit:?}");
+    }
+}
+
+#[test]
+fn successes_of_a_moved_schedule_are_not_missing() {
+    for (seconds, last, is_accepted) in [(600, Drain, false), (3000, Expire, false), (0, Drain, true)] {
+        let events = [NextHour, Drain, NextHour, Drain, NextHour, FailAt(0), NextHour, Drain, last];
+        let mut scenario = played(NEWEST, Source::File, &hourly(), &events);
+        let mut job = Definition { hours: Some(2), ..hourly() }.job();
+        let Some(pb::job::Schedule::Repeat(repeat)) = &mut job.schedule else { unreachable!() };
+        repeat.first_time.as_mut().unwrap().seconds += seconds;
+        assert!(block_on(Request::apply(job).send(&scenario.cluster, Mode::Real)).is_accepted);
+        let call = scenario.operator.prepare(&scenario.cluster, BackfillMissing(4)).unwrap();
+        let response = block_on(call.request.send(&scenario.cluster, Mode::Real));
+        assert_eq!(response.error.is_empty(), is_accepted, "{seconds}: {response:?}");
     }
 }

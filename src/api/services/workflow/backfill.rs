@@ -121,10 +121,24 @@ pub(crate) async fn backfill(
     let delay =
         periodic.as_ref().filter(|row| !row.suspended).map(|row| row.extension.delay).unwrap_or_default();
     let past = range.start..range.end.min(tracker.now() - delay + Millis::new(1));
-    let times = past_times(Arc::clone(&job), calendar, origin, past).await?;
+    let schedule = past_times(Arc::clone(&job), calendar, origin, past.clone()).await?;
     let unsettled = periodic.and_then(|row| row.next_scheduled_time());
     let BackfillPlan { times, already_succeeded, in_progress, mut plan } =
-        BackfillSource { job: &job, gate, covered: &covered, unsettled }.plan(&times, missing);
+        BackfillSource { job: &job, gate, covered: &covered, unsettled }.plan(&schedule, missing);
+    if missing && !is_retry && active.is_none() {
+        // Only an edit of the job, or of the calendar of a shifted job, moves a time.
+        let may_be_moved = |time: &&Timestamp| {
+            **time >= job.created && (**time < job.updated || job.spec.extension.shift != 0)
+        };
+        let moved = |time: &Timestamp| Some((*time, covered.moved_success(*time, &schedule, &past)?));
+        if let Some((time, success)) = times.iter().rev().filter(may_be_moved).find_map(moved) {
+            let problem = format!(
+                "cannot be used, because the schedule has changed: the job succeeded for {success}, and {time} may repeat \
+                 that work; start after both times, or omit it and name only the failures that `raftsman job runs {id}` lists"
+            );
+            return Err(invalid_argument(vec![FieldError::new("missing", problem)]));
+        }
+    }
     if let Some(job) = active {
         // A backfill of the same range is active, so nothing is submitted.
         plan = Plan::keeping(RunId { job, number: 0 });

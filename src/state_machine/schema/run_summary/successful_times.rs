@@ -34,6 +34,13 @@ impl SuccessfulTimes {
         found.is_some_and(|it| it.first <= time && (time - it.first).is_multiple_of(it.step))
     }
 
+    /// Returns the earliest recorded time that is not before `time`.
+    pub fn first_from(&self, time: Timestamp) -> Option<Timestamp> {
+        let it = self.progressions.get(self.position(time.as_millis()))?;
+        let steps = time.as_millis().saturating_sub(it.first).div_ceil(it.step);
+        Some(Timestamp::from_millis(it.first + steps * it.step))
+    }
+
     pub fn insert(&mut self, time: Timestamp) {
         if self.contains(time) {
             return;
@@ -113,10 +120,12 @@ mod tests {
     fn the_record_equals_a_set() {
         for seed in 1..200_u64 {
             let (mut times, mut set) = (SuccessfulTimes::default(), BTreeSet::new());
-            for index in 0..40 {
+            for index in 0..40_u8 {
                 let time = minute(xxhash_rust::xxh3::xxh3_64_with_seed(&[index], seed) % 50);
                 times.insert(time);
                 set.insert(time);
+                let from = minute(index.into());
+                assert_eq!(times.first_from(from), set.range(from..).next().copied(), "seed {seed}");
                 assert!(
                     (0..51).map(minute).all(|time| times.contains(time) == set.contains(&time)),
                     "seed {seed}"
