@@ -1,15 +1,26 @@
 //! Recognises a file that edits the steps of an ended one-shot workflow, but none of the work that has succeeded.
 
-use raftsman_domain::{JobSpec, RunId, Step, When};
+use raftsman_domain::{JobSpec, RunId, Step, When, Workflow};
 
 use super::StoredJob;
 use super::work_hash::{work_hash, work_of_step};
 use crate::schema::command::RetryTarget;
 use crate::schema::level::Rule;
 use crate::schema::row::FinalState;
-use crate::schema::workflow::StepState;
+use crate::schema::workflow::{StepRow, StepState, WorkflowId};
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
+
+/// What an edit means for the work that a run has done, from the mildest to the strongest.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Edit {
+    /// A retry runs everything that has changed.
+    Correction,
+    /// A retry would ignore the change, or apply it to only a part of a step.
+    NeedsChoice,
+    /// A successful step has changed.
+    NewWork,
+}
 
 /// Returns how the job continues with the steps of `new`, or `None` if they are new work that starts from the beginning.
 pub(super) fn continuation(
@@ -34,25 +45,70 @@ pub(super) fn continuation(
     if !is_open || work_hash(&used) != work_hash(new) || job.row.spec.node_group != new.node_group {
         return Ok(None);
     }
-    let mut keeps_work = false;
+    let (mut keeps_work, mut edit) = (false, Edit::Correction);
     for (step, row) in old.steps.iter().zip(&progress.steps).filter(|(step, _)| step.when == When::Success) {
         let successor = edited.position(&step.name).map(|position| &edited.steps[position]);
-        if (has_succeeded || row.state == StepState::Succeeded)
-            && successor.is_some_and(|it| !has_same_work(step, it))
-        {
-            return Ok(None);
+        if let Some(successor) = successor {
+            edit = edit.max(edit_of_step(rows, (id, row), (step, successor), has_succeeded)?);
         }
         let remains = successor.is_some() || edited.steps.iter().any(|it| has_same_work(step, it));
         keeps_work |= remains && rows.step_has_partial_work(id, step, row)?;
     }
-    let retry = if ended.extension.outcome_unknown {
+    let retry = if ended.extension.outcome_unknown || edit == Edit::NeedsChoice {
         None
     } else if has_succeeded {
         edited.steps.iter().any(|step| old.position(&step.name).is_none()).then_some(RetryTarget::Run(run))
     } else {
         Some(RetryTarget::Unresolved(run))
     };
-    Ok(keeps_work.then_some(super::Step::Continue(job.id, retry)))
+    Ok((keeps_work && edit != Edit::NewWork).then_some(super::Step::Continue(job.id, retry)))
+}
+
+/// Judges a group by its nested steps. `is_kept` means that the enclosing workflow has succeeded, so no retry resumes it.
+fn edit_of_step(
+    rows: &Rows<'_>,
+    (id, row): (WorkflowId, &StepRow),
+    (old, new): (&Step, &Step),
+    is_kept: bool,
+) -> Result<Edit, BaseError> {
+    if has_same_work(old, new) {
+        return Ok(Edit::Correction);
+    }
+    let (has_succeeded, has_work) =
+        (row.state == StepState::Succeeded, rows.step_has_partial_work(id, old, row)?);
+    if has_work
+        && old.has_one_child()
+        && let Some((before, after)) = old.workflow.as_deref().zip(new.workflow.as_deref())
+        && let Some(nested) = rows.child(id, row.slot, 0)?.and_then(|child| child.steps_in(id))
+    {
+        // The nested steps inherit the input of their group.
+        let has_same_input = has_same_work(old, &Step { workflow: old.workflow.clone(), ..new.clone() });
+        if !has_same_input || before.steps.iter().all(|step| after.position(&step.name).is_none()) {
+            return Ok(Edit::NewWork);
+        }
+        return edit_of_group(rows, nested, (before, after), is_kept || has_succeeded);
+    }
+    Ok(match (has_succeeded, has_work || is_kept) {
+        (true, _) => Edit::NewWork,
+        (false, true) => Edit::NeedsChoice,
+        (false, false) => Edit::Correction,
+    })
+}
+
+fn edit_of_group(
+    rows: &Rows<'_>,
+    id: WorkflowId,
+    (old, new): (&Workflow, &Workflow),
+    is_kept: bool,
+) -> Result<Edit, BaseError> {
+    let Some(progress) = rows.workflow(id)? else { return Ok(Edit::NeedsChoice) };
+    let mut edit = if is_kept { Edit::NeedsChoice } else { Edit::Correction };
+    for step in old.steps.iter().filter(|step| step.when == When::Success) {
+        if let Some((row, at)) = progress.step(&step.name).zip(new.position(&step.name)) {
+            edit = edit.max(edit_of_step(rows, (id, row), (step, &new.steps[at]), is_kept)?);
+        }
+    }
+    Ok(edit)
 }
 
 /// Ignores the step's name and its place in the graph.

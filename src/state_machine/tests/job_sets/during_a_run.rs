@@ -1,6 +1,6 @@
 //! Work that is applied while a one-shot job executes runs exactly once.
 
-use raftsman_domain::{Action, JobPatch, JobSpec, RunId, Step, WarningCode};
+use raftsman_domain::{Action, Children, JobPatch, JobSpec, RunId, Step, WarningCode};
 
 use super::{real_time, with_priority, with_secret};
 use crate::fixture::Fixture;
@@ -9,7 +9,7 @@ use crate::schema::job_set::ApplyOutcome;
 use crate::schema::level::{CHECKPOINTS, NEWEST};
 use crate::schema::reply::Rejection;
 use crate::tests::helpers::cancel;
-use crate::tests::workflows::{step, workflow};
+use crate::tests::workflows::{fan_out, step, workflow};
 use crate::{Command, Reply};
 
 fn version(payload: &'static str) -> JobSpec {
@@ -168,4 +168,50 @@ fn retry_of_a_job_that_a_file_has_replaced_warns() {
     it.create(&version("42"));
     it.succeed();
     assert_eq!(warnings(&it)[0].code, WarningCode::RepeatsStartedWork);
+}
+
+/// Returns a workflow that has these steps inside `depth` groups.
+fn in_groups(depth: usize, mut steps: Vec<Step>) -> JobSpec {
+    for _ in 0..depth {
+        steps = vec![Step { kind: None, workflow: Some(workflow(steps)), ..step("group", &[]) }];
+    }
+    let mut spec = JobSpec { retry: Default::default(), ..real_time() };
+    spec.extension.workflow = Some(workflow(steps));
+    spec
+}
+
+fn edited(step: &Step) -> Step {
+    Step { payload: Some("42".into()), ..step.clone() }
+}
+
+#[test]
+fn an_edit_of_an_ended_workflow_has_the_same_effect_at_every_depth() {
+    let (build, ship) = (step("build", &[]), step("ship", &["build"]));
+    let optional = Step { optional: true, ..ship.clone() };
+    let mut shards = fan_out("ship", Children::Shards(2));
+    shards.fan_out.parallel = 1;
+    for depth in 0..3 {
+        for (old, new, expected) in [
+            (vec![build.clone(), ship.clone()], vec![edited(&build), edited(&ship)], &["build", "ship"][..]),
+            (vec![build.clone(), ship.clone()], vec![build.clone(), edited(&ship)], &["ship"]),
+            (vec![build.clone(), optional.clone()], vec![build.clone(), edited(&optional)], &[]),
+            (vec![shards.clone()], vec![edited(&shards)], &[]),
+        ] {
+            let mut it = Fixture::with_tracker();
+            let run = RunId { job: it.create(&in_groups(depth, old)), number: 0 };
+            for action in [Action::ExecuteSuccess, Action::ExecuteException] {
+                it.wait(1);
+                let push = it.only_push();
+                it.end_execution(&push, action);
+            }
+            it.finish(run);
+            let job = it.apply_job(&in_groups(depth, new)).job.unwrap();
+            let pushes = it.finish(RunId { job, number: u64::from(job == run.job) });
+            assert_eq!(
+                Vec::from_iter(pushes.iter().map(|push| push.spec.kind.as_str())),
+                expected,
+                "depth {depth}"
+            );
+        }
+    }
 }
