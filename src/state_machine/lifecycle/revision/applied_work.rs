@@ -3,7 +3,7 @@
 //! The decision waits until the run ends. Until then, another attempt can still adopt the new work, and a later apply can
 //! withdraw it.
 
-use raftsman_domain::{JobId, JobSpec, RunId};
+use raftsman_domain::{JobId, JobSpec, RunId, Step, When, Workflow};
 
 use crate::query::job_set::work_hash;
 use crate::schema::key::Key;
@@ -34,7 +34,9 @@ pub(crate) fn is_pending(
     let is_new = |spec: &JobSpec| {
         // An edit of the steps alone must not repeat those that succeed in the meantime.
         let mut unedited = spec.clone();
-        if done.extension.workflow.is_some() && spec.extension.workflow.is_some() {
+        if let (Some(old), Some(new)) = (&done.extension.workflow, &spec.extension.workflow)
+            && shares_work(old, new)
+        {
             unedited.extension.workflow.clone_from(&done.extension.workflow);
         }
         work_hash(&unedited) != work_hash(&done)
@@ -52,6 +54,17 @@ pub(crate) fn is_pending(
         return Ok(declared == work_hash(&job.spec) || is_amended);
     }
     Ok(false)
+}
+
+/// Whether both workflows execute a step, other than cleanup, with the same kind and input.
+fn shares_work(old: &Workflow, new: &Workflow) -> bool {
+    let later = new.all_steps();
+    let remains = |step: &Step| {
+        later
+            .iter()
+            .any(|it| (&it.kind, &it.payload, &it.params) == (&step.kind, &step.payload, &step.params))
+    };
+    old.all_steps().into_iter().any(|step| step.when == When::Success && step.kind.is_some() && remains(step))
 }
 
 /// Whether a one-shot job has succeeded since this run. A retry uses the newest revision, so it would repeat that success.

@@ -215,3 +215,17 @@ fn an_edit_of_an_ended_workflow_has_the_same_effect_at_every_depth() {
         }
     }
 }
+
+#[test]
+fn a_workflow_runs_again_if_all_its_steps_have_new_work() {
+    for depth in 0..2 {
+        let (mut it, migrate) = (Fixture::with_tracker(), step("migrate", &[]));
+        let job = it.create(&in_groups(depth, vec![migrate.clone()]));
+        it.wait(1);
+        it.apply_job(&in_groups(depth, vec![edited(&migrate)]));
+        for (number, payload) in [(0, ""), (1, "42")] {
+            assert_eq!(it.finish(RunId { job, number })[0].spec.payload, payload);
+        }
+        assert!(!it.is_active(job));
+    }
+}
