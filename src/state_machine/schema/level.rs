@@ -106,6 +106,8 @@ pub enum Rule {
     ManualSuspensionOutlastsFile,
     /// Raising the count of a finished repeat job adds only the missing runs.
     RaisedCountContinues,
+    /// A step stays skipped in the next retry if the retry that skipped it ended before reaching it.
+    UnreachedSkipsAreKept,
     /// A broadcast of nested steps leaves out the TaskTrackers that lack a kind that those steps need.
     NestedBroadcastsMatchKinds,
     /// A cancel or a termination does not hide an unknown outcome, and the ancestors of such a run have one too.

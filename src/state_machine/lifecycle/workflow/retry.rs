@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobSpec, RunId, Step, StepName, Workflow};
 
+use super::enabled_steps::declares_approval;
 use super::graph_edits::cleanup::{self, Preceding};
 use super::{approvers, graph_edits, reapproval};
 use crate::schema::level::{COMPOSITION, Rule};
@@ -181,7 +182,12 @@ pub(crate) fn resumed_row(
         if carry != Carry::Keep {
             row.extension.skip_decisions.remove(&new.slot);
         }
-        new.skip |= choices.skip.contains(&step.name);
+        // Skipping an approval grants it, which only the caller of this retry may do.
+        let is_still_skipped = Rule::UnreachedSkipsAreKept.applies_at(change.feature_level())
+            && old.step(&step.name).is_some_and(|row| row.skip && row.state == StepState::Blocked)
+            && !choices.rerun.contains(&step.name)
+            && !declares_approval(step);
+        new.skip |= is_still_skipped || choices.skip.contains(&step.name);
         row.steps.push(new);
     }
     let is_used = |slot: &u32| row.steps.iter().any(|step| step.slot == *slot);

@@ -216,6 +216,23 @@ fn a_successful_step_that_was_removed_and_restored_needs_a_choice() {
     assert_eq!(steps_of(&it.finish(third)), ["mail"]);
 }
 
+#[test]
+fn a_skip_outlasts_a_retry_that_did_not_reach_its_step() {
+    for (level, rerun, expected) in [
+        (NEWEST, Vec::new(), &["check"][..]),
+        (NEWEST, vec![name("pay")], &["check", "pay"]),
+        (CHECKPOINTS, Vec::new(), &["check", "pay"]),
+    ] {
+        let mut it = Fixture::with_tracker_at(level);
+        let first = it.submit(job(vec![step("check", &[]), step("pay", &["check"])]));
+        it.finish_failing(first, "check");
+        let second = it.retry(first, StepChoices { skip: vec![name("pay")], rerun: Vec::new() });
+        it.finish_failing(second, "check");
+        let third = it.retry(second, StepChoices { skip: Vec::new(), rerun });
+        assert_eq!(steps_of(&it.finish(third)), expected);
+    }
+}
+
 /// `RAFTSMAN_SEEDS` sets the number of histories.
 #[test]
 fn every_child_succeeds_once_and_in_order_under_generated_edits() {
