@@ -379,8 +379,9 @@ fn check_occurrences(
         Schedule::RealTime | Schedule::TriggerTime(_) if triggered && recorded.len() == 1 => return Ok(()),
         Schedule::RealTime | Schedule::TriggerTime(_) => return check_one_shot(revision, &recorded),
         Schedule::Cron(cron) => {
-            let calendar =
-                PreparedCron::new(cron).map_err(|invalid| format!("{invalid:?}"))?.anchored_at(revision.from);
+            let calendar = PreparedCron::new(cron)
+                .map_err(|invalid| format!("{invalid:?}"))?
+                .anchored_at(revision.anchor);
             let most = recorded.len() * 2000 + 10_000;
             let expected = calendar.occurrences_between(revision.from, end, most);
             check_coverage(&expected, &recorded)?;

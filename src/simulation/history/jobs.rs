@@ -25,6 +25,7 @@ impl History {
                 until: None,
                 level,
                 keeps_first_time: false,
+                anchor: from,
             };
             match response {
                 SubmitReply::Accepted(job) => {
@@ -67,6 +68,11 @@ impl History {
         };
         if let Some(last) = revisions.last_mut() {
             revision.keeps_first_time = matches!((&last.spec.schedule, &revision.spec.schedule), (Schedule::Repeat(old), Schedule::Repeat(new)) if old.first == new.first);
+            if last.spec.schedule == revision.spec.schedule
+                && Rule::ReplacementsKeepCronAnchor.applies_at(self.level)
+            {
+                revision.anchor = last.anchor;
+            }
             last.until = last.until.or(Some(settled_until));
             if revision.number != last.number + 1 {
                 return Err(format!("revision {} of job {job} follows {}", revision.number, last.number));

@@ -60,6 +60,8 @@ pub(super) struct Revision {
     pub(super) level: u32,
     /// Whether the previous revision was a repeat job with the same first time.
     pub(super) keeps_first_time: bool,
+    /// The time from which an `@every` expression counts.
+    pub(super) anchor: Timestamp,
     /// When a cancel or a newer revision ended it. Occurrences that were due before then must have final
     /// states.
     pub(super) until: Option<Timestamp>,

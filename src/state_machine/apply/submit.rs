@@ -14,7 +14,7 @@ use crate::query::work_changes::keeps_started_runs;
 use crate::schema::command::{RequestKey, Submit};
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;
-use crate::schema::level::{COMPOSITION, EXTENSIONS, GATES, SCHEDULE_SETS};
+use crate::schema::level::{COMPOSITION, EXTENSIONS, GATES, Rule, SCHEDULE_SETS};
 use crate::schema::reply::{Rejection, Reply, SubmitReply};
 use crate::schema::row::{
     ActiveRun, ActiveState, FinalState, JobRow, LoggedOperation, Recurrence, Requester, SkipReason,
@@ -284,6 +284,8 @@ pub(super) fn replace(
     let old_row = change.periodic(job)?;
     let number = old_row.as_ref().map_or(old.next_number, |row| row.next_number);
     let (revision, updated) = (old.revision + 1, change.now());
+    let continues = occurrences::continues_plan(change, &old.spec, spec);
+    let keeps_anchor = continues && Rule::ReplacementsKeepCronAnchor.applies_at(change.feature_level());
     // A suspended job stays suspended. Only `Resume` reactivates it.
     let suspended = old.suspended;
     let new = JobRow {
@@ -291,7 +293,7 @@ pub(super) fn replace(
         updated,
         suspended,
         schedule_revision: revision,
-        schedule_since: updated,
+        schedule_since: if keeps_anchor { old.schedule_since } else { updated },
         spec: Arc::clone(spec),
         ..old.clone()
     };
@@ -308,7 +310,6 @@ pub(super) fn replace(
     } else {
         start::start_schedule_after(change, job, (spec, Some(&old.spec)), from)?;
     }
-    let continues = occurrences::continues_plan(change, &old.spec, spec);
     let is_shifted = continues && spec.extension.shift != 0;
     if let Some(old_row) = old_row.filter(|row| is_shifted || !row.extension.delay.is_zero())
         && let Some(mut row) = change.periodic(job)?.map(Arc::unwrap_or_clone)

@@ -106,6 +106,8 @@ pub enum Rule {
     ManualSuspensionOutlastsFile,
     /// Raising the count of a finished repeat job adds only the missing runs.
     RaisedCountContinues,
+    /// A replacement that keeps an `@every` expression does not restart its interval.
+    ReplacementsKeepCronAnchor,
     /// A step stays skipped in the next retry if the retry that skipped it ended before reaching it.
     UnreachedSkipsAreKept,
     /// A broadcast of nested steps leaves out the TaskTrackers that lack a kind that those steps need.

@@ -369,7 +369,7 @@ fn next_due(machine: &StateMachine, id: JobId) -> Result<NextDue, BaseError> {
     };
     let days = super::schedule_check::calendar_of(machine.tables(), &view.row.spec)?;
     let Ok(calendar) = PreparedCron::of_job(cron, &view.row.spec, days) else { return Ok(NextDue::Unknown) };
-    let calendar = calendar.anchored_at(view.row.updated);
+    let calendar = calendar.anchored_at(view.row.schedule_since);
     let after = row.resumed.unwrap_or(row.settled);
     Ok(match calendar.next_after(after, 1).first() {
         Some(at) => NextDue::At(*at),

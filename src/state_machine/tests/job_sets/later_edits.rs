@@ -1,8 +1,8 @@
 //! An edit of a job file respects what has happened since the last apply.
 
-use raftsman_domain::{GateLimits, JobGate, JobSpec, Millis, RepeatSchedule, Schedule};
+use raftsman_domain::{GateLimits, JobGate, JobSpec, Millis, OnConflict, RepeatSchedule, Schedule};
 
-use super::{MINUTE_MS, cron, definitions, group, only_result, real_time};
+use super::{MINUTE_MS, cron, definitions, group, only_result, real_time, submit};
 use crate::Command;
 use crate::fixture::Fixture;
 use crate::schema::job_set::ApplyOutcome;
@@ -70,4 +70,15 @@ fn the_users_of_gates_are_scanned_once_and_stay_current() {
     it.base.take_rows_read();
     assert!(!is_named(&it, "api"));
     assert_eq!(it.base.take_rows_read(), 0);
+}
+
+#[test]
+fn a_replacement_with_new_work_keeps_the_anchor_of_its_expression() {
+    for level in [CHECKPOINTS, NEWEST] {
+        let mut it = Fixture::with_tracker_at(level);
+        let job = it.create(&cron());
+        it.wait(5);
+        it.run(submit(&JobSpec { payload: "42".into(), on_conflict: OnConflict::Replace, ..cron() }));
+        assert_eq!(it.job(job).schedule_since == it.job(job).created, level == NEWEST);
+    }
 }
