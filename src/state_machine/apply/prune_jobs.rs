@@ -6,16 +6,17 @@ use raftsman_domain::{JobId, NodeGroup, TaskId};
 use super::cancel;
 use super::common::idempotency;
 use crate::lifecycle::stop::cancel_run;
+use crate::lifecycle::workflow::halt;
 use crate::lifecycle::{end, occurrences, revision_history};
 use crate::query::job_set::applied_job;
 use crate::schema::job_set::{PruneJobs, SetMemberRow};
 use crate::schema::key::Key;
-use crate::schema::level::CHECKPOINTS;
-use crate::schema::level::COMPOSITION;
+use crate::schema::level::{CHECKPOINTS, COMPOSITION, Rule};
 use crate::schema::reply::Reply;
 use crate::schema::row::{
     ActiveRun, ActiveState, JobRow, LoggedOperation, PeriodicRow, Recurrence, Requester, StoredReply,
 };
+use crate::schema::workflow::Halt;
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -43,6 +44,9 @@ fn prune(
             && job.row.suspended.is_some()
             && !member.extension.declared_suspended;
         let is_stopped = end_schedule(change, command, &member)?;
+        if member.extension.declared_suspended && job.row.suspended.is_some() && !job.row.is_held() {
+            stop_held_workflows(change, job.id)?;
+        }
         // Retention finds the row by the job's current key. A one-shot job that gets its run needs no row: if it
         // returns to the files, it is an ended job like any other.
         is_remembered = job.row.spec.node_group == *group && (is_stopped || job.row.spec.is_periodic());
@@ -53,6 +57,24 @@ fn prune(
         change.delete(Key::SetMember(group.clone(), task.clone()))?;
     }
     Ok(true)
+}
+
+/// No file would resume these runs, so they would keep their permits and never clean up.
+fn stop_held_workflows(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
+    if !Rule::PruneStopsHeldWorkflows.applies_at(change.feature_level()) {
+        return Ok(());
+    }
+    for (run, live) in change.active_runs(id)? {
+        if live.parent_state().is_some() && live.stop.is_none() && !live.despite_suspend {
+            halt::begin(
+                change,
+                run,
+                ActiveRun { despite_suspend: true, ..ActiveRun::clone(&live) },
+                Halt::Requested,
+            )?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns whether the job had a schedule left to end.

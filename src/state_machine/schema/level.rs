@@ -106,6 +106,8 @@ pub enum Rule {
     ManualSuspensionOutlastsFile,
     /// Raising the count of a finished repeat job adds only the missing runs.
     RaisedCountContinues,
+    /// Pruning a workflow that its file has suspended stops its run with cleanup.
+    PruneStopsHeldWorkflows,
     /// A replacement that keeps an `@every` expression does not restart its interval.
     ReplacementsKeepCronAnchor,
     /// A step stays skipped in the next retry if the retry that skipped it ended before reaching it.

@@ -1,13 +1,16 @@
 //! An edit of a job file respects what has happened since the last apply.
 
-use raftsman_domain::{GateLimits, JobGate, JobSpec, Millis, OnConflict, RepeatSchedule, Schedule};
+use raftsman_domain::{
+    GateLimits, JobGate, JobSpec, Millis, OnConflict, RepeatSchedule, Schedule, Step, When,
+};
 
-use super::{MINUTE_MS, cron, definitions, group, only_result, real_time, submit};
+use super::{MINUTE_MS, cron, definitions, every_minute, group, only_result, real_time, submit};
 use crate::Command;
 use crate::fixture::Fixture;
 use crate::schema::job_set::ApplyOutcome;
 use crate::schema::level::{CHECKPOINTS, NEWEST};
 use crate::tests::helpers::operation;
+use crate::tests::workflows::{step, workflow};
 
 #[test]
 fn a_file_does_not_resume_a_later_manual_suspension() {
@@ -80,5 +83,25 @@ fn a_replacement_with_new_work_keeps_the_anchor_of_its_expression() {
         it.wait(5);
         it.run(submit(&JobSpec { payload: "42".into(), on_conflict: OnConflict::Replace, ..cron() }));
         assert_eq!(it.job(job).schedule_since == it.job(job).created, level == NEWEST);
+    }
+}
+
+#[test]
+fn a_workflow_that_its_file_suspends_and_then_prunes_cleans_up() {
+    for plain in [real_time(), every_minute()] {
+        let mut spec = JobSpec { retry: Default::default(), ..plain };
+        let unlock = Step { when: When::Always, ..step("unlock", &["pay"]) };
+        spec.extension.workflow = Some(workflow(vec![step("lock", &[]), step("pay", &["lock"]), unlock]));
+        let mut it = Fixture::with_tracker();
+        let job = it.create(&spec);
+        it.wait(1);
+        it.succeed();
+        let mut suspended = definitions(&[&spec]);
+        suspended.jobs[0].extension.suspended = true;
+        it.run(Command::ApplyJobs(suspended));
+        it.prune();
+        it.wait(1);
+        assert_eq!(it.succeed().spec.kind.as_str(), "unlock");
+        assert!(!it.is_active(job));
     }
 }
