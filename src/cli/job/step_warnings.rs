@@ -16,6 +16,16 @@ mod tests {
     use crate::job_files::parse_steps;
 
     #[test]
+    fn failure_step_after_an_optional_step_gets_a_warning() {
+        for optional in [false, true] {
+            let text = format!(
+                "[{{name: a, kind: sh, optional: {optional}}}, {{name: b, kind: sh, after: a, when: failure}}]"
+            );
+            assert_eq!(step_warnings(&parse_steps(&text).unwrap().0, None).len(), usize::from(optional));
+        }
+    }
+
+    #[test]
     fn missing_kinds_and_secrets_get_a_warning() {
         let text = "
 - {name: pause, delay: 1h}

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::read::place;
 use super::source::{self, Source, identity};
-use super::tree::{Budget, Builder, EXPANSION_BYTES_MAX, Node, Problem};
+use super::tree::{Budget, Builder, Content, EXPANSION_BYTES_MAX, Node, Problem};
 use super::variables::Variables;
 use super::{FileFormat, json, secrets, yaml};
 
@@ -77,6 +77,32 @@ pub(super) fn untyped_payload(path: &Path, job: &Node) -> Option<String> {
             place(path, payload.at)
         )),
         None => job.entry("steps")?.value.items()?.iter().find_map(|step| untyped_payload(path, step)),
+    }
+}
+
+/// Returns a warning if a payload has a word that YAML reads as a boolean or as null, but that is stored as text. Converting it
+/// would change stored definitions.
+pub(super) fn misread_payload(path: &Path, job: &Node) -> Option<String> {
+    let word = job.entry("payload").and_then(|payload| match payload.value.text() {
+        Some(text) => (payload.value.is_null() && !text.is_empty()).then_some(&payload.value),
+        None => capitalised_boolean(&payload.value),
+    });
+    match word {
+        Some(word) => Some(format!(
+            "{}: payload: {} is sent as text; quote it if you mean that, or write true, false or \"\"",
+            place(path, word.at),
+            word.text()?
+        )),
+        None => job.entry("steps")?.value.items()?.iter().find_map(|step| misread_payload(path, step)),
+    }
+}
+
+fn capitalised_boolean(node: &Node) -> Option<&Node> {
+    match &node.content {
+        Content::Plain(text) => ["True", "TRUE", "False", "FALSE"].contains(&&**text).then_some(node),
+        Content::Quoted(_) => None,
+        Content::List(items) => items.iter().find_map(capitalised_boolean),
+        Content::Map(entries) => entries.iter().find_map(|entry| capitalised_boolean(&entry.value)),
     }
 }
 

@@ -9,7 +9,7 @@ use raftsman_protocol::workflow::workflow_from_pb;
 use raftsman_protocol::{parse_job, pb};
 
 use super::convert::{Findings, to_job};
-use super::documents::{only_document, untyped_payload};
+use super::documents::{misread_payload, only_document, untyped_payload};
 use super::read::{place, read_sources};
 use super::secrets::Secret;
 use super::source::{self, Source};
@@ -73,6 +73,7 @@ pub(super) fn read_job(source: &Source, variables: &mut Variables) -> Result<pb:
     } else {
         let document =
             variables.expand(&source.path, document, &mut Budget(EXPANSION_BYTES_MAX)).map_err(describe)?;
+        misread_payload(&source.path, &document).iter().for_each(warn);
         untyped_payload(&source.path, &document).iter().for_each(warn);
         bare_job(&document).map_err(describe)?
     };

@@ -42,11 +42,15 @@ impl Definition {
         place(&self.path, self.node.locate(field))
     }
 
-    /// Describes the steps that will execute nothing, or that will fail for lack of a secret.
+    /// Describes the steps that will execute nothing, or that will fail for lack of a secret, and a payload that may be misread.
     pub(super) fn step_warnings(&self) -> Vec<String> {
         let secrets: Vec<String> = self.secrets.iter().map(|secret| secret.name.clone()).collect();
         let found = crate::job::step_warnings::step_warnings(&self.job.steps, Some(&secrets));
-        found.iter().map(|warning| format!("{}: {warning}", self.place_of(&warning.field))).collect()
+        found
+            .iter()
+            .map(|warning| format!("{}: {warning}", self.place_of(&warning.field)))
+            .chain(documents::misread_payload(&self.path, &self.node))
+            .collect()
     }
 
     /// Describes what a cluster accepts only if the stored job already has it: an outdated spelling, or a schedule

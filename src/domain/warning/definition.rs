@@ -99,6 +99,14 @@ impl Workflow {
                 );
                 warn(WarningCode::CleanupRunsFirst, "when", &problem);
             }
+            let is_optional = |name| self.position(name).is_some_and(|at| self.steps[at].optional);
+            if step.when == When::Failure && step.predecessors().all(is_optional) {
+                let problem = format!(
+                    "is failure, but step {name} follows only optional steps, whose failures do not start it; use always, \
+                     and read their states from its inputs"
+                );
+                warn(WarningCode::DeclarationIgnored, "when", &problem);
+            }
             if step.gate.as_ref().is_some_and(|gate| gate.key.as_str().starts_with(KEY_PARAM_PREFIX)) {
                 warn(WarningCode::GateKeyIsText, "gate.key", KEY_IS_TEXT);
             }

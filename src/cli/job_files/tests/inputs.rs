@@ -230,3 +230,13 @@ fn data_files_are_rejected_before_they_exhaust_memory() {
         assert!(errors.len() == 1 && errors[0].contains(expected), "{errors:?}");
     }
 }
+
+#[test]
+fn payload_word_that_stays_text_gets_a_warning() {
+    for (payload, count) in
+        [("{a: [False]}", 1), ("null", 1), ("{a: false, b: 'True', c: null}", 0), ("True", 0)]
+    {
+        let files = read("a.yaml", document("", &format!("payload: {payload}"))).unwrap();
+        assert_eq!(files.definitions[0].step_warnings().len(), count, "{payload}");
+    }
+}
