@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use anyhow::bail;
+use bytes::Bytes;
 
 use super::calls::Checkpoints;
 use super::waits::RACE_ADVICE;
@@ -34,6 +35,22 @@ impl JobContext {
 }
 
 impl Checkpoints<'_> {
+    /// Runs a `once`, and holds back its error until its running siblings have ended, because dropped work would repeat.
+    /// The lock is fair, so no sibling starts meanwhile. The time limits cover a sibling that is no longer polled.
+    pub(super) async fn among_siblings(
+        self,
+        call: impl Future<Output = JobResult<Bytes>>,
+    ) -> JobResult<Bytes> {
+        let (lock, limit) = (self.state.sibling_lock(), self.context.stop.grace.mul_f64(ONCE_SHARE_OF_GRACE));
+        let running = tokio::time::timeout(limit, lock.read()).await;
+        let result = call.await;
+        drop(running);
+        if result.is_err() {
+            drop(tokio::time::timeout(limit, lock.write()).await);
+        }
+        result
+    }
+
     /// Records that the job has failed, and lets its open `once` calls store their results.
     pub(crate) async fn settle(self) {
         let grace = self.context.stop.grace;

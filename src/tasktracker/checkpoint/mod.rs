@@ -48,19 +48,24 @@ impl JobContext {
     /// used, the value does not fit its type or 64 KiB of JSON, or the cluster is below feature level 16. After such an
     /// error, or if the execution is no longer current, it cannot succeed, even if the runner ignores the error. After
     /// a stop request, `work` is not started and the error is [`JobError::Cancelled`](crate::JobError::Cancelled).
+    /// An error waits for the task's other running calls, for up to 80% of the grace period, because `try_join!` would
+    /// drop them.
     pub async fn once<T, Working>(&self, name: &str, work: impl FnOnce() -> Working) -> JobResult<T>
     where
         T: Serialize + DeserializeOwned,
         Working: Future<Output = JobResult<T>>,
     {
-        let stored = match self.checkpoints().begin_once(name).await? {
-            Once::Stored(value) => value,
-            Once::Running(running) => {
-                let working = async { self.encode_checkpoint(name, &work().await?) };
-                let value = ENCLOSING_ONCE.scope(name.into(), working).await?;
-                running.store(value).await?
+        let call = async {
+            match self.checkpoints().begin_once(name).await? {
+                Once::Stored(value) => Ok(value),
+                Once::Running(running) => {
+                    let working = async { self.encode_checkpoint(name, &work().await?) };
+                    let value = ENCLOSING_ONCE.scope(name.into(), working).await?;
+                    running.store(value).await
+                }
             }
         };
+        let stored = self.checkpoints().among_siblings(Box::pin(call)).await?;
         self.decode_checkpoint(name, &stored)
     }
 

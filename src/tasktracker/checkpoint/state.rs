@@ -3,8 +3,8 @@
 //! The first reason to halt is kept. It fails every later call and decides the outcome, whatever the runner returns.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -13,6 +13,7 @@ use raftsman_domain::checkpoint::limits::NAMES_MAX;
 use raftsman_domain::checkpoint::name_problem;
 use raftsman_protocol::pb;
 use tokio::sync::{OnceCell, RwLock};
+use tokio::task;
 
 use super::wait_order::WaitOrder;
 use crate::workflow::LinkError;
@@ -35,7 +36,11 @@ pub(super) struct State {
     /// Whether a stop has kept work from starting.
     pub(super) has_skipped_work: AtomicBool,
     halt: OnceLock<Halt>,
+    sibling_locks: Mutex<BTreeMap<Siblings, Arc<RwLock<()>>>>,
 }
+
+/// Identifies the calls that one `try_join!` can drop together: their task, and their enclosing `once`.
+type Siblings = (Option<task::Id>, Option<String>);
 
 /// The reason why an execution must not continue.
 #[derive(Debug)]
@@ -77,6 +82,14 @@ impl CheckpointSlot {
 }
 
 impl State {
+    /// Returns the lock that the calling `once` shares with its siblings.
+    pub(super) fn sibling_lock(&self) -> Arc<RwLock<()>> {
+        let siblings = (task::try_id(), super::ENCLOSING_ONCE.try_with(String::clone).ok());
+        let mut locks = self.sibling_locks.lock();
+        locks.retain(|_, lock| Arc::strong_count(lock) > 1);
+        Arc::clone(locks.entry(siblings).or_default())
+    }
+
     pub(super) fn check(&self) -> JobResult {
         self.halt.get().map_or(Ok(()), |halt| Err(halt.to_job_error()))
     }

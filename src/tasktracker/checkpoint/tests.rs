@@ -169,3 +169,30 @@ async fn hung_once_delays_a_stop_for_a_limited_time_unless_the_lease_is_lost() {
         assert_eq!(execute(is_delayed, case, &TestCheckpoints::new()).await.result, expected, "{case}");
     }
 }
+
+#[tokio::test]
+async fn error_in_try_join_lets_running_work_finish_and_starts_no_more() {
+    async fn both(mut context: JobContext, case: Case) -> JobResult {
+        context.stop = StopSignal::new(HOUR).into();
+        let sibling = async {
+            work(&context, "running").await?;
+            work(&context, "later").await
+        };
+        let failing = async {
+            if case.0 == "stop" {
+                context.stop.request_stop(StopCause::TimedOut);
+            }
+            context.once::<(), _>("failing", || async { anyhow::bail!("declined") }).await
+        };
+        tokio::try_join!(sibling, failing).map(drop)
+    }
+    async fn resume(context: JobContext, _: Case) -> JobResult<u32> {
+        work(&context, "running").await?;
+        work(&context, "later").await
+    }
+    for case in ["failure", "stop"] {
+        let run = TestCheckpoints::new();
+        assert_eq!(execute(both, case, &run).await.lines, ["INFO running"], "{case}");
+        assert_eq!(execute(resume, "", &run).await.lines, ["INFO later"], "{case}");
+    }
+}
