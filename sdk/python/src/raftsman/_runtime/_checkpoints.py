@@ -11,6 +11,7 @@ import asyncio
 import base64
 import contextlib
 import contextvars
+import functools
 import inspect
 import re
 import threading
@@ -30,6 +31,7 @@ from ..context import Failed, JobContext, Parked, SignalTimeout, Stopped
 from ..errors import Rejected, UnreadableValue
 from ._job_function import result_type
 from ._schedules import milliseconds
+from ._transactions import Transactions
 
 #: The cluster's limits. They are also checked here, because a name must fail before its function runs, and because a proxy's
 #: rejection of a large request would be retried.
@@ -65,6 +67,7 @@ class Checkpoints:
         #: The thread of each `once` that has started its function, by name.
         self.onces: dict[str, int] = {}
         self._order = WaitOrder(_seconds(job._push.get("run_timeout")))
+        self.transactions = Transactions(functools.partial(job._job_log.add_line, "WARN"))
         self._has_job_returned = False
         #: Whether the job's function has failed, and whether a stop has kept work from starting.
         self.has_job_failed = self.has_skipped_work = False
@@ -76,7 +79,7 @@ class Checkpoints:
         returns = returns or self._declared_type(name, function)
         checkpoint = self._begin_once(name)
         if checkpoint is None:
-            with self._inside_once(name):
+            with self._inside_once(name), self.transactions.around_once(name):
                 checkpoint = self._store_result(name, self.encode(name, function()))
         return self._decode(name, checkpoint, returns)
 
@@ -100,6 +103,8 @@ class Checkpoints:
     def save(self, name: str, value_fields: dict[str, str]) -> None:
         with self._lock:
             stored = self._claim(name, "CURSOR")
+            if self.transactions.defer_cursor(name, value_fields, lambda: self.save(name, value_fields)):
+                return
             sequence = self._sequences[name] = max(self._sequences.get(name, 0), _sequence(stored)) + 1
         checkpoint = self._store(name, {"cursor": {**value_fields, "sequence": str(sequence)}})
         with self._lock:
@@ -108,6 +113,7 @@ class Checkpoints:
     def load(self, name: str, returns: Any) -> Any:
         with self._lock:
             checkpoint = self._claim(name, "CURSOR")
+        checkpoint = self.transactions.deferred_cursor(name) or checkpoint
         return None if checkpoint is None else self._decode(name, checkpoint, returns)
 
     def wait(self, wait: Wait) -> dict[str, Any]:
@@ -180,6 +186,10 @@ class Checkpoints:
     def ending(self) -> BaseException | None:
         """The exception that decides the outcome, if there is one."""
         return self._ending[0](self._ending[1]) if self._ending else None
+
+    def retry_problem(self) -> str | None:
+        """Returns why a failure must be permanent. A marked run has no retries, and must keep its unknown outcome."""
+        return None if self._order.is_marked else self.transactions.retry_problem()
 
     def raise_if_ended(self) -> None:
         if self._ending:
@@ -291,6 +301,8 @@ class Checkpoints:
             waits = self._order.due()
             if not waits or self.onces or self._ending or self.has_job_failed or self._has_job_returned:
                 return
+            if problem := self.transactions.wait_problem():
+                self._end(Failed, problem)
             concurrency: dict[str, Any] = {}
             if waits[1:]:
                 concurrency["concurrent_waits"] = [{"name": wait.name, **wait.operation} for wait in waits[1:]]

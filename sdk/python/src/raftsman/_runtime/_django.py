@@ -87,6 +87,15 @@ async def around_async_job() -> AsyncIterator[None]:
             await close()
 
 
+def connections() -> list[Any]:
+    """Returns this thread's connections, whether or not they are open."""
+    database, found = _database(), []
+    for alias in database.connections if database else ():
+        with contextlib.suppress(Exception):  # A database that the worker never uses may lack its driver.
+            found.append(database.connections[alias])
+    return found
+
+
 def _database() -> Any:
     """The module `django.db`, if the application uses it."""
     database = sys.modules.get("django.db")

@@ -303,6 +303,9 @@ class Execution:
             outcome = self._stopped_outcome()
         else:
             outcome = self._job_function.failure_outcome(error, self._limits[1], self.job)
+        problem = self._channel.checkpoints and self._channel.checkpoints.retry_problem()
+        if problem and not outcome["error"].startswith(problem):
+            outcome = self._job_function.failure_outcome(Failed(f"{problem}\n{outcome['error']}"), self._limits[1], self.job)
         if outcome["action"] != "EXECUTE_LATER":
             self._log_failure(outcome["error"].partition("\n")[0], error)
         return outcome

@@ -1,0 +1,116 @@
+"""Relates the checkpoints of one execution to Django's transactions, so that no later execution skips work that was rolled back.
+
+A cursor that follows uncommitted writes is stored after their commit. The result of a `once` is stored immediately, because its
+function may have other effects that must not repeat. The run therefore fails if those writes are lost.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections.abc import Iterator
+from typing import Any, Callable
+
+from . import _django
+
+_WRITE = re.compile(r"\s*(INSERT|UPDATE|DELETE|MERGE|REPLACE)\b", re.IGNORECASE)
+
+
+class Transactions:
+    """It has no effect unless the application uses Django's databases."""
+
+    def __init__(self, warn: Callable[[str], None]) -> None:
+        self._warn = warn
+        self._results: list[tuple[str, _Commit]] = []
+        self._cursors: dict[str, list[tuple[dict[str, str], _Commit]]] = {}
+
+    @contextlib.contextmanager
+    def around_once(self, name: str) -> Iterator[None]:
+        """Records whether the function leaves writes or commit hooks in an enclosing transaction."""
+        before = [(log, log.position()) for log in _open_transactions()]
+        yield
+        for log, position in before:
+            if log.position() != position:
+                if not self._results:
+                    self._warn(f"checkpoint {name!r} is stored before its transaction commits; put the transaction inside `once`")
+                self._results.append((name, _Commit(log.connection, lambda: None)))
+
+    def defer_cursor(self, name: str, value: dict[str, str], store: Callable[[], None]) -> bool:
+        """Returns whether `store` will be called after a commit."""
+        for log in _open_transactions():
+            if log.has_uncommitted_writes():
+                self._cursors.setdefault(name, []).append((value, _Commit(log.connection, store)))
+                return True
+        self._cursors.pop(name, None)
+        return False
+
+    def deferred_cursor(self, name: str) -> dict[str, str] | None:
+        """Returns the last value that still waits for its commit."""
+        if not _open_transactions():
+            return None
+        return next((value for value, commit in reversed(self._cursors.get(name, [])) if commit.is_pending()), None)
+
+    def wait_problem(self) -> str | None:
+        """Returns the error of a wait that would roll back checkpointed work."""
+        cursors = [(name, saves[-1][1]) for name, saves in list(self._cursors.items()) if saves]
+        return _problem([name for name, commit in self._results + cursors if commit.is_pending()])
+
+    def retry_problem(self) -> str | None:
+        """Returns the error of a failed execution whose retry would skip work that was rolled back."""
+        return _problem([name for name, commit in self._results if not commit.has_happened])
+
+
+class _Commit:
+    """A commit hook. Django has no rollback hook, but it discards the commit hooks of whatever it rolls back."""
+
+    def __init__(self, connection: Any, action: Callable[[], None]) -> None:
+        self._connection, self._action, self.has_happened = connection, action, False
+        connection.on_commit(self)
+
+    def __call__(self) -> None:
+        self.has_happened = True
+        self._action()
+
+    def is_pending(self) -> bool:
+        return any(hook[1] is self for hook in self._connection.run_on_commit)
+
+
+class _WriteLog:
+    """An execute wrapper that counts the writes inside transactions. The first checkpoint call installs it for good."""
+
+    def __init__(self, connection: Any) -> None:
+        self.connection, self._count = connection, 0
+        self._commit: _Commit | None = None
+        connection.execute_wrappers.insert(0, self)  # Django removes temporary wrappers from the end.
+
+    def __call__(self, execute: Callable[..., Any], sql: object, *arguments: Any) -> Any:
+        if self.connection.in_atomic_block and isinstance(sql, str) and _WRITE.match(sql):
+            self._count += 1
+            if not self.has_uncommitted_writes():
+                self._commit = _Commit(self.connection, lambda: None)
+        return execute(sql, *arguments)
+
+    def position(self) -> tuple[int, int]:
+        return self._count, len(self.connection.run_on_commit)
+
+    def has_uncommitted_writes(self) -> bool:
+        return self._commit is not None and self._commit.is_pending()
+
+
+def _open_transactions() -> list[_WriteLog]:
+    """Also begins to observe this thread's other connections."""
+    logs = []
+    for connection in _django.connections():
+        log = next((each for each in connection.execute_wrappers if isinstance(each, _WriteLog)), None) or _WriteLog(connection)
+        if connection.in_atomic_block:
+            logs.append(log)
+    return logs
+
+
+def _problem(names: list[str]) -> str | None:
+    if not names:
+        return None
+    return (
+        f"the transaction around checkpoint {', '.join(map(repr, names))} did not commit; put transactions inside `once`, "
+        "wait outside them, and retry with `--rerun NAME` or `--from-start`"
+    )
