@@ -27,6 +27,8 @@ final class CheckpointCalls {
 
     private static final int VALUE_BYTES_MAX = 64 << 10;
     static final int NAMES_MAX = 1_000;
+    private static final String TRANSACTION_WARNING =
+            " would survive a rollback of the open transaction; put transactions inside once, and save after them";
 
     private final CheckpointStore store;
     private final Payloads payloads;
@@ -39,6 +41,7 @@ final class CheckpointCalls {
     private volatile RuntimeException failure;
     private volatile boolean hasJobFailed;
     private volatile boolean hasJobEnded;
+    private volatile boolean hasWarnedOfTransaction;
     /** The reason of the stop that has kept work from starting, or null. */
     private volatile String skipReason;
 
@@ -318,6 +321,10 @@ final class CheckpointCalls {
     }
 
     private Checkpoint storeWork(String name, String operation, Object argument) {
+        if (!hasWarnedOfTransaction && SpringTransactions.isActive()) {
+            hasWarnedOfTransaction = true;
+            job.bizLogger().warn(subject(name) + TRANSACTION_WARNING);
+        }
         return parkIfNull(guarded(subject(name), () -> store.writeDespiteStop(name, operation, argument)));
     }
 

@@ -26,6 +26,7 @@ import org.springframework.transaction.annotation.EnableTransactionManagement;
 import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.support.AbstractPlatformTransactionManager;
 import org.springframework.transaction.support.DefaultTransactionStatus;
+import org.springframework.transaction.support.TransactionTemplate;
 
 /** Tests that the advice around a runner method does not take parking for an error. */
 class ParkingTest {
@@ -95,6 +96,19 @@ class ParkingTest {
                     assertThat(run.resume().result().error()).contains("broken");
                 });
         assertThat(events).containsExactly("commit", "rollback");
+    }
+
+    @Test
+    void checkpointInsideATransactionWarns() {
+        TransactionTemplate transaction = new TransactionTemplate(new Transactions());
+        JobTester tester = JobTester.of(TaskTracker.builder("g").runner("import", job -> {
+            job.once("outside", String.class, () -> transaction.execute(status -> "1"));
+            transaction.executeWithoutResult(status -> job.save("inside", "1"));
+            return null;
+        }));
+        TestRun<String> run = tester.run(Job.of("import"));
+        assertThat(run.logs()).hasSize(1);
+        assertThat(run.logs().get(0).text()).contains("\"inside\" would survive a rollback");
     }
 
     private static Waiter observedWaiter(Observation observation) {
