@@ -40,6 +40,8 @@ impl CertificatePaths {
 
     /// Writes both files. Existing files are never overwritten, because a lost key cannot be recovered.
     fn write(&self, cert: &str, key: &str) -> anyhow::Result<()> {
+        // Otherwise a new key would remain beside a certificate that it does not match.
+        ensure!(!self.cert.exists(), "cannot write {}: the file exists", self.cert.display());
         if let Some(directory) = self.cert.parent() {
             fs::create_dir_all(directory)
                 .with_context(|| format!("cannot create {}", directory.display()))?;

@@ -1,16 +1,18 @@
 //! Computes how long a certificate stays valid, and whether a trusted CA issued it.
 
+use std::ops::Range;
 use std::time::Duration;
 
-use raftsman_domain::{Clock as _, SystemClock};
-use rustls::pki_types::{CertificateDer, UnixTime};
+use raftsman_domain::{Clock as _, SystemClock, Timestamp};
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use webpki::{EndEntityCert, KeyUsage};
 
 #[cfg(feature = "server")]
 use super::ActiveCertificate;
-use super::{TlsError, Trust, provider, roots};
+use super::{Files, TlsError, Trust, provider, roots};
 
-const SECONDS_PER_DAY: u64 = 24 * 3600;
+const MS_PER_DAY: u64 = 24 * 3600 * 1000;
 /// The longest lifetime that is reported. Longer lifetimes need no monitoring.
 const DAYS_MAX: u32 = 19_999;
 
@@ -21,6 +23,14 @@ impl ActiveCertificate {
     pub fn days_left(&self) -> Option<u32> {
         let (leaf, intermediates) = self.chain.split_first()?;
         Some(days_valid(leaf, intermediates, &self.trust).ok()?.unwrap_or(0))
+    }
+
+    /// Returns the validity periods of the certificate and its issuers. If it cannot be verified, as after an
+    /// expiry, they are those of the certificates that are presented.
+    pub fn validity_periods(&self) -> Vec<Range<Timestamp>> {
+        let Some((leaf, intermediates)) = self.chain.split_first() else { return Vec::new() };
+        let verified = verified_periods(leaf, intermediates, &self.trust).ok().flatten();
+        verified.unwrap_or_else(|| self.chain.iter().filter_map(|one| validity_period(one).ok()).collect())
     }
 
     /// Whether the certificate is rejected because no trusted CA issued it.
@@ -39,7 +49,7 @@ impl ActiveCertificate {
 }
 
 /// Returns for how many whole days `leaf` stays valid under `trust`, or `None` if it is not valid now. The
-/// earliest expiry in the verified chain counts. As in a handshake, the root CA's own dates are ignored.
+/// earliest expiry in the verified chain counts.
 ///
 /// # Errors
 /// Fails if the trusted CAs cannot be read or the certificate cannot be parsed.
@@ -48,6 +58,33 @@ pub(super) fn days_valid(
     intermediates: &[CertificateDer<'_>],
     trust: &Trust,
 ) -> Result<Option<u32>, TlsError> {
+    let periods = verified_periods(leaf, intermediates, trust)?;
+    let expiry = periods.into_iter().flatten().map(|period| period.end).min();
+    let days = expiry.map(|expiry| expiry.since(SystemClock.wall()).get() / MS_PER_DAY);
+    Ok(days.map(|days| u32::try_from(days).unwrap_or(u32::MAX).min(DAYS_MAX)))
+}
+
+/// Checks the dates of a port's own certificate. Its issuer and names are for the clients to check.
+///
+/// # Errors
+/// Fails if the files cannot be read or the certificate is not valid now.
+pub(super) fn check_dates(files: &Files) -> Result<(), TlsError> {
+    let (Some(path), Some((chain, _))) = (&files.cert, files.chain_and_key()?) else { return Ok(()) };
+    match validity_period(&chain[0]) {
+        Ok(period) if !period.contains(&SystemClock.wall()) => {
+            let Range { start, end } = period;
+            Err(TlsError::file(path, format!("the certificate is valid only from {start} to {end}")))
+        }
+        Ok(_) | Err(_) => Ok(()),
+    }
+}
+
+/// Returns the validity periods along the verified chain, or `None` if `leaf` is not valid now.
+fn verified_periods(
+    leaf: &CertificateDer<'_>,
+    intermediates: &[CertificateDer<'_>],
+    trust: &Trust,
+) -> Result<Option<Vec<Range<Timestamp>>>, TlsError> {
     let roots = roots(trust)?;
     let certificate = EndEntityCert::try_from(leaf).map_err(|error| TlsError::Unfit(error.to_string()))?;
     let now = Duration::from_millis(SystemClock.wall().as_millis());
@@ -56,17 +93,29 @@ pub(super) fn days_valid(
     let verified =
         certificate.verify_for_usage(algorithms, &roots.roots, intermediates, time, usage, None, None);
     let Ok(path) = verified else { return Ok(None) };
-    let mut expiry = not_after(leaf)?;
+    let mut periods = vec![validity_period(leaf)?];
     for issuer in path.intermediate_certificates() {
-        expiry = expiry.min(not_after(&issuer.der())?);
+        periods.push(validity_period(&issuer.der())?);
     }
-    let days = expiry.saturating_sub(now.as_secs()) / SECONDS_PER_DAY;
-    Ok(Some(u32::try_from(days).unwrap_or(u32::MAX).min(DAYS_MAX)))
+    periods.extend(root_period(path.anchor(), trust));
+    Ok(Some(periods))
 }
 
-/// Returns the end of a certificate's validity, in seconds since the Unix epoch.
-fn not_after(certificate: &CertificateDer<'_>) -> Result<u64, TlsError> {
+/// rustls ignores the dates of a root CA, but OpenSSL and Go reject an expired one. A CA that was renewed with the
+/// same key can be in the file twice.
+fn root_period(root: &TrustAnchor<'_>, trust: &Trust) -> Option<Range<Timestamp>> {
+    let Trust::File(file) = trust else { return None };
+    let key: &[u8] = &root.subject_public_key_info;
+    let has_key = |ca: &CertificateDer<'_>| {
+        webpki::anchor_from_trusted_cert(ca).is_ok_and(|ca| *ca.subject_public_key_info == *key)
+    };
+    let copies = CertificateDer::pem_file_iter(file).ok()?.map_while(Result::ok).filter(has_key);
+    copies.filter_map(|ca| validity_period(&ca).ok()).max_by_key(|period| period.end)
+}
+
+fn validity_period(certificate: &CertificateDer<'_>) -> Result<Range<Timestamp>, TlsError> {
     let (_rest, parsed) = x509_parser::parse_x509_certificate(certificate)
         .map_err(|error| TlsError::Unfit(format!("cannot read the certificate's expiry date: {error}")))?;
-    Ok(u64::try_from(parsed.validity().not_after.timestamp()).unwrap_or(0))
+    let time = |seconds: i64| Timestamp::from_millis(u64::try_from(seconds).unwrap_or(0) * 1000);
+    Ok(time(parsed.validity().not_before.timestamp())..time(parsed.validity().not_after.timestamp()))
 }

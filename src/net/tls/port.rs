@@ -51,12 +51,20 @@ impl Port {
         Port(None)
     }
 
-    /// Creates a port that does not require client certificates.
+    /// Creates a port that does not require client certificates. On reload, a certificate that has expired or is not
+    /// valid yet does not replace a valid one.
     ///
     /// # Errors
     /// Fails if the files cannot be loaded.
     pub fn of(mode: Mode, files: &Files, rejections: Arc<RejectionLog>) -> Result<Port, TlsError> {
-        Port::with(mode, rejections, || Reloadable::new(files.clone(), |files| config(files, None)))
+        #[cfg(feature = "cli")]
+        let verify = super::expiry::check_dates;
+        // The SDK alone has no parser for the dates.
+        #[cfg(not(feature = "cli"))]
+        let verify = |_: &Files| Ok::<(), TlsError>(());
+        Port::with(mode, rejections, || {
+            Reloadable::verified(files.clone(), |files| config(files, None), verify)
+        })
     }
 
     /// Like [`Port::of`], for a server that supports only HTTP/1.

@@ -196,3 +196,24 @@ fn certificate_names_must_be_valid_hosts() {
     }
     sign("*.jobs.example").unwrap();
 }
+
+#[test]
+fn expiry_of_the_issuing_ca_counts_and_that_of_another_does_not() {
+    let directory = tempfile::tempdir().unwrap();
+    let [old, own, node] = ["old", "own", "n1"].map(|name| CertificatePaths::named(directory.path(), name));
+    ca::create(&old, 2).unwrap();
+    ca::create(&own, 20).unwrap();
+    ca::sign(&own, &node, &["n1".to_owned()], 90).unwrap();
+    std::fs::write(&own.cert, [&old, &own].map(|ca| std::fs::read(&ca.cert).unwrap()).concat()).unwrap();
+    let leaf = CertificateDer::from_pem_file(node.cert).unwrap();
+    let days = days_valid(&leaf, &[], &Trust::File(own.cert)).unwrap();
+    assert!(matches!(days, Some(18..=20)), "{days:?}");
+}
+
+#[test]
+fn no_key_is_written_beside_an_existing_certificate() {
+    let test_ca = TestCa::new();
+    let paths = CertificatePaths::named(test_ca.0.path(), "ca");
+    std::fs::remove_file(&paths.key).unwrap();
+    assert!(ca::create(&paths, 1).is_err() && !paths.key.exists());
+}

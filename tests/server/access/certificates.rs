@@ -41,13 +41,17 @@ async fn start_cluster(processes: &mut Processes, nodes: &mut [Node]) -> String 
 
 /// Replaces a node's files with a certificate for 127.0.0.1 that lacks clientAuth, as public CAs issue them.
 fn issue_for_servers_only(processes: &Processes, name: &str) {
+    issue(processes, name, |params| params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth]);
+}
+
+fn issue(processes: &Processes, name: &str, adjust: impl FnOnce(&mut CertificateParams)) {
     let ca_key = fs::read_to_string(processes.path("ca-key.pem")).expect("the CA exists");
     let mut ca = CertificateParams::default();
     ca.distinguished_name = DistinguishedName::new();
     ca.distinguished_name.push(DnType::CommonName, "Raftsman authority");
     let issuer = Issuer::new(ca, KeyPair::from_pem(&ca_key).expect("the key is valid"));
     let mut params = CertificateParams::new(["127.0.0.1".to_owned()]).expect("the address is valid");
-    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+    adjust(&mut params);
     let key = KeyPair::generate().expect("a key");
     let certificate = params.signed_by(&key, &issuer).expect("the certificate is signed");
     fs::write(processes.path(&format!("{name}.pem")), certificate.pem()).expect("the file is writable");
@@ -204,4 +208,22 @@ async fn doctor_names_the_issuer_as_the_problem_of_a_certificate_from_another_ca
     let found = finding["found"].as_str().expect("the value is text");
     assert!(found.contains("not issued by a CA in") && !found.contains("days"), "{finding}");
     assert_eq!(finding["state"], "wrong");
+}
+
+#[tokio::test]
+async fn a_certificate_outside_its_dates_does_not_replace_the_one_that_clients_accept() {
+    let mut processes = with_ca();
+    let mut nodes = [node(&processes, "n1", "127.0.0.1")];
+    let cli_flags = start_cluster(&mut processes, &mut nodes).await;
+    for year in [2001, 3001] {
+        issue(&processes, "n1", |params| {
+            params.not_before = rcgen::date_time_ymd(year, 1, 1);
+            params.not_after = rcgen::date_time_ymd(year, 2, 1);
+        });
+        wait::until_async("the certificate to be reported", async || {
+            processes.succeed(&format!("group list {cli_flags}"));
+            processes.log(&nodes[0]).contains(&format!("valid only from {year}"))
+        })
+        .await;
+    }
 }
