@@ -100,9 +100,11 @@ export function alarmText(alarm) {
   const variant =
     rule === 'clock_skew' && subject === 'cluster time'
       ? '.cluster'
-      : ['token_expiry', 'calendar_expiry'].includes(rule) && !alarm.value
-        ? '.expired'
-        : ''
+      : rule === 'token_expiry' && alarm.local_to
+        ? '.certificate'
+        : ['token_expiry', 'calendar_expiry'].includes(rule) && !alarm.value
+          ? '.expired'
+          : ''
   // One alarm stands for all jobs for which a rule has no room.
   const key = subject === 'other jobs' && isJobRule(rule) ? 'other_jobs' : rule + variant
   const command = /`(raftsman job [^`]+)`$/.exec(text)?.[1]

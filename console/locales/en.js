@@ -1062,7 +1062,7 @@ export default {
   'rule.memory': 'Memory',
   'rule.feedback_backlog': 'Feedback backlog',
   'rule.open_ports': 'Open ports',
-  'rule.token_expiry': 'Token expiry',
+  'rule.token_expiry': 'Token or certificate expiry',
   'rule.slow_disk': 'Slow disk',
   'rule.backup_stale': 'Backup too old',
   'rule.calendar_expiry': 'Calendar runs out',

@@ -60,6 +60,7 @@ export default {
   'alarm.memory': 'JobTracker {subject} 已占用 {value} 内存（阈值 {threshold}）；请减少积压或增加内存',
   'alarm.feedback_backlog': 'JobClient 组 {subject} 未送达的反馈已达上限的 {value}（阈值 {threshold}）；请检查该组的 JobClient 和死信',
   'alarm.token_expiry': '令牌 {subject} 将在 {value} 后过期；请更换后将其吊销',
+  'alarm.token_expiry.certificate': 'JobTracker {subject} 或其 CA 的 TLS 证书即将过期或已过期；请续期',
   'alarm.token_expiry.expired': '令牌 {subject} 已过期；请更换后将其吊销',
   'alarm.slow_disk': 'JobTracker {subject} 的磁盘同步耗时至少 {value}（阈值 {threshold}）；请检查磁盘及其 I/O 限制，或替换该节点',
   'alarm.backup_stale': 'JobTracker {subject} 已有 {value} 未完成备份（阈值 {threshold}）；请检查 backup.dir 和该节点的日志',

@@ -1064,7 +1064,7 @@ export default {
   'rule.memory': '内存占用过高',
   'rule.feedback_backlog': '反馈积压',
   'rule.open_ports': '端口未受保护',
-  'rule.token_expiry': '令牌到期',
+  'rule.token_expiry': '令牌或证书到期',
   'rule.slow_disk': '磁盘缓慢',
   'rule.backup_stale': '备份过旧',
   'rule.calendar_expiry': '日历到期',

@@ -90,6 +90,10 @@ impl LocalMonitor {
         // A simulated node has no process of its own.
         #[cfg(not(feature = "server"))]
         let (files, memory) = (None, None);
+        #[cfg(feature = "server")]
+        let certificates = tracker.certificate_periods();
+        #[cfg(not(feature = "server"))]
+        let certificates = Vec::new();
         let leaderless = self.leaderless_since.map(|since| now.saturating_duration_since(since)).or(cut_off);
         let open_ports = tracker.options().open_ports();
         let disk_health = tracker.raft().disk_health();
@@ -104,6 +108,8 @@ impl LocalMonitor {
             is_disk_stalled: disk_health.is_stalled(),
             time_since_leader_contact: tracker.raft().time_since_leader_contact(),
             backup: tracker.backup_age(),
+            certificates,
+            wall_time: tracker.clock().wall(),
         }
     }
 }

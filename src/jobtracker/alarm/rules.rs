@@ -4,9 +4,10 @@
 //! [`FindingLevel::Near`]), so a value that oscillates around the threshold causes one alarm instead of many.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
-use raftsman_domain::{AlarmRule, AlarmSubject, Millis, NodeGroup};
+use raftsman_domain::{AlarmRule, AlarmSubject, Millis, NodeGroup, Timestamp};
 use raftsman_protocol::truncate_utf8;
 use raftsman_state_machine::schema::alarm::AlarmReading;
 use raftsman_state_machine::schema::limits::ALARM_TEXT_BYTES_MAX;
@@ -55,6 +56,9 @@ pub(super) struct LocalReadings {
     pub(super) is_disk_stalled: bool,
     pub(super) time_since_leader_contact: Option<Duration>,
     pub(super) backup: Option<BackupAge>,
+    /// The validity periods of the TLS certificates in use and of their issuers.
+    pub(super) certificates: Vec<Range<Timestamp>>,
+    pub(super) wall_time: Timestamp,
 }
 
 /// Collects the findings of the enabled rules.
@@ -404,11 +408,34 @@ pub(super) fn evaluate_node(local: &LocalReadings, options: &AlarmOptions) -> Ve
         let numbers = (integer(local.open_ports.len() as u64), 1);
         findings.add(AlarmRule::OpenPorts, node, FindingLevel::Breached, numbers, text);
     }
+    certificate_expiry(&mut findings, local);
     slow_disk(&mut findings, node, local.disk_delay.into());
     if let Some(backup) = &local.backup {
         stale_backup(&mut findings, node, backup);
     }
     findings.found
+}
+
+/// Certificates share the rule of tokens, which every release with that rule can route, silence and store.
+fn certificate_expiry(findings: &mut Findings<'_>, local: &LocalReadings) {
+    let within = findings.options.thresholds.token_expiry_within;
+    // Short-lived certificates are renewed automatically, usually when a third of their lifetime remains.
+    let readings = local.certificates.iter().map(|period| {
+        let quarter = Millis::new(period.end.since(period.start).get() / 4);
+        (period.end.since(local.wall_time), within.min(quarter))
+    });
+    let Some((left, threshold)) = readings.filter(|(left, threshold)| left <= threshold).min() else {
+        return;
+    };
+    let when = match left.is_zero() {
+        true => "has expired".to_owned(),
+        false => format!("expires in {}", format_duration(left)),
+    };
+    let node = &local.node;
+    let text = format!(
+        "a TLS certificate of JobTracker {node} or of its CA {when}; renew it, or new connections fail"
+    );
+    findings.add(AlarmRule::TokenExpiry, node, FindingLevel::Breached, (ms(left), ms(threshold)), text);
 }
 
 fn slow_disk(findings: &mut Findings<'_>, node: &str, delay: Millis) {

@@ -326,7 +326,7 @@ settings! {
         /// Raises `feedback_backlog` when the pending or dead-letter feedback of a JobClient group reaches
         /// this percentage of the cluster limit `feedback_max`.
         feedback_percent: u64 = 80,
-        /// Raises `token_expiry` this long before a token expires, if the token has ever been used.
+        /// Raises `token_expiry` this long before a used token or a TLS certificate expires.
         token_expiry_within: Millis = Millis::from_secs(7 * 24 * 3600),
         /// Raises `open_files` when a JobTracker's open files and connections reach this percentage of its
         /// open file limit.

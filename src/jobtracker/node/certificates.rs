@@ -1,8 +1,11 @@
 //! Loads a JobTracker's TLS files for both ports, and reports on the certificates that are in use.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
+use raftsman_domain::Timestamp;
 use raftsman_net::rejection_log::RejectionLog;
 use raftsman_net::tls::{self, ActiveCertificate, Dialer, Files, Mode, Names, Port, TlsError};
 
@@ -17,6 +20,8 @@ pub(crate) struct Certificates {
     pub(crate) client_port: Port,
     pub(crate) peer_port: Port,
     peer_dialer: Dialer,
+    /// The result of the last check, because local alarms must not wait for a disk.
+    periods: Arc<Mutex<Vec<Range<Timestamp>>>>,
 }
 
 /// The status of one port's certificate.
@@ -90,18 +95,23 @@ impl Certificates {
         let peer_port =
             Port::for_peers_at(peer_address, tls.peers, peer_files, names, Arc::clone(rejections))?;
         let client_port = Port::of(tls.clients, &tls.files, Arc::clone(rejections))?;
-        Ok(Certificates { client_port, peer_port, peer_dialer })
+        Ok(Certificates { client_port, peer_port, peer_dialer, periods: Arc::default() })
     }
 
     async fn watch(self) {
         loop {
-            tokio::time::sleep(CHECK_INTERVAL).await;
             // Asking for a certificate reloads changed files and logs a failure.
-            drop([
+            let in_use = [
                 self.client_port.certificate(),
                 self.peer_port.certificate(),
                 self.peer_dialer.certificate(),
-            ]);
+            ];
+            let read =
+                move || Vec::from_iter(in_use.iter().flatten().flat_map(ActiveCertificate::validity_periods));
+            if let Ok(periods) = raftsman_storage::blocking(read).await {
+                *self.periods.lock() = periods;
+            }
+            tokio::time::sleep(CHECK_INTERVAL).await;
         }
     }
 
@@ -111,6 +121,11 @@ impl Certificates {
 }
 
 impl JobTracker {
+    /// The validity periods of the certificates in use and of their issuers. It reads no file.
+    pub(crate) fn certificate_periods(&self) -> Vec<Range<Timestamp>> {
+        self.shared.certificates.get().map(|all| all.periods.lock().clone()).unwrap_or_default()
+    }
+
     /// One status for each port that uses TLS. A node without peers does not use its peer port.
     pub(crate) fn certificates(&self) -> Vec<CertificateStatus> {
         let Some(certificates) = self.shared.certificates.get() else { return Vec::new() };

@@ -227,3 +227,13 @@ async fn a_certificate_outside_its_dates_does_not_replace_the_one_that_clients_a
         .await;
     }
 }
+
+#[tokio::test]
+async fn an_expired_certificate_raises_an_alarm() {
+    let mut processes = with_ca();
+    let mut n1 = node(&processes, "n1", "127.0.0.1");
+    n1.flags = n1.flags.replace(" --set tls.peer_mode=require", "");
+    issue(&processes, "n1", |params| params.not_after = rcgen::date_time_ymd(2001, 1, 1));
+    processes.start(&n1).await;
+    wait::until_async("the alarm", async || processes.log(&n1).contains("alarm: a TLS certificate")).await;
+}

@@ -324,6 +324,18 @@ fn stalled_node_that_hears_a_leader_does_not_raise_no_leader() {
 }
 
 #[test]
+fn certificate_alarm_starts_before_the_expiry_and_outlasts_it() {
+    let raises = |lifetime_hours: u64, age_hours: u64| {
+        let certificates = [100_000, lifetime_hours].map(|hours| time(0)..time(hours * 3600)).to_vec();
+        let local =
+            LocalReadings { certificates, wall_time: time(age_hours * 3600), ..LocalReadings::default() };
+        on_node(local)(time(0)).iter().any(|finding| finding.rule == AlarmRule::TokenExpiry)
+    };
+    assert_eq!([1831, 1832, 9000].map(|age| raises(2000, age)), [false, true, true]);
+    assert_eq!([16, 18].map(|age| raises(24, age)), [false, true]);
+}
+
+#[test]
 fn slow_disk_is_raised_only_if_the_latency_persists() {
     let with_delay =
         |ms| on_node(LocalReadings { disk_delay: Duration::from_millis(ms), ..LocalReadings::default() });
