@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 
 use super::common::failure::{CommandResult, Failure};
 use super::common::logging::{self, LogStyle};
-use super::common::shutdown::register_shutdown_signal;
+use super::common::shutdown::{ignore_reload_signal, register_shutdown_signal};
 
 /// Shown when a server starts, so that a development build is not benchmarked or deployed by mistake.
 pub(super) const UNOPTIMISED_NOTICE: &str =
@@ -116,6 +116,7 @@ impl Settings {
 
 impl Run {
     pub(super) async fn run(self) -> CommandResult {
+        ignore_reload_signal()?;
         let config = self.settings.load()?.config;
         let style = match config.telemetry.log_format {
             LogFormat::Text => LogStyle::Text,

@@ -7,15 +7,17 @@ use anyhow::Context as _;
 use clap::{Subcommand, ValueEnum};
 use raftsman_domain::{FieldError, Millis};
 use raftsman_net::tls::Mode;
+use raftsman_platform::log_queue;
 use raftsman_tasktracker::{
     ExitCodes, HttpRunner, RawRunner, ShellRunner, TaskTracker, TaskTrackerBuilder, Thresholds,
 };
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::common::connect::ConnectOptions;
 use super::common::failure::{CommandResult, Failure};
 use super::common::job_log_level::Level;
 use super::common::logging::{self, LogStyle};
-use super::common::shutdown::register_shutdown_signal;
+use super::common::shutdown::{ignore_reload_signal, register_shutdown_signal};
 use super::job_files::parse_steps;
 use super::{GlobalOptions, dispatch_control, node};
 
@@ -200,7 +202,10 @@ impl TaskTrackerCommand {
 
 impl Run {
     async fn run(self, global: &GlobalOptions) -> CommandResult {
+        ignore_reload_signal()?;
+        log_queue::start().context("cannot start the thread that writes the log")?;
         logging::start(self.log_format, &self.log)?;
+        raise_open_files();
         let mut builder = TaskTracker::builder(&self.node_group)
             .addresses(&global.connect.addr)
             .access(self.connect(global).access())
@@ -318,6 +323,19 @@ impl Run {
         };
         let runner = runner.step_parser(parse_steps);
         Ok(if self.send_inputs { runner.send_inputs() } else { runner })
+    }
+}
+
+/// Each job needs several descriptors, and an operator can raise the concurrency at any time. Jobs inherit the limit, so it
+/// rises only to that of the packaged service.
+fn raise_open_files() {
+    const OPEN_FILES: u64 = 65_536;
+    let limit = getrlimit(Resource::Nofile);
+    let wanted = limit.maximum.unwrap_or(OPEN_FILES).min(OPEN_FILES);
+    if limit.current.is_some_and(|current| current < wanted)
+        && let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), ..limit })
+    {
+        raftsman_log::warn!(%error, "cannot raise the open file limit");
     }
 }
 

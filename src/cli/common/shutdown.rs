@@ -2,11 +2,20 @@
 //! startup.
 
 use std::future::poll_fn;
+use std::io::{self, IsTerminal as _};
 use std::pin::Pin;
 use std::task::Poll;
 
 use futures_util::future::maybe_done;
 use raftsman_tasktracker::shutdown_signal;
+use tokio::signal::unix::{SignalKind, signal};
+
+/// Lets a service survive SIGHUP, which tools send after they rotate a log or a certificate. A process that logs to
+/// a terminal still ends with that terminal.
+pub(crate) fn ignore_reload_signal() -> io::Result<()> {
+    // Tokio's handler stays installed after its stream is dropped.
+    if io::stderr().is_terminal() { Ok(()) } else { signal(SignalKind::hangup()).map(drop) }
+}
 
 /// Returns a future that completes at the first SIGTERM or Ctrl-C from now on. [`shutdown_signal`] installs
 /// its handlers only when it is first polled; until then, a signal kills the process.

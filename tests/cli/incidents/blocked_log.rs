@@ -1,12 +1,12 @@
-//! Tests a JobTracker whose standard error nobody reads.
+//! Tests services whose standard error nobody reads, and which receive SIGHUP.
 
 use std::io::Write as _;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 
-use raftsman_test_kit::{Process, Signal, wait};
+use raftsman_test_kit::{Process, Signal, process, wait};
 
-use crate::support::{capture, raftsman, unused_address, words};
+use crate::support::{RAFTSMAN, capture, raftsman, unused_address, words};
 
 #[test]
 fn node_with_a_blocked_log_leads_accepts_jobs_and_stops() {
@@ -18,13 +18,23 @@ fn node_with_a_blocked_log_leads_accepts_jobs_and_stops() {
     let line = format!(
         "jobtracker --data-dir data --listen-client {client} --listen-peer {peer} --set limits.disk_free_min_percent=0"
     );
-    let mut node = Process::spawn_with_stdio(
+    let node = Process::spawn_with_stdio(
         "n0",
-        raftsman(&words(&line)).current_dir(&directory).stderr(OwnedFd::from(log)),
+        raftsman(&words(&line)).current_dir(&directory).stderr(OwnedFd::from(log.try_clone().unwrap())),
     );
     for line in ["cluster init", "job submit report"] {
         wait::until(line, || capture(raftsman(&["--addr", &client]).args(words(line))).0 == 0);
     }
-    node.signal(Signal::TERM);
-    assert!(node.wait().success());
+    let script = r#"ulimit -Sn 64; exec "$0" tasktracker run -g files --runner shell --command 'ulimit -Sn'"#;
+    let mut command = process::isolated_command("sh");
+    command.args(["-c", script, RAFTSMAN]).env("RAFTSMAN_ADDR", &client).stderr(OwnedFd::from(log));
+    let worker = Process::spawn_with_stdio("worker", &mut command);
+    let (_, files, stderr) =
+        capture(raftsman(&["--addr", &client]).args(words("job submit limit -g files --wait --raw")));
+    assert!(files.trim().parse::<u64>().is_ok_and(|files| files > 64), "{files}{stderr}");
+    for mut service in [worker, node] {
+        service.signal(Signal::HUP);
+        service.signal(Signal::TERM);
+        assert!(service.wait().success());
+    }
 }
