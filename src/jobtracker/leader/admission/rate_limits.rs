@@ -79,8 +79,7 @@ impl Quotas {
             state
                 .headroom
                 .recount(backlogs.into_iter().filter(|(group, _)| is_disk_low || full.contains(group)));
-            state.charged_until.retain(|_, until| *until > now);
-            (state.group_rate, state.token_rate) = (limits.group_submits_max, limits.token_submits_max);
+            state.set_rates(now, limits);
             (state.waiting_max, state.full) = (limit, full);
         }
         self.enabled.store(any, Ordering::Relaxed);
@@ -146,6 +145,21 @@ impl Quotas {
 }
 
 impl QuotaState {
+    /// A raised limit also shortens the wait for the jobs that are already charged.
+    fn set_rates(&mut self, now: Instant, limits: &Limits) {
+        self.charged_until.retain(|key, until| {
+            let (old, new) = match key {
+                QuotaKey::Group(_) => (self.group_rate, limits.group_submits_max),
+                QuotaKey::Token(_) => (self.token_rate, limits.token_submits_max),
+            };
+            if new > old {
+                *until = now + until.saturating_duration_since(now).mul_f64(old as f64 / new as f64);
+            }
+            *until > now
+        });
+        (self.group_rate, self.token_rate) = (limits.group_submits_max, limits.token_submits_max);
+    }
+
     fn charge_rates<'a>(
         &mut self,
         now: Instant,
@@ -324,5 +338,18 @@ mod tests {
                 .retry_after,
             GROUP_FULL_RETRY
         );
+    }
+
+    #[test]
+    fn raised_rate_limit_shortens_the_wait() {
+        let (quotas, now) = (quotas(1, 1, &[]), Instant::now());
+        let charge =
+            |count| quotas.charge(now, Source::Client, jobs("trade", "ann", count).iter(), |_| false);
+        assert_eq!(charge(1000), Ok(()));
+        for (rate, seconds) in [(1, 999), (100, 9), (10, 9)] {
+            let limits = Limits { group_submits_max: rate, token_submits_max: rate, ..Limits::default() };
+            quotas.state.lock().set_rates(now, &limits);
+            assert_eq!(charge(1).unwrap_err().retry_after.as_secs(), seconds);
+        }
     }
 }
