@@ -215,10 +215,21 @@ async fn whoami(global: &GlobalOptions) -> CommandResult {
 }
 
 fn print_created(global: &GlobalOptions, created: pb::CreateTokenResponse) -> CommandResult {
+    require_secret(&created)?;
     let json = json::to_json(&created);
     let row = Row { id: created.secret.clone(), cells: vec![created.secret], json };
     print_stderr("this secret cannot be shown again; save it in a file that only its owner can read");
     Ok(global.output().print(Shape::One, &[column("SECRET")], &[row])?)
+}
+
+/// The response to a retry has no secret, because the cluster stores only its hash.
+fn require_secret(created: &pb::CreateTokenResponse) -> anyhow::Result<()> {
+    anyhow::ensure!(
+        !created.secret.is_empty(),
+        "the token was created, but the response with its secret was lost; find it with `raftsman auth list`, \
+         revoke it and create another"
+    );
+    Ok(())
 }
 
 async fn list(global: &GlobalOptions) -> CommandResult {
@@ -330,4 +341,14 @@ fn roles(first: pb::Role, all: impl Iterator<Item = pb::Role>) -> String {
 
 fn role(role: pb::Role) -> &'static str {
     role.to_domain().map_or("unknown", Role::as_str)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replayed_token_creation_is_a_failure() {
+        assert!(require_secret(&pb::CreateTokenResponse::default()).is_err());
+    }
 }

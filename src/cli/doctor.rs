@@ -21,7 +21,7 @@ use super::GlobalOptions;
 use super::common::builds;
 use super::common::connect::{gates, nodes, schedules};
 use super::common::failure::{CommandResult, Failure};
-use super::common::output::{Column, Row, Shape, column, counted};
+use super::common::output::{Column, Row, Shape, column, counted, ignore_closed_pipe};
 use alarms::RaisedAlarms;
 
 /// The maximum healthy replication lag in entries. A follower further behind would be slow to take over.
@@ -111,7 +111,7 @@ impl Doctor {
             None => check_running(global).await?,
         };
         let rows: Vec<Row> = findings.iter().map(row).collect();
-        global.output().print(Shape::Many, &COLUMNS, &rows)?;
+        ignore_closed_pipe(global.output().print(Shape::Many, &COLUMNS, &rows))?;
         if findings.iter().any(|finding| finding.fix.is_some()) { Err(Failure::Unhealthy) } else { Ok(()) }
     }
 }

@@ -140,12 +140,14 @@ async fn save(global: &GlobalOptions, file: &Path, stale: bool) -> CommandResult
     let progress = progress("{spinner} {binary_bytes} saved  {binary_bytes_per_sec}");
     if file == Path::new("-") {
         while let Some(part) = parts.message().await.map_err(rejected)? {
-            write_raw(&part.data)?;
+            // The cause becomes text, because a closed pipe would otherwise count as a success.
+            write_raw(&part.data).map_err(|error| anyhow::anyhow!("the snapshot is incomplete: {error}"))?;
             progress.inc(part.data.len() as u64);
         }
         return Ok(());
     }
-    let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let target = resolve_target(file).with_context(|| format!("cannot write {}", file.display()))?;
+    let folder = target.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     // The temporary file is deleted unless it is persisted under its final name.
     let create_temporary = || NamedTempFile::with_prefix_in(".raftsman-snapshot-", folder);
     let mut unfinished = create_temporary().with_context(|| format!("cannot write {}", file.display()))?;
@@ -156,9 +158,18 @@ async fn save(global: &GlobalOptions, file: &Path, stale: bool) -> CommandResult
     unfinished.as_file().sync_all()?;
     progress.finish_and_clear();
     let found = inspect(unfinished.path().to_owned()).await?;
-    unfinished.persist(file).map_err(|error| error.error)?;
+    unfinished.persist(&target).map_err(|error| error.error)?;
     File::open(folder)?.sync_all()?;
     show(global, file, &found)
+}
+
+/// Follows symbolic links. The final rename would otherwise replace a link, a pipe or a device with a local file.
+fn resolve_target(file: &Path) -> anyhow::Result<PathBuf> {
+    if file.symlink_metadata().is_err() {
+        return Ok(file.to_owned());
+    }
+    anyhow::ensure!(file.metadata()?.is_file(), "it is not a regular file; use - to write to stdout");
+    Ok(file.canonicalize()?)
 }
 
 /// Drops the command on SIGTERM, so that it removes its incomplete files.
@@ -388,5 +399,16 @@ mod tests {
             let text = describe_missed(&[(SnapshotState::Scheduled, count)].into(), MissedPolicy::Hold);
             assert!(text.starts_with(expected), "{text}");
         }
+    }
+
+    #[test]
+    fn snapshot_replaces_only_a_regular_file() {
+        let directory = tempfile::tempdir().unwrap();
+        let [file, link, socket] = ["file", "link", "socket"].map(|name| directory.path().join(name));
+        std::os::unix::fs::symlink(&file, &link).unwrap();
+        let _listener = std::os::unix::net::UnixListener::bind(&socket).unwrap();
+        assert!(resolve_target(&link).is_err() && resolve_target(&socket).is_err());
+        File::create(resolve_target(&file).unwrap()).unwrap();
+        assert_eq!(resolve_target(&link).unwrap(), file.canonicalize().unwrap());
     }
 }

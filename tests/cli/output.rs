@@ -4,7 +4,7 @@ use std::process::Stdio;
 
 use raftsman_test_kit::{Process, process};
 
-use crate::support::{DevCluster, decode, raftsman, unused_address};
+use crate::support::{DevCluster, decode, raftsman, unused_address, words};
 
 #[test]
 fn a_job_is_submitted_waited_for_and_shown_in_every_format() {
@@ -89,4 +89,14 @@ fn closed_stdout_pipe_is_not_an_error() {
     drop(preview.child().stdout.take());
     let (code, _, stderr) = decode(preview.wait_with_output());
     assert_eq!((code, stderr.contains("rror")), (0, false), "{stderr}");
+}
+
+#[test]
+fn closed_stdout_pipe_does_not_hide_a_failure() {
+    let dev = DevCluster::start();
+    for (line, code) in [("snapshot save -", 1), ("job submit sh --payload false --wait", 7)] {
+        let (_, writer) = std::io::pipe().unwrap();
+        let mut command = Process::spawn_with_stdio(line, dev.command(&words(line)).stdout(writer));
+        assert_eq!(command.wait().code(), Some(code), "{line}");
+    }
 }

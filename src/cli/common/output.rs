@@ -163,6 +163,14 @@ pub(crate) fn write_raw(bytes: &[u8]) -> io::Result<()> {
     out.flush()
 }
 
+/// Lets a command whose exit code is a result continue after its reader has closed the pipe.
+pub(crate) fn ignore_closed_pipe(printed: io::Result<()>) -> io::Result<()> {
+    match printed {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+        other => other,
+    }
+}
+
 /// Prints a human-readable message to stderr, with tokens redacted.
 pub(crate) fn print_stderr(text: impl std::fmt::Display) {
     // If stderr is closed, there is nowhere to report the error.

@@ -11,7 +11,9 @@ use super::super::GlobalOptions;
 use super::super::cluster::confirm;
 use super::super::common::connect::{new_idempotency, selections};
 use super::super::common::failure::{CommandResult, Failure};
-use super::super::common::output::{Row, Shape, column, counted, print_stderr, printable};
+use super::super::common::output::{
+    Row, Shape, column, counted, ignore_closed_pipe, print_stderr, printable,
+};
 use super::bulk_preview::retriable;
 use super::bulk_targets::{Targets, jobs_of, sample};
 use super::plan::{PLANS_LEVEL, item_lines, print_warnings};
@@ -138,7 +140,7 @@ impl Bulk {
         }
         let rejected = apply_in_batches(&client, action, &ids, &self.reason).await?;
         let rows: Vec<Row> = rejected.iter().map(rejected_row).collect();
-        global.output().print(Shape::Many, &REJECTED_COLUMNS, &rows)?;
+        ignore_closed_pipe(global.output().print(Shape::Many, &REJECTED_COLUMNS, &rows))?;
         match rejected.iter().filter(|one| !SKIPPED.contains(&one.outcome.as_str())).count() {
             0 => Ok(()),
             count => Err(Failure::Conflict(format!("{count} of {} were rejected", ids.len()))),

@@ -9,7 +9,9 @@ use raftsman_protocol::{Reason, display_message, pb};
 use super::super::GlobalOptions;
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::{self, JsonObject};
-use super::super::common::output::{Row, Shape, column, print_stderr, printable, wide, write_raw};
+use super::super::common::output::{
+    Row, Shape, column, ignore_closed_pipe, print_stderr, printable, wide, write_raw,
+};
 use super::shortened;
 use super::step_watch::show_progress;
 use super::target::RunTarget;
@@ -81,7 +83,7 @@ impl Waiter<'_> {
             .map(|run| self.global.suggested_command(format_args!("job steps {}", run.run_id)));
         if self.raw {
             let run = ended.run.unwrap_or_default();
-            write_raw(&run.result)?;
+            ignore_closed_pipe(write_raw(&run.result))?;
             if !succeeded {
                 print_stderr(format_args!(
                     "{id} finished as {}: {}",
@@ -92,7 +94,7 @@ impl Waiter<'_> {
         } else {
             let columns =
                 [column("ID"), column("STATE"), column("RESULT"), column("ERROR"), wide("ATTEMPTS")];
-            self.global.output().print(Shape::One, &columns, &[row(id, &ended)])?;
+            ignore_closed_pipe(self.global.output().print(Shape::One, &columns, &[row(id, &ended)]))?;
         }
         if let Some(command) = steps_command {
             print_stderr(format_args!("see the outcome of each step with `{command}`"));
