@@ -1,11 +1,12 @@
-//! Masks secret params in the log lines and failures that TaskTrackers report, before they enter the Raft log.
+//! Masks secret params and API tokens in the log lines and failures that TaskTrackers report, before they enter the Raft log.
 //!
 //! The result of a successful execution is data for its consumers, and is never changed. A success without log lines
 //! therefore reads no row here.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
-use raftsman_domain::{Action, ExecutionId, JobSpec, Outcome, RunId};
+use raftsman_domain::{Action, ExecutionId, JobSpec, Outcome, RunId, redact_tokens};
 use raftsman_jobtracker::JobTracker;
 use raftsman_jobtracker::session_messages::{ExecutionResult, LogLines};
 use raftsman_state_machine::{BaseError, Tables};
@@ -48,6 +49,10 @@ fn apply(mask: &MaskLookup, text: &mut String) {
         Ok(Some(mask)) => mask.apply(text),
         Err(_) => WITHHELD.clone_into(text),
     }
+    // Jobs inherit their TaskTracker's token, and any viewer can read their logs.
+    if let Cow::Owned(redacted) = redact_tokens(text) {
+        *text = redacted;
+    }
 }
 
 fn mask_of(spec: SpecLookup) -> MaskLookup {
@@ -72,5 +77,17 @@ fn spec_of(tables: &Tables, execution: ExecutionId, named: Option<RunId>) -> Spe
         }
         (None, Some(run)) => Ok(tables.job_row(run.job)?.map(|row| Arc::clone(&row.spec))),
         (None, None) => Ok(None),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn token_is_masked_in_a_job_without_secret_params() {
+        let mut line = "RAFTSMAN_TOKEN=rft_k3x9q2ab_0123456789abcdef".to_owned();
+        apply(&Ok(None), &mut line);
+        assert_eq!(line, "RAFTSMAN_TOKEN=rft_k3x9q2ab_***");
     }
 }
