@@ -1,15 +1,18 @@
 //! `raftsman cluster limits`: shows and changes the cluster-wide limits, such as retention periods.
 
+use std::io::{self, IsTerminal as _};
+
 use raftsman_client::JobClient;
 use raftsman_domain::Millis;
 use raftsman_protocol::size::parse_size;
 use raftsman_protocol::{display_limit_meaning, is_limit_name, limit_display_name, pb};
 
 use super::GlobalOptions;
+use super::cluster::confirm;
 use super::common::connect::{cluster, new_idempotency};
 use super::common::failure::{CommandResult, Failure};
 use super::common::json::{JsonObject, to_json};
-use super::common::output::{Row, Shape, column, wide};
+use super::common::output::{Row, Shape, column, warn, wide};
 
 /// The units in which sizes are shown.
 const SIZE_UNITS: [(&str, u64); 3] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
@@ -29,8 +32,9 @@ impl LimitsCommand {
         let mut limits = client.read(request, get).await?.limits;
         if !self.changes.is_empty() {
             let changes = self.changes.iter().map(|change| parse(change, &limits));
-            let changes =
+            let changes: Vec<_> =
                 changes.collect::<Result<_, _>>().map_err(|wrong| Failure::usage("--set", wrong))?;
+            confirm_losses(&changes, &limits)?;
             let set = async |via, request| cluster(via).set_limits(request).await;
             let request = pb::SetLimitsRequest { changes, idempotency: new_idempotency() };
             limits = client.call(request, set).await?.limits;
@@ -38,6 +42,36 @@ impl LimitsCommand {
         let columns = [column("LIMIT"), column("VALUE"), column("DEFAULT"), wide("MEANING")];
         let rows: Vec<_> = limits.iter().map(row).collect();
         Ok(global.output().print(Shape::Many, &columns, &rows)?)
+    }
+}
+
+/// Asks a person before a limit discards all records. Scripts get only a warning, so that they keep working.
+fn confirm_losses(changes: &[pb::LimitChange], limits: &[pb::Limit]) -> CommandResult {
+    for change in changes {
+        let limit = limits.iter().find(|limit| limit.name == change.name);
+        let Some(limit) = limit.filter(|limit| retains_nothing(limit, change.value)) else { continue };
+        let (name, value) = (limit_display_name(&limit.name), show(limit.unit(), change.value));
+        let action = format!("set {name} to {value}, which retains no records and does not mean unlimited");
+        if io::stdin().is_terminal() && io::stderr().is_terminal() {
+            confirm(&action, false)
+                .map_err(|_| Failure::usage("--set", "was not confirmed; nothing changed"))?;
+        } else {
+            warn(format_args!("this will {action}"));
+        }
+    }
+    Ok(())
+}
+
+/// Recognizes a 0 that was meant as unlimited, and a size whose unit was omitted.
+fn retains_nothing(limit: &pb::Limit, value: u64) -> bool {
+    const RECORD_BYTES: u64 = 300;
+    match (limit.name.as_str(), value) {
+        _ if value == limit.value => false,
+        ("reclaims_max" | "feedback_tries_max" | "request_window" | "client_kept", _)
+        | ("finished_bytes_max", 0) => false,
+        // The quotas are unlimited by default.
+        (_, 0) => limit.default_value > 0,
+        _ => limit.unit() == pb::LimitUnit::Bytes && value < RECORD_BYTES,
     }
 }
 
@@ -148,6 +182,24 @@ mod tests {
         }
         for wrong in ["kept", "kept=3", "bytes=1M", "runs=many", "runs=-1"] {
             assert!(parse(wrong, &limits).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn limit_that_retains_nothing_is_recognized() {
+        for (name, unit, default_value, expected) in [
+            ("audit_max", pb::LimitUnit::Count, 9, [true, false]),
+            ("group_waiting_max", pb::LimitUnit::Count, 0, [false, false]),
+            ("finished_bytes_max", pb::LimitUnit::Bytes, 9, [false, true]),
+        ] {
+            let limit = pb::Limit {
+                name: name.into(),
+                unit: unit.into(),
+                value: 9,
+                default_value,
+                ..pb::Limit::default()
+            };
+            assert_eq!([0, 20].map(|value| retains_nothing(&limit, value)), expected, "{name}");
         }
     }
 }
