@@ -18,7 +18,9 @@ use crate::query::failures;
 use crate::schema::alarm::AlarmReading;
 use crate::schema::job_alarm::AlarmJob;
 use crate::schema::level::{HEALTH, Rule};
-use crate::schema::row::{HistoryRow, SKIPPED_BY_RESTORE, StopReason};
+use crate::schema::row::{
+    FinalState, HistoryRow, PeriodicRow, Recurrence, SKIPPED_BY_RESTORE, SkipReason, StopReason,
+};
 use crate::schema::run_summary::RunSummaryRow;
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
@@ -68,6 +70,32 @@ pub(crate) fn on_run_ended(
         }
         RunResult::Failure(_) | RunResult::Success | RunResult::Cancelled => Ok(()),
     }
+}
+
+/// Reports a dropped last occurrence like a dropped one-shot job, because the leader examines only active schedules.
+pub(crate) fn on_schedule_ended(
+    change: &mut Change<'_>,
+    (id, spec): (JobId, &JobSpec),
+    row: &PeriodicRow,
+) -> Result<(), BaseError> {
+    if !Rule::SharedAlarmsHideNoJob.applies_at(change.feature_level())
+        || !spec.extension.notify.on_failure
+        || matches!(row.recurrence, Recurrence::Stopped { .. })
+    {
+        return Ok(());
+    }
+    let run = RunId { job: id, number: row.next_number.saturating_sub(1) };
+    let state =
+        change.history_row(run)?.filter(|last| last.resolution().is_none()).map(|last| last.final_state);
+    if !matches!(
+        state,
+        Some(FinalState::Skipped { reason: SkipReason::Misfired | SkipReason::DeadlinePassed, .. })
+    ) {
+        return Ok(());
+    }
+    let why =
+        format!(", because it was too late, and the schedule has ended; see `raftsman job explain {run}`");
+    raise_skipped(change, (AlarmJob::new(id, spec, Some(run)), run), "-last", &why)
 }
 
 /// Ends the failing state of a periodic job, if the failures that caused it are closed.
@@ -216,6 +244,15 @@ fn one_shot_dropped(
     } else {
         return Ok(());
     };
+    raise_skipped(change, (job, run), suffix, &why)
+}
+
+fn raise_skipped(
+    change: &mut Change<'_>,
+    (job, run): (AlarmJob, RunId),
+    suffix: &str,
+    why: &str,
+) -> Result<(), BaseError> {
     let subject = failure_group::of_skipped(change, &job, suffix)?;
     let raised = change.alarm(AlarmRule::JobSkipped, &subject)?.filter(|row| row.is_raised());
     let count = raised.map_or(0, |row| row.reading.value).saturating_add(1);

@@ -139,6 +139,7 @@ pub enum Rule {
     /// Errors that differ in a short number, such as an exit code, have separate alarms.
     CodesTellErrorsApart,
     /// Routed tags separate the alarms of dropped one-shot jobs, and failures that share only a vague error notify again.
+    /// The dropped last occurrence of a schedule is reported like a dropped one-shot job.
     SharedAlarmsHideNoJob,
     /// A one-shot job that a restore skips raises `job_skipped`.
     RestoresReportSkips,

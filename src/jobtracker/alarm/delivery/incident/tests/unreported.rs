@@ -1,5 +1,7 @@
 //! Tests that sharing an alarm or an incident leaves no problem unreported.
 
+use raftsman_domain::MisfirePolicy;
+
 use super::*;
 
 const TASKS: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
@@ -96,5 +98,21 @@ fn failures_without_a_described_cause_notify_again() {
             world.run_until(second);
         }
         assert_eq!(labels(&world), vec!["WARNING"; messages], "{error} at level {level}");
+    }
+}
+
+#[test]
+fn dropped_last_occurrence_is_reported() {
+    let (first, count) = (Some(Timestamp::from_millis(1000)), Some(1));
+    let schedule = Schedule::Repeat(RepeatSchedule { interval: Millis::from_secs(1000), count, first });
+    let (spec, limit) = (JobSpec { schedule, ..one_shot("close") }, Millis::from_secs(5));
+    for spec in [
+        JobSpec { start_deadline: Some(limit), ..spec.clone() },
+        JobSpec { misfire: MisfirePolicy::Skip, misfire_after: limit, ..spec },
+    ] {
+        let mut world = world();
+        world.submit([spec]);
+        world.run_until(700);
+        assert_eq!(labels(&world), ["WARNING", "ENDED"]);
     }
 }
