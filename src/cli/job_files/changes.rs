@@ -286,6 +286,13 @@ impl<'a> Changes<'a> {
 
     pub(super) fn warnings(&self) -> Vec<String> {
         let mut lines = self.notes.clone();
+        for job in self.pruned.iter().filter(|job| job.is_active && job.is_declared_suspended) {
+            lines.push(format!(
+                "job {} is suspended by its file, so pruning can end its held runs, and stops a started workflow with \
+                 its cleanup steps; to let them finish, resume it before you prune",
+                job.task.task_id
+            ));
+        }
         for step in &self.resources {
             lines.extend(step.warning.iter().map(|text| format!("{}: {text}", step.entry.place)));
         }

@@ -343,6 +343,7 @@ pub(super) struct Obsolete {
     pub(super) task: pb::TaskKey,
     pub(super) job_id: String,
     pub(super) is_active: bool,
+    pub(super) is_declared_suspended: bool,
 }
 
 /// Returns the jobs that `--prune` removes, ordered by set.
@@ -367,6 +368,7 @@ pub(super) async fn obsolete(
                     task,
                     job_id: member.job_id,
                     is_active: member.active,
+                    is_declared_suspended: member.declared_suspended,
                 });
             }
         }

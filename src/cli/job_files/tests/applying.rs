@@ -243,6 +243,7 @@ fn on_demand_job_returns_after_a_cancel_and_loses_held_runs_in_a_prune() {
     it.expect("", file, "1 created");
     let id = it.first_job();
     it.state().trigger(id);
+    it.fork().expect("--prune --allow-empty", "set: s", "can end its held runs");
     it.expect("--prune --allow-empty", "set: s", "1 pruned");
     assert!(it.state().jobs()[0].end_time.is_some());
 }
