@@ -1,14 +1,11 @@
 //! `raftsman cluster limits`: shows and changes the cluster-wide limits, such as retention periods.
 
-use std::io::{self, IsTerminal as _};
-
 use raftsman_client::JobClient;
 use raftsman_domain::Millis;
 use raftsman_protocol::size::parse_size;
 use raftsman_protocol::{display_limit_meaning, is_limit_name, limit_display_name, pb};
 
 use super::GlobalOptions;
-use super::cluster::confirm;
 use super::common::connect::{cluster, new_idempotency};
 use super::common::failure::{CommandResult, Failure};
 use super::common::json::{JsonObject, to_json};
@@ -34,7 +31,7 @@ impl LimitsCommand {
             let changes = self.changes.iter().map(|change| parse(change, &limits));
             let changes: Vec<_> =
                 changes.collect::<Result<_, _>>().map_err(|wrong| Failure::usage("--set", wrong))?;
-            confirm_losses(&changes, &limits)?;
+            warn_of_losses(&changes, &limits);
             let set = async |via, request| cluster(via).set_limits(request).await;
             let request = pb::SetLimitsRequest { changes, idempotency: new_idempotency() };
             limits = client.call(request, set).await?.limits;
@@ -45,21 +42,14 @@ impl LimitsCommand {
     }
 }
 
-/// Asks a person before a limit discards all records. Scripts get only a warning, so that they keep working.
-fn confirm_losses(changes: &[pb::LimitChange], limits: &[pb::Limit]) -> CommandResult {
+/// Warns of a limit that discards all records. A prompt would block released scripts.
+fn warn_of_losses(changes: &[pb::LimitChange], limits: &[pb::Limit]) {
     for change in changes {
         let limit = limits.iter().find(|limit| limit.name == change.name);
         let Some(limit) = limit.filter(|limit| retains_nothing(limit, change.value)) else { continue };
         let (name, value) = (limit_display_name(&limit.name), show(limit.unit(), change.value));
-        let action = format!("set {name} to {value}, which retains no records and does not mean unlimited");
-        if io::stdin().is_terminal() && io::stderr().is_terminal() {
-            confirm(&action, false)
-                .map_err(|_| Failure::usage("--set", "was not confirmed; nothing changed"))?;
-        } else {
-            warn(format_args!("this will {action}"));
-        }
+        warn(format_args!("{name}={value} retains no records, and does not mean unlimited"));
     }
-    Ok(())
 }
 
 /// Recognizes a 0 that was meant as unlimited, and a size whose unit was omitted.
