@@ -136,10 +136,20 @@ fn rejection_in_a_late_batch_changes_nothing() {
     let dev = DevCluster::start();
     check(&dev, "apply --set other", &file_of([1099]), (0, "1 created"));
     let file = file_of(0..1100);
-    let (code, _, stderr) = with_file(&dev.address, "apply --set large", &file, "");
+    let (code, _, stderr) = with_file(&dev.address, "apply --set large --request-timeout 100s", &file, "");
     assert!(code != 0 && stderr.contains("<stdin>:1102:"), "{code}: {stderr}");
-    check(&dev, "apply --set large --take-over", &file, (0, "1099 created, 0 updated, 1 unchanged"));
-    check(&dev, "apply --set large --prune", &file, (0, "1100 unchanged, 0 ended, 0 pruned"));
+    check(
+        &dev,
+        "apply --set large --request-timeout 100s --take-over",
+        &file,
+        (0, "1099 created, 0 updated, 1 unchanged"),
+    );
+    check(
+        &dev,
+        "apply --set large --request-timeout 100s --prune",
+        &file,
+        (0, "1100 unchanged, 0 ended, 0 pruned"),
+    );
 }
 
 #[test]
