@@ -1,4 +1,4 @@
-//! Tests services whose standard error nobody reads, and which receive SIGHUP.
+//! Tests services whose standard error is not read, and which receive SIGHUP.
 
 use std::io::Write as _;
 use std::os::fd::OwnedFd;
