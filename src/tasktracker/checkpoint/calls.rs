@@ -5,10 +5,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 use pb::CheckpointKind as Kind;
 use pb::write_checkpoint_request::Operation;
 use raftsman_domain::checkpoint::limits::VALUE_BYTES_MAX;
 use raftsman_protocol::pb;
+use tokio::task::JoinSet;
 
 use super::state::{Halt, State};
 use super::waits::RACE_ADVICE;
@@ -118,8 +121,13 @@ impl<'a> Checkpoints<'a> {
 
     pub(super) async fn claim(self, name: &str, kind: Kind) -> JobResult<Option<pb::Checkpoint>> {
         self.state.check()?;
-        if self.context.push.has_checkpoints() {
-            self.state.loaded.get_or_try_init(|| Box::pin(self.read_all())).await?;
+        if self.context.push.has_checkpoints() && !self.state.loaded.initialized() {
+            let context = self.context.clone();
+            in_background(Box::pin(async move {
+                let checkpoints = context.checkpoints();
+                checkpoints.state.loaded.get_or_try_init(|| checkpoints.read_all()).await.copied()
+            }))
+            .await?;
         }
         self.state.names.lock().claim(name, kind).map_err(|why| self.reject(why))
     }
@@ -200,6 +208,19 @@ impl Drop for RunningOnce<'_> {
     fn drop(&mut self) {
         self.checkpoints.state.names.lock().end_once(self.name);
     }
+}
+
+/// Runs a call that blocks other calls. It continues even if its caller is not polled, as happens to a pinned future while
+/// another branch of `select!` runs. Dropping the caller cancels it.
+pub(super) async fn in_background<T: Send + 'static>(
+    mut call: BoxFuture<'static, JobResult<T>>,
+) -> JobResult<T> {
+    if let Some(result) = call.as_mut().now_or_never() {
+        return result;
+    }
+    let mut task = JoinSet::new();
+    task.spawn(call);
+    task.join_next().await.expect("the set has a task")?
 }
 
 pub(super) fn request(name: &str, operation: Operation) -> pb::WriteCheckpointRequest {

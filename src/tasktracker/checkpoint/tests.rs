@@ -196,3 +196,31 @@ async fn error_in_try_join_lets_running_work_finish_and_starts_no_more() {
         assert_eq!(execute(resume, "", &run).await.lines, ["INFO later"], "{case}");
     }
 }
+
+#[tokio::test]
+async fn wait_that_is_not_polled_blocks_no_other_call() {
+    async fn auction(context: JobContext, _: Case) -> JobResult<u32> {
+        // A write in memory never yields, so the test holds the lock as another wait's request would.
+        let request = context.stop.checkpoints.state().turn.write().await;
+        let mut end = std::pin::pin!(context.wait("end", HOUR));
+        for _poll in 0..2 {
+            assert!(end.as_mut().now_or_never().is_none());
+            tokio::time::sleep(ending::TICK * 2).await;
+        }
+        drop(request);
+        work(&context, "bid").await
+    }
+    assert_eq!(execute(auction, "", &TestCheckpoints::new()).await.result, "7");
+}
+
+#[tokio::test]
+async fn request_continues_while_its_caller_is_not_polled() {
+    let (sender, finished) = tokio::sync::oneshot::channel();
+    let mut caller = std::pin::pin!(calls::in_background(Box::pin(async move {
+        tokio::task::yield_now().await;
+        Ok(sender.send(()).is_ok())
+    })));
+    assert!(caller.as_mut().now_or_never().is_none());
+    finished.await.unwrap();
+    assert!(caller.await.unwrap());
+}

@@ -8,7 +8,7 @@ use pb::CheckpointKind as Kind;
 use pb::write_checkpoint_request::Operation;
 use raftsman_protocol::{duration, pb};
 
-use super::calls::{describe, request};
+use super::calls::{describe, in_background, request};
 use super::ending::{TICK, pause_while};
 use super::wait_order::{HEAD_START, WaitOrder};
 use super::{ENCLOSING_ONCE, SignalTimeout};
@@ -121,33 +121,10 @@ impl OpenWait {
 
     /// Sends all pending waits, and returns whether it did.
     async fn send_if_due(&self) -> JobResult<bool> {
-        let checkpoints = self.context.checkpoints();
-        let is_due = || self.order().is_request_due(self.idle_time());
-        if !is_due() {
+        if !self.order().is_request_due(self.idle_time()) {
             return Ok(false);
         }
-        let _turn = checkpoints.state.turn.write().await;
-        checkpoints.store_dropped_results().await?;
-        checkpoints.check_job_is_running()?;
-        checkpoints.state.check()?;
-        let has_once = checkpoints.state.names.lock().running_once().is_some();
-        let pending = self.order().pending();
-        let Some(((name, operation), others)) = pending.split_first().filter(|_| !has_once && is_due())
-        else {
-            return Ok(false);
-        };
-        let are_preceded = pending.iter().all(|(name, _)| self.order().preceded_by.contains_key(name));
-        let keep_running = are_preceded && !self.order().may_park(self.idle_time());
-        if are_preceded && !keep_running {
-            self.context.biz_logger().warn(IDLE_WARNING);
-        }
-        let concurrent_waits =
-            others.iter().map(|(name, operation)| request(name, operation.clone())).collect();
-        let all =
-            pb::WriteCheckpointRequest { concurrent_waits, keep_running, ..request(name, operation.clone()) };
-        let response = checkpoints.send(&describe(name, operation), all).await?;
-        self.order().record(&pending, response);
-        Ok(true)
+        in_background(Box::pin(send_pending(self.context.clone(), self.idle_time()))).await
     }
 
     fn idle_time(&self) -> Duration {
@@ -179,4 +156,31 @@ impl Drop for OpenWait {
             order.has_dropped_receive = true;
         }
     }
+}
+
+async fn send_pending(context: JobContext, idle_time: Duration) -> JobResult<bool> {
+    let checkpoints = context.checkpoints();
+    let order = || checkpoints.state.waits.lock();
+    let is_due = || order().is_request_due(idle_time);
+    // The lock is fair, so queueing behind a call that is not being polled would block every later call.
+    let Ok(_turn) = checkpoints.state.turn.try_write() else { return Ok(false) };
+    checkpoints.store_dropped_results().await?;
+    checkpoints.check_job_is_running()?;
+    checkpoints.state.check()?;
+    let has_once = checkpoints.state.names.lock().running_once().is_some();
+    let pending = order().pending();
+    let Some(((name, operation), others)) = pending.split_first().filter(|_| !has_once && is_due()) else {
+        return Ok(false);
+    };
+    let are_preceded = pending.iter().all(|(name, _)| order().preceded_by.contains_key(name));
+    let keep_running = are_preceded && !order().may_park(idle_time);
+    if are_preceded && !keep_running {
+        context.biz_logger().warn(IDLE_WARNING);
+    }
+    let concurrent_waits = others.iter().map(|(name, operation)| request(name, operation.clone())).collect();
+    let all =
+        pb::WriteCheckpointRequest { concurrent_waits, keep_running, ..request(name, operation.clone()) };
+    let response = checkpoints.send(&describe(name, operation), all).await?;
+    order().record(&pending, response);
+    Ok(true)
 }
