@@ -1,7 +1,9 @@
 """Checkpoints inside transactions: a run either has all its rows, or does not succeed."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
-from django.db import transaction
+from django.db import connection, connections, transaction
 
 from raftsman import JobContext, TaskTracker
 from raftsman.django import get_client, submit_via_outbox
@@ -29,24 +31,61 @@ def cursor(ctx):
         assert ctx.load("row") == 1
 
 
-@pytest.mark.parametrize("work", [once_that_writes, once_that_reads, cursor])
-@pytest.mark.parametrize("ending", ["failure", "snooze", "failure after the commit"])
+def cursor_after_raw_sql(ctx):
+    with connection.execute_wrapper(lambda execute, sql, *rest: execute(f"/* import */ WITH one AS (SELECT 1) {sql}", *rest)):
+        ctx.load("row")
+        connection.execute_wrappers.reverse()  # The SDK must see the rewritten statement.
+        cursor(ctx)
+        connection.execute_wrappers.reverse()
+
+
+@pytest.mark.parametrize("work", [once_that_writes, once_that_reads, cursor, cursor_after_raw_sql])
+@pytest.mark.parametrize("ending", ["failure", "snooze", "failure after the commit", "failing hook", "snooze after a rollback"])
 def test_run_does_not_succeed_without_its_rows(unique, work, ending):
     tracker = TaskTracker(unique)
 
     @tracker.job("work", max_retries=1, retry_delay=0.001)
     def job(ctx: JobContext):
         with transaction.atomic():
+            if ctx.attempt == 1 and ending == "failing hook" and work is not once_that_reads:
+                transaction.on_commit(lambda: 1 / 0)
             work(ctx)
             if ctx.attempt == 1 and ending == "snooze":
                 ctx.snooze(0.001)
             assert ctx.attempt > 1 or ending != "failure"
+            rolls_back = ctx.attempt == 1 and ending == "snooze after a rollback"
+            transaction.set_rollback(rolls_back)
+        if rolls_back:
+            ctx.snooze(0.001)
         assert ctx.attempt > 1 or work is once_that_reads
 
     with tracker:
         run = get_client().submit(job, node_group=unique).wait(TIMEOUT)
-    if (work, ending) in [(once_that_writes, "failure"), (once_that_writes, "snooze"), (cursor, "snooze")]:
+    fatal_endings = {once_that_writes: ["failure", "snooze", "snooze after a rollback"], once_that_reads: []}
+    if ending in fatal_endings.get(work, ["snooze"]):
         assert run.state == "FAILED"
         assert "checkpoint 'row' did not commit" in run.error
     else:
         assert (run.state, OutboxJob.objects.count()) == ("SUCCEEDED", 1)
+
+
+def test_cursor_follows_the_transaction_of_another_thread(unique):
+    tracker = TaskTracker(unique)
+
+    @transaction.atomic
+    def batch(ctx):
+        write()
+        ctx.save("row", 1)
+        assert ctx.attempt > 1
+
+    @tracker.job("work", max_retries=1, retry_delay=0.001)
+    def job(ctx: JobContext):
+        if not ctx.load("row"):
+            with ThreadPoolExecutor(1) as pool:
+                result = pool.submit(batch, ctx)
+                pool.submit(connections.close_all)
+            result.result()
+
+    with tracker:
+        run = get_client().submit(job, node_group=unique).wait(TIMEOUT)
+    assert (run.state, OutboxJob.objects.count()) == ("SUCCEEDED", 1)

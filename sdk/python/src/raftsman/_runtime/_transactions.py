@@ -13,7 +13,11 @@ from typing import Any, Callable
 
 from . import _django
 
-_WRITE = re.compile(r"\s*(INSERT|UPDATE|DELETE|MERGE|REPLACE)\b", re.IGNORECASE)
+#: The keyword may follow comments or a WITH clause. A plain SELECT, a row lock and the function REPLACE are not writes.
+_WRITE = re.compile(
+    r"(?![\s(]*SELECT\b).*?\b(INSERT|(?<!FOR )(?<!KEY )UPDATE|DELETE|MERGE|REPLACE(?!\s*\()|CALL|TRUNCATE)\b",
+    re.IGNORECASE | re.DOTALL,
+)
 
 
 class Transactions:
@@ -23,11 +27,12 @@ class Transactions:
         self._warn = warn
         self._results: list[tuple[str, _Commit]] = []
         self._cursors: dict[str, list[tuple[dict[str, str], _Commit]]] = {}
+        self._has_observed = False
 
     @contextlib.contextmanager
     def around_once(self, name: str) -> Iterator[None]:
         """Records whether the function leaves writes or commit hooks in an enclosing transaction."""
-        before = [(log, log.position()) for log in _open_transactions()]
+        before = [(log, log.position()) for log in self._open_transactions()]
         yield
         for log, position in before:
             if log.position() != position:
@@ -37,7 +42,7 @@ class Transactions:
 
     def defer_cursor(self, name: str, value: dict[str, str], store: Callable[[], None]) -> bool:
         """Returns whether `store` will be called after a commit."""
-        for log in _open_transactions():
+        for log in self._open_transactions():
             if log.has_uncommitted_writes():
                 self._cursors.setdefault(name, []).append((value, _Commit(log.connection, store)))
                 return True
@@ -46,18 +51,31 @@ class Transactions:
 
     def deferred_cursor(self, name: str) -> dict[str, str] | None:
         """Returns the last value that still waits for its commit."""
-        if not _open_transactions():
+        if not self._open_transactions():
             return None
         return next((value for value, commit in reversed(self._cursors.get(name, [])) if commit.is_pending()), None)
 
     def wait_problem(self) -> str | None:
-        """Returns the error of a wait that would roll back checkpointed work."""
+        """Returns the error of a wait that follows or causes a rollback of checkpointed work."""
         cursors = [(name, saves[-1][1]) for name, saves in list(self._cursors.items()) if saves]
-        return _problem([name for name, commit in self._results + cursors if commit.is_pending()])
+        return self.retry_problem() or _problem([name for name, commit in cursors if commit.is_pending()])
 
     def retry_problem(self) -> str | None:
         """Returns the error of a failed execution whose retry would skip work that was rolled back."""
         return _problem([name for name, commit in self._results if not commit.has_happened])
+
+    def _open_transactions(self) -> list[_WriteLog]:
+        """Also begins to observe this thread's other connections."""
+        logs = []
+        for connection in _django.connections():
+            known = next((each for each in connection.execute_wrappers if isinstance(each, _WriteLog)), None)
+            log = known or _WriteLog(connection)
+            if connection.in_atomic_block:
+                logs.append(log)
+                if self._has_observed and not known:
+                    log.note_write()  # The job has moved to another thread, whose statements so far are unknown.
+        self._has_observed = True
+        return logs
 
 
 class _Commit:
@@ -66,6 +84,8 @@ class _Commit:
     def __init__(self, connection: Any, action: Callable[[], None]) -> None:
         self._connection, self._action, self.has_happened = connection, action, False
         connection.on_commit(self)
+        # A hook that raises skips the later ones although the rows are committed, so this precedes the application's hooks.
+        connection.run_on_commit.sort(key=lambda hook: not isinstance(hook[1], _Commit))
 
     def __call__(self) -> None:
         self.has_happened = True
@@ -84,27 +104,20 @@ class _WriteLog:
         connection.execute_wrappers.insert(0, self)  # Django removes temporary wrappers from the end.
 
     def __call__(self, execute: Callable[..., Any], sql: object, *arguments: Any) -> Any:
-        if self.connection.in_atomic_block and isinstance(sql, str) and _WRITE.match(sql):
-            self._count += 1
-            if not self.has_uncommitted_writes():
-                self._commit = _Commit(self.connection, lambda: None)
+        if self.connection.in_atomic_block and _WRITE.match(str(sql)):
+            self.note_write()
         return execute(sql, *arguments)
+
+    def note_write(self) -> None:
+        self._count += 1
+        if not self.has_uncommitted_writes():
+            self._commit = _Commit(self.connection, lambda: None)
 
     def position(self) -> tuple[int, int]:
         return self._count, len(self.connection.run_on_commit)
 
     def has_uncommitted_writes(self) -> bool:
         return self._commit is not None and self._commit.is_pending()
-
-
-def _open_transactions() -> list[_WriteLog]:
-    """Also begins to observe this thread's other connections."""
-    logs = []
-    for connection in _django.connections():
-        log = next((each for each in connection.execute_wrappers if isinstance(each, _WriteLog)), None) or _WriteLog(connection)
-        if connection.in_atomic_block:
-            logs.append(log)
-    return logs
 
 
 def _problem(names: list[str]) -> str | None:
