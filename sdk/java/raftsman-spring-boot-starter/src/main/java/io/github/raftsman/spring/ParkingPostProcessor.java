@@ -16,6 +16,7 @@ import org.springframework.aop.support.AopUtils;
 import org.springframework.aop.support.DefaultPointcutAdvisor;
 import org.springframework.aop.support.annotation.AnnotationMatchingPointcut;
 import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.core.NestedExceptionUtils;
 import org.springframework.core.annotation.AnnotatedElementUtils;
 
 /**
@@ -60,8 +61,8 @@ final class ParkingPostProcessor implements BeanPostProcessor {
         try {
             return call.proceed();
         } catch (JobParkedError | Exception thrown) {
-            // A future or a reflective call wraps the error.
-            boolean isParking = thrown instanceof JobParkedError || thrown.getCause() instanceof JobParkedError;
+            // A future or a reflective call wraps the error, and the runner may wrap that checked exception again.
+            boolean isParking = NestedExceptionUtils.getMostSpecificCause(thrown) instanceof JobParkedError;
             if (!isParking || !isRunnerOf(job, call)) {
                 throw thrown;
             }

@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.github.raftsman.Job;
 import io.github.raftsman.JobContext;
+import io.github.raftsman.JobParkedError;
 import io.github.raftsman.JobRunnerItem;
 import io.github.raftsman.JobTester;
 import io.github.raftsman.TaskTracker;
@@ -13,6 +14,7 @@ import io.micrometer.observation.ObservationRegistry;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.concurrent.ExecutionException;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -63,6 +65,24 @@ class ParkingTest {
         }
     }
 
+    @EnableTransactionManagement
+    static class WrappedError {
+        @Bean
+        Waiter waiter() {
+            return new Waiter() {
+                @Override
+                @JobRunnerItem("wait")
+                public int run(JobContext job) {
+                    try {
+                        return super.run(job);
+                    } catch (JobParkedError parked) {
+                        throw new IllegalStateException(new ExecutionException(parked));
+                    }
+                }
+            };
+        }
+    }
+
     class Transactions extends AbstractPlatformTransactionManager {
         @Override
         protected Object doGetTransaction() {
@@ -84,7 +104,7 @@ class ParkingTest {
     }
 
     @ParameterizedTest
-    @ValueSource(classes = {InterfaceProxy.class, ScopedClassProxy.class})
+    @ValueSource(classes = {InterfaceProxy.class, ScopedClassProxy.class, WrappedError.class})
     void parkingCommitsTheTransactionAndAFailureRollsItBack(Class<?> configuration) {
         UnreachableCluster.application()
                 .withUserConfiguration(configuration)
