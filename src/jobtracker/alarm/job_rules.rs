@@ -32,7 +32,8 @@ impl JobRules<'_> {
                 || self.rows.meta().feature_level >= HEALTH;
             rule.is_about_jobs()
                 && problem.condition != Condition::Failed
-                && (problem.condition != Condition::Skipped || problem.spec.is_periodic())
+                && (problem.condition != Condition::Skipped
+                    || !self.health.keeps_dropped_runs_open(&problem.spec))
                 && is_known
                 && self.options.is_enabled(rule)
         })

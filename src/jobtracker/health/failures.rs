@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, JobSpec, RunId, Scope, Timestamp};
 use raftsman_state_machine::query::failures::{FailureState, error_cause, failure_group};
+use raftsman_state_machine::schema::level::Rule;
 use raftsman_state_machine::schema::row::{HistoryRow, JobRow};
 use raftsman_state_machine::schema::run_summary::RunSummaryRow;
 use raftsman_state_machine::{BaseError, RunState, SKIPPED_BY_RESTORE};
@@ -23,6 +24,12 @@ impl Health<'_> {
         self.rows.open_failures(scope)
     }
 
+    /// Whether the dropped runs of the job are open failures, whose alarm the state machine raises.
+    pub(crate) fn keeps_dropped_runs_open(&self, spec: &JobSpec) -> bool {
+        !spec.is_periodic()
+            || spec.is_on_demand() && Rule::EachTriggerIsReported.applies_at(self.rows.meta().feature_level)
+    }
+
     /// Reports a finished run whose failure is open.
     pub(super) fn open_failure(
         &self,
@@ -32,11 +39,7 @@ impl Health<'_> {
         if self.rows.failure_state_of(run, row, spec)? != FailureState::Open {
             return Ok(None);
         }
-        let problem = if row.has_failed() {
-            Problem::failure((run, spec), row.ended, 1, row.failure_text())
-        } else {
-            Problem::dropped((run, spec), row)
-        };
+        let problem = Problem::unsuccessful((run, spec), row);
         let failure_group = Some(failure_group((run.job, spec), row));
         Ok(Some(Problem { failure_group, outcome_unknown: row.extension.outcome_unknown, ..problem }))
     }
@@ -82,7 +85,7 @@ impl Health<'_> {
         };
         let problem = of_last
             .filter(|problem| problem.run == Some(run))
-            .unwrap_or_else(|| Problem::failure((run, &job.spec), row.ended, 1, row.failure_text()));
+            .unwrap_or_else(|| Problem::unsuccessful((run, &job.spec), &row));
         let failure_group = row.resolution().is_none().then(|| failure_group((id, &job.spec), &row));
         Ok(Some(Problem { failure_group, outcome_unknown: row.extension.outcome_unknown, ..problem }))
     }
@@ -107,7 +110,11 @@ impl Problem {
         Problem { run: Some(run), ..problem }.with_error(error)
     }
 
-    fn dropped((run, spec): (RunId, &Arc<JobSpec>), row: &HistoryRow) -> Problem {
+    /// Describes a run that has failed or was dropped.
+    fn unsuccessful((run, spec): (RunId, &Arc<JobSpec>), row: &HistoryRow) -> Problem {
+        if row.has_failed() {
+            return Problem::failure((run, spec), row.ended, 1, row.failure_text());
+        }
         let (code, why, cause) = if row.error == SKIPPED_BY_RESTORE {
             ("skipped_by_restore", BECAUSE_OF_RESTORE, Cause::Restore)
         } else {

@@ -62,7 +62,9 @@ impl Health<'_> {
     ) -> Result<Option<Problem>, BaseError> {
         // The summary lists no skipped runs, so this spares almost every job the search.
         let after_last_result = summary.recent.first().map_or(0, |run| run.number + 1);
-        if after_last_result + u64::from(periodic.active_runs) >= periodic.next_number {
+        if after_last_result + u64::from(periodic.active_runs) >= periodic.next_number
+            || self.keeps_dropped_runs_open(&job.spec)
+        {
             return Ok(None);
         }
         for run in self.rows.runs(id, Order::Newest, None, NEWEST_RUNS_MAX)?.rows {

@@ -36,7 +36,15 @@ pub(crate) fn on_run_ended(
 ) -> Result<(), BaseError> {
     let (policy, level) = (spec.extension.notify, change.feature_level());
     let result = match RunResult::of(history, stop) {
-        None if history.is_dropped() && policy.on_failure && !spec.is_periodic() && level >= HEALTH => {
+        None if history.is_dropped()
+            && (!spec.is_periodic() && level >= HEALTH || reports_each_trigger(change, spec)) =>
+        {
+            if history.is_dropped_trigger(spec) {
+                failed_triggers::record(change, (run, spec), history, RunResult::Failure(&history.error))?;
+            }
+            if !policy.on_failure {
+                return Ok(());
+            }
             return one_shot_dropped(change, AlarmJob::new(run.job, spec, Some(run)), (run, history));
         }
         None => return Ok(()),
@@ -70,6 +78,10 @@ pub(crate) fn on_run_ended(
         }
         RunResult::Failure(_) | RunResult::Success | RunResult::Cancelled => Ok(()),
     }
+}
+
+fn reports_each_trigger(change: &Change<'_>, spec: &JobSpec) -> bool {
+    spec.is_on_demand() && Rule::EachTriggerIsReported.applies_at(change.feature_level())
 }
 
 /// Reports a dropped last occurrence like a dropped one-shot job, because the leader examines only active schedules.
@@ -174,6 +186,9 @@ fn periodic_failed(
             reading(failures, threshold, text, main.extension.job.as_ref().map_or("", |first| &first.error));
         rows::recount(change, job.subject(), main, &reading)?;
         return further_causes::raise(change, job, failures, threshold);
+    }
+    if reports_each_trigger(change, spec) {
+        rows::renotify_if_quiet(change, &job.subject(), &job)?;
     }
     rows::raise(
         change,

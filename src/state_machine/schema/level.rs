@@ -143,6 +143,9 @@ pub enum Rule {
     SharedAlarmsHideNoJob,
     /// A one-shot job that a restore skips raises `job_skipped`.
     RestoresReportSkips,
+    /// The runs of an on-demand job are reported like one-shot jobs: a dropped one is an open failure and raises
+    /// `job_skipped`, and a failure after a quiet period notifies again.
+    EachTriggerIsReported,
     /// A disconnected TaskTracker with executions gets time to reconnect before another process can take its identity.
     IdentitiesSurviveReconnects,
 }

@@ -79,7 +79,7 @@ fn counts(snapshot: &Snapshot<'_>, alarm: &AlarmView, failure: &OpenFailure) -> 
     };
     let is_similar = || {
         (&spec.node_group, &spec.extension.owner) == (&job.node_group, &job.owner)
-            && !spec.is_periodic()
+            && (!spec.is_periodic() || alarm.rule == AlarmRule::JobSkipped)
             && has_same_cause()
     };
     failure.run.job == job.job && (!alarm.is_further_cause() || has_same_cause())
@@ -128,7 +128,11 @@ fn works_again(snapshot: &Snapshot<'_>, alarm: &AlarmView, job: &AlarmJob) -> Re
     {
         return Ok(false);
     }
-    if rows.run_summary(job.job)?.is_some_and(|summary| summary.last_success >= Some(alarm.row.raised))
+    // The success of another request to an on-demand job says nothing about the run that was stuck.
+    let is_about_one_request = !matches!(alarm.rule, AlarmRule::JobFailed | AlarmRule::JobStale)
+        && rows.job_row(job.job)?.is_some_and(|row| row.spec.is_on_demand());
+    if !is_about_one_request
+        && rows.run_summary(job.job)?.is_some_and(|summary| summary.last_success >= Some(alarm.row.raised))
         || alarm.rule == AlarmRule::JobFailed && job.run.map_or(Ok(false), |run| rows.is_repaired(run))?
     {
         return Ok(true);
@@ -143,6 +147,10 @@ fn works_again(snapshot: &Snapshot<'_>, alarm: &AlarmView, job: &AlarmJob) -> Re
         // The alarm of a halted key can name the run that has failed.
         Some(RunState::Ended(row)) if row.extension.retried_by.is_some() => is_made_up_for(snapshot, alarm)?,
         Some(RunState::Ended(row)) => row.final_state == FinalState::Succeeded,
+        Some(RunState::Active(live)) if alarm.rule == AlarmRule::JobSlow => live.retries == 0,
+        Some(RunState::Active(_)) if alarm.rule == AlarmRule::JobBlocked => {
+            !snapshot.problems(job.job)?.iter().any(|problem| problem.lacks_worker)
+        }
         Some(RunState::Active(_)) | None => true,
     })
 }

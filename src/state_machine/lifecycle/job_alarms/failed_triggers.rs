@@ -24,10 +24,12 @@ pub(super) fn record(
     if !spec.is_on_demand() || !Rule::FailuresStayOpen.applies_at(change.feature_level()) {
         return Ok(());
     }
-    let Some(old) = change.run_summary(run.job)? else { return Ok(()) };
+    let old = change.run_summary(run.job)?.unwrap_or_default();
     let mut tracked = old.extension.failed_triggers.clone();
     match result {
-        _ if history.has_failed() && !history.extension.failure_closed => {
+        _ if (history.has_failed() || history.is_dropped_trigger(spec))
+            && !history.extension.failure_closed =>
+        {
             if tracked.len() == TRACKED_MAX {
                 tracked.remove(TRACKED_MAX / 2);
             }

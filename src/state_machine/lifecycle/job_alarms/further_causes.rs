@@ -51,6 +51,7 @@ pub(super) fn raise(
     threshold: i64,
 ) -> Result<(), BaseError> {
     let subject = failure_group::choose_further(change, &job)?;
+    rows::renotify_if_quiet(change, &subject, &job)?;
     let text = format!("another run of job {} in node group {} failed", job.task_id, job.node_group);
     rows::raise(
         change,

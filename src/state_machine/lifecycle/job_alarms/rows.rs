@@ -83,6 +83,21 @@ pub(crate) fn raise(
     change.put_untyped(Key::Alarm(rule, subject), Row::Alarm(Box::new(row)))
 }
 
+/// Makes a raised `job_failed` alarm of the job notify again, if its error has not been seen for a while.
+pub(super) fn renotify_if_quiet(
+    change: &mut Change<'_>,
+    subject: &AlarmSubject,
+    job: &AlarmJob,
+) -> Result<(), BaseError> {
+    let Some(mut row) = change.alarm(AlarmRule::JobFailed, subject)? else { return Ok(()) };
+    let is_own = row.extension.job.as_ref().is_some_and(|failed| failed.job == job.job);
+    if !is_own || !row.is_raised() || change.now().since(row.seen) < RENOTIFY_AFTER {
+        return Ok(());
+    }
+    row.notified.clear();
+    change.put_untyped(Key::Alarm(AlarmRule::JobFailed, subject.clone()), Row::Alarm(row))
+}
+
 /// Updates the count of a `job_failed` alarm, without recording that its own error was seen again.
 pub(super) fn recount(
     change: &mut Change<'_>,

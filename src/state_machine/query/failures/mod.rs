@@ -48,6 +48,11 @@ impl HistoryRow {
         matches!(self.final_state, FinalState::Skipped { reason, .. }
             if reason == SkipReason::DeadlinePassed || self.error == SKIPPED_BY_RESTORE)
     }
+
+    /// Whether a request to an on-demand job was dropped. A dropped retry does not count, because its original is open again.
+    pub(crate) fn is_dropped_trigger(&self, spec: &JobSpec) -> bool {
+        self.is_dropped() && spec.is_on_demand() && self.manual && self.extension.planned.is_none()
+    }
 }
 
 #[expect(clippy::missing_errors_doc, reason = "every method fails only if the disk cannot be read")]
@@ -116,7 +121,8 @@ pub(crate) fn state(
     row: &HistoryRow,
     spec: &JobSpec,
 ) -> Result<FailureState, BaseError> {
-    let is_failure = row.has_failed() || row.is_dropped() && !spec.is_periodic();
+    let is_failure =
+        row.has_failed() || row.is_dropped() && !spec.is_periodic() || row.is_dropped_trigger(spec);
     // The root of a workflow stands for its children.
     if !is_failure
         || row.extension.dismissed

@@ -25,12 +25,16 @@ impl Harness {
     }
 
     fn export(&mut self, second: u64, customer: &'static str, action: Action) {
+        self.request_export(second, customer);
+        self.execute(second, action, "");
+    }
+
+    fn request_export(&mut self, second: u64, customer: &'static str) {
         let job = JobRef::Id(self.run_of("export", 0).job);
         let operation =
             JobOperation { request: RequestKey::None, job, expected_revision: 0, reason: String::new() };
         let overrides = Arc::new(RunOverrides { payload: Some(customer.into()), ..RunOverrides::default() });
         self.apply(second, Command::TriggerWith(TriggerWith { operation, overrides }));
-        self.execute(second, action, "");
     }
 }
 
@@ -182,4 +186,21 @@ fn last_failure_of_a_schedule_can_be_dismissed_after_its_retention() {
     harness.dismiss(later, "monthly", 0);
     assert_eq!(harness.codes(later), []);
     assert_eq!(harness.raised_rules(), NOTHING);
+}
+
+#[test]
+fn dropped_trigger_stays_open_until_its_input_succeeds() {
+    let mut harness = Harness::new();
+    harness.submit(JobSpec {
+        start_deadline: Some(Millis::from_secs(5)),
+        ..one_shot("export").into_on_demand()
+    });
+    harness.request_export(1, "acme");
+    harness.apply(10, Command::Tick);
+    harness.export(11, "globex", Action::ExecuteSuccess);
+    assert_eq!(harness.evaluate(11), NOTHING);
+    assert_eq!(harness.raised_rules(), ["job_skipped"]);
+    assert_eq!(harness.codes(11), [("skipped_start_deadline", 1)]);
+    harness.export(21, "acme", Action::ExecuteSuccess);
+    assert_eq!(harness.codes(21), []);
 }

@@ -116,3 +116,35 @@ fn dropped_last_occurrence_is_reported() {
         assert_eq!(labels(&world), ["WARNING", "ENDED"]);
     }
 }
+
+#[test]
+fn failure_of_an_on_demand_job_notifies_again_after_a_quiet_period() {
+    for (level, messages) in [(NEWEST, 2), (CHECKPOINTS, 1)] {
+        let mut world = world_at(level);
+        world.errors.insert("", REFUSED);
+        world.submit([one_shot("export").into_on_demand()]);
+        for (customer, second) in [("acme", 30), ("globex", 700), ("initech", 730)] {
+            trigger(&mut world, "export", customer);
+            world.run_until(second);
+        }
+        assert_eq!(labels(&world), vec!["WARNING"; messages], "level {level}");
+    }
+}
+
+#[test]
+fn success_of_another_request_is_not_the_recovery_of_a_late_run() {
+    let (mut world, mut spec) = (world(), one_shot("export").into_on_demand());
+    spec.extension.finish_within = Some(Millis::from_secs(50));
+    spec.extension.notify.on_failure = false;
+    world.hung.insert("export");
+    world.submit([spec]);
+    trigger(&mut world, "export", "acme");
+    world.run_until(100);
+    world.hung.clear();
+    world.errors.insert("", REFUSED);
+    world.run_until(110);
+    world.errors.clear();
+    trigger(&mut world, "export", "globex");
+    world.run_until(250);
+    assert_eq!(labels(&world), ["WARNING", "ENDED"]);
+}
