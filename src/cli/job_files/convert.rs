@@ -350,7 +350,14 @@ pub(super) fn with_defaults(own: &Node, defaults: &Node, descriptor: Option<&Mes
             }
         }
     }
-    let taken: BTreeSet<Rc<str>> = own_entries.iter().map(|entry| slot(&entry.key)).collect();
+    // Unsetting another type of schedule must not remove the default one, because the job would then run at once.
+    let replaces = |entry: &&Entry| {
+        !entry.value.is_null()
+            || defaults.entry(&entry.key).is_some()
+            || &*slot(&entry.key) != "raftsman.v1.Job.schedule"
+    };
+    let taken: BTreeSet<Rc<str>> =
+        own_entries.iter().filter(replaces).map(|entry| slot(&entry.key)).collect();
     entries.extend(default_entries.iter().filter(|entry| !taken.contains(&slot(&entry.key))).cloned());
     Node::new(own.at, Content::Map(entries.into()))
 }

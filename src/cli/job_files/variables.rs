@@ -72,6 +72,8 @@ pub(super) struct Variables {
     declared: BTreeSet<Rc<str>>,
     /// For each name, the first place where a document that has not opted in seems to refer to it.
     unexpanded: BTreeMap<String, String>,
+    /// The warning for the first unquoted reference that puts `true` or `false` into a structured payload.
+    boolean_as_text: Option<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -100,6 +102,11 @@ impl Variables {
                 scope.declare(entry, self.given.get(&*entry.key));
             }
         }
+        if let Some(at) = scope.boolean_in_payload(&document) {
+            let problem = "payload: the variable is sent as text, not as a boolean; quote it if you mean that, or write \
+                           the payload as JSON text";
+            self.boolean_as_text.get_or_insert_with(|| format!("{}: {problem}", place(path, at)));
+        }
         let entries = document.entries().unwrap_or_default().iter().filter(|entry| &*entry.key != KEY);
         // An anchor under an `x-` key is expanded where it is used.
         let entries =
@@ -119,11 +126,11 @@ impl Variables {
         unknown.map(describe).collect()
     }
 
-    /// Describes the references that stayed text although another document declares their variable.
+    /// Describes the references that stayed text although another document declares their variable, and misread booleans.
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
         self.unexpanded.iter().filter(|(name, _)| self.declared.contains(name.as_str())).map(|(name, place)| {
             format!("{place}: {OPEN} {name} {CLOSE} stays text, because this document has no `{KEY}`; declare {name} here too")
-        })
+        }).chain(self.boolean_as_text.clone())
     }
 
     fn add_file(&mut self, source: &source::Source) -> Result<(), Vec<Problem>> {
@@ -179,6 +186,24 @@ impl Scope<'_> {
             "".into()
         });
         self.values.insert(Rc::clone(key), value);
+    }
+
+    fn boolean_in_payload(&self, document: &Node) -> Option<Position> {
+        let mut found = None;
+        let mut check = |node: &Node| {
+            if let Content::Plain(text) = &node.content
+                && let Some((name, "")) = text.strip_prefix(OPEN).and_then(reference)
+                && self.values.get(name).is_some_and(|value| matches!(&**value, "true" | "false"))
+            {
+                found = found.or(Some(node.at));
+            }
+        };
+        document.visit(&mut |node| {
+            if let Some(payload) = node.entry("payload").filter(|entry| entry.value.text().is_none()) {
+                payload.value.visit(&mut check);
+            }
+        });
+        found
     }
 
     fn entry(&mut self, entry: &Entry) -> Entry {

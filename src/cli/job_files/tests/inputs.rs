@@ -240,3 +240,15 @@ fn payload_word_that_stays_text_gets_a_warning() {
         assert_eq!(files.definitions[0].step_warnings().len(), count, "{payload}");
     }
 }
+
+#[test]
+fn boolean_variable_in_a_structured_payload_gets_a_warning() {
+    let head =
+        "variables: {a: false}\njobs:\n- task_id: a\n  node_group: g\n  kind: k\n  payload:\n    wipe:";
+    for (value, count) in [("${{ a }}", 1), ("'${{ a }}'", 0)] {
+        let root = directory(&[("a.yaml", &format!("{head} {value}\n"))]);
+        let mut variables = Variables::default();
+        read_paths(&[root.path().into()], None, &mut variables).unwrap();
+        assert_eq!(variables.warnings().count(), count);
+    }
+}

@@ -261,3 +261,11 @@ fn the_default_gate_is_not_merged_into_another_gate() {
         assert_eq!(job.gate.unwrap().limits.is_some(), inherits, "{own}");
     }
 }
+
+#[test]
+fn null_unsets_only_the_schedule_that_it_names() {
+    for (field, is_kept) in [("repeat", true), ("cron", false)] {
+        let text = format!("defaults: {{cron: {{expression: '@daily'}}}}\n{JOB}    {field}: null\n");
+        assert_eq!(jobs("a.yaml", text)[0].schedule.is_some(), is_kept);
+    }
+}
