@@ -10,12 +10,13 @@ use super::common::idempotency;
 use super::{change_gate, resume, retry, submit, suspend, update};
 use crate::lifecycle::active::is_active;
 use crate::lifecycle::{end, revision_history, start};
-use crate::query::job_set::{Decision, JobPlan, Planner, Step, has_same_work, pending_gates};
+use crate::query::job_set::{Decision, JobPlan, Planner, Step, has_same_work, moves_end, pending_gates};
 use crate::schema::command::{JobOperation, JobRef, RequestKey, Retry};
 use crate::schema::job_set::{
     AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, JobDefinition, SetMemberRow,
 };
 use crate::schema::key::Key;
+use crate::schema::level::Rule;
 use crate::schema::reply::Reply;
 use crate::schema::row::{JobRow, LoggedOperation, Recurrence, Requester, Row, StoredReply};
 use crate::schema::workflow::StepChoices;
@@ -191,11 +192,14 @@ fn create_job(
         true => submit::create_suspended(change, spec, Requester::of(&command.request, &reason(command)))?,
         false => submit::create_job(change, spec)?,
     };
-    if let (Some(used), Schedule::Repeat(repeat)) = (plan.used_count, &spec.schedule)
+    let is_extended = Rule::NewBoundsKeepInterval.applies_at(change.feature_level())
+        && plan.stored.as_ref().is_some_and(|earlier| moves_end(&earlier.spec, spec));
+    if let (Some(used), Schedule::Repeat(repeat)) =
+        (plan.used_count.or(is_extended.then_some(0)), &spec.schedule)
         && let Some(mut row) = change.periodic(id)?.map(Arc::unwrap_or_clone)
-        && let Recurrence::Grid { next, remaining: Some(remaining), .. } = &mut row.recurrence
+        && let Recurrence::Grid { next, remaining, .. } = &mut row.recurrence
     {
-        *remaining = remaining.saturating_sub(used);
+        *remaining = remaining.map(|left| left.saturating_sub(used));
         if let Some(earlier) = &plan.stored {
             let ended = earlier.end_marker.as_ref().map_or(change.now(), |(_, at)| *at);
             let has_fixed_times =

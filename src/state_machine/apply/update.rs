@@ -24,7 +24,7 @@ use crate::lifecycle::{end, fixed_delay, gates, occurrences, revision, revision_
 use crate::schema::command::Update;
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;
-use crate::schema::level::{COMPOSITION, JOB_SETS};
+use crate::schema::level::{COMPOSITION, JOB_SETS, Rule};
 use crate::schema::reply::{Reply, UpdateReply};
 use crate::schema::row::{
     ActiveRun, ActiveState, JobRow, LoggedOperation, PeriodicRow, Recurrence, Requester, StoredReply,
@@ -306,7 +306,10 @@ fn revised_periodic_row(
         _ if has_same_grid(old, new) => {}
         _ if occurrences::continues_plan(change, old, new) => row.continue_from(old_row, (old, new), now),
         (Schedule::Repeat(new), Schedule::Repeat(old)) => {
-            row.recurrence = revised_interval(old_row, (old, new), starts, (anchored, now))
+            let has_run =
+                row.next_number > 0 && Rule::NewBoundsKeepInterval.applies_at(change.feature_level());
+            let unanchored = if has_run { row.settled + new.interval } else { now };
+            row.recurrence = revised_interval(old_row, (old, new), starts, (anchored, unanchored, now))
         }
         _ => {
             row.recurrence = Recurrence::Planned { ahead: VecDeque::new(), ended: false, stalled: false };
@@ -321,12 +324,12 @@ fn revised_periodic_row(
 /// and a new first time counts from that time. Only `anchored` can put the next one in the past. The new count
 /// includes the occurrences that are already settled, unless the old schedule was endless and therefore did
 /// not count them. Without a first time, a new start anchors the grid. After a fixed delay, the new interval counts from
-/// the end of the last run.
+/// the end of the last run. A job that loses its first time or its start continues at `unanchored`.
 fn revised_interval(
     row: &PeriodicRow,
     (old, new): (&RepeatSchedule, &RepeatSchedule),
     (old_start, start): (Option<Timestamp>, Option<Timestamp>),
-    (anchored, now): (Option<Timestamp>, Timestamp),
+    (anchored, unanchored, now): (Option<Timestamp>, Timestamp, Timestamp),
 ) -> Recurrence {
     let (next, left) = match row.recurrence {
         Recurrence::Grid { next, remaining, .. } => (next, remaining),
@@ -342,7 +345,7 @@ fn revised_interval(
         None if start.is_some() && (start != old_start || old.first.is_some()) => {
             new.first_time(start, now.max(row.settled + Millis::new(1)))
         }
-        first if first != old.first || was_held_back => first.unwrap_or(now),
+        first if first != old.first || was_held_back => first.unwrap_or(unanchored),
         _ => counted_from.map_or(next, |from| from + new.interval),
     };
     let cannot_continue = new.interval != old.interval && (counted_from.is_none() || next < now);

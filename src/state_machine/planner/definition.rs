@@ -54,7 +54,7 @@ fn created(change: &mut Change<'_>, plan: &mut Plan, id: JobId, spec: &JobSpec) 
         // A submit asks for new work, whereas an edited file may only correct the steps.
         if is_applied
             && !spec.is_periodic()
-            && old.spec.schedule == spec.schedule
+            && (old.spec.schedule == spec.schedule || is_dead_workflow(rows, previous, &old)?)
             && has_same_input(Some(&old.spec), spec)
         {
             original = rows.resolve_run(previous, Purpose::Inspect)?;
@@ -74,6 +74,13 @@ fn created(change: &mut Change<'_>, plan: &mut Plan, id: JobId, spec: &JobSpec) 
         plan.warn(WarningCode::HistoryIncomplete, message.into());
     }
     Ok(())
+}
+
+fn is_dead_workflow(rows: &Rows<'_>, id: JobId, job: &JobRow) -> Result<bool, BaseError> {
+    let last = rows.finished_run(RunId { job: id, number: job.next_number.saturating_sub(1) })?;
+    Ok(!job.spec.is_periodic()
+        && job.spec.is_workflow()
+        && last.is_some_and(|run| run.final_state == FinalState::Dead))
 }
 
 /// Whether a repeat job has ended by reaching its count or its end, and not by being cancelled or pruned.
@@ -164,7 +171,7 @@ fn revised(
         && has_new_work
     {
         let message = format!(
-            "the edited steps start no run, because none is left to do or a person must decide; see `raftsman job retry {} --dry-run`",
+            "the edit starts no run, because nothing is left to do or a person must decide; see `raftsman job retry {} --dry-run`",
             RunId { job: id, number: job.next_number.saturating_sub(1) }
         );
         plan.warn(WarningCode::RunKeepsOldDefinition, message);

@@ -22,13 +22,16 @@ use crate::schema::job_set::{
 };
 use crate::schema::key::Key;
 use crate::schema::level::{COMPOSITION, Rule};
-use crate::schema::row::{ActiveRun, JobRow, OldSpecRow, PeriodicRow, Recurrence, Row, StopReason};
+use crate::schema::row::{
+    ActiveRun, FinalState, JobRow, OldSpecRow, PeriodicRow, Recurrence, Row, StopReason,
+};
 use crate::tables::base_store::BaseError;
 use crate::tables::digest::Digest;
 use crate::tables::row_reader::Rows;
 
 pub use gate_users::GateUsers;
 pub(crate) use gates::pending_gates;
+pub(crate) use used_count::moves_end;
 pub(crate) use work_hash::work_hash;
 
 /// What applying one definition would do.
@@ -89,7 +92,7 @@ pub(crate) enum Step {
     Replace(JobId),
     /// The job was pruned, and its last runs are still finishing.
     Restart(JobId),
-    /// An ended workflow gets the edited steps, and this retry runs those that have not succeeded.
+    /// An ended job gets the definition, and this retry runs the steps that have not succeeded.
     Continue(JobId, Option<RetryTarget>),
 }
 
@@ -150,12 +153,14 @@ impl Planner<'_, '_> {
         let situation = Situation::read(self.rows, definition, is_claimed)?;
         let mut decided = self.step(&situation);
         if matches!(decided, Ok((_, Step::Create)))
-            && !definition.extension.suspended
             && let Some((job, member)) = situation.stored.as_ref().zip(situation.member.as_ref())
             && member.set.is_some()
             && member.job == job.id
-            && let Some(step) = graph_edit::continuation(self.rows, job, &situation.continued)?
+            && let Some(step) = graph_edit::continuation(self.rows, (job, &**member), &situation.continued)?
         {
+            // A retry would start despite an existing suspension.
+            let stays_suspended = definition.extension.suspended && job.row.suspended.is_some();
+            let step = if stays_suspended { Step::Continue(job.id, None) } else { step };
             decided = Ok((ApplyOutcome::Updated, step));
         }
         let restores_gate = matches!(decided, Ok((ApplyOutcome::Unchanged, _)))
@@ -169,6 +174,14 @@ impl Planner<'_, '_> {
             Ok(decided) => decided,
             Err(refusal) => (ApplyOutcome::Refused(refusal), Step::Refuse),
         };
+        if outcome == ApplyOutcome::Ended
+            && self
+                .one_shot_member(&situation)
+                .is_some_and(|job| job.is_active() && !job.is_being_cancelled())
+            && situation.suspends(&ApplyOutcome::Updated).is_some()
+        {
+            outcome = ApplyOutcome::Updated;
+        }
         let suspends = situation.suspends(&outcome);
         let is_assumed_ended = outcome == ApplyOutcome::Ended && situation.work == Work::Unknown;
         let Situation {
@@ -250,6 +263,17 @@ impl Planner<'_, '_> {
         if it.created.is_on_demand() && !it.stored.as_ref().is_some_and(StoredJob::is_active) {
             return it.validate().map(|()| (ApplyOutcome::Created, Step::Create));
         }
+        // The retry of a dead job needs the corrected settings.
+        if let Some(job) = self.one_shot_member(it).filter(|_| it.is_dead)
+            && (it.continued.extension.workflow.is_some()
+                || it.continued.secret_params != job.row.spec.secret_params)
+            && it.continued.node_group == job.row.spec.node_group
+            && work_hash(&it.continued) == work_hash(&job.row.spec)
+            && (JobSpec { task_id: job.row.spec.task_id.clone(), ..it.continued.clone() }) != *job.row.spec
+            && it.validate().is_ok()
+        {
+            return Ok((ApplyOutcome::Updated, Step::Continue(job.id, None)));
+        }
         let member = it.member.as_deref();
         if let Some(member) = member.filter(|member| member.set.is_some() && !it.is_released)
             && (it.work != Work::Changed || it.is_expired)
@@ -285,6 +309,13 @@ impl Planner<'_, '_> {
         }
     }
 
+    /// Returns the one-shot job that a set has applied, if its file also governs its retries.
+    fn one_shot_member<'s>(&self, it: &'s Situation) -> Option<&'s StoredJob> {
+        let member = it.member.as_ref().filter(|member| member.set.is_some())?;
+        let applies = Rule::FilesReachRetries.applies_at(self.rows.meta().feature_level);
+        it.stored.as_ref().filter(|job| applies && job.id == member.job && !job.row.spec.is_periodic())
+    }
+
     fn membership(&self, job: &StoredJob, it: &Situation) -> SetMemberRow {
         let (set, definition) = (Some(self.set.clone()), Some(it.hash));
         SetMemberRow {
@@ -316,6 +347,8 @@ struct Situation {
     work: Work,
     used_count: Option<u64>,
     is_expired: bool,
+    /// Whether the stored job has ended with a run that is in the dead queue.
+    is_dead: bool,
     /// The old task id, if the member and the stored job were found under it.
     renamed_from: Option<TaskId>,
     rename_problem: Option<String>,
@@ -432,6 +465,13 @@ impl Situation {
             work = Work::Same;
         }
         let is_expired = definition.extension.expired;
+        let mut is_dead = false;
+        if let Some(job) = stored.as_ref().filter(|job| !job.is_active()) {
+            let last =
+                rows.finished_run(RunId { job: job.id, number: job.row.next_number.saturating_sub(1) })?;
+            is_dead =
+                last.is_some_and(|run| run.final_state == FinalState::Dead && run.resolution().is_none());
+        }
         Ok(Situation {
             member,
             stored,
@@ -445,6 +485,7 @@ impl Situation {
             work,
             used_count,
             is_expired,
+            is_dead,
             renamed_from,
             rename_problem,
         })

@@ -106,6 +106,10 @@ pub enum Rule {
     ManualSuspensionOutlastsFile,
     /// Raising the count of a finished repeat job adds only the missing runs.
     RaisedCountContinues,
+    /// Removing or moving the bounds of a repeat job does not start a run within the interval of the last one.
+    NewBoundsKeepInterval,
+    /// A job file corrects the settings of a dead one-shot job, and suspends and resumes its retry.
+    FilesReachRetries,
     /// Pruning a workflow that its file has suspended stops its run with cleanup.
     PruneStopsHeldWorkflows,
     /// A replacement that keeps an `@every` expression does not restart its interval.

@@ -1,10 +1,12 @@
 //! Recognises a file that edits the steps of an ended one-shot workflow, but none of the work that has succeeded.
 
-use raftsman_domain::{JobSpec, RunId, Step, When, Workflow};
+use raftsman_domain::workflow::Operand;
+use raftsman_domain::{Children, JobSpec, RunId, Step, When, Workflow};
 
 use super::StoredJob;
 use super::work_hash::{work_hash, work_of_step};
 use crate::schema::command::RetryTarget;
+use crate::schema::job_set::SetMemberRow;
 use crate::schema::level::Rule;
 use crate::schema::row::FinalState;
 use crate::schema::workflow::{StepRow, StepState, WorkflowId};
@@ -25,7 +27,7 @@ enum Edit {
 /// Returns how the job continues with the steps of `new`, or `None` if they are new work that starts from the beginning.
 pub(super) fn continuation(
     rows: &Rows<'_>,
-    job: &StoredJob,
+    (job, member): (&StoredJob, &SetMemberRow),
     new: &JobSpec,
 ) -> Result<Option<super::Step>, BaseError> {
     let applies = Rule::GraphEditsRepeatNoStep.applies_at(rows.meta().feature_level) && !new.is_periodic();
@@ -40,19 +42,30 @@ pub(super) fn continuation(
         return Ok(None);
     };
     let has_succeeded = ended.final_state == FinalState::Succeeded;
-    // An operator who stopped or dismissed the run does not want it to continue.
-    let is_open = has_succeeded || ended.final_state == FinalState::Dead && ended.resolution().is_none();
-    if !is_open || work_hash(&used) != work_hash(new) || job.row.spec.node_group != new.node_group {
+    let is_terminated = ended.final_state == FinalState::Failed;
+    // An operator who cancelled or dismissed the run does not want it to continue.
+    let is_open = has_succeeded
+        || (is_terminated || ended.final_state == FinalState::Dead) && ended.resolution().is_none();
+    if !has_succeeded {
+        // A missing secret may be the cause of the failure.
+        used.secret_params = new.secret_params.clone();
+    }
+    let has_same_input = work_hash(&used) == work_hash(new);
+    // An update or a trigger may have given the run other input, although that of the file has not changed.
+    let mut unedited = new.clone();
+    unedited.extension.workflow.clone_from(&job.row.spec.extension.workflow);
+    let edits_only_steps = has_same_input || member.extension.work == Some(work_hash(&unedited));
+    if !is_open || !edits_only_steps || job.row.spec.node_group != new.node_group {
         return Ok(None);
     }
-    let (mut keeps_work, mut edit) = (false, Edit::Correction);
+    let mut keeps_work = false;
+    let mut edit = if has_same_input && !is_terminated { Edit::Correction } else { Edit::NeedsChoice };
     for (step, row) in old.steps.iter().zip(&progress.steps).filter(|(step, _)| step.when == When::Success) {
         let successor = edited.position(&step.name).map(|position| &edited.steps[position]);
         if let Some(successor) = successor {
             edit = edit.max(edit_of_step(rows, (id, row), (step, successor), has_succeeded)?);
         }
-        let remains = successor.is_some() || edited.steps.iter().any(|it| has_same_work(step, it));
-        keeps_work |= remains && rows.step_has_partial_work(id, step, row)?;
+        keeps_work |= remains(step, edited) && rows.step_has_partial_work(id, step, row)?;
     }
     let retry = if ended.extension.outcome_unknown || edit == Edit::NeedsChoice {
         None
@@ -82,15 +95,16 @@ fn edit_of_step(
         && let Some(nested) = rows.child(id, row.slot, 0)?.and_then(|child| child.steps_in(id))
     {
         // The nested steps inherit the input of their group.
-        let has_same_input = has_same_work(old, &Step { workflow: old.workflow.clone(), ..new.clone() });
-        if !has_same_input || before.steps.iter().all(|step| after.position(&step.name).is_none()) {
+        let outer = Step { workflow: old.workflow.clone(), ..new.clone() };
+        if !may_have_same_work(old, &outer) || !before.steps.iter().any(|step| remains(step, after)) {
             return Ok(Edit::NewWork);
         }
-        return edit_of_group(rows, nested, (before, after), is_kept || has_succeeded);
+        let own = if has_same_work(old, &outer) { Edit::Correction } else { Edit::NeedsChoice };
+        return Ok(own.max(edit_of_group(rows, nested, (before, after), is_kept || has_succeeded)?));
     }
     Ok(match (has_succeeded, has_work || is_kept) {
-        (true, _) => Edit::NewWork,
-        (false, true) => Edit::NeedsChoice,
+        (true, _) if !may_have_same_work(old, new) => Edit::NewWork,
+        (true, _) | (false, true) => Edit::NeedsChoice,
         (false, false) => Edit::Correction,
     })
 }
@@ -109,6 +123,44 @@ fn edit_of_group(
         }
     }
     Ok(edit)
+}
+
+/// Whether `edited` has the step's name, or some of its work under any name and at any depth.
+fn remains(step: &Step, edited: &Workflow) -> bool {
+    let later = edited.all_steps();
+    let nested = step.workflow.iter().flat_map(|nested| nested.all_steps());
+    let mut parts = nested.chain([step]).filter(|part| part.when == When::Success && part.kind.is_some());
+    // The steps of a group inherit its input.
+    let keeps_input = step.payload.is_none() && step.params.is_empty()
+        || later.iter().any(|it| (&it.payload, &it.params) == (&step.payload, &step.params));
+    edited.position(&step.name).is_some()
+        || keeps_input
+            && parts.any(|part| {
+                later.iter().any(|it| {
+                    (&it.kind, &it.payload) == (&part.kind, &part.payload) && may_have_same_work(part, it)
+                })
+            })
+}
+
+/// Also ignores the names of the step's sources, and a node group that may only spell out the inherited one.
+fn may_have_same_work(old: &Step, new: &Step) -> bool {
+    let [before, after] = [old, new].map(|step| {
+        let mut step = step.clone();
+        step.node_group.take_if(|_| old.node_group.is_none() || new.node_group.is_none());
+        if let Some(source) = &mut step.payload_from {
+            source.clone_from(&old.name);
+        }
+        if let Children::ItemsFrom(source) = &mut step.fan_out.children {
+            source.clone_from(&old.name);
+        }
+        if let Some(condition) = &mut step.only_if
+            && let Operand::Result { step: source, .. } = &mut condition.operand
+        {
+            source.clone_from(&old.name);
+        }
+        step
+    });
+    has_same_work(&before, &after)
 }
 
 /// Ignores the step's name and its place in the graph.

@@ -1,4 +1,4 @@
-//! Recognises a definition that differs from an ended repeat job only in its count. The occurrences that the job has had count
+//! Recognises a definition that differs from an ended repeat job only in its count or end. The occurrences that the job has had count
 //! towards the new number, as they do for an active job.
 
 use raftsman_domain::{JobSpec, Schedule};
@@ -25,5 +25,26 @@ pub(super) fn used_count(member: &SetMemberRow, stored: Option<&StoredJob>, spec
     let job = stored.filter(|job| job.id == member.job).map(|job| &job.row.spec);
     let of_job = job.and_then(|job| Some((count_of(job)?, work_hash(job))));
     let mut known = of_job.into_iter().chain(member.extension.count.zip(member.extension.work));
-    known.find(|(count, work)| work_with_count(spec, *count) == *work).map(|(count, _)| count)
+    let recounted =
+        known.find(|(count, work)| work_with_count(spec, *count) == *work).map(|(count, _)| count);
+    recounted.or_else(|| {
+        reached_count(stored.filter(|job| job.id == member.job && moves_end(&job.row.spec, spec))?)
+    })
+}
+
+/// Returns the count of a job that has ended by reaching it, and not by reaching its end time.
+fn reached_count(job: &StoredJob) -> Option<u64> {
+    let (Schedule::Repeat(repeat), Some((_, ended))) = (&job.row.spec.schedule, &job.row.end_marker) else {
+        return None;
+    };
+    let had_time_left = job.row.spec.extension.end.is_none_or(|end| end > *ended + repeat.interval);
+    repeat.count.filter(|count| had_time_left && job.row.next_number >= *count)
+}
+
+/// Whether `new` changes the end time or removes the count, and otherwise has the work of `old` with any count.
+pub(crate) fn moves_end(old: &JobSpec, new: &JobSpec) -> bool {
+    let mut unmoved = new.clone();
+    unmoved.extension.end = old.extension.end;
+    (old.extension.end != new.extension.end || count_of(old).is_some() && count_of(new).is_none())
+        && work_with_count(old, 1) == work_with_count(&unmoved, 1)
 }

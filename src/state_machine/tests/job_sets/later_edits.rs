@@ -1,10 +1,10 @@
 //! An edit of a job file respects what has happened since the last apply.
 
 use raftsman_domain::{
-    GateLimits, JobGate, JobSpec, Millis, OnConflict, RepeatSchedule, Schedule, Step, When,
+    GateLimits, JobGate, JobSpec, Millis, OnConflict, RepeatSchedule, Schedule, Step, Timestamp, When,
 };
 
-use super::{MINUTE_MS, cron, definitions, every_minute, group, only_result, real_time, submit};
+use super::{MINUTE_MS, START_MS, cron, definitions, every_minute, group, only_result, real_time, submit};
 use crate::Command;
 use crate::fixture::Fixture;
 use crate::schema::job_set::ApplyOutcome;
@@ -103,5 +103,37 @@ fn a_workflow_that_its_file_suspends_and_then_prunes_cleans_up() {
         it.wait(1);
         assert_eq!(it.succeed().spec.kind.as_str(), "unlock");
         assert!(!it.is_active(job));
+    }
+}
+
+#[test]
+fn new_bounds_start_no_run_within_the_interval() {
+    let bounded = |count, [first, start, end]: [Option<u64>; 3]| {
+        let time =
+            |seconds: Option<u64>| seconds.map(|seconds| Timestamp::from_millis(START_MS + seconds * 1000));
+        let repeat = RepeatSchedule { interval: Millis::new(MINUTE_MS), count, first: time(first) };
+        let mut spec = JobSpec { schedule: Schedule::Repeat(repeat), ..real_time() };
+        (spec.extension.start, spec.extension.end) = (time(start), time(end));
+        spec
+    };
+    let until = |count, end| bounded(count, [None, None, Some(end)]);
+    for (versions, later_runs) in [
+        (vec![until(None, 30), until(None, 900)], 1),
+        (vec![until(Some(1), 600), until(Some(1), 900)], 0),
+        (vec![bounded(Some(1), [None; 3]), every_minute()], 1),
+        (vec![every_minute(), bounded(None, [Some(900), None, None]), every_minute()], 1),
+        (vec![every_minute(), bounded(None, [None, Some(900), None]), every_minute()], 1),
+    ] {
+        let mut it = Fixture::with_tracker();
+        it.create(&versions[0]);
+        it.wait(1);
+        it.succeed();
+        for spec in &versions[1..] {
+            it.apply_job(spec);
+            it.wait(1);
+            assert!(it.dispatch().is_empty(), "{versions:?}");
+        }
+        it.wait(60);
+        assert_eq!(it.dispatch().len(), later_runs, "{versions:?}");
     }
 }

@@ -2,6 +2,7 @@
 
 mod access;
 mod applying;
+mod corrections;
 mod during_a_run;
 mod later_edits;
 mod overrides;

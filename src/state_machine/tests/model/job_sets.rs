@@ -160,13 +160,17 @@ impl Model {
             (member.set, member.definition) = (Some(set.clone()), higher.or(definition));
             return verdict;
         }
+        let earlier = verdict.1.or(holder);
         let (outcome, job) = match verdict {
             (ApplyOutcome::Updated, Some(id)) => self.update_member(id, spec),
             (outcome, Some(id)) => (outcome, id),
             (_, None) => (ApplyOutcome::Created, self.create(spec)),
         };
         if let Some((missing, _)) = missing.filter(|_| outcome == ApplyOutcome::Created && !is_released) {
-            self.continue_count(job, missing, holder);
+            self.continue_count(job, Some(missing), holder);
+        } else if outcome == ApplyOutcome::Created && earlier.is_some_and(|old| self.removes_count(old, job))
+        {
+            self.continue_count(job, None, earlier);
         }
         self.members.insert(
             key,
@@ -200,7 +204,15 @@ impl Model {
         })
     }
 
-    fn continue_count(&mut self, id: JobId, missing: u64, earlier: Option<JobId>) {
+    fn removes_count(&self, old: JobId, new: JobId) -> bool {
+        let [mut old, new] = [old, new].map(|id| self.essence(&self.jobs[&id].spec));
+        let Schedule::Repeat(repeat) = &mut old.schedule else { return false };
+        repeat.count.take().is_some()
+            && Rule::NewBoundsKeepInterval.applies_at(self.level)
+            && new == JobSpec { node_group: new.node_group.clone(), ..old }
+    }
+
+    fn continue_count(&mut self, id: JobId, missing: Option<u64>, earlier: Option<JobId>) {
         let ended = earlier
             .map(|earlier| self.ends.iter().find(|(_, job)| *job == earlier).map_or(self.now, |(at, _)| *at));
         let job = self.jobs.get_mut(&id).expect("the job was just created");
@@ -208,7 +220,7 @@ impl Model {
             && let Some(Recurrence { next: Upcoming::Interval { next, remaining, .. }, .. }) =
                 &mut job.recurrence
         {
-            *remaining = Some(missing);
+            *remaining = missing;
             *next = match (ended, repeat.first) {
                 (None, _) => *next,
                 (Some(ended), None) => (*next).max(ended + repeat.interval),

@@ -6,7 +6,7 @@ use raftsman_domain::{JobId, JobSpec, PatchError, RepeatSchedule, RunId, Schedul
 
 use super::{Job, Model, Recurrence, State, Upcoming};
 use crate::schema::command::{JobRef, Update};
-use crate::schema::level::COMPOSITION;
+use crate::schema::level::{COMPOSITION, Rule};
 use crate::schema::reply::UpdateReply;
 use crate::schema::row::{FinalState, SkipReason};
 
@@ -82,6 +82,7 @@ impl Model {
 
     pub(super) fn revise(&mut self, id: JobId, new: Arc<JobSpec>) {
         let anchored = self.anchored(&new, Some(&self.jobs[&id].spec));
+        let has_run = self.jobs[&id].next_number > 0 && Rule::NewBoundsKeepInterval.applies_at(self.level);
         let now = self.now;
         let job = self.jobs.get_mut(&id).expect("the job is active");
         let old = std::mem::replace(&mut job.spec, Arc::clone(&new));
@@ -129,7 +130,8 @@ impl Model {
             if rescheduled && !matches!(recurrence.next, Upcoming::Stopped { .. }) {
                 let is_interval = matches!(recurrence.next, Upcoming::Interval { .. });
                 let settled = if is_interval { recurrence.settled } else { now };
-                *recurrence = Recurrence::new(settled, recurrence.rescheduled(&old, &new, anchored, now));
+                *recurrence =
+                    Recurrence::new(settled, recurrence.rescheduled(&old, &new, (anchored, has_run), now));
                 reached.push("rescheduled");
             }
         }
@@ -182,7 +184,7 @@ impl Recurrence {
         &self,
         old: &JobSpec,
         new: &JobSpec,
-        anchored: Option<Timestamp>,
+        (anchored, has_run): (Option<Timestamp>, bool),
         now: Timestamp,
     ) -> Upcoming {
         let (Schedule::Repeat(old), Schedule::Repeat(new)) = (&old.schedule, &new.schedule) else {
@@ -201,6 +203,9 @@ impl Recurrence {
                 at
             }
             Some(_) if new.interval == old.interval && next < now => new.advance_to(next, now),
+            None if has_run && old.first.is_some() && new.first.is_none() => {
+                now.max(self.settled + new.interval)
+            }
             _ => self.next_interval_occurrence(next, old, new, now),
         };
         let done = old.count.zip(remaining).map_or(0, |(count, remaining)| count.saturating_sub(remaining));
