@@ -2,7 +2,7 @@
 
 use std::ops::Bound;
 
-use raftsman_domain::{JobSpec, NodeGroup, Scope, Warning, WarningCode};
+use raftsman_domain::{JobSpec, NodeGroup, Schedule, Scope, Warning, WarningCode};
 use raftsman_state_machine::query::job_set::{JobPlan, Planner};
 use raftsman_state_machine::schema::job_set::JobDefinition;
 use raftsman_state_machine::{BaseError, JobState, Key, Rows};
@@ -23,6 +23,14 @@ pub(super) fn ignored_parts(
         warnings.push(
             "the job has ended, and its definition from before the upgrade is no longer stored, so this change does \
              not create it again; to run it, give it a new task id".into(),
+        );
+    }
+    if plan.suspends == Some(true)
+        && matches!(&definition.spec.schedule, Schedule::Repeat(repeat) if repeat.count.is_some())
+    {
+        warnings.push(
+            "occurrences during the suspension use up repeat.count, so the job may end without them; to postpone them, \
+             set repeat.first_time instead".into(),
         );
     }
     if let Some(old) = definition.extension.renamed_from.as_ref().filter(|_| plan.renamed_from.is_none())

@@ -317,3 +317,12 @@ fn export_warns_about_stopped_jobs_that_another_cluster_would_start() {
     it.state().cancel(job);
     assert!(it.export().1[0].starts_with("job g/a has ended"));
 }
+
+#[test]
+fn suspending_a_job_with_a_count_warns() {
+    let text =
+        "jobs: [{task_id: a, node_group: g, kind: k, repeat: {interval: 1h, count: 2}, suspended: true}]";
+    let (cluster, files) = (TestCluster::at_level(NEWEST_LEVEL), read("a.yaml", text).unwrap());
+    let changes = cluster.plan(&files, &SetFlags::default()).unwrap();
+    assert!(changes.steps[0].result.warnings.iter().any(|text| text.contains("use up repeat.count")));
+}
