@@ -313,6 +313,7 @@ impl PeerService for PeerPort {
             |error: &Status| self.shared().health.snapshots.record_receive_error(index, error.message());
         let mut incoming =
             blocking(move || core.begin_snapshot(vote, announced, bytes)).await.inspect_err(record)?;
+        raftsman_log::info!(index, bytes, "receiving a snapshot from the leader");
         let mut ended = false;
         while !ended {
             let chunk = chunk_in(next_part(&mut parts).await?);
@@ -323,6 +324,7 @@ impl PeerService for PeerPort {
         let install = blocking(move || incoming.finish()).await.inspect_err(record)?;
         let accepted = install.await.map_err(stopped)?;
         if accepted == vote {
+            raftsman_log::info!(index, "received the snapshot");
             self.node.finish_repair(&meta).await?;
         }
         let vote = Some(convert::vote_out(&accepted));
