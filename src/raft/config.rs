@@ -13,7 +13,7 @@ use raftsman_domain::{FieldError, Millis};
 const HEARTBEATS_PER_ELECTION_MIN: u64 = 3;
 /// The maximum number of entries in one append. The log store also limits its size in bytes.
 const APPEND_ENTRIES_MAX: u64 = 300;
-/// The log is purged in batches of this many entries, because range deletions are expensive.
+/// The log is purged in batches of this many entries, because range deletions are expensive. More frequent snapshots lower it.
 const PURGE_BATCH_ENTRIES: u64 = 1_024;
 /// A node that cannot apply entries still stores them and votes, until this many commits wait. The queue holds no payloads.
 const UNAPPLIED_COMMITS_MAX: u64 = 1 << 20;
@@ -138,7 +138,7 @@ impl RaftConfig {
             // help it.
             replication_lag_threshold: self.snapshot_entries.saturating_mul(2),
             max_in_snapshot_log_to_keep: self.keep_entries,
-            purge_batch_size: PURGE_BATCH_ENTRIES,
+            purge_batch_size: PURGE_BATCH_ENTRIES.min(self.snapshot_entries),
             enable_pre_vote: Some(true),
             // A node restored from an older copy of its directory has lost entries that it acknowledged. That
             // cannot be undone, and not letting it catch up would only prolong the inconsistency.

@@ -20,8 +20,8 @@ const PANICKED: &str = "panicked";
 const NOT_REACHED: &str = "not reached";
 /// How long to wait for a process to reach its failpoint.
 const REACH_TIMEOUT: Duration = Duration::from_secs(10);
-/// A log is purged in batches of 1,024 entries, however frequent its snapshots are. A snapshot at this index allows the first one.
-const FIRST_PURGE_INDEX: u64 = 1_100;
+/// A log is purged in batches of `raft.snapshot_entries`. A snapshot at this index allows the first one.
+const FIRST_PURGE_INDEX: u64 = 400;
 /// How long a busy host may need for such a batch.
 const PURGE_TIMEOUT: Duration = Duration::from_secs(180);
 const AGREE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -25,6 +25,8 @@ pub(super) struct AppliedLog {
     records: BTreeMap<u64, LogRecord>,
     /// All entries before this index have been passed to the history checker.
     checked: u64,
+    /// The highest index that each host has applied.
+    highest: BTreeMap<usize, u64>,
     /// A replica without faults that has applied exactly those entries. The checks of a workload read the tables after
     /// every entry, whereas a JobTracker applies several at once.
     pub(super) machine: StateMachine,
@@ -32,7 +34,20 @@ pub(super) struct AppliedLog {
 
 impl AppliedLog {
     pub(super) fn new() -> AppliedLog {
-        AppliedLog { records: BTreeMap::new(), checked: 0, machine: open_machine(Arc::default()) }
+        AppliedLog {
+            records: BTreeMap::new(),
+            checked: 0,
+            highest: BTreeMap::new(),
+            machine: open_machine(Arc::default()),
+        }
+    }
+
+    /// Records a host's position. Returns whether it has skipped entries, which it can do only by installing a snapshot.
+    pub(super) fn advance(&mut self, host: usize, index: u64) -> bool {
+        let highest = self.highest.entry(host).or_insert(index);
+        let has_skipped = index > *highest + 1;
+        *highest = index.max(*highest);
+        has_skipped
     }
 
     /// Records that a host applied an entry.

@@ -41,6 +41,7 @@ const REQUIRED_EVENTS: &[(&str, u64)] = &[
     ("requests whose outcome was unknown", 500),
     ("slow disks", 10),
     ("requested snapshots", 10),
+    ("snapshots installed", 30),
     ("split networks", 10),
     ("wiped hosts that are voters again", 10),
     ("wrong clocks", 10),

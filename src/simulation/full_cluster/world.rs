@@ -304,6 +304,9 @@ impl World {
                         let digest = applied.outcome.as_ref().map_or(0, |outcome| outcome.digest);
                         self.trace
                             .record("applied", &[self.now, number as u64, applied.log_id.index, digest]);
+                        if self.applied_log.advance(number, applied.log_id.index) && missed == 0 {
+                            self.history.count_event(RareEvent::Snapshots);
+                        }
                         self.applied_log.record(number, applied)?;
                     }
                     // A replay takes no virtual time and can overflow the channel. The missed entries are the
