@@ -76,9 +76,9 @@ export const triggerCautions = (job) => [
 
 /**
  * Asks whether to trigger a job, if there is a reason not to. It reads the job if the caller does not have it.
- * @param {string} id @param {string} name @param {Api<'StoredJob'>} [known]
+ * @param {{id: string, label: string, job?: Api<'StoredJob'>, inRow?: boolean}} action
  */
-async function confirmTrigger(id, name, known) {
+async function confirmTrigger({ id, label: name, job: known, inRow }) {
   const path = jobPath(id.split('/')[0])
   const load = async () => (await read(path, { payload_bytes_max: 0 })).job
   const job = known ?? (await perform(name, load, () => null))
@@ -88,23 +88,25 @@ async function confirmTrigger(id, name, known) {
   const action = t('job.action.trigger')
   return confirmPlan(`${action} ${name}`, () => dryRun(`${path}/trigger`), {
     title: t(first ? `${first}.title` : 'confirm.one', { action, name }),
-    text: cautions.map((caution) => t(`${caution}.text`)).join(' '),
+    text:
+      cautions.map((caution) => t(`${caution}.text`)).join(' ') || (inRow && `${t('group')}: ${job.spec.node_group}`),
     action: first ? t(`${first}.action`) : action,
   })
 }
 
 /**
- * Returns the body of an action's request, or null if the user declines.
- * @param {{name: ActionName, id: string, label: string, job?: Api<'StoredJob'>, advice?: Api<'Advice'>}} action
+ * Returns the body of an action's request, or null if the user declines. A button in a row asks unless it is an advised retry, because
+ * a refresh can move another row under the pointer.
+ * @param {{name: ActionName, id: string, label: string, job?: Api<'StoredJob'>, advice?: Api<'Advice'>, inRow?: boolean}} action
  * @returns {Promise<{reason?: string} | null>}
  */
-async function confirmAction({ name, id, label, job, advice }) {
+async function confirmAction({ name, id, label, job, advice, inRow }) {
   const action = t(`job.action.${name}`)
   const dialog = { title: t('confirm.one', { action, name: label }), action }
   if (name === 'retry') return confirmRetry(id, dialog, { request: { rerun_steps: advice?.rerun } })
-  if (name === 'trigger') return (await confirmTrigger(id, label, job)) ? {} : null
+  if (name === 'trigger') return (await confirmTrigger({ id, label, job, inRow })) ? {} : null
   const destructive = DESTRUCTIVE_ACTIONS.has(name)
-  if (!destructive && !advice?.needs_input) return {}
+  if (!destructive && !advice?.needs_input) return inRow ? confirm(dialog) : {}
   return confirm({
     ...dialog,
     text: t(`confirm.${/** @type {'cancel'} */ (name)}`),
@@ -127,7 +129,7 @@ export function ActionButton({ name, id, label = id, primary, inRow, job, advice
     if (inFlight.current) return
     const action = t(`job.action.${name}`)
     inFlight.current = true
-    const body = await confirmAction({ name, id, label, job, advice })
+    const body = await confirmAction({ name, id, label, job, advice, inRow })
     if (!body) {
       inFlight.current = false
       return

@@ -354,7 +354,12 @@ export function jobOf(draft) {
   const initial = draftOf(stored)
   const job = merge(storedFields(stored), formFields(initial), formFields(draft))
   // `payload_base64` would take precedence over the edited `payload`.
-  if (draft.payload !== initial.payload) delete job.payload_base64
+  if (draft.payload !== initial.payload) {
+    delete job.payload_base64
+    // A text area turns every line break into a line feed.
+    if (draft.payload && /\r\n/.test(initial.payload) && !/(?<!\r)\n/.test(initial.payload))
+      job.payload = draft.payload.replace(/\r?\n/g, '\r\n')
+  }
   return job
 }
 
@@ -371,7 +376,8 @@ export function changesOf(before, after) {
 /**
  * @typedef {{key: string, name: string}} Identity the idempotency key and the suffix of a generated task ID. They ensure that a
  *   draft creates one job, however often and at whichever JobTracker it is submitted.
- * @typedef {{typed: Partial<Draft>, once: Identity}} SavedDraft `typed` holds the fields that differ from the form's initial values
+ * @typedef {{typed: Partial<Draft>, once: Identity, base?: {revision: number, params: string}}} SavedDraft `typed` holds the fields that
+ *   differ from the form's initial values, and `base` describes the revision that they came from
  */
 /** @returns {Identity} */
 export const newIdentity = () => ({ key: newIdempotencyKey(), name: Date.now().toString(36) })
@@ -418,11 +424,12 @@ export function saveDraft(view, saved) {
 /** Parses a draft from untrusted text. Returns undefined if it is invalid. @param {() => string} text @returns {SavedDraft | undefined} */
 function parseDraft(text) {
   try {
-    const { typed, once } = JSON.parse(text())
+    const { typed, once, base } = JSON.parse(text())
+    const hasBase = Number.isInteger(base?.revision) && typeof base.params === 'string'
     const known = Object.entries(emptyDraft()).filter(([name, value]) => typeof typed[name] === typeof value)
     const isDraft = known.length > 0 || !Object.keys(typed).length
     if (isDraft && /^[0-9a-f]{32}$/.test(once.key) && /^[0-9a-z]{1,12}$/.test(once.name))
-      return { typed: Object.fromEntries(known.map(([name]) => [name, typed[name]])), once }
+      return { typed: Object.fromEntries(known.map(([name]) => [name, typed[name]])), once, ...(hasBase && { base }) }
   } catch {
     // The text is truncated or is not a draft.
   }

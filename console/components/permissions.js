@@ -48,7 +48,7 @@ export function Button({ needs, clusterWide, type = 'button', onClick, children,
     event.preventDefault()
     notify('warn', reason)
   }
-  // The second click of a double click must not repeat the action.
+  // A double click or a held key must not repeat the action.
   const press = (/** @type {MouseEvent} */ event) => (event.detail > 1 ? event.preventDefault() : onClick?.())
   return html`<button
     ...${rest}
@@ -56,6 +56,7 @@ export function Button({ needs, clusterWide, type = 'button', onClick, children,
     title=${reason || rest.title}
     aria-disabled=${reason ? 'true' : undefined}
     aria-description=${reason || undefined}
+    onKeyDown=${(/** @type {KeyboardEvent} */ e) => e.repeat && e.key === 'Enter' && e.preventDefault()}
     onClick=${reason ? explain : press}>
     ${children}
   </button>`

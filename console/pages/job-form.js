@@ -66,6 +66,7 @@ async function readOriginal(id) {
   return {
     draft,
     revision: job.revision,
+    base: { revision: job.revision, params: draft.params },
     id: job.job_id,
     set: job.job_set,
     ended: Boolean(job.end_time),
@@ -113,12 +114,19 @@ function Form({ view }) {
   const [conflict, setConflict] = useState(/** @type {Api<'Revision'>[] | null} */ (null))
   useEffect(() => {
     if (!sourceId) return
-    readOriginal(sourceId).then((source) => {
-      const initial = editing ? source.draft : { ...source.draft, task_id: '' }
-      setOriginal(source)
-      setInitial(initial)
-      setDraft({ ...initial, ...saved?.typed })
-    }, setFailure)
+    readOriginal(sourceId)
+      .then(async (source) => {
+        // The job may have changed since its draft was saved.
+        const base = (editing && saved?.base) || source.base
+        if (base.revision < source.revision)
+          setConflict((await readRevisions(source.id)).filter(({ revision }) => revision > base.revision))
+        const initial = editing ? source.draft : { ...source.draft, task_id: '' }
+        setOriginal(source)
+        setInitial(initial)
+        const older = { ...initial, params: base.params }
+        setDraft(rebase(older, { ...older, ...saved?.typed }, initial))
+      })
+      .catch(setFailure)
   }, [sourceId])
 
   const node_group = isRestricted() ? draft.node_group : ''
@@ -176,7 +184,7 @@ function Form({ view }) {
    * @param {import('../components/job-draft.js').Draft} draft
    */
   const change = (draft) => {
-    const next = { typed: editedFields(initial, draft), once: newIdentity() }
+    const next = { typed: editedFields(initial, draft), once: newIdentity(), base: original?.base }
     setDraft(draft)
     setIdentity(next.once)
     setIsSaved(saveDraft(view, Object.keys(next.typed).length ? next : undefined))
@@ -237,7 +245,7 @@ function Form({ view }) {
     setOriginal(newer)
     setInitial(newer.draft)
     setDraft(merged)
-    setIsSaved(saveDraft(view, { typed: editedFields(newer.draft, merged), once: identity }))
+    setIsSaved(saveDraft(view, { typed: editedFields(newer.draft, merged), once: identity, base: newer.base }))
   }
 
   /** @param {SubmitEvent} event */

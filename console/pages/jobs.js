@@ -41,6 +41,9 @@ const STATES = ['WAITING', 'READY', 'EXECUTING', 'SUSPENDED', 'SUCCEEDED', 'FAIL
 const TYPES = ['REAL_TIME', 'TRIGGER_TIME', 'CRON', 'REPEAT', 'ON_DEMAND']
 const FILTERS = ['task', 'group', 'kind', 'state', 'type', 'owner', 'tag', 'tasktracker', 'from', 'to', 'failures']
 const GROUPED_MAX = 1000
+/** Captures what tells errors apart in alarms too: exit codes, HTTP statuses and names such as `db2`. */
+const CODE_OR_NUMBER =
+  /(\b(?:code|errno|error|exit|http|returned|signal|status)\W+\d{1,3}\b|(?<![\w-])[a-z]{2,}\d(?![\w-]))|[0-9a-f]{8,}|\d+/gi
 /** The available page sizes. The first is the default. */
 const PAGE_SIZES = [50, 100, 200, 500]
 
@@ -87,6 +90,8 @@ function actionsOf(queue) {
 function rowActionsOf(queue, row) {
   // A finished child runs again only through its workflow.
   if (row.parent && row.end_time) return []
+  // Resuming a child can grant an approval, whose details only its page shows.
+  if (row.parent && row.state === 'SUSPENDED') return []
   if (queue === 'DEAD') return ['dismiss']
   if (needsAdvice(row)) return queue === 'FINISHED' || row.end_time ? [] : [suspendOrResume(row)]
   if (queue === 'FINISHED') return ['trigger']
@@ -387,7 +392,7 @@ function ErrorGroups({ rows, selected, onSelect }) {
   const byMessage = new Map()
   for (const row of rows) {
     const error = errorOf(row).split('\n')[0]
-    const key = `${row.spec.kind}\n${error.replace(/[0-9a-f]{8,}|\d+/gi, '#')}`
+    const key = `${row.spec.kind}\n${error.replace(CODE_OR_NUMBER, (_, code) => code ?? '#')}`
     const group = byMessage.get(key) ?? {
       key,
       error,

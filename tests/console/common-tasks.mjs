@@ -32,12 +32,13 @@ inThreeClicks('to see a cron job fire and to read its log', async ({ page, click
   await page.getByRole('log').getByText('the bell rings').first().waitFor()
 })
 
-inThreeClicks('to suspend a job', async ({ page, click, sees }, call) => {
-  const { task } = await submit(call, 'suspended', EACH_SECOND)
+inThreeClicks('to suspend a job', async ({ page, click, agree, sees }, call) => {
+  const { task, id } = await submit(call, 'suspended', EACH_SECOND)
   await click('Jobs')
   await click(`Suspend ${task}`)
+  await agree('Suspend')
   await sees('was suspended')
-  await click(task)
+  await page.goto(`/jobs/${id}`)
   await page.locator('.heading .state.suspended').waitFor()
 })
 

@@ -146,3 +146,52 @@ scenario('a duration or size is edited without rounding, and text that is not on
   }, [script, exact, invalid])
   assert.deepEqual([converted, accepted], [exact, []])
 })
+
+scenario('a restored draft keeps a newer change and the line breaks of the payload', async ({ page, click, sees }, call) => {
+  const { id } = await submit(call, 'restored', { ...DISTANT, payload: 'a\r\nb', params: { account: 'old', limit: '1' } })
+  await page.goto(`/jobs/new?edit=${id}`)
+  await page.locator('[name=payload]').fill('a\nc')
+  await page.getByText('Advanced settings').click()
+  await page.locator('[name=params]').fill('account=old\nlimit=2')
+  await call('PATCH', `/v1/jobs/${id}`, { job: { params: { account: 'new', limit: '1' } } })
+  await page.reload()
+  await sees('Revision 2', page.locator('.conflict'))
+  await click('Save')
+  await page.waitForURL(`**/jobs/${id}`)
+  const { payload, params } = await specOf(call, id)
+  assert.deepEqual([payload, params], ['a\r\nc', { account: 'new', limit: '2' }])
+})
+
+scenario('a held key presses a button once, and a row asks before it starts a run', async ({ page, click, sees }, call) => {
+  const { id, task } = await submit(call, 'held-key', { on_demand: true })
+  await page.goto(`/jobs/${id}`)
+  const button = page.getByRole('button', { name: 'Run now' })
+  await button.evaluate((element) => element.addEventListener('click', () => (globalThis.presses = (globalThis.presses ?? 0) + 1)))
+  await button.focus()
+  for (const event of ['down', 'down', 'up']) await page.keyboard[event]('Enter')
+  await sees('was triggered')
+  assert.equal(await page.evaluate(() => globalThis.presses), 1)
+  await page.goto(`/jobs?task=${task}`)
+  await click(`Run now ${task}`)
+  await sees(task, page.getByRole('dialog'))
+  assert.equal((await call('GET', `/v1/jobs/${id}/runs`)).runs.length, 1)
+})
+
+scenario('a row cannot grant an approval without its details', async ({ page }, call) => {
+  const { id, task } = await submit(call, 'unseen', { payload: undefined, steps: [{ name: 'review', approval: true }] })
+  await page.goto(`/jobs?queue=SUSPENDED&children=1&task=${task}`)
+  await page.locator('tbody tr').waitFor()
+  assert.equal(await page.locator('tbody button').count(), 0)
+  await call('POST', `/v1/jobs/${id}/cancel`, {})
+})
+
+scenario('failures are grouped by their status, but not by other numbers', async ({ page }, call) => {
+  const ids = []
+  for (const error of ['order 1: HTTP 402', 'order 2: HTTP 503', 'order 3: HTTP 503'])
+    ids.push((await submit(call, 'by-status', { payload: `echo ${error} >&2; exit 1` })).id)
+  for (const id of ids) await until('it is dead', async () => (await call('GET', `/v1/jobs/${id}`)).job.state === 'DEAD')
+  await page.goto('/jobs?queue=DEAD&by=error&task=by-status')
+  await page.locator('tbody tr').first().waitFor()
+  assert.deepEqual(await page.locator('tbody td.number').allInnerTexts(), ['2', '1'])
+  for (const id of ids) await call('DELETE', `/v1/jobs/${id}`)
+})

@@ -165,5 +165,6 @@ scenario('a bulk selection follows the search, owner and tag filters, and a long
   await sees('51 selected')
   const task = await page.locator('a.row').first().innerText()
   await click(`Suspend ${task}`)
+  await click('Suspend', page.getByRole('dialog'))
   await page.getByRole('button', { name: `Resume ${task}` }).waitFor()
 }, { viewport: { width: 1600, height: 900 } })
