@@ -29,6 +29,13 @@ class SoldOut(Exception):
     pass
 
 
+class Declined(Exception):
+    """Neither it nor a base class other than `Exception` can be unpickled."""
+
+    def __init__(self, card, code):
+        super().__init__(f"{card} has the code {code}")
+
+
 def count_start(name):
     return current_app.backend.client.hincrby("starts", name)
 
@@ -46,6 +53,12 @@ def act(task, name, ending="return", hold=False):
         raise Reject("not now", requeue=True)
     if ending == "requeue and crash" and starts == 12:
         os.kill(os.getpid(), signal.SIGKILL)
+    if ending == "retry in a" and starts == 1:
+        raise task.retry(countdown=0, queue="a")
+    if ending == "declined":
+        raise Declined("the card", 51)
+    if ending == "chdir":
+        os.chdir("/")
     if ending == "replace":
         task.replace(add.s(1, 2))
     if starts == 1 or name.startswith("always"):
@@ -61,7 +74,7 @@ def act(task, name, ending="return", hold=False):
     return name
 
 
-@shared_task(bind=True, throws=(SoldOut,))
+@shared_task(bind=True, throws=(SoldOut, Declined))
 def early(self, *args, **kwargs):
     return act(self, *args, **kwargs)
 

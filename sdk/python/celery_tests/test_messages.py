@@ -186,3 +186,9 @@ def test_topic_wildcards_follow_redis_unless_amqp_is_chosen(site, caplog, amqp, 
     add.apply_async((1, 2), exchange="orders", routing_key=key)
     assert ("set amqp_topics" in caplog.text) != amqp
     assert [site.count("ready", queue) for queue in "ab"] == counts
+
+
+def test_relative_files_stay_valid_after_a_task_changes_the_directory(site):
+    worker = site.spawn("worker", "-b", site.url.replace(f"={site.folder}/token", "=token"), "worker", "-c", "1", "-l", "info")
+    worker.wait_for_output("token_file=token")
+    assert (site.app.signature("shop.late", ("moved", "chdir")) | add.s("!"))().get(50) == "moved!"

@@ -14,6 +14,7 @@ ENDINGS = {
     "raise": [("DEAD", "ValueError: card declined")] * 2,
     "ignore": [("SUCCEEDED", "ignored")] * 2,
     "sold out": [("SUCCEEDED", "expected SoldOut: none left"), ("DEAD", "SoldOut")],  # Only `early` lists it in `throws`.
+    "declined": [("SUCCEEDED", "expected Declined"), ("DEAD", "Declined")],
     "replace": [("SUCCEEDED", "replaced by job")] * 2,
     "retry tomorrow": [("SUCCEEDED", "retried as job")] * 2,
     "reject": [("DEAD", "Reject")] * 2,

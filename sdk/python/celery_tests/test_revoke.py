@@ -145,3 +145,13 @@ def test_a_cancellation_does_not_revoke_a_later_task_with_the_same_id(site):
     site.worker()
     wait_for_earlier_cancellations(site)
     assert result.state == "PENDING"
+
+
+def test_an_operators_retry_withdraws_the_revoke_from_other_workers(site):
+    site.worker()
+    site.worker("-Q", "a", name="w2")
+    result = late.apply_async(("moved", "retry in a"), countdown=86_400)
+    site.app.control.revoke(result.id, reply=True, timeout=30)
+    site.cluster.command("job", "retry", site.ended(result.id)["run_id"])
+    site.wait_for_state(result.id, "SUCCEEDED")
+    assert (site.ended(result.id, "a")["state"], site.starts("moved")) == ("SUCCEEDED", 2)

@@ -156,3 +156,27 @@ def test_a_sync_may_exceed_one_request(site):
     site.configure(many)
     assert site.celery("raftsman", "sync").count("created ") == 1001
     assert site.celery("raftsman", "sync", "--remove").count("pruned ") == 1001
+
+
+@pytest.mark.parametrize("signal", ["on_after_configure", "on_after_finalize"])
+def test_a_sync_prunes_nothing_after_a_handler_has_failed(site, signal):
+    site.configure(TICK.replace("1}", "3600}"))
+    site.celery("raftsman", "sync")
+    site.configure()
+    handler = f"@app.{signal}.connect\ndef add_entries(**_):\n    raise OSError('the database is down')\n"
+    (site.folder / "tenants.py").write_text(f"from shop import app\n{handler}")
+    assert "the database is down" in site.celery("-A", "tenants", "raftsman", "sync", status=1)
+    assert site.job("tick")["state"] == "WAITING"
+    assert "pruned     tick" in site.celery("-A", "tenants", "raftsman", "sync", "--remove")
+
+
+def test_the_retry_of_a_schedules_run_replaces_its_result(site):
+    site.configure("beat_schedule = {'bill': {'task': 'shop.late', 'args': ['bill', 'raise'], 'schedule': 86400}}")
+    site.celery("raftsman", "sync")
+    site.operate("trigger", "bill")
+    celery_id = site.worker().wait_for_output(r"shop.late\[(.*)\] received")[1]
+    wait_until(lambda: site.count("dead"), pause_seconds=0.2)
+    runs = site.cluster.get(f"/v1/jobs/{site.job('bill')['job_id']}/runs")["runs"]
+    site.cluster.command("job", "retry", next(run["run_id"] for run in runs if run["state"] == "DEAD"))
+    wait_until(lambda: site.count("succeeded"), pause_seconds=0.2)
+    assert site.app.AsyncResult(celery_id).state == "SUCCESS"

@@ -76,6 +76,10 @@ class Dialer:
         if not self._token and not self._token_file:
             self._token_file = _env("RAFTSMAN_TOKEN_FILE")
             self._token = None if self._token_file else _env("RAFTSMAN_TOKEN")
+        # The files are read again later, and the program may change its directory until then.
+        self._ca, self._cert, self._key, self._token_file = (
+            file and str(Path(file).absolute()) for file in (self._ca, self._cert, self._key, self._token_file)
+        )
         self._cached_context: tuple[object, ssl.SSLContext] | None = None
         self._context_lock = threading.Lock()
         try:  # Read the token and TLS files once now, so that a wrong path fails early.

@@ -13,7 +13,7 @@ from typing import Any
 from celery import Celery, signals
 
 from . import _internals
-from ._apps import installed_apps, is_raftsman_url
+from ._apps import installed_apps, is_raftsman_url, setup_errors
 from ._beat._job_set import skip_synced_entries
 from ._broker._outbox import batching
 from ._broker._senders import sending_task
@@ -33,6 +33,7 @@ def install(app: Celery) -> None:
     _internals.wrap_sending(sending_task, batching)
     if app not in installed_apps:
         installed_apps.add(app)
+        setup_errors[app] = _internals.record_setup_errors(app)
         add_worker_steps(app)
 
 

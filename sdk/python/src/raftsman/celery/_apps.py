@@ -14,6 +14,8 @@ from ._internals import current_app
 EXCHANGE_TYPES = ("direct", "topic", "fanout")
 
 installed_apps: weakref.WeakSet[Celery] = weakref.WeakSet()
+#: Why the `beat_schedule` of an installed application may be incomplete.
+setup_errors: weakref.WeakKeyDictionary[Celery, list[str]] = weakref.WeakKeyDictionary()
 
 
 def is_raftsman_url(url: object) -> bool:

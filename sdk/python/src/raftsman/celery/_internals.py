@@ -21,6 +21,7 @@ from celery import Celery, Task
 from celery.app.task import Context
 from celery.backends.base import Backend, DisabledBackend
 from celery.beat import Scheduler
+from celery.utils.collections import LimitedSet
 from celery.utils.imports import load_extension_class_names, symbol_by_name
 from celery.utils.serialization import get_pickled_exception
 from celery.utils.time import maybe_iso8601, maybe_make_aware
@@ -39,6 +40,9 @@ _HOOKED_METHODS = {
 _RESULT_PART_WAIT = 10.0
 _UNSENT_BODY = "Callback error: "
 _TRACER_FRAME = re.compile(r'^  File ".*/celery/app/trace\.py".*\n(?:    .*\n)*', re.MULTILINE)
+#: The header with the run id of an operator's retry. Celery copies it to the task's own retries.
+_WITHDRAWAL = "raftsman_retried_run"
+_followed_withdrawals = LimitedSet(maxlen=state.REVOKES_MAX)
 
 # Sending
 
@@ -85,6 +89,21 @@ def wrap_sending(around_task: Callable[[Celery, dict[str, Any]], Any], around_gr
 
 
 # Schedules
+
+
+def record_setup_errors(app: Celery) -> list[str]:
+    """Returns a list that collects the errors of the handlers that may add entries. Celery catches them and continues."""
+    errors: list[str] = []
+
+    def send_and_record(name: str, send: Callable[..., Any], /, *arguments: Any, **options: Any) -> Any:
+        responses = send(*arguments, **options)
+        errors.extend(f"a handler of {name} raised {value!r}" for _, value in responses if isinstance(value, Exception))
+        return responses
+
+    for name in ("on_after_configure", "on_after_finalize"):
+        signal = getattr(app, name)
+        signal.send = functools.partial(send_and_record, name, signal.send)
+    return errors
 
 
 def task_options(task: Task) -> dict[str, Any]:
@@ -335,10 +354,18 @@ class WorkerRequest:
         """Stores REVOKED, notifies the chord and sends `task_revoked`. `signum` is 0 if no process was stopped."""
         self._request._announce_revoked("terminated" if signum else "revoked", bool(signum), signum or None, False)
 
-    def withdraw_revoke(self) -> None:
+    def withdraw_revoke(self, run_id: str) -> None:
         """Removes the id from the worker's revoked ids, and the expiry that would revoke the task again."""
-        state.revoked.discard(self.id)
+        self._request.request_dict[_WITHDRAWAL] = run_id
+        self.follow_withdrawal()
         self._request._expires = self._request.request_dict["expires"] = None
+
+    def follow_withdrawal(self) -> None:
+        """Every worker remembers a revoke. Each withdraws it only once, so that a later revoke still applies."""
+        run_id = self._request.request_dict.get(_WITHDRAWAL)
+        if run_id and (key := f"{self.id} {run_id}") not in _followed_withdrawals:
+            _followed_withdrawals.add(key)
+            state.revoked.discard(self.id)
 
     def remove_from_worker(self) -> None:
         """Removes the request from Celery's lists, which may already hold a redelivery with the same id."""

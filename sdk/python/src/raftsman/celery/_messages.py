@@ -127,9 +127,14 @@ def is_template(message: Message) -> bool:
 
 def assign_id(message: Message, push: dict[str, Any]) -> None:
     """Gives a template the id and the deadline of its run. The scheduled time distinguishes the runs of different clusters."""
-    celery_id = str(uuid.uuid5(_RUN_NAMESPACE, f"{push['node_group']} {push['run_id']} {push.get('planned_time')}"))
+    celery_id = str(uuid.uuid5(_RUN_NAMESPACE, f"{push['node_group']} {first_run_id(push)} {push.get('planned_time')}"))
     message["headers"].update(id=celery_id, root_id=celery_id, expires=push.get("deadline"))
     message["properties"]["correlation_id"] = celery_id
+
+
+def first_run_id(push: dict[str, Any]) -> str:
+    """Returns the run that an operator's retry continues, or else the dispatched run."""
+    return str(push.get("checkpoint_scope") or push["run_id"])
 
 
 def _without_body_encoding(properties: dict[str, Any]) -> dict[str, Any]:

@@ -6,7 +6,7 @@ import click
 from celery.exceptions import ImproperlyConfigured
 
 from ...errors import RaftsmanError
-from .._apps import check_settings, is_raftsman_url
+from .._apps import check_settings, is_raftsman_url, setup_errors
 from .._cluster import cluster_at
 from . import _job_set
 from ._entries import entries
@@ -33,7 +33,10 @@ def sync(context: click.Context, dry_run: bool, allow_skipped: bool, remove: boo
     try:
         cluster = cluster_at(app.conf.broker_write_url)
         check_settings(app, cluster)
-        changes = _job_set.sync(app, cluster, {} if remove else entries(app), dry_run=dry_run)
+        found, errors = ({}, []) if remove else (entries(app), setup_errors.get(app, []))
+        for problem in errors:
+            click.echo(f"Warning: entries may be missing, because {problem}", err=True)
+        changes = _job_set.sync(app, cluster, found, dry_run=dry_run, may_prune=not errors)
     except (ImproperlyConfigured, RaftsmanError) as error:
         raise click.ClickException(str(error)) from None
     for change in changes:

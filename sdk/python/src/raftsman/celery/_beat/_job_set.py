@@ -33,7 +33,9 @@ def job_set_name(app: Celery, cluster: Cluster) -> str:
     return fit_name(f"{cluster.prefix}celery.{app.main or 'app'}")
 
 
-def sync(app: Celery, cluster: Cluster, entries: dict[str, dict[str, Any]], *, dry_run: bool) -> list[Change]:
+def sync(
+    app: Celery, cluster: Cluster, entries: dict[str, dict[str, Any]], *, dry_run: bool, may_prune: bool = True
+) -> list[Change]:
     """If an entry is invalid, it changes nothing, and returns only the invalid entries."""
     jobs, changes, job_set = {}, [], job_set_name(app, cluster)
     for name, entry in entries.items():
@@ -46,6 +48,8 @@ def sync(app: Celery, cluster: Cluster, entries: dict[str, dict[str, Any]], *, d
     wanted = [_task(job) for job in jobs.values()]
     members = _members(app, cluster)
     obsolete = [member["task"] for member in members if member["task"] not in wanted]
+    if not may_prune:
+        changes += [Change(INVALID, task["task_id"], "it would be pruned; fix the failed handler first") for task in obsolete]
     # An entry that moves to another queue becomes a new job. Its definition holds the suspension until an operator resumes it.
     candidates = [member for member in members if member["task"] in obsolete or member.get("declared_suspended")]
     suspended = _read_suspensions(cluster, candidates, {task["task_id"] for task in wanted})

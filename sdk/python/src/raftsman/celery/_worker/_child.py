@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import contextlib
 import contextvars
 import logging
+import sys
 from dataclasses import dataclass, field
 from typing import Any, Callable, NamedTuple
 
-from celery.exceptions import SoftTimeLimitExceeded
+from celery import Task, signals
+from celery.exceptions import ImproperlyConfigured, SoftTimeLimitExceeded
 
 from ..._api._request import Request, Sender
 from ..._runtime._job_log import JobLogBuffer, level_name
@@ -26,6 +29,7 @@ class Mark(NamedTuple):
 
     url: str
     timeout: float
+    is_needed: bool
 
 
 @dataclass
@@ -39,6 +43,8 @@ class Report:
     may_be_marked: bool = False
     #: Why the body of a chord that this task has completed was not sent.
     chord_error: str = ""
+    #: Whether the task lists its exception in `throws`.
+    is_failure_expected: bool = False
     successors: list[str] = field(default_factory=list)
     lines: list[dict[str, Any]] = field(default_factory=list)
 
@@ -57,15 +63,18 @@ class _TaskLogHandler(logging.Handler):
 _handler, _task_logger = _TaskLogHandler(), logging.getLogger("celery.task")
 
 
-def run_task(claim: dict[str, str], mark: Mark | None, celery_id: str, trace: Callable[..., Any], *arguments: Any) -> Report:
-    """Calls Celery's tracer. With `mark`, that happens only once the cluster will never start this run again."""
-    if mark:
+def run_task(claim: dict[str, str], mark: Mark, celery_id: str, trace: Callable[..., Any], *arguments: Any) -> Report:
+    """Calls Celery's tracer. If it needs the mark, that happens only once the cluster will never start this run again."""
+    if mark.is_needed:
         try:
             request = Request("POST", "/v1/checkpoints/write", {**claim, "at_most_once": True}, sender=Sender.CONNECTED)
             cluster_at(mark.url).transport.send(request, mark.timeout)
         except Exception as error:  # The soft time limit can also end the call.
             may_be_marked = isinstance(error, (NotApplied, OutcomeUnknown, SoftTimeLimitExceeded))
             return Report(not_started=str(error) or repr(error), may_be_marked=may_be_marked)
+    else:
+        with contextlib.suppress(ImproperlyConfigured):  # A call that needs the client reports this.
+            cluster_at(mark.url)  # Relative paths are resolved before a task can change the directory.
     _task_logger.addHandler(_handler)  # Celery removes the handlers when it sets up a process.
     report, log_buffer = Report(), JobLogBuffer(lambda: None)
     _log_buffer.set(log_buffer)
@@ -84,6 +93,15 @@ def run_task(claim: dict[str, str], mark: Mark | None, celery_id: str, trace: Ca
     return report
 
 
+def _record_failure(sender: Task, **_: Any) -> None:
+    """Celery replaces an exception that cannot be unpickled, so only this process knows its class. The outermost task is last."""
+    if report := _report.get():
+        report.is_failure_expected = isinstance(sys.exc_info()[1], sender.throws or ())
+
+
 def _record_chord_error(error: str) -> None:
     if report := _report.get():
         report.chord_error = error
+
+
+signals.task_failure.connect(_record_failure)

@@ -22,6 +22,7 @@ from .._broker._inbox import Inbox
 from .._broker._session import Delivery
 from .._caller import calling_with
 from .._internals import WorkerRequest, is_shutting_down, read_failure, read_traced
+from .._messages import first_run_id
 from ._child import Mark, Report, run_task
 from ._chords import retry_problem
 
@@ -48,8 +49,9 @@ class TaskRun:
         with self._delivery.lock:
             self._delivery.is_task, self._delivery.is_started = True, False
             self._delivery.on_stop, self._delivery.on_kill = self._on_stop, self._on_kill
-        if not self._delivery.is_template and not self._delivery.run_id.endswith("/0"):  # An operator has retried the job.
-            request.withdraw_revoke()
+        request.follow_withdrawal()
+        if _is_operators_retry(self._delivery):
+            request.withdraw_revoke(self._delivery.run_id)
             if problem := retry_problem(request):
                 logger.warning("task %s: %s", request, problem)
                 self._delivery.fail(problem)
@@ -65,7 +67,7 @@ class TaskRun:
 
         # The hard time limit is already running during the mark, and must not fail a task that has not started.
         timeout = min(cluster.timeout, (options.get("timeout") or request.pool_time_limit or math.inf) / 2)
-        mark = None if request.task.acks_late else Mark(cluster.url, timeout)
+        mark = Mark(cluster.url, timeout, is_needed=not request.task.acks_late)
         arguments: tuple[Any, ...] = (self._delivery.claim, mark, request.id, trace, *args)
         options.update(callback=on_end, error_callback=on_end)
         if not self._terminate_process:  # The thread pool has its own queue, in which a task has not started yet.
@@ -208,7 +210,7 @@ class TaskRun:
             self._end_with_successors("retried as job", report.successors)
         elif isinstance(error, Retry) and not is_raftsman_url(self._request.task.app.conf.broker_write_url):
             delivery.succeed("retried on another broker")
-        elif not report.error and not isinstance(error, (Reject, Retry)) and isinstance(error, self._request.task.throws or ()):
+        elif not report.error and not isinstance(error, (Reject, Retry)) and report.is_failure_expected:
             delivery.succeed(f"raised the expected {_summary(error)}")  # A FAILED run would also raise an alarm.
         else:
             delivery.log_buffer.add_line("ERROR", traceback)  # A notification shows the last lines of the log.
@@ -258,6 +260,12 @@ class TaskRun:
         else:
             cluster = delivery.session.cluster
             delivery.end_after(lambda: _queues.cancel(cluster, delivery.push["job_id"]), end)
+
+
+def _is_operators_retry(delivery: Delivery) -> bool:
+    if delivery.is_template:
+        return first_run_id(delivery.push) != delivery.run_id
+    return not delivery.run_id.endswith("/0")
 
 
 def _summary(error: BaseException) -> str:
