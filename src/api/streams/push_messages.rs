@@ -56,6 +56,7 @@ fn job_push(push: Push, term: u64) -> pb::JobPush {
         parent: spec.extension.parent.as_deref().map(pb::Parent::from),
         has_checkpoints: push.has_checkpoints.then_some(true),
         checkpoint_scope: push.checkpoint_scope,
+        at_most_once: Some(spec.extension.at_most_once),
     }
 }
 
@@ -101,6 +102,15 @@ mod tests {
     #[test]
     fn push_carries_the_start_deadline() {
         assert_eq!(job_push(push(1, 0), 3).deadline, Some(timestamp(Timestamp::from_millis(61_000))));
+    }
+
+    #[test]
+    fn push_carries_the_at_most_once_option_even_if_it_is_off() {
+        for option in [false, true] {
+            let mut push = push(1, 0);
+            Arc::make_mut(&mut push.spec).extension.at_most_once = option;
+            assert_eq!(job_push(push, 3).at_most_once, Some(option));
+        }
     }
 
     #[test]

@@ -17940,6 +17940,9 @@ pub struct JobPush {
     /// work. If unset, it equals `run_id`.
     #[prost(string, optional, tag = "23")]
     pub checkpoint_scope: ::core::option::Option<::prost::alloc::string::String>,
+    /// The job's `at_most_once` option. Older JobTrackers leave it unset.
+    #[prost(bool, optional, tag = "24")]
+    pub at_most_once: ::core::option::Option<bool>,
 }
 /// Reports the results of executions.
 #[derive(Clone, PartialEq, ::prost::Message)]
