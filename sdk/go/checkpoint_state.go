@@ -32,6 +32,9 @@ type checkpointState struct {
 	open  openCalls
 	order waitOrder
 
+	// restarter is the session through which the run can go back to the cluster. It is nil if the run may be at most once.
+	restarter *session
+
 	// mutex is held while a wait is sent, so that no Once starts whose result the parked run could not store.
 	mutex     sync.Mutex
 	needsRead bool
@@ -63,6 +66,8 @@ func (e *Execution) once(ctx context.Context, name string, function func(context
 			delete(c.entries, name)
 		}
 	}()
+	e.stopIfDrainIsShort()
+	defer c.open.noteDuration(time.Now())
 	// The call is now listed as running, so a concurrent failure of the job cannot miss it.
 	if err := e.checkCanStart(ctx); err != nil {
 		return nil, err

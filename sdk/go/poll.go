@@ -36,6 +36,7 @@ type push struct {
 	RunTimeout      duration `json:"run_timeout"`
 	HasCheckpoints  bool     `json:"has_checkpoints"`
 	CheckpointScope string   `json:"checkpoint_scope"`
+	IsAtMostOnce    *bool    `json:"at_most_once"`
 }
 
 // decode is like json.Unmarshal, which would scan each JSON payload twice. Until the rest is decoded, a payload's place holds its index.

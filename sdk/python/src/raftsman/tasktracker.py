@@ -189,6 +189,7 @@ class TaskTracker(Worker):
                 retry_undecodable=self._retry_undecodable if retry_undecodable is None else retry_undecodable,
                 reject_missing_fields=self._reject_missing_fields if reject_missing_fields is None else reject_missing_fields,
             )
+            self._functions[kind].is_at_most_once = bool(defaults.get("at_most_once"))
             if kind is not None:
                 self._defaults[kind] = defaults
                 with contextlib.suppress(AttributeError):  # A bound method does not accept attributes.

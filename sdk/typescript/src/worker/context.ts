@@ -64,6 +64,7 @@ export class JobContext<Payload = unknown> {
   readonly #member?: Member;
   readonly #log: JobLog;
   readonly #channel: StepChannel;
+  readonly #stopUnlessTimeFor?: (workMs: number) => void;
   #checkpoints?: Checkpoints;
 
   /** @internal */
@@ -73,7 +74,7 @@ export class JobContext<Payload = unknown> {
     readonly payload: Payload,
     /** Aborted after a cancellation, the run timeout, a lost connection or the drain timeout. Its reason is a `Stopped`. */
     readonly signal: AbortSignal,
-    output: { log: JobLog; channel: StepChannel; member?: Member },
+    output: { log: JobLog; channel: StepChannel; member?: Member; stopUnlessTimeFor?: (workMs: number) => void },
   ) {
     this.#member = output.member;
     this.jobId = push.job_id;
@@ -88,6 +89,7 @@ export class JobContext<Payload = unknown> {
     this.#push = push;
     this.#log = output.log;
     this.#channel = output.channel;
+    this.#stopUnlessTimeFor = output.stopUnlessTimeFor;
   }
 
   /** @internal Names this execution in its submits, which a full node group still accepts. */
@@ -239,7 +241,8 @@ export class JobContext<Payload = unknown> {
 
   #openCheckpoints(): Checkpoints {
     const timeoutMs = milliseconds(this.#push.run_timeout || Infinity);
-    this.#checkpoints ??= new Checkpoints(Boolean(this.#push.has_checkpoints), this.#channel.call, this.#log, this.signal, timeoutMs);
+    const needsRead = Boolean(this.#push.has_checkpoints);
+    this.#checkpoints ??= new Checkpoints(needsRead, this.#channel.call, this.#log, this.signal, timeoutMs, this.#stopUnlessTimeFor);
     return this.#checkpoints;
   }
 }

@@ -24,6 +24,7 @@ export interface Push {
   trace?: TraceContext;
   parent?: { step?: string };
   has_checkpoints?: boolean;
+  at_most_once?: boolean;
   checkpoint_scope?: string;
 }
 

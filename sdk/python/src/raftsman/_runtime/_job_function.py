@@ -53,6 +53,7 @@ class JobFunction:
         self.may_return_coroutine = inspect.iscoroutinefunction(inspect.unwrap(call))
         #: Returns a text to append to the error of an attempt. A framework uses it to recognize the exception later.
         self.error_suffix: Callable[[BaseException], str] = lambda _: ""
+        self.is_at_most_once = False
         self._retry_on = check_retry_on(retry_on)
         self._retry_undecodable, self._reject_missing_fields = retry_undecodable, reject_missing_fields
         self._signature = JobSignature(call)

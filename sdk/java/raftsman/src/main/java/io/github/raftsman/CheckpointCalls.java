@@ -30,13 +30,17 @@ final class CheckpointCalls {
     private static final String TRANSACTION_WARNING =
             " would survive a rollback of the open transaction; put transactions inside once, and save after them";
 
+    /** The factor by which the next unit of work may exceed the longest one so far. */
+    private static final double WORK_MARGIN = 1.5;
+
     private final CheckpointStore store;
     private final Payloads payloads;
     private final Map<String, CheckpointKind> usedNames = new HashMap<>();
-    private final JobContext job;
+    private final Execution job;
     private final OpenCalls open = new OpenCalls();
     private final WaitOrder order;
 
+    private volatile long longestOnceNanos;
     private volatile boolean isParked;
     private volatile RuntimeException failure;
     private volatile boolean hasJobFailed;
@@ -45,7 +49,7 @@ final class CheckpointCalls {
     /** The reason of the stop that has kept work from starting, or null. */
     private volatile String skipReason;
 
-    CheckpointCalls(CheckpointStore store, WaitOrder order, Payloads payloads, JobContext job) {
+    CheckpointCalls(CheckpointStore store, WaitOrder order, Payloads payloads, Execution job) {
         this.store = store;
         this.payloads = payloads;
         this.job = job;
@@ -68,7 +72,12 @@ final class CheckpointCalls {
             }
             open.onces.put(name, Thread.currentThread());
         }
+        long startNanos = MonotonicClock.now();
         try {
+            // A stop would roll back the open transaction, and with it the work of earlier calls.
+            if (open.onces.size() == 1 && !order.isMarked() && !SpringTransactions.isActive()) {
+                job.stopUnlessTimeFor((long) (WORK_MARGIN * longestOnceNanos));
+            }
             // The call is already listed as running, so a concurrent stop cannot miss it.
             requireNoStop();
             T value = work.run();
@@ -76,6 +85,7 @@ final class CheckpointCalls {
         } finally {
             synchronized (this) {
                 open.onces.remove(name);
+                longestOnceNanos = Math.max(longestOnceNanos, MonotonicClock.now() - startNanos);
                 if (stored == null) {
                     usedNames.remove(name);
                 }

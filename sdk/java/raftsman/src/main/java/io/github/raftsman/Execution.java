@@ -34,6 +34,9 @@ final class Execution implements JobContext, BizLogger {
     /** Null until the first checkpoint call. */
     private volatile CheckpointCalls checkpoints;
 
+    /** False if the run may be at most once. */
+    volatile boolean mayRestart;
+
     private Thread thread;
     private volatile String cancelReason;
     private boolean shouldReturn;
@@ -60,11 +63,15 @@ final class Execution implements JobContext, BizLogger {
         /** Signals that new log lines or progress are ready to send. */
         void signalUpdate();
 
+        /** Stops the execution if the drain timeout would interrupt work of this length, which would then repeat. */
+        default void stopUnlessTimeFor(Execution execution, long workNanos) {}
+
         StepChannel openChannel(String token, Supplier<String> cancelReason);
     }
 
     Execution(Map<String, Object> push, JobRunner runner, int logBytesMax, Owner owner) {
         this.push = push;
+        this.mayRestart = Boolean.FALSE.equals(push.get("at_most_once"));
         this.token = Json.text(push, "execution", "0");
         this.params = Json.stringMap(push, "params");
         byte[] payload = Json.bytes(push, "payload");
@@ -212,6 +219,12 @@ final class Execution implements JobContext, BizLogger {
             this.interruptDeadline = MonotonicClock.deadlineAfter(
                     grace.multipliedBy(ONCE_PERCENT_OF_GRACE).dividedBy(100));
             interruptIfDue();
+        }
+    }
+
+    void stopUnlessTimeFor(long workNanos) {
+        if (mayRestart) {
+            owner.stopUnlessTimeFor(this, workNanos);
         }
     }
 
