@@ -312,3 +312,16 @@ def test_the_async_client_signals_and_lists(raftsman_cluster: DevCluster) -> Non
 
     with tracker:
         asyncio.run(main())
+
+
+@pytest.mark.parametrize("protection", ["option", "mark", None])
+def test_retry_on_keeps_the_unknown_outcome_of_an_at_most_once_run(protection: str | None) -> None:
+    tracker = TaskTracker()
+
+    @tracker.job("pay", retry_on=[KeyError], at_most_once=protection == "option")
+    def pay(ctx: JobContext) -> None:
+        if protection == "mark":
+            ctx.at_most_once()
+        raise TimeoutError
+
+    assert run_job(tracker, pay).outcome == ("EXECUTE_EXCEPTION" if protection else "EXECUTE_FAILED")

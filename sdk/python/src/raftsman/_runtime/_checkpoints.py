@@ -211,8 +211,8 @@ class Checkpoints:
         return self._order.is_marked or bool(self._job._push.get("at_most_once"))
 
     def retry_problem(self) -> str | None:
-        """Returns why a failure must be permanent. A marked run has no retries, and must keep its unknown outcome."""
-        return None if self._order.is_marked else self.transactions.retry_problem()
+        """Returns why a failure must be permanent. An at-most-once run has no retries, and must keep its unknown outcome."""
+        return None if self.is_at_most_once else self.transactions.retry_problem()
 
     def raise_if_ended(self) -> None:
         if self._ending:

@@ -78,7 +78,9 @@ class JobFunction:
             outcome = _describe(error)
             # A job that has been asked to stop may raise anything while it unwinds.
             if outcome["action"] == "EXECUTE_EXCEPTION" and not job._stop_observed and not self._is_retried(error):
-                outcome["action"] = "EXECUTE_FAILED"
+                # An at-most-once run has no retry to prevent, and a permanent failure would hide its unknown outcome.
+                is_at_most_once = job._channel is not None and job._checkpoints().is_at_most_once
+                outcome["action"] = "EXECUTE_EXCEPTION" if is_at_most_once else "EXECUTE_FAILED"
         except Exception as problem:
             text = (
                 f"the job raised an invalid {type(error).__name__}: {traceback.format_exception_only(type(problem), problem)[-1]}"
