@@ -269,7 +269,8 @@ def create_tracker(line: dict[str, Any]) -> TaskTracker:
         conformance_values.register(tracker, emit)
     else:
         for kind in line.get("kinds") or [None]:
-            tracker.job(kind, interrupt=False)(work)
+            defaults = {name: line[name] for name in ("at_most_once",) if name in line}
+            tracker.job(kind, interrupt=False, **defaults)(work)
     for schedule in line.get("schedules", []):
         payload = conformance_values.build(schedule["kind"], schedule["value"]) if "value" in schedule else None
         options = {name: schedule[name] for name in ("name", "count", "at_most_once", "fixed_delay") if name in schedule}

@@ -60,6 +60,7 @@ type command struct {
 	RejectMissingFields  bool     `json:"reject_missing_fields"`
 	IdempotencyKey       string   `json:"idempotency_key"`
 	FromStart            bool     `json:"from_start"`
+	AtMostOnce           bool     `json:"at_most_once"`
 }
 
 type driver struct {
@@ -163,7 +164,7 @@ func (d *driver) newTracker(line command) *raftsman.TaskTracker {
 		return tracker
 	}
 	for _, kind := range line.Kinds {
-		raftsman.AddWorker(tracker, raftsman.Define[[]byte, []byte](kind), d.work)
+		raftsman.AddWorker(tracker, raftsman.Define[[]byte, []byte](kind, raftsman.Options{AtMostOnce: line.AtMostOnce}), d.work)
 	}
 	if len(line.Kinds) == 0 {
 		tracker.Fallback = raftsman.Define[[]byte, []byte]("").Handler(d.work)

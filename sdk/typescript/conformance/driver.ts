@@ -30,7 +30,7 @@ let latestWorker: Worker;
 
 const write = (line: object) => process.stdout.write(`${JSON.stringify(line)}\n`);
 const base64 = (bytes: Uint8Array) => Buffer.from(bytes).toString("base64");
-const rawJob = (kind: string) => defineJob(kind, { payloadCodec: bytesCodec, resultCodec: bytesCodec });
+const rawJob = (kind: string, atMostOnce?: boolean) => defineJob(kind, { payloadCodec: bytesCodec, resultCodec: bytesCodec, atMostOnce });
 
 function toError(error: unknown): object {
   if (!(error instanceof CallError)) return { error: { message: String(error) } };
@@ -182,7 +182,7 @@ async function runWorker(command: Command): Promise<void> {
   for (const schedule of command.schedules ?? [])
     addSchedule(worker, schedule, { job: { atMostOnce: schedule.at_most_once }, every: { fixedDelay: schedule.fixed_delay } });
   if (command.typed) serveTypedJobs(worker, write);
-  else for (const kind of command.kinds) worker.handle(rawJob(kind), work);
+  else for (const kind of command.kinds) worker.handle(rawJob(kind, command.at_most_once), work);
   const ready = worker.start().then(() => shutdown.signal.aborted || write({ event: "ready" }));
   try {
     await Promise.all([ready, worker.run({ signal: shutdown.signal, processSignals: [] })]);

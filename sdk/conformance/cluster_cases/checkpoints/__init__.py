@@ -85,7 +85,8 @@ class Suite:
 
     def select(self, file: str, sdks: list[Sdk], suffix: str = "") -> list[Case]:
         rules = json.loads((RULES / f"{file}.json").read_text(encoding="utf-8"))
-        cases = [Case(f"{sdk.name}: {file}: {rule['name']}{suffix}", sdk, rule) for rule in rules for sdk in sdks]
+        cases = [Case(f"{sdk.name}: {file}: {rule['name']}{suffix}", sdk, rule) for rule in rules for sdk in sdks
+                 if sdk.name not in rule.get("except", ())]
         return [case for case in cases if all(word in case.name for word in self.words)]
 
     def select_endings(self, sdks: list[Sdk]) -> dict[str, Ending]:

@@ -184,6 +184,9 @@ class Scenario:
     def do_expect(self, run: Json) -> None:
         self.do_get(self.variables["run_path"], {"run": run})
 
+    def do_expect_log(self, text: str) -> None:
+        self.wait(lambda: text in json.dumps(self.api.call(f"{self.variables['run_path']}/logs")), f"the job log has {text!r}", PAUSE_SECONDS)
+
     def do_expect_gap(self, times: list[str], ms: int) -> None:
         assert unix_ms(times[1]) - unix_ms(times[0]) == ms, f"{times} are not {ms} ms apart"
 

@@ -58,6 +58,9 @@ const IDENTITY_WAIT_MS = 15_000;
 const GRACES_UNTIL_FREE = 2;
 /** A new leader does not watch earlier timeouts, so the run is also failed from here. Normally it is already DEAD by then. */
 const GRACES_UNTIL_FAILED = 4;
+const UNPROTECTED_WARNING =
+  "the job is defined as at most once, but was submitted without that option and can start again;" +
+  " to protect every run, call job.atMostOnce()";
 
 export class Session {
   readonly #closed = new AbortController();
@@ -254,6 +257,7 @@ export class Session {
     setMaxListeners(0, signal);
     this.#running.set(push.execution, execution);
     const channel = new StepChannel(this.#stepCall(push.execution, signal));
+    if (push.at_most_once === false && runner.definition.defaults.atMostOnce) log.add("WARN", UNPROTECTED_WARNING);
     const stopUnlessTimeFor = (workMs: number) => {
       const mayRestart = push.at_most_once === false && !runner.definition.defaults.atMostOnce;
       if (mayRestart && performance.now() + workMs >= this.#drainUntil) stop(execution, "DRAINING");

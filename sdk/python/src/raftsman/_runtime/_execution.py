@@ -36,6 +36,10 @@ logger = logging.getLogger("raftsman")
 GRACE_DEFAULT = 10.0
 #: The part of the grace period for which a running `once` delays the cancellation of an async job. The rest is for cleanup.
 _ONCE_SHARE_OF_GRACE = 0.8
+_UNPROTECTED_WARNING = (
+    "the job is defined as at most once, but was submitted without that option and can start again;"
+    " to protect every run, call ctx.at_most_once()"
+)
 
 
 class StopCause(enum.Enum):
@@ -155,6 +159,8 @@ class Execution:
             variable.set(value)
         decimal.setcontext(decimal.getcontext().copy())  # It is changed in place, so a copy of the variable is not enough.
         self.job._once_grace = _ONCE_SHARE_OF_GRACE * self.grace
+        if self._job_function.is_at_most_once and self.job._push.get("at_most_once") is False:
+            self.log_buffer.add_line("WARN", _UNPROTECTED_WARNING)
         current.set(self.job)
         self.job._thread = threading.get_ident()
 

@@ -406,6 +406,11 @@ final class Driver {
                 .forEach(spec -> addSchedule(builder, TypedJobs.KINDS.get(spec.get("kind")), spec));
         if (Boolean.TRUE.equals(line.get("typed"))) {
             TypedJobs.KINDS.values().forEach(kind -> addRunner(builder, kind));
+        } else if (Boolean.TRUE.equals(line.get("at_most_once"))) {
+            for (Object kind : (List<?>) line.get("kinds")) {
+                JobDefinition<byte[], Result> definition = JobDefinition.of(kind.toString(), byte[].class, Result.class);
+                builder.runner(definition.defaults(job -> job.atMostOnce(true)), (payload, job) -> execute(job));
+            }
         } else if (line.get("kinds") instanceof List) {
             ((List<?>) line.get("kinds")).forEach(kind -> builder.runner(kind.toString(), this::execute));
         } else {

@@ -93,13 +93,28 @@ final class JobRegistry {
             throw new SettingException("the TaskTracker has no runner; register one with runner(\"kind\", job -> ...)");
         }
         Map<String, JobRunner> built = new LinkedHashMap<>();
-        runners.forEach((kind, runner) -> built.put(kind, wrap(runner.apply(payloads, decoding))));
+        runners.forEach((kind, runner) -> built.put(kind, wrap(checked(kind, runner.apply(payloads, decoding)))));
         return built;
     }
 
     /** Returns the fallback runner inside the middleware, or null if there is none. */
     JobRunner buildFallback() {
         return fallback == null ? null : wrap(fallback);
+    }
+
+    /** The cluster restarts an at-most-once runner if the submitter did not know its defaults. */
+    private JobRunner checked(String kind, JobRunner runner) {
+        if (!defaults.isAtMostOnce(kind)) {
+            return runner;
+        }
+        return job -> {
+            if (job instanceof Execution && ((Execution) job).mayRestart) {
+                ((Execution) job).mayRestart = false;
+                String problem = "the job is defined as at most once, but was submitted without that option";
+                job.bizLogger().warn(problem + " and can start again; to protect every run, call job.atMostOnce()");
+            }
+            return runner.run(job);
+        };
     }
 
     private JobRunner wrap(JobRunner runner) {

@@ -34,6 +34,11 @@ final class KindDefaults {
         byKind.put(defaults.kind(), applyTo(defaults));
     }
 
+    boolean isAtMostOnce(String kind) {
+        Job defaults = byKind.get(kind);
+        return defaults != null && defaults.isAtMostOnce();
+    }
+
     Job applyTo(Job job) {
         Job defaults = byKind.get(job.kind());
         return defaults == null ? job : Job.ofJson(merge(job.json(), defaults.json()));
