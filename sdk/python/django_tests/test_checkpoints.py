@@ -89,3 +89,23 @@ def test_cursor_follows_the_transaction_of_another_thread(unique):
     with tracker:
         run = get_client().submit(job, node_group=unique).wait(TIMEOUT)
     assert (run.state, OutboxJob.objects.count()) == ("SUCCEEDED", 1)
+
+
+@pytest.mark.parametrize("from_start", [False, True])
+def test_next_execution_detects_a_crash_before_the_commit(unique, monkeypatch, from_start):
+    # Like a killed worker, this one does not report the rollback.
+    monkeypatch.setattr("raftsman._runtime._checkpoints.Checkpoints.retry_problem", lambda _: None)
+    tracker, crashes = TaskTracker(unique), [OSError()]
+
+    @tracker.job("work", max_retries=1, retry_delay=0.001)
+    def job(ctx: JobContext):
+        with transaction.atomic():
+            once_that_writes(ctx)
+            if crashes:
+                raise crashes.pop()
+
+    with tracker:
+        handle = get_client().submit(job, node_group=unique)
+        assert "did not confirm the commit around checkpoint 'row'" in handle.wait(TIMEOUT).error
+        handle.retry(from_start=from_start)
+        assert (handle.wait(TIMEOUT).state, OutboxJob.objects.count()) == ("SUCCEEDED", int(from_start))

@@ -33,11 +33,13 @@ from ..errors import Rejected, UnreadableValue
 from . import _django
 from ._job_function import result_type
 from ._schedules import milliseconds
-from ._transactions import Transactions
+from ._transactions import UNCOMMITTED, Transactions, crash_problem
 
 #: The cluster's limits. They are also checked here, because a name must fail before its function runs, and because a proxy's
 #: rejection of a large request would be retried.
 NAMES_MAX, _NAME_BYTES_MAX, _VALUE_BYTES_MAX = 1_000, 128, 64 << 10
+#: This many names always fit into one value.
+_UNCOMMITTED_NAMES_MAX = 100
 #: For how long and how often, in seconds, the write of finished work is retried after a stop request.
 _STORE_GRACE, _STORE_RETRY_DELAY = 1.0, 0.05
 #: The limit, in seconds, of a wait's pause for one `once`. It ends a deadlock.
@@ -87,8 +89,10 @@ class Checkpoints:
         returns = returns or self._declared_type(name, function)
         checkpoint = self._begin_once(name)
         if checkpoint is None:
-            with self._inside_once(name), self.transactions.around_once(name):
-                checkpoint = self._store_result(name, self.encode(name, function()))
+            with self._inside_once(name):
+                with self.transactions.around_once(name, self._store_uncommitted):
+                    value_fields = self.encode(name, function())
+                checkpoint = self._store_result(name, value_fields)
         return self._decode(name, checkpoint, returns)
 
     async def once_async(self, name: str, function: Callable[[], Any], returns: Any) -> Any:
@@ -262,7 +266,9 @@ class Checkpoints:
 
     def _stop_loop(self) -> None:
         job = self._job
-        if job._may_interrupt_loop and not (job._stop_observed or self.onces or self.is_at_most_once or _django.is_in_transaction()):
+        if job._may_interrupt_loop and not (
+            job._stop_observed or self.onces or self.is_at_most_once or _django.is_in_transaction()
+        ):
             self._stop_early()
             self._check_can_start()
 
@@ -386,6 +392,21 @@ class Checkpoints:
                     self._order.remember(checkpoint)
                 token = page.get("next_page_token", "")
                 self._has_read = not token
+                if self._has_read:
+                    self._check_earlier_commits()
+
+    def _check_earlier_commits(self) -> None:
+        """Fails the run only once, so that an operator's retry can accept the results."""
+        if UNCOMMITTED in self._stored and (names := self._decode(UNCOMMITTED, self._stored[UNCOMMITTED], list[str])):
+            self._store_uncommitted()
+            if doubtful := [name for name in names if name in self._stored]:
+                self._end(Failed, crash_problem(doubtful))
+
+    def _store_uncommitted(self) -> None:
+        with self._lock:
+            value_fields = self.encode(UNCOMMITTED, self.transactions.uncommitted_results()[:_UNCOMMITTED_NAMES_MAX])
+            sequence = str(_sequence(self._stored.get(UNCOMMITTED)) + 1)
+            self._stored[UNCOMMITTED] = self._store(UNCOMMITTED, {"cursor": {**value_fields, "sequence": sequence}})
 
     def _store_result(self, name: str, value_fields: dict[str, str]) -> dict[str, Any]:
         checkpoint = self._stored[name] = self._store(name, {"result": value_fields})

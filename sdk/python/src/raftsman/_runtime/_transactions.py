@@ -1,7 +1,8 @@
 """Relates the checkpoints of one execution to Django's transactions, so that no later execution skips work that was rolled back.
 
 A cursor that follows uncommitted writes is stored after their commit. The result of a `once` is stored immediately, because its
-function may have other effects that must not repeat. The run therefore fails if those writes are lost.
+function may have other effects that must not repeat. The run therefore fails if those writes are lost. Until the commit,
+the cursor `UNCOMMITTED` lists such results, so that the next execution also detects a crash.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ _WRITE = re.compile(
     r"(?![\s(]*SELECT\b).*?\b(INSERT|(?<!FOR )(?<!KEY )UPDATE|DELETE|MERGE|REPLACE(?!\s*\()|CALL|TRUNCATE)\b",
     re.IGNORECASE | re.DOTALL,
 )
+UNCOMMITTED = "raftsman.uncommitted"
 
 
 class Transactions:
@@ -30,15 +32,21 @@ class Transactions:
         self._has_observed = False
 
     @contextlib.contextmanager
-    def around_once(self, name: str) -> Iterator[None]:
+    def around_once(self, name: str, store_uncommitted: Callable[[], None]) -> Iterator[None]:
         """Records whether the function leaves writes or commit hooks in an enclosing transaction."""
+
+        def on_commit() -> None:
+            if self._results[-1][1].has_happened:
+                store_uncommitted()
+
         before = [(log, log.position()) for log in self._open_transactions()]
         yield
         for log, position in before:
             if log.position() != position:
                 if not self._results:
                     self._warn(f"checkpoint {name!r} is stored before its transaction commits; put the transaction inside `once`")
-                self._results.append((name, _Commit(log.connection, lambda: None)))
+                self._results.append((name, _Commit(log.connection, on_commit)))
+                store_uncommitted()
 
     def defer_cursor(self, name: str, value: dict[str, str], store: Callable[[], None]) -> bool:
         """Returns whether `store` will be called after a commit."""
@@ -62,7 +70,10 @@ class Transactions:
 
     def retry_problem(self) -> str | None:
         """Returns the error of a failed execution whose retry would skip work that was rolled back."""
-        return _problem([name for name, commit in self._results if not commit.has_happened])
+        return _problem(self.uncommitted_results())
+
+    def uncommitted_results(self) -> list[str]:
+        return [name for name, commit in self._results if not commit.has_happened]
 
     def _open_transactions(self) -> list[_WriteLog]:
         """Also begins to observe this thread's other connections."""
@@ -118,6 +129,14 @@ class _WriteLog:
 
     def has_uncommitted_writes(self) -> bool:
         return self._commit is not None and self._commit.is_pending()
+
+
+def crash_problem(names: list[str]) -> str:
+    """The worker can also have died just after the commit, so only an operator can decide."""
+    return (
+        f"an earlier execution did not confirm the commit around checkpoint {', '.join(map(repr, names))}; "
+        "if its rows are missing, retry with `--rerun NAME` or `--from-start`, and otherwise without them"
+    )
 
 
 def _problem(names: list[str]) -> str | None:
