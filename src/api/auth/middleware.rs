@@ -17,7 +17,7 @@ use axum::response::{IntoResponse as _, Response};
 use raftsman_domain::{Kind, NodeGroup, Principal, Right, Role, id_of_token};
 use raftsman_jobtracker::{AuthError, Caller, CallerContext, CommandError, JobTracker};
 use raftsman_net::listener::ConnectionInfo;
-use raftsman_protocol::limits::REQUEST_BYTES_MAX;
+use raftsman_protocol::limits::CallLimits;
 use raftsman_protocol::{FRAME_HEADER_BYTES, Reason, RpcError};
 use tonic::Status;
 
@@ -234,7 +234,7 @@ async fn check_scope(
     request: Request,
 ) -> Result<Request, (Request, RpcError)> {
     let (head, body) = request.into_parts();
-    let body = match to_bytes(body, REQUEST_BYTES_MAX + FRAME_HEADER_BYTES).await {
+    let body = match to_bytes(body, CallLimits::of(head.uri.path()).bytes_max + FRAME_HEADER_BYTES).await {
         Ok(body) => body,
         Err(error) => {
             return Err((

@@ -665,3 +665,12 @@ async fn lts_commands_work_within_the_scope_only() {
     );
     fixture.cluster.stop().await;
 }
+
+#[tokio::test]
+async fn scoped_tasktracker_can_report_many_large_results_at_once() {
+    let fixture = ScopeFixture::by_group(1, NEWEST).await;
+    let result = |id: u64| json!({ "execution": id.to_string(), "action": "EXECUTE_SUCCESS", "result": "x".repeat(65_000) });
+    let request = tasktracker("trade", "w", json!({ "results": Vec::from_iter((1..=70).map(result)) }));
+    assert_eq!(fixture.user.call("Complete", request).await.err().map(|error| error.reason), None);
+    fixture.cluster.stop().await;
+}
