@@ -1,6 +1,6 @@
 //! Masks secret params and API tokens in the log lines and failures that TaskTrackers report, before they enter the Raft log.
 //!
-//! The result of a successful execution is data for its consumers, and is never changed. A success without log lines
+//! The result of a successful execution is data for its consumers, and is not changed here. A success without log lines
 //! therefore reads no row here.
 
 use std::borrow::Cow;

@@ -4,7 +4,7 @@
 //! token. This file closes the remaining gaps for scoped tokens: using the identity of a TaskTracker for
 //! other kinds, and foreign run ids or progress in messages.
 
-use raftsman_domain::{ExecutionId, Identity, NodeGroup, RunId, Scope};
+use raftsman_domain::{ExecutionId, Identity, NodeGroup, Principal, RunId, Scope};
 use raftsman_jobtracker::session_messages::ExecutionResult;
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_state_machine::StateMachine;
@@ -13,11 +13,16 @@ use tonic::Status;
 use super::middleware;
 use crate::common::handler_support::storage_error;
 
+/// The length of the secret part of a token.
+const SECRET_DIGITS: usize = 64;
+
 /// The scope of the current call, for one TaskTracker.
 #[derive(Debug)]
 pub(crate) struct TrackerScope {
     scope: Scope,
     name: (NodeGroup, Identity),
+    /// The part of the caller's token that precedes its secret.
+    token_prefix: Option<String>,
 }
 
 impl TrackerScope {
@@ -45,7 +50,32 @@ impl TrackerScope {
                 return Err(middleware::denied(tracker, text));
             }
         }
-        Ok(TrackerScope { scope, name: (group.clone(), identity.clone()) })
+        let token_prefix = CallerContext::current().and_then(|context| match context.who {
+            Principal::Token { id, .. } => Some(format!("rft_{}_", id.as_str())),
+            Principal::Anybody | Principal::Owner => None,
+        });
+        Ok(TrackerScope { scope, name: (group.clone(), identity.clone()), token_prefix })
+    }
+
+    /// Overwrites the secret of the TaskTracker's token, which a script prints with its environment. Other tokens
+    /// stay, because a job may have created them. The length stays too, so that a binary result remains valid.
+    pub(crate) fn mask_own_token(&self, results: &mut [ExecutionResult]) {
+        let Some(prefix) = self.token_prefix.as_deref() else { return };
+        for ExecutionResult { outcome, .. } in results {
+            if !outcome.result.utf8_chunks().any(|chunk| chunk.valid().contains(prefix)) {
+                continue;
+            }
+            let mut masked = outcome.result.to_vec();
+            for (at, window) in outcome.result.windows(prefix.len()).enumerate() {
+                if window == prefix.as_bytes() {
+                    let rest = &mut masked[at + prefix.len()..];
+                    let digits =
+                        rest.iter().take(SECRET_DIGITS).take_while(|byte| byte.is_ascii_hexdigit()).count();
+                    rest[..digits].fill(b'*');
+                }
+            }
+            outcome.result = masked.into();
+        }
     }
 
     /// Removes run ids of jobs outside the scope: a late result is recorded in the log of the run that it names.

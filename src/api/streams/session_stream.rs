@@ -200,6 +200,7 @@ impl SessionReader {
             }
             FromTracker::Completed { ref mut results, .. } => {
                 self.scope.strip_foreign_runs(&self.tracker, results);
+                self.scope.mask_own_token(results);
                 mask_results(&self.tracker, results);
                 results.iter().for_each(|result| self.progress.remove(result.execution));
             }

@@ -666,11 +666,23 @@ async fn lts_commands_work_within_the_scope_only() {
     fixture.cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn scoped_tasktracker_can_report_many_large_results_at_once() {
     let fixture = ScopeFixture::by_group(1, NEWEST).await;
     let result = |id: u64| json!({ "execution": id.to_string(), "action": "EXECUTE_SUCCESS", "result": "x".repeat(65_000) });
     let request = tasktracker("trade", "w", json!({ "results": Vec::from_iter((1..=70).map(result)) }));
     assert_eq!(fixture.user.call("Complete", request).await.err().map(|error| error.reason), None);
     fixture.cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn result_hides_only_the_token_of_its_tasktracker() {
+    let ScopeFixture { cluster, admin, user, .. } = ScopeFixture::by_group(1, NEWEST).await;
+    let (job, execution) = start(&user, "printer", own_job("env", json!({ "kind": "env" }))).await;
+    let printed = format!("{} {}", user.token, admin.token);
+    let result = json!({ "execution": execution, "action": "EXECUTE_SUCCESS", "result": printed });
+    user.ok("Complete", tasktracker("trade", "printer", json!({ "results": [result] }))).await;
+    let stored = admin.ok("Wait", json!({ "job_id": job })).await.to_string();
+    assert!(stored.contains(&admin.token) && !stored.contains(&user.token), "{stored}");
+    cluster.stop().await;
 }

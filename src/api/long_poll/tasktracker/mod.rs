@@ -143,6 +143,7 @@ impl TaskTrackerPolls {
                 return Ok(acks);
             }
             scope.strip_foreign_runs(&self.tracker, &mut parsed);
+            scope.mask_own_token(&mut parsed);
             sessionless::complete(&self.tracker, &key, parsed).await
         });
         Ok(pb::CompleteResponse { answers: acks.await? })
