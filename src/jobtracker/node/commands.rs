@@ -2,7 +2,6 @@
 //! deadline.
 
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt};
@@ -15,9 +14,8 @@ use raftsman_state_machine::{Command, JobState, Reply};
 use tokio::sync::oneshot;
 
 use super::JobTracker;
-use super::deduplication::Proposal;
+use super::deduplication::{Origin, Proposal};
 use super::leader_changes::{LEADER_POLL, LeaderChanges};
-use crate::caller_context::token_of;
 use crate::leader::admission::messages;
 use crate::leader::admission::queues::{group_of, jobs_of, weight};
 use crate::leader::admission::rate_limits::{QuotaExceeded, Source};
@@ -144,11 +142,11 @@ impl JobTracker {
         &self,
         leader: &LeaderHandle,
         queue: AdmissionQueue,
-        submitter: Option<Arc<Submitter>>,
+        origin: Origin,
         command: Command,
         timeout: Duration,
     ) -> Result<Committed, CommandError> {
-        let permit = match self.admit(leader, queue, submitter.as_deref(), &command) {
+        let permit = match self.admit(leader, queue, &origin, &command) {
             Ok(permit) => permit,
             // "Not applied" would be false for the retry of a request that was applied.
             Err(rejection) => return self.first_reply(leader, &command).ok_or(rejection),
@@ -186,7 +184,7 @@ impl JobTracker {
         &self,
         leader: &LeaderHandle,
         queue: AdmissionQueue,
-        submitter: Option<&Submitter>,
+        origin: &Origin,
         command: &Command,
     ) -> Result<AdmissionPermit, CommandError> {
         let adds_jobs = matches!(command.innermost(), Command::Submit(_) | Command::ApplyJobs(_));
@@ -196,7 +194,7 @@ impl JobTracker {
             matches!(command.innermost(), Command::BizLog(_) | Command::Emit(_) | Command::Signal(_));
         let is_disk_low = (adds_jobs || adds_output) && self.lacks_disk_space();
         let has_headroom = matches!(command.innermost(), Command::Submit(_))
-            && submitter.is_some_and(|submitter| self.is_running(submitter));
+            && origin.submitter.as_deref().is_some_and(|submitter| self.is_running(submitter));
         if is_disk_low && (!has_headroom || self.is_disk_space_critical()) {
             let message = messages::disk_low(self.shared.options.disk_free_min_percent);
             return Err(CommandError::DiskLow { message });
@@ -204,8 +202,13 @@ impl JobTracker {
         if adds_jobs {
             let source = if has_headroom { Source::Execution { is_disk_low } } else { Source::Client };
             let jobs = jobs_of(command);
-            let taken =
-                self.quotas().charge(tokio::time::Instant::now(), source, jobs, |job| self.is_active(job));
+            let taken = self.quotas().charge(
+                tokio::time::Instant::now(),
+                source,
+                origin.token.as_ref(),
+                jobs,
+                |job| self.is_active(job),
+            );
             taken.map_err(|QuotaExceeded { retry_after, message }| CommandError::Busy {
                 retry_after,
                 message,
@@ -251,9 +254,12 @@ impl JobTracker {
     }
 
     async fn forward(&self, proposal: &Proposal, timeout: Duration) -> Result<Committed, CommandError> {
-        let Proposal { request, actor, submitter, command, .. } = proposal;
-        let caller =
-            ForwardedCaller { actor: actor.clone(), token: token_of(command), submitter: submitter.clone() };
+        let Proposal { request, actor, origin, command, .. } = proposal;
+        let caller = ForwardedCaller {
+            actor: actor.clone(),
+            token: origin.token.clone(),
+            submitter: origin.submitter.clone(),
+        };
         match self.shared.raft.forward(request, &caller, command, timeout).await {
             Ok(Forwarded { index, term, reply }) => Ok(Committed::of(index, term, reply)),
             Err(ForwardError::NotApplied { cause, reason }) => Err(match cause {
@@ -301,7 +307,8 @@ impl ForwardTarget for JobTracker {
             if let Some(token) = &token {
                 tracker.check_token(token, deadline).await?;
             }
-            let proposal = Proposal { queue: command.admission_queue(), request, actor, submitter, command };
+            let origin = Origin { token, submitter };
+            let proposal = Proposal { queue: command.admission_queue(), request, actor, origin, command };
             match tracker.propose_deduplicated(&leader, proposal, deadline).await {
                 Ok(committed) => {
                     let (index, term) = (committed.index, committed.term);

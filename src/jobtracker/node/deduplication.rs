@@ -9,14 +9,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftsman_domain::Actor;
+use raftsman_domain::{Actor, TokenId};
 use raftsman_raft::Submitter;
 use raftsman_state_machine::schema::command::{Audited, Deduplicated, RequestKey};
 use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::reply::Rejection;
 use raftsman_state_machine::{Command, Reply, StateMachine};
 
-use super::super::caller_context::{actor_of, current_submitter};
+use super::super::caller_context::{actor_of, current_submitter, token_of};
 use super::JobTracker;
 use super::commands::{CommandError, Committed};
 use super::response_cache::{CachedResponse, ResponseCacheKey};
@@ -35,14 +35,22 @@ pub(super) struct Proposal {
     pub(super) request: RequestKey,
     /// The caller, if the command is audited.
     pub(super) actor: Option<Actor>,
-    pub(super) submitter: Option<Arc<Submitter>>,
+    pub(super) origin: Origin,
     pub(super) command: Command,
+}
+
+/// What admission control knows about the sender of a command.
+#[derive(Clone, Debug)]
+pub(super) struct Origin {
+    pub(super) token: Option<TokenId>,
+    pub(super) submitter: Option<Arc<Submitter>>,
 }
 
 impl Proposal {
     /// Creates a proposal on behalf of the current task's caller.
     pub(super) fn of(queue: AdmissionQueue, request: RequestKey, command: Command) -> Proposal {
-        Proposal { queue, request, actor: actor_of(&command), submitter: current_submitter(), command }
+        let origin = Origin { token: token_of(&command), submitter: current_submitter() };
+        Proposal { queue, request, actor: actor_of(&command), origin, command }
     }
 }
 
@@ -53,25 +61,25 @@ impl JobTracker {
         proposal: Proposal,
         timeout: Duration,
     ) -> ProposalResult {
-        let Proposal { queue, request, actor, submitter, command } = proposal;
+        let Proposal { queue, request, actor, origin, command } = proposal;
         let actor = actor.filter(|_| self.with_state(StateMachine::feature_level) >= level::AUDIT);
         let audited = |operation: Command| match actor {
             Some(actor) => Command::Audited(Audited { actor, inner: Box::new(operation) }),
             None => operation,
         };
         let RequestKey::Id { id, fingerprint } = request else {
-            return self.propose(leader, queue, submitter, audited(command), timeout).await;
+            return self.propose(leader, queue, origin, audited(command), timeout).await;
         };
         if command.is_deduplicated_by_wrapper()
             && self.with_state(StateMachine::feature_level) >= level::DEDUP
         {
             let deduplicated =
                 Command::Deduplicated(Deduplicated { id, fingerprint, inner: Box::new(command) });
-            return self.propose(leader, queue, submitter, audited(deduplicated), timeout).await;
+            return self.propose(leader, queue, origin, audited(deduplicated), timeout).await;
         }
         let window = self.with_state(|machine| machine.tables().meta().limits.request_window).into();
         let (tracker, to) = (self.clone(), leader.clone());
-        let operation = async move { tracker.propose(&to, queue, submitter, command, NO_TIMEOUT).await };
+        let operation = async move { tracker.propose(&to, queue, origin, command, NO_TIMEOUT).await };
         let result = self.shared.command_results.run_once(
             ResponseCacheKey { id, fingerprint, window },
             operation,

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use raftsman_domain::{JobSpec, NodeGroup};
+use raftsman_domain::{JobSpec, NodeGroup, TokenId};
 use raftsman_state_machine::StateMachine;
 use raftsman_state_machine::schema::limits::Limits;
 use tokio::time::Instant;
@@ -61,7 +61,8 @@ struct QuotaState {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum QuotaKey {
     Group(NodeGroup),
-    Token(String),
+    /// Several tokens can have one name, so the id tells them apart.
+    Token(String, Option<TokenId>),
 }
 
 impl Quotas {
@@ -94,6 +95,7 @@ impl Quotas {
         &self,
         now: Instant,
         source: Source,
+        token: Option<&TokenId>,
         jobs: impl Iterator<Item = &'a JobSpec> + Clone,
         is_active: impl Fn(&JobSpec) -> bool,
     ) -> Result<(), QuotaExceeded> {
@@ -136,7 +138,7 @@ impl Quotas {
             );
             return Err(QuotaExceeded { retry_after: GROUP_FULL_RETRY, message });
         }
-        state.charge_rates(now, jobs)?;
+        state.charge_rates(now, token, jobs)?;
         for (group, runs) in from_headroom {
             state.headroom.take(group, runs);
         }
@@ -150,7 +152,7 @@ impl QuotaState {
         self.charged_until.retain(|key, until| {
             let (old, new) = match key {
                 QuotaKey::Group(_) => (self.group_rate, limits.group_submits_max),
-                QuotaKey::Token(_) => (self.token_rate, limits.token_submits_max),
+                QuotaKey::Token(..) => (self.token_rate, limits.token_submits_max),
             };
             if new > old {
                 *until = now + until.saturating_duration_since(now).mul_f64(old as f64 / new as f64);
@@ -163,6 +165,7 @@ impl QuotaState {
     fn charge_rates<'a>(
         &mut self,
         now: Instant,
+        token: Option<&TokenId>,
         jobs: impl Iterator<Item = &'a JobSpec>,
     ) -> Result<(), QuotaExceeded> {
         let mut wanted = BTreeMap::<QuotaKey, u64>::new();
@@ -171,7 +174,7 @@ impl QuotaState {
                 *wanted.entry(QuotaKey::Group(job.node_group.clone())).or_default() += 1;
             }
             if self.token_rate > 0 && !job.submitted_by.is_empty() {
-                *wanted.entry(QuotaKey::Token(job.submitted_by.clone())).or_default() += 1;
+                *wanted.entry(QuotaKey::Token(job.submitted_by.clone(), token.cloned())).or_default() += 1;
             }
         }
         let ahead = |key: &QuotaKey| {
@@ -185,8 +188,8 @@ impl QuotaState {
                 QuotaKey::Group(group) => {
                     (format!("node group \"{group}\""), "group_submits_max", self.group_rate)
                 }
-                QuotaKey::Token(token) => {
-                    (format!("token \"{token}\""), "token_submits_max", self.token_rate)
+                QuotaKey::Token(name, _) => {
+                    (format!("token \"{name}\""), "token_submits_max", self.token_rate)
                 }
             };
             let message = format!(
@@ -198,7 +201,7 @@ impl QuotaState {
         for (key, jobs) in wanted {
             let rate = match key {
                 QuotaKey::Group(_) => self.group_rate,
-                QuotaKey::Token(_) => self.token_rate,
+                QuotaKey::Token(..) => self.token_rate,
             };
             let until = self.charged_until.entry(key).or_insert(now);
             *until = (*until).max(now) + Duration::from_secs(1).mul_f64(jobs as f64 / rate as f64);
@@ -243,12 +246,12 @@ mod tests {
         let mut rejected = 0;
         for _ in 0..1000 {
             if let Err(QuotaExceeded { retry_after: pause, .. }) =
-                quotas.charge(now, Source::Client, jobs("trade", "", 1).iter(), |_| false)
+                quotas.charge(now, Source::Client, None, jobs("trade", "", 1).iter(), |_| false)
             {
                 rejected += 1;
                 now += pause;
                 assert_eq!(
-                    quotas.charge(now, Source::Client, jobs("trade", "", 1).iter(), |_| false),
+                    quotas.charge(now, Source::Client, None, jobs("trade", "", 1).iter(), |_| false),
                     Ok(())
                 );
             }
@@ -257,7 +260,7 @@ mod tests {
         let seconds = (now - begun).as_secs_f64();
         assert!((8.8..=9.2).contains(&seconds), "a thousand took {seconds} s");
         assert_eq!(
-            quotas.charge(now, Source::Client, jobs("shop", "", 1).iter(), |_| false),
+            quotas.charge(now, Source::Client, None, jobs("shop", "", 1).iter(), |_| false),
             Ok(()),
             "other groups are not limited"
         );
@@ -267,7 +270,8 @@ mod tests {
     fn each_limit_has_its_own_message() {
         let message = |quotas: Quotas| {
             let now = Instant::now();
-            let charge = || quotas.charge(now, Source::Client, jobs("trade", "ann", 200).iter(), |_| false);
+            let charge =
+                || quotas.charge(now, Source::Client, None, jobs("trade", "ann", 200).iter(), |_| false);
             charge().and_then(|()| charge()).unwrap_err().message
         };
         assert_eq!(
@@ -292,7 +296,8 @@ mod tests {
         let charge = |quotas: &Quotas, is_disk_low, group, count| {
             let jobs = jobs(group, "ann", count);
             let charged =
-                quotas.charge(Instant::now(), Source::Execution { is_disk_low }, jobs.iter(), |_| false);
+                quotas
+                    .charge(Instant::now(), Source::Execution { is_disk_low }, None, jobs.iter(), |_| false);
             charged.map_err(|exceeded| exceeded.message)
         };
         let unlimited = quotas(0, 0, &["full"]);
@@ -322,18 +327,24 @@ mod tests {
     fn large_request_is_accepted_and_delays_later_ones() {
         let quotas = quotas(0, 100, &["full"]);
         let now = Instant::now();
-        assert_eq!(quotas.charge(now, Source::Client, jobs("trade", "ann", 1000).iter(), |_| false), Ok(()));
+        assert_eq!(
+            quotas.charge(now, Source::Client, None, jobs("trade", "ann", 1000).iter(), |_| false),
+            Ok(())
+        );
         let QuotaExceeded { retry_after: pause, message } =
-            quotas.charge(now, Source::Client, jobs("shop", "ann", 1).iter(), |_| false).unwrap_err();
+            quotas.charge(now, Source::Client, None, jobs("shop", "ann", 1).iter(), |_| false).unwrap_err();
         assert!(
             message.starts_with("token \"ann\" exceeded its rate limit (`token_submits_max` = 100"),
             "{message}"
         );
         assert_eq!(pause.as_secs(), 9, "ten seconds were charged, minus one second of burst");
-        assert_eq!(quotas.charge(now, Source::Client, jobs("shop", "bob", 1).iter(), |_| false), Ok(()));
+        assert_eq!(
+            quotas.charge(now, Source::Client, None, jobs("shop", "bob", 1).iter(), |_| false),
+            Ok(())
+        );
         assert_eq!(
             quotas
-                .charge(now, Source::Client, jobs("full", "bob", 1).iter(), |_| false)
+                .charge(now, Source::Client, None, jobs("full", "bob", 1).iter(), |_| false)
                 .unwrap_err()
                 .retry_after,
             GROUP_FULL_RETRY
@@ -341,10 +352,20 @@ mod tests {
     }
 
     #[test]
+    fn tokens_with_one_name_have_separate_quotas() {
+        let (quotas, now) = (quotas(0, 1, &[]), Instant::now());
+        let accepted = ["first", "first", "second"].map(|id| {
+            let (token, jobs) = (TokenId::new(id).unwrap(), jobs("trade", "ci", 10));
+            quotas.charge(now, Source::Client, Some(&token), jobs.iter(), |_| false).is_ok()
+        });
+        assert_eq!(accepted, [true, false, true]);
+    }
+
+    #[test]
     fn raised_rate_limit_shortens_the_wait() {
         let (quotas, now) = (quotas(1, 1, &[]), Instant::now());
         let charge =
-            |count| quotas.charge(now, Source::Client, jobs("trade", "ann", count).iter(), |_| false);
+            |count| quotas.charge(now, Source::Client, None, jobs("trade", "ann", count).iter(), |_| false);
         assert_eq!(charge(1000), Ok(()));
         for (rate, seconds) in [(1, 999), (100, 9), (10, 9)] {
             let limits = Limits { group_submits_max: rate, token_submits_max: rate, ..Limits::default() };
