@@ -8,7 +8,8 @@ use super::runs::dispatched_executions;
 use super::{AllRows, Violation};
 use crate::lifecycle::end::count_final_state;
 use crate::schema::limits::{
-    ALARM_QUEUE_MAX, ALARM_QUEUE_PER_ALARM_MAX, ALARM_SUBJECTS_MAX, ALARM_TARGETS_MAX,
+    ALARM_QUEUE_MAX, ALARM_QUEUE_PER_ALARM_MAX, ALARM_SUBJECTS_MAX, ALARM_SUBJECTS_RESERVED,
+    ALARM_TARGETS_MAX,
 };
 use crate::schema::row::{FinalState, GroupRow};
 use crate::schema::stats::{MINUTE, minute_of};
@@ -19,13 +20,14 @@ pub(super) fn alarms_are_bounded_and_consistent(rows: &AllRows, violations: &mut
     let mut subjects = BTreeMap::<AlarmRule, usize>::new();
     for ((rule, subject), row) in &rows.alarms {
         *subjects.entry(*rule).or_default() += 1;
+        let reserved = if rule.is_about_jobs() { ALARM_SUBJECTS_RESERVED } else { 0 };
         let problem = match () {
             () if row.seen < row.raised => "it was seen before it was raised",
             () if row.recovered.is_some_and(|at| at < row.raised) => "it recovered before it was raised",
             () if row.notified.len() > ALARM_TARGETS_MAX + TARGETS_MAX => {
                 "it records too many notified targets"
             }
-            () if subjects[rule] > ALARM_SUBJECTS_MAX => "its rule has too many subjects",
+            () if subjects[rule] > ALARM_SUBJECTS_MAX + reserved => "its rule has too many subjects",
             _ => continue,
         };
         violations.push(Violation::Alarm(*rule, subject.clone(), problem));

@@ -147,6 +147,8 @@ pub enum Rule {
     SharedAlarmsHideNoJob,
     /// A one-shot job that a restore skips raises `job_skipped`.
     RestoresReportSkips,
+    /// A node group with few alarms gets another one even if other groups have filled the rule.
+    GroupsHaveReservedAlarms,
     /// The runs of an on-demand job are reported like one-shot jobs: a dropped one is an open failure and raises
     /// `job_skipped`, and a failure after a quiet period notifies again.
     EachTriggerIsReported,

@@ -66,6 +66,8 @@ pub const FEEDBACK_DELAY_MAX: Millis = Millis::from_secs(600);
 /// The maximum number of stored alarms per rule. The oldest recovered alarm is evicted to make room for a new
 /// one.
 pub const ALARM_SUBJECTS_MAX: usize = 1000;
+/// How many more alarms a full rule about jobs stores for the node groups that have few.
+pub const ALARM_SUBJECTS_RESERVED: usize = 500;
 /// The maximum number of alarm changes in one command.
 pub const ALARM_CHANGES_MAX: usize = 256;
 /// The maximum number of targets whose last notification an alarm records.

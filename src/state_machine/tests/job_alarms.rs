@@ -257,6 +257,27 @@ fn full_rule_reports_failures_in_its_overflow_alarm_until_alarms_have_recovered(
 }
 
 #[test]
+fn full_rule_has_room_for_another_node_group_from_level_17_on() {
+    for (level, expected) in [(16, 0), (NEWEST, 20)] {
+        let mut it = at_level(level);
+        for n in 0..1005 {
+            it.play(&format!("at 0 submit t{n} trade every=1000000"));
+        }
+        it.execute(0, "failed");
+        it.play("at 1 online w2 payroll 200");
+        for n in 0..25 {
+            it.play(&format!("at 1 submit p{n} payroll every=1000000"));
+        }
+        it.play("at 1 tick + dispatch w2 100");
+        it.execute(1, "failed");
+        let alarms = it.alarms(AlarmRule::JobFailed);
+        let own = alarms.iter().filter(|(subject, _)| subject.as_str().starts_with("payroll/"));
+        assert_eq!(own.count(), expected);
+        it.check();
+    }
+}
+
+#[test]
 fn earlier_failures_are_queued_from_level_15_on_and_the_oldest_are_merged() {
     for (level, queued) in [(HEALTH - 1, 0), (NEWEST, ALARM_QUEUE_PER_ALARM_MAX)] {
         let mut it = at_level(level);

@@ -2,7 +2,7 @@
 //!
 //! The meta row holds an upper bound of each rule's rows, so a new alarm needs no scan until that bound
 //! reaches the limit. Recovered alarms are then evicted in a batch. If there are none, the rule's overflow
-//! alarm reports the job.
+//! alarm reports the job, unless its node group has few alarms.
 
 use raftsman_domain::{AlarmId, AlarmRule, AlarmSubject, Millis, Position};
 
@@ -13,7 +13,7 @@ use crate::schema::alarm::{AlarmReading, AlarmRow};
 use crate::schema::job_alarm::AlarmJob;
 use crate::schema::key::Key;
 use crate::schema::level::Rule;
-use crate::schema::limits::{ALARM_SUBJECTS_MAX, ALARM_TEXT_BYTES_MAX};
+use crate::schema::limits::{ALARM_SUBJECTS_MAX, ALARM_SUBJECTS_RESERVED, ALARM_TEXT_BYTES_MAX};
 use crate::schema::row::Row;
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
@@ -22,6 +22,8 @@ use crate::tables::transaction::Change;
 pub(super) const OTHER_ERRORS: &str = "-other";
 /// One subject of each rule is reserved for the overflow alarm.
 const ROWS_MAX: usize = ALARM_SUBJECTS_MAX - 1;
+/// A node group with fewer alarms than this may use the reserved subjects.
+const GROUP_ROWS_MIN: usize = 20;
 /// How many recovered alarms one scan evicts, so that the next new alarms need no scan.
 const EVICTED_MAX: usize = 100;
 /// A recovered alarm is kept for at least this long, because its notifications may still be pending.
@@ -41,7 +43,7 @@ pub(crate) fn raise(
 ) -> Result<(), BaseError> {
     let mut subject = subject.clone();
     let mut existing = change.alarm(rule, &subject)?;
-    if existing.is_none() && !reserve_row(change, rule)? {
+    if existing.is_none() && !reserve_row(change, rule, job.as_ref())? {
         subject = overflow_subject();
         existing = change.alarm(rule, &subject)?;
         reading.text =
@@ -147,16 +149,33 @@ pub(super) fn evict(change: &mut Change<'_>, rule: AlarmRule, key: Key) -> Resul
 }
 
 /// Counts a new row of the rule. Returns false if there is no room for it.
-fn reserve_row(change: &mut Change<'_>, rule: AlarmRule) -> Result<bool, BaseError> {
+fn reserve_row(change: &mut Change<'_>, rule: AlarmRule, job: Option<&AlarmJob>) -> Result<bool, BaseError> {
     let is_full = |change: &mut Change<'_>| *row_count(change, rule) as usize >= ROWS_MAX;
     if is_full(change) && !has_just_overflowed(change, rule)? {
         recount_and_evict(change, rule)?;
     }
-    if is_full(change) {
+    if is_full(change) && !may_use_reserve(change, rule, job)? {
         return Ok(false);
     }
     *row_count(change, rule) += 1;
     Ok(true)
+}
+
+/// The overflow alarm is routed by its latest job, so it would hide a quiet node group's failure behind a flood.
+fn may_use_reserve(
+    change: &mut Change<'_>,
+    rule: AlarmRule,
+    job: Option<&AlarmJob>,
+) -> Result<bool, BaseError> {
+    let has_room = Rule::GroupsHaveReservedAlarms.applies_at(change.feature_level())
+        && (*row_count(change, rule) as usize) < ROWS_MAX + ALARM_SUBJECTS_RESERVED;
+    let Some(job) = job.filter(|_| has_room) else { return Ok(false) };
+    // A subject begins with the node group and a slash, and `0` is the next character after the slash.
+    let [from, to] = ['/', '0'].map(|end| {
+        let subject = AlarmSubject::new(format!("{}{end}", job.node_group));
+        Key::Alarm(rule, subject.expect("a subject has room for a node group"))
+    });
+    Ok(change.scan(&from, &to, GROUP_ROWS_MIN)?.len() < GROUP_ROWS_MIN)
 }
 
 fn has_just_overflowed(change: &Change<'_>, rule: AlarmRule) -> Result<bool, BaseError> {
@@ -170,7 +189,7 @@ fn has_just_overflowed(change: &Change<'_>, rule: AlarmRule) -> Result<bool, Bas
 fn recount_and_evict(change: &mut Change<'_>, rule: AlarmRule) -> Result<(), BaseError> {
     let (from, to) = Key::alarms_of(rule);
     let (overflow, now) = (Key::Alarm(rule, overflow_subject()), change.now());
-    let mut rows = change.scan(&from, &to, ALARM_SUBJECTS_MAX)?;
+    let mut rows = change.scan(&from, &to, ALARM_SUBJECTS_MAX + ALARM_SUBJECTS_RESERVED)?;
     rows.retain(|(key, _)| *key != overflow);
     *row_count(change, rule) = rows.len() as u32;
     let excess = rows.len().saturating_sub(ROWS_MAX - EVICTED_MAX);
