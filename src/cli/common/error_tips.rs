@@ -120,7 +120,7 @@ fn takes_value(command: &Command, flag: &str) -> bool {
 }
 
 /// Quotes `word`, if necessary, so that a shell reads it as one argument.
-fn quoted(word: &str) -> String {
+pub(crate) fn quoted(word: &str) -> String {
     let is_plain = |c: char| c.is_alphanumeric() || "-_./:=,@%+".contains(c);
     if !word.is_empty() && word.chars().all(is_plain) {
         word.into()

@@ -5,6 +5,7 @@ use raftsman_protocol::{display_message, pb};
 
 use super::super::GlobalOptions;
 use super::super::common::connect::schedules;
+use super::super::common::error_tips::quoted;
 use super::super::common::failure::CommandResult;
 use super::super::common::json::{self, JsonObject};
 use super::super::common::output::{
@@ -136,8 +137,8 @@ fn entry(problem: &pb::Problem) -> String {
         Some(format!("  {}", display_message(&problem.description))),
         (!problem.remedy.is_empty()).then(|| format!("  Fix: {}", problem.remedy)),
         (!problem.failure_group.is_empty()).then(|| {
-            let group = &problem.failure_group;
-            format!("  Or close without running: `raftsman job bulk dismiss --failure-group {group} --reason <why>`")
+            let (group, scope) = (&problem.failure_group, quoted(node_group));
+            format!("  Or close without running: `raftsman job bulk dismiss -g {scope} --failure-group {group} --reason <why>`")
         }),
     ];
     lines.into_iter().flatten().map(|line| printable(&line) + "\n").collect()
