@@ -56,10 +56,15 @@ impl<'a> Checkpoints<'a> {
 
     pub(crate) async fn save(self, name: &str, value: Bytes) -> JobResult {
         self.check_size(name, value.len())?;
-        let _turn = self.state.turn.read().await;
         self.claim(name, Kind::Cursor).await?;
         let sequence = self.state.names.lock().next_sequence(name);
-        self.write(name, Operation::Cursor(pb::SaveCursor { value, sequence })).await.map(drop)
+        let (context, name) = (self.context.clone(), name.to_owned());
+        in_background(Box::pin(async move {
+            let checkpoints = context.checkpoints();
+            let _turn = checkpoints.state.turn.read().await;
+            checkpoints.write(&name, Operation::Cursor(pb::SaveCursor { value, sequence })).await.map(drop)
+        }))
+        .await
     }
 
     pub(crate) async fn load(self, name: &str) -> JobResult<Option<Bytes>> {

@@ -224,3 +224,15 @@ async fn request_continues_while_its_caller_is_not_polled() {
     finished.await.unwrap();
     assert!(caller.await.unwrap());
 }
+
+#[tokio::test]
+async fn save_that_is_not_polled_blocks_no_wait() {
+    async fn import(context: JobContext, _: Case) -> JobResult {
+        let request = context.stop.checkpoints.state().turn.write().await;
+        let mut saving = std::pin::pin!(context.save("row", 1));
+        assert!(saving.as_mut().now_or_never().is_none());
+        drop(request);
+        context.wait("pause", HOUR).await
+    }
+    assert_eq!(execute(import, "", &TestCheckpoints::new()).await.action, Action::ExecuteLater);
+}
