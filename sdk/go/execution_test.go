@@ -48,6 +48,15 @@ func TestAbnormalEndsAreExceptions(t *testing.T) {
 	}
 }
 
+func TestWrappedNilPointerKeepsItsTextAndOutcome(t *testing.T) {
+	wrapped := fmt.Errorf("cannot open: %w", (*fs.PathError)(nil))
+	for err, action := range map[error]string{wrapped: raftsman.ActionException, raftsman.Permanent(wrapped): raftsman.ActionFailed} {
+		result := simulate(t, func(context.Context, *raftsman.Execution, string) (string, error) { return "", err })
+		equal(t, result.Action, action)
+		equal(t, result.Err.Error(), wrapped.Error())
+	}
+}
+
 func TestTimeoutEndsTheContext(t *testing.T) {
 	result := simulate(t, func(ctx context.Context, _ *raftsman.Execution, _ string) (string, error) {
 		receive(t, ctx.Done())

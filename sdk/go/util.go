@@ -3,6 +3,7 @@ package raftsman
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"log/slog"
 	mathrand "math/rand"
@@ -94,11 +95,29 @@ func protect(function func() error) error {
 		err := function()
 		if err != nil {
 			_ = err.Error() // A nil pointer in an error interface panics here instead of in the caller.
+			err = inspectable(err)
 		}
 		hasReturned = true
 		done <- err
 	}()
 	return <-done
+}
+
+// inspectable reduces an error to its text and outcome if errors.Is or errors.As would panic, as they do for a wrapped nil pointer.
+func inspectable(err error) (safe error) {
+	var outcome *Outcome
+	defer func() {
+		if recover() == nil {
+			return
+		}
+		if safe = errors.New(err.Error()); outcome != nil {
+			safe = &Outcome{Action: outcome.Action, After: outcome.After, Why: err.Error()}
+		}
+	}()
+	_ = errors.As(err, &outcome)
+	_ = errors.As(err, new(*PanicError))
+	_ = errors.Is(err, errors.New("an error that matches none in the chain"))
+	return err
 }
 
 // truncateMiddle returns valid UTF-8 of at most bytesMax bytes. It keeps both ends, because the cause is often at the end.
