@@ -170,5 +170,22 @@ func encodeResult(value any) ([]byte, error) {
 	if err == nil && hasReplacement(buffer.Bytes()) {
 		err = checkUTF8(reflect.ValueOf(value), "")
 	}
-	return bytes.TrimSuffix(buffer.Bytes(), []byte("\n")), err
+	data := bytes.TrimSuffix(buffer.Bytes(), []byte("\n"))
+	if string(data) == "{}" {
+		warnIfOpaque(reflect.Indirect(reflect.ValueOf(value)))
+	}
+	return data, err
+}
+
+// opaqueTypes holds the types about which warnIfOpaque has warned.
+var opaqueTypes sync.Map
+
+// warnIfOpaque logs the first struct of each type whose whole content encoding/json has dropped.
+func warnIfOpaque(value reflect.Value) {
+	if value.Kind() != reflect.Struct || value.IsZero() || len(jsonFields(value.Type())) > 0 {
+		return
+	}
+	if _, isLogged := opaqueTypes.LoadOrStore(value.Type(), true); !isLogged {
+		slog.Warn("a struct was encoded as {}; export the fields that its reader needs", "type", value.Type().String())
+	}
 }
