@@ -80,6 +80,8 @@ interface ValueRules {
 
 /** The subjects of the values whose rounding has caused a warning. */
 const roundedSubjects = new Set<string>();
+/** The subjects of the values whose validator has caused a warning. */
+const replacedSubjects = new Set<string>();
 
 /** The codec and validator of a job's payload or result. `subject` names the value in errors. */
 export class ValueType<Input, Output> {
@@ -169,10 +171,21 @@ export class ValueType<Input, Output> {
     if (missing !== undefined) throw new Error(`the required field "${missing}" is missing or null`);
     if (!this.validator) return value as Output;
     // Some schemas are also functions, so the property is checked first.
-    if (!("~standard" in this.validator)) return this.validator.call(undefined, value);
+    if (!("~standard" in this.validator)) return this.#reportReplacement(value, await this.validator.call(undefined, value));
     const result = await this.validator["~standard"].validate(value);
     if (result.issues) throw new SchemaError(result.issues);
     return result.value;
+  }
+
+  /** The return value of a predicate or an assertion would replace the value unnoticed. */
+  #reportReplacement(value: unknown, checked: Output): Output {
+    const isSuspect = typeof value === "object" && value !== null && (checked === undefined || typeof checked === "boolean");
+    if (isSuspect && !replacedSubjects.has(this.subject)) {
+      replacedSubjects.add(this.subject);
+      const fix = "return the checked value, and throw if it is invalid";
+      process.emitWarning(`${this.subject}: its validator replaced it with ${checked}; ${fix}`, "RaftsmanWarning");
+    }
+    return checked;
   }
 
   #invalid(cause: unknown): InvalidValueError {

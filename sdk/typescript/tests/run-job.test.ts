@@ -134,6 +134,24 @@ it("runs the first middleware outermost", async () => {
   assert.equal((await runJob(echo, () => "job", null, { middleware: [wrap("a"), wrap("b")] })).result, "a(b(job))");
 });
 
+it("waits for a job whose middleware ignores the promise of next", async () => {
+  const ignore: ExecutionMiddleware = async (_, next) => void next();
+  const recover: ExecutionMiddleware = (_, next) => next().catch(() => {});
+  const fail = () => Promise.reject(new Failed("no"));
+  assert.equal((await runJob(echo, () => setTimeout(1, "late"), null, { middleware: [ignore] })).result, "late");
+  assert.equal((await runJob(echo, fail, null, { middleware: [ignore] })).outcome, "EXECUTE_FAILED");
+  assert.equal((await runJob(echo, fail, null, { middleware: [recover, ignore] })).outcome, "EXECUTE_SUCCESS");
+});
+
+it("warns once about middleware or a validator that drops a value", async (test) => {
+  const { mock } = test.mock.method(process, "emitWarning", () => {});
+  const drop: ExecutionMiddleware = async (_, next) => void (await next());
+  const checked = defineJob<unknown>("predicate", { validate: () => true });
+  for (const id of [1, 2]) await runJob(checked, () => id, { id }, { middleware: [drop] });
+  assert.equal(mock.callCount(), 2);
+  assert.match(mock.calls.map((call) => call.arguments[0]).join(), /replaced it with true.*dropped the result of predicate/);
+});
+
 it("aborts the signal at the definition's timeout", async () => {
   const run = await runJob(defineJob("slow", { timeout: "1ms" }), (job) => setTimeout(3_600_000, 0, { signal: job.signal }), undefined);
   assert.deepEqual([run.outcome, run.error], ["EXECUTE_EXCEPTION", "ran longer than its run timeout"]);

@@ -49,7 +49,7 @@ export async function execute(runner: Runner, push: Push, environment: Environme
     context = job;
     const dispatch = async (depth: number): Promise<unknown> => {
       const wrapper = middleware[depth];
-      return wrapper ? wrapper(job, () => dispatch(depth + 1)) : handler(job);
+      return wrapper ? callMiddleware(wrapper, job, () => dispatch(depth + 1)) : handler(job);
     };
     const value = await jobStorage.run(job, dispatch, 0);
     job.checkCanSucceed();
@@ -65,6 +65,41 @@ export async function execute(runner: Runner, push: Push, environment: Environme
     const outcome = failure(thrown, signal);
     return { outcome: { ...outcome, error: truncate(outcome.error, limits.error_bytes_max) }, thrown };
   }
+}
+
+/** Records whether anything awaits or handles it. Unlike for a plain promise, `await` calls `then` for a subclass. */
+class WatchedPromise<T> extends Promise<T> {
+  isHandled = false;
+
+  // biome-ignore lint/suspicious/noThenProperty: This class is a promise.
+  override then<A = T, B = never>(
+    onValue?: ((value: T) => A | PromiseLike<A>) | null,
+    onError?: ((error: unknown) => B | PromiseLike<B>) | null,
+  ): Promise<A | B> {
+    this.isHandled = true;
+    return super.then(onValue, onError);
+  }
+}
+
+const warnedMiddleware = new WeakSet<ExecutionMiddleware>();
+
+/** Middleware in the style of Express ignores the promise of `next`, which must then still determine the outcome. */
+async function callMiddleware(wrapper: ExecutionMiddleware, job: JobContext, next: () => Promise<unknown>): Promise<unknown> {
+  let inner: WatchedPromise<unknown> | undefined;
+  let hasResult = false;
+  const result = await wrapper(job, () => {
+    inner = new WatchedPromise((resolve) => resolve(next()));
+    const record = (value: unknown) => (hasResult = value !== undefined);
+    // This prevents an unhandled rejection, without counting as a handler.
+    Promise.prototype.then.call(inner, record, () => {});
+    return inner;
+  });
+  if (inner && !inner.isHandled) return inner.then((value) => (result === undefined ? value : result));
+  if (result === undefined && hasResult && !warnedMiddleware.has(wrapper)) {
+    warnedMiddleware.add(wrapper);
+    process.emitWarning(`execution middleware dropped the result of ${job.kind}; return the result of next()`, "RaftsmanWarning");
+  }
+  return result;
 }
 
 /** A retry would get the same payload, or repeat the work only to return the same kind of result. */
