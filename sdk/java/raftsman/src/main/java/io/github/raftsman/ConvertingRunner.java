@@ -1,6 +1,8 @@
 package io.github.raftsman;
 
 import java.lang.reflect.Type;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Future;
 
 /**
  * Decodes the payload for a typed runner and encodes its result. By default, a conversion error is permanent, because a
@@ -37,7 +39,7 @@ final class ConvertingRunner implements JobRunner {
             }
             throw new PermanentFailureException("invalid payload: " + e.getMessage(), e);
         }
-        Object returned = runner.run(payload, job);
+        Object returned = awaited(runner.run(payload, job));
         if (returned instanceof Result) {
             return ((Result) returned).untruncated();
         }
@@ -48,6 +50,22 @@ final class ConvertingRunner implements JobRunner {
             return Result.success(payloads.encodeResult(returned, resultType)).untruncated();
         } catch (RaftsmanException e) {
             throw new PermanentFailureException("invalid result: " + e.getMessage(), e);
+        }
+    }
+
+    /** Jackson would encode a future as a bean, so the job would succeed before its work is done. */
+    private static Object awaited(Object returned) throws Exception {
+        if (!(returned instanceof Future)) {
+            return returned;
+        }
+        Future<?> future = (Future<?>) returned;
+        try {
+            return awaited(future.get());
+        } catch (InterruptedException e) {
+            future.cancel(true);
+            throw e;
+        } catch (ExecutionException e) {
+            throw e.getCause() instanceof Exception ? (Exception) e.getCause() : e;
         }
     }
 }

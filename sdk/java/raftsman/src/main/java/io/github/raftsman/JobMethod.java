@@ -53,21 +53,24 @@ public final class JobMethod {
         return new JobMethod(method, item, crons, placeholders);
     }
 
-    /** Returns the annotated methods of a class and its superclasses. The first method for a kind keeps that kind. */
+    /** Returns the annotated methods of a class and its supertypes. The first method for a kind keeps that kind. */
     static List<JobMethod> in(Class<?> beanType) {
         List<JobMethod> methods = new ArrayList<>();
         Set<String> taken = new HashSet<>();
+        List<Method> candidates = new ArrayList<>();
         for (Class<?> type = beanType; type != null; type = type.getSuperclass()) {
-            for (Method method : type.getDeclaredMethods()) {
-                JobRunnerItem item = method.getAnnotation(JobRunnerItem.class);
-                List<JobCron> crons = Arrays.asList(method.getAnnotationsByType(JobCron.class));
-                // Bridge and synthetic methods carry a copy of the original method's annotation, so skip them.
-                if ((item != null || !crons.isEmpty()) && !method.isBridge() && !method.isSynthetic()) {
-                    JobMethod found = of(method, item, crons, UnaryOperator.identity());
-                    found.kinds.removeIf(kind -> !taken.add(kind));
-                    if (!found.kinds.isEmpty()) {
-                        methods.add(found);
-                    }
+            candidates.addAll(Arrays.asList(type.getDeclaredMethods()));
+        }
+        Arrays.stream(beanType.getMethods()).filter(Method::isDefault).forEach(candidates::add);
+        for (Method method : candidates) {
+            JobRunnerItem item = method.getAnnotation(JobRunnerItem.class);
+            List<JobCron> crons = Arrays.asList(method.getAnnotationsByType(JobCron.class));
+            // Bridge and synthetic methods carry a copy of the original method's annotation, so skip them.
+            if ((item != null || !crons.isEmpty()) && !method.isBridge() && !method.isSynthetic()) {
+                JobMethod found = of(method, item, crons, UnaryOperator.identity());
+                found.kinds.removeIf(kind -> !taken.add(kind));
+                if (!found.kinds.isEmpty()) {
+                    methods.add(found);
                 }
             }
         }

@@ -9,7 +9,22 @@ import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 
 class RunnerMethodsTest {
-    static class Parent {
+    interface Audited {
+        @JobRunnerItem("audit")
+        default String audit() {
+            return "from the interface";
+        }
+    }
+
+    static class Deferring {
+        @JobRunnerItem("deferred")
+        @SuppressWarnings("FutureReturnValueIgnored") // The declared type hides the future on purpose.
+        public Object deferred(String number) {
+            return CompletableFuture.supplyAsync(() -> Integer.valueOf(number));
+        }
+    }
+
+    static class Parent implements Audited {
         @JobRunnerItem("inherited")
         String inherited() {
             return "from the parent";
@@ -52,6 +67,7 @@ class RunnerMethodsTest {
     void methodsBecomeRunnersOfTheirKinds() {
         JobTester tester = JobTester.ofMethods(new Shipping());
         assertEquals("from the parent", tester.run(Job.of("inherited")).value());
+        assertEquals("from the interface", tester.run(Job.of("audit")).value());
         assertEquals("", tester.run(Job.of("nothing")).value());
         assertEquals(
                 Action.EXECUTE_LATER, tester.run(Job.of("order.ship")).result().action());
@@ -60,6 +76,14 @@ class RunnerMethodsTest {
                 .result()
                 .error()
                 .startsWith("java.lang.IllegalStateException: as it was thrown"));
+    }
+
+    @Test
+    void returnedFutureDeterminesTheOutcome() {
+        JobTester tester = JobTester.ofMethods(new Deferring());
+        assertEquals("7", tester.run(Job.of("deferred").payload("7")).value());
+        Result failure = tester.run(Job.of("deferred").payload("x")).result();
+        assertTrue(failure.error().startsWith("java.lang.NumberFormatException"));
     }
 
     @Test
