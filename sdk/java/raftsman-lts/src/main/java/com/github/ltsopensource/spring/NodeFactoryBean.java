@@ -43,6 +43,10 @@ abstract class NodeFactoryBean<T extends AbstractJobNode<?, ?>, P extends Abstra
 
     @Override
     public void destroy() throws Exception {
+        stopNode();
+    }
+
+    final void stopNode() {
         if (node != null) {
             node.stop();
         }

@@ -15,7 +15,9 @@ public class JobRunnerHolder {
     /** The key of the method that executes jobs without a matching shard value. */
     static final String FALLBACK = "_LTS_DEFAULT";
 
-    private static final Map<String, JobRunner> RUNNERS = new ConcurrentHashMap<>();
+    static final Map<String, JobRunner> RUNNERS = new ConcurrentHashMap<>();
+    /** Methods of beans outside a {@link Scanner}'s packages, which never take a shard value from those inside. */
+    static final Map<String, JobRunner> SECONDARY = new ConcurrentHashMap<>();
     /** Overrides without an annotation of their own. They get a shard value only if no other bean has it. */
     private static final Map<String, JobRunner> OVERRIDES = new ConcurrentHashMap<>();
 
@@ -29,11 +31,15 @@ public class JobRunnerHolder {
      * @return the runner, or null if there is none
      */
     public static JobRunner getJobRunner(String shardValue) {
-        return shardValue == null ? null : RUNNERS.getOrDefault(shardValue, OVERRIDES.get(shardValue));
+        return shardValue == null ? null : RUNNERS.getOrDefault(shardValue, SECONDARY.getOrDefault(shardValue, OVERRIDES.get(shardValue)));
     }
 
     /** Registers an object's {@link JobRunnerItem} methods. */
     public static void addLTSBean(Object bean) {
+        addLTSBean(bean, RUNNERS);
+    }
+
+    static void addLTSBean(Object bean, Map<String, JobRunner> runners) {
         Set<String> declared = new HashSet<>();
         Set<String> registered = new HashSet<>();
         for (Method method : methods(bean.getClass())) {
@@ -41,7 +47,7 @@ public class JobRunnerHolder {
             boolean isOverridden = !declared.add(signature);
             JobRunnerItem item = method.getAnnotation(JobRunnerItem.class);
             if (item != null && registered.add(signature)) {
-                (isOverridden ? OVERRIDES : RUNNERS).put(key(item.shardValue()), JobRunnerBuilder.build(bean, method, method.getParameterTypes()));
+                (isOverridden ? OVERRIDES : runners).put(key(item.shardValue()), JobRunnerBuilder.build(bean, method, method.getParameterTypes()));
             }
         }
     }

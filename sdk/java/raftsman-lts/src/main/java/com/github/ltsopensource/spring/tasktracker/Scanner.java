@@ -1,5 +1,6 @@
 package com.github.ltsopensource.spring.tasktracker;
 
+import java.util.Arrays;
 import org.springframework.beans.BeansException;
 import org.springframework.beans.factory.DisposableBean;
 import org.springframework.beans.factory.config.BeanFactoryPostProcessor;
@@ -11,7 +12,7 @@ import org.springframework.core.annotation.AnnotationUtils;
 import org.springframework.core.type.filter.AnnotationTypeFilter;
 
 /**
- * Scans packages for {@link LTS} classes to create beans, and registers the runner methods of all {@link LTS} beans.
+ * Scans packages for {@link LTS} classes and Spring components, and registers the runner methods of all {@link LTS} beans.
  */
 public class Scanner implements DisposableBean, BeanFactoryPostProcessor, BeanPostProcessor {
     private String[] basePackages = {};
@@ -24,7 +25,7 @@ public class Scanner implements DisposableBean, BeanFactoryPostProcessor, BeanPo
     @Override
     public void postProcessBeanFactory(ConfigurableListableBeanFactory beanFactory) throws BeansException {
         if (basePackages.length > 0) {
-            ClassPathBeanDefinitionScanner scanner = new ClassPathBeanDefinitionScanner((BeanDefinitionRegistry) beanFactory, false);
+            ClassPathBeanDefinitionScanner scanner = new ClassPathBeanDefinitionScanner((BeanDefinitionRegistry) beanFactory, true);
             scanner.addIncludeFilter(new AnnotationTypeFilter(LTS.class));
             scanner.scan(basePackages);
         }
@@ -38,7 +39,10 @@ public class Scanner implements DisposableBean, BeanFactoryPostProcessor, BeanPo
     @Override
     public Object postProcessAfterInitialization(Object bean, String beanName) throws BeansException {
         if (AnnotationUtils.findAnnotation(bean.getClass(), LTS.class) != null) {
-            JobRunnerHolder.addLTSBean(bean);
+            String type = bean.getClass().getName();
+            JobRunnerHolder.addLTSBean(bean, basePackages.length > 0 && Arrays.stream(basePackages).noneMatch(type::startsWith)
+                    ? JobRunnerHolder.SECONDARY
+                    : JobRunnerHolder.RUNNERS);
         }
         return bean;
     }
