@@ -84,7 +84,7 @@ public final class BeanText {
         text.append('}');
     }
 
-    private static Map<String, Object> getters(Object bean) {
+    static Map<String, Object> getters(Object bean) {
         Map<String, Object> found = new TreeMap<>();
         for (Method method : bean.getClass().getMethods()) {
             String name = property(method);

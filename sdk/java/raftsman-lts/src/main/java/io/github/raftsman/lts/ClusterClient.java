@@ -3,6 +3,7 @@ package io.github.raftsman.lts;
 import com.github.ltsopensource.core.cluster.NodeType;
 import com.github.ltsopensource.core.domain.Job;
 import com.github.ltsopensource.core.domain.JobResult;
+import com.github.ltsopensource.core.domain.JobType;
 import com.github.ltsopensource.core.logger.Logger;
 import com.github.ltsopensource.core.logger.LoggerFactory;
 import com.github.ltsopensource.jobclient.domain.Response;
@@ -19,9 +20,12 @@ import io.github.raftsman.UnavailableException;
 import io.github.raftsman.internal.OrderedIds;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.Collections;
+import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CountDownLatch;
 
@@ -89,14 +93,36 @@ public final class ClusterClient implements AutoCloseable {
 
     /** Submits jobs and returns a response that lists the failed ones. */
     public Response submit(List<Job> jobs) {
-        return submit(client, new SavedJobs.Submit(OrderedIds.next(), System.currentTimeMillis(), jobs), new HashSet<>()).response;
+        return submit(client, new SavedJobs.Submit(OrderedIds.next(), System.currentTimeMillis(), jobs), new Backlog()).response;
     }
 
-    /** {@code backlogJobIds} collects the jobs created for submits that have waited on disk together with this one. */
-    SubmitResult submit(JobClient sdkClient, SavedJobs.Submit submit, Set<String> backlogJobIds) {
+    /** The jobs created for submits that have waited on disk together. */
+    static final class Backlog {
+        private final Set<String> jobIds = new HashSet<>();
+        /** The id of the latest job for each node group and task id. */
+        private final Map<List<String>, String> latestJobIds = new HashMap<>();
+
+        private void add(Job job, String jobId) {
+            jobIds.add(jobId);
+            latestJobIds.put(key(job), jobId);
+        }
+
+        /** Returns whether an earlier submit was still waiting with the same work. Its job may have ended by now. */
+        private boolean isDuplicate(JobClient sdkClient, Job job, long submitTime) {
+            String jobId = job.isReplaceOnExist() || JobFields.type(job) != JobType.REAL_TIME ? null : latestJobIds.get(key(job));
+            TaskHolder holder = jobId == null ? null : holder(sdkClient, jobId);
+            return holder != null && holder.wasCreatedAfter(submitTime) && holder.hasParamsOf(job);
+        }
+
+        private static List<String> key(Job job) {
+            return Arrays.asList(job.getTaskTrackerNodeGroup(), job.getTaskId());
+        }
+    }
+
+    SubmitResult submit(JobClient sdkClient, SavedJobs.Submit submit, Backlog backlog) {
         SubmitResult result = new SubmitResult();
         try {
-            List<SubmittedJob> results = send(sdkClient, submit, backlogJobIds);
+            List<SubmittedJob> results = send(sdkClient, submit, backlog);
             result.response.setSuccess(true);
             for (int i = 0; i < results.size(); i++) {
                 if (results.get(i).rejection() != null) {
@@ -145,8 +171,12 @@ public final class ClusterClient implements AutoCloseable {
         }
     }
 
-    private List<SubmittedJob> send(JobClient sdkClient, SavedJobs.Submit submit, Set<String> backlogJobIds) {
+    private List<SubmittedJob> send(JobClient sdkClient, SavedJobs.Submit submit, Backlog backlog) {
         List<Job> jobs = submit.jobs;
+        // Only a whole request can be left out, because a retry must have the same body.
+        if (jobs.stream().allMatch(job -> backlog.isDuplicate(sdkClient, job, submit.submitTime))) {
+            return Collections.emptyList();
+        }
         List<io.github.raftsman.Job> submitted = new ArrayList<>();
         for (Job job : jobs) {
             submitted.add(JobFields.toRaftsmanJob(job, submit.submitTime, settings));
@@ -160,15 +190,15 @@ public final class ClusterClient implements AutoCloseable {
                 continue;
             }
             if (result.outcome() != Outcome.EXISTS) {
-                backlogJobIds.add(result.jobId());
+                backlog.add(jobs.get(i), result.jobId());
                 continue;
             }
             TaskHolder holder = holder(sdkClient, result.jobId());
             // A saved job may have started before this submit, if only its response was lost.
-            if (holder == null || (backlogJobIds.contains(result.jobId()) && holder.wasCreatedAfter(submit.submitTime))) {
+            if (holder == null || (backlog.jobIds.contains(result.jobId()) && holder.wasCreatedAfter(submit.submitTime))) {
                 continue;
             }
-            io.github.raftsman.Job again = holder.resubmission(jobs.get(i), submitted.get(i));
+            io.github.raftsman.Job again = holder.resubmission(jobs.get(i), submitted.get(i), submit.submitTime);
             if (again != null) {
                 results.set(i, resubmit(sdkClient, again, submit.requestId + "-again" + i, result));
             }

@@ -8,6 +8,7 @@ import java.time.Duration;
 import java.time.Instant;
 import java.time.ZoneId;
 import java.util.HashMap;
+import java.util.LinkedHashMap;
 import java.util.Map;
 import java.util.TimeZone;
 
@@ -93,15 +94,13 @@ public final class JobFields {
         return zone.getId().equals("Z") ? ZoneId.of("UTC") : zone;
     }
 
-    private static Map<String, String> params(Job job, String feedbackGroup) {
+    static Map<String, String> params(Job job, String feedbackGroup) {
         Map<String, String> params = new HashMap<>();
-        if (job.getExtParams() != null) {
-            for (Map.Entry<String, String> param : job.getExtParams().entrySet()) {
-                if (param.getValue() != null && !param.getKey().startsWith(HIDDEN_PREFIX)) {
-                    params.put(param.getKey(), param.getValue());
-                }
+        extParams(job).forEach((name, value) -> {
+            if (!name.startsWith(HIDDEN_PREFIX)) {
+                params.put(name, value);
             }
-        }
+        });
         params.put(TYPE, type(job).name());
         putHidden(params, "submitNodeGroup", feedbackGroup, null);
         putHidden(params, "needFeedback", job.isNeedFeedback(), false);
@@ -112,6 +111,24 @@ public final class JobFields {
         putHidden(params, "repeatInterval", job.getRepeatInterval(), null);
         putHidden(params, "relyOnPrevCycle", job.isRelyOnPrevCycle(), true);
         return params;
+    }
+
+    /** A raw map can hold other values than strings. They are converted to their JSON text. */
+    private static Map<String, String> extParams(Job job) {
+        Map<String, String> params = new LinkedHashMap<>();
+        if (job.getExtParams() != null) {
+            for (Map.Entry<String, ?> param : job.getExtParams().entrySet()) {
+                Object value = param.getValue();
+                if (value != null) {
+                    params.put(param.getKey(), value instanceof String ? (String) value : unquoted(BeanText.of(value)));
+                }
+            }
+        }
+        return params;
+    }
+
+    private static String unquoted(String json) {
+        return json.startsWith("\"") ? JsonFields.text(JsonFields.read("{\"text\":" + json + "}"), "text") : json;
     }
 
     private static void putHidden(Map<String, String> params, String field, Object value, Object defaultValue) {
@@ -134,6 +151,13 @@ public final class JobFields {
             }
         }
         return job;
+    }
+
+    /** Returns the fields from which {@link #fromSaved} restores a job with the same params. */
+    static Map<String, Object> toSaved(Job job) {
+        Map<String, Object> fields = BeanText.getters(job);
+        fields.put("extParams", extParams(job));
+        return fields;
     }
 
     /** Restores a job that {@link BeanText} serialized. */

@@ -99,7 +99,7 @@ public final class SavedJobs implements AutoCloseable {
 
     private Response submit(Submit submit) {
         if (!mustWait(submit)) {
-            ClusterClient.SubmitResult result = attempt(submit, new HashSet<>());
+            ClusterClient.SubmitResult result = attempt(submit, new ClusterClient.Backlog());
             if (!result.isTransient()) {
                 return result.response;
             }
@@ -144,8 +144,8 @@ public final class SavedJobs implements AutoCloseable {
         return false;
     }
 
-    private ClusterClient.SubmitResult attempt(Submit submit, Set<String> backlogJobIds) {
-        ClusterClient.SubmitResult result = cluster.submit(client, submit, backlogJobIds);
+    private ClusterClient.SubmitResult attempt(Submit submit, ClusterClient.Backlog backlog) {
+        ClusterClient.SubmitResult result = cluster.submit(client, submit, backlog);
         isUnreachable = result.isTransient() && !result.isBusy;
         return result;
     }
@@ -213,7 +213,7 @@ public final class SavedJobs implements AutoCloseable {
                 return;
             }
             Set<String> waiting = new HashSet<>();
-            Set<String> backlogJobIds = new HashSet<>();
+            ClusterClient.Backlog backlog = new ClusterClient.Backlog();
             for (Path file : files()) {
                 if (closed.getCount() == 0) {
                     return;
@@ -229,7 +229,7 @@ public final class SavedJobs implements AutoCloseable {
                     waiting.addAll(groups);
                     continue;
                 }
-                ClusterClient.SubmitResult result = send(file, backlogJobIds);
+                ClusterClient.SubmitResult result = send(file, backlog);
                 if (result.isTransient() || result.isUndelivered) {
                     if (!result.isBusy) {
                         return;
@@ -240,9 +240,9 @@ public final class SavedJobs implements AutoCloseable {
         }
     }
 
-    private ClusterClient.SubmitResult send(Path file, Set<String> backlogJobIds) throws IOException {
+    private ClusterClient.SubmitResult send(Path file, ClusterClient.Backlog backlog) throws IOException {
         Submit submit = read(file);
-        ClusterClient.SubmitResult result = attempt(submit, backlogJobIds);
+        ClusterClient.SubmitResult result = attempt(submit, backlog);
         if (result.isTransient() || result.isUndelivered) {
             Submit remaining = submit.remaining(result);
             if (remaining != submit) {
@@ -302,7 +302,7 @@ public final class SavedJobs implements AutoCloseable {
             Map<String, Object> fields = new LinkedHashMap<>();
             fields.put("requestId", requestId);
             fields.put("at", submitTime);
-            fields.put("jobs", jobs);
+            fields.put("jobs", jobs.stream().map(JobFields::toSaved).toArray());
             return BeanText.of(fields);
         }
 

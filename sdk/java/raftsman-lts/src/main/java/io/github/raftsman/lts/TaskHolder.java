@@ -5,6 +5,7 @@ import io.github.raftsman.JobState;
 import io.github.raftsman.JobStatus;
 import io.github.raftsman.OnConflict;
 import java.time.Instant;
+import java.util.List;
 import java.util.Map;
 
 /**
@@ -28,10 +29,13 @@ final class TaskHolder {
     }
 
     /** Returns what to submit for a job that got EXISTS because of this holder, or null if the job is a duplicate. */
-    io.github.raftsman.Job resubmission(Job job, io.github.raftsman.Job submitted) {
+    io.github.raftsman.Job resubmission(Job job, io.github.raftsman.Job submitted, long submitTime) {
         boolean isSchedule = job.isCron() || job.isRepeatable();
+        boolean yieldsToExecuting = Boolean.parseBoolean(job.getParam("__LTS_ignoreAddOnExecuting"));
         if (status.state().isFinal()) {
-            return isCancelled() || (isSchedule && !isPeriodic()) ? submitted : null;
+            // The holder ended after it had caused EXISTS, which may be long ago if the submit was retried.
+            boolean follows = isSchedule ? !isPeriodic() : !yieldsToExecuting && wasExecutingAt(submitTime);
+            return isCancelled() || follows ? submitted : null;
         }
         if (!isCancelled() && (status.state() != JobState.EXECUTING || status.runId().equals(params.get(FOLLOWS)))) {
             return null;
@@ -39,7 +43,7 @@ final class TaskHolder {
         if (isSchedule) {
             return isPeriodic() ? null : submitted.onConflict(OnConflict.REPLACE);
         }
-        if (Boolean.parseBoolean(job.getParam("__LTS_ignoreAddOnExecuting"))) {
+        if (yieldsToExecuting) {
             return null;
         }
         // A replacement would end the schedule, so the caller gets the cluster's rejection.
@@ -51,8 +55,24 @@ final class TaskHolder {
         return !isCancelled() && (isPeriodic() || JsonFields.number(JsonFields.object(json, "run"), "revision") < status.revision());
     }
 
+    /** The hidden params also cover the job's type, retries and feedback. */
+    boolean hasParamsOf(Job job) {
+        return params.equals(JobFields.params(job, JsonFields.text(JsonFields.object(json, "spec"), "submit_node_group")));
+    }
+
     boolean wasCreatedAfter(long epochMillis) {
-        return Instant.parse(JsonFields.text(json, "create_time")).toEpochMilli() > epochMillis;
+        return isAfter(json, "create_time", epochMillis);
+    }
+
+    /** For a holder that was active at this time and has ended, returns whether its last execution had already begun. */
+    private boolean wasExecutingAt(long epochMillis) {
+        List<Map<String, Object>> attempts = JsonFields.objects(JsonFields.object(json, "run"), "attempts");
+        return status.state() != JobState.CANCELLED && !attempts.isEmpty()
+                && attempts.stream().noneMatch(attempt -> isAfter(attempt, "dispatch_time", epochMillis));
+    }
+
+    private static boolean isAfter(Map<String, Object> fields, String name, long epochMillis) {
+        return Instant.parse(JsonFields.text(fields, name)).toEpochMilli() > epochMillis;
     }
 
     private boolean isCancelled() {

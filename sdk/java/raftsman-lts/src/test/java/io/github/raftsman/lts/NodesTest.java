@@ -6,15 +6,24 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import com.github.ltsopensource.core.domain.Action;
 import com.github.ltsopensource.core.domain.Job;
 import com.github.ltsopensource.jobclient.JobClient;
+import com.github.ltsopensource.spring.boot.TaskTrackerAutoConfiguration;
+import com.github.ltsopensource.spring.boot.annotation.EnableTaskTracker;
+import com.github.ltsopensource.spring.boot.annotation.JobRunner4TaskTracker;
 import com.github.ltsopensource.tasktracker.Result;
 import com.github.ltsopensource.tasktracker.TaskTracker;
+import com.github.ltsopensource.tasktracker.runner.InterruptibleJobRunner;
 import com.github.ltsopensource.tasktracker.runner.JobContext;
+import com.github.ltsopensource.tasktracker.runner.JobRunner;
 import java.io.IOException;
+import java.math.BigDecimal;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.UUID;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CountDownLatch;
@@ -29,6 +38,10 @@ import org.junit.jupiter.api.condition.EnabledIf;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
+import org.springframework.beans.factory.annotation.Autowired;
+import org.springframework.context.ApplicationContext;
+import org.springframework.context.annotation.AnnotationConfigApplicationContext;
+import org.springframework.core.env.MapPropertySource;
 
 /** Tests a JobClient and a TaskTracker on a real cluster. Jobs keep executing until the test releases them. */
 @Timeout(60)
@@ -163,6 +176,65 @@ class NodesTest {
         tracker.start();
         client.submitJob(job("once"));
         assertEquals("once", started.take());
+    }
+
+    @Test
+    @SuppressWarnings({"unchecked", "rawtypes"})
+    void a_param_in_a_raw_map_arrives_as_text() throws InterruptedException {
+        Job job = job("once");
+        ((Map) job.getExtParams()).put("name", Arrays.asList(Long.MAX_VALUE, new BigDecimal("19.90"), "a"));
+        client.submitJob(job);
+        assertEquals("[9223372036854775807,19.90,\"a\"]", started.take());
+    }
+
+    @Test
+    void a_job_is_interrupted_even_if_its_interrupt_method_throws() throws InterruptedException {
+        tracker.stop();
+        tracker.setRunnerFactory(() -> new InterruptibleJobRunner() {
+            @Override
+            public Result run(JobContext context) {
+                started.add(NodesTest.this.run(context).getMsg());
+                return null;
+            }
+
+            @Override
+            public void interrupt() {
+                throw new IllegalStateException("there is no connection to close");
+            }
+        });
+        tracker.start();
+        client.submitJob(job("once"));
+        assertEquals("once", started.take());
+        operator.task(group, "task").cancel("unwanted");
+        assertEquals("interrupted", started.take());
+    }
+
+    @Test
+    void spring_boot_prefers_the_runner_bean_to_the_runner_class() {
+        tracker.stop();
+        Map<String, Object> settings = new HashMap<>();
+        settings.put("lts.tasktracker.node-group", group);
+        settings.put("lts.tasktracker.registry-address", cluster.addresses());
+        settings.put("lts.tasktracker.data-path", directory.toString());
+        settings.put("lts.tasktracker.job-runner-class", RunnerBean.class.getName());
+        try (AnnotationConfigApplicationContext context = new AnnotationConfigApplicationContext()) {
+            context.getEnvironment().getPropertySources().addFirst(new MapPropertySource("test", settings));
+            context.register(RunnerBean.class, TaskTrackerAutoConfiguration.class);
+            context.refresh();
+            client.submitJob(job("once"));
+            assertEquals(context.getId(), operator.task(group, "task").result().text());
+        }
+    }
+
+    @EnableTaskTracker
+    @JobRunner4TaskTracker
+    public static class RunnerBean implements JobRunner {
+        @Autowired private ApplicationContext injected;
+
+        @Override
+        public Result run(JobContext context) {
+            return new Result(Action.EXECUTE_SUCCESS, injected.getId());
+        }
     }
 
     private boolean perform(String operation) {

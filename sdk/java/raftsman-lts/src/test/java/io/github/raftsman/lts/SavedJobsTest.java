@@ -34,6 +34,8 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.condition.DisabledOnOs;
 import org.junit.jupiter.api.condition.OS;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 
 /** Tests the FailStore of a RetryJobClient against a JobTracker that is down or has a full node group. */
 @Timeout(60)
@@ -42,6 +44,7 @@ class SavedJobsTest {
     private volatile boolean isDown;
     private volatile boolean isFull = true;
     private final AtomicInteger proxyErrors = new AtomicInteger();
+    private final AtomicInteger conflicts = new AtomicInteger();
     private HttpServer server;
     private RetryJobClient client;
 
@@ -128,6 +131,36 @@ class SavedJobsTest {
         assertPrivate(paths);
     }
 
+    @ParameterizedTest
+    @CsvSource({"2000, a", "3000,"})
+    void a_submit_during_a_run_survives_the_end_of_that_run(int startYear, String expected) {
+        serveFinishedJob(startYear);
+        conflicts.set(1);
+        assertTrue(client.submitJob(job("free", "a")).isSuccess());
+        assertEquals(expected, accepted.poll());
+    }
+
+    @ParameterizedTest
+    @CsvSource({"3000, , a b", "3000, other, a a b", "2000, , a a b"})
+    void a_saved_copy_of_a_waiting_job_does_not_run_again(int startYear, String param, String expected) throws InterruptedException {
+        serveFinishedJob(startYear);
+        isDown = true;
+        Job copy = job("free", "a");
+        copy.setParam("name", param);
+        Arrays.asList(job("free", "a"), copy, job("free", "b")).forEach(client::submitJob);
+        client.stop();
+        isDown = false;
+        client.start();
+        assertAccepted(expected.split(" "));
+    }
+
+    private void serveFinishedJob(int startYear) {
+        String job = "{'job':{'state':'SUCCEEDED','create_time':'YEAR-01-01T00:00:00Z','run':{'attempts':[{'dispatch_time':'YEAR-01-01T00:00:00Z'}]},"
+                + "'spec':{'params':{'__LTS_jobType':'REAL_TIME'}}}}";
+        String json = job.replace("YEAR", String.valueOf(startYear)).replace('\'', '"');
+        server.createContext("/v1/jobs/1.0", exchange -> respond(exchange, 200, json));
+    }
+
     private static void assertPrivate(List<Path> paths) throws IOException {
         assertTrue(paths.size() > 1);
         for (Path path : paths) {
@@ -157,6 +190,8 @@ class SavedJobsTest {
             respond(exchange, 404, "<html>no route</html>");
         } else if (isFull && jobs.stream().anyMatch(job -> "full".equals(JsonFields.text(job, "node_group")))) {
             reject(exchange, 429, "BUSY");
+        } else if (conflicts.getAndDecrement() > 0) {
+            respond(exchange, 200, "{\"results\":[{\"job_id\":\"1.0\",\"outcome\":\"EXISTS\"}]}");
         } else {
             jobs.forEach(job -> accepted.add(JsonFields.text(job, "task_id")));
             String result = "{\"job_id\":\"1.0\",\"outcome\":\"ACCEPTED\"}";

@@ -35,7 +35,8 @@ public class TaskTrackerAutoConfiguration implements SmartLifecycle {
     @Override
     public void start() {
         TaskTracker started = TaskTrackerBuilder.buildByProperties(properties);
-        if (properties.getJobRunnerClass() == null) {
+        // As in LTS, dispatching and a runner bean take precedence over the class, whose instances get no injection.
+        if (properties.getJobRunnerClass() == null || isDispatching() || context.getBeanNamesForAnnotation(JobRunner4TaskTracker.class).length == 1) {
             started.setRunnerFactory(runners());
         }
         AnnotatedBeans.addMasterListeners(context, NodeType.TASK_TRACKER, started);
@@ -43,14 +44,18 @@ public class TaskTrackerAutoConfiguration implements SmartLifecycle {
         taskTracker = started;
     }
 
-    private RunnerFactory runners() {
+    private boolean isDispatching() {
         DispatchRunner dispatch = properties.getDispatchRunner();
-        if (dispatch != null && dispatch.isEnable()) {
+        return dispatch != null && dispatch.isEnable();
+    }
+
+    private RunnerFactory runners() {
+        if (isDispatching()) {
             for (Object bean : context.getBeansWithAnnotation(LTS.class).values()) {
                 JobRunnerHolder.addLTSBean(bean);
             }
             JobDispatcher dispatcher = new JobDispatcher();
-            dispatcher.setShardField(dispatch.getShardValue());
+            dispatcher.setShardField(properties.getDispatchRunner().getShardValue());
             return () -> dispatcher;
         }
         String runner = AnnotatedBeans.name(context, JobRunner4TaskTracker.class);

@@ -77,7 +77,12 @@ public final class RunnerOfCluster implements io.github.raftsman.JobRunner {
             } catch (InterruptedException e) {
                 if (!wasInterrupted) {
                     wasInterrupted = true;
-                    runner.interrupt();
+                    try {
+                        runner.interrupt();
+                    } catch (RuntimeException | Error failure) {
+                        // Ending the execution here would let its retry overlap the job's thread.
+                        LOGGER.error("interrupt() of job " + context.getJob().getTaskId() + " failed", failure);
+                    }
                     thread.interrupt();
                 }
             } catch (ExecutionException e) {
