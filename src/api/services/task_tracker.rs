@@ -2,7 +2,6 @@
 //! leader (one hop). Every JobTracker serves the calls for items, inputs and checkpoints itself.
 
 use std::future::ready;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -150,7 +149,7 @@ impl TaskTrackerHandler {
         let mut hello = hello.await?;
         middleware::check_group(&self.tracker, &request, &hello.node_group)?;
         hello.kinds = middleware::allowed_kinds(&self.tracker, &request, &hello.kinds)?;
-        session_stream::open(&self.tracker, leader, hello, request.into_inner(), Arc::default())
+        session_stream::open(&self.tracker, leader, hello, request.into_inner(), None)
     }
 
     async fn forward_session(

@@ -41,14 +41,22 @@ pub(crate) const HEARTBEATS_MISSED: u32 = 3;
 
 pub(crate) type Responses = Pin<Box<dyn Stream<Item = Result<pb::SessionResponse, Status>> + Send>>;
 
-/// Opens a session. `messages` holds the messages that follow the hello. While `is_downloading` is set, the
-/// TaskTracker may be silent for its whole lease, because closing the stream would lose the pushes in transit.
+/// The buffer from which a polling TaskTracker fetches its pushes.
+pub(crate) struct PollBuffer {
+    /// While this is set, the TaskTracker may be silent for its whole lease, because closing the stream would lose the
+    /// pushes in transit.
+    pub(crate) is_downloading: Arc<AtomicBool>,
+    /// Returns the highest execution that was sent, and ensures that no higher one follows.
+    pub(crate) close: Box<dyn Fn() -> ExecutionId + Send + Sync>,
+}
+
+/// Opens a session. `messages` holds the messages that follow the hello.
 pub(crate) fn open(
     tracker: &JobTracker,
     leader: LeaderHandle,
     hello: pb::Hello,
     messages: impl Stream<Item = Result<pb::SessionRequest, Status>> + Send + Unpin + 'static,
-    is_downloading: Arc<AtomicBool>,
+    poll_buffer: Option<PollBuffer>,
 ) -> Result<Responses, Status> {
     let [version, host] =
         [&hello.sdk_version, &hello.host].map(|text| truncate_utf8(text.clone(), DETAIL_BYTES_MAX));
@@ -91,7 +99,7 @@ pub(crate) fn open(
         progress: ProgressReporter::new(Arc::clone(tracker.progress()), identity, number),
         scope,
         idle_timeout,
-        is_downloading,
+        poll_buffer,
         ended,
         error_sender,
     };
@@ -117,7 +125,7 @@ struct SessionReader {
     scope: TrackerScope,
     /// How long the stream may be idle.
     idle_timeout: Duration,
-    is_downloading: Arc<AtomicBool>,
+    poll_buffer: Option<PollBuffer>,
     /// Cancelled when the response stream ends, which ends the session even if the TaskTracker keeps sending.
     ended: CancellationToken,
     error_sender: ErrorSender,
@@ -129,7 +137,10 @@ impl SessionReader {
         let stream = self.stream;
         let ended = self.read_messages(messages).await;
         // The send fails only if the leader term has ended, which has already removed the stream.
-        let _ = self.leader.messages.send(ToLeader::Detached { stream });
+        let _ = self.leader.messages.send(match &self.poll_buffer {
+            Some(buffer) => ToLeader::PollerDetached { stream, highest_sent: (buffer.close)() },
+            None => ToLeader::Detached { stream },
+        });
         if let Err(status) = ended {
             raftsman_log::warn!(
                 stream,
@@ -144,7 +155,7 @@ impl SessionReader {
     /// Returns how long it has waited.
     async fn wait_until_idle(&self) -> Duration {
         tokio::time::sleep(self.idle_timeout).await;
-        if !self.is_downloading.load(Ordering::Relaxed) {
+        if !self.poll_buffer.as_ref().is_some_and(|buffer| buffer.is_downloading.load(Ordering::Relaxed)) {
             return self.idle_timeout;
         }
         let extension = self.tracker.options().sessions.stop_working_after.saturating_sub(self.idle_timeout);

@@ -286,6 +286,21 @@ async fn identity_is_in_use_while_its_holder_polls_and_free_after_it_disconnects
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn at_most_once_job_that_no_poll_has_fetched_still_runs() {
+    let cluster = Cluster::with(1, |_| {}).await;
+    Poller::of(&cluster, "w1", 7).await.poll().await;
+    let jobs = vec![pb::Job { at_most_once: Some(true), ..job("t1") }];
+    cluster
+        .jobs(0)
+        .await
+        .submit(pb::SubmitRequest { jobs, idempotency: None })
+        .await
+        .expect("the job is accepted");
+    assert_eq!(Poller::of(&cluster, "w2", 8).await.take().await.task_id, "t1");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn heartbeat_needs_an_open_session_and_gets_no_jobs() {
     let cluster = Cluster::with(1, long_sessions).await;
     let mut poller = Poller::of(&cluster, "w1", 7).await;

@@ -20,7 +20,7 @@ use tonic::Status;
 
 use super::state::{PollState, SessionEnd};
 use crate::forwarding::leader_location::not_leader;
-use crate::streams::session_stream::{self, HEARTBEATS_MISSED, Responses};
+use crate::streams::session_stream::{self, HEARTBEATS_MISSED, PollBuffer, Responses};
 
 /// The capacity of the channel to the session.
 const QUEUED_MESSAGES_MAX: usize = 64;
@@ -67,16 +67,19 @@ impl SessionBridge {
         };
         let (send, requests) = mpsc::channel(QUEUED_MESSAGES_MAX);
         let is_downloading = Arc::<AtomicBool>::default();
+        let state = watch::Sender::new(PollState::new(poll));
+        let shared = state.clone();
+        let close = Box::new(move || ExecutionId::from_u64(update(&shared, PollState::close)));
         let responses = session_stream::open(
             tracker,
             leader,
             hello,
             ReceiverStream::new(requests).map(Ok),
-            Arc::clone(&is_downloading),
+            Some(PollBuffer { is_downloading: Arc::clone(&is_downloading), close }),
         )?;
         let bridge = SessionBridge {
             send,
-            state: watch::Sender::new(PollState::new(poll)),
+            state,
             kinds: poll.kinds.clone(),
             labels: poll.labels.clone(),
             scope: CallerContext::scope(),
@@ -231,10 +234,14 @@ impl SessionBridge {
     }
 
     fn update<T>(&self, change: impl FnOnce(&mut PollState) -> T) -> T {
-        let mut result = None;
-        self.state.send_modify(|state| result = Some(change(state)));
-        result.expect("send_modify runs the closure")
+        update(&self.state, change)
     }
+}
+
+fn update<T>(state: &watch::Sender<PollState>, change: impl FnOnce(&mut PollState) -> T) -> T {
+    let mut result = None;
+    state.send_modify(|state| result = Some(change(state)));
+    result.expect("send_modify runs the closure")
 }
 
 /// A poll that has not returned yet.

@@ -78,8 +78,8 @@ pub(super) struct PollState {
     jobs: BTreeMap<u64, pb::JobPush>,
     /// The highest execution that a response has included.
     sent_up_to: u64,
-    /// Whether a poll has ended the session. That returns all executions after `sent_up_to`, so none of them may be sent.
-    has_left: bool,
+    /// Whether the executions after `sent_up_to` go back to the leader, so that none of them may be sent.
+    is_closed: bool,
     /// The sequence number of the poll that began the drain. It returns at once, so that an idle TaskTracker can leave.
     drain_began: Option<u64>,
     stops: BTreeMap<u64, Stop>,
@@ -140,6 +140,13 @@ impl PollState {
 
     pub(super) fn end(&mut self, reason: SessionEnd) {
         self.end_reason.get_or_insert(reason);
+    }
+
+    /// Returns the highest execution that a response has included, and drops all later ones.
+    pub(super) fn close(&mut self) -> u64 {
+        self.is_closed = true;
+        self.jobs.retain(|execution, _| *execution <= self.sent_up_to);
+        self.sent_up_to
     }
 
     pub(super) fn accepts_jobs(&self) -> bool {
@@ -207,8 +214,7 @@ impl PollState {
             messages.push(ToSession::Pull(pb::Pull { free_slots: u32::from(!poll.full) }));
         }
         if poll.leave {
-            self.has_left = true;
-            messages.push(ToSession::Leave(pb::Leave { done: true, highest_started: Some(self.sent_up_to) }));
+            messages.push(ToSession::Leave(pb::Leave { done: true, highest_started: Some(self.close()) }));
         }
         messages.push(self.heartbeat(named));
         (self.sequence, messages)
@@ -287,7 +293,7 @@ impl PollState {
         match message {
             FromSession::Welcome(welcome) => self.welcome = welcome,
             FromSession::Refused(rejected) => self.end(session_end_for(rejected)),
-            FromSession::Push(_) if self.has_left => {}
+            FromSession::Push(_) if self.is_closed => {}
             FromSession::Push(push) => {
                 self.jobs.extend(push.jobs.into_iter().map(|job| (job.execution, job)));
             }

@@ -80,12 +80,19 @@ impl LeaderState {
     /// Handles the last message of a TaskTracker, with which it returns the executions after `highest_started`.
     pub(super) fn leave(&mut self, now: Instant, session: SessionId, highest_started: Option<ExecutionId>) {
         self.dispatcher.step(now, Event::Accepting { session, accepting: false });
-        if let Some((stream, highest)) = self.streams.get(&session).zip(highest_started) {
-            let unstarted =
-                stream.unconfirmed.iter().copied().filter(|execution| *execution > highest).collect();
-            self.return_unstarted(unstarted);
+        if let Some(highest) = highest_started {
+            self.return_pushes_after(session, highest);
         }
         self.deliveries.leaving.insert(session);
+    }
+
+    pub(super) fn return_pushes_after(&mut self, session: SessionId, highest: ExecutionId) {
+        if let Some(stream) = self.streams.get_mut(&session) {
+            let unstarted =
+                stream.unconfirmed.iter().copied().filter(|execution| *execution > highest).collect();
+            stream.unconfirmed.retain(|execution| *execution <= highest);
+            self.return_unstarted(unstarted);
+        }
     }
 
     /// Takes the sessions that have left offline. Doing so behind a dispatch in flight would reclaim its executions.

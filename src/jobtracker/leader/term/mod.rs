@@ -167,6 +167,12 @@ impl LeaderState {
                 let _ = reply.send(is_open);
             }
             ToLeader::Detached { stream } => self.detach(now, stream),
+            ToLeader::PollerDetached { stream, highest_sent } => {
+                if let Some(&session) = self.by_stream.get(&stream) {
+                    self.return_pushes_after(session, highest_sent);
+                }
+                self.detach(now, stream);
+            }
             ToLeader::PauseDispatch(pause) => self.deliveries.pauses.push(pause),
             ToLeader::Listen { listening, outbox, stream } => self.listen(listening, outbox, stream),
             ToLeader::FromClient { stream, message: payload, permit, done } => {

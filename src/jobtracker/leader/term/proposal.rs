@@ -55,6 +55,11 @@ pub enum ToLeader {
     Detached {
         stream: u64,
     },
+    /// The stream of a polling TaskTracker has closed, and no response has included an execution above `highest_sent`.
+    PollerDetached {
+        stream: u64,
+        highest_sent: ExecutionId,
+    },
     /// Stops dispatching while the channel is open. The leader sends `true` once its dispatches have arrived.
     PauseDispatch(watch::Sender<bool>),
     Planned(Vec<JobPlan>),

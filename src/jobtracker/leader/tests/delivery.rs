@@ -60,6 +60,15 @@ fn leaving_tasktracker_returns_only_the_executions_that_it_declares_unstarted() 
 }
 
 #[test]
+fn closed_poll_stream_returns_only_the_executions_that_were_never_sent() {
+    let mut term = Term::begin();
+    let (stream, mut inbox) = term.hello(&[]);
+    term.submit_jobs(vec![payment("a"), payment("b"), payment("c")]);
+    term.send(ToLeader::PollerDetached { stream, highest_sent: pushed(&mut inbox)[0] });
+    assert_eq!(term.runs_for_another(), 2);
+}
+
+#[test]
 fn dispatch_that_commits_after_its_tasktracker_has_gone_is_returned() {
     for has_left in [false, true] {
         let mut term = Term::begin();
