@@ -122,3 +122,11 @@ def test_one_module_uses_celerys_internals():
     )
     files = Path(raftsman.celery.__file__).parent.rglob("*.py")
     assert [file.name for file in files if internal.search(file.read_text())] == ["_internals.py"]
+
+
+@pytest.mark.quick
+def test_the_broker_url_may_be_in_a_list(site):
+    site.configure("broker_url = [broker_url]")
+    site.worker()
+    assert site.ended(shop.early.delay("failed", "raise").id)["state"] == "DEAD"
+    site.celery("raftsman", "sync")

@@ -18,16 +18,22 @@ installed_apps: weakref.WeakSet[Celery] = weakref.WeakSet()
 setup_errors: weakref.WeakKeyDictionary[Celery, list[str]] = weakref.WeakKeyDictionary()
 
 
+def broker_url(setting: object) -> str:
+    """Celery also accepts a list of URLs, and connects to the first."""
+    return str(setting[0] if setting and isinstance(setting, (list, tuple)) else setting)
+
+
 def is_raftsman_url(url: object) -> bool:
     """Whether a broker setting selects this transport."""
-    return isinstance(url, str) and url.lower().startswith(f"{SCHEME}://")
+    return broker_url(url).lower().startswith(f"{SCHEME}://")
 
 
 def app_for(url: str) -> Celery:
     """Returns the application of a connection, which kombu does not pass to its transport."""
     current = current_app()
     candidates = sorted(installed_apps, key=lambda app: app is not current)
-    return next((app for app in candidates if url in (app.conf.broker_read_url, app.conf.broker_write_url)), current)
+    matches = (app for app in candidates if url in map(broker_url, (app.conf.broker_read_url, app.conf.broker_write_url)))
+    return next(matches, current)
 
 
 def check_settings(app: Celery, cluster: Cluster, further_problems: Iterable[str] = ()) -> None:

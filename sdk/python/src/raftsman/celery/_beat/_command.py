@@ -6,7 +6,7 @@ import click
 from celery.exceptions import ImproperlyConfigured
 
 from ...errors import RaftsmanError
-from .._apps import check_settings, is_raftsman_url, setup_errors
+from .._apps import broker_url, check_settings, is_raftsman_url, setup_errors
 from .._cluster import cluster_at
 from . import _job_set
 from ._entries import entries
@@ -31,7 +31,7 @@ def sync(context: click.Context, dry_run: bool, allow_skipped: bool, remove: boo
     if not is_raftsman_url(app.conf.broker_write_url):
         raise click.ClickException("the broker URL does not start with raftsman://; set broker_url, or pass --broker")
     try:
-        cluster = cluster_at(app.conf.broker_write_url)
+        cluster = cluster_at(broker_url(app.conf.broker_write_url))
         check_settings(app, cluster)
         found, errors = ({}, []) if remove else (entries(app), setup_errors.get(app, []))
         for problem in errors:

@@ -9,7 +9,7 @@ from celery import Celery
 
 from ..._api._operation import get, post
 from ...errors import RaftsmanError
-from .._apps import is_raftsman_url
+from .._apps import broker_url, is_raftsman_url
 from .._cluster import BULK_MAX, Cluster, chunks, cluster_at, fit_name
 from .._internals import filter_entries, is_known_scheduler
 from ._entries import NotExpressible, definition
@@ -83,7 +83,7 @@ def skip_synced_entries(sender: Any, **_: Any) -> None:
 
     def may_send(name: str) -> bool:
         try:
-            synced = [member["task"]["task_id"] for member in _members(app, cluster_at(app.conf.broker_write_url))]
+            synced = [member["task"]["task_id"] for member in _members(app, cluster_at(broker_url(app.conf.broker_write_url)))]
         except RaftsmanError as error:
             logger.error("cannot send the due entry %s: %s", name, error)
             return False

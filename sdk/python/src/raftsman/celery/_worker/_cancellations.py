@@ -17,6 +17,7 @@ from celery import Celery, Task, signals
 from ..._api._operation import get, post
 from ..._support._throttled_log import ThrottledLog
 from ...errors import NotFound, RaftsmanError
+from .._apps import broker_url
 from .._broker._fanout import is_shared
 from .._cluster import Cluster, cluster_at, describe, fit_name
 from .._internals import request_context
@@ -35,7 +36,7 @@ def register_task(app: Celery) -> None:
     """Adds the task to a worker's application."""
 
     def revoke_cancelled(queue: str, since: str | None, until: str) -> int:
-        cluster = cluster_at(app.conf.broker_read_url)
+        cluster = cluster_at(broker_url(app.conf.broker_read_url))
         return sum(_revoke(app, cluster, job["job_id"]) for job in _cancelled_jobs(cluster, queue, since, until))
 
     app.task(name=TASK_NAME, base=Task, acks_late=True, rate_limit=0, ignore_result=True, shared=False, lazy=False)(

@@ -8,7 +8,7 @@ from typing import Any
 import celery
 
 from .. import _internals
-from .._apps import exchange_problem
+from .._apps import broker_url, exchange_problem
 from .._broker._fanout import is_shared
 
 _QUEUE_ALTERNATIVES = {
@@ -55,7 +55,7 @@ def warnings(worker: Any) -> Iterator[str]:
                 " watch the worker's log for its errors, or use an ordinary task"
             )
     for queue in app.amqp.queues.values():
-        yield from _queue_warnings(queue, app.conf.broker_read_url)
+        yield from _queue_warnings(queue, broker_url(app.conf.broker_read_url))
         exchange = queue.exchange
         if exchange and exchange.type == "fanout" and exchange.name != queue.name and exchange.name in app.amqp.queues:
             yield f"workers of queue {queue.name!r} also consume queue {exchange.name!r}; give their exchange another name"

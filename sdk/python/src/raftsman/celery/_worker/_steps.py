@@ -14,7 +14,7 @@ from ..._api._levels import CHECKPOINTS_LEVEL, level_error, read_level
 from ..._api._operation import perform
 from ...errors import NotAllowed, NotApplied
 from .. import _internals
-from .._apps import check_settings, is_raftsman_url
+from .._apps import broker_url, check_settings, is_raftsman_url
 from .._broker._session import QueueSession
 from .._broker._transport import Transport
 from .._cluster import SCHEME, cluster_at
@@ -42,7 +42,7 @@ class RaftsmanSettings(bootsteps.Step):
         if not is_consumer:
             return
         try:
-            check_settings(worker.app, cluster_at(worker.app.conf.broker_read_url), _checks.problems(worker))
+            check_settings(worker.app, cluster_at(broker_url(worker.app.conf.broker_read_url)), _checks.problems(worker))
         except ImproperlyConfigured as error:
             raise SystemExit(str(error)) from None
         for warning in _checks.warnings(worker):
