@@ -13,7 +13,25 @@ from python_kit import HOST, wait_until
 from raftsman.celery._cluster import cluster_at
 from raftsman.celery._messages import PROPERTIES, template, to_job
 from servers import start_redis
-from shop import add, early
+from shop import add, add_from_thread, early
+
+#: Settings with which a worker appends the timeout of each task's submit to the file `timeouts`.
+RECORD_TIMEOUTS = """
+def record_timeouts():
+    import sys
+    from raftsman._api._transport import Transport
+
+    def fetch(transport, request, timeout, fetch=Transport.fetch):
+        if "shop.add" in str(request.encode_body()):
+            with open("timeouts", "a") as file:
+                print(timeout, file=file)
+        return fetch(transport, request, timeout)
+
+    if "worker" in sys.argv:
+        Transport.fetch = fetch
+
+record_timeouts()
+"""
 
 
 class Load:
@@ -144,3 +162,17 @@ def test_migrated_tasks_run(site):
     assert site.ended("stored").get("result") == 4
     assert [result.get(50) for result in results] == [3, 3]
     assert (site.job(delayed.id)["state"], site.redis.llen("celery")) == ("WAITING", 0)
+
+
+@pytest.mark.parametrize("sender", ["task of the old broker", "thread of a task"])
+def test_every_call_in_a_task_waits_for_an_outage(site, sender):
+    if sender == "thread of a task":
+        result = add_from_thread.delay(1, 2)
+        site.configure(RECORD_TIMEOUTS)
+    else:
+        site.configure("broker_url = result_backend")
+        result = (add.s(1, 1) | add.s(1))().parent
+        site.configure(RECORD_TIMEOUTS + "broker_read_url = result_backend")
+    site.worker()
+    result.get(50)
+    assert float((site.folder / "timeouts").read_text()) == 900

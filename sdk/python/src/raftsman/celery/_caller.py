@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import contextvars
+import threading
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 from celery import Celery
+
+from ._internals import is_in_worker_task
 
 #: A task fails if it cannot send its retry or the next part of its chain, so it waits for this many seconds during an outage.
 _TIMEOUT_IN_TASK = 900.0
@@ -62,6 +65,9 @@ def current_claim() -> dict[str, str] | None:
 
 def publish_timeout(app: Celery, retry: bool | None) -> contextlib.AbstractContextManager[None]:
     """Applies the option `retry`. Its default, `task_publish_retry`, does not apply in a task, where it would break chains."""
+    caller = current_caller.get()
+    is_thread_of_task = bool(_running_claims) and threading.current_thread() is not threading.main_thread()
+    is_in_task = caller.is_in_task or is_thread_of_task or is_in_worker_task()
     if retry is None:
-        retry = current_caller.get().is_in_task or app.conf.task_publish_retry
-    return contextlib.nullcontext() if retry else calling_with(timeout_max=app.conf.broker_connection_timeout)
+        retry = is_in_task or app.conf.task_publish_retry
+    return calling_with(is_in_task=is_in_task, timeout_max=caller.timeout_max if retry else app.conf.broker_connection_timeout)

@@ -18,6 +18,7 @@ import celery
 import kombu
 from billiard.einfo import ExceptionInfo, ExceptionWithTraceback
 from celery import Celery, Task
+from celery._state import _task_stack
 from celery.app.task import Context
 from celery.backends.base import Backend, DisabledBackend
 from celery.beat import Scheduler
@@ -55,6 +56,11 @@ def register_transport(scheme: str, transport: type) -> None:
 def current_app() -> Celery:
     """Returns the application itself instead of its proxy."""
     return celery.current_app._get_current_object()
+
+
+def is_in_worker_task() -> bool:
+    """Whether this thread runs a task that a worker has received from any broker."""
+    return any(not (task.request.called_directly or task.request.is_eager) for task in _task_stack.stack)
 
 
 def parse_eta(eta: Any) -> Any:
