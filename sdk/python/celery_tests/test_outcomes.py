@@ -1,11 +1,14 @@
 """Every way in which a task can end also ends its run, with the true outcome."""
 
 import json
+import sys
+from unittest.mock import Mock
 
 import pytest
 from celery import chord
 
 from python_kit import wait_until
+from raftsman.celery._worker._chords import retry_problem
 from shop import add, early, late, length
 
 #: For each ending: the run's state and a part of its result or error, with early and with late acknowledgement.
@@ -131,3 +134,13 @@ def test_an_operators_retry_does_not_expire(site):
     result = add.apply_async((1, 2), countdown=0.2, expires=0.1)
     site.cluster.command("job", "retry", site.ended(result.id)["run_id"])
     assert site.ended(result.id)["state"] == "SUCCEEDED"
+
+
+@pytest.mark.quick
+def test_the_retry_of_a_member_replaces_a_broken_django_connection(monkeypatch):
+    database, request = Mock(), Mock()
+    read = request.task.backend.get_task_meta = Mock(side_effect=OSError("closed"), return_value={"status": "PENDING"})
+    database.connections.close_all = lambda: read.reset_mock(side_effect=True)
+    monkeypatch.setitem(sys.modules, "django.db", database)
+    monkeypatch.setitem(sys.modules, "django_celery_results.models", Mock())
+    assert retry_problem(request) is None

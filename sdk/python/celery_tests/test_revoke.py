@@ -155,3 +155,12 @@ def test_an_operators_retry_withdraws_the_revoke_from_other_workers(site):
     site.cluster.command("job", "retry", site.ended(result.id)["run_id"])
     site.wait_for_state(result.id, "SUCCEEDED")
     assert (site.ended(result.id, "a")["state"], site.starts("moved")) == ("SUCCEEDED", 2)
+
+
+@pytest.mark.quick
+def test_a_revoke_needs_no_result_backend(site):
+    for queue in "ab":
+        add.apply_async((1, 2), task_id=queue, queue=queue)
+        site.redis.sadd(site.app.backend.get_key_for_task(queue), "a value of the wrong type")
+    site.app.control.revoke(["a", "b"])
+    assert [site.job(queue, queue)["state"] for queue in "ab"] == ["CANCELLED"] * 2

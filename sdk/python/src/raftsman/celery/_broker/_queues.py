@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import contextvars
 import functools
+import logging
 from collections.abc import Iterable, Iterator
 from typing import Any
 
@@ -21,6 +22,8 @@ from ..._support._ids import new_id
 from .._cluster import NAME_BYTES_MAX, Cluster, chunks, fit_name
 from .._messages import HEADERS, PREFIX, Message, to_job
 from ._outbox import current_outbox
+
+logger = logging.getLogger("raftsman")
 
 #: The reason of a cancellation that leaves a running task to Celery, which stops it only with `terminate=True`.
 REVOKE_REASON = "revoked through Celery"
@@ -69,16 +72,24 @@ def record_successors(celery_id: str, job_ids: list[str]) -> Iterator[None]:
 
 def revoke(app: Celery, cluster: Cluster, celery_ids: Iterable[str]) -> None:
     """Cancels the jobs of tasks, and stores REVOKED for those that were waiting. A worker notifies their chords later."""
-    wanted = set(map(str, celery_ids))
+    wanted, is_backend_usable = set(map(str, celery_ids)), True
     for group in _groups(cluster):
         jobs = {job["job_id"]: job for job in _active_jobs(cluster, group, wanted)}
         for job_ids in chunks(list(jobs)):
             cluster.call(post("jobs", "bulk", body={"act": "CANCEL", "ids": job_ids, "reason": REVOKE_REASON}))
             filters = {"node_group": group["name"], "job_ids": job_ids, "states": ["CANCELLED"]}
             for job_id in cluster.call(Request("POST", "/v1/jobs/select", filters))["ids"]:
-                if jobs[job_id]["state"] != "EXECUTING":
-                    headers = _headers(jobs[job_id])
-                    (app.tasks.get(headers.get("task")) or app).backend.mark_as_revoked(str(headers["id"]), REVOKED_WHILE_WAITING)
+                if is_backend_usable and jobs[job_id]["state"] != "EXECUTING":
+                    is_backend_usable = _store_revoked(app, _headers(jobs[job_id]))
+
+
+def _store_revoked(app: Celery, headers: dict[str, Any]) -> bool:
+    try:
+        (app.tasks.get(headers.get("task")) or app).backend.mark_as_revoked(str(headers["id"]), REVOKED_WHILE_WAITING)
+    except Exception as error:  # On other brokers, a revoke needs no result backend.
+        logger.warning("cannot store that the tasks are revoked, so a worker stores it later: %r", error)
+        return False
+    return True
 
 
 def cancel(cluster: Cluster, job_id: str) -> object:

@@ -6,6 +6,7 @@ before its last member, or never.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator
 from typing import Any
 
@@ -20,6 +21,9 @@ def retry_problem(request: WorkerRequest) -> str | None:
     """Returns why the retry must not run now."""
     backend, bodies = request.task.backend, request.counting_chords()
     try:
+        if bodies and "django_celery_results.models" in sys.modules:
+            # Celery never replaces a broken connection of the worker's main process.
+            sys.modules["django.db"].connections.close_all()
         if not bodies or not _is_counted(backend.get_task_meta(request.id, cache=False)):
             return None
         if any(backend.get_state(celery_id) in states.READY_STATES for celery_id in _task_ids(bodies)):
