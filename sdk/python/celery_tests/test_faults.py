@@ -216,3 +216,26 @@ def test_a_task_starts_after_the_responses_to_its_mark_were_lost(site):
     worker.wait_for_output("did not confirm its start")
     (site.folder / "lose-responses").unlink()
     assert (site.ended(result.id)["state"], site.starts("limited")) == ("SUCCEEDED", 1)
+
+
+@pytest.mark.parametrize("has_other_worker", [False, True])
+def test_a_member_that_loses_its_lease_sends_the_body_once(site, has_other_worker):
+    site.configure(BROKEN_LINK)
+    worker = site.worker()
+    result = chord([late.s("member", hold=True).set(task_id="member"), add.s(1, 2)])(length.s().set(queue="a"))
+    site.ended(result.parent[1].id)
+    wait_until(lambda: site.starts("member"))
+    (site.folder / "lose-requests").write_text("/jobs")
+    site.release("member")
+    wait_until(result.parent[0].ready)
+    (site.folder / "lose-requests").write_text("/")
+    site.wait_for_state("member", "READY")
+    if has_other_worker:
+        site.worker(name="w2")
+        site.ended("member")
+    (site.folder / "lose-requests").unlink()
+    site.ended("member")
+    worker.terminate()
+    assert site.processes.wait_for_exit(worker) == 0
+    assert site.count("submitted", "a") == 1
+    assert site.job(result.id, "a")["state"] == "READY"

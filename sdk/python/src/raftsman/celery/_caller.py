@@ -23,6 +23,8 @@ class Caller(NamedTuple):
     claim: dict[str, str] | None = None
     is_in_task: bool = False
     timeout_max: float | None = None
+    #: Yields a key for each task that is sent, if another execution of the run may send the same tasks.
+    idempotency_keys: Iterator[str] | None = None
 
     def timeout(self, request_timeout: float) -> float:
         """Returns for how many seconds a request is retried."""

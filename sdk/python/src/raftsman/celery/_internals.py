@@ -405,6 +405,22 @@ def watch_chord_bodies(on_unsent: Callable[[str], None]) -> None:
     Backend.chord_error_from_stack = wrapped
 
 
+@functools.cache
+def wrap_chord_counts(around: Callable[[], Any]) -> None:
+    """Enters a context manager while a backend counts a chord's member. The last count sends the body or the error callbacks."""
+
+    def wrap(mark: Callable[..., Any]) -> Callable[..., Any]:
+        @functools.wraps(mark)
+        def wrapped(*arguments: Any, **options: Any) -> Any:
+            is_member = any(isinstance(value, Context) and value.chord for value in (*arguments, *options.values()))
+            with around() if is_member else contextlib.nullcontext():
+                return mark(*arguments, **options)
+
+        return wrapped
+
+    Backend.mark_as_done, Backend.mark_as_failure = wrap(Backend.mark_as_done), wrap(Backend.mark_as_failure)
+
+
 def current_failure() -> Any:
     """Returns the exception that is being handled, in the form in which the pool reports failures."""
     return ExceptionInfo()

@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import contextvars
 import functools
+import hashlib
 import logging
 from collections.abc import Iterable, Iterator
 from typing import Any
@@ -19,6 +20,8 @@ from kombu.utils import json
 from ..._api._operation import get, post
 from ..._api._request import Request
 from ..._support._ids import new_id
+from ...errors import RaftsmanError
+from .._caller import current_caller
 from .._cluster import NAME_BYTES_MAX, Cluster, chunks, fit_name
 from .._messages import HEADERS, PREFIX, Message, to_job
 from ._outbox import current_outbox
@@ -54,7 +57,9 @@ def submit(cluster: Cluster, job: dict[str, Any], celery_id: object) -> None:
     """Returns once the job is committed, or is in the outbox of its group."""
     celery_id = str(celery_id or new_id())
     finish = functools.partial(_finish_submit, cluster, job, celery_id)
-    if (outbox := current_outbox.get()) and outbox.is_open:
+    if keys := current_caller.get().idempotency_keys:
+        _submit_once(cluster, job, celery_id, next(keys))
+    elif (outbox := current_outbox.get()) and outbox.is_open:
         outbox.add(cluster, {**job, "task_id": next(_task_ids(celery_id))}, finish)
     else:
         finish(None)
@@ -126,6 +131,18 @@ def _finish_submit(cluster: Cluster, job: dict[str, Any], celery_id: str, job_id
             job_id = str(response["job_id"])
     if (watched := _watched.get()) and watched[0] == celery_id:
         watched[1].append(job_id)
+
+
+def _submit_once(cluster: Cluster, job: dict[str, Any], celery_id: str, key: str) -> None:
+    """Submits the job unless another execution has done so. Its message differs in headers such as `origin`."""
+    try:
+        for position, task_id in enumerate([*_task_ids(celery_id), new_id()]):
+            request_id = hashlib.sha256(f"{key} {celery_id!r} {position}".encode()).hexdigest()
+            if cluster.call(post("jobs", body={**job, "task_id": task_id}, request_id=request_id))["outcome"] == "ACCEPTED":
+                return
+    except RaftsmanError as error:
+        if error.reason != "IDEMPOTENCY_MISMATCH":
+            raise
 
 
 def _groups(cluster: Cluster) -> Iterator[dict[str, Any]]:

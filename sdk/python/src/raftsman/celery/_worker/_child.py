@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import contextlib
 import contextvars
+import itertools
 import logging
+import mmap
+import os
 import sys
 from dataclasses import dataclass, field
 from typing import Any, Callable, NamedTuple
@@ -16,12 +19,15 @@ from ..._api._request import Request, Sender
 from ..._runtime._job_log import JobLogBuffer, level_name
 from ...errors import NotApplied, OutcomeUnknown
 from .._broker._queues import record_successors
-from .._caller import running_task
+from .._caller import calling_with, running_task
 from .._cluster import cluster_at
-from .._internals import current_failure, watch_chord_bodies
+from .._internals import current_failure, watch_chord_bodies, wrap_chord_counts
 
 _log_buffer: contextvars.ContextVar[JobLogBuffer | None] = contextvars.ContextVar("raftsman_task_log", default=None)
 _report: contextvars.ContextVar[Report | None] = contextvars.ContextVar("raftsman_task_report", default=None)
+_repeatable_run: contextvars.ContextVar[str | None] = contextvars.ContextVar("raftsman_repeatable_run", default=None)
+#: The pool's processes share this memory with their parent. It has a byte for each process id that Linux can assign.
+_counted = mmap.mmap(-1, 1 << 22)
 
 
 class Mark(NamedTuple):
@@ -63,8 +69,11 @@ class _TaskLogHandler(logging.Handler):
 _handler, _task_logger = _TaskLogHandler(), logging.getLogger("celery.task")
 
 
-def run_task(claim: dict[str, str], mark: Mark, celery_id: str, trace: Callable[..., Any], *arguments: Any) -> Report:
+def run_task(
+    claim: dict[str, str], mark: Mark, run_id: str, celery_id: str, trace: Callable[..., Any], *arguments: Any
+) -> Report:
     """Calls Celery's tracer. If it needs the mark, that happens only once the cluster will never start this run again."""
+    _set_counted(0)  # A killed process may have had the same id.
     if mark.is_needed:
         try:
             request = Request("POST", "/v1/checkpoints/write", {**claim, "at_most_once": True}, sender=Sender.CONNECTED)
@@ -79,7 +88,9 @@ def run_task(claim: dict[str, str], mark: Mark, celery_id: str, trace: Callable[
     report, log_buffer = Report(), JobLogBuffer(lambda: None)
     _log_buffer.set(log_buffer)
     _report.set(report)
+    _repeatable_run.set(None if mark.is_needed else run_id)
     watch_chord_bodies(_record_chord_error)
+    wrap_chord_counts(_counting_member)
     try:
         with running_task(claim), record_successors(celery_id, report.successors):
             report.traced = trace(*arguments)
@@ -88,9 +99,28 @@ def run_task(claim: dict[str, str], mark: Mark, celery_id: str, trace: Callable[
     finally:
         _log_buffer.set(None)
         _report.set(None)
+        _repeatable_run.set(None)
+        _set_counted(0)
     log_buffer.close()
     report.lines = log_buffer.pending()[0]
     return report
+
+
+def is_counted(pid: int | None) -> bool:
+    """Whether the process has finished the work of a chord's member. If it is stopped now, the body may never be sent."""
+    return pid is not None and bool(_counted[pid % len(_counted)])
+
+
+def _set_counted(value: int) -> None:
+    _counted[os.getpid() % len(_counted)] = value
+
+
+def _counting_member() -> contextlib.AbstractContextManager[None]:
+    """The process may now outlast its lease, and Redis then lets the next execution send the body too."""
+    if not (run_id := _repeatable_run.get()):
+        return contextlib.nullcontext()
+    _set_counted(1)
+    return calling_with(idempotency_keys=(f"{run_id} {number}" for number in itertools.count()))
 
 
 def _record_failure(sender: Task, **_: Any) -> None:

@@ -23,7 +23,7 @@ from .._broker._session import Delivery
 from .._caller import calling_with
 from .._internals import WorkerRequest, is_shutting_down, read_failure, read_traced
 from .._messages import first_run_id
-from ._child import Mark, Report, run_task
+from ._child import Mark, Report, is_counted, run_task
 from ._chords import retry_problem
 
 logger = logging.getLogger("raftsman")
@@ -68,7 +68,7 @@ class TaskRun:
         # The hard time limit is already running during the mark, and must not fail a task that has not started.
         timeout = min(cluster.timeout, (options.get("timeout") or request.pool_time_limit or math.inf) / 2)
         mark = Mark(cluster.url, timeout, is_needed=not request.task.acks_late)
-        arguments: tuple[Any, ...] = (self._delivery.claim, mark, request.id, trace, *args)
+        arguments: tuple[Any, ...] = (self._delivery.claim, mark, self._delivery.run_id, request.id, trace, *args)
         options.update(callback=on_end, error_callback=on_end)
         if not self._terminate_process:  # The thread pool has its own queue, in which a task has not started yet.
             return apply_async(lambda: run_task(*arguments) if self._begin() else None, **options)
@@ -127,7 +127,8 @@ class TaskRun:
                 self._inbox.put(self._announce_revoked)
             return
         # No other worker will repeat a task that is acknowledged early, so it may finish without a lease.
-        may_finish = reason == _queues.REVOKE_REASON or (cause is StopCause.CUT_OFF and not self._request.task.acks_late)
+        needs_lease = self._request.task.acks_late and not is_counted(self._request.pid)
+        may_finish = reason == _queues.REVOKE_REASON or (cause is StopCause.CUT_OFF and not needs_lease)
         if not may_finish and self._stop_cause is None:
             self._stop_cause, self._grace, delivery.kill_at = cause, grace, 0.0
 
