@@ -110,6 +110,14 @@ it("TLS and tokens on a real JobTracker", async (t) => {
       const addresses = await listen(proxy);
       assert.equal((await submit({ addresses, certFile: file("node.pem"), keyFile: file("node-key.pem") })).id, "1.0");
       await assert.rejects(submit({ addresses }), /client certificate/);
+
+      // A renewal replaces the certificate before its key.
+      const client = new JobClient({ ...secure, addresses, certFile: file("node.pem"), keyFile: file("node-key.pem") });
+      await cli("tls cert create renewed 127.0.0.1");
+      writeFileSync(file("node.pem"), readFileSync(file("renewed.pem")));
+      const now = performance.now.bind(performance);
+      t.mock.method(performance, "now", () => now() + 60_000);
+      assert.equal((await client.submit(task)).id, "1.0");
     });
   } finally {
     server.kill("SIGKILL");

@@ -78,12 +78,7 @@ export class Access {
     this.#token = options.token ?? env("TOKEN") ?? "";
     this.#files = this.mode === "off" ? { tokenFile } : { caFile, certFile, keyFile, tokenFile };
     // A wrong path or key fails now, and not at the first request.
-    const { tls } = this.credentials();
-    try {
-      if (tls.cert) createSecureContext(tls);
-    } catch (error) {
-      throw invalidArgument("certFile", `cannot use ${certFile} with ${keyFile} (${messageOf(error)}); give a PEM certificate and its key`);
-    }
+    this.reload();
   }
 
   get hasTokenFile(): boolean {
@@ -94,19 +89,31 @@ export class Access {
     return this.#cached && performance.now() < this.#cached.until ? this.#cached.credentials : this.reload();
   }
 
-  /** Reads the files again. If one is missing during a rotation, the previous credentials stay in use. */
+  /** Reads the files again. If one is missing or unusable during a rotation, the previous credentials stay in use. */
   reload(): Credentials {
     let credentials: Credentials;
     try {
       const token = (this.#read("tokenFile") ?? this.#token).trim();
       if (!/^[\x21-\x7e]*$/.test(token)) throw invalidArgument("token", "only printable ASCII without spaces is allowed");
       credentials = { token, tls: { ca: this.#read("caFile"), cert: this.#read("certFile"), key: this.#read("keyFile") } };
+      this.#checkKeyPair(credentials.tls);
     } catch (error) {
       if (!this.#cached) throw error;
       credentials = this.#cached.credentials;
     }
     this.#cached = { credentials, until: performance.now() + CREDENTIALS_AGE_MS_MAX };
     return credentials;
+  }
+
+  #checkKeyPair(tls: Credentials["tls"]): void {
+    const previous = this.#cached?.credentials.tls;
+    if (tls.cert === previous?.cert && tls.key === previous?.key) return;
+    try {
+      createSecureContext(tls);
+    } catch (error) {
+      const { certFile, keyFile } = this.#files;
+      throw invalidArgument("certFile", `cannot use ${certFile} with ${keyFile} (${messageOf(error)}); give a PEM certificate and its key`);
+    }
   }
 
   #read(setting: "caFile" | "certFile" | "keyFile" | "tokenFile"): string | undefined {
