@@ -191,6 +191,12 @@ it("provides inputs and collects items across batches", async () => {
   assert.deepEqual([run.items.length, String(run.items[2499]?.payload)], [2500, "item 2499"]);
 });
 
+it("waits for an emit that the job has not awaited", async () => {
+  const items = Array.from({ length: 1500 }, (_, index) => index);
+  const run = await runJob(echo, (job) => void job.emit(items), null);
+  assert.equal(run.items.length, items.length);
+});
+
 it("fails a job that ignores a lost item", async () => {
   assert.equal((await runJob(echo, (job) => job.emit([1n]).catch(() => "ignored"), null)).outcome, "EXECUTE_FAILED");
 });

@@ -143,7 +143,9 @@ export class JobContext<Payload = unknown> {
     this.#checkpoints?.checkEmit();
     is.checkOptions(options, { key: is.callable, codec: checkCodec });
     const type = new ValueType("item", options.codec);
-    for await (const item of items) await this.#channel.add(() => type.encode(item), options.key?.(item) ?? "");
+    await this.#channel.track(async () => {
+      for await (const item of items) await this.#channel.add(() => type.encode(item), options.key?.(item) ?? "");
+    });
   }
 
   /** Iterates over the outcomes of the children of one preceding step, or of all. A `Step` gives the results their type. */

@@ -20,8 +20,16 @@ export class StepChannel {
   #first = 0;
   /** Requests are sent in order. Once one fails this stays rejected, so the execution cannot succeed with items missing. */
   #sent?: Promise<unknown>;
+  readonly #producers = new Set<Promise<void>>();
 
   constructor(readonly call: StepCall) {}
+
+  /** Runs a function that adds items. `finish` waits for it, even if the job does not. */
+  track(produce: () => Promise<void>): Promise<void> {
+    const producer: Promise<void> = produce().finally(() => this.#producers.delete(producer));
+    this.#producers.add(producer);
+    return producer;
+  }
 
   /** Buffers an item, and waits while a full batch is sent. */
   async add(encode: () => Buffer, key: string): Promise<void> {
@@ -41,6 +49,7 @@ export class StepChannel {
 
   /** Sends the last items and the returned steps. */
   async finish(steps?: Fields): Promise<void> {
+    while (this.#producers.size) await Promise.all(this.#producers);
     if (this.#sent || this.#batch.length) await this.#flush();
     if (steps) await this.#enqueue(() => this.call("emit", { first: this.#first, ...steps }));
   }
