@@ -46,7 +46,8 @@ func (d Definition[P, R]) Schedule(name string, payload P, options ...Options) S
 	return Schedule{Name: name, Request: d.Request(payload, options...)}
 }
 
-// Step returns step with the definition's kind, and with its defaults in the fields that step leaves unset.
+// Step returns step with the definition's kind, and with its defaults in the fields that step leaves unset. If the definition
+// has a workflow, its steps are nested instead.
 func (d Definition[P, R]) Step(step Step) Step { return step.withDefaults(d.Kind, d.Defaults) }
 
 // Job returns a typed handle for an existing job without contacting the cluster.

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 )
 
@@ -40,9 +41,22 @@ func DecodeInput[T any](input Input) (value T, err error) {
 	if isTruncated(input.Result) {
 		err = errTruncated
 	} else if value, err = Decode[T](input.Result); err == nil {
+		warnOfMissingResult(input)
 		return value, nil
 	}
 	return value, fmt.Errorf("cannot decode the result of child %d of step %q: %w", input.Index, input.Step, err)
+}
+
+// stepsWithoutResult holds the steps about which DecodeInput has warned.
+var stepsWithoutResult sync.Map
+
+func warnOfMissingResult(input Input) {
+	if input.State == "" || input.State == "SUCCEEDED" || len(input.Result) > 0 {
+		return
+	}
+	if _, isLogged := stepsWithoutResult.LoadOrStore(input.Step, true); !isLogged {
+		slog.Warn("a child without a result was decoded as the zero value; check Input.State first", "step", input.Step, "state", input.State)
+	}
 }
 
 // Emit adds an item for a step with [Step.ItemsFrom] or [Step.EachItem]. Items are encoded like results and sent in batches. They take

@@ -180,5 +180,8 @@ func (s Step) withDefaults(kind string, defaults Options) Step {
 	s.Kind, s.NodeGroup, s.Params, s.Priority, s.MaxRetries, s.Backoff = kind, o.NodeGroup, o.Params, o.Priority, o.MaxRetries, o.Backoff
 	s.Timeout, s.StartDeadline, s.Labels, s.MaySpawn = o.Timeout, o.StartDeadline, o.Labels, slices.Clone(o.MaySpawn)
 	s.Gate, s.GateKey, s.FanOut, s.AtMostOnce = o.Gate, o.GateKey, o.FanOut, s.AtMostOnce || o.AtMostOnce
+	if s.Workflow = firstOf(s.Workflow, o.Workflow); s.Workflow != nil {
+		s.Name, s.Kind = firstOf(s.Name, kind), ""
+	}
 	return s
 }

@@ -3,6 +3,8 @@ package raftsman_test
 import (
 	"context"
 	"errors"
+	"log/slog"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -71,6 +73,29 @@ func TestApprovalAndPayloadFrom(t *testing.T) {
 	equal(t, must(approved.Steps(f.ctx))[1], raftsman.StepStatus{Name: "second", State: "SUCCEEDED", Total: 1, Succeeded: 1})
 	equal(t, errors.Is(approved.Approve(f.ctx, "second", ""), raftsman.ErrConflict), true)
 	equal(t, errors.Is(approved.Approve(f.ctx, "third", ""), raftsman.ErrInvalid), true)
+}
+
+func TestStepOfAWorkflowDefinitionIsNested(t *testing.T) {
+	f := setUp(t)
+	workflow := raftsman.Workflow{Steps: []raftsman.Step{echo.Step(raftsman.Step{})}}
+	inner := raftsman.Define[string, string]("inner", raftsman.Options{Workflow: &workflow})
+	step := inner.Step(raftsman.Step{})
+	equal(t, []string{step.Name, step.Kind}, []string{"inner", ""})
+	raftsman.AddWorker(f.tracker, echo, func(_ context.Context, _ *raftsman.Execution, text string) (string, error) { return text + "!", nil })
+	raftsmantest.Start(t, f.tracker)
+	job := must(f.client.SubmitRequest(f.ctx, raftsman.Workflow{Steps: []raftsman.Step{step}}.Request("go")))
+	equal(t, string(must(job.Wait(f.ctx)).Result), `"go!"`)
+}
+
+func TestDecodingAFailedInputWarnsOnce(t *testing.T) {
+	var output strings.Builder
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(&output, nil)))
+	step := t.TempDir() // The name differs in each repetition of the test.
+	for _, state := range []string{"SUCCEEDED", "DEAD", "DEAD"} {
+		must(raftsman.DecodeInput[[]int](raftsman.Input{Step: step, State: state}))
+	}
+	equal(t, strings.Count(output.String(), "state=DEAD"), 1)
 }
 
 func TestApproversRefuseOtherCallers(t *testing.T) {

@@ -64,6 +64,23 @@ def test_chained_steps_follow_the_open_ends_and_read_items_as_json() -> None:
     ]
 
 
+def test_step_nests_the_default_steps_of_its_function() -> None:
+    @TaskTracker("g").job("release", steps=Steps().then("build"))
+    def release() -> None: ...
+
+    (step,) = encode_options({"steps": Steps().then(release)})["steps"]
+    assert (step.get("kind"), step.get("steps")) == (None, [{"name": "build", "kind": "build"}])
+    assert {"kind": "build", "node_group": "g"} in encode_options({"may_spawn": [release]})["may_spawn"]
+
+
+def test_key_from_item_replaces_a_default_gate_key() -> None:
+    @TaskTracker("g").job("fetch", gate="hosts", gate_key="other")
+    def fetch() -> None: ...
+
+    (step,) = encode_options({"steps": Steps().each(fetch, gate_key_from_item=True)})["steps"]
+    assert step["gate"] == {"name": "hosts", "limits": None, "key_from_item": True}
+
+
 def test_each_takes_its_items_from_before_an_approval() -> None:
     steps = Steps().then("a").then(None, name="ok", approval=True).each("b")
     last = encode_options({"steps": steps})["steps"][-1]

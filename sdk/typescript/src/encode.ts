@@ -116,7 +116,15 @@ function timestamp(time: Date): string {
 /** A definition adds its own targets, because a descendant can only narrow the list. */
 function spawnTargets(targets: JobOptions["maySpawn"], parentGroup?: string): Fields[] {
   return (targets ?? []).flatMap((target) => {
-    const { nodeGroup = parentGroup, maySpawn }: JobOptions = "defaults" in target ? target.defaults : target;
-    return [{ kind: target.kind, node_group: nodeGroup }, ...spawnTargets(maySpawn, nodeGroup)];
+    const { nodeGroup = parentGroup, maySpawn, steps }: JobOptions = "defaults" in target ? target.defaults : target;
+    const nested = (steps ?? []).flatMap((step) => stepTargets(step.fields, nodeGroup));
+    return [{ kind: target.kind, node_group: nodeGroup }, ...spawnTargets(maySpawn, nodeGroup), ...nested];
   });
+}
+
+/** Returns the targets that an encoded step and its descendants need. */
+function stepTargets({ kind, node_group, steps = [], may_spawn = [] }: Fields, parentGroup: unknown): Fields[] {
+  const group = node_group ?? parentGroup;
+  const nested = [...(steps as Fields[]), ...(may_spawn as Fields[])].flatMap((child) => stepTargets(child, group));
+  return kind ? [{ kind, node_group: group }, ...nested] : nested;
 }

@@ -124,6 +124,7 @@ export function step<Payload, Result, Input>(
   is.checkOptions(options, STEP_CHECKS);
   const { payload, ...given } = options;
   const defaults = Object.fromEntries(SHARED_OPTIONS.map((option) => [option, job?.defaults[option]]));
+  if (given.gateKeyFromItem) defaults.gateKey = undefined;
   const fields: Fields = { name, ...encodeOptions(withDefaults<object>(defaults, given), LINK_ENCODERS) };
   if (!job) return { name, fields };
   if (!fields.steps) fields.kind = job.kind;

@@ -373,7 +373,18 @@ def _spawn_targets(targets: Iterable[SpawnTarget], node_group: str) -> list[tupl
             kind, options = resolve_kind(target)
             group = options.get("node_group", node_group)
             resolved += [(kind, group), *_spawn_targets(options.get("may_spawn", ()), group)]
+            if "steps" in options:
+                resolved += _step_targets(options["steps"]._encode(), group)
     return resolved
+
+
+def _step_targets(step: dict[str, Any], parent_group: str) -> list[tuple[str, str]]:
+    """Returns the targets that an encoded step and its descendants need."""
+    group = step.get("node_group", parent_group)
+    targets = [(step["kind"], group)] if "kind" in step else []
+    for child in (*step.get("steps", ()), *step.get("may_spawn", ())):
+        targets += _step_targets(child, group)
+    return targets
 
 
 def _retry(values: dict[str, Any]) -> dict[str, Any]:

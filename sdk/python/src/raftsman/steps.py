@@ -123,6 +123,8 @@ class Step:
         key_from_item = values.pop("gate_key_from_item", False)
         self._fields = {"name": self.name, **_encode_links(values), **_encode_work(kind, values)}
         gate = self._fields.pop("gate", None) or {}
+        if key_from_item and "gate_key" not in options:
+            gate.pop("key", None)
         if gate or key_from_item:
             self._fields["gate"] = {**gate, "key_from_item": True} if key_from_item else gate
         if payload is not _INHERITED:
@@ -259,4 +261,5 @@ def _encode_work(kind: Kind | Steps | None, values: Any) -> dict[str, Any]:
     shared: Any = {
         key: value for key, value in defaults.items() if key in StepOptions.__annotations__ and key not in _NOT_INHERITED
     }
-    return {"kind": name, **encode_options(merge_options(shared, values))}
+    work = defaults["steps"]._encode() if "steps" in defaults else {"kind": name}
+    return {**work, **encode_options(merge_options(shared, values))}

@@ -1,5 +1,5 @@
 /** Runs a job's function: decodes the payload, applies middleware, and maps the return value or exception to an outcome. */
-import { bytesCodec } from "../codecs.js";
+import { bytesCodec, textCodec } from "../codecs.js";
 import type { AnyJobDefinition } from "../definition.js";
 import { Failed, Later, messageOf, Parked } from "../errors.js";
 import { bytes } from "../http/json.js";
@@ -47,6 +47,7 @@ export async function execute(runner: Runner, push: Push, environment: Environme
     const payload = await ((definition.retryUndecodable ?? runner.retryUndecodable) ? decoding : decoding.catch(failPermanently));
     const job = new JobContext(push, payload, signal, environment);
     context = job;
+    if (job.step && definition.payloadType.contentType === textCodec.contentType) warnOfQuotes(job);
     const dispatch = async (depth: number): Promise<unknown> => {
       const wrapper = middleware[depth];
       return wrapper ? callMiddleware(wrapper, job, () => dispatch(depth + 1)) : handler(job);
@@ -65,6 +66,16 @@ export async function execute(runner: Runner, push: Push, environment: Environme
     const outcome = failure(thrown, signal);
     return { outcome: { ...outcome, error: truncate(outcome.error, limits.error_bytes_max) }, thrown };
   }
+}
+
+const kindsWithQuotes = new Set<string>();
+
+/** Items and results have no media type, so quoted text cannot be distinguished from a JSON string. */
+function warnOfQuotes({ kind, payload }: JobContext): void {
+  if (typeof payload !== "string" || !/^".*"$/.test(payload) || kindsWithQuotes.has(kind)) return;
+  kindsWithQuotes.add(kind);
+  const fix = "if the preceding step writes JSON, give both steps the same codec";
+  process.emitWarning(`the payload of ${kind} is read as text and keeps its quotes; ${fix}`, "RaftsmanWarning");
 }
 
 /** Records whether anything awaits or handles it. Unlike for a plain promise, `await` calls `then` for a subclass. */

@@ -67,8 +67,9 @@ final class JobRegistry {
         List<Schedule> completed = new ArrayList<>();
         for (Schedule schedule : schedules.values()) {
             Job job = defaults.applyTo(schedule.job);
-            completed.add(new Schedule(
-                    job.json().containsKey("node_group") ? job : job.nodeGroup(nodeGroup), schedule.payloadType));
+            Job routed = job.json().containsKey("node_group") ? job : job.nodeGroup(nodeGroup);
+            defaults.checkSteps(routed);
+            completed.add(new Schedule(routed, schedule.payloadType));
         }
         return completed;
     }

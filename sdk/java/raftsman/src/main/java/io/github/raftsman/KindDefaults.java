@@ -44,6 +44,11 @@ final class KindDefaults {
         return defaults == null ? job : Job.ofJson(merge(job.json(), defaults.json()));
     }
 
+    /** Warns about the defaults that the job's steps omit. */
+    void checkSteps(Job job) {
+        StepWarnings.LOGGED.checkDefaults(job.json(), byKind::get);
+    }
+
     private static Map<String, Object> merge(Map<String, Object> own, Map<String, Object> defaults) {
         Map<String, Object> merged = new LinkedHashMap<>(own);
         for (String field : defaults.keySet()) {

@@ -102,6 +102,9 @@ final class Payloads {
 
     Object decodePayload(JobContext job, Type type, Decoding options) {
         byte[] bytes = job.payload();
+        if (type == String.class && !job.step().isEmpty()) {
+            StepWarnings.LOGGED.checkText(job.kind(), job.contentType(), bytes);
+        }
         if (options.rejectsMissingFields && isJson(type) && bytes.length > 0) {
             try {
                 codecFor(type).checkFields(bytes, type);
