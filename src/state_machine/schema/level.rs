@@ -116,6 +116,8 @@ pub enum Rule {
     ReplacementsKeepCronAnchor,
     /// A step stays skipped in the next retry if the retry that skipped it ended before reaching it.
     UnreachedSkipsAreKept,
+    /// A step keeps its successful children if a param disables it for one retry and enables it for a later one.
+    EnabledStepsKeepProgress,
     /// A broadcast of nested steps leaves out the TaskTrackers that lack a kind that those steps need.
     NestedBroadcastsMatchKinds,
     /// A cancel or a termination does not hide an unknown outcome, and the ancestors of such a run have one too.

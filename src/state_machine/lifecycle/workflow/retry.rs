@@ -206,8 +206,18 @@ pub(super) fn carries(
     old: (&Workflow, &WorkflowRow),
     (choices, enabled): (&StepChoices, &[StepName]),
 ) -> Vec<Carry> {
-    let carry =
-        |step: &Step| if enabled.contains(&step.name) { Carry::Reset } else { own_carry(step, old, choices) };
+    // A step has children if it ran in part before an earlier retry skipped it.
+    let can_resume = |step: &Step| {
+        Rule::EnabledStepsKeepProgress.applies_at(change.feature_level())
+            && !choices.rerun.contains(&step.name)
+            && old.1.step(&step.name).is_some_and(|row| row.created > 0)
+            && has_same_children(step, old)
+    };
+    let carry = |step: &Step| match enabled.contains(&step.name) {
+        true if can_resume(step) => Carry::Resume,
+        true => Carry::Reset,
+        false => own_carry(step, old, choices),
+    };
     let mut carries: Vec<Carry> = definition.steps.iter().map(carry).collect();
     let has_failed = |step: &Step| old.1.step(&step.name).is_some_and(|row| row.state.is_failure());
     let mut replaced: Vec<bool> = definition.steps.iter().map(has_failed).collect();

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raftsman_domain::{Action, Children, Step, When};
 
+use super::conditions::in_production;
 use super::{fails_if, fan_out, job, name, nested, place, step, step_when, steps_of, workflow};
 use crate::Reply;
 use crate::fixture::Fixture;
 use crate::schema::level::{CHECKPOINTS, NEWEST};
-use crate::schema::reply::Rejection;
+use crate::schema::reply::{Push, Rejection};
 use crate::schema::row::FinalState;
 use crate::schema::workflow::StepChoices;
 use crate::tests::random::Rng;
@@ -230,6 +231,33 @@ fn a_skip_outlasts_a_retry_that_did_not_reach_its_step() {
         it.finish_failing(second, "check");
         let third = it.retry(second, StepChoices { skip: Vec::new(), rerun });
         assert_eq!(steps_of(&it.finish(third)), expected);
+    }
+}
+
+#[test]
+fn no_sequence_of_disabling_and_enabling_a_step_repeats_a_child() {
+    let successes = |level, shape: &Step, switches: u32| {
+        let steps = |is_enabled: bool| {
+            let params = [("env".to_owned(), if is_enabled { "prod" } else { "test" }.to_owned())].into();
+            vec![Step { params, ..in_production(shape.clone()) }, step("mail", &["pay"])]
+        };
+        let mut it = Fixture::with_tracker_at(level);
+        let (mut run, mut count) = (it.submit(job(steps(true))), 0);
+        let fails = |push: &Push| place(push).index == 1 || place(push).step.as_str() == "mail";
+        for round in 0..4 {
+            count +=
+                it.finish_with(run, |push| fails_if(fails(push))).iter().filter(|push| !fails(push)).count();
+            it.advance_ms(1);
+            it.replace_steps(run.job, workflow(steps(switches & (1 << round) == 0)));
+            run = it.retry(run, StepChoices::default());
+        }
+        count + it.finish(run).len()
+    };
+    for shape in [fan_out("pay", Children::Shards(2)), nested("pay", Children::One, payout("wire"))] {
+        for switches in 0..8 {
+            assert_eq!(successes(NEWEST, &shape, switches), 3, "{switches:03b}");
+        }
+        assert_eq!(successes(CHECKPOINTS, &shape, 1), 4);
     }
 }
 
