@@ -74,10 +74,16 @@ impl CoveredTimes {
     /// one of its neighbours in `schedule`, which holds the current schedule's times in `range`.
     pub fn moved_success(
         &self,
+        job: &JobRow,
         time: Timestamp,
         schedule: &[Timestamp],
         range: &Range<Timestamp>,
     ) -> Option<Timestamp> {
+        // Only an edit of the job, or of the calendar of a shifted job, moves a time.
+        let is_edited = job.revision > 1 && time < job.updated;
+        if !is_edited && job.spec.extension.shift == 0 {
+            return None;
+        }
         let was_scheduled = self.occurrences.range(..=time).next_back().is_some_and(|(first, state)| {
             *first == time || matches!(state, FinalState::Skipped { last, .. } if *last >= time)
         });
@@ -86,7 +92,9 @@ impl CoveredTimes {
         let end = schedule.get(at + 1).copied().unwrap_or(range.end);
         let mut retained = self.occurrences.range(start..end).map(|(time, _)| *time);
         let recorded = self.record.first_from(start).filter(|found| *found < end);
-        recorded.or_else(|| retained.find(|time| self.succeeded.contains(time)))
+        let success = recorded.or_else(|| retained.find(|time| self.succeeded.contains(time)))?;
+        // Only a backfill can have covered a time before the job's creation.
+        (time >= job.created || success < job.created).then_some(success)
     }
 
     pub(crate) fn add(&mut self, other: CoveredTimes) {

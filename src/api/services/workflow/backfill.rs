@@ -126,12 +126,8 @@ pub(crate) async fn backfill(
     let BackfillPlan { times, already_succeeded, in_progress, mut plan } =
         BackfillSource { job: &job, gate, covered: &covered, unsettled }.plan(&schedule, missing);
     if missing && !is_retry && active.is_none() {
-        // Only an edit of the job, or of the calendar of a shifted job, moves a time.
-        let may_be_moved = |time: &&Timestamp| {
-            **time >= job.created && (**time < job.updated || job.spec.extension.shift != 0)
-        };
-        let moved = |time: &Timestamp| Some((*time, covered.moved_success(*time, &schedule, &past)?));
-        if let Some((time, success)) = times.iter().rev().filter(may_be_moved).find_map(moved) {
+        let moved = |time: &Timestamp| Some((*time, covered.moved_success(&job, *time, &schedule, &past)?));
+        if let Some((time, success)) = times.iter().rev().find_map(moved) {
             let problem = format!(
                 "cannot be used, because the schedule has changed: the job succeeded for {success}, and {time} may repeat \
                  that work; start after both times, or omit it and name only the failures that `raftsman job runs {id}` lists"

@@ -181,3 +181,23 @@ fn only_a_retry_that_names_the_run_repeats_a_backfilled_time() {
     assert!(matches!(bulk_retry(&mut it, run), Reply::Rejected(Rejection::Workflow(_))));
     it.retry(run, StepChoices::default());
 }
+
+#[test]
+fn an_edit_moves_a_backfilled_time_from_before_the_job_existed() {
+    let mut it = Fixture::with_tracker();
+    let (job, created) = (it.submit(every_minute("report")).job, it.now);
+    execute(&mut it, Action::ExecuteSuccess);
+    let before = |seconds| created - Millis::from_secs(seconds);
+    let run = backfill(&mut it, job, &[before(120)]);
+    it.finish(run);
+    let moved = |it: &Fixture| {
+        let (tables, range) = (it.machine.tables(), Timestamp::ZERO..Timestamp::MAX);
+        let row = tables.job_row(job).unwrap().unwrap();
+        let covered = tables.covered_times((job, &row.spec), &range).unwrap().unwrap();
+        let schedule = [before(110), before(50)];
+        schedule.map(|time| covered.moved_success(&row, time, &schedule, &range))
+    };
+    assert_eq!(moved(&it), [None, None]);
+    it.update(job, JobPatch { priority: Some(1), ..JobPatch::default() });
+    assert_eq!(moved(&it), [Some(before(120)), None]);
+}
