@@ -26,6 +26,18 @@ mod tests {
     }
 
     #[test]
+    fn condition_on_the_children_of_a_fan_out_gets_a_warning() {
+        let text = "
+- {name: a, kind: sh, shards: 2, only_if: {param: shard.index, equals: x}}
+- {name: b, kind: sh, items_from: a, only_if: {param: item.key, equals: x}}
+- {name: c, items_from: a, steps: [{name: d, kind: sh, shards: 2, only_if: {param: item.key, equals: x}}]}
+";
+        let warnings = step_warnings(&parse_steps(text).unwrap().0, None);
+        let fields: Vec<&str> = warnings.iter().map(|warning| &*warning.field).collect();
+        assert_eq!(fields, ["steps[0].only_if", "steps[1].only_if"]);
+    }
+
+    #[test]
     fn missing_kinds_and_secrets_get_a_warning() {
         let text = "
 - {name: pause, delay: 1h}

@@ -2,7 +2,7 @@
 
 use super::{Warning, WarningCode};
 use crate::flow_control::on_demand::KEY_PARAM_PREFIX;
-use crate::workflow::Operand;
+use crate::workflow::{ITEM_KEY_PARAM, Operand, SHARD_INDEX_PARAM};
 use crate::{Children, GateHold, GateLimits, JobSpec, OnFailure, When, Workflow};
 
 impl JobSpec {
@@ -84,6 +84,24 @@ impl Workflow {
                     "reads the secret param {param:?}, so step {name} will fail; use an ordinary param"
                 );
                 warn(WarningCode::StepWillFail, "only_if", &problem);
+            }
+            if let Some(condition) = &step.only_if
+                && let Operand::Param(param) = &condition.operand
+                && match step.fan_out.children {
+                    Children::One | Children::PlannedTimes(_) => false,
+                    Children::ItemsFrom(_) | Children::EachItem => {
+                        param == ITEM_KEY_PARAM || param == SHARD_INDEX_PARAM
+                    }
+                    Children::Shards(_) | Children::AutoShards | Children::Broadcast => {
+                        param == SHARD_INDEX_PARAM
+                    }
+                }
+            {
+                let problem = format!(
+                    "is evaluated once, so all children of step {name} run or none does; to test the {param} of each \
+                     child, move the kind and the condition into nested `steps`"
+                );
+                warn(WarningCode::DeclarationIgnored, "only_if", &problem);
             }
             if step.items_from().is_some() && step.payload.as_ref().is_some_and(|payload| !payload.is_empty())
             {
