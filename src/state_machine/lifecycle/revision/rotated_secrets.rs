@@ -49,4 +49,39 @@ impl Rows<'_> {
         }
         Ok(spec)
     }
+
+    /// Adds the original and the newest values of a child's secret params under other names, so that its output can be masked.
+    /// The execution may have received either, because the job can change while it runs.
+    ///
+    /// # Errors
+    /// Fails if the disk fails.
+    pub fn with_possible_secrets(
+        &self,
+        live: &ActiveRun,
+        spec: Arc<JobSpec>,
+    ) -> Result<Arc<JobSpec>, BaseError> {
+        if let Some(link) = &live.extension.child
+            && !spec.secret_params.reveal().is_empty()
+            && let (Some(root), Some(job)) = (self.active_run(link.root)?, self.job_row(link.root.job)?)
+            && let used = root.extension.input_revision.unwrap_or(root.revision)
+            && used != job.revision
+            && let Some(Row::OldSpec(old)) = self.get(&Key::OldSpec(link.root.job, used))?
+        {
+            let mut secrets = spec.secret_params.reveal().clone();
+            for (name, value) in spec.secret_params.reveal() {
+                for (age, source) in [("original", &old.spec), ("newest", &job.spec)] {
+                    if let Some(other) =
+                        source.secret_params.reveal().get(name).filter(|other| *other != value)
+                    {
+                        secrets.entry(format!("{age} {name}")).or_insert_with(|| other.clone());
+                    }
+                }
+            }
+            return Ok(Arc::new(JobSpec {
+                secret_params: SecretParams::new(secrets),
+                ..JobSpec::clone(&spec)
+            }));
+        }
+        Ok(spec)
+    }
 }

@@ -108,6 +108,26 @@ fn nested_steps_get_each_rotated_secret_unless_the_work_has_changed() {
 }
 
 #[test]
+fn the_secret_of_an_executing_step_stays_known_after_a_change() {
+    let release = |payload, secret| {
+        let mut spec = JobSpec { retry: Default::default(), ..with_secret(&version(payload), secret) };
+        spec.extension.workflow = Some(workflow(vec![step("a", &[])]));
+        spec
+    };
+    for (received, payload) in [("1", "41"), ("1", "42"), ("2", "41"), ("2", "42")] {
+        let mut it = Fixture::with_tracker();
+        it.create(&release("41", "1"));
+        it.apply_job(&release("41", received));
+        let run = it.only_push().run;
+        it.apply_job(&release(payload, "2"));
+        let tables = it.machine.tables();
+        let live = tables.active_run(run).unwrap().unwrap();
+        let spec = tables.with_possible_secrets(&live, tables.spec_of(run, &live).unwrap().unwrap()).unwrap();
+        assert!(spec.secret_params.reveal().values().any(|value| value == received), "{received} {payload}");
+    }
+}
+
+#[test]
 fn an_update_amends_applied_work_but_adds_no_run_by_itself() {
     for (applied, runs_again) in [(version("42"), true), (with_priority(&version("41"), 7), false)] {
         let mut it = Fixture::with_tracker();
