@@ -356,8 +356,11 @@ pub(super) fn with_defaults(own: &Node, defaults: &Node, descriptor: Option<&Mes
             || defaults.entry(&entry.key).is_some()
             || &*slot(&entry.key) != "raftsman.v1.Job.schedule"
     };
-    let taken: BTreeSet<Rc<str>> =
+    let mut taken: BTreeSet<Rc<str>> =
         own_entries.iter().filter(replaces).map(|entry| slot(&entry.key)).collect();
+    if own.entry("on_demand").is_some_and(|entry| entry.value.text() == Some("true")) {
+        taken.insert("raftsman.v1.Job.schedule".into());
+    }
     entries.extend(default_entries.iter().filter(|entry| !taken.contains(&slot(&entry.key))).cloned());
     Node::new(own.at, Content::Map(entries.into()))
 }

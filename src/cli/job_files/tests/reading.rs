@@ -40,6 +40,14 @@ fn scalars_in_params_stay_text() {
 }
 
 #[test]
+fn on_demand_replaces_the_default_schedule() {
+    for on_demand in [false, true] {
+        let text = format!("defaults:\n  cron:\n    expression: '@daily'\n{JOB}    on_demand: {on_demand}\n");
+        assert_eq!(jobs("a.yaml", text)[0].schedule.is_none(), on_demand);
+    }
+}
+
+#[test]
 fn whole_number_may_have_a_decimal_point() {
     assert_eq!(job_with("priority: 5.0").priority, Some(5));
 }
