@@ -17,7 +17,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::listing::Order;
 use super::lookup::{RunState, RunView};
 use crate::schema::key::Key;
-use crate::schema::row::{FinalState, HistoryRow, JobRow, Row};
+use crate::schema::row::{FinalState, HistoryRow, JobRow, PeriodicRow, Row};
 use crate::schema::run_summary::SuccessfulTimes;
 use crate::schema::workflow::{TreePart, WorkflowId};
 use crate::tables::base_store::BaseError;
@@ -156,6 +156,15 @@ pub(crate) fn named_source(backfill: &JobSpec) -> Option<JobId> {
 /// any other job.
 pub(crate) fn shares_scope(backfill: &JobSpec, job: &JobSpec) -> bool {
     (&backfill.node_group, &backfill.kind) == (&job.node_group, &job.kind)
+}
+
+/// Returns the time from which the job's own schedule may still start runs. A resume runs the occurrences that the spread is
+/// still delaying.
+pub fn unsettled_from(row: &PeriodicRow, now: Timestamp) -> Option<Timestamp> {
+    if row.suspended && !row.extension.delay.is_zero() {
+        return Some(now - row.extension.delay + Millis::new(1));
+    }
+    row.next_scheduled_time()
 }
 
 /// Returns the description of a backfill of `job`.

@@ -122,7 +122,7 @@ pub(crate) async fn backfill(
         periodic.as_ref().filter(|row| !row.suspended).map(|row| row.extension.delay).unwrap_or_default();
     let past = range.start..range.end.min(tracker.now() - delay + Millis::new(1));
     let schedule = past_times(Arc::clone(&job), calendar, origin, past.clone()).await?;
-    let unsettled = periodic.and_then(|row| row.next_scheduled_time());
+    let unsettled = periodic.and_then(|row| backfills::unsettled_from(&row, tracker.now()));
     let BackfillPlan { times, already_succeeded, in_progress, mut plan } =
         BackfillSource { job: &job, gate, covered: &covered, unsettled }.plan(&schedule, missing);
     if missing && !is_retry && active.is_none() {

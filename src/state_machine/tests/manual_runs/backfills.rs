@@ -6,11 +6,12 @@ use raftsman_domain::{Action, Children, FanOut, JobId, JobPatch, Millis, RunId, 
 
 use super::every_minute;
 use crate::fixture::Fixture;
-use crate::query::backfills::{backfill_job, description};
+use crate::query::backfills::{backfill_job, description, unsettled_from};
 use crate::schema::command::{RequestKey, Retry, RetryTarget};
 use crate::schema::level::{CHECKPOINTS, COMPOSITION, HISTORY_BYTES, NEWEST};
 use crate::schema::reply::Rejection;
 use crate::schema::workflow::StepChoices;
+use crate::tests::helpers::operation;
 use crate::{Command, Reply};
 
 /// Returns a job whose first three runs are dead, and their scheduled times.
@@ -200,4 +201,17 @@ fn an_edit_moves_a_backfilled_time_from_before_the_job_existed() {
     assert_eq!(moved(&it), [None, None]);
     it.update(job, JobPatch { priority: Some(1), ..JobPatch::default() });
     assert_eq!(moved(&it), [Some(before(120)), None]);
+}
+
+#[test]
+fn a_suspended_job_keeps_the_time_that_a_resume_would_run() {
+    for is_delay_over in [false, true] {
+        let (mut it, mut spec) = (Fixture::with_tracker(), every_minute("report"));
+        spec.extension.spread = Some(Millis::from_secs(30));
+        let (job, time) = (it.submit(spec).job, it.now);
+        it.run(Command::Suspend(operation(job)));
+        it.wait(if is_delay_over { 30 } else { 0 });
+        let row = it.machine.tables().periodic_row(job).unwrap().unwrap();
+        assert_eq!(time < unsettled_from(&row, it.now).unwrap(), is_delay_over);
+    }
 }
