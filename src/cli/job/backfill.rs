@@ -111,7 +111,7 @@ impl Backfill {
         print_warnings(response.plan.as_ref());
         if response.in_progress > 0 {
             print_stderr(format_args!(
-                "scheduled times left out because an active run or backfill covers them: {}",
+                "scheduled times left out because a pending or active run or backfill covers them: {}",
                 response.in_progress
             ));
         }
