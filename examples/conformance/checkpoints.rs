@@ -89,7 +89,9 @@ async fn run_call<T: Typed>(context: &JobContext, call: &Value, value: &Value) -
         }
         "until_ending" => {
             let probe = || context.once::<(), _>(name, || async { bail!(std::fmt::Error) });
-            while !context.is_cancelled() && probe().await.is_err_and(|error| error.is::<std::fmt::Error>()) {
+            while !context.is_cancelled()
+                && (name.is_empty() || probe().await.is_err_and(|error| error.is::<std::fmt::Error>()))
+            {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
             tokio::time::sleep(Duration::from_millis(100)).await;

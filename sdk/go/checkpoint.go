@@ -24,6 +24,9 @@ var ErrSignalTimeout = errors.New("timed out waiting for the signal")
 // items or call [Execution.Continue].
 func Once[T any](ctx context.Context, job *Execution, name string, function func(context.Context) (T, error)) (T, error) {
 	data, err := job.once(ctx, name, func(ctx context.Context) (any, error) { return function(ctx) })
+	if err != nil && job.ctx != nil && job.ctx.Err() != nil {
+		job.checkpoints.open.incomplete.Store(ctx.Value(onceKey{}), true)
+	}
 	return decodeCheckpoint[T](job, name, data, err)
 }
 

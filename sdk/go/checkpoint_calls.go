@@ -25,6 +25,8 @@ type openCalls struct {
 	onces []string // The Once calls that may have started their function.
 
 	longestOnce time.Duration
+	// incomplete has the names of the Once calls, or nil for the job itself, in which a Once has failed after a stop request.
+	incomplete sync.Map
 
 	// hasSkippedWork is set when a stop has kept work from starting.
 	hasJobReturned, hasJobFailed, hasSkippedWork atomic.Bool
@@ -76,6 +78,14 @@ func (e *Execution) checkCanStart(ctx context.Context) error {
 		return errJobFailed
 	}
 	return ctx.Err()
+}
+
+// checkIsComplete rejects a cursor or an enclosing result that would hide unfinished work from the next execution.
+func (e *Execution) checkIsComplete(ctx context.Context) error {
+	if _, found := e.checkpoints.open.incomplete.Load(ctx.Value(onceKey{})); found {
+		return e.checkCanStart(ctx)
+	}
+	return nil
 }
 
 // settleCheckpoints returns the error that decides the outcome. After a failure, it lets the open Once calls store their results.

@@ -72,7 +72,8 @@ func (e *Execution) once(ctx context.Context, name string, function func(context
 	if err := e.checkCanStart(ctx); err != nil {
 		return nil, err
 	}
-	value, err := function(context.WithValue(ctx, onceKey{}, name))
+	ctx = context.WithValue(ctx, onceKey{}, name)
+	value, err := function(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -136,6 +137,9 @@ func (e *Execution) nextSequence(ctx context.Context, name string) (uint64, erro
 // storeValue stores a cursor, or a result if sequence is 0. It returns the value that the cluster now has.
 func (e *Execution) storeValue(ctx context.Context, name string, value any, sequence uint64) ([]byte, error) {
 	c := &e.checkpoints
+	if err := e.checkIsComplete(ctx); err != nil {
+		return nil, err
+	}
 	data, err := encodeResult(value)
 	if err != nil {
 		return nil, c.fail(fmt.Errorf("checkpoint %q: cannot encode the value: %w", name, err))

@@ -79,7 +79,8 @@ class Script:
         with contextlib.suppress(Exception):
             while not self._ctx.cancelled:
                 with contextlib.suppress(ZeroDivisionError):
-                    self._ctx.once(name, lambda: 1 / 0)
+                    if name:
+                        self._ctx.once(name, lambda: 1 / 0)
                 time.sleep(0.02)
         time.sleep(0.1)
 

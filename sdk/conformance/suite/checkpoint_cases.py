@@ -36,7 +36,7 @@ def checkpoint_cases(sdk: Sdk) -> Iterator[Case]:
     faults = [fault.name for fault in faults_for("worker", "retry", WRITE, sdk.speaks) if fault.sample or fault.name in FURTHER_FAULTS]
     yield worker_case(f"worker meets faults on {WRITE}", [retried_write(fault) for fault in faults], CONNECT)
     yield worker_case(f"worker meets faults on {READ}", [retried_read(fault) for fault in faults], CONNECT)
-    parts = [*caching(), *commits(), *endings(), *rejections(), *map(retried_signal, FURTHER_FAULTS)]
+    parts = [*caching(), *commits(), *endings(), *unfinished_work(), *rejections(), *map(retried_signal, FURTHER_FAULTS)]
     yield worker_case("checkpoint requests", parts, [start_worker(), READY], totals=NEVER_LEAVES)
 
 
@@ -87,7 +87,7 @@ def commits() -> Iterator[Part]:
 
 
 def endings() -> Iterator[Part]:
-    pause = {"op": "until_ending", "name": "probe"}
+    pause = {"op": "until_ending", "name": ""}
     yield Part("write is retried after a stop", [
         *start_job("stopped"), inject("OUTCOME_UNKNOWN", WRITE), script({**once("a"), "calls": [pause]}),
         {"expect": {"event": "effect", "execution": "$e"}}, send("terminate", call=1, job_id="$last_job", run_id="$last_run", reason="too old"),
@@ -98,6 +98,22 @@ def endings() -> Iterator[Part]:
         *start_job("race", checkpoints=[{"name": "w", "kind": "WAIT"}]), inject("OUTCOME_UNKNOWN", WRITE, times="always"),
         script(wait("w"), race), resent("receive"), end_job(),
         completed("EXECUTE_FAILED", error="~with a timeout")])
+
+
+def unfinished_work() -> Iterator[Part]:
+    """A job that ignores the errors of its items must not record progress past one that a stop has skipped or interrupted."""
+    pause = [{"op": "key", "name": "paused"}, {"op": "until_ending", "name": ""}]
+    item, save = {**once("item"), "catch": True}, {"op": "save", "name": "c", "value": "x"}
+    causes = {"skipped": [*pause, item], "interrupted": [{**item, "calls": [*pause, {"op": "throw", "error": "interrupted"}]}]}
+    for cause, calls in causes.items():
+        scripts = {"cursor": [*calls, save], "wait": [*calls, wait("w")], "enclosing result": [{**once("all"), "calls": calls}],
+                   "enclosed cursor": [{**once("all"), "calls": [*calls, save]}]}
+        for progress, all_calls in scripts.items():
+            name = f"no {progress} after {cause} work"
+            yield Part(name, [
+                *start_job(name), script(*all_calls), called("key"),
+                send("terminate", call=1, job_id="$last_job", run_id="$last_run", reason="too old"),
+                {"expect": {"answer": 1, "outcome": "REQUESTED"}}, delivered("completed", execution="$e"), requests(WRITE, 0)])
 
 
 def rejections() -> Iterator[Part]:

@@ -88,7 +88,7 @@ func (s script) perform(ctx context.Context, call scriptCall) (value any, err er
 	case "parallel":
 		err = s.runAll(ctx, call.Branches, call.Until)
 	case "until_ending":
-		for ctx.Err() == nil && s.startsWork(ctx, call.Name) {
+		for ctx.Err() == nil && (call.Name == "" || s.startsWork(ctx, call.Name)) {
 			time.Sleep(holdInterval)
 		}
 		time.Sleep(endingDelay)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import sys
+from collections.abc import Iterator
 
 import pytest
 
@@ -42,13 +43,55 @@ def test_loop_finishes_its_pass_and_starts_no_other(cause: str, style: str) -> N
     assert (run.outcome, committed) == ("EXECUTE_SUCCESS", [0, 1, 2, 3])
 
 
+def test_generator_yields_its_whole_page() -> None:
+    tracker, rows = TaskTracker(), list[int]()
+
+    def pages(ctx: JobContext) -> Iterator[int]:
+        for start in range(ctx.load("row", int) or 0, 4, 2):
+            ctx.save("row", start + 2)
+            yield from (start, start + 1)
+
+    @tracker.job("import")
+    def job(ctx: JobContext) -> None:
+        ctx._drain_until = 0
+        for row in pages(ctx):
+            rows.extend([row])
+
+    run_job(tracker, job)
+    assert rows == [0, 1]
+
+
+def test_loop_over_cursors_saves_them_all() -> None:
+    tracker = TaskTracker()
+
+    @tracker.job("import")
+    def job(ctx: JobContext) -> None:
+        ctx._drain_until = 0
+        for name, value in [(name, ctx.load(name, int) or 0) for name in ("row", "sum")]:
+            ctx.save(name, value + 1)
+
+    assert list(run_job(tracker, job).checkpoints) == ["row", "sum"]
+
+
+def test_cursor_that_is_never_loaded_does_not_stop_the_job() -> None:
+    tracker = TaskTracker()
+
+    @tracker.job("import")
+    def job(ctx: JobContext) -> None:
+        ctx._drain_until = 0
+        for row in range(3):
+            ctx.save("progress", row)
+
+    assert run_job(tracker, job).outcome == "EXECUTE_SUCCESS"
+
+
 def test_save_outside_a_loop_does_not_stop_the_job() -> None:
     tracker = TaskTracker()
 
     @tracker.job("import")
     def job(ctx: JobContext) -> None:
         ctx._stop.set()
-        ctx.save("phase", 1)
+        ctx.save("phase", ctx.load("phase") or 1)
         for done in range(3):
             ctx.progress(done, 3)
 

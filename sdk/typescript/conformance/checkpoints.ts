@@ -77,7 +77,7 @@ async function perform(job: JobContext, call: Command, write: (event: object) =>
       return undefined;
     case "until_ending": {
       const startsWork = () => job.once<boolean>(name, () => Promise.reject(PROBE)).catch((error) => error === PROBE);
-      while (!job.signal.aborted && (await startsWork())) await setTimeout(HOLD_INTERVAL_MS);
+      while (!job.signal.aborted && (!name || (await startsWork()))) await setTimeout(HOLD_INTERVAL_MS);
       return setTimeout(ENDING_DELAY_MS);
     }
     case "parallel": {

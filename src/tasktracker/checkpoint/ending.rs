@@ -46,6 +46,9 @@ impl Checkpoints<'_> {
         let result = call.await;
         drop(running);
         if result.is_err() {
+            if self.context.is_cancelled() {
+                self.state.incomplete.lock().insert(super::ENCLOSING_ONCE.try_with(String::clone).ok());
+            }
             drop(tokio::time::timeout(limit, lock.write()).await);
         }
         result
@@ -89,6 +92,13 @@ impl Checkpoints<'_> {
             return Err(self.reject_race());
         }
         Ok(())
+    }
+
+    /// Rejects a cursor, an enclosing result or a wait that would leave unfinished work behind.
+    pub(super) fn check_is_complete(self) -> JobResult {
+        let enclosing = super::ENCLOSING_ONCE.try_with(String::clone).ok();
+        let is_incomplete = self.state.incomplete.lock().contains(&enclosing);
+        if is_incomplete { self.check_can_start() } else { Ok(()) }
     }
 
     /// Keeps the waits that the job has left open from parking the run.

@@ -147,6 +147,7 @@ impl JobContext {
     }
 
     fn encode_checkpoint(&self, name: &str, value: &impl Serialize) -> JobResult<Bytes> {
+        self.checkpoints().check_is_complete()?;
         encode(value).map(Bytes::from).map_err(|error| {
             self.checkpoints()
                 .reject(format!("the value of checkpoint {name:?} cannot be written as JSON: {error}"))

@@ -37,6 +37,8 @@ pub(super) struct State {
     pub(super) has_job_ended: AtomicBool,
     /// Whether a stop has kept work from starting.
     pub(super) has_skipped_work: AtomicBool,
+    /// The `once` calls, or `None` for the job itself, in which a `once` has failed after a stop request.
+    pub(super) incomplete: Mutex<BTreeSet<Option<String>>>,
     halt: OnceLock<Halt>,
     sibling_locks: Mutex<BTreeMap<Siblings, Arc<RwLock<()>>>>,
 }

@@ -100,6 +100,9 @@ impl OpenWait {
             if self.is_preceded() {
                 checkpoints.check_can_start()?;
             }
+            if !matches!(self.operation, Operation::Snooze(_)) {
+                checkpoints.check_is_complete()?;
+            }
             self.pause_for_once().await?;
             if !(has_turn && self.send_if_due().await?) {
                 tokio::time::sleep(TICK).await;

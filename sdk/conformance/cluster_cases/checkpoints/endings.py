@@ -78,10 +78,10 @@ class Point:
         earlier = itertools.chain.from_iterable(STAGES[:self.stage])
         return set().union(*earlier, *(names[:(at + 1) // 2] for names, at in zip(STAGES[self.stage], self.positions, strict=True)))
 
-    def calls(self) -> list[Json]:
+    def calls(self, cause: str) -> list[Json]:
         calls: list[Json] = []
         for number, stage in enumerate(STAGES):
-            branches = [branch(names, self.positions[index] if number == self.stage else None) for index, names in enumerate(stage)]
+            branches = [branch(names, self.positions[index] if number == self.stage else None, cause) for index, names in enumerate(stage)]
             calls += branches[0] if len(branches) == 1 else [concurrently(*branches)]
         return [*calls, {"op": "throw", "error": "the script has ended"}]
 
@@ -92,10 +92,11 @@ def points() -> Iterator[Point]:
             yield Point(number, positions)
 
 
-def branch(names: str, position: int | None) -> list[Json]:
+def branch(names: str, position: int | None, cause: str) -> list[Json]:
     calls: list[Json] = [{"op": "once", "name": name, "value": name} for name in names]
     if position is not None:
-        pause = [{"op": "key", "name": names}, {"op": "until_ending", "name": f"probe-{names}"}]
+        # A probe that coincided with a stop would keep its enclosing call from being stored.
+        pause = [{"op": "key", "name": names}, {"op": "until_ending", "name": f"probe-{names}" if cause == "failure" else ""}]
         index, is_inside = divmod(position, 2)
         if is_inside:
             calls[index]["calls"] = pause
@@ -114,7 +115,7 @@ def check(open_host: Callable[[dict[str, str], Path], Host], cause: str, environ
         sibling: list[Json] = [{"op": "hold", "file": str(trigger)}, {"op": "throw", "error": "the sibling has failed"}]
         jobs = {}
         for point in points():
-            calls = [concurrently(point.calls(), sibling)] if cause == "failure" else point.calls()
+            calls = [concurrently(point.calls(cause), sibling)] if cause == "failure" else point.calls(cause)
             options = {"run_timeout": f"{RUN_TIMEOUT_SECONDS}s"} if cause == "timeout" else {}
             jobs[point] = api.call("jobs", {"node_group": host.group, "task_id": point.name, **host.job(point.name, calls), **options})["job_id"]
         if cause != "timeout":

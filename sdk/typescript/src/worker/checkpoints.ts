@@ -81,6 +81,8 @@ export class Checkpoints {
   #closed?: Error;
   /** Whether a stop has kept work from starting. */
   #hasSkippedWork = false;
+  /** The `once` calls, or `undefined` for the job itself, in which a `once` has failed after a stop request. */
+  readonly #incomplete = new Set<string | undefined>();
   /** Calls take turns, so that no `once` starts while a wait may be parking the run. A `once` needs its turn only to start. */
   #turn: Promise<unknown> = Promise.resolve();
 
@@ -111,9 +113,11 @@ export class Checkpoints {
         if (this.#onces.size === 1 && !this.#order.isMarked) this.stopUnlessTimeFor?.(WORK_MARGIN * this.#longestOnceMs);
         this.#checkCanStart();
         const value = await enclosingOnce.run(name, work);
+        this.#checkIsComplete(name);
         claimed.stored = await this.#haltOnError(subject, () => this.#store(subject, { name, result: encode(value, options) }));
       } catch (error) {
         this.#entries.delete(name);
+        if (this.signal.aborted) this.#incomplete.add(enclosingOnce.getStore());
         throw error;
       } finally {
         this.#onces.delete(name);
@@ -127,6 +131,7 @@ export class Checkpoints {
     const subject = subjectOf(name);
     await this.#guard(subject, async () => {
       is.checkOptions(options, VALUE_CHECKS);
+      this.#checkIsComplete(enclosingOnce.getStore());
       // The caller may change the value before this call has its turn.
       const encoded = encode(value, options);
       await this.#inTurn(subject, async () => {
@@ -212,6 +217,11 @@ export class Checkpoints {
     if (this.#entries.size > NAMES_MAX && count() >= NAMES_MAX)
       throw new Error(`the run already has the maximum of ${NAMES_MAX} checkpoints; keep a cursor instead of one for each item`);
     onces.add(name);
+  }
+
+  /** A cursor or an enclosing result would hide the unfinished work from the next execution. */
+  #checkIsComplete(once: string | undefined): void {
+    if (this.#incomplete.has(once)) this.#checkCanStart();
   }
 
   #checkCanStart(): void {

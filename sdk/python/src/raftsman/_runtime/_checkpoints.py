@@ -77,6 +77,9 @@ class Checkpoints:
         self._has_job_returned = False
         #: Whether the job's function has failed, and whether a stop has kept work from starting.
         self.has_job_failed = self.has_skipped_work = False
+        #: The `once` calls, or "" for the job itself, in which a `once` has failed after a stop request.
+        self._incomplete: set[str] = set()
+        self._loaded_cursors: set[str] = set()
         #: The longest `once` and the longest time between two saves of a cursor, in seconds.
         self._longest_once = self._longest_batch = 0.0
         self._opened_at = time.monotonic()
@@ -125,17 +128,18 @@ class Checkpoints:
     def end_batch(self, name: str) -> None:
         """Ends the loop that has saved a cursor if the job must stop, because an interrupted batch would repeat."""
         job, now = self._job, time.monotonic()
-        if not job._may_interrupt_loop or threading.get_ident() != job._thread:
+        if not job._may_interrupt_loop or threading.get_ident() != job._thread or name not in self._loaded_cursors:
             return
         self._longest_batch = max(self._longest_batch, now - self._saved_at.get(name, self._opened_at))
         self._saved_at[name] = now
-        is_last_cursor = name == next(reversed(self._saved_at))
+        is_last_cursor = name == next(reversed(self._saved_at)) and len(self._saved_at) == len(self._loaded_cursors)
         if is_last_cursor and (job._stop.is_set() or self._lacks_time_for(self._longest_batch)):
             _loop_end.call_after_pass(self._stop_loop)
 
     def load(self, name: str, returns: Any) -> Any:
         with self._lock:
             checkpoint = self._claim(name, "CURSOR")
+            self._loaded_cursors.add(name)
         checkpoint = self.transactions.deferred_cursor(name) or checkpoint
         return None if checkpoint is None else self._decode(name, checkpoint, returns)
 
@@ -186,7 +190,12 @@ class Checkpoints:
             self._write("", {"at_most_once": True})
 
     def encode(self, name: str, value: Any) -> dict[str, str]:
-        """Returns the API field for the value of a result or cursor."""
+        """Returns the API field for the value of a result or cursor, unless that could hide unfinished work."""
+        if _enclosing_once.get() in self._incomplete:
+            self._check_can_start()
+        return self._encode(name, value)
+
+    def _encode(self, name: str, value: Any) -> dict[str, str]:
         if inspect.iscoroutine(value):
             value.close()
             self._end(Failed, f"the value of checkpoint {name!r} is a coroutine; await it, or use `await ctx.once_async(...)`")
@@ -292,7 +301,7 @@ class Checkpoints:
 
     @contextlib.contextmanager
     def _inside_once(self, name: str) -> Iterator[None]:
-        token, started_at = _enclosing_once.set(name), time.monotonic()
+        enclosing, token, started_at = _enclosing_once.get(), _enclosing_once.set(name), time.monotonic()
         try:
             if self._lacks_time_for(self._longest_once) and len(self.onces) == 1 and not _django.is_in_transaction():
                 self._stop_early()
@@ -300,6 +309,8 @@ class Checkpoints:
             yield
         except BaseException:
             del self._used[name]  # The job may try the same name again.
+            if self._job._stop.is_set():
+                self._incomplete.add(enclosing)
             raise
         finally:
             del self.onces[name]
@@ -318,7 +329,7 @@ class Checkpoints:
             self._check_has_not_failed()
             if self._has_job_returned:
                 raise Stopped("the job's function has returned")
-            if wait.name in order.preceded_by:
+            if wait.name in order.preceded_by or (wait.kind and self._incomplete):
                 self._check_can_start()
             if running := list(self.onces):
                 yield from self._pause_for_once(wait, running[0], blocked_thread)
@@ -404,7 +415,7 @@ class Checkpoints:
 
     def _store_uncommitted(self) -> None:
         with self._lock:
-            value_fields = self.encode(UNCOMMITTED, self.transactions.uncommitted_results()[:_UNCOMMITTED_NAMES_MAX])
+            value_fields = self._encode(UNCOMMITTED, self.transactions.uncommitted_results()[:_UNCOMMITTED_NAMES_MAX])
             sequence = str(_sequence(self._stored.get(UNCOMMITTED)) + 1)
             self._stored[UNCOMMITTED] = self._store(UNCOMMITTED, {"cursor": {**value_fields, "sequence": sequence}})
 

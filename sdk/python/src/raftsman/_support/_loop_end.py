@@ -6,6 +6,7 @@ therefore waits until one of the calling frames jumps backwards. It is installed
 
 from __future__ import annotations
 
+import inspect
 import sys
 import traceback
 from types import FrameType
@@ -35,6 +36,8 @@ def call_after_pass(action: Callable[[], None]) -> None:
             break
         if module.partition(".")[0] not in _LIBRARIES:
             calls[frame], frame.f_trace = frame.f_lasti, on_event
+            if frame.f_code.co_flags & inspect.CO_GENERATOR:  # One of its passes can span many passes of its consumer.
+                break
     sys.settrace(_ignore_call)
 
 

@@ -117,7 +117,7 @@ final class CheckpointScript {
     }
 
     private void untilEnding(String name) {
-        while (!job.isCancelled() && startsWork(name)) {
+        while (!job.isCancelled() && (name.isEmpty() || startsWork(name))) {
             LockSupport.parkNanos(Duration.ofMillis(20).toNanos());
         }
         LockSupport.parkNanos(Duration.ofMillis(100).toNanos());

@@ -10,7 +10,9 @@ import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.CancellationException;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Supplier;
 import java.util.stream.Collectors;
 
@@ -39,6 +41,8 @@ final class CheckpointCalls {
     private final Execution job;
     private final OpenCalls open = new OpenCalls();
     private final WaitOrder order;
+    /** The threads in which a once has failed after a stop request. */
+    private final Set<Thread> incomplete = ConcurrentHashMap.newKeySet();
 
     private volatile long longestOnceNanos;
     private volatile boolean isParked;
@@ -88,6 +92,9 @@ final class CheckpointCalls {
                 longestOnceNanos = Math.max(longestOnceNanos, MonotonicClock.now() - startNanos);
                 if (stored == null) {
                     usedNames.remove(name);
+                    if (job.cancelReason() != null) {
+                        incomplete.add(Thread.currentThread());
+                    }
                 }
             }
         }
@@ -220,6 +227,9 @@ final class CheckpointCalls {
                 if (ended != null) {
                     return ended;
                 }
+                if (kind != null && !incomplete.isEmpty()) {
+                    requireNoStop();
+                }
                 pauseForOnce(wait, subject);
                 if (!sendWaits(wait, subject)) {
                     OpenCalls.pause(OpenCalls.TICK);
@@ -331,6 +341,11 @@ final class CheckpointCalls {
     }
 
     private Checkpoint storeWork(String name, String operation, Object argument) {
+        // A cursor or an enclosing result would hide the unfinished work from the next execution.
+        Thread thread = Thread.currentThread();
+        if (open.onces.containsValue(thread) ? incomplete.contains(thread) : !incomplete.isEmpty()) {
+            requireNoStop();
+        }
         if (!hasWarnedOfTransaction && SpringTransactions.isActive()) {
             hasWarnedOfTransaction = true;
             job.bizLogger().warn(subject(name) + TRANSACTION_WARNING);
