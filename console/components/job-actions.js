@@ -6,7 +6,7 @@ import { failedWorkflowRun } from '../app/steps.js'
 import { enumLabel, t } from '../app/i18n.js'
 import { Icon } from './common.js'
 import { Button } from './permissions.js'
-import { confirmPlan, dryRun, reportWarnings } from './plan.js'
+import { confirmPlan, dryRun, reportWarnings, writePlanned } from './plan.js'
 import { confirm, perform, reasonField } from './notifications.js'
 import { confirmRetry } from './retry-dialog.js'
 
@@ -36,6 +36,7 @@ export function sendAction(name, id, body) {
   const path = jobPath(RUN_ACTIONS.has(name) ? id : id.split('/')[0])
   if (name === 'delete') return write(/** @type {typeof path} */ (path + queryString(body)), undefined, 'DELETE')
   if (name === 'terminate') return write(`${runPath(id)}/terminate`, body)
+  if (name === 'retry' || name === 'trigger') return writePlanned(`${path}/${name}`, body).then(reportWarnings)
   return write(`${path}/${name}`, body).then(reportWarnings)
 }
 

@@ -1,6 +1,6 @@
 // A job's input: its payload and parameters, and the dialog that replaces them for one run.
 import { useState } from 'preact/hooks'
-import { jobPath, readText, write } from '../app/api.js'
+import { jobPath, readText } from '../app/api.js'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
 import { bytes } from '../app/format.js'
@@ -11,7 +11,7 @@ import { Code } from './code.js'
 import { describeOutcome, triggerCautions } from './job-actions.js'
 import { confirm, notify, reasonField } from './notifications.js'
 import { Button } from './permissions.js'
-import { dryRun, PlanPreview, reportWarnings } from './plan.js'
+import { dryRun, PlanPreview, reportWarnings, writePlanned } from './plan.js'
 
 /** A job's page refreshes every second, so it loads a larger payload only on request. */
 export const INLINE_PAYLOAD_BYTES_MAX = 16_384
@@ -107,7 +107,7 @@ export function OverrideButton({ job }) {
     payload || params.trim() ? { overrides: { payload: payload || undefined, params: parseParamLines(params) } } : {}
   /** @param {Record<string, string>} values */
   const save = async (values) => {
-    const response = reportWarnings(await write(path, { ...inputOf(values), reason: values.reason }))
+    const response = reportWarnings(await writePlanned(path, { ...inputOf(values), reason: values.reason }))
     const { tone, text } = describeOutcome('trigger', response)
     notify(tone, html`<b>${name}</b> ${text}`)
   }

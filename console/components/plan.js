@@ -1,6 +1,6 @@
 // The server's plan for a request, and the warnings of a response.
 import { useLayoutEffect, useState } from 'preact/hooks'
-import { ApiError, write } from '../app/api.js'
+import { ApiError, newIdempotencyKey, write } from '../app/api.js'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
 import { dateTime, number } from '../app/format.js'
@@ -19,6 +19,9 @@ const LISTED_MAX = 50
 /** Further typing within this time aborts a preview before its request is sent. */
 const DEBOUNCE_MS = 200
 
+/** The response to the latest dry run of each path, until its request is sent. @type {Map<string, unknown>} */
+const dryRuns = new Map()
+
 /**
  * Asks what a request would do, without an idempotency key. Returns nothing if the JobTracker is too old to plan it.
  *
@@ -31,12 +34,29 @@ const DEBOUNCE_MS = 200
 export async function dryRun(path, body) {
   // The body of a submit is the job itself.
   const [url, request] = path === '/v1/jobs' ? [`${path}?dry_run=true`, body] : [path, { ...body, dry_run: true }]
+  dryRuns.delete(path)
   try {
-    return await write(/** @type {Path} */ (url), request, 'POST', '')
+    const response = await write(/** @type {Path} */ (url), request, 'POST', '')
+    dryRuns.set(path, response)
+    return response
   } catch (error) {
     if (error instanceof ApiError && error.violations.some(({ field }) => field === 'dry_run')) return undefined
     throw error
   }
+}
+
+/**
+ * Sends a retry or a trigger. Its key makes the cluster reject it if another run has taken on the work since the latest dry run.
+ * @template {ApiPath<'POST'>} Path
+ * @param {Path} path @param {unknown} body
+ * @returns {Promise<ApiResponse<Path, 'POST'>>}
+ */
+export async function writePlanned(path, body) {
+  const trial = /** @type {(ApiResponse<Path, 'POST'> & {run_id?: string}) | undefined} */ (dryRuns.get(path))
+  dryRuns.delete(path)
+  // A dry run that starts nothing has no warnings, but the request could start a run by now.
+  if (trial && !trial.run_id) return trial
+  return write(path, body, 'POST', trial && `if-safe:${trial.run_id}:${newIdempotencyKey().slice(0, 16)}`)
 }
 
 /**

@@ -10,7 +10,7 @@ import { OlderRevision } from './explanation.js'
 import { describeOutcome, sendAction } from './job-actions.js'
 import { confirm, perform, reasonField } from './notifications.js'
 import { Button } from './permissions.js'
-import { reportWarnings } from './plan.js'
+import { reportWarnings, writePlanned } from './plan.js'
 import { confirmRetry } from './retry-dialog.js'
 
 /** @typedef {import('./notifications.js').Dialog} Dialog */
@@ -63,7 +63,7 @@ export function RetryButton({ name, runId, step, advice, primary }) {
   const send = async (body, label) => {
     const response = await perform(
       label,
-      () => write(`${jobPath(runId)}/retry`, body).then(reportWarnings),
+      () => writePlanned(`${jobPath(runId)}/retry`, body).then(reportWarnings),
       (response) => {
         const { tone, text } = describeOutcome('retry', response)
         return { tone, text: html`<b>${runId}</b> ${text}` }

@@ -79,6 +79,22 @@ for (const way of ['retry', 'trigger', 'bulk trigger'])
     await idle(call, id, 3)
   })
 
+scenario('a retry does not repeat work that was done after its last dry run', async ({ page, click, sees }, call) => {
+  const { add, entries } = newLedger('overtaken')
+  const { id } = await submit(call, 'overtaken', { payload: `test -s '${scratchFile('overtaken', '')}' && ${add('pay')}` })
+  await idle(call, id, 1)
+  scratchFile('overtaken', 'repaired')
+  await page.route('**/retry', async (route) => {
+    if (!route.request().postDataJSON().dry_run) await call('POST', `/v1/jobs/${id}/trigger`, {}).then(() => idle(call, id, 2))
+    await route.continue()
+  })
+  await page.goto(`/jobs/${id}`)
+  await click(page.getByRole('button', { name: /^Retry/ }))
+  await sees('since the plan was made')
+  await idle(call, id, 2)
+  assert.deepEqual(entries(), ['pay'])
+})
+
 scenario('an edit, a rollback and a replacement warn of a started run before they change anything', async ({ page, click, agree, sees }, call) => {
   const { id, task } = await submit(call, 'started', { kind: 'workflow', steps: [{ name: 'review', approval: true }] })
   await until('the run waits', async () => (await jobOf(call, id)).problems.length)

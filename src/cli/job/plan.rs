@@ -40,10 +40,10 @@ pub(super) fn require_safe(plan: Option<&pb::Plan>) -> CommandResult {
     ))
 }
 
-/// Returns a key that simultaneous commands with `--if-safe` share, because their dry runs predict the same new run.
-pub(super) fn shared_idempotency(target: &str, new_run: &str) -> pb::Idempotency {
-    let number = new_run.rsplit('/').next().unwrap_or_default();
-    pb::Idempotency { request_id: format!("if-safe-{target}-{number}"), ..pb::Idempotency::default() }
+/// Returns a key with which the cluster rejects the request if another run has taken on the work since the dry run.
+pub(super) fn conditional_key(predicted_run: &str) -> pb::Idempotency {
+    let request_id = format!("if-safe:{predicted_run}:{:016x}", fastrand::u64(..));
+    pb::Idempotency { request_id, ..pb::Idempotency::default() }
 }
 
 /// Prints the result of a dry run.

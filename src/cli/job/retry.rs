@@ -12,7 +12,7 @@ use super::super::common::json::{enum_name, run_state};
 use super::super::common::output::{printable, warn};
 use super::explain::find_cause;
 use super::outcome::print;
-use super::plan::{DryRunFlag, PLANS_LEVEL, print_plan, print_warnings, require_safe, shared_idempotency};
+use super::plan::{DryRunFlag, PLANS_LEVEL, conditional_key, print_plan, print_warnings, require_safe};
 use super::run_choice;
 use super::target::RunTarget;
 use super::workflow_flags::require_workflows;
@@ -91,7 +91,7 @@ impl Retry {
             let trial = dry_run(&client, &request).await?;
             retry_result(trial.outcome(), &id)?;
             require_safe(trial.plan.as_ref())?;
-            request.idempotency = Some(shared_idempotency(&id, &trial.run_id));
+            request.idempotency = Some(conditional_key(&trial.run_id));
         }
         let response = client.call(request, async |via, request| jobs(via).retry(request).await).await?;
         let (outcome, state) = (response.outcome(), run_state(response.state()));

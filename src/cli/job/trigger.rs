@@ -13,7 +13,7 @@ use super::super::common::json::{enum_name, to_json};
 use super::super::common::output::{Format, print_stderr};
 use super::common_flags::CommonFlags;
 use super::outcome::{OutcomeRow, job_not_found, print};
-use super::plan::{DryRunFlag, PLANS_LEVEL, print_plan, print_warnings, require_safe, shared_idempotency};
+use super::plan::{DryRunFlag, PLANS_LEVEL, conditional_key, print_plan, print_warnings, require_safe};
 use super::submit::{name_and_value, read_payload};
 use super::target::{Target, target};
 use super::wait::Waiter;
@@ -134,6 +134,7 @@ async fn guard(client: &JobClient, request: &mut pb::TriggerRequest) -> CommandR
     let trial = client.call(dry_run, async |via, request| jobs(via).trigger(request).await).await?;
     trigger_result(trial.outcome(), &trial.run_id)?;
     require_safe(trial.plan.as_ref())?;
+    request.idempotency = Some(conditional_key(&trial.run_id));
     let job = client.get(JobRef::Id(trial.job_id)).await?;
     if !matches!(job.job_type(), pb::JobType::Cron | pb::JobType::Repeat) {
         return Ok(());
@@ -146,7 +147,6 @@ async fn guard(client: &JobClient, request: &mut pb::TriggerRequest) -> CommandR
             job.job_id
         )));
     }
-    request.idempotency = Some(shared_idempotency(&job.job_id, &trial.run_id));
     Ok(())
 }
 

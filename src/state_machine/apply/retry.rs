@@ -8,7 +8,7 @@
 use raftsman_domain::{JobId, JobSpec, RunId};
 
 use crate::Resolution;
-use crate::apply::common::{idempotency, job_lookup};
+use crate::apply::common::{idempotency, job_lookup, planned_run};
 use crate::lifecycle::active::is_active;
 use crate::lifecycle::checkpoints::{changed_input, inheritance};
 use crate::lifecycle::revision::applied_work;
@@ -69,6 +69,10 @@ fn retry_run(change: &mut Change<'_>, run: RunId, (retry, steps): Request<'_>) -
     let (Some(original), Some(job)) = (change.history_row(run)?, change.job(run.job)?) else {
         return Ok(Err(Rejection::UnknownRun(run)));
     };
+    let work = (original.extension.overrides.as_ref(), Some(original.planned()));
+    if let Some(rejection) = planned_run::rejection(change, &retry.request, (run.job, &job.spec), work)? {
+        return Ok(Err(rejection));
+    }
     if let Some(problem) =
         backfill::retry_conflict(change, (run, &original), &job, matches!(retry.target, RetryTarget::Run(_)))?
     {

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use raftsman_domain::{JobId, JobSpec, RunId, RunOverrides};
 
-use crate::apply::common::{idempotency, job_lookup};
+use crate::apply::common::{idempotency, job_lookup, planned_run};
 use crate::lifecycle::checkpoints::waits;
 use crate::lifecycle::workflow::approval;
 use crate::lifecycle::{manual_retry, manual_run};
@@ -38,6 +38,12 @@ pub(super) fn apply(
             Err(result) => return Ok(result),
         };
         if let Some(rejection) = approval::rejection(change, RunId { job: id, number: 0 })? {
+            return Ok(StoredReply::Rejected(rejection));
+        }
+        if let Some(rejection) =
+            planned_run::rejection(change, &command.request, (id, &job.spec), (overrides, None))?
+            && (!has_one_run(change, id)? || change.active_runs(id)?.is_empty())
+        {
             return Ok(StoredReply::Rejected(rejection));
         }
         let result = match overrides {
@@ -139,13 +145,13 @@ fn overrides_problem(change: &Change<'_>, job: &JobSpec, overrides: &RunOverride
     Some(problems.join("; "))
 }
 
+/// Whether a trigger starts the job's active run, if it has one, instead of adding another.
+fn has_one_run(change: &Change<'_>, id: JobId) -> Result<bool, BaseError> {
+    Ok(change.periodic(id)?.is_none_or(|row| matches!(row.recurrence, Recurrence::Stopped { restart: true })))
+}
+
 fn trigger(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result<StoredReply, BaseError> {
-    let waits_for_older =
-        |recurrence: &Recurrence| matches!(recurrence, Recurrence::Stopped { restart: true });
-    let has_one_run = match change.periodic(id)? {
-        Some(row) => waits_for_older(&row.recurrence),
-        None => true,
-    };
+    let has_one_run = has_one_run(change, id)?;
     match change.active_runs(id)?.into_iter().next().filter(|_| has_one_run) {
         Some((run, live)) => {
             let mut live = ActiveRun::clone(&live);

@@ -154,6 +154,8 @@ pub enum Rule {
     /// The runs of an on-demand job are reported like one-shot jobs: a dropped one is an open failure and raises
     /// `job_skipped`, and a failure after a quiet period notifies again.
     EachTriggerIsReported,
+    /// A retry or a trigger whose request id names its predicted run is rejected if another run has come in between.
+    OutdatedPlansAreRejected,
     /// A disconnected TaskTracker with executions gets time to reconnect before another process can take its identity.
     IdentitiesSurviveReconnects,
 }

@@ -29,6 +29,7 @@ pub(super) const RARE_CASES: &[&str] = &[
     "the advice terminate",
     "a schedule stops",
     "a colleague makes up for a failure",
+    "a colleague acts after the dry run",
     "a retry is cancelled",
     "outdated advice is refused",
     "failed work must finish",
@@ -95,6 +96,17 @@ impl Scenario {
             Event::Drain,
         ]);
         self.report.reach("a colleague makes up for a failure");
+        let predicted = newest.map(|run| RunId { number: run.number + 1, ..run }).unwrap();
+        let (run, advice) = &sent[0];
+        if advice.command().contains("--if-safe")
+            && self.cluster.runs(predicted.job).iter().any(|it| it.id == predicted)
+        {
+            self.report.reach("a colleague acts after the dry run");
+            let request = self.request_for(*run, advice).unwrap();
+            if block_on(request.send(&self.cluster, Mode::Planned(predicted))).is_accepted {
+                self.report.fault("an outdated plan repeats the work of a colleague", advice);
+            }
+        }
         // The ledger counts a trigger or a resubmission as other work, but the colleague meant the same.
         if self.follow_late(&sent) {
             self.report.fault("outdated advice repeats the work of a colleague", &sent);
@@ -334,6 +346,29 @@ fn advice_makes_up_for_an_occurrence_once_after_a_second_failure() {
         scenario.settle();
         let successes = scenario.ledger.entries.iter().filter(|entry| entry.ending == Ending::Success);
         assert_eq!(successes.count(), 1, "{second_try:?}: {:#?}", scenario.report.transcript);
+    }
+}
+
+#[test]
+fn plan_outlasts_an_occurrence_but_not_a_manual_run() {
+    let between = [
+        (Event::NextHour, true),
+        (Event::Send(Action::Trigger), false),
+        (Event::Send(Action::RetryJob(Choice::Continue)), false),
+    ];
+    for ((event, is_accepted), retries) in between.into_iter().flat_map(|it| [(it, true), (it, false)]) {
+        let mut scenario = played(NEWEST, Source::File, &hourly(), &[Event::NextHour, Event::FailAt(0)]);
+        let failed = scenario.cluster.runs(scenario.operator.job)[0].id;
+        scenario.play(&[event, Event::Drain]);
+        let request = if retries {
+            Request::Retry(pb::RetryRequest { run_id: failed.to_string(), ..Default::default() })
+        } else {
+            let target = Some(pb::trigger_request::Target::JobId(failed.job.to_string()));
+            Request::Trigger(pb::TriggerRequest { target, ..Default::default() })
+        };
+        let mode = Mode::Planned(RunId { number: failed.number + 1, ..failed });
+        let response = block_on(request.send(&scenario.cluster, mode));
+        assert_eq!(response.is_accepted, is_accepted, "{event:?}: {response:?}");
     }
 }
 

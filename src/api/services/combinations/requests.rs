@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::LazyLock;
 
-use raftsman_domain::{JobId, WarningCode};
+use raftsman_domain::{JobId, RunId, WarningCode};
 use raftsman_protocol::{Reason, RpcError, pb};
 use tokio::runtime::{Builder, Runtime};
 use tonic::Status;
@@ -32,6 +32,8 @@ pub(super) enum Mode {
     Real,
     /// A real request with this idempotency key.
     Keyed(u64),
+    /// A real request whose dry run has predicted this run.
+    Planned(RunId),
 }
 
 #[derive(Clone, Default)]
@@ -82,6 +84,9 @@ impl Request {
         let idempotency = match mode {
             Mode::Keyed(key) => {
                 Some(pb::Idempotency { request_id: format!("request-{key}"), ..Default::default() })
+            }
+            Mode::Planned(run) => {
+                Some(pb::Idempotency { request_id: format!("if-safe:{run}:1"), ..Default::default() })
             }
             Mode::DryRun | Mode::Real => None,
         };

@@ -4,4 +4,5 @@ pub(super) mod approver_guard;
 pub(super) mod audit_records;
 pub(super) mod idempotency;
 pub(super) mod job_lookup;
+pub(super) mod planned_run;
 mod scope_guard;
