@@ -55,7 +55,7 @@ pub(super) struct Trigger {
     /// Idempotency key: for 24 hours, a request with the same key returns the original run
     #[arg(long, value_name = "NAME")]
     request_id: Option<String>,
-    /// Change nothing and exit 6 if the plan has a warning, or if a periodic job has had runs and is not overdue
+    /// Change nothing and exit 6 if the plan warns, the job is stopped, or a periodic job has run and is not overdue
     #[arg(long, conflicts_with = "request_id")]
     if_safe: bool,
     /// Wait for this run to finish; exits 7 if it does not succeed
@@ -136,6 +136,12 @@ async fn guard(client: &JobClient, request: &mut pb::TriggerRequest) -> CommandR
     require_safe(trial.plan.as_ref())?;
     request.idempotency = Some(conditional_key(&trial.run_id));
     let job = client.get(JobRef::Id(trial.job_id)).await?;
+    if matches!(job.state(), pb::JobState::Cancelled | pb::JobState::Suspended) {
+        return Err(Failure::Conflict(format!(
+            "job {} is cancelled or suspended; nothing changed",
+            job.job_id
+        )));
+    }
     if !matches!(job.job_type(), pb::JobType::Cron | pb::JobType::Repeat) {
         return Ok(());
     }

@@ -110,3 +110,13 @@ fn advised_retry_is_refused_once_a_trigger_has_done_the_work() {
     assert_eq!([for_bob.as_str(), "job trigger payout --if-safe"].map(|line| dev.run_line(line).0), [6, 6]);
     assert_eq!(fs::read_to_string(books.join("ledger")).unwrap(), "ann\nbob\n");
 }
+
+#[test]
+fn advised_trigger_is_refused_once_the_job_is_stopped() {
+    let dev = DevCluster::start();
+    let job = submit(&dev, "- {name: pay, kind: sh, payload: exit 0}", "trigger_time: 2099-01-01T00:00:00Z");
+    for stop in ["suspend", "cancel"] {
+        dev.ok(&format!("job {stop} {job}"));
+        assert_eq!(dev.run_line(&format!("job trigger {job} --if-safe")).0, 6, "{stop}");
+    }
+}
