@@ -218,6 +218,7 @@ export default {
   'cause.cleaning_up': '正在执行清理步骤',
   'cause.change_not_applied': '重试未重新执行已修改的成功步骤',
   'cause.older_revision': '实例使用的是任务的旧版本',
+  'cause.schedule_ended': '调度已结束',
   'cause.runs_expired': '已结束的实例已过保留期',
   'cause.awaiting_approval': '等待审批',
   'cause.parked': '挂起中',

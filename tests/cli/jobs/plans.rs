@@ -120,3 +120,13 @@ fn advised_trigger_is_refused_once_the_job_is_stopped() {
         assert_eq!(dev.run_line(&format!("job trigger {job} --if-safe")).0, 6, "{stop}");
     }
 }
+
+#[test]
+fn explanation_of_a_cancelled_schedule_gives_the_reason() {
+    let dev = DevCluster::start();
+    let job =
+        submit(&dev, "- {name: pay, kind: sh, payload: exit 0}", "cron: {expression: '0 0 0 1 1 ? 2099'}");
+    dev.ok(&format!("job cancel {job} --reason obsolete"));
+    let explanation = dev.ok(&format!("job explain {job}"));
+    assert!(explanation.contains("no further run") && explanation.contains("obsolete"), "{explanation}");
+}

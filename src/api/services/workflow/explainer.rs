@@ -188,7 +188,9 @@ impl<'a> Explainer<'a> {
 
     /// Returns what the next scheduled run of a periodic job waits for.
     pub(super) fn schedule_cause(&self, job: &JobView) -> Result<Option<pb::Cause>, BaseError> {
-        let Some(periodic) = &job.periodic else { return Ok(None) };
+        let Some(periodic) = &job.periodic else {
+            return job.row.spec.is_periodic().then(|| self.schedule_end_cause(job.id)).transpose();
+        };
         if let Some(since) = job.row.suspended {
             return self.suspension_cause(job.id, since).map(Some);
         }
@@ -219,6 +221,15 @@ impl<'a> Explainer<'a> {
             }
             None => cause("not_due", next, ""),
         }))
+    }
+
+    fn schedule_end_cause(&self, job: JobId) -> Result<pb::Cause, BaseError> {
+        let mut description = "the job has ended, so no further run is scheduled".to_owned();
+        if let Some((at, _)) = self.rows.last_operation(RunId::of_whole(job), LoggedOperation::Cancelled)? {
+            let (by, reason) = self.requester(job, LoggedOperation::Cancelled, "cancel")?;
+            description = with_detail(format!("{description}; it was cancelled at {at}{by}"), &reason);
+        }
+        Ok(cause("schedule_ended", description, ""))
     }
 
     fn suspension_cause(&self, job: JobId, since: Timestamp) -> Result<pb::Cause, BaseError> {
