@@ -120,6 +120,11 @@ pub(super) fn message(
 /// Returns the error that the bot's response body reports, if any. `redact` removes credentials from the bot's
 /// explanation.
 pub(super) fn rejection(response: &[u8], redact: impl Fn(&str) -> String) -> Option<SendError> {
+    if response.trim_ascii_start().starts_with(b"<") {
+        return Some(
+            anyhow!("the response is a web page instead of a chat bot's; check the URL and any proxy").into(),
+        );
+    }
     let response: Value = serde_json::from_slice(response).ok()?;
     let code = ["errcode", "code", "StatusCode"].iter().find_map(|name| response[name].as_i64());
     let code = code.filter(|code| *code != 0)?;
@@ -230,6 +235,7 @@ mod tests {
         assert_eq!(refusal(r#"{"errcode":0,"errmsg":"ok"}"#), None);
         assert_eq!(refusal(r#"{"code":0,"msg":"success","data":{}}"#), None);
         assert_eq!(refusal("ok"), None);
+        assert!(refusal("\n<html>Blocked by policy</html>").is_some());
         let wrong = refusal(r#"{"errcode":310000,"errmsg":"sign not match"}"#);
         assert_eq!(
             wrong.as_deref(),
