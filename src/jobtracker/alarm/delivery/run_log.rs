@@ -22,11 +22,16 @@ pub(super) fn last_lines(rows: &Rows<'_>, run: RunId) -> Result<Vec<String>, Bas
             && let JobLogKind::Biz { text, .. } = &row.kind
         {
             let newest_first = text.lines().rev().take(LOG_LINES_MAX - lines.len());
-            lines.extend(newest_first.map(|line| truncate_utf8(one_line(line), LINE_BYTES_MAX)));
+            lines.extend(newest_first.map(|line| truncate_utf8(one_line(last_redraw(line)), LINE_BYTES_MAX)));
         }
     }
     lines.reverse();
     Ok(lines)
+}
+
+/// A progress bar redraws its line after each carriage return, and an error often follows the last one.
+fn last_redraw(line: &str) -> &str {
+    line.rsplit('\r').find(|part| !part.trim().is_empty()).unwrap_or_default()
 }
 
 /// Removes ANSI control sequences such as colours, and replaces line breaks and other control characters with
@@ -50,6 +55,11 @@ pub(super) fn one_line(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn progress_bar_shows_its_last_state() {
+        assert_eq!(["\r1%\r2% disk full\r", "plain", ""].map(last_redraw), ["2% disk full", "plain", ""]);
+    }
 
     #[test]
     fn colours_and_line_breaks_are_removed() {
