@@ -36,12 +36,17 @@ pub(super) fn of(
     let (kept, new): (Vec<_>, Vec<_>) =
         assign(problems, raised).into_iter().partition(|(key, _)| raised.contains_key(key));
 
-    // The rules take turns, so that a flood of one cannot delay the others. A full rule reports only its overflow.
+    // The rules take turns, so that a flood of one cannot delay the others. A full rule proposes one alarm for each
+    // node group, which gets a reserved subject or overflows.
     let mut turns = Vec::new();
     for of_rule in new.chunk_by(|(one, _), (other, _)| one.0 == other.0) {
         let rule = of_rule[0].0.0;
         let room = ALARM_SUBJECTS_MAX.saturating_sub(raised.keys().filter(|key| key.0 == rule).count());
-        turns.extend(of_rule.iter().take(room.max(1)).enumerate());
+        let mut groups = BTreeSet::new();
+        let proposed = of_rule.iter().enumerate().filter(|(position, (_, problem))| {
+            groups.insert(problem.spec.node_group.clone()) || *position < room
+        });
+        turns.extend(proposed.map(|(_, alarm)| alarm).enumerate());
     }
     turns.sort_by_key(|(turn, _)| *turn);
     let new = turns.into_iter().take(NEW_ALARMS_MAX).map(|(_, alarm)| alarm);

@@ -254,6 +254,17 @@ fn flood_of_approvals_does_not_delay_the_alarms_of_other_rules() {
 }
 
 #[test]
+fn flood_of_approvals_does_not_hide_those_of_another_node_group() {
+    let (mut harness, mut quiet) = (Harness::new(), one_shot("quiet"));
+    quiet.node_group = "warehouse".parse().unwrap();
+    for spec in (0..1005).map(|n| one_shot(&format!("t{n}"))).chain([quiet]) {
+        harness.submit(with_steps(spec, vec![approval("sign-off")]));
+    }
+    let mut changes = (2..30).flat_map(|second| harness.evaluate(second));
+    assert!(changes.any(|change| change.starts_with("raise approval_pending warehouse/")));
+}
+
+#[test]
 fn owner_is_notified_of_a_missing_tasktracker() {
     for (owner, expected) in
         [(None, &NOTHING[..]), (Some("pay"), &["raise job_blocked other/no_tasktracker@pay"])]
