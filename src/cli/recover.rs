@@ -8,6 +8,7 @@ use raftsman_jobtracker::backup::{RecoverError, Recovery, RecoveryImpact};
 use serde_json::json;
 
 use super::GlobalOptions;
+use super::common::error_tips::quoted;
 use super::common::failure::{CommandResult, Failure};
 use super::common::fencing_floor::FencingFloor;
 use super::common::output::{Row, Shape, column, print_stderr};
@@ -41,7 +42,9 @@ impl Recover {
         let Some(typed) = self.yes else {
             print_stderr(format_args!(
                 "nothing was changed; to recover, run: raftsman cluster recover --data-dir \
-                 {data_dir} --yes {}",
+                 {}{} --yes {}",
+                quoted(&data_dir),
+                self.floor.to_argument(),
                 lost.cluster_id
             ));
             return print(global, &lost, "");

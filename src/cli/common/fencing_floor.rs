@@ -14,6 +14,11 @@ impl FencingFloor {
     pub(crate) fn at(&self, now: Timestamp) -> IdFloor {
         IdFloor { now, above_token: self.fencing_floor.unwrap_or_default() }
     }
+
+    /// Returns the option with a leading space, for a printed command. It is empty if no floor was given.
+    pub(crate) fn to_argument(&self) -> String {
+        self.fencing_floor.map(|token| format!(" --fencing-floor {token}")).unwrap_or_default()
+    }
 }
 
 fn parse(text: &str) -> Result<u64, String> {
