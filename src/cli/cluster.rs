@@ -244,7 +244,8 @@ async fn await_init(
 async fn status(global: &GlobalOptions) -> CommandResult {
     let client = global.connect.client().await?;
     let call = async |via, request| cluster(via).status(request).await;
-    let mut status = client.read(pb::StatusRequest {}, call).await?;
+    let status = client.read(pb::StatusRequest {}, call).await?;
+    let mut status = global.connect.prefer_view_with_leader(status).await;
     builds::fill_in_missing(&global.connect, &mut status).await;
     status.nodes.sort_by_key(|node| (node.role() != pb::NodeRole::Leader, node.name.clone()));
     if matches!(global.output, Format::Table | Format::Wide) {

@@ -154,7 +154,7 @@ async fn collect_from_cluster(global: &GlobalOptions, all: &mut BundleContents) 
     };
     let get_status = async |via, request| cluster(via).status(request).await;
     let status = match client.read(pb::StatusRequest {}, get_status).await {
-        Ok(status) => status,
+        Ok(status) => global.connect.prefer_view_with_leader(status).await,
         Err(error) => return all.add_json("cluster.json", Err(error.into())),
     };
     let members: Vec<Value> = status.nodes.iter().map(|node| json!(to_json(node))).collect();

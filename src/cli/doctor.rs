@@ -133,7 +133,7 @@ async fn check_running(global: &GlobalOptions) -> Result<Vec<Finding>, Failure> 
         Err(Failure::Cluster(ClientError::Refused(error))) if error.reason == Reason::PermissionDenied => {
             return check_scope(&client).await;
         }
-        status => status?,
+        status => global.connect.prefer_view_with_leader(status?).await,
     };
     builds::fill_in_missing(&global.connect, &mut status).await;
     let mut findings = check_cluster(&status);

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use futures_util::future::select_ok;
 use raftsman_client::{CallChannel, ClientError, FailStoreOptions, JobClient, JobClientBuilder};
 use raftsman_connection::{Access, Address, ConnectConfig, GrpcChannel};
 use raftsman_domain::{FieldError, Millis};
@@ -211,6 +212,21 @@ impl ConnectOptions {
             return Err(anyhow::anyhow!(problem).into());
         }
         Ok((channel, status))
+    }
+
+    /// Replaces a view without a leader by that of a configured JobTracker which knows one. A new client uses the first
+    /// node that responds, and that node may be cut off or removed.
+    pub(crate) async fn prefer_view_with_leader(&self, view: pb::StatusResponse) -> pb::StatusResponse {
+        if !view.leader_id.is_empty() || !self.addr.contains(',') {
+            return view;
+        }
+        let ask = async |address| {
+            let other = self.status_at(address).await.ok().map(|(_, other)| other);
+            other.filter(|other| !other.leader_id.is_empty()).ok_or(())
+        };
+        let asking = select_ok(self.addr.split(',').map(|address| Box::pin(ask(address))));
+        let found = tokio::time::timeout(node_choice::PROBE_TIMEOUT, asking).await;
+        found.ok().and_then(Result::ok).map_or(view, |(other, _)| other)
     }
 
     /// Connects to one address, and returns that JobTracker's view of the cluster.

@@ -13,7 +13,7 @@ use super::http_get;
 use super::output::warn;
 
 /// How long one JobTracker may take to connect and respond before the next one is tried.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How well a JobTracker can serve a request, from worst to best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -92,6 +92,12 @@ fn promote_needs_a_running_learner_and_prefers_it_to_its_namesake() {
     let peer = cluster.start_new("n0");
     cluster.eventually(&format!("cluster add {peer}"));
     cluster.check("doctor", 8, "learners do not vote: n0");
+    let ids = cluster.eventually("cluster status -o id");
+    cluster.check(
+        &format!("cluster transfer-leader --to {}", ids.lines().last().unwrap()),
+        3,
+        "is a learner",
+    );
     cluster.check("cluster remove n0 --yes", 2, "several members are named");
     cluster.kill(1);
     cluster.check("cluster promote n0", 3, "cannot promote n0");
@@ -126,6 +132,29 @@ fn leader_without_a_majority_is_not_shown_as_the_leader() {
     cluster.kill(1);
     wait::until("the leader's role to end", || cluster.eventually("cluster status").contains("candidate"));
     cluster.check("cluster transfer-leader --to n0 --request-timeout 10s", 4, "NO_LEADER");
+}
+
+#[test]
+fn node_without_a_leader_does_not_hide_the_working_cluster() {
+    let (mut lost, mut restored) = (Cluster::of(2), Cluster::of(1));
+    restored.eventually("job submit report");
+    lost.kill(1);
+    wait::until("the leader to be lost", || lost.run("cluster status").1.contains("NO LEADER"));
+    let status = format!("cluster status --addr {},{}", lost.nodes[0].client, restored.nodes[0].client);
+    // Either node can respond first.
+    (0..10).for_each(|_| lost.check(&status, 0, ", time "));
+    restored.kill(0);
+    lost.check(&status, 0, "NO LEADER");
+}
+
+#[test]
+fn recover_prints_a_command_with_the_fencing_floor() {
+    let mut cluster = Cluster::of(1);
+    cluster.kill(0);
+    let directory = cluster.command("").get_current_dir().unwrap().to_owned();
+    let line = "cluster recover --data-dir data-0 --fencing-floor 44040192";
+    let (_, _, advice) = capture(raftsman(&words(line)).current_dir(directory));
+    assert!(advice.contains(&format!("{line} --yes")), "{advice}");
 }
 
 #[test]

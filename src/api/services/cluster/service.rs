@@ -320,7 +320,9 @@ impl ClusterHandler {
         let wanted = self.name_of(node);
         let replicates =
             poll_until(|| is_responsive(&self.0.raft().metrics(), node).then_some(())).await.is_some();
+        let is_learner = self.0.raft().metrics().learners.iter().any(|learner| learner.id == node);
         let problem = match self.0.raft().transfer_obstacle(node).await {
+            _ if is_learner => "it is a learner, and must be promoted first".to_owned(),
             Some(problem) => problem,
             None if replicates => return Ok(node),
             None => "it does not respond".to_owned(),
