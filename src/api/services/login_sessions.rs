@@ -1,5 +1,7 @@
 //! The calls of `AccessService` that concern single sign-on.
 
+use std::collections::BTreeSet;
+
 use raftsman_domain::TokenId;
 use raftsman_jobtracker::JobTracker;
 use raftsman_jobtracker::sso::{ConsoleUrl, IdentitySource, OPTIONS_PATH, SessionDetails, sessions};
@@ -21,7 +23,12 @@ pub(super) fn list(tracker: &JobTracker, name: &str) -> Vec<pb::LoginSession> {
         let is_named = [&session.name, &session.email].iter().any(|known| known.to_lowercase() == lowercase);
         name.is_empty() || is_named || session.subject == name
     };
-    live.iter().map(|(id, row)| to_wire(id, row)).filter(is_selected).collect()
+    let mut listed: Vec<pb::LoginSession> = live.iter().map(|(id, row)| to_wire(id, row)).collect();
+    // The name and the address can differ between a person's logins, but the subject cannot.
+    let subjects: BTreeSet<String> =
+        listed.iter().filter(|session| is_selected(session)).map(|session| session.subject.clone()).collect();
+    listed.retain(|session| subjects.contains(&session.subject));
+    listed
 }
 
 pub(super) fn get(tracker: &JobTracker, id: &TokenId) -> Option<pb::LoginSession> {

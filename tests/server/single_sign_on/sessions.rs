@@ -149,6 +149,16 @@ async fn one_persons_sessions_are_bounded_listed_apart_from_tokens_and_ended_tog
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn logout_ends_the_sessions_from_before_a_rename() {
+    let setup = Setup::start(1, &[]).await;
+    let earlier = setup.login(json!({ "preferred_username": "former-name" })).await.unwrap();
+    setup.login(Value::Null).await.unwrap();
+    assert!(run_cli(&setup.admin, &["auth", "logout", "ops-user"]).await.status.success());
+    assert!(earlier.is_rejected().await);
+    setup.cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_login_ends_the_browsers_previous_session_but_never_another_persons() {
     let setup = Setup::start(1, &[]).await;
     let colleague = setup.login(json!({ "sub": "id-2" })).await.unwrap();
