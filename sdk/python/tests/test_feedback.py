@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import threading
 from typing import Any
+
+import pytest
 
 from jobtracker import HANG_UP, TIMEOUT, Request, jobtracker
 from raftsman import Feedback, JobClient
@@ -78,3 +81,37 @@ def test_async_handler_finishes_before_the_listener_stops() -> None:
         listener.stop()
     assert group.acknowledged[:1] == ["1.0/0"]
     assert group.left
+
+
+def test_async_handlers_share_one_event_loop() -> None:
+    group, loops = Group("1.0/0", "2.0/0", "3.0/0"), set()
+
+    async def handler(feedback: Feedback) -> None:
+        loops.add(asyncio.get_running_loop())
+
+    with jobtracker(group.respond) as tracker, JobClient(tracker.address).listen("shop", handler), group.changed:
+        assert group.changed.wait_for(lambda: not group.pending, TIMEOUT)
+    assert len(loops) == 1
+
+
+class Unprintable(Exception):
+    def __str__(self) -> str:
+        raise AttributeError("message")
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+@pytest.mark.parametrize("failure", [Unprintable, SystemExit, asyncio.CancelledError])
+def test_every_failure_is_reported_and_frees_its_slot(failure: type[BaseException], is_async: bool) -> None:
+    group = Group("1.0/0", "2.0/0")
+
+    def handler(feedback: Feedback) -> None:
+        if feedback.attempt == 1:
+            raise failure
+
+    async def async_handler(feedback: Feedback) -> None:
+        handler(feedback)
+
+    with jobtracker(group.respond) as tracker:
+        with JobClient(tracker.address).listen("shop", async_handler if is_async else handler, concurrency=1), group.changed:
+            assert group.changed.wait_for(lambda: not group.pending, TIMEOUT)
+    assert [error.split(":")[0] for error in group.errors] == [failure.__name__] * 2

@@ -20,6 +20,7 @@ from ._api._transport import RequestAborted, Transport, long_poll
 from ._encoding import _serialization
 from ._encoding._time_format import parse_timestamp
 from ._runtime import _django
+from ._runtime._event_loop import JobLoop
 from ._runtime._worker_pool import WorkerPool
 from ._support import _aliases
 from ._support._signals import on_shutdown_signal
@@ -111,6 +112,9 @@ class Listener:
         self._handled: collections.OrderedDict[str, _Handled] = collections.OrderedDict()
         self._last_poll = 0
         self._worker_pool = WorkerPool(f"raftsman-{group}")
+        #: Async handlers share one loop, because their locks and connection pools are bound to the first loop that uses them.
+        self._loop = JobLoop(None)
+        self._running_handlers = 0
         self._polls_in_flight, self._stopping, self._stopped = 0, False, False
         self._closed, self._has_connected = threading.Event(), False
         self._throttled_log = ThrottledLog()
@@ -156,7 +160,7 @@ class Listener:
             while self._poll():
                 pass
         except RequestAborted:
-            pass
+            self._finish()
         except Exception as error:
             logger.error("the feedback listener stopped: %s", error, exc_info=not isinstance(error, RaftsmanError))
             self._error = error
@@ -195,8 +199,9 @@ class Listener:
             self._polls_in_flight -= 1
             self._handling -= reported
             self._changed.notify_all()
-            received = [] if self._stopping else response.get("feedback", [])
+            received = [] if self._stopping or self._stopped else response.get("feedback", [])
             accepted = [item for item in map(Feedback.of, received) if self._accept(item, poll_number)]
+            self._running_handlers += len(accepted)
         for feedback in accepted:
             self._worker_pool.submit(functools.partial(contextvars.Context().run, self._handle, feedback))
         if is_last:
@@ -232,6 +237,8 @@ class Listener:
 
     def _finish(self) -> None:
         with self._changed:
+            if not self._stopped and not self._running_handlers:
+                self._loop.close()
             self._stopped = True
             self._changed.notify_all()
         self._worker_pool.close()
@@ -257,13 +264,16 @@ class Listener:
         try:
             result = self._handler(feedback)
             if inspect.isawaitable(result):
-                asyncio.run(_awaited(result))
+                self._loop.submit(_awaited(result)).result()
         except BaseException as failure:
             logger.warning("the feedback handler for run %s failed", feedback.run_id, exc_info=True)
-            error = f"{type(failure).__name__}: {failure}"[:_ERROR_CHARS_MAX].encode("utf-8", "replace").decode()
+            error = _describe(failure)[:_ERROR_CHARS_MAX].encode("utf-8", "replace").decode()
         _django.close_stale_connections()
         run_id, attempt = feedback.run_id, feedback.attempt
         with self._changed:
+            self._running_handlers -= 1
+            if self._stopped and not self._running_handlers:
+                self._loop.close()
             self._handled[run_id] = _Handled(attempt, error, self._last_poll)
             self._handled.move_to_end(run_id)
             if len(self._handled) > _HANDLED_MAX:
@@ -305,6 +315,14 @@ class AsyncListener:
 
     async def __aexit__(self, *_: object) -> None:
         await self.stop()
+
+
+def _describe(failure: BaseException) -> str:
+    """Never raises, because feedback without an outcome would keep its slot forever."""
+    try:
+        return f"{type(failure).__name__}: {failure}"
+    except Exception:
+        return type(failure).__name__
 
 
 def _split_poll(body: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
