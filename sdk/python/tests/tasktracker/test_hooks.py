@@ -193,3 +193,12 @@ def test_each_job_starts_with_the_context_of_the_hooks(tmp_path: Path, pool: str
     (tmp_path / "app.py").write_text(CONTEXT_APP, encoding="utf-8")
     with worker_command(tmp_path, "app:tracker", "--pool", pool) as worker:
         assert [worker.run(kind)["result"] for kind in ("sync", "async") * 2] == ['["acme","eu",50]'] * 4
+
+
+def test_a_hook_that_yields_is_reported(caplog: pytest.LogCaptureFixture) -> None:
+    def lifespan() -> Iterator[None]:
+        yield
+
+    TaskTracker().on_process_start(lifespan)
+    TaskTracker().on_process_start(contextlib.contextmanager(lifespan))
+    assert caplog.text.count("contains yield") == 2

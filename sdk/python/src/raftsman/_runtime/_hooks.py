@@ -99,6 +99,9 @@ def check_hook(hook: Hook) -> Hook:
             inspect.signature(hook).bind()
     except TypeError:
         raise TypeError(f"invalid hook {hook!r}; use a function without arguments") from None
+    function = inspect.unwrap(hook)
+    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+        logger.warning("the hook %r contains yield, so its code does not run; split it into a start hook and a stop hook", hook)
     return hook
 
 
