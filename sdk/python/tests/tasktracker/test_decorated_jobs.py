@@ -25,16 +25,18 @@ async def work(action: str) -> int:
 
 
 tracker.job("returns the coroutine")(functools.wraps(work)(lambda action: work(action)))
+tracker.job("lambda")(lambda action: work(action))
 tracker.job("runs the coroutine")(functools.wraps(work)(lambda action: asyncio.run(work(action))))
 """
 
 
 @pytest.mark.parametrize("pool", ["threads", "processes"])
-def test_a_returned_coroutine_runs_like_an_async_job(tmp_path: Path, pool: str) -> None:
+@pytest.mark.parametrize("kind", ["returns the coroutine", "lambda"])
+def test_a_returned_coroutine_runs_like_an_async_job(tmp_path: Path, pool: str, kind: str) -> None:
     (tmp_path / "decorated.py").write_text(JOBS)
     with worker_command(tmp_path, "decorated:tracker", "--pool", pool, "--concurrency", "1") as worker:
-        assert worker.run("returns the coroutine", "succeed").get("result") == worker.run("plain", "succeed")["result"]
+        assert worker.run(kind, "succeed").get("result") == worker.run("plain", "succeed")["result"]
         assert worker.run("runs the coroutine", "succeed")["action"] == "EXECUTE_SUCCESS"
-        assert worker.run("returns the coroutine", "fail")["error"] == "no such order"
-        hanging = worker.push("returns the coroutine", "hang", run_timeout="1s")
+        assert worker.run(kind, "fail")["error"] == "no such order"
+        hanging = worker.push(kind, "hang", run_timeout="1s")
         assert worker.result(hanging)["error"] == "ran longer than its run timeout"

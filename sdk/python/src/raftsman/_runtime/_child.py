@@ -91,14 +91,11 @@ def _serve(parent: _Parent, groups: Mapping[str, _Group], loop: asyncio.Abstract
     tasks = asyncio.all_tasks(loop)
     # Background tasks, such as those of a connection pool, keep running between jobs.
     while execution := run_until_done(loop, loop.run_in_executor(waiter, executions.get)) if tasks else executions.get():
-        if execution._job_function.is_async or execution._job_function.may_return_coroutine:
-            _run_async(parent, execution, loop)
-            tasks = asyncio.all_tasks(loop)
-        else:
-            execution.run(parent.report_outcome)
+        _run_job(parent, execution, loop)
+        tasks = asyncio.all_tasks(loop)
 
 
-def _run_async(parent: _Parent, execution: Execution, loop: asyncio.AbstractEventLoop) -> None:
+def _run_job(parent: _Parent, execution: Execution, loop: asyncio.AbstractEventLoop) -> None:
     """Cancels the tasks that an unsuccessful job leaves behind, such as the other branches of a `gather`.
 
     Its calls in threads, such as one that `wait_for` has given up on, cannot be cancelled. They end with the process.

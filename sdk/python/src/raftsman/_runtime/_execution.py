@@ -252,7 +252,8 @@ class Execution:
                 for middleware in self._job_function.middleware:
                     stack.enter_context(middleware.around_execute(self.job))
                 value = self._job_function.invoke(self.job)
-                if self._job_function.may_return_coroutine and inspect.iscoroutine(value):
+                if inspect.iscoroutine(value):
+                    self.job._may_interrupt_loop = False
                     self._detach_thread()
                     value, failure = self.run_coroutine(self._await_returned(value))
                     if failure is not None:
