@@ -4,11 +4,13 @@ package raftsman
 
 import (
 	"bytes"
+	"encoding"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"unicode/utf8"
@@ -167,6 +169,11 @@ func encodeResult(value any) ([]byte, error) {
 	encoder := json.NewEncoder(&buffer)
 	encoder.SetEscapeHTML(false)
 	err := encoder.Encode(value)
+	if target := reflect.TypeOf(value); bytes.Contains(buffer.Bytes(), []byte("{}")) && needsAddress(target) {
+		pointer := reflect.New(target)
+		pointer.Elem().Set(reflect.ValueOf(value))
+		return encodeResult(pointer.Interface())
+	}
 	if err == nil && hasReplacement(buffer.Bytes()) {
 		err = checkUTF8(reflect.ValueOf(value), "")
 	}
@@ -175,6 +182,33 @@ func encodeResult(value any) ([]byte, error) {
 		warnIfOpaque(reflect.Indirect(reflect.ValueOf(value)))
 	}
 	return data, err
+}
+
+// needsAddress reports whether a type contains a struct, such as a big.Int, whose content only its marshaler can write. Unless it is
+// given a pointer, encoding/json ignores a marshaler with a pointer receiver and writes {}.
+func needsAddress(target reflect.Type) bool {
+	if target.Kind() != reflect.Struct {
+		return target.Kind() == reflect.Array && needsAddress(target.Elem())
+	}
+	if isMarshaler(target) {
+		return false
+	}
+	fields := jsonFields(target)
+	if len(fields) == 0 {
+		return isMarshaler(reflect.PointerTo(target))
+	}
+	return slices.ContainsFunc(fields, func(field jsonField) bool {
+		// Promoted fields are reached through their embedded struct, which may be a pointer.
+		return needsAddress(target.Field(field.index[0]).Type)
+	})
+}
+
+func isMarshaler(target reflect.Type) bool {
+	switch reflect.Zero(target).Interface().(type) {
+	case json.Marshaler, encoding.TextMarshaler:
+		return true
+	}
+	return false
 }
 
 // opaqueTypes holds the types about which warnIfOpaque has warned.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"math/big"
 	"strings"
 	"testing"
 	"time"
@@ -174,5 +175,29 @@ func TestMissingFieldsFollowTheRulesOfJSONTags(t *testing.T) {
 	} {
 		contains(t, run("strict", payload), want)
 		equal(t, run("lenient", payload), nil)
+	}
+}
+
+// masked has a pointer marshaler that would lose its exported field.
+type masked struct{ Text string }
+
+func (*masked) MarshalJSON() ([]byte, error) { return []byte(`"***"`), nil }
+
+func TestPointerMarshalerIsUsedForAValueWithoutFields(t *testing.T) {
+	var payload string
+	tracker := raftsman.NewTaskTracker(nil, "g")
+	tracker.Fallback = func(_ context.Context, job *raftsman.Execution) ([]byte, error) {
+		payload = string(job.Payload())
+		return nil, nil
+	}
+	seven := *big.NewInt(7)
+	for want, value := range map[string]any{
+		`7`:                   seven,
+		`{"N":7}`:             struct{ N big.Int }{seven},
+		`{"N":[7]}`:           struct{ N [1]big.Int }{[1]big.Int{seven}},
+		`{"M":{"Text":"{}"}}`: struct{ M masked }{masked{"{}"}},
+	} {
+		must(tracker.Simulate(testContext(t), raftsman.Simulation{Request: raftsman.NewRequest("k", value)}))
+		equal(t, payload, want)
 	}
 }
