@@ -64,7 +64,7 @@ public final class ClusterClient implements AutoCloseable {
         if (current == null) {
             throw new IllegalStateException("the JobClient has no handler for this feedback: call setJobCompletedHandler");
         }
-        current.onComplete(Collections.singletonList(result(feedback)));
+        current.onComplete(new ArrayList<>(Collections.singletonList(result(feedback))));
     }
 
     /** Creates an SDK client. A null timeout selects the SDK's default. */

@@ -88,6 +88,20 @@ class NodesTest {
         client.stop();
     }
 
+    @Test
+    void a_feedback_handler_can_change_its_list() throws InterruptedException {
+        BlockingQueue<Boolean> successes = new LinkedBlockingQueue<>();
+        client.setJobCompletedHandler(results -> successes.add(results.remove(0).isSuccess()));
+        Job job = new Job();
+        job.setTaskId("reported");
+        job.setParam("name", "reported");
+        job.setTaskTrackerNodeGroup(group);
+        job.setNeedFeedback(true);
+        released.countDown();
+        client.submitJob(job);
+        successes.take();
+    }
+
     /** The first operation's job executes during the others. An operation with "!" must fail. */
     @ParameterizedTest
     @CsvSource({
