@@ -1,6 +1,9 @@
 package io.github.raftsman;
 
 import java.lang.reflect.Type;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.List;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 
@@ -43,14 +46,43 @@ final class ConvertingRunner implements JobRunner {
         if (returned instanceof Result) {
             return ((Result) returned).untruncated();
         }
+        if (returned instanceof Action && returned != Action.EXECUTE_SUCCESS) {
+            return Result.of((Action) returned, null, "the runner returned " + returned, null);
+        }
         if (resultType == Result.class) {
             return Result.success();
         }
+        Type type = resultType;
+        if (returned instanceof Collection
+                && ((Collection<?>) returned).stream().anyMatch(Future.class::isInstance)) {
+            returned = allAwaited((Collection<?>) returned);
+            type = List.class;
+        }
         try {
-            return Result.success(payloads.encodeResult(returned, resultType)).untruncated();
+            return Result.success(payloads.encodeResult(returned, type)).untruncated();
         } catch (RaftsmanException e) {
             throw new PermanentFailureException("invalid result: " + e.getMessage(), e);
         }
+    }
+
+    /** Throws the first failure only after all futures have ended, so that a retry cannot overlap them. */
+    private static List<Object> allAwaited(Collection<?> items) throws Exception {
+        List<Object> values = new ArrayList<>();
+        Exception failure = null;
+        for (Object item : items) {
+            try {
+                values.add(awaited(item));
+            } catch (InterruptedException e) {
+                items.stream().filter(Future.class::isInstance).forEach(other -> ((Future<?>) other).cancel(true));
+                throw e;
+            } catch (Exception e) {
+                failure = failure == null ? e : failure;
+            }
+        }
+        if (failure != null) {
+            throw failure;
+        }
+        return values;
     }
 
     /** Jackson would encode a future as a bean, so the job would succeed before its work is done. */

@@ -4,6 +4,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.util.Collections;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
@@ -22,6 +23,11 @@ class RunnerMethodsTest {
         public Object deferred(String number) {
             return CompletableFuture.supplyAsync(() -> Integer.valueOf(number));
         }
+
+        @JobRunnerItem("parallel")
+        public List<CompletableFuture<Integer>> parallel(String number) {
+            return Collections.singletonList(CompletableFuture.supplyAsync(() -> Integer.valueOf(number)));
+        }
     }
 
     static class Parent implements Audited {
@@ -35,6 +41,11 @@ class RunnerMethodsTest {
         @JobRunnerItem({"order.ship", "订单"})
         public Result ship(JobContext job, BizLogger log) {
             return Result.later("later");
+        }
+
+        @JobRunnerItem("action")
+        public Action action() {
+            return Action.EXECUTE_FAILED;
         }
 
         @JobRunnerItem("nothing")
@@ -70,6 +81,8 @@ class RunnerMethodsTest {
         assertEquals("from the interface", tester.run(Job.of("audit")).value());
         assertEquals("", tester.run(Job.of("nothing")).value());
         assertEquals(
+                Action.EXECUTE_FAILED, tester.run(Job.of("action")).result().action());
+        assertEquals(
                 Action.EXECUTE_LATER, tester.run(Job.of("order.ship")).result().action());
         assertEquals(Action.EXECUTE_LATER, tester.run(Job.of("订单")).result().action());
         assertTrue(tester.run(Job.of("broken"))
@@ -83,6 +96,14 @@ class RunnerMethodsTest {
         JobTester tester = JobTester.ofMethods(new Deferring());
         assertEquals("7", tester.run(Job.of("deferred").payload("7")).value());
         Result failure = tester.run(Job.of("deferred").payload("x")).result();
+        assertTrue(failure.error().startsWith("java.lang.NumberFormatException"));
+    }
+
+    @Test
+    void returnedListOfFuturesDeterminesTheOutcome() {
+        JobTester tester = JobTester.ofMethods(new Deferring());
+        assertEquals("[7]", tester.run(Job.of("parallel").payload("7")).value());
+        Result failure = tester.run(Job.of("parallel").payload("x")).result();
         assertTrue(failure.error().startsWith("java.lang.NumberFormatException"));
     }
 
