@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import logging
+import time
 from typing import Any
 
 from amqp.exceptions import RecoverableConnectionError
@@ -12,17 +13,21 @@ from celery.exceptions import ImproperlyConfigured, WorkerShutdown
 
 from ..._api._levels import CHECKPOINTS_LEVEL, level_error, read_level
 from ..._api._operation import perform
+from ..._api._request import Request
 from ...errors import NotAllowed, NotApplied
 from .. import _internals
 from .._apps import broker_url, check_settings, is_raftsman_url
 from .._broker._session import QueueSession
 from .._broker._transport import Transport
-from .._cluster import SCHEME, cluster_at
+from .._cluster import SCHEME, Cluster, cluster_at
 from . import _checks
 from ._cancellations import CancellationWatch, register_task
 from ._task_run import TaskRun
 
 logger = logging.getLogger("raftsman")
+
+#: `cluster init` sets the feature level just after the first election, so the leader is asked this often, once a second.
+_LEVEL_READS_MAX = 5
 
 
 def add_worker_steps(app: Celery) -> None:
@@ -93,12 +98,23 @@ def _on_connected(consumer: Any, connection: Any) -> None:
     transport.app, transport.name, transport.on_session_lost = consumer.app, consumer.hostname, _shut_down
     transport.is_starting, transport.prefetch_count = True, functools.partial(_internals.prefetch_count, consumer)
     try:
-        if perform(read_level(), transport.cluster.call) < CHECKPOINTS_LEVEL:
+        if not _has_feature_level(transport.cluster):
             _exit_with(level_error("Celery workers"))
     except NotAllowed as error:
         _exit_with(f"a Celery worker needs a token with the roles tasktracker and submitter: {error}")
     except NotApplied as error:
         raise RecoverableConnectionError(str(error)) from error
+
+
+def _has_feature_level(cluster: Cluster) -> bool:
+    """A JobTracker that has not joined its cluster yet reports the lowest level, so the leader must confirm a low one."""
+    if perform(read_level(), cluster.call) >= CHECKPOINTS_LEVEL:
+        return True
+    for _ in range(_LEVEL_READS_MAX):
+        if cluster.call(Request("POST", "/v1/clients", {"identity": "python-sdk"})).get("feature_level", 0) >= CHECKPOINTS_LEVEL:
+            return True
+        time.sleep(1)
+    return False
 
 
 def _before_ready(consumer: Any) -> None:
