@@ -1,5 +1,7 @@
 """Revokes through Celery and cancellations through Raftsman, in each state of a task."""
 
+import itertools
+
 import pytest
 from celery import chord, group
 from celery.exceptions import ChordError, TaskRevokedError
@@ -7,6 +9,7 @@ from celery.exceptions import ChordError, TaskRevokedError
 from python_kit import wait_until
 from raftsman.celery._broker._queues import revoke
 from raftsman.celery._cluster import cluster_at
+from raftsman.celery._worker._cancellations import TASK_NAME
 from shop import add, early, late, length
 
 
@@ -164,3 +167,45 @@ def test_a_revoke_needs_no_result_backend(site):
         site.redis.sadd(site.app.backend.get_key_for_task(queue), "a value of the wrong type")
     site.app.control.revoke(["a", "b"])
     assert [site.job(queue, queue)["state"] for queue in "ab"] == ["CANCELLED"] * 2
+
+
+def test_a_cancellation_keeps_only_an_outcome_of_its_own_job(site):
+    """After a restore, the backend has the outcomes of jobs that the cluster has not run."""
+    backend, expected, actual = site.app.backend, {}, {}
+    for state, stored, countdown in itertools.product(["SUCCESS", "FAILURE", "RETRY", "REVOKED"], ["before", "after"], [0, 3600]):
+        name, value = f"{state}-{stored}-{countdown}", 3 if state == "SUCCESS" else ValueError()
+        if stored == "before":
+            backend.store_result(name, value, state)
+        actual[name] = chord([add.s(1, 2).set(task_id=name, countdown=countdown), add.s(3, 4).set(queue="a")])(length.s())
+        if stored == "after":
+            backend.store_result(name, value, state)
+        is_kept = stored == "after" and state in ("SUCCESS", "FAILURE")
+        expected[name] = (state if is_kept or state == "SUCCESS" else "REVOKED", 0 if is_kept else 1)  # Redis keeps any SUCCESS.
+    site.cluster.command("job", "bulk", "cancel", "-g", f"{site.prefix}.celery", "--yes")
+    site.worker()
+    wait_for_earlier_cancellations(site)
+    counts = {name: site.redis.zcard(backend.get_key_for_group(result.parent.id, ".j")) for name, result in actual.items()}
+    assert {name: (backend.get_state(name), count) for name, count in counts.items()} == expected
+
+
+def test_a_cancellation_outlasts_the_job_that_announces_it(site):
+    result = add.delay(1, 2)
+    site.operate("cancel", result.id)
+    site.cluster.command("group", "pause", f"{site.prefix}.celery")
+    site.worker()
+    wait_until(lambda: site.count("ready"), pause_seconds=0.2)
+    site.operate("cancel", TASK_NAME)
+    site.cluster.command("group", "resume", f"{site.prefix}.celery")
+    wait_until(lambda: result.state == "REVOKED", pause_seconds=0.2)
+
+
+def test_a_backend_error_does_not_count_other_cancelled_members_twice(site):
+    site.configure("result_backend_transport_options = {'result_chord_ordered': False}")  # This list keeps duplicates.
+    result, backend = chord([add.s(1, 2).set(task_id=name, countdown=3600) for name in "abcdefgh"])(length.s()), site.app.backend
+    for name in "abc":
+        site.operate("cancel", name)
+    site.redis.sadd(backend.get_key_for_task("b"), "a value of the wrong type")
+    site.worker().wait_for_output("WRONGTYPE")
+    site.redis.delete(backend.get_key_for_task("b"))
+    assert site.ended(TASK_NAME)["state"] == "SUCCEEDED"
+    assert site.redis.llen(backend.get_key_for_group(result.parent.id, ".j")) == 3

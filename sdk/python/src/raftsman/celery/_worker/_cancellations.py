@@ -6,21 +6,27 @@ tasks records where the next range begins, and an idempotency key lets only one 
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import logging
 import threading
 from collections.abc import Iterator
+from datetime import timezone
 from typing import Any
 
-from celery import Celery, Task, signals
+from celery import Celery, Task, signals, states
+from celery.exceptions import NotRegistered
 
 from ..._api._operation import get, post
+from ..._api._request import Request
+from ..._encoding._serialization import decode_field, encode_field
 from ..._support._throttled_log import ThrottledLog
 from ...errors import NotFound, RaftsmanError
 from .._apps import broker_url
 from .._broker._fanout import is_shared
+from .._caller import current_claim
 from .._cluster import Cluster, cluster_at, describe, fit_name
-from .._internals import request_context
+from .._internals import parse_eta, request_context
 from .._messages import HEADERS, decode, from_job, template, to_job
 
 logger = logging.getLogger("raftsman")
@@ -37,7 +43,9 @@ def register_task(app: Celery) -> None:
 
     def revoke_cancelled(queue: str, since: str | None, until: str) -> int:
         cluster = cluster_at(broker_url(app.conf.broker_read_url))
-        return sum(_revoke(app, cluster, job["job_id"]) for job in _cancelled_jobs(cluster, queue, since, until))
+        job_ids = sorted(job["job_id"] for job in _cancelled_jobs(cluster, queue, since, until))
+        cursor = _Cursor(cluster)
+        return sum(_revoke(app, cluster, job_id, cursor) for job_id in job_ids if job_id > cursor.job_id)
 
     app.task(name=TASK_NAME, base=Task, acks_late=True, rate_limit=0, ignore_result=True, shared=False, lazy=False)(
         revoke_cancelled
@@ -81,15 +89,38 @@ class CancellationWatch:
         previous = cluster.find_job(group, TASK_NAME)
         if previous and not previous.get("end_time"):
             return False
-        start = max(since, previous["spec"]["params"].get("until", "") if previous else "") or None
+        start = max(since, _handled_until(previous) if previous else "") or None
         if not any(_cancelled_jobs(cluster, queue, start, None)):
             return True
         message = template(self._app, TASK_NAME, (queue, start, now), {}, {"routing_key": queue, "ignore_result": True})
         job = {**to_job(cluster, queue, message), **_JOB_OPTIONS}
-        job["params"]["until"] = now
+        job["params"].update(since=start or "", until=now)
         key = hashlib.sha256(f"{TASK_NAME} {group} {previous['job_id'] if previous else now[:16]}".encode()).hexdigest()
         cluster.call(post("jobs", body=job, request_id=key))
         return False
+
+
+class _Cursor:
+    """The last job whose chord this run has notified. A retry continues after it, because a backend may count it twice."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster, self._claim = cluster, current_claim() or {}
+        stored = cluster.call(Request("POST", "/v1/checkpoints/read", self._claim)).get("checkpoints")
+        self.job_id = decode_field(stored[0], "value").decode() if stored else ""
+        self._sequence = int(stored[0]["sequence"]) if stored else 0
+
+    def save(self, job_id: str) -> None:
+        self._sequence += 1
+        cursor = {**encode_field("value", job_id.encode()), "sequence": self._sequence}
+        with contextlib.suppress(RaftsmanError):  # Failing here would cause the second count.
+            self._cluster.call(Request("POST", "/v1/checkpoints/write", {**self._claim, "name": "notified", "cursor": cursor}))
+
+
+def _handled_until(job: dict[str, Any]) -> str:
+    """A bulk cancellation or a restore can drop the task itself. Its range is then still open."""
+    params = job["spec"]["params"]
+    is_open = job["state"] in ("CANCELLED", "SKIPPED") and "since" in params
+    return str(params.get("since" if is_open else "until", ""))
 
 
 def _cancelled_jobs(cluster: Cluster, queue: str, since: str | None, until: str | None) -> Iterator[dict[str, Any]]:
@@ -102,7 +133,7 @@ def _cancelled_jobs(cluster: Cluster, queue: str, since: str | None, until: str 
             yield job
 
 
-def _revoke(app: Celery, cluster: Cluster, job_id: str) -> bool:
+def _revoke(app: Celery, cluster: Cluster, job_id: str, cursor: _Cursor) -> bool:
     try:
         job = cluster.call(get("jobs", job_id))["job"]
         fields = from_job(job["spec"])
@@ -114,13 +145,32 @@ def _revoke(app: Celery, cluster: Cluster, job_id: str) -> bool:
     backend = (task or app).backend
     if job["state"] != "CANCELLED" or request.id is None:  # It has been retried, or is a schedule.
         return False
+    was_sent_again = _was_sent_again(cluster, job, str(request.id))
+    if not was_sent_again and _has_outcome(backend, job, request.id):
+        return False
     if body is None:
         logger.warning("cannot decode the cancelled job %s, so no chord is notified", job_id)
-    store_result = not (request.get("ignore_result") or _was_sent_again(cluster, job, str(request.id)))
+    store_result = not (request.get("ignore_result") or was_sent_again)
     backend.mark_as_revoked(request.id, "revoked", request=request, store_result=store_result)
+    if request.chord:
+        cursor.save(job_id)
     if task:
         signals.task_revoked.send(task, request=request, terminated=False, signum=None, expired=False)
     return True
+
+
+def _has_outcome(backend: Any, job: dict[str, Any], celery_id: str) -> bool:
+    """Whether the task has ended since its submit, as in the old cluster before a restore. Its chord has then counted it."""
+    try:
+        stored = backend.get_task_meta(celery_id, cache=False)
+        if stored["status"] not in (states.SUCCESS, states.FAILURE) or isinstance(stored["result"], NotRegistered):
+            return False
+        end_time = stored["date_done"]
+        if type(backend).__module__ == "django_celery_results.backends.database":  # It is a local time without USE_TZ.
+            end_time = end_time.astimezone(timezone.utc)
+        return bool(parse_eta(end_time) >= parse_eta(job["create_time"]))
+    except Exception:  # There may be no backend, and one unreadable result must not block the other jobs.
+        return False
 
 
 def _was_sent_again(cluster: Cluster, job: dict[str, Any], celery_id: str) -> bool:
