@@ -4,6 +4,7 @@ import { caller, parseError, PREFIX, queryString } from '../app/api.js'
 import { html } from '../app/html.js'
 import { t } from '../app/i18n.js'
 import { currentUrl } from '../app/route.js'
+import { notify } from './notifications.js'
 import { roleNames } from './permissions.js'
 
 /** @typedef {{consoles?: {url: string}[], proxy?: {logout_url: string}, problem?: string}} LoginOptions */
@@ -133,7 +134,7 @@ export function Account() {
 /** @param {{leave?: () => void}} props */
 function LogoutButton({ leave = () => location.reload() }) {
   const logout = async () => {
-    await send('/logout')
+    if (!(await send('/logout').catch(() => null))) return void notify('bad', t('unreachable'))
     // Drafts and unfinished bulk actions belong to the user who logs out.
     sessionStorage.clear()
     preferRole('')
