@@ -66,7 +66,8 @@ describe("checkpoints", { concurrency: true }, () => {
     const stop = new AbortController();
     const work = async (job: JobContext) => {
       await job.once("a", () => stop.abort());
-      await job.once("b", () => 1).catch(() => job.save("row", 2));
+      await job.save("row", 2).catch(() => {});
+      await job.once("b", () => 1).catch(() => job.save("past-b", 3));
     };
     const run = await runJob(task, work, undefined, { signal: stop.signal });
     assert.deepEqual([run.error, run.checkpoints?.map(({ name }) => name)], ["terminated", ["a", "row"]]);
