@@ -14,9 +14,6 @@ import (
 // pauseTick is how often a pause checks its condition.
 const pauseTick = 10 * time.Millisecond
 
-// workMargin is the factor by which the next unit of work may exceed the longest one so far.
-const workMargin = 1.5
-
 var errJobFailed = errors.New("the job function has failed")
 
 // openCalls has its own mutex, so that the end of an execution never waits for a request.
@@ -24,7 +21,6 @@ type openCalls struct {
 	mutex sync.Mutex
 	onces []string // The Once calls that may have started their function.
 
-	longestOnce time.Duration
 	// incomplete has the names of the Once calls, or nil for the job itself, in which a Once has failed after a stop request.
 	incomplete sync.Map
 
@@ -48,23 +44,6 @@ func (o *openCalls) running() []string {
 	o.mutex.Lock()
 	defer o.mutex.Unlock()
 	return slices.Clone(o.onces)
-}
-
-func (o *openCalls) noteDuration(start time.Time) {
-	o.mutex.Lock()
-	defer o.mutex.Unlock()
-	o.longestOnce = max(o.longestOnce, time.Since(start))
-}
-
-// stopIfDrainIsShort stops the job before a Once that the drain timeout would interrupt, because that work would repeat.
-func (e *Execution) stopIfDrainIsShort() {
-	c := &e.checkpoints
-	c.open.mutex.Lock()
-	isAlone, needed := len(c.open.onces) == 1, time.Duration(workMargin*float64(c.open.longestOnce))
-	c.open.mutex.Unlock()
-	if isAlone && c.restarter != nil && !c.order.isMarked.Load() && c.restarter.drainEndsWithin(needed) {
-		e.cancel(ErrShutdown)
-	}
 }
 
 // checkCanStart also applies to a context that is detached from that of the job.

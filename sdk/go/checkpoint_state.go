@@ -32,8 +32,8 @@ type checkpointState struct {
 	open  openCalls
 	order waitOrder
 
-	// restarter is the session through which the run can go back to the cluster. It is nil if the run may be at most once.
-	restarter *session
+	// mayRestart is set if the JobTracker has reported that the job lacks the at-most-once option.
+	mayRestart bool
 
 	// mutex is held while a wait is sent, so that no Once starts whose result the parked run could not store.
 	mutex     sync.Mutex
@@ -66,8 +66,6 @@ func (e *Execution) once(ctx context.Context, name string, function func(context
 			delete(c.entries, name)
 		}
 	}()
-	e.stopIfDrainIsShort()
-	defer c.open.noteDuration(time.Now())
 	// The call is now listed as running, so a concurrent failure of the job cannot miss it.
 	if err := e.checkCanStart(ctx); err != nil {
 		return nil, err

@@ -63,8 +63,7 @@ type WorkFunc[P, R any] func(ctx context.Context, job *Execution, payload P) (R,
 // decoded, unless [Decoding.RetryUndecodable] is set.
 func (d Definition[P, R]) Handler(work WorkFunc[P, R]) Handler {
 	return func(ctx context.Context, job *Execution) ([]byte, error) {
-		if d.Defaults.AtMostOnce && job.checkpoints.restarter != nil {
-			job.checkpoints.restarter = nil
+		if d.Defaults.AtMostOnce && job.checkpoints.mayRestart {
 			job.Log("WARN", "the job is defined as at most once, but was submitted without that option and can start again;"+
 				" to protect every run, call job.AtMostOnce")
 		}

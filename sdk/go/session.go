@@ -291,9 +291,7 @@ func (s *session) start(pushed *push, handler Handler) {
 	job.steps.backend = clusterSteps{s, job.ID}
 	job.checkpoints.needsRead, job.checkpoints.scope = pushed.HasCheckpoints, pushed.CheckpointScope
 	job.checkpoints.order.runTimeout = time.Duration(pushed.RunTimeout)
-	if pushed.IsAtMostOnce != nil && !*pushed.IsAtMostOnce {
-		job.checkpoints.restarter = s
-	}
+	job.checkpoints.mayRestart = pushed.IsAtMostOnce != nil && !*pushed.IsAtMostOnce
 	release := s.begin(job.Execution, time.Duration(pushed.RunTimeout))
 	s.running[job.ID] = job
 	s.spawn(func() { s.report(job.ID, &job.log, job.verdict) })

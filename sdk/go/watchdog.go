@@ -59,12 +59,6 @@ func (s *session) stopExpiredJobs(now time.Time) (unstoppable, overdue []*runnin
 	return unstoppable, overdue, s.limits
 }
 
-func (s *session) drainEndsWithin(duration time.Duration) bool {
-	s.mutex.Lock()
-	defer s.mutex.Unlock()
-	return hasPassed(s.drainUntil, -duration, time.Now())
-}
-
 func (s *session) abandon(job *runningJob, end verdict, message string) {
 	if s.settle(job, end) {
 		job.appLogger().Error(message)

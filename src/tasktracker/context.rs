@@ -58,8 +58,6 @@ pub(super) struct StopSignal {
     pub(super) checkpoints: CheckpointSlot,
     /// How long the `once` calls of a failed runner may continue.
     pub(super) grace: Duration,
-    /// When the drain that has begun will stop the execution.
-    pub(super) drain_deadline: Mutex<Option<Instant>>,
     /// The last reported progress and total, which each checkpoint stores.
     pub(super) progress: Mutex<(u64, u64)>,
 }
@@ -73,10 +71,6 @@ impl StopSignal {
     pub(super) fn request_stop(&self, cause: StopCause) {
         let _ = self.cause.set(cause);
         self.requested.notify_waiters();
-    }
-
-    pub(super) fn is_stopped_by_drain(&self) -> bool {
-        self.cause.get() == Some(&StopCause::Draining)
     }
 
     async fn requested(&self) {

@@ -177,16 +177,6 @@ impl RunnerPool {
         }
     }
 
-    pub(super) fn set_drain_deadline(&self, deadline: Instant) {
-        for active in self.active.values() {
-            *active.stop.drain_deadline.lock() = Some(deadline);
-        }
-    }
-
-    pub(super) fn is_stopped_by_drain(&self, execution: ExecutionId) -> bool {
-        self.active.get(&execution).is_some_and(|active| active.stop.is_stopped_by_drain())
-    }
-
     /// Drops the future of an execution at its next await.
     pub(super) fn kill(&self, execution: ExecutionId) {
         if let Some(active) = self.active.get(&execution) {

@@ -245,11 +245,6 @@ impl EventLoop {
         self.reconnect_if_stalled(now, &mut effects);
         self.continue_move(&mut effects);
         self.open_if_due(&mut effects);
-        if let Some(deadline) =
-            self.session.drain_deadline().and_then(|at| self.started_at.checked_add(at.into()))
-        {
-            self.pool.set_drain_deadline(deadline);
-        }
         self.session.flush(now, &mut effects);
         // A send can lose the stream, which produces further effects.
         while !effects.is_empty() {
@@ -476,9 +471,6 @@ impl EventLoop {
         failpoint("tracker::ended");
         self.collect_output(effects);
         for end in ended.drain(..) {
-            if self.pool.is_stopped_by_drain(end.execution) {
-                self.session.note_early_stop(end.execution);
-            }
             let lines = self.pool.remove(end.execution);
             self.on(Event::Ended(end, lines), effects);
         }

@@ -6,7 +6,6 @@
 //! tests of runners.
 
 mod calls;
-mod early_stop;
 mod ending;
 mod in_memory;
 mod receive;
@@ -61,8 +60,7 @@ impl JobContext {
                 Once::Stored(value) => Ok(value),
                 Once::Running(running) => {
                     let working = async { self.encode_checkpoint(name, &work().await?) };
-                    let value =
-                        self.checkpoints().do_work(name, ENCLOSING_ONCE.scope(name.into(), working)).await?;
+                    let value = ENCLOSING_ONCE.scope(name.into(), working).await?;
                     running.store(value).await
                 }
             }

@@ -15,7 +15,6 @@ use raftsman_protocol::pb;
 use tokio::sync::{OnceCell, RwLock};
 use tokio::task;
 
-use super::early_stop::WorkTimes;
 use super::wait_order::WaitOrder;
 use crate::workflow::LinkError;
 use crate::{JobError, JobResult};
@@ -32,7 +31,6 @@ pub(super) struct State {
     pub(super) turn: RwLock<()>,
     pub(super) names: Mutex<Names>,
     pub(super) waits: Mutex<WaitOrder>,
-    pub(super) work_times: Mutex<WorkTimes>,
     pub(super) has_job_failed: AtomicBool,
     pub(super) has_job_ended: AtomicBool,
     /// Whether a stop has kept work from starting.
@@ -156,10 +154,6 @@ impl Names {
 
     pub(super) fn running_once(&self) -> Option<String> {
         self.running.first().cloned()
-    }
-
-    pub(super) fn running_count(&self) -> usize {
-        self.running.len()
     }
 
     pub(super) fn is_running(&self, name: &str) -> bool {

@@ -76,17 +76,6 @@ impl Session {
         }
     }
 
-    pub(crate) fn drain_deadline(&self) -> Option<Millis> {
-        self.draining.as_ref().map(|draining| draining.until)
-    }
-
-    /// Records that an execution has stopped itself before the drain timeout, so that it is returned to the cluster.
-    pub(crate) fn note_early_stop(&mut self, execution: ExecutionId) {
-        if let Some(running) = self.running.get_mut(&execution.as_u64()) {
-            running.stopping.get_or_insert(StopCause::Draining);
-        }
-    }
-
     /// Handles an operator's drain. The cluster stops dispatching by itself, so the TaskTracker acts only if
     /// it must also exit.
     pub(super) fn on_drain(&mut self, request: &pb::Drain, now: Millis) {

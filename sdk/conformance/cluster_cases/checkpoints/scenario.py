@@ -253,12 +253,6 @@ class Scenario:
             case _:
                 raise ValueError(f"unknown action {action}")
 
-    def do_begin_drain(self, after_seconds: float) -> None:
-        """The delay is a lower bound for the duration of the running call."""
-        time.sleep(after_seconds)
-        self.worker.program.driver.signal("TERM")
-        self.do_get(f"nodes?node_group={self.worker.group}", {"nodes": [{"draining": True}]})
-
     def do_switch(self, _: bool) -> None:
         """Makes the execution before the current one the current one."""
         self.executions.append(self.executions.pop(-2))

@@ -70,10 +70,6 @@ class JobContext:
     """The context of one execution, which is passed to the job's function."""
 
     _progress: tuple[int, int] | None = None
-    #: The monotonic time at which a drain times out. It is set only if the run may start again.
-    _drain_until = float("inf")
-    #: Whether the job has stopped before that time, and whether the SDK may interrupt its loop.
-    _has_stopped_early = _may_interrupt_loop = False
 
     def __init__(self, push: dict[str, Any], log_buffer: JobLogBuffer) -> None:
         self._push, self._job_log = push, log_buffer
@@ -228,7 +224,6 @@ class JobContext:
         """Replaces the cursor `name`, and returns after the commit. The value is encoded like a result."""
         checkpoints = self._checkpoints()
         checkpoints.save(name, checkpoints.encode(name, value))
-        checkpoints.end_batch(name)
 
     async def save_async(self, name: str, value: Any) -> None:
         """Like `save`, for async jobs."""
@@ -381,10 +376,6 @@ class JobContext:
         This becomes true after a cancellation, a termination or the run timeout, and when the TaskTracker loses contact with
         the cluster or its drain timeout expires.
         """
-        self._may_interrupt_loop = False  # The job chooses where it stops.
-        return self._observe_stop()
-
-    def _observe_stop(self) -> bool:
         if self._stop.is_set():
             self._stop_observed = True
         return self._stop_observed

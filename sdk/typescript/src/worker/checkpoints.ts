@@ -55,8 +55,6 @@ const VALUE_BYTES_MAX = 65_536;
 const STORE_GRACE_MS = 1000;
 /** The limit of a wait's pause for one `once`. It ends a deadlock. */
 const ONCE_PAUSE_MS_MAX = 600_000;
-/** The factor by which the next unit of work may exceed the longest one so far. */
-const WORK_MARGIN = 1.5;
 
 const VALUE_CHECKS: is.Checks<CheckpointOptions<unknown>> = { codec: checkCodec, validate: checkValidator };
 const RACE_CHECKS: is.Checks<RaceOptions> = { abortSignal: is.signal };
@@ -75,7 +73,6 @@ export class Checkpoints {
   /** The `once` calls that have started their function. */
   readonly #onces = new Set<string>();
   readonly #order: WaitOrder;
-  #longestOnceMs = 0;
   #hasJobReturned = false;
   /** What calls throw after the job's function has failed. */
   #closed?: Error;
@@ -92,7 +89,6 @@ export class Checkpoints {
     private readonly log: JobLog,
     private readonly signal: AbortSignal,
     runTimeoutMs: number,
-    private readonly stopUnlessTimeFor?: (workMs: number) => void,
   ) {
     this.#order = new WaitOrder(runTimeoutMs);
   }
@@ -108,9 +104,7 @@ export class Checkpoints {
       return entry;
     });
     if (!claimed.stored) {
-      const startedAt = performance.now();
       try {
-        if (this.#onces.size === 1 && !this.#order.isMarked) this.stopUnlessTimeFor?.(WORK_MARGIN * this.#longestOnceMs);
         this.#checkCanStart();
         const value = await enclosingOnce.run(name, work);
         this.#checkIsComplete(name);
@@ -121,7 +115,6 @@ export class Checkpoints {
         throw error;
       } finally {
         this.#onces.delete(name);
-        this.#longestOnceMs = Math.max(this.#longestOnceMs, performance.now() - startedAt);
       }
     }
     return this.#decode(claimed.stored, options);

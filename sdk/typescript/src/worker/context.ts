@@ -64,7 +64,6 @@ export class JobContext<Payload = unknown> {
   readonly #member?: Member;
   readonly #log: JobLog;
   readonly #channel: StepChannel;
-  readonly #stopUnlessTimeFor?: (workMs: number) => void;
   #checkpoints?: Checkpoints;
 
   /** @internal */
@@ -74,7 +73,7 @@ export class JobContext<Payload = unknown> {
     readonly payload: Payload,
     /** Aborted after a cancellation, the run timeout, a lost connection or the drain timeout. Its reason is a `Stopped`. */
     readonly signal: AbortSignal,
-    output: { log: JobLog; channel: StepChannel; member?: Member; stopUnlessTimeFor?: (workMs: number) => void },
+    output: { log: JobLog; channel: StepChannel; member?: Member },
   ) {
     this.#member = output.member;
     this.jobId = push.job_id;
@@ -89,7 +88,6 @@ export class JobContext<Payload = unknown> {
     this.#push = push;
     this.#log = output.log;
     this.#channel = output.channel;
-    this.#stopUnlessTimeFor = output.stopUnlessTimeFor;
   }
 
   /** @internal Names this execution in its submits, which a full node group still accepts. */
@@ -243,8 +241,7 @@ export class JobContext<Payload = unknown> {
 
   #openCheckpoints(): Checkpoints {
     const timeoutMs = milliseconds(this.#push.run_timeout || Infinity);
-    const needsRead = Boolean(this.#push.has_checkpoints);
-    this.#checkpoints ??= new Checkpoints(needsRead, this.#channel.call, this.#log, this.signal, timeoutMs, this.#stopUnlessTimeFor);
+    this.#checkpoints ??= new Checkpoints(Boolean(this.#push.has_checkpoints), this.#channel.call, this.#log, this.signal, timeoutMs);
     return this.#checkpoints;
   }
 }

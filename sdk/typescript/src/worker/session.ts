@@ -258,12 +258,7 @@ export class Session {
     this.#running.set(push.execution, execution);
     const channel = new StepChannel(this.#stepCall(push.execution, signal));
     if (push.at_most_once === false && runner.definition.defaults.atMostOnce) log.add("WARN", UNPROTECTED_WARNING);
-    const stopUnlessTimeFor = (workMs: number) => {
-      const mayRestart = push.at_most_once === false && !runner.definition.defaults.atMostOnce;
-      if (mayRestart && performance.now() + workMs >= this.#drainUntil) stop(execution, "DRAINING");
-    };
-    const environment = { signal, log, channel, limits: this.#limits, member: this.settings.member, stopUnlessTimeFor };
-    const completion = await execute(runner, push, environment);
+    const completion = await execute(runner, push, { signal, log, channel, limits: this.#limits, member: this.settings.member });
     if (this.#abandoned.delete(execution)) return;
     const wasInterrupted = ["DISCONNECTED", "DRAINING"].includes((signal.reason as Stopped | undefined)?.code ?? "");
     if (wasInterrupted && completion.outcome.action === "EXECUTE_EXCEPTION") this.#interrupt(execution);

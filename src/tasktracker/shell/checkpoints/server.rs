@@ -20,8 +20,6 @@ use crate::{JobContext, JobResult, SignalTimeout};
 const CONNECTIONS_MAX: usize = 256;
 /// How long a wait gives the processes of concurrent waits to start.
 const WAIT_DELAY: Duration = Duration::from_millis(250);
-/// How long the last save before a stop delays its response, so that the script gets SIGTERM before its next batch.
-const STOP_DELAY: Duration = Duration::from_millis(500);
 const CALLER_LOST: &str =
     "`raftsman checkpoint` was killed or sent an unknown request, so the script was stopped";
 
@@ -97,17 +95,8 @@ async fn perform(caller: &mut Connection, context: &JobContext) -> JobResult<Opt
     let checkpoints = context.checkpoints();
     Ok(match caller.receive().await.context(CALLER_LOST)? {
         Request::Once { name } => once(caller, context, &name).await?,
-        Request::Save { name, value } => {
-            checkpoints.save(&name, value).await?;
-            if checkpoints.stop_after_save(&name) {
-                tokio::time::sleep(STOP_DELAY).await;
-            }
-            None
-        }
-        Request::Load { name } => {
-            checkpoints.note_load(&name);
-            checkpoints.load(&name).await?
-        }
+        Request::Save { name, value } => checkpoints.save(&name, value).await.map(|()| None)?,
+        Request::Load { name } => checkpoints.load(&name).await?,
         Request::Wait { name, time } => {
             let open = OpenWait::new(context, &name, Operation::Wait(duration(time.into())));
             wait(caller, context, open).await.map(|_| None)?
@@ -157,11 +146,8 @@ async fn once(caller: &mut Connection, context: &JobContext, name: &str) -> JobR
         Once::Stored(value) => return Ok(Some(value)),
         Once::Running(running) => running,
     };
-    let command = async {
-        caller.send(&None::<Bytes>).await.context(CALLER_LOST)?;
-        caller.receive::<OnceEnd>().await.context(CALLER_LOST)
-    };
-    match checkpoints.do_work(name, command).await? {
+    caller.send(&None::<Bytes>).await.context(CALLER_LOST)?;
+    match caller.receive().await.context(CALLER_LOST)? {
         OnceEnd::Succeeded { stdout } => running.store(stdout).await.map(Some),
         OnceEnd::Failed => Ok(None),
         OnceEnd::TooMuchOutput { bytes } => checkpoints.check_size(name, bytes).map(|()| None),

@@ -24,13 +24,11 @@ from typing import Any, Callable, NoReturn
 from .._api._levels import UNSUPPORTED_REASONS, level_error
 from .._api._transport import RequestAborted
 from .._encoding import _serialization
-from .._support import _loop_end
 from .._support._open_calls import TICK, Wait, pause_while
 from .._support._wait_for import TIMEOUT_WARNING, is_inside_timeout
 from .._support._wait_order import HEAD_START, IDLE_WARNING, RACE_ADVICE, WaitOrder
 from ..context import Failed, JobContext, Parked, SignalTimeout, Stopped
 from ..errors import Rejected, UnreadableValue
-from . import _django
 from ._job_function import result_type
 from ._schedules import milliseconds
 from ._transactions import UNCOMMITTED, Transactions, crash_problem
@@ -46,8 +44,6 @@ _STORE_GRACE, _STORE_RETRY_DELAY = 1.0, 0.05
 _ONCE_PAUSE_MAX = 600.0
 #: How long, in seconds, a wait outside the job's own thread gives the threads of concurrent waits to start.
 _THREAD_DELAY = 0.25
-#: The factor by which the next unit of work may exceed the longest one so far.
-_WORK_MARGIN = 1.5
 _UNPRINTABLE = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
 _CALL_BY_KIND = {"RESULT": "once", "CURSOR": "save or load", "WAIT": "wait", "SIGNAL": "receive"}
 
@@ -79,11 +75,6 @@ class Checkpoints:
         self.has_job_failed = self.has_skipped_work = False
         #: The `once` calls, or "" for the job itself, in which a `once` has failed after a stop request.
         self._incomplete: set[str] = set()
-        self._loaded_cursors: set[str] = set()
-        #: The longest `once` and the longest time between two saves of a cursor, in seconds.
-        self._longest_once = self._longest_batch = 0.0
-        self._opened_at = time.monotonic()
-        self._saved_at: dict[str, float] = {}
         self._sequences: dict[str, int] = {}
         #: The class and message of the exception that decides the outcome.
         self._ending: tuple[type[BaseException], str] | None = None
@@ -125,21 +116,9 @@ class Checkpoints:
         with self._lock:
             self._stored[name] = max(checkpoint, self._stored.get(name, checkpoint), key=_sequence)
 
-    def end_batch(self, name: str) -> None:
-        """Ends the loop that has saved a cursor if the job must stop, because an interrupted batch would repeat."""
-        job, now = self._job, time.monotonic()
-        if not job._may_interrupt_loop or threading.get_ident() != job._thread or name not in self._loaded_cursors:
-            return
-        self._longest_batch = max(self._longest_batch, now - self._saved_at.get(name, self._opened_at))
-        self._saved_at[name] = now
-        is_last_cursor = name == next(reversed(self._saved_at)) and len(self._saved_at) == len(self._loaded_cursors)
-        if is_last_cursor and (job._stop.is_set() or self._lacks_time_for(self._longest_batch)):
-            _loop_end.call_after_pass(self._stop_loop)
-
     def load(self, name: str, returns: Any) -> Any:
         with self._lock:
             checkpoint = self._claim(name, "CURSOR")
-            self._loaded_cursors.add(name)
         checkpoint = self.transactions.deferred_cursor(name) or checkpoint
         return None if checkpoint is None else self._decode(name, checkpoint, returns)
 
@@ -273,25 +252,9 @@ class Checkpoints:
             await asyncio.wait([storing])  # The effect has happened, so the call stays open until it is stored.
             raise
 
-    def _stop_loop(self) -> None:
-        job = self._job
-        if job._may_interrupt_loop and not (
-            job._stop_observed or self.onces or self.is_at_most_once or _django.is_in_transaction()
-        ):
-            self._stop_early()
-            self._check_can_start()
-
-    def _lacks_time_for(self, work: float) -> bool:
-        return time.monotonic() + _WORK_MARGIN * work >= self._job._drain_until and not self.is_at_most_once
-
-    def _stop_early(self) -> None:
-        if not self._job._stop.is_set():
-            self._job._reason, self._job._has_stopped_early = "stopped: the tasktracker is draining", True
-            self._job._stop.set()
-
     def _check_can_start(self) -> None:
         self._check_has_not_failed()
-        if self._job._observe_stop():
+        if self._job.cancelled:
             self.has_skipped_work = True
             raise Stopped(self._job._reason)
 
@@ -301,10 +264,8 @@ class Checkpoints:
 
     @contextlib.contextmanager
     def _inside_once(self, name: str) -> Iterator[None]:
-        enclosing, token, started_at = _enclosing_once.get(), _enclosing_once.set(name), time.monotonic()
+        enclosing, token = _enclosing_once.get(), _enclosing_once.set(name)
         try:
-            if self._lacks_time_for(self._longest_once) and len(self.onces) == 1 and not _django.is_in_transaction():
-                self._stop_early()
             self._check_can_start()  # The call is already listed as running, so a concurrent stop cannot miss it.
             yield
         except BaseException:
@@ -314,7 +275,6 @@ class Checkpoints:
             raise
         finally:
             del self.onces[name]
-            self._longest_once = max(self._longest_once, time.monotonic() - started_at)
             _enclosing_once.reset(token)
 
     def _wait_steps(self, wait: Wait, blocked_thread: int | None) -> Iterator[float | Callable[[], None]]:
@@ -348,7 +308,7 @@ class Checkpoints:
             self._reject_wait(wait, once)
         # The winner of a race may work for any length of time.
         if wait.name not in self._order.preceded_by:
-            if not (yield from pause_while(lambda: once in self.onces and not self._job._observe_stop(), _ONCE_PAUSE_MAX)):
+            if not (yield from pause_while(lambda: once in self.onces and not self._job.cancelled, _ONCE_PAUSE_MAX)):
                 self._reject_wait(wait, once)
             self._check_can_start()
         self._order.note_activity(HEAD_START)

@@ -1,8 +1,8 @@
 """The child's side of `pool="processes"`. It loads the tracker and runs one execution at a time in its main thread.
 
-The parent sends a `ChildSetup`, and then `run`, `drain` and `stop` messages; it closes the connection to end the child. The child
+The parent sends a `ChildSetup`, and then `run` and `stop` messages; it closes the connection to end the child. The child
 sends `step` before each start hook, `ready` or `failed` once, `line` and `progress` for the job log, `record` for the
-application's log, `stopped_early` and `done`. Items, returned steps, inputs and checkpoints go directly to the cluster.
+application's log, and `done`. Items, returned steps, inputs and checkpoints go directly to the cluster.
 """
 
 from __future__ import annotations
@@ -20,7 +20,6 @@ import resource
 import signal
 import sys
 import threading
-import time
 import traceback
 from collections.abc import Mapping
 from multiprocessing.connection import Connection
@@ -157,8 +156,6 @@ class _Parent:
     def report_outcome(self, execution: Execution, result: dict[str, Any], *, has_left_work: bool = False) -> None:
         execution.log_buffer.close()
         _flush_output()
-        if execution.job._has_stopped_early:
-            self.send("stopped_early")
         self.send("done", result, execution.job._stop_observed, _resident_bytes(), has_left_work)
 
 
@@ -234,8 +231,6 @@ def _receive(parent: _Parent, groups: Mapping[str, _Group], executions: queue.Si
                 execution = Execution(push, function, _ForwardingLog(parent), limits, open_channel)
                 execution.grace = grace
                 executions.put(execution)
-            elif execution and name == "drain":
-                execution.set_drain_deadline(time.monotonic() + values[0])
             elif execution:
                 execution.request_stop(*values)
     except (EOFError, OSError):

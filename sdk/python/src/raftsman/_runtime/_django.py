@@ -96,11 +96,6 @@ def connections() -> list[Any]:
     return found
 
 
-def is_in_transaction() -> bool:
-    """Returns whether an exception in this thread would cause a rollback."""
-    return any(connection.in_atomic_block for connection in connections())
-
-
 def _database() -> Any:
     """The module `django.db`, if the application uses it."""
     database = sys.modules.get("django.db")

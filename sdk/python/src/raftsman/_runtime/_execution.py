@@ -20,7 +20,6 @@ from typing import Any, Callable
 
 from .._api._transport import RequestAborted
 from .._encoding._time_format import now
-from .._support import _loop_end
 from .._support._open_calls import TICK, pause_while, sleep, sleep_async
 from ..context import Failed, JobContext, Killed, Parked, Stopped
 from ..errors import Rejected, UnreadableValue
@@ -96,7 +95,6 @@ class Execution:
     def _run_in_context(self, on_finished: Callable[[Execution, dict[str, Any]], None]) -> None:
         start_time = now()
         self._prepare_context()
-        self.job._may_interrupt_loop = self._job_function.interrupt and not self._job_function.may_return_coroutine
         with _django.restore_locale():
             self._thread = threading.get_ident()
             try:
@@ -107,7 +105,6 @@ class Execution:
                 self._detach_thread()
             except (Stopped, Killed):
                 self._detach_thread()
-            _loop_end.cancel()
             if isinstance(ended, BaseException):
                 sleep(self._settle())
             # A failure is logged only now, because an injected exception could leave a lock of `logging` held.
@@ -163,11 +160,6 @@ class Execution:
             self.log_buffer.add_line("WARN", _UNPROTECTED_WARNING)
         current.set(self.job)
         self.job._thread = threading.get_ident()
-
-    def set_drain_deadline(self, deadline: float) -> None:
-        """Lets the job stop before work that the drain timeout would interrupt, unless the run may be at most once."""
-        if self.job._push.get("at_most_once") is False and not self._job_function.is_at_most_once:
-            self.job._drain_until = deadline
 
     def stop(self, cause: StopCause, reason: str, grace: float) -> None:
         """Asks the job to stop, and starts the grace period. Only the first request has an effect."""
@@ -305,8 +297,6 @@ class Execution:
         return _job_function.success_outcome(None if isinstance(value, Steps) else value, self._limits[0])
 
     def _failure_outcome(self, error: BaseException) -> dict[str, Any]:
-        if self.job._has_stopped_early:
-            self.cause = self.cause or StopCause.DRAINING
         ending = self.job._ending()
         if isinstance(ending, Parked):
             return {"action": "EXECUTE_LATER"}

@@ -324,11 +324,8 @@ class ProcessExecution(Execution):
                 self._child = None
 
     def _relay(self, child: _Child) -> dict[str, Any]:
-        has_sent_stop, drain_until = False, float("inf")
+        has_sent_stop = False
         while True:
-            if self.job._drain_until < drain_until:
-                drain_until = self.job._drain_until
-                child.send(("drain", drain_until - time.monotonic()))
             if self.cause is not None and not has_sent_stop:
                 has_sent_stop = True
                 child.send(("stop", self.cause, self.job._reason, self.grace))
@@ -339,8 +336,6 @@ class ProcessExecution(Execution):
                 self.log_buffer.progress(*values)
             elif name == "record":
                 _log_record(*values)
-            elif name == "stopped_early":
-                self.cause, has_sent_stop = self.cause or StopCause.DRAINING, True
             elif name == "exited":
                 return self._outcome_of_exit(child.process.pid, values[0])
             elif name == "done":

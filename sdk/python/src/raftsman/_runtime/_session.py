@@ -180,8 +180,6 @@ class Session:
         timeout = self._drain_timeout if timeout is None else timeout
         for session in self._sessions:
             session._drain_until = min(session._drain_until, time.monotonic() + timeout)
-            for execution in session._running.copy().values():
-                execution.set_drain_deadline(session._drain_until)
             session._draining = True
 
     def _run_essential(self, loop: Callable[[], None]) -> None:

@@ -32,19 +32,15 @@ final class CheckpointCalls {
     private static final String TRANSACTION_WARNING =
             " would survive a rollback of the open transaction; put transactions inside once, and save after them";
 
-    /** The factor by which the next unit of work may exceed the longest one so far. */
-    private static final double WORK_MARGIN = 1.5;
-
     private final CheckpointStore store;
     private final Payloads payloads;
     private final Map<String, CheckpointKind> usedNames = new HashMap<>();
-    private final Execution job;
+    private final JobContext job;
     private final OpenCalls open = new OpenCalls();
     private final WaitOrder order;
     /** The threads in which a once has failed after a stop request. */
     private final Set<Thread> incomplete = ConcurrentHashMap.newKeySet();
 
-    private volatile long longestOnceNanos;
     private volatile boolean isParked;
     private volatile RuntimeException failure;
     private volatile boolean hasJobFailed;
@@ -53,7 +49,7 @@ final class CheckpointCalls {
     /** The reason of the stop that has kept work from starting, or null. */
     private volatile String skipReason;
 
-    CheckpointCalls(CheckpointStore store, WaitOrder order, Payloads payloads, Execution job) {
+    CheckpointCalls(CheckpointStore store, WaitOrder order, Payloads payloads, JobContext job) {
         this.store = store;
         this.payloads = payloads;
         this.job = job;
@@ -76,12 +72,7 @@ final class CheckpointCalls {
             }
             open.onces.put(name, Thread.currentThread());
         }
-        long startNanos = MonotonicClock.now();
         try {
-            // A stop would roll back the open transaction, and with it the work of earlier calls.
-            if (open.onces.size() == 1 && !order.isMarked() && !SpringTransactions.isActive()) {
-                job.stopUnlessTimeFor((long) (WORK_MARGIN * longestOnceNanos));
-            }
             // The call is already listed as running, so a concurrent stop cannot miss it.
             requireNoStop();
             T value = work.run();
@@ -89,7 +80,6 @@ final class CheckpointCalls {
         } finally {
             synchronized (this) {
                 open.onces.remove(name);
-                longestOnceNanos = Math.max(longestOnceNanos, MonotonicClock.now() - startNanos);
                 if (stored == null) {
                     usedNames.remove(name);
                     if (job.cancelReason() != null) {

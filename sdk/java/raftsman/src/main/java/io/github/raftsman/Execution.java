@@ -34,9 +34,6 @@ final class Execution implements JobContext, BizLogger {
     /** Null until the first checkpoint call. */
     private volatile CheckpointCalls checkpoints;
 
-    /** False if the run may be at most once. */
-    volatile boolean mayRestart;
-
     private Thread thread;
     private volatile String cancelReason;
     private boolean shouldReturn;
@@ -63,15 +60,11 @@ final class Execution implements JobContext, BizLogger {
         /** Signals that new log lines or progress are ready to send. */
         void signalUpdate();
 
-        /** Stops the execution if the drain timeout would interrupt work of this length, which would then repeat. */
-        default void stopUnlessTimeFor(Execution execution, long workNanos) {}
-
         StepChannel openChannel(String token, Supplier<String> cancelReason);
     }
 
     Execution(Map<String, Object> push, JobRunner runner, int logBytesMax, Owner owner) {
         this.push = push;
-        this.mayRestart = Boolean.FALSE.equals(push.get("at_most_once"));
         this.token = Json.text(push, "execution", "0");
         this.params = Json.stringMap(push, "params");
         byte[] payload = Json.bytes(push, "payload");
@@ -222,10 +215,9 @@ final class Execution implements JobContext, BizLogger {
         }
     }
 
-    void stopUnlessTimeFor(long workNanos) {
-        if (mayRestart) {
-            owner.stopUnlessTimeFor(this, workNanos);
-        }
+    /** Returns whether the JobTracker has reported that the job lacks the at-most-once option. */
+    boolean mayRestart() {
+        return Boolean.FALSE.equals(push.get("at_most_once"));
     }
 
     /** Delivers the interrupt of a stop request, unless running work can still be stored. */

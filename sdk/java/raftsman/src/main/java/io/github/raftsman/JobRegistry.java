@@ -109,8 +109,7 @@ final class JobRegistry {
             return runner;
         }
         return job -> {
-            if (job instanceof Execution && ((Execution) job).mayRestart) {
-                ((Execution) job).mayRestart = false;
+            if (job instanceof Execution && ((Execution) job).mayRestart()) {
                 String problem = "the job is defined as at most once, but was submitted without that option";
                 job.bizLogger().warn(problem + " and can start again; to protect every run, call job.atMostOnce()");
             }

@@ -209,8 +209,8 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
             execution.cancel("cut off from the cluster", true, INTERRUPT_GRACE);
         } else if (execution.isOverdue()) {
             execution.cancel("timed out after " + Json.duration(execution.timeout()), false, terminateGrace());
-        } else {
-            stopUnlessTimeFor(execution, 0);
+        } else if (isDraining && MonotonicClock.hasPassed(drainDeadline)) {
+            execution.cancel("the TaskTracker is shutting down", true, INTERRUPT_GRACE);
         }
         execution.interruptIfDue();
         String frame = execution.stuckFrame();
@@ -249,13 +249,6 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
         failure = cause;
         LOG.error("TaskTracker " + identity + " is shutting down", cause);
         Threads.start(threadName("close"), this::close);
-    }
-
-    @Override
-    public void stopUnlessTimeFor(Execution execution, long workNanos) {
-        if (isDraining && MonotonicClock.hasPassed(drainDeadline - workNanos)) {
-            execution.cancel("the TaskTracker is shutting down", true, INTERRUPT_GRACE);
-        }
     }
 
     /** Stops accepting new jobs. A later call can shorten the drain deadline but not extend it. */

@@ -105,10 +105,6 @@ final class WaitOrder {
         isMarked = true;
     }
 
-    synchronized boolean isMarked() {
-        return isMarked;
-    }
-
     /** Returns whether the waits that remain after the first one may park the run. */
     synchronized boolean mayPark() {
         return !isMarked && isIdle();
