@@ -115,3 +115,20 @@ def test_every_failure_is_reported_and_frees_its_slot(failure: type[BaseExceptio
         with JobClient(tracker.address).listen("shop", async_handler if is_async else handler, concurrency=1), group.changed:
             assert group.changed.wait_for(lambda: not group.pending, TIMEOUT)
     assert [error.split(":")[0] for error in group.errors] == [failure.__name__] * 2
+
+
+def test_feedback_is_not_acknowledged_before_its_handler_has_run() -> None:
+    group, handled = Group("1.0/0"), []
+
+    async def record(feedback: Feedback) -> None:
+        handled.append(feedback.attempt)
+
+    async def delegate(feedback: Feedback) -> Any:
+        return record(feedback)
+
+    def handler(feedback: Feedback) -> Any:
+        return (item for item in [feedback]) if feedback.attempt == 1 else delegate(feedback)
+
+    with jobtracker(group.respond) as server, JobClient(server.address).listen("shop", handler), group.changed:
+        assert group.changed.wait_for(lambda: group.acknowledged, TIMEOUT)
+    assert handled == [2]

@@ -67,3 +67,13 @@ def test_inputs_items_and_steps_need_no_cluster() -> None:
     inputs = [Input("count", 0, "a", "SUCCEEDED", b"7", ""), Input("other", 0, "b", "SUCCEEDED", b"8", "")]
     run = asyncio.run(run_job_async(tracker, plan, inputs=inputs))
     assert (run.items, [step["kind"] for step in run.steps]) == ([Item(7, "a")], ["text"])
+
+
+@pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")
+def test_an_emit_that_is_not_awaited_fails_the_job() -> None:
+    @tracker.job("unawaited")
+    async def split(ctx: JobContext) -> None:
+        _ = ctx.emit_async(["a"])
+
+    with pytest.raises(JobFailed, match="await it"):
+        run_job(tracker, split).result()

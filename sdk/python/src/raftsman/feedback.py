@@ -262,7 +262,7 @@ class Listener:
         error: str | None = None
         _django.close_stale_connections()
         try:
-            result = self._handler(feedback)
+            result = _check_has_run(self._handler(feedback))
             if inspect.isawaitable(result):
                 self._loop.submit(_awaited(result)).result()
         except BaseException as failure:
@@ -292,7 +292,7 @@ class AsyncListener:
         loop = asyncio.get_running_loop()
 
         async def handle(feedback: Feedback) -> None:
-            result = handler(feedback)
+            result = _check_has_run(handler(feedback))
             if inspect.isawaitable(result):
                 await _awaited(result)
 
@@ -334,6 +334,14 @@ def _split_poll(body: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
     return first, second
 
 
-async def _awaited(result: Any) -> Any:
+def _check_has_run(result: Any) -> Any:
+    if inspect.isgenerator(result) or inspect.isasyncgen(result):
+        raise TypeError("the feedback handler returned a generator, whose code does not run; remove its yield")
+    return result
+
+
+async def _awaited(result: Any) -> None:
     async with _django.around_async_job():
-        return await result
+        result = await result
+        while inspect.iscoroutine(result) and inspect.getcoroutinestate(result) == inspect.CORO_CREATED:
+            result = await result

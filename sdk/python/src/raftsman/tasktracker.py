@@ -228,7 +228,7 @@ class TaskTracker(Worker):
         """A decorator for a function that runs before the first job: in each child process or, with threads, in the worker.
 
         The function takes no arguments. An async one runs on the event loop of the async jobs. If it raises, the worker ends
-        with `WorkerSetupError`.
+        with `WorkerSetupError`. If it contains `yield`, the code after that runs after the stop hooks.
         """
         self._start_hooks.append(check_hook(hook))
         return hook

@@ -7,7 +7,7 @@ import re
 import threading
 import urllib.error
 import urllib.request
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
 import pytest
@@ -195,10 +195,22 @@ def test_each_job_starts_with_the_context_of_the_hooks(tmp_path: Path, pool: str
         assert [worker.run(kind)["result"] for kind in ("sync", "async") * 2] == ['["acme","eu",50]'] * 4
 
 
-def test_a_hook_that_yields_is_reported(caplog: pytest.LogCaptureFixture) -> None:
-    def lifespan() -> Iterator[None]:
-        yield
+def test_a_start_hook_that_yields_continues_at_the_stop(other_cluster: str) -> None:
+    tracker, events = TaskTracker(access=Access(other_cluster)), []
+    tracker.job("k")(print)
 
-    TaskTracker().on_process_start(lifespan)
-    TaskTracker().on_process_start(contextlib.contextmanager(lifespan))
-    assert caplog.text.count("contains yield") == 2
+    def plain() -> Iterator[None]:
+        events.append("open")
+        yield
+        events.append("close")
+
+    async def awaited() -> AsyncIterator[None]:
+        events.append("connect")
+        yield
+        events.append("disconnect")
+
+    for hook in (plain, awaited, contextlib.contextmanager(plain), contextlib.asynccontextmanager(awaited)):
+        tracker.on_process_start(hook)
+    with tracker:
+        assert events == ["open", "connect"] * 2
+    assert events[4:] == ["disconnect", "close"] * 2

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from jobtracker import HANG_UP, TIMEOUT, Request, jobtracker
-from raftsman import AsyncJobClient, JobClient
+from raftsman import AsyncJobClient, JobClient, TaskTracker
 from raftsman.dev import DevCluster
 
 PRELUDE = """
@@ -159,3 +159,47 @@ def test_an_existing_client_uses_the_test_cluster(raftsman_cluster: DevCluster, 
             assert cluster.client().task("isolated").id == job.id
             assert explicit.submit("k").id == "real"
         assert module_level.submit("k").id == "real"
+
+
+def test_a_job_that_the_closing_loop_cancels_runs_again(raftsman_cluster: DevCluster, tmp_path: Path) -> None:
+    program = """
+        @tracker.job("long")
+        async def long(ctx):
+            if ctx.attempt == 1:
+                started.set()
+                await asyncio.Event().wait()
+        async def serve():
+            global started
+            started = asyncio.Event()
+            task = asyncio.create_task(tracker.run_async())
+            await started.wait()
+        job = client.submit(long)
+        asyncio.run(serve())
+        with tracker:
+            print(job.wait(40).state)
+    """
+    assert run(program, tmp_path) == (0, ["SUCCEEDED"])
+
+
+def test_the_drain_is_shielded_from_a_cancel_scope(raftsman_cluster: DevCluster, tmp_path: Path) -> None:
+    program = """
+        import contextlib, sys, types
+        @contextlib.contextmanager
+        def scope(shield):
+            yield
+            print(shield)
+        sys.modules["anyio"] = types.SimpleNamespace(CancelScope=scope)
+        async def serve():
+            task = asyncio.create_task(tracker.run_async())
+            await asyncio.to_thread(tracker.wait_until_ready)
+            task.cancel()
+            await asyncio.wait([task])
+        asyncio.run(serve())
+    """
+    assert run(program, tmp_path) == (0, ["True"])
+
+
+def test_run_async_logs_the_error_that_ends_it(caplog: pytest.LogCaptureFixture) -> None:
+    with pytest.raises(TypeError):
+        asyncio.run(TaskTracker().run_async())
+    assert "the TaskTracker stopped: the TaskTracker has no jobs" in caplog.text

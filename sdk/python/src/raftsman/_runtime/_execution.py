@@ -6,6 +6,7 @@ Stopping escalates from a flag to `Stopped` and then to `Killed`.
 from __future__ import annotations
 
 import asyncio
+import collections
 import contextlib
 import contextvars
 import ctypes
@@ -15,7 +16,7 @@ import inspect
 import logging
 import threading
 import time
-from collections.abc import Coroutine, Iterator, Mapping
+from collections.abc import AsyncIterable, Coroutine, Iterable, Iterator, Mapping
 from typing import Any, Callable
 
 from .._api._transport import RequestAborted
@@ -51,6 +52,31 @@ class StopCause(enum.Enum):
     NO_CHILD = "not started: no child process was ready"
 
 
+class _RunningContext(JobContext):
+    """Keeps a job from succeeding without its items. `JobContext.emit_async` stays a coroutine function, for mocks."""
+
+    def __init__(self, push: dict[str, Any], log_buffer: JobLogBuffer) -> None:
+        super().__init__(push, log_buffer)
+        self._emits: collections.deque[Coroutine[Any, Any, None]] = collections.deque()
+        self._emits_lock = threading.Lock()
+
+    def emit_async(self, items: Iterable[Any] | AsyncIterable[Any]) -> Coroutine[Any, Any, None]:
+        self._drop_finished_emits()
+        self._emits.append(emit := super().emit_async(items))
+        return emit
+
+    def _check_can_succeed(self) -> None:
+        super()._check_can_succeed()
+        self._drop_finished_emits()
+        if self._emits:
+            raise Failed("the job returned before emit_async had finished; await it")
+
+    def _drop_finished_emits(self) -> None:
+        with self._emits_lock:
+            while self._emits and inspect.getcoroutinestate(self._emits[0]) == inspect.CORO_CLOSED:
+                del self._emits[0]
+
+
 class Execution:
     """One execution, from its start until its result is handed to the session."""
 
@@ -64,7 +90,7 @@ class Execution:
     ) -> None:
         self.id: str = push["execution"]
         self.run_id: str = push.get("run_id", "")
-        self.job = JobContext(push, log_buffer)
+        self.job: JobContext = _RunningContext(push, log_buffer)
         self.job._result_bytes_max = limits[0]
         self._channel = self.job._channel = open_channel(self.job._stop)
         self.log_buffer = log_buffer
@@ -87,6 +113,8 @@ class Execution:
         self._thread: int | None = None
         self._task: tuple[asyncio.AbstractEventLoop, asyncio.Task[Any]] | None = None
         self._interrupted = False
+        #: Returns whether the worker is shutting down.
+        self.is_draining: Callable[[], bool] = lambda: False
 
     def run(self, on_finished: Callable[[Execution, dict[str, Any]], None]) -> None:
         """Runs a synchronous function in the current thread. The context variables that it sets end with it."""
@@ -127,7 +155,7 @@ class Execution:
                 except BaseException:
                     with self._lock:
                         self._task = None
-                    await sleep_async(self._settle())
+                    await self._settle_async()
                     raise
         except BaseException as error:
             # A cancellation that arrives after the function returned changes nothing.
@@ -150,6 +178,10 @@ class Execution:
         checkpoints = self.job._checkpoints()
         checkpoints.has_job_failed = True
         return pause_while(lambda: checkpoints.onces and time.monotonic() < self._stopped_at + self.grace, self.grace)
+
+    async def _settle_async(self) -> None:
+        await asyncio.sleep(0)  # A closing loop cancels its tasks in any order, and the worker's task must start the drain first.
+        await sleep_async(self._settle())
 
     def _prepare_context(self) -> None:
         for variable, value in self.variables.items():
@@ -271,7 +303,7 @@ class Execution:
         except BaseException as error:
             with self._lock:
                 self._task = None
-            await sleep_async(self._settle())
+            await self._settle_async()
             return None, error
 
     async def _call_async(self) -> dict[str, Any]:
@@ -297,6 +329,9 @@ class Execution:
         return _job_function.success_outcome(None if isinstance(value, Steps) else value, self._limits[0])
 
     def _failure_outcome(self, error: BaseException) -> dict[str, Any]:
+        if self.is_draining() and self.cause is None and isinstance(error, asyncio.CancelledError):
+            # The application is closing its event loop, which is no fault of the job.
+            self.cause, self.job._reason, self.job._stop_observed = StopCause.DRAINING, StopCause.DRAINING.value, True
         ending = self.job._ending()
         if isinstance(ending, Parked):
             return {"action": "EXECUTE_LATER"}

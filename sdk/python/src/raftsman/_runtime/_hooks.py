@@ -67,13 +67,14 @@ def process_hooks(
 
     `on_step` receives a description of each start hook before it runs.
     """
+    stop_hooks: list[Hook] = []
 
     def run(hook: Hook, stage: str) -> str | None:
         description = f"the {stage} hook {getattr(hook, '__qualname__', hook)}"
         if stage == "start":
             on_step(description)
         try:
-            if inspect.iscoroutine(result := hook()):
+            if inspect.iscoroutine(result := _call(hook, stop_hooks)):
                 for variable, value in run_coroutine(_context_after(result)).items():
                     variable.set(value)
         except (Exception, SystemExit) as error:
@@ -88,8 +89,9 @@ def process_hooks(
     try:
         yield
     finally:
-        for hook in reversed(_distinct([hook for tracker in trackers for hook in tracker._stop_hooks])):
-            run(hook, "stop")
+        stop_hooks += _distinct([hook for tracker in trackers for hook in tracker._stop_hooks])
+        while stop_hooks:
+            run(stop_hooks.pop(), "stop")
 
 
 def check_hook(hook: Hook) -> Hook:
@@ -99,10 +101,26 @@ def check_hook(hook: Hook) -> Hook:
             inspect.signature(hook).bind()
     except TypeError:
         raise TypeError(f"invalid hook {hook!r}; use a function without arguments") from None
-    function = inspect.unwrap(hook)
-    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
-        logger.warning("the hook %r contains yield, so its code does not run; split it into a start hook and a stop hook", hook)
     return hook
+
+
+def _call(hook: Hook, stop_hooks: list[Hook]) -> object:
+    """Calls a hook. If it contains `yield`, the code after that becomes a stop hook."""
+    result, function = hook(), inspect.unwrap(hook)
+    if not inspect.isgeneratorfunction(function) and not inspect.isasyncgenfunction(function):
+        return result
+    manager = result
+    if inspect.isgenerator(result):
+        manager = contextlib.contextmanager(lambda: result)()
+    elif inspect.isasyncgen(result):
+        manager = contextlib.asynccontextmanager(lambda: result)()
+    if isinstance(manager, contextlib.AbstractAsyncContextManager):
+        stop_hooks.append(lambda: manager.__aexit__(None, None, None))
+        return manager.__aenter__()
+    if isinstance(manager, contextlib.AbstractContextManager):
+        stop_hooks.append(lambda: manager.__exit__(None, None, None))
+        return manager.__enter__()
+    return result
 
 
 async def _context_after(hook: Coroutine[Any, Any, Any]) -> contextvars.Context:

@@ -360,6 +360,7 @@ class Session:
         if push.get("run_timeout"):
             execution.timeout_at = time.monotonic() + parse_duration(push["run_timeout"], float("inf"))
         execution.variables, execution.grace = self._variables, self._grace
+        execution.is_draining = lambda: self._draining
         self._running[execution.id] = execution
         self._run_execution(execution, function)
 

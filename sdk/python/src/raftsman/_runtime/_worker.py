@@ -124,7 +124,7 @@ class Worker:
             self._serve(resources)
 
     async def run_async(self) -> None:
-        """Like `run`, but async jobs share the caller's event loop. Cancelling the task drains the TaskTracker.
+        """Like `run`, but async jobs share the caller's event loop. To drain, cancel the task and await it.
 
         The application's own signal handlers are still called immediately. If the application has none and does not await
         this task, the signal takes its default effect after the drain.
@@ -139,13 +139,16 @@ class Worker:
                 task.add_done_callback(functools.partial(_raise_after_last_drain, number))
 
         self._reset()
-        with self._open(asyncio.get_running_loop()) as resources, on_shutdown_signal(on_signal, forward=True):
+        with _log_failure(), self._open(asyncio.get_running_loop()) as resources, on_shutdown_signal(on_signal, forward=True):
             running = asyncio.ensure_future(asyncio.to_thread(self._serve, resources))
             try:
                 await asyncio.shield(running)
             except asyncio.CancelledError:
                 self._drain()
-                await running
+                # A task group of AnyIO, which FastAPI uses, repeats its cancellation at every `await` that has no shield.
+                scope = getattr(sys.modules.get("anyio"), "CancelScope", None)
+                with scope(shield=True) if scope else contextlib.nullcontext():
+                    await running
                 raise
 
     def start(self, timeout: float = 10.0) -> None:
@@ -160,10 +163,9 @@ class Worker:
 
         def run() -> None:
             try:
-                with self._open(None) as resources:
+                with _log_failure(), self._open(None) as resources:
                     self._serve(resources)
-            except Exception as error:
-                logger.error("the TaskTracker stopped: %s", error)
+            except Exception:
                 self._ready.set()
 
         self._thread = threading.Thread(target=run, name="raftsman-tasktracker", daemon=True)
@@ -372,6 +374,16 @@ class Worker:
             return True
         finally:
             self._pending_step = lambda: None
+
+
+@contextlib.contextmanager
+def _log_failure() -> Iterator[None]:
+    """The application may never read the error of a worker that runs in the background."""
+    try:
+        yield
+    except Exception as error:
+        logger.error("the TaskTracker stopped: %s", error)
+        raise
 
 
 def _check_trackers(given: Iterable[TaskTracker]) -> list[TaskTracker]:
