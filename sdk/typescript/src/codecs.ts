@@ -73,6 +73,7 @@ export const jsonCodec: Codec<unknown> = {
 };
 
 interface ValueRules {
+  isPayload?: boolean;
   requiredFields?: readonly string[];
   /** Whether the default codec may round a decimal. If this is undefined, it does so with a warning. */
   allowRounding?: boolean;
@@ -98,6 +99,8 @@ export class ValueType<Input, Output> {
 
   encode(value: Input): Buffer {
     try {
+      const loss = this.rules.isPayload && this.codec === jsonCodec && describePrivateState(value);
+      if (loss) throw new TypeError(loss);
       const bytes = this.codec.encode(value);
       // Another codec may return memory that its caller changes later.
       return this.codec === jsonCodec ? (bytes as Buffer) : Buffer.from(bytes);
@@ -128,6 +131,15 @@ export class ValueType<Input, Output> {
       const alternative = isDefaultCodec ? this.#reinterpret(bytes, contentType, cause) : Promise.reject(cause);
       return alternative.catch(() => Promise.reject(this.#invalid(cause)));
     }
+  }
+
+  /** A step's payload may be an item or a result, which Java and shell jobs write as plain text whatever the step's content type. */
+  decodeForStep(bytes: Buffer, contentType: string): Promise<Output> {
+    return this.decode(bytes, contentType).catch((error) => {
+      const text = bytes.toString();
+      if (this.codec !== jsonCodec || tryParse(text) || startsLikeDocument(text) || isTruncated(bytes)) throw error;
+      return this.decode(bytes, textCodec.contentType);
+    });
   }
 
   #parse(bytes: Buffer, contentType: string): unknown {
@@ -249,7 +261,21 @@ function rejectLossyValue(this: Record<string, unknown>, key: string, value: unk
   const loss = describeLoss(isHidden ? original : value);
   if (loss)
     throw new TypeError(`JSON cannot represent ${loss.what}${key && ` in "${key}"`}; ${loss.fix ?? "convert it, or use another codec"}`);
+  const warning = describePrivateState(value);
+  if (warning && !privateStateWarnings.has(warning)) {
+    privateStateWarnings.add(warning);
+    process.emitWarning(warning, "RaftsmanWarning");
+  }
   return value;
+}
+
+const privateStateWarnings = new Set<string>();
+
+/** Describes an instance that would become `{}` because all its fields are private. Only the source of its class shows them. */
+function describePrivateState(value: unknown): string | undefined {
+  if (typeof value !== "object" || value === null || value.constructor === Object || Array.isArray(value)) return undefined;
+  if (Object.keys(value).length > 0 || hasMethods(value, "toJSON") || !String(value.constructor).includes("this.#")) return undefined;
+  return `JSON cannot represent the private fields of ${value.constructor.name}; add a toJSON method`;
 }
 
 function describeLoss(value: unknown): { what: string; fix?: string } | undefined {

@@ -213,3 +213,34 @@ it("hides secret params when a definition or context is logged", async () => {
     [true, false],
   );
 });
+
+it("waits for a job whose middleware only attaches a callback to next", async () => {
+  const observe: ExecutionMiddleware = async (_, next) => void next().catch(() => {});
+  const fail = () => setTimeout(1).then(() => Promise.reject(new Failed("no")));
+  assert.equal((await runJob(echo, () => setTimeout(1, "late"), null, { middleware: [observe] })).result, "late");
+  assert.equal((await runJob(echo, fail, null, { middleware: [observe] })).outcome, "EXECUTE_FAILED");
+});
+
+it("rejects a payload that has only private fields, and warns about other such values", async (test) => {
+  const { mock } = test.mock.method(process, "emitWarning", () => {});
+  class Order {
+    #id = 7;
+    get id() {
+      return this.#id;
+    }
+  }
+  await assert.rejects(
+    runJob(echo, () => {}, new Order()),
+    /private fields of Order/,
+  );
+  assert.equal((await runJob(echo, () => new Order(), new (class {})())).outcome, "EXECUTE_SUCCESS");
+  assert.equal(mock.callCount(), 1);
+});
+
+it("warns about middleware that calls next after it has returned", async (test) => {
+  const { mock } = test.mock.method(process, "emitWarning", () => {});
+  const deferred: (() => Promise<unknown>)[] = [];
+  await runJob(echo, () => {}, null, { middleware: [async (_, next) => void deferred.push(next)] });
+  await deferred[0]?.();
+  assert.match(String(mock.calls[0]?.arguments[0]), /after it had returned/);
+});

@@ -31,3 +31,13 @@ it("warns if a step reads a JSON string as text", async (t) => {
   await (await client.submit(defineJob("card", { steps }))).result();
   assert.match(String(warn.mock.calls[0]?.arguments[0]), /print.*keeps its quotes/);
 });
+
+it("a step reads an item of plain text as a string", async (t) => {
+  const { client, newWorker } = fixture(t);
+  const [split, print, printed] = [defineJob("split"), defineJob<string>("print"), [] as string[]];
+  const worker = newWorker().handle(split, (job) => job.emit(["ann"], { codec: textCodec }));
+  await worker.handle(print, (job) => printed.push(job.payload)).start();
+  const steps = [step("split", split), step("print", print, { itemsFrom: "split" })];
+  await (await client.submit(defineJob("cards", { steps }))).result();
+  assert.deepEqual(printed, ["ann"]);
+});

@@ -43,7 +43,9 @@ export async function execute(runner: Runner, push: Push, environment: Environme
   const { signal, channel, limits } = environment;
   let context: JobContext | undefined;
   try {
-    const decoding = definition.payloadType.decode(bytes(push.payload, push.payload_base64), push.content_type || bytesCodec.contentType);
+    const [data, contentType] = [bytes(push.payload, push.payload_base64), push.content_type || bytesCodec.contentType];
+    const { payloadType } = definition;
+    const decoding = push.parent?.step ? payloadType.decodeForStep(data, contentType) : payloadType.decode(data, contentType);
     const payload = await ((definition.retryUndecodable ?? runner.retryUndecodable) ? decoding : decoding.catch(failPermanently));
     const job = new JobContext(push, payload, signal, environment);
     context = job;
@@ -98,14 +100,23 @@ const warnedMiddleware = new WeakSet<ExecutionMiddleware>();
 async function callMiddleware(wrapper: ExecutionMiddleware, job: JobContext, next: () => Promise<unknown>): Promise<unknown> {
   let inner: WatchedPromise<unknown> | undefined;
   let hasResult = false;
+  let running = 0;
+  let hasReturned = false;
   const result = await wrapper(job, () => {
+    if (hasReturned) process.emitWarning(`middleware of ${job.kind} called next() after it had returned; await it`, "RaftsmanWarning");
     inner = new WatchedPromise((resolve) => resolve(next()));
-    const record = (value: unknown) => (hasResult = value !== undefined);
+    running++;
+    const record = (value?: unknown) => {
+      running--;
+      hasResult = value !== undefined;
+    };
     // This prevents an unhandled rejection, without counting as a handler.
-    Promise.prototype.then.call(inner, record, () => {});
+    Promise.prototype.then.call(inner, record, () => record());
     return inner;
   });
+  hasReturned = true;
   if (inner && !inner.isHandled) return inner.then((value) => (result === undefined ? value : result));
+  if (result === undefined && running > 0) return inner;
   if (result === undefined && hasResult && !warnedMiddleware.has(wrapper)) {
     warnedMiddleware.add(wrapper);
     process.emitWarning(`execution middleware dropped the result of ${job.kind}; return the result of next()`, "RaftsmanWarning");
