@@ -149,6 +149,9 @@ func encodePayload(value any) ([]byte, string, error) {
 		return typed, bytesType, nil
 	}
 	data, err := encodeResult(value)
+	if string(data) == "{}" && hasUnexportedContent(reflect.Indirect(reflect.ValueOf(value))) {
+		err = fmt.Errorf("%T would be encoded as {}; export the fields that the job needs", value)
+	}
 	if err != nil {
 		failure := invalid("payload", "cannot encode the payload: %v", err)
 		failure.cause = err
@@ -174,8 +177,8 @@ func encodeResult(value any) ([]byte, error) {
 		pointer.Elem().Set(reflect.ValueOf(value))
 		return encodeResult(pointer.Interface())
 	}
-	if err == nil && hasReplacement(buffer.Bytes()) {
-		err = checkUTF8(reflect.ValueOf(value), "")
+	if err == nil && (hasReplacement(buffer.Bytes()) || bytes.Contains(buffer.Bytes(), []byte("{}"))) {
+		err = checkEncoded(reflect.ValueOf(value), "")
 	}
 	data := bytes.TrimSuffix(buffer.Bytes(), []byte("\n"))
 	if string(data) == "{}" {
@@ -209,6 +212,12 @@ func isMarshaler(target reflect.Type) bool {
 		return true
 	}
 	return false
+}
+
+// hasUnexportedContent reports whether a struct has content, and only in unexported fields.
+func hasUnexportedContent(value reflect.Value) bool {
+	return value.Kind() == reflect.Struct && !value.IsZero() && !encodesItself(value) &&
+		!slices.ContainsFunc(reflect.VisibleFields(value.Type()), reflect.StructField.IsExported)
 }
 
 // opaqueTypes holds the types about which warnIfOpaque has warned.

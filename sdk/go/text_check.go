@@ -68,8 +68,9 @@ func hasReplacement(data []byte) bool {
 	return bytes.Contains(data, []byte(`\ufffd`)) || bytes.Contains(data, []byte("\uFFFD"))
 }
 
-// checkUTF8 visits what encoding/json has encoded, so it meets no cycle. A type that encodes itself is trusted.
-func checkUTF8(value reflect.Value, path string) (err error) {
+// checkEncoded finds invalid UTF-8 and ignored marshalers. It visits what encoding/json has encoded, so it meets no cycle.
+// A type that encodes itself is trusted.
+func checkEncoded(value reflect.Value, path string) (err error) {
 	if !value.IsValid() || encodesItself(value) {
 		return nil
 	}
@@ -79,23 +80,26 @@ func checkUTF8(value reflect.Value, path string) (err error) {
 			return fmt.Errorf("%s is not valid UTF-8; use a []byte, or strings.ToValidUTF8", describePath(path))
 		}
 	case reflect.Pointer, reflect.Interface:
-		return checkUTF8(value.Elem(), path)
+		return checkEncoded(value.Elem(), path)
 	case reflect.Slice, reflect.Array:
 		for i := 0; i < value.Len() && err == nil && value.Type().Elem().Kind() != reflect.Uint8; i++ {
-			err = checkUTF8(value.Index(i), fmt.Sprintf("%s[%d]", path, i))
+			err = checkEncoded(value.Index(i), fmt.Sprintf("%s[%d]", path, i))
 		}
 	case reflect.Map:
 		for entry := value.MapRange(); err == nil && entry.Next(); {
 			if key := entry.Key(); key.Kind() == reflect.String && !utf8.ValidString(key.String()) {
 				return fmt.Errorf("a key of %s is not valid UTF-8; use strings.ToValidUTF8", describePath(path))
 			}
-			err = checkUTF8(entry.Value(), fmt.Sprintf("%s.%v", path, entry.Key()))
+			err = checkEncoded(entry.Value(), fmt.Sprintf("%s.%v", path, entry.Key()))
 		}
 	case reflect.Struct:
+		if isMarshaler(reflect.PointerTo(value.Type())) && hasUnexportedContent(value) {
+			return fmt.Errorf("%s would be encoded as {}; use a *%v, which has a marshaler", describePath(path), value.Type())
+		}
 		for _, field := range jsonFields(value.Type()) {
 			// The fields of a nil embedded pointer are not encoded.
 			if member, absent := value.FieldByIndexErr(field.index); absent == nil && err == nil {
-				err = checkUTF8(member, path+"."+field.name)
+				err = checkEncoded(member, path+"."+field.name)
 			}
 		}
 	}
