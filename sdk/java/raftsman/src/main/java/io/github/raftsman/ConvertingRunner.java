@@ -2,8 +2,14 @@ package io.github.raftsman;
 
 import java.lang.reflect.Type;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.Collection;
+import java.util.Collections;
+import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 
@@ -12,6 +18,9 @@ import java.util.concurrent.Future;
  * retry would meet the same payload, or repeat work that has succeeded.
  */
 final class ConvertingRunner implements JobRunner {
+    /** A method that was migrated from LTS may still return this class, on which the SDK does not depend. */
+    private static final String LTS_RESULT = "com.github.ltsopensource.tasktracker.Result";
+
     private final Type payloadType;
     private final Type resultType;
     private final TypedRunner<Object, ?> runner;
@@ -49,20 +58,44 @@ final class ConvertingRunner implements JobRunner {
         if (returned instanceof Action && returned != Action.EXECUTE_SUCCESS) {
             return Result.of((Action) returned, null, "the runner returned " + returned, null);
         }
+        if (returned != null && returned.getClass().getName().equals(LTS_RESULT)) {
+            Object action = returned.getClass().getMethod("getAction").invoke(returned);
+            Object message = returned.getClass().getMethod("getMsg").invoke(returned);
+            if (action != null && Action.valueOf(action.toString()) != Action.EXECUTE_SUCCESS) {
+                return Result.of(Action.valueOf(action.toString()), null, Objects.toString(message, ""), null);
+            }
+        }
         if (resultType == Result.class) {
             return Result.success();
         }
         Type type = resultType;
-        if (returned instanceof Collection
-                && ((Collection<?>) returned).stream().anyMatch(Future.class::isInstance)) {
-            returned = allAwaited((Collection<?>) returned);
-            type = List.class;
+        Collection<?> members = members(returned);
+        if (members.stream().anyMatch(Future.class::isInstance)) {
+            List<Object> values = allAwaited(members);
+            returned = returned instanceof Map ? withValues((Map<?, ?>) returned, values) : values;
+            type = returned.getClass();
         }
         try {
             return Result.success(payloads.encodeResult(returned, type)).untruncated();
         } catch (RaftsmanException e) {
             throw new PermanentFailureException("invalid result: " + e.getMessage(), e);
         }
+    }
+
+    private static Collection<?> members(Object value) {
+        if (value instanceof Map) {
+            return ((Map<?, ?>) value).values();
+        }
+        if (value instanceof Object[]) {
+            return Arrays.asList((Object[]) value);
+        }
+        return value instanceof Collection ? (Collection<?>) value : Collections.emptyList();
+    }
+
+    private static Map<Object, Object> withValues(Map<?, ?> map, List<Object> values) {
+        Map<Object, Object> copy = new LinkedHashMap<>();
+        map.keySet().forEach(key -> copy.put(key, values.get(copy.size())));
+        return copy;
     }
 
     /** Throws the first failure only after all futures have ended, so that a retry cannot overlap them. */
@@ -85,8 +118,15 @@ final class ConvertingRunner implements JobRunner {
         return values;
     }
 
-    /** Jackson would encode a future as a bean, so the job would succeed before its work is done. */
+    /** Jackson would encode a future or a lambda as a bean, so the job would succeed before its work is done. */
     private static Object awaited(Object returned) throws Exception {
+        if (returned instanceof Callable && returned.getClass().isSynthetic()) {
+            return awaited(((Callable<?>) returned).call());
+        }
+        if (returned instanceof Runnable && returned.getClass().isSynthetic()) {
+            ((Runnable) returned).run();
+            return null;
+        }
         if (!(returned instanceof Future)) {
             return returned;
         }

@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.util.Collections;
 import java.util.List;
+import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 
@@ -105,6 +106,37 @@ class RunnerMethodsTest {
         assertEquals("[7]", tester.run(Job.of("parallel").payload("7")).value());
         Result failure = tester.run(Job.of("parallel").payload("x")).result();
         assertTrue(failure.error().startsWith("java.lang.NumberFormatException"));
+    }
+
+    @Test
+    void failedWorkInsideAResultIsNotASuccess() {
+        CompletableFuture<Integer> failed = new CompletableFuture<>();
+        failed.completeExceptionally(new IllegalStateException());
+        assertEquals(
+                Action.EXECUTE_EXCEPTION,
+                resultOf((Callable<Integer>) failed::get).action());
+        assertEquals(Action.EXECUTE_EXCEPTION, resultOf((Runnable) failed::join).action());
+        assertEquals(Action.EXECUTE_EXCEPTION, resultOf(new Object[] {failed}).action());
+        Object map = Collections.singletonMap("a", failed);
+        assertEquals(Action.EXECUTE_EXCEPTION, resultOf(map).action());
+        assertEquals(
+                Action.EXECUTE_FAILED, resultOf(Collections.singletonList(map)).action());
+        Object finished = Collections.singletonMap("a", CompletableFuture.completedFuture(7));
+        assertEquals("{\"a\":7}", resultOf(finished).text());
+    }
+
+    @Test
+    void longIntegerThatADoubleRoundsIsALoss() {
+        Payloads payloads = Payloads.DEFAULT;
+        assertThrows(RaftsmanException.class, () -> payloads.decode(Texts.encode("9007199254740993"), double.class));
+        assertEquals(1e23, payloads.decode(Texts.encode("100000000000000000000000"), double.class));
+        assertEquals(0x1p62, payloads.decode(Texts.encode("4611686018427387904"), double.class));
+    }
+
+    private static Result resultOf(Object returned) {
+        JobDefinition<String, Object> kind = JobDefinition.of("k", String.class, Object.class);
+        TaskTracker.Builder worker = TaskTracker.builder("g").runner(kind, (payload, job) -> returned);
+        return JobTester.of(worker).run(kind, "").result();
     }
 
     @Test

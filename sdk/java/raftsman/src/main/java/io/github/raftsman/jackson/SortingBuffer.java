@@ -16,6 +16,10 @@ import java.util.Map;
 import java.util.Set;
 import java.util.Spliterator;
 import java.util.concurrent.CopyOnWriteArraySet;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
 
 /**
  * Collects JSON and sorts the members of unordered collections, so that every process encodes a value as the same
@@ -31,8 +35,23 @@ final class SortingBuffer extends ByteArrayOutputStream {
 
     /** Records that the generator has started an array or object for a value. */
     void started(Object value, Object context) {
+        if (value instanceof Future && !hasSucceeded((Future<?>) value)) {
+            throw new IllegalArgumentException("it contains a future that has not succeeded; wait for its value");
+        }
         if (hasUnstableOrder(value)) {
             open.push(context);
+        }
+    }
+
+    private static boolean hasSucceeded(Future<?> future) {
+        try {
+            future.get(0, TimeUnit.SECONDS);
+            return true;
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+            return false;
+        } catch (ExecutionException | TimeoutException e) {
+            return false;
         }
     }
 

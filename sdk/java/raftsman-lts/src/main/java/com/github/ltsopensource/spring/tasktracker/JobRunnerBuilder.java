@@ -6,6 +6,8 @@ import com.github.ltsopensource.tasktracker.runner.JobContext;
 import com.github.ltsopensource.tasktracker.runner.JobRunner;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Future;
 
 /** Adapts a method to a {@link JobRunner}. */
 public class JobRunnerBuilder {
@@ -17,13 +19,31 @@ public class JobRunnerBuilder {
                 arguments[i] = argument(pTypes[i], context);
             }
             try {
-                Object returned = targetMethod.invoke(targetObject, arguments);
-                boolean isResult = returned == null || returned instanceof Result;
-                return isResult ? (Result) returned : new Result(Action.EXECUTE_SUCCESS, returned.toString());
-            } catch (InvocationTargetException e) {
+                return result(targetMethod.invoke(targetObject, arguments));
+            } catch (InvocationTargetException | ExecutionException e) {
                 throw e.getCause();
             }
         };
+    }
+
+    private static Result result(Object returned) throws ExecutionException, InterruptedException {
+        if (returned == null || returned instanceof Result) {
+            return (Result) returned;
+        }
+        if (returned instanceof Future) {
+            try {
+                return result(((Future<?>) returned).get());
+            } catch (InterruptedException e) {
+                ((Future<?>) returned).cancel(true);
+                throw e;
+            }
+        }
+        if (returned instanceof io.github.raftsman.Result) {
+            io.github.raftsman.Result result = (io.github.raftsman.Result) returned;
+            Action action = Action.valueOf(result.action().name());
+            return new Result(action, action == Action.EXECUTE_SUCCESS ? result.text() : result.error());
+        }
+        return new Result(returned instanceof Action ? (Action) returned : Action.EXECUTE_SUCCESS, returned.toString());
     }
 
     private static Object argument(Class<?> type, JobContext context) {
