@@ -277,7 +277,6 @@ class Execution:
                     stack.enter_context(middleware.around_execute(self.job))
                 value = self._job_function.invoke(self.job)
                 if inspect.iscoroutine(value):
-                    self.job._may_interrupt_loop = False
                     self._detach_thread()
                     value, failure = self.run_coroutine(self._await_returned(value))
                     if failure is not None:
