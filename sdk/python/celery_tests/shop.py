@@ -1,5 +1,6 @@
 """The application under test. Its tasks count their starts in Redis, and wait there until a test releases them."""
 
+import ctypes
 import os
 import signal
 import time
@@ -8,7 +9,7 @@ from pathlib import Path
 
 from billiard.connection import Connection
 from celery import Celery, current_app, shared_task
-from celery.exceptions import Ignore, Reject
+from celery.exceptions import Ignore, Reject, WorkerShutdown
 from celery.utils.log import get_task_logger
 
 import raftsman.celery
@@ -57,6 +58,10 @@ def act(task, name, ending="return", hold=False):
         raise task.retry(countdown=0, queue="a")
     if ending == "declined":
         raise Declined("the card", 51)
+    if ending == "hold the GIL" and starts == 1:
+        ctypes.PyDLL(None).sleep(15)
+    if ending == "shut down":
+        raise WorkerShutdown
     if ending == "chdir":
         os.chdir("/")
     if ending == "replace":

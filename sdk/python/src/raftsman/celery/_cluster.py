@@ -60,8 +60,9 @@ class Cluster:
         if not self.prefix.isprintable() or len(self.prefix.encode()) > NAME_BYTES_MAX // 2:
             raise invalid_url(f"the prefix must be printable text of fewer than {NAME_BYTES_MAX // 2} bytes")
         self._priority_sign = _PRIORITY_SIGNS[options["priorities"].lower()]
+        self.access = Access(match["addresses"], **{name: options.get(name) for name in _ACCESS_OPTIONS})
         try:
-            self.transport = Transport(Access(match["addresses"], **{name: options.get(name) for name in _ACCESS_OPTIONS}))
+            self.transport = Transport(self.access)
         except Rejected as error:
             raise invalid_url(str(error)) from None
 

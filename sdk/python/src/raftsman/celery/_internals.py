@@ -11,6 +11,8 @@ import functools
 import inspect
 import re
 import selectors
+import sys
+import threading
 from collections.abc import Iterator
 from typing import Any, Callable, Protocol
 
@@ -22,6 +24,7 @@ from celery._state import _task_stack
 from celery.app.task import Context
 from celery.backends.base import Backend, DisabledBackend
 from celery.beat import Scheduler
+from celery.exceptions import WorkerTerminate
 from celery.utils.collections import LimitedSet
 from celery.utils.imports import load_extension_class_names, symbol_by_name
 from celery.utils.serialization import get_pickled_exception
@@ -190,6 +193,8 @@ def reply_on_consumed_broker(app: Celery) -> None:
 
 def prefetch_count(consumer: Any) -> int:
     """Unlike the channel's count, this one does not rise for each task with an ETA."""
+    if consumer.prefetch_multiplier == 1 and pool_name(type(consumer.pool)) == "solo":
+        return 1  # Celery multiplies by the concurrency, which this pool ignores.
     if autoscaler := getattr(consumer.controller, "autoscaler", None):  # `control autoscale` leaves the initial count too low.
         return int(max(autoscaler.max_concurrency, 1) * consumer.prefetch_multiplier)
     return int(consumer.initial_prefetch_count)
@@ -292,12 +297,21 @@ def _apply_async(apply_async: Callable[..., Any], *arguments: Any, **options: An
 
 
 def _with_hooks(base: Any, pool: Any, on_request: Callable[[WorkerRequest], TaskHooks]) -> type:
-    terminate_process = pool.terminate_job if pool_name(type(pool)) == "prefork" else None
+    name = pool_name(type(pool))
 
     class Request(base):
+        _already_revoked: bool
+
         def __init__(self, *arguments: Any, **options: Any) -> None:
             super().__init__(*arguments, **options)
-            self.raftsman_hooks = on_request(WorkerRequest(self, pool.options.get("timeout"), terminate_process))
+            self._raftsman_revoke_lock = threading.RLock()
+            self.raftsman_hooks = on_request(WorkerRequest(self, pool, name))
+
+        def cancel(self, *arguments: Any, **options: Any) -> None:
+            if name == "solo":
+                # The signal handler of a cold shutdown runs within the task, which Celery would fail with NotImplementedError.
+                raise WorkerTerminate(1)
+            super().cancel(*arguments, **options)
 
         def revoked(self) -> bool:
             return self.raftsman_hooks.may_be_revoked() and bool(super().revoked())
@@ -313,7 +327,9 @@ def _with_hooks(base: Any, pool: Any, on_request: Callable[[WorkerRequest], Task
 
         def _announce_revoked(self, reason: str, *arguments: Any) -> None:
             try:
-                with self.raftsman_hooks.sending():
+                with self._raftsman_revoke_lock, self.raftsman_hooks.sending():
+                    if self._already_revoked:  # The main thread and a thread of the pool can both notice a revoke.
+                        return
                     super()._announce_revoked(reason, *arguments)
             except Exception as error:  # An outage of the result backend must not end the worker's event loop.
                 self._already_revoked = True
@@ -330,8 +346,9 @@ def _with_hooks(base: Any, pool: Any, on_request: Callable[[WorkerRequest], Task
 class WorkerRequest:
     """A task that the worker's main process has received. Only the prefork pool has `terminate_process`."""
 
-    def __init__(self, request: Any, pool_time_limit: float | None, terminate_process: Callable[[int, int], None] | None) -> None:
-        self._request, self.pool_time_limit, self.terminate_process = request, pool_time_limit, terminate_process
+    def __init__(self, request: Any, pool: Any, name_of_pool: str | None) -> None:
+        self._request, self.pool_time_limit, self.pool = request, pool.options.get("timeout"), name_of_pool
+        self.terminate_process: Callable[[int, int], None] | None = pool.terminate_job if self.pool == "prefork" else None
         self.id, self.task, self.message = request.id, request.task, request.message
 
     def __str__(self) -> str:
@@ -355,6 +372,10 @@ class WorkerRequest:
         if method.__module__ == Backend.__module__ and not getattr(backend, "implements_incr", False):
             return []
         return list(filter(None, [context.chord, *(part["options"].get("chord") for part in context.chain or ())]))
+
+    def discard_if_revoked(self) -> bool:
+        """Returns whether the task is revoked or has expired, and announces that."""
+        return bool(self._request.revoked())
 
     def announce_revoked(self, signum: int) -> None:
         """Stores REVOKED, notifies the chord and sends `task_revoked`. `signum` is 0 if no process was stopped."""
@@ -419,6 +440,31 @@ def wrap_chord_counts(around: Callable[[], Any]) -> None:
         return wrapped
 
     Backend.mark_as_done, Backend.mark_as_failure = wrap(Backend.mark_as_done), wrap(Backend.mark_as_failure)
+
+
+@functools.cache
+def guard_django_chord_counts() -> None:
+    """django-celery-results counts a redelivered member twice, and drops a chord whose counter reaches zero too early.
+
+    The last count therefore waits for a member that finds all results stored.
+    """
+    counter_model = getattr(sys.modules.get("django_celery_results.models"), "ChordCounter", None)
+    if counter_model is None:
+        return
+    backend, database = symbol_by_name("django_celery_results.backends:DatabaseBackend"), sys.modules["django.db"]
+    count_member = backend.on_chord_part_return
+
+    @functools.wraps(count_member)
+    def wrapped(self: Backend, request: Any, *arguments: Any, **options: Any) -> None:
+        if request.id and request.group:
+            counters = counter_model.objects.using(database.router.db_for_write(counter_model)).filter(group_id=request.group)
+            if counters.filter(count__gt=1).update(count=database.models.F("count") - 1):
+                return
+            if (counter := counters.first()) and not counter.group_result(app=self.app).ready():
+                return
+        count_member(self, request, *arguments, **options)
+
+    backend.on_chord_part_return = wrapped
 
 
 def current_failure() -> Any:

@@ -13,6 +13,7 @@ class Inbox:
 
     def __init__(self) -> None:
         self._calls: collections.deque[Callable[[], None]] = collections.deque()
+        self._commands: collections.deque[Callable[[], None]] = collections.deque()
         self.reader, self._writer = socket.socketpair()
         self._writer.setblocking(False)
         self._is_signalled = False
@@ -20,6 +21,11 @@ class Inbox:
     def put(self, call: Callable[[], None]) -> None:
         """It may be called from any thread."""
         self._calls.append(call)
+        self._signal()
+
+    def put_command(self, call: Callable[[], None]) -> None:
+        """The solo pool runs a task within its call, so a revoke must overtake the prefetched tasks."""
+        self._commands.append(call)
         self._signal()
 
     def run(self, timeout: float | None = 0) -> bool:
@@ -32,10 +38,10 @@ class Inbox:
             return False
         self._is_signalled = False
         try:
-            for _ in range(len(self._calls)):
-                self._calls.popleft()()
+            for _ in range(len(self._commands) + len(self._calls)):
+                (self._commands or self._calls).popleft()()
         finally:
-            if self._calls:
+            if self._commands or self._calls:
                 self._signal()
         return True
 

@@ -163,7 +163,7 @@ class QueueSession(Session):
             fail_store=None,
             drain_timeout=float("inf"),
         )
-        self.lock = self._changed
+        self.lock, self.identity = self._changed, self._identity_fields
 
     def run(self) -> None:
         """Polls until the session has drained or failed."""

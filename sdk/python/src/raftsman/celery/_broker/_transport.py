@@ -91,7 +91,7 @@ class Transport(virtual.Transport):
                 labels=mailbox,
                 slots=None if mailbox else self._slots,
                 capacity=(lambda: _COMMAND_SLOTS) if mailbox else self._capacity,
-                on_delivery=functools.partial(_hand_over, self.inbox, on_delivery),
+                on_delivery=functools.partial(_hand_over, self.inbox.put_command if mailbox else self.inbox.put, on_delivery),
             )
         self.sessions = [*(other for other in self.sessions if not other.has_ended.is_set()), session]
         threading.Thread(target=self._run_session, args=(session, self.inbox), name="raftsman-session", daemon=True).start()
@@ -107,6 +107,10 @@ class Transport(virtual.Transport):
                 if session.has_ended.is_set():
                     session.cancel()
                     self.on_session_lost(session)
+
+    def identities(self) -> list[dict[str, Any]]:
+        """Returns the fields that identify each open session."""
+        return [session.identity for session in self.sessions if not session.has_ended.is_set()]
 
     def give_back(self, *, include_started: bool) -> None:
         """Ends all consuming, and returns the unfinished deliveries."""
@@ -152,8 +156,8 @@ class Transport(virtual.Transport):
         inbox.put(lambda: None if session.is_cancelled else self.on_session_lost(session))
 
 
-def _hand_over(inbox: Inbox, on_delivery: Callable[[Delivery], None], delivery: Delivery) -> None:
-    inbox.put(functools.partial(on_delivery, delivery))
+def _hand_over(put: Callable[[Callable[[], None]], None], on_delivery: Callable[[Delivery], None], delivery: Delivery) -> None:
+    put(functools.partial(on_delivery, delivery))
 
 
 def _raise_session_error(session: QueueSession) -> None:

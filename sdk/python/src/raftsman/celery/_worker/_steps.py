@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import functools
 import logging
+import threading
 import time
 from typing import Any
 
 from amqp.exceptions import RecoverableConnectionError
-from celery import Celery, bootsteps
+from celery import Celery, bootsteps, signals
 from celery.exceptions import ImproperlyConfigured, WorkerShutdown
 
 from ..._api._levels import CHECKPOINTS_LEVEL, level_error, read_level
 from ..._api._operation import perform
 from ..._api._request import Request
+from ..._runtime._lease_process import LeaseProcess
 from ...errors import NotAllowed, NotApplied
 from .. import _internals
 from .._apps import broker_url, check_settings, is_raftsman_url
@@ -56,6 +58,7 @@ class RaftsmanSettings(bootsteps.Step):
             # A running task keeps its slot, so this multiplier prefetches nothing.
             worker.prefetch_multiplier, worker.app.conf.worker_disable_prefetch = 1, False
         register_task(worker.app)
+        _internals.guard_django_chord_counts()
         _internals.enable_mingle(SCHEME)
 
 
@@ -67,12 +70,14 @@ class RaftsmanHooks(bootsteps.StartStopStep):
     def __init__(self, consumer: Any, **options: Any) -> None:
         super().__init__(consumer, **options)
         self._watch: CancellationWatch | None = None
+        self._lease_process: LeaseProcess | None = None
+        self._consumer = consumer
         self.enabled = is_raftsman_url(consumer.app.conf.broker_read_url)
         if self.enabled:
             _internals.hook_consumer(
                 consumer,
                 on_connected=functools.partial(_on_connected, consumer),
-                before_ready=functools.partial(_before_ready, consumer),
+                before_ready=self._before_ready,
                 on_request=lambda request: TaskRun(request, consumer.connection.transport.inbox),
                 # Tasks that wait for an old rate limit would otherwise keep their slots until that limit lets them start.
                 on_dropped=lambda message: message.delivery.give_back(),
@@ -90,7 +95,29 @@ class RaftsmanHooks(bootsteps.StartStopStep):
             consumer.connection.transport.give_back(include_started=False)
         _internals.finish_reading_results(consumer)
 
-    shutdown = stop
+    def shutdown(self, consumer: Any) -> None:
+        """Python waits for the pool's threads even after a cold shutdown, so their tasks keep their executions."""
+        self.stop(consumer)
+        if _internals.pool_name(type(consumer.pool)) == "thread":
+            consumer.pool.stop()
+        signals.worker_shutting_down.disconnect(self._on_shutdown_signal, dispatch_uid=id(self))
+        if self._lease_process:
+            self._lease_process.stop()
+
+    def _before_ready(self) -> None:
+        transport, pool = self._consumer.connection.transport, _internals.pool_name(type(self._consumer.pool))
+        if pool == "solo":
+            signals.worker_shutting_down.connect(self._on_shutdown_signal, weak=False, dispatch_uid=id(self))
+        if self._lease_process:
+            self._lease_process.stop()
+        if pool != "prefork":
+            self._lease_process = LeaseProcess(transport.cluster.access, transport.identities)
+        transport.wait_until_connected()
+
+    def _on_shutdown_signal(self, **_: Any) -> None:
+        """The solo pool reaches `stop` only after its task. A signal handler must not take the sessions' locks itself."""
+        if connection := self._consumer.connection:
+            threading.Thread(target=lambda: connection.transport.give_back(include_started=False), daemon=True).start()
 
 
 def _on_connected(consumer: Any, connection: Any) -> None:
@@ -115,10 +142,6 @@ def _has_feature_level(cluster: Cluster) -> bool:
             return True
         time.sleep(1)
     return False
-
-
-def _before_ready(consumer: Any) -> None:
-    consumer.connection.transport.wait_until_connected()
 
 
 def _shut_down(session: QueueSession) -> None:

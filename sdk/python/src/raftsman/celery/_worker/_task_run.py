@@ -6,13 +6,14 @@ Celery's acknowledgement cannot end the execution: it comes before the task star
 from __future__ import annotations
 
 import contextlib
+import functools
 import logging
 import math
 import signal
 import time
 from typing import Any, Callable
 
-from celery.exceptions import Ignore, Reject, Retry, Terminated
+from celery.exceptions import Ignore, Reject, Retry, Terminated, WorkerShutdown, WorkerTerminate
 
 from ..._api._operation import get
 from ..._runtime._execution import StopCause
@@ -70,11 +71,30 @@ class TaskRun:
         mark = Mark(cluster.url, timeout, is_needed=not request.task.acks_late)
         arguments: tuple[Any, ...] = (self._delivery.claim, mark, self._delivery.run_id, request.id, trace, *args)
         options.update(callback=on_end, error_callback=on_end)
-        if not self._terminate_process:  # The thread pool has its own queue, in which a task has not started yet.
-            return apply_async(lambda: run_task(*arguments) if self._begin() else None, **options)
+        if not self._terminate_process:
+            return self._start_in_worker(apply_async, arguments, options)
         if self._begin():
             return apply_async(run_task, arguments, **options)
         return apply_async(_do_nothing, callback=_do_nothing)  # The end of a call releases Celery's slot.
+
+    def _start_in_worker(self, apply_async: Callable[..., Any], arguments: tuple[Any, ...], options: dict[str, Any]) -> Any:
+        """The thread pool has its own queue, in which a task can still be revoked or expire."""
+        may_start = functools.cache(lambda: not self._request.discard_if_revoked() and self._begin())
+
+        def accept(*details: Any) -> None:
+            if may_start():
+                with contextlib.suppress(NotImplementedError):  # A request to terminate the task has just arrived.
+                    options["accept_callback"](*details)
+
+        def run() -> Report | None:
+            try:
+                return run_task(*arguments) if may_start() else None
+            except (WorkerShutdown, WorkerTerminate) as error:
+                if self._request.pool == "solo":
+                    raise
+                raise SystemExit(error.code) from error  # The thread pool would neither stop nor call a callback.
+
+        return apply_async(run, **{**options, "accept_callback": accept})
 
     def _begin(self) -> bool:
         """Returns whether the task may still start."""
@@ -82,7 +102,7 @@ class TaskRun:
         if self._is_cancelled:
             self._announce_revoked()
         with delivery.lock:
-            if not (delivery.has_ended or delivery.is_ending):
+            if not (delivery.has_ended or delivery.is_ending or self._is_cancelled):
                 if not is_shutting_down():
                     delivery.mark_started()
                     return True
