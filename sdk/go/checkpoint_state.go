@@ -39,12 +39,18 @@ type checkpointState struct {
 	mutex     sync.Mutex
 	needsRead bool
 	entries   map[string]*checkpointEntry
+	onceCount int
+	nested    map[string]nestedCalls
 }
+
+// nestedCalls has the numbers of the calls that began while a failed Once ran.
+type nestedCalls struct{ after, last int }
 
 type checkpointEntry struct {
 	kind     CheckpointKind
 	stored   *Checkpoint
 	isUsed   bool
+	number   int    // The position of its latest call among the Once calls, counted from 1.
 	sequence uint64 // The highest one that is stored or was sent.
 }
 
@@ -63,6 +69,7 @@ func (e *Execution) once(ctx context.Context, name string, function func(context
 		defer c.mutex.Unlock()
 		c.open.removeOnce(name)
 		if !hasSucceeded {
+			c.nested[name] = nestedCalls{c.entries[name].number, c.onceCount}
 			delete(c.entries, name)
 		}
 	}()
@@ -91,6 +98,9 @@ func (e *Execution) beginOnce(ctx context.Context, name string) (*Checkpoint, er
 	if err != nil {
 		return nil, err
 	}
+	c.releaseNested(name)
+	c.onceCount++
+	entry.number = c.onceCount
 	if entry.stored == nil {
 		if len(c.entries) > checkpointsMax && c.count() > checkpointsMax {
 			return nil, c.fail(fmt.Errorf("checkpoint %q: the run already has the maximum of %d checkpoints; keep a cursor instead of one for each item",
@@ -99,6 +109,20 @@ func (e *Execution) beginOnce(ctx context.Context, name string) (*Checkpoint, er
 		c.open.addOnce(name)
 	}
 	return entry.stored, nil
+}
+
+// releaseNested lets another attempt at a failed Once repeat the calls that its last attempt finished. It requires the mutex.
+func (c *checkpointState) releaseNested(name string) {
+	nested, found := c.nested[name]
+	if !found {
+		return
+	}
+	delete(c.nested, name)
+	for _, entry := range c.entries {
+		if entry.stored != nil && nested.after < entry.number && entry.number <= nested.last {
+			entry.isUsed = false
+		}
+	}
 }
 
 // count omits the cursors that were loaded but never saved. It requires the mutex.
@@ -176,7 +200,7 @@ func (e *Execution) claim(ctx context.Context, name string, kind CheckpointKind)
 		return nil, c.fail(fmt.Errorf("checkpoint %q: the name must be 1 to %d bytes of printable text", name, checkpointNameBytesMax))
 	}
 	if c.entries == nil {
-		c.entries = map[string]*checkpointEntry{}
+		c.entries, c.nested = map[string]*checkpointEntry{}, map[string]nestedCalls{}
 	}
 	if c.needsRead {
 		all, err := e.steps.backend.readCheckpoints(ctx)

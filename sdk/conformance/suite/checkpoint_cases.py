@@ -36,7 +36,7 @@ def checkpoint_cases(sdk: Sdk) -> Iterator[Case]:
     faults = [fault.name for fault in faults_for("worker", "retry", WRITE, sdk.speaks) if fault.sample or fault.name in FURTHER_FAULTS]
     yield worker_case(f"worker meets faults on {WRITE}", [retried_write(fault) for fault in faults], CONNECT)
     yield worker_case(f"worker meets faults on {READ}", [retried_read(fault) for fault in faults], CONNECT)
-    parts = [*caching(), *commits(), *endings(), *unfinished_work(), *rejections(), *map(retried_signal, FURTHER_FAULTS)]
+    parts = [*caching(), *commits(), *endings(), *unfinished_work(), *nested_retries(), *rejections(), *map(retried_signal, FURTHER_FAULTS)]
     yield worker_case("checkpoint requests", parts, [start_worker(), READY], totals=NEVER_LEAVES)
 
 
@@ -114,6 +114,25 @@ def unfinished_work() -> Iterator[Part]:
                 *start_job(name), script(*all_calls), called("key"),
                 send("terminate", call=1, job_id="$last_job", run_id="$last_run", reason="too old"),
                 {"expect": {"answer": 1, "outcome": "REQUESTED"}}, delivered("completed", execution="$e"), requests(WRITE, 0)])
+
+
+def nested_retries() -> Iterator[Part]:
+    """A job that tries a failed call again also repeats the names inside it. No other call may repeat them."""
+    def attempt(depth: int, *rest: Json) -> Json:
+        return {**once(f"level-{depth}"), "calls": [attempt(depth - 1, *rest)] if depth > 1 else [once("charge"), *rest]}
+
+    for depth in (1, 2):
+        failed = {**attempt(depth, {"op": "throw", "error": "broken"}), "catch": True}
+        for checkpoints in ([], [stored("charge")]):
+            name = f"nested retry at depth {depth} with {len(checkpoints)} stored"
+            yield Part(name, [*start_job(name, checkpoints=checkpoints), script(failed, failed, attempt(depth)),
+                              called("once", name=f"level-{depth}"), *FINISH, effects(3 * depth + 1 - len(checkpoints))])
+    mistakes = {"another call": [failed, {**once("other"), "calls": [once("charge")]}], "twice": [failed, attempt(2, once("charge"))],
+                "earlier name": [once("charge-0"), failed, attempt(2, once("charge-0"))],
+                "later name": [failed, once("charge-2"), attempt(2, once("charge-2"))]}
+    for mistake, calls in mistakes.items():
+        name = f"nested retry with a repeated name: {mistake}"
+        yield Part(name, [*start_job(name), script(*calls), completed("EXECUTE_FAILED", error="~charge")])
 
 
 def rejections() -> Iterator[Part]:

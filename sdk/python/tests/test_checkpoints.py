@@ -61,6 +61,15 @@ def test_once_decodes_the_stored_value_even_the_first_time() -> None:
     assert first.result() == run(job, resume=first).result() == "[Charge(cents=5), {'cents': 5}, Charge(cents=5)]"
 
 
+@pytest.mark.parametrize(("value", "kind"), [(None, str), (None, int), (None, Charge), ("", str), (0, int), (b"", bytes)])
+def test_a_cleared_cursor_differs_from_an_empty_one(value: Any, kind: type) -> None:
+    def job(ctx: JobContext) -> str:
+        ctx.save("page", value)
+        return repr(ctx.load("page", kind))
+
+    assert run(job).result() == repr(value)
+
+
 def test_an_async_job_resumes_and_its_once_calls_overlap() -> None:
     effects, keys = list[int](), set[str]()
 

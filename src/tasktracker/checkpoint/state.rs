@@ -3,6 +3,7 @@
 //! The first reason to halt is kept. It fails every later call and decides the outcome, whatever the runner returns.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
@@ -58,6 +59,11 @@ pub(super) struct Names {
     used: BTreeMap<String, Kind>,
     /// The names of the `once` calls that have not ended.
     running: BTreeSet<String>,
+    /// The position of the latest call of each `once` among those of this execution.
+    once_numbers: BTreeMap<String, u64>,
+    once_count: u64,
+    /// The numbers of the calls that began while a failed `once` ran.
+    nested: BTreeMap<String, Range<u64>>,
     /// The results whose write has not ended. A `try_join!` or `select!` can drop the call at that point.
     pub(super) unstored: BTreeMap<String, Bytes>,
     /// The number of the last save that was sent for each cursor, even if its call was dropped.
@@ -117,6 +123,11 @@ impl Names {
         if let Some(problem) = name_problem(name) {
             return Err(format!("the checkpoint name {name:?} {problem}"));
         }
+        if kind == Kind::Result {
+            self.release_nested(name);
+            self.once_numbers.insert(name.into(), self.once_count);
+            self.once_count += 1;
+        }
         let stored = self.stored.get(name);
         if let Some(other) = stored.map(pb::Checkpoint::kind).filter(|other| *other != kind) {
             let (other, call) = (call_of(other), call_of(kind));
@@ -149,6 +160,19 @@ impl Names {
         self.running.remove(name);
         if !self.stored.contains_key(name) {
             self.used.remove(name);
+            if let Some(number) = self.once_numbers.remove(name) {
+                self.nested.insert(name.into(), number + 1..self.once_count);
+            }
+        }
+    }
+
+    /// Lets another attempt at a failed `once` repeat the calls that its last attempt finished.
+    fn release_nested(&mut self, name: &str) {
+        let Some(nested) = self.nested.remove(name) else { return };
+        for (other, number) in &self.once_numbers {
+            if nested.contains(number) && self.stored.contains_key(other) {
+                self.used.remove(other);
+            }
         }
     }
 

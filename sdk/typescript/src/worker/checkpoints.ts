@@ -43,6 +43,8 @@ interface Entry {
   kind: Checkpoint["kind"];
   stored?: Checkpoint;
   isUsed?: boolean;
+  /** The position of its latest call among the `once` calls, counted from 1. */
+  onceNumber?: number;
   /** The highest sequence number that is stored or was sent. */
   sequence: number;
 }
@@ -72,6 +74,9 @@ export class Checkpoints {
   readonly #entries = new Map<string, Entry>();
   /** The `once` calls that have started their function. */
   readonly #onces = new Set<string>();
+  /** The numbers of the calls that began while a failed `once` ran. */
+  readonly #nested = new Map<string, { after: number; last: number }>();
+  #onceCount = 0;
   readonly #order: WaitOrder;
   #hasJobReturned = false;
   /** What calls throw after the job's function has failed. */
@@ -99,6 +104,8 @@ export class Checkpoints {
       is.callable(work, "work");
       is.checkOptions(options, VALUE_CHECKS);
       const entry = await this.#claim(name, "RESULT");
+      this.#releaseNested(name);
+      entry.onceNumber = ++this.#onceCount;
       if (entry.stored) this.#checkCanStart();
       else this.#reserve(name);
       return entry;
@@ -111,6 +118,7 @@ export class Checkpoints {
         claimed.stored = await this.#haltOnError(subject, () => this.#store(subject, { name, result: encode(value, options) }));
       } catch (error) {
         this.#entries.delete(name);
+        this.#nested.set(name, { after: claimed.onceNumber ?? 0, last: this.#onceCount });
         if (this.signal.aborted) this.#incomplete.add(enclosingOnce.getStore());
         throw error;
       } finally {
@@ -202,6 +210,17 @@ export class Checkpoints {
     if (name === undefined || !this.#onces.has(name)) return;
     this.halt ??= new Failed(`${subjectOf(name)}: cannot emit inside once, which a later execution skips; emit after it`);
     throw this.halt;
+  }
+
+  /** Lets another attempt at a failed `once` repeat the calls that its last attempt finished. */
+  #releaseNested(name: string): void {
+    const nested = this.#nested.get(name);
+    if (!nested) return;
+    this.#nested.delete(name);
+    for (const entry of this.#entries.values()) {
+      const { stored, onceNumber = 0 } = entry;
+      if (stored && nested.after < onceNumber && onceNumber <= nested.last) entry.isUsed = false;
+    }
   }
 
   #reserve(name: string): void {

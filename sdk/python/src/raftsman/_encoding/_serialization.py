@@ -101,6 +101,11 @@ def _read(data: bytes, target: Any, media_type: str, create_decoder: Callable[[b
         raise UnreadableValue(f"invalid {name_of(target)}: {error}") from None
 
 
+def is_none(data: bytes, target: Any) -> bool:
+    """Whether `write_result` was given `None` instead of a value of the `target` type."""
+    return not data and unwrap(target) not in (bytes, bytearray)
+
+
 def is_absent(data: bytes, media_type: str) -> bool:
     """Whether there is no payload, as opposed to an empty string or empty bytes."""
     return not data and media_type not in (TEXT, _EMPTY_BYTES)

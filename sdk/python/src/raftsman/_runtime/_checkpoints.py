@@ -66,6 +66,10 @@ class Checkpoints:
         self._stored: dict[str, dict[str, Any]] = {}
         #: The kind of each name that this execution has used.
         self._used: dict[str, str] = {}
+        #: The number of the latest call of each `once`, and the numbers of those that began while a failed one ran.
+        self._once_numbers: dict[str, int] = {}
+        self._nested: dict[str, range] = {}
+        self._once_count = 0
         #: The thread of each `once` that has started its function, by name.
         self.onces: dict[str, int] = {}
         self._order = WaitOrder(_seconds(job._push.get("run_timeout")))
@@ -120,7 +124,9 @@ class Checkpoints:
         with self._lock:
             checkpoint = self._claim(name, "CURSOR")
         checkpoint = self.transactions.deferred_cursor(name) or checkpoint
-        return None if checkpoint is None else self._decode(name, checkpoint, returns)
+        if checkpoint is None or _serialization.is_none(_serialization.decode_field(checkpoint, "value"), returns):
+            return None
+        return self._decode(name, checkpoint, returns)
 
     def wait(self, wait: Wait) -> dict[str, Any]:
         """Returns the checkpoint of a wait that is over."""
@@ -222,12 +228,22 @@ class Checkpoints:
     def _begin_once(self, name: str) -> dict[str, Any] | None:
         with self._lock:
             checkpoint = self._claim(name, "RESULT")
+            self._release_nested(name)
+            self._once_numbers[name] = self._once_count
+            self._once_count += 1
             if checkpoint is None:
                 if len({*self.onces, *self._stored}) >= NAMES_MAX:
                     fix = "keep a cursor instead of one for each item"
                     self._end(Failed, f"checkpoint {name!r} exceeds the maximum of {NAMES_MAX} checkpoints of a run; {fix}")
                 self.onces[name] = threading.get_ident()
             return checkpoint
+
+    def _release_nested(self, name: str) -> None:
+        """Lets another attempt at a failed `once` repeat the calls that its last attempt finished."""
+        if nested := self._nested.pop(name, None):
+            for other, number in self._once_numbers.items():
+                if number in nested and other in self._stored and other not in self.onces:
+                    self._used.pop(other, None)
 
     async def _await_work(self, name: str, work: asyncio.Future[Any]) -> Any:
         """Delays a cancellation, because cancelled work would repeat. The work has its own task, so its own timeouts apply."""
@@ -269,6 +285,7 @@ class Checkpoints:
             self._check_can_start()  # The call is already listed as running, so a concurrent stop cannot miss it.
             yield
         except BaseException:
+            self._nested[name] = range(self._once_numbers[name] + 1, self._once_count)
             del self._used[name]  # The job may try the same name again.
             if self._job._stop.is_set():
                 self._incomplete.add(enclosing)

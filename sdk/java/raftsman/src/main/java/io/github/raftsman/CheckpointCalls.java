@@ -5,6 +5,7 @@ import java.lang.reflect.Type;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.ArrayList;
 import java.util.Collections;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
@@ -34,7 +35,10 @@ final class CheckpointCalls {
 
     private final CheckpointStore store;
     private final Payloads payloads;
-    private final Map<String, CheckpointKind> usedNames = new HashMap<>();
+    private final Map<String, CheckpointKind> usedNames = new LinkedHashMap<>();
+    /** The names that were first used while a failed once ran. */
+    private final Map<String, List<String>> nestedNames = new HashMap<>();
+
     private final JobContext job;
     private final OpenCalls open = new OpenCalls();
     private final WaitOrder order;
@@ -71,6 +75,7 @@ final class CheckpointCalls {
                                 + " checkpoints; keep a cursor instead of one for each item");
             }
             open.onces.put(name, Thread.currentThread());
+            releaseNested(name);
         }
         try {
             // The call is already listed as running, so a concurrent stop cannot miss it.
@@ -81,6 +86,9 @@ final class CheckpointCalls {
             synchronized (this) {
                 open.onces.remove(name);
                 if (stored == null) {
+                    List<String> names = new ArrayList<>(usedNames.keySet());
+                    names.subList(0, names.indexOf(name) + 1).clear();
+                    nestedNames.put(name, new ArrayList<>(names));
                     usedNames.remove(name);
                     if (job.cancelReason() != null) {
                         incomplete.add(Thread.currentThread());
@@ -185,6 +193,16 @@ final class CheckpointCalls {
     /** Interrupted work would repeat, and a runner whose work was skipped is already cleaning up. */
     boolean shouldDelayInterrupt() {
         return !open.onces.isEmpty() || skipReason != null;
+    }
+
+    /** Lets another attempt at a failed once repeat the calls that its last attempt finished. */
+    private void releaseNested(String name) {
+        for (String nested : nestedNames.getOrDefault(name, Collections.emptyList())) {
+            if (!open.onces.containsKey(nested)) {
+                usedNames.remove(nested, CheckpointKind.RESULT);
+            }
+        }
+        nestedNames.remove(name);
     }
 
     private void requireNoStop() {
