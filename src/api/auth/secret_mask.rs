@@ -59,7 +59,21 @@ impl SecretMask {
         masked
     }
 
+    /// Encoders of JSON and URLs differ in which characters they escape, so the text is also searched after decoding.
     fn whole_values(&self, text: &[u8]) -> impl Iterator<Item = Range<usize>> {
+        let mut found: Vec<_> = self.forms_in(text).collect();
+        if text.iter().any(|byte| matches!(byte, b'\\' | b'%')) {
+            let original = DecodedText { bytes: text.to_vec(), offsets: (0..=text.len()).collect() };
+            let json = original.decode(json_escape);
+            let url = json.decode(percent_escape);
+            for DecodedText { bytes, offsets } in [json, url] {
+                found.extend(self.forms_in(&bytes).map(|range| offsets[range.start]..offsets[range.end]));
+            }
+        }
+        found.into_iter()
+    }
+
+    fn forms_in(&self, text: &[u8]) -> impl Iterator<Item = Range<usize>> {
         (0..text.len())
             .map(move |at| at..at + self.longest_form(&text[at..]))
             .filter(|range| !range.is_empty())
@@ -107,6 +121,53 @@ impl SecretMask {
     }
 }
 
+struct DecodedText {
+    bytes: Vec<u8>,
+    /// The position of each byte in the original text, followed by that text's length.
+    offsets: Vec<usize>,
+}
+
+/// The length of the escape sequence with which a text begins, and the bytes that it stands for.
+type Escape = (usize, Vec<u8>);
+
+impl DecodedText {
+    fn decode(&self, escape: fn(&[u8]) -> Option<Escape>) -> DecodedText {
+        let (mut bytes, mut offsets) = (Vec::<u8>::new(), Vec::<usize>::new());
+        let mut at = 0;
+        while at < self.bytes.len() {
+            let offset = self.offsets[at];
+            if let Some((length, value)) = escape(&self.bytes[at..]) {
+                bytes.extend(value);
+                at += length;
+            } else {
+                bytes.push(self.bytes[at]);
+                at += 1;
+            }
+            offsets.resize(bytes.len(), offset);
+        }
+        offsets.push(self.offsets[at]);
+        DecodedText { bytes, offsets }
+    }
+}
+
+fn json_escape(text: &[u8]) -> Option<Escape> {
+    let length = match text {
+        // A surrogate pair.
+        [b'\\', b'u', b'd' | b'D', b'8'..=b'9' | b'a'..=b'b' | b'A'..=b'B', ..] => 12,
+        [b'\\', b'u', ..] => 6,
+        [b'\\', ..] => 2,
+        _ => return None,
+    };
+    let sequence = std::str::from_utf8(text.get(..length)?).ok()?;
+    let value: String = serde_json::from_str(&format!("\"{sequence}\"")).ok()?;
+    Some((length, value.into_bytes()))
+}
+
+fn percent_escape(text: &[u8]) -> Option<Escape> {
+    let digits = std::str::from_utf8(text.strip_prefix(b"%")?.get(..2)?).ok()?;
+    Some((3, vec![u8::from_str_radix(digits, 16).ok()?]))
+}
+
 /// The text as it is, and as shells, JSON, Python and URLs escape it.
 fn forms_of(text: &str) -> Vec<String> {
     let json = serde_json::Value::from(text).to_string();
@@ -137,6 +198,8 @@ fn forms_of(text: &str) -> Vec<String> {
         url.replace("%20", "+"),
         url,
         form,
+        // Decoding a URL keeps the plus signs of a query, which may stand for spaces.
+        text.replace(' ', "+"),
     ]
 }
 
@@ -195,6 +258,29 @@ mod tests {
             ("Passwört😀", r"Passw\303\266rt\360\237\230\200"),
         ] {
             assert_eq!(masked(&[value], text), "***", "{text}");
+        }
+    }
+
+    #[test]
+    fn value_is_masked_whichever_characters_an_encoder_escapes() {
+        let value = "a&/!=ö😀 z";
+        for subset in 0..1_u32 << value.chars().count() {
+            let (mut json, mut upper, mut lower) = (Vec::new(), Vec::new(), Vec::new());
+            for (index, plain) in value.chars().map(String::from).enumerate() {
+                if subset & (1 << index) == 0 {
+                    json.push(plain.replace('/', r"\/"));
+                    upper.push(plain.replace(' ', "+"));
+                    // The URL is inside a JSON string.
+                    lower.push(plain.replace('&', r"\u0026"));
+                } else {
+                    json.extend(plain.encode_utf16().map(|unit| format!("\\u{unit:04X}")));
+                    upper.extend(plain.bytes().map(|byte| format!("%{byte:02X}")));
+                    lower.extend(plain.bytes().map(|byte| format!("%{byte:02x}")));
+                }
+            }
+            for text in [json.concat(), upper.concat(), lower.concat()] {
+                assert_eq!(masked(&[value], &format!(r"%C3é\n\é{text}é\u%")), r"%C3é\n\é***é\u%", "{text}");
+            }
         }
     }
 
