@@ -21,7 +21,9 @@ fn redact_urls(line: &str) -> String {
     while let Some(at) = left.find("://") {
         let (before, rest) = left.split_at(at + 3);
         out.push_str(before);
-        let end = rest.find(|c: char| c.is_whitespace() || "\"'<>`,)]}".contains(c)).unwrap_or(rest.len());
+        // Punctuation belongs to the URL unless it is at the end, as do the brackets of an IPv6 address.
+        let word = rest.split(|c: char| c.is_whitespace() || "\"<>`".contains(c)).next().unwrap_or(rest);
+        let end = word.trim_end_matches(['\'', ',', ')', ']', '}']).len();
         let (url, after) = rest.split_at(end);
         let (host, path) = url.split_at(url.find(['/', '?', '#']).unwrap_or(url.len()));
         // The password may itself contain an @.
@@ -90,6 +92,7 @@ mod tests {
             "smtp://bob:SE@CRET@mail.example:587 is down",
             "{\"password\":\"SECRET with blanks\",\"port\":587}",
             "mail.password = \"SECRET\"    # file",
+            "(http://[::1]:80/hook?to=a,b&key=SECRET), http://[::1], http://bob:SE)'SE@host",
             "url?token=SECRET&user=bob",
             "alarms.mail_password_file = \"/etc/raftsman/mail\"",
             "see http://127.0.0.1:5870/ and raft.heartbeat = \"50ms\"",
@@ -103,6 +106,7 @@ mod tests {
             smtp://mail.example:587 is down
             {"password":"***","port":587}
             mail.password = "***"    # file
+            (http://[::1]:80/***), http://[::1], http://host
             url?token=***&user=bob
             alarms.mail_password_file = "/etc/raftsman/mail"
             see http://127.0.0.1:5870/ and raft.heartbeat = "50ms""#]]
