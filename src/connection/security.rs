@@ -137,7 +137,9 @@ impl Token {
             Token::Value(text) => text.clone(),
             Token::File(path) => std::fs::read_to_string(path).map_err(|error| unreadable(path, &error))?,
         };
-        let shown = format!("Bearer {}", text.trim()).parse::<AsciiMetadataValue>();
+        // Some editors begin a file with a byte order mark.
+        let shown =
+            format!("Bearer {}", text.trim_start_matches('\u{feff}').trim()).parse::<AsciiMetadataValue>();
         let mut shown = shown.map_err(|_| TokenError("the token contains invalid characters".into()))?;
         shown.set_sensitive(true);
         Ok(Bearer(Some(shown)))
@@ -197,5 +199,15 @@ pub fn parse_tls_mode(name: &str) -> Result<Mode, String> {
         "prefer" => Ok(Mode::Prefer),
         "require" => Ok(Mode::Require),
         _ => Err(format!("is {name:?}; use off, prefer or require")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn byte_order_mark_and_line_break_are_not_part_of_a_token() {
+        assert!(Token::Value("\u{feff}abc\r\n".into()).matches_header(Some(b"Bearer abc".as_slice())));
     }
 }
