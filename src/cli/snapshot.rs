@@ -273,6 +273,13 @@ impl Restore {
             MissedRuns::Skip => MissedPolicy::Skip,
             MissedRuns::RunOnce => MissedPolicy::RunLate,
         };
+        if !self.dry_run && self.file.metadata().is_ok_and(|metadata| !metadata.is_file()) {
+            let problem = anyhow::anyhow!(
+                "{} is not a regular file; a restore reads the snapshot twice, so it cannot use a pipe",
+                self.file.display()
+            );
+            return Err(problem.into());
+        }
         let (found, counts) =
             read(self.file.clone(), move |file| backup::scan_overdue(file, now, drop)).await?;
         let options = self.settings.load()?.config.node_options(&super::jobtracker::host_name());

@@ -23,6 +23,15 @@ fn restore(node: &Node, missed: &str) -> Process {
 }
 
 #[test]
+fn restore_from_a_pipe_asks_for_a_regular_file() {
+    let node = Node::new("n1");
+    let mut command = node.command(&format!("snapshot restore /dev/stdin {}", node.flags));
+    let output = command.stdin(std::process::Stdio::piped()).output().expect("the command starts");
+    assert_eq!(output.status.code(), Some(1));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("is not a regular file"), "{output:?}");
+}
+
+#[test]
 fn skipped_jobs_name_the_restore_and_can_be_retried_in_bulk() {
     let node = Node::new("n1");
     let process = node.start_cluster(&[]);
