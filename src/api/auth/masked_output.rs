@@ -73,8 +73,7 @@ fn specs_of(
 fn spec_of(tables: &Tables, execution: ExecutionId, named: Option<RunId>) -> SpecLookup {
     match (tables.indexes().execution(execution), named) {
         (Some((run, _)), _) => {
-            let Some(active) = tables.active_run(run)? else { return Ok(None) };
-            tables.spec_of(run, &active)?.map(|spec| tables.with_possible_secrets(&active, spec)).transpose()
+            tables.active_run(run)?.map_or(Ok(None), |active| tables.spec_of(run, &active))
         }
         (None, Some(run)) => Ok(tables.job_row(run.job)?.map(|row| Arc::clone(&row.spec))),
         (None, None) => Ok(None),

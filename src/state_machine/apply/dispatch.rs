@@ -149,6 +149,7 @@ fn start_execution(
         return Ok(None);
     }
     let spec = revision::effective_spec(change, run, &live)?;
+    revision::record_secrets(change, (run.job, &mut live), &spec.secret_params)?;
     waits::on_dispatch(change, run, &mut live)?;
     let execution = ExecutionId(change.new_id());
     gates::on_start(change, &live, execution.0)?;

@@ -15,6 +15,8 @@ use crate::schema::row::{ActiveRun, JobRow, OldSpecRow};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
+pub(crate) use rotated_secrets::record_secrets;
+
 /// Retains the specification of `old` before a newer revision replaces it. The executing run needs it if its
 /// push is resent.
 pub(crate) fn retain_spec(

@@ -4,7 +4,9 @@
 use std::sync::Arc;
 
 use raftsman_domain::extension::extension;
-use raftsman_domain::{CalendarName, Millis, Position, Route, RunOverrides, ShiftProgress, Timestamp};
+use raftsman_domain::{
+    CalendarName, Millis, Position, Route, RunOverrides, SecretParams, ShiftProgress, Timestamp,
+};
 
 use super::alarm_delivery::{AlarmOccasion, DeliveryState, Incident, MergedOccasions};
 use super::checkpoint::{RunWait, StoreId, WaitName};
@@ -71,6 +73,8 @@ extension! {
         [tag 43, level 17] wait_left: Option<Millis> = None,
         /// If `wait` stands for several waits: those with a checkpoint, in the order in which they take signals.
         [tag 50, level 17] concurrent_waits: Vec<WaitName> = Vec::new(),
+        /// For a child: the secret params of its current or last execution, if a rotation has replaced those of its job.
+        [tag 51, level 17] rotated_secrets: Option<SecretParams> = None,
     }
 }
 

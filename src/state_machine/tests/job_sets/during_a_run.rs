@@ -119,10 +119,10 @@ fn the_secret_of_an_executing_step_stays_known_after_a_change() {
         it.create(&release("41", "1"));
         it.apply_job(&release("41", received));
         let run = it.only_push().run;
-        it.apply_job(&release(payload, "2"));
+        it.apply_job(&release(payload, "3"));
         let tables = it.machine.tables();
         let live = tables.active_run(run).unwrap().unwrap();
-        let spec = tables.with_possible_secrets(&live, tables.spec_of(run, &live).unwrap().unwrap()).unwrap();
+        let spec = tables.spec_of(run, &live).unwrap().unwrap();
         assert!(spec.secret_params.reveal().values().any(|value| value == received), "{received} {payload}");
     }
 }
