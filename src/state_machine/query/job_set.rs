@@ -153,10 +153,9 @@ impl Planner<'_, '_> {
         let situation = Situation::read(self.rows, definition, is_claimed)?;
         let mut decided = self.step(&situation);
         if matches!(decided, Ok((_, Step::Create)))
-            && let Some((job, member)) = situation.stored.as_ref().zip(situation.member.as_ref())
-            && member.set.is_some()
-            && member.job == job.id
-            && let Some(step) = graph_edit::continuation(self.rows, (job, &**member), &situation.continued)?
+            && let (Some(job), member) = (&situation.stored, situation.member.as_deref())
+            && member.is_none_or(|member| member.set.is_some() && member.job == job.id)
+            && let Some(step) = graph_edit::continuation(self.rows, (job, member), &situation.continued)?
         {
             // A retry would start despite an existing suspension.
             let stays_suspended = definition.extension.suspended && job.row.suspended.is_some();

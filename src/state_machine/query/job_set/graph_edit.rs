@@ -27,7 +27,7 @@ enum Edit {
 /// Returns how the job continues with the steps of `new`, or `None` if they are new work that starts from the beginning.
 pub(super) fn continuation(
     rows: &Rows<'_>,
-    (job, member): (&StoredJob, &SetMemberRow),
+    (job, member): (&StoredJob, Option<&SetMemberRow>),
     new: &JobSpec,
 ) -> Result<Option<super::Step>, BaseError> {
     let applies = Rule::GraphEditsRepeatNoStep.applies_at(rows.meta().feature_level) && !new.is_periodic();
@@ -54,7 +54,8 @@ pub(super) fn continuation(
     // An update or a trigger may have given the run other input, although that of the file has not changed.
     let mut unedited = new.clone();
     unedited.extension.workflow.clone_from(&job.row.spec.extension.workflow);
-    let edits_only_steps = has_same_input || member.extension.work == Some(work_hash(&unedited));
+    let edits_only_steps =
+        has_same_input || member.and_then(|member| member.extension.work) == Some(work_hash(&unedited));
     if !is_open || !edits_only_steps || job.row.spec.node_group != new.node_group {
         return Ok(None);
     }

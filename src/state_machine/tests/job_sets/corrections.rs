@@ -54,10 +54,14 @@ fn no_renaming_or_regrouping_repeats_a_step() {
         ]));
         layouts.push(job_of(vec![pay, mail]));
     }
-    for action in [Action::ExecuteSuccess, Action::ExecuteException] {
+    let actions = [Action::ExecuteSuccess, Action::ExecuteException];
+    for (action, is_pruned) in actions.into_iter().flat_map(|action| [(action, false), (action, true)]) {
         for (from, old) in layouts.iter().enumerate() {
             for (to, new) in layouts.iter().enumerate() {
                 let (mut it, job) = ended(old, action);
+                if is_pruned {
+                    it.prune();
+                }
                 assert_eq!(it.apply_job(new).job, Some(job), "from {from} to {to}");
                 assert!(retried_kinds(&mut it, job).iter().all(|kind| kind != "pay"), "from {from} to {to}");
             }
