@@ -23,6 +23,7 @@ use super::{
 };
 
 pub use condition::{Comparison, Condition, Operand};
+pub use normal_form::is_same_payload;
 
 /// The limits of workflows.
 pub mod limits {

@@ -28,6 +28,14 @@ impl Workflow {
     }
 }
 
+/// Whether two payloads differ at most in the order of their JSON keys.
+#[doc(hidden)]
+pub fn is_same_payload(one: &[u8], other: &[u8]) -> bool {
+    let sorted =
+        |bytes: &[u8]| std::str::from_utf8(bytes).ok().map(|text| with_sorted_keys(text, JSON_DEPTH_MAX));
+    one == other || one.len() == other.len() && sorted(one).is_some_and(|text| Some(text) == sorted(other))
+}
+
 /// Numbers keep all their digits, and text that is not JSON stays unchanged.
 fn with_sorted_keys(text: &str, depth: u32) -> String {
     let Some(depth) = depth.checked_sub(1) else { return text.to_owned() };

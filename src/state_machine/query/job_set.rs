@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use raftsman_domain::workflow::is_same_payload;
 use raftsman_domain::{
     JobId, JobSet, JobSpec, NodeGroup, OnConflict, RepeatSchedule, RunId, Schedule, SecretParams, TaskId,
     Timestamp,
@@ -550,6 +551,9 @@ fn check_rename(
 /// Whether a job that has ended with the specification `old` has done what `new` asks for.
 pub(crate) fn has_same_work(level: u32, old: &JobSpec, new: &JobSpec) -> bool {
     let hash = if level >= COMPOSITION { work_hash } else { definition_hash };
+    if Rule::KeyOrderIsNoNewWork.applies_at(level) && is_same_payload(&old.payload, &new.payload) {
+        return hash(old) == hash(&JobSpec { payload: old.payload.clone(), ..new.clone() });
+    }
     hash(old) == hash(new)
 }
 

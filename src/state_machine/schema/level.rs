@@ -112,6 +112,8 @@ pub enum Rule {
     FilesReachRetries,
     /// Pruning a workflow that its file has suspended stops its run with cleanup.
     PruneStopsHeldWorkflows,
+    /// Reordering the keys of a JSON payload does not create an ended job again.
+    KeyOrderIsNoNewWork,
     /// A replacement that keeps an `@every` expression does not restart its interval.
     ReplacementsKeepCronAnchor,
     /// A step stays skipped in the next retry if the retry that skipped it ended before reaching it.

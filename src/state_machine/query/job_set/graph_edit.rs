@@ -1,6 +1,6 @@
 //! Recognises a file that edits the steps of an ended one-shot workflow, but none of the work that has succeeded.
 
-use raftsman_domain::workflow::Operand;
+use raftsman_domain::workflow::{Operand, is_same_payload};
 use raftsman_domain::{Children, JobSpec, RunId, Step, When, Workflow};
 
 use super::StoredJob;
@@ -50,7 +50,7 @@ pub(super) fn continuation(
         // A missing secret may be the cause of the failure.
         used.secret_params = new.secret_params.clone();
     }
-    let has_same_input = work_hash(&used) == work_hash(new);
+    let has_same_input = super::has_same_work(rows.meta().feature_level, &used, new);
     // An update or a trigger may have given the run other input, although that of the file has not changed.
     let mut unedited = new.clone();
     unedited.extension.workflow.clone_from(&job.row.spec.extension.workflow);
@@ -164,8 +164,10 @@ fn may_have_same_work(old: &Step, new: &Step) -> bool {
     has_same_work(&before, &after)
 }
 
-/// Ignores the step's name and its place in the graph.
+/// Ignores the step's name, its place in the graph and the order of its payload's keys.
 fn has_same_work(old: &Step, new: &Step) -> bool {
+    let is_same = matches!((&old.payload, &new.payload), (Some(old), Some(new)) if is_same_payload(old, new));
+    let payload = if is_same { old.payload.clone() } else { new.payload.clone() };
     work_of_step(old.clone())
-        == work_of_step(Step { name: old.name.clone(), after: old.after.clone(), ..new.clone() })
+        == work_of_step(Step { name: old.name.clone(), after: old.after.clone(), payload, ..new.clone() })
 }

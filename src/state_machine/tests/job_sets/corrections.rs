@@ -128,3 +128,23 @@ fn a_new_time_for_a_dead_workflow_warns() {
     let plan = it.machine.tables().plan(&apply(&[&later]), it.now).unwrap().plans.remove(0);
     assert!(plan.warnings.iter().any(|warning| warning.code == WarningCode::RepeatsSuccess));
 }
+
+#[test]
+fn the_order_of_json_keys_is_no_new_work() {
+    let shapes = |json: &'static str| {
+        [
+            JobSpec { payload: json.into(), ..real_time() },
+            JobSpec { payload: json.into(), ..payout("mail") },
+            job_of(vec![Step { payload: Some(json.into()), ..step("pay", &[]) }]),
+        ]
+    };
+    for (json, runs_again) in [(r#"{"a":[1,2],"b":3}"#, false), (r#"{"b":3,"a":[2,1]}"#, true)] {
+        for (old, new) in shapes(r#"{"b":3,"a":[1,2]}"#).into_iter().zip(shapes(json)) {
+            let mut it = Fixture::with_tracker();
+            let job = it.create(&old);
+            it.finish(RunId { job, number: 0 });
+            let job = it.apply_job(&new).job.unwrap();
+            assert_eq!(it.is_active(job), runs_again, "{new:?}");
+        }
+    }
+}
