@@ -45,7 +45,7 @@ fn prune(
             && !member.extension.declared_suspended;
         let is_stopped = end_schedule(change, command, &member)?;
         if member.extension.declared_suspended && job.row.suspended.is_some() && !job.row.is_held() {
-            stop_held_workflows(change, job.id)?;
+            stop_held_runs(change, job.id)?;
         }
         // Retention finds the row by the job's current key. A one-shot job that gets its run needs no row: if it
         // returns to the files, it is an ended job like any other.
@@ -60,7 +60,7 @@ fn prune(
 }
 
 /// No file would resume these runs, so they would keep their permits and never clean up.
-fn stop_held_workflows(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
+fn stop_held_runs(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
     if !Rule::PruneStopsHeldWorkflows.applies_at(change.feature_level()) {
         return Ok(());
     }
@@ -72,6 +72,8 @@ fn stop_held_workflows(change: &mut Change<'_>, id: JobId) -> Result<(), BaseErr
                 ActiveRun { despite_suspend: true, ..ActiveRun::clone(&live) },
                 Halt::Requested,
             )?;
+        } else if matches!(live.state, ActiveState::Suspended { .. }) {
+            cancel_run(change, run, &live)?;
         }
     }
     Ok(())

@@ -110,7 +110,7 @@ pub enum Rule {
     NewBoundsKeepInterval,
     /// A job file corrects the settings of a dead one-shot job, and suspends and resumes its retry.
     FilesReachRetries,
-    /// Pruning a workflow that its file has suspended stops its run with cleanup.
+    /// Pruning a job that its file has suspended ends its held runs, and stops a workflow with cleanup.
     PruneStopsHeldWorkflows,
     /// Reordering the keys of a JSON payload does not create an ended job again.
     KeyOrderIsNoNewWork,

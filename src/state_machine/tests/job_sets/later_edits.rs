@@ -1,7 +1,7 @@
 //! An edit of a job file respects what has happened since the last apply.
 
 use raftsman_domain::{
-    GateLimits, JobGate, JobSpec, Millis, OnConflict, RepeatSchedule, Schedule, Step, Timestamp, When,
+    Action, GateLimits, JobGate, JobSpec, Millis, OnConflict, RepeatSchedule, Schedule, Step, Timestamp, When,
 };
 
 use super::{MINUTE_MS, START_MS, cron, definitions, every_minute, group, only_result, real_time, submit};
@@ -135,5 +135,20 @@ fn new_bounds_start_no_run_within_the_interval() {
         }
         it.wait(60);
         assert_eq!(it.dispatch().len(), later_runs, "{versions:?}");
+    }
+}
+
+#[test]
+fn a_retry_that_its_file_suspends_and_then_prunes_ends() {
+    for level in [CHECKPOINTS, NEWEST] {
+        let mut it = Fixture::with_tracker_at(level);
+        let job = it.create(&real_time());
+        let push = it.only_push();
+        it.end_execution(&push, Action::ExecuteException);
+        let mut suspended = definitions(&[&real_time()]);
+        suspended.jobs[0].extension.suspended = true;
+        it.run(Command::ApplyJobs(suspended));
+        it.prune();
+        assert_eq!(it.is_active(job), level < NEWEST);
     }
 }
