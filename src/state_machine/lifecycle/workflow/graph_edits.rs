@@ -28,9 +28,14 @@ pub(super) fn protected_steps(
         spread(steps.iter().map(|step| rerun.contains(&step.name)).collect(), predecessors, |_, _| true);
     let replaced = spread(replaced, predecessors, has_followed);
     let is_protected = |(position, step): (usize, &Step)| {
+        let is_unfinished_work = old
+            .0
+            .position(&step.name)
+            .is_some_and(|at| old.0.steps[at].when == When::Success && old.1.steps[at].state.is_failure());
         // Cleanup follows the new steps too, and an earlier approval did not cover them.
         (step.when == When::Success
-            || step.when == When::Always && feeds_unfinished_fan_out(definition, old.1, step))
+            || step.when == When::Always
+                && (is_unfinished_work || feeds_unfinished_fan_out(definition, old.1, step)))
             && !(step.approval && step.only_waits())
             && old.1.step(&step.name).is_some_and(|row| has_progress(step, row))
             && !named[position]

@@ -36,6 +36,18 @@ fn later_steps_wait_for_a_step_that_was_added_before_a_kept_one() {
 }
 
 #[test]
+fn a_fan_out_that_becomes_an_always_step_keeps_its_successful_children() {
+    let pay = fan_out("pay", Children::Shards(2));
+    let mut it = Fixture::with_tracker();
+    let run = it.submit(job(vec![pay.clone()]));
+    it.finish_with(run, |push| fails_if(place(push).index == 1));
+    let pay = Step { when: When::Always, after: vec![name("check")], ..pay };
+    it.replace_steps(run.job, workflow(vec![step("check", &[]), pay]));
+    let retry = it.retry(run, StepChoices::default());
+    assert_eq!(steps_of(&it.finish(retry)), ["check", "pay"]);
+}
+
+#[test]
 fn a_renamed_step_needs_a_choice() {
     let skip = StepChoices { skip: vec![name("transfer")], rerun: Vec::new() };
     let rerun = StepChoices { rerun: vec![name("transfer")], skip: Vec::new() };
