@@ -9,7 +9,7 @@ use raftsman_domain::{JobId, JobSpec, Millis, Schedule, TaskId};
 use super::common::idempotency;
 use super::{change_gate, resume, retry, submit, suspend, update};
 use crate::lifecycle::active::is_active;
-use crate::lifecycle::{end, revision_history, start};
+use crate::lifecycle::{end, revision_history, run_summary, start};
 use crate::query::job_set::{Decision, JobPlan, Planner, Step, has_same_work, moves_end, pending_gates};
 use crate::schema::command::{JobOperation, JobRef, RequestKey, Retry};
 use crate::schema::job_set::{
@@ -188,10 +188,14 @@ fn create_job(
     plan: &JobPlan,
 ) -> Result<JobId, BaseError> {
     let spec = &plan.desired;
+    let previous = change.task_key(&spec.node_group, &spec.task_id)?;
     let id = match definition.extension.suspended || plan.suspends == Some(true) {
         true => submit::create_suspended(change, spec, Requester::of(&command.request, &reason(command)))?,
         false => submit::create_job(change, spec)?,
     };
+    if let Some(previous) = previous {
+        run_summary::inherit_times(change, (id, spec.as_ref()), previous)?;
+    }
     let is_extended = Rule::NewBoundsKeepInterval.applies_at(change.feature_level())
         && plan.stored.as_ref().is_some_and(|earlier| moves_end(&earlier.spec, spec));
     if let (Some(used), Schedule::Repeat(repeat)) =

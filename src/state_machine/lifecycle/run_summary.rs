@@ -2,6 +2,7 @@
 
 use raftsman_domain::{JobId, JobSpec, Millis, RunId, Timestamp};
 
+use crate::query::work_changes::changed_work;
 use crate::schema::level::Rule;
 use crate::schema::row::{FinalState, HistoryRow, StopReason};
 use crate::schema::run_summary::{ERROR_EXCERPT_BYTES_MAX, RECENT_RUNS_MAX, RecentRun, RunSummaryRow};
@@ -86,6 +87,23 @@ pub(crate) fn record_backfilled(
     let mut summary = change.run_summary(job)?.map(|row| RunSummaryRow::clone(&row)).unwrap_or_default();
     summary.successful_times_mut().insert(time);
     change.put_run_summary(job, summary)
+}
+
+/// Gives a new job the successful times of the ended job whose task key it takes, if both have the same work.
+pub(crate) fn inherit_times(
+    change: &mut Change<'_>,
+    (job, spec): (JobId, &JobSpec),
+    earlier: JobId,
+) -> Result<(), BaseError> {
+    if has_record(change, spec)
+        && change.job(earlier)?.is_some_and(|old| changed_work(&old.spec, spec).is_empty())
+        && let Some(old) = change.run_summary(earlier)?
+    {
+        let mut summary = RunSummaryRow::default();
+        *summary.successful_times_mut() = old.successful_times();
+        change.put_run_summary(job, summary)?;
+    }
+    Ok(())
 }
 
 /// Only a job with scheduled times can be backfilled.

@@ -49,7 +49,7 @@ impl BackfillSource<'_> {
             } else if is_active || covered.partly_done.contains(&time) {
                 (PlanEffect::MayRepeat, Some(&mut started))
             } else if covered.is_unrecorded(time) || missing && time < self.job.created {
-                // An earlier job with the same task id has taken its record with it.
+                // An earlier job with the same task id may have taken its record with it.
                 (PlanEffect::MayRepeat, Some(&mut unrecorded))
             } else {
                 (PlanEffect::Run, None)

@@ -152,3 +152,16 @@ fn a_retry_that_its_file_suspends_and_then_prunes_ends() {
         assert_eq!(it.is_active(job), level < NEWEST);
     }
 }
+
+#[test]
+fn a_pruned_schedule_returns_with_the_successful_times_of_the_same_work() {
+    for (payload, is_known) in [("", true), ("42", false)] {
+        let mut it = Fixture::with_tracker();
+        it.create(&every_minute());
+        let time = it.succeed().planned;
+        it.prune();
+        it.wait(1);
+        let job = it.create(&JobSpec { payload: payload.into(), ..every_minute() });
+        assert_eq!(it.machine.tables().successful_times(job).unwrap().contains(time), is_known);
+    }
+}
