@@ -6,7 +6,7 @@ import { failedWorkflowRun } from '../app/steps.js'
 import { enumLabel, t } from '../app/i18n.js'
 import { Icon } from './common.js'
 import { Button } from './permissions.js'
-import { confirmPlan, dryRun, reportWarnings, writePlanned } from './plan.js'
+import { CheckedPlan, dryRun, isExpected, reportWarnings, writePlanned } from './plan.js'
 import { confirm, perform, reasonField } from './notifications.js'
 import { confirmRetry } from './retry-dialog.js'
 
@@ -57,14 +57,12 @@ export const rejectionText = (name, { outcome, message }) => {
 }
 
 /**
- * Whether a trigger would start a run beside one that is executing. A one-shot job never has two active runs, and those of an
- * on-demand job are meant to overlap.
+ * Whether a trigger would start a run beside an unfinished one. A one-shot job never has two active runs. Those of an
+ * on-demand job are meant to overlap, but a user may expect the trigger to end a wait.
  * @param {Api<'StoredJob'>} job
  */
-const wouldOverlap = (job) =>
-  !job.spec.on_demand &&
-  Boolean(job.spec.cron || job.spec.repeat) &&
-  (job.state === 'EXECUTING' || job.run?.state === 'EXECUTING')
+const wouldOverlap = ({ spec, run }) =>
+  (spec.cron || spec.repeat) && run && !run.end_time && !(spec.on_demand && run.state === 'EXECUTING')
 
 /**
  * Returns the reasons not to trigger a periodic job. The plan has no warning for them, because the extra run is new work.
@@ -76,21 +74,26 @@ export const triggerCautions = (job) => [
 ]
 
 /**
- * Asks whether to trigger a job, if there is a reason not to. It reads the job if the caller does not have it.
- * @param {{id: string, label: string, job?: Api<'StoredJob'>, inRow?: boolean}} action
+ * Asks whether to trigger a job, if there is a reason not to. It reads the job, because the page may show an older run.
+ * @param {{id: string, label: string, inRow?: boolean}} action
  */
-async function confirmTrigger({ id, label: name, job: known, inRow }) {
+async function confirmTrigger({ id, label: name, inRow }) {
   const path = jobPath(id.split('/')[0])
-  const load = async () => (await read(path, { payload_bytes_max: 0 })).job
-  const job = known ?? (await perform(name, load, () => null))
-  if (!job) return false
+  const action = t('job.action.trigger')
+  const load = () => dryRun(`${path}/trigger`)
+  // The dry run comes first, because it is retried during an outage.
+  const inspect = async () => ({ plan: (await load())?.plan, job: (await read(path, { payload_bytes_max: 0 })).job })
+  const found = await perform(`${action} ${name}`, inspect, () => null)
+  if (!found) return false
+  const { plan, job } = found
   const cautions = triggerCautions(job)
   const [first] = cautions
-  const action = t('job.action.trigger')
-  return confirmPlan(`${action} ${name}`, () => dryRun(`${path}/trigger`), {
+  if (isExpected(plan) && !first && !inRow) return true
+  return confirm({
     title: t(first ? `${first}.title` : 'confirm.one', { action, name }),
     text:
       cautions.map((caution) => t(`${caution}.text`)).join(' ') || (inRow && `${t('group')}: ${job.spec.node_group}`),
+    body: html`<${CheckedPlan} plan=${plan} load=${load} />`,
     action: first ? t(`${first}.action`) : action,
   })
 }
@@ -98,14 +101,14 @@ async function confirmTrigger({ id, label: name, job: known, inRow }) {
 /**
  * Returns the body of an action's request, or null if the user declines. A button in a row asks unless it is an advised retry, because
  * a refresh can move another row under the pointer.
- * @param {{name: ActionName, id: string, label: string, job?: Api<'StoredJob'>, advice?: Api<'Advice'>, inRow?: boolean}} action
+ * @param {{name: ActionName, id: string, label: string, advice?: Api<'Advice'>, inRow?: boolean}} action
  * @returns {Promise<{reason?: string} | null>}
  */
-async function confirmAction({ name, id, label, job, advice, inRow }) {
+async function confirmAction({ name, id, label, advice, inRow }) {
   const action = t(`job.action.${name}`)
   const dialog = { title: t('confirm.one', { action, name: label }), action }
   if (name === 'retry') return confirmRetry(id, dialog, { request: { rerun_steps: advice?.rerun } })
-  if (name === 'trigger') return (await confirmTrigger({ id, label, job, inRow })) ? {} : null
+  if (name === 'trigger') return (await confirmTrigger({ id, label, inRow })) ? {} : null
   const destructive = DESTRUCTIVE_ACTIONS.has(name)
   if (!destructive && !advice?.needs_input) return inRow ? confirm(dialog) : {}
   return confirm({
@@ -119,18 +122,18 @@ async function confirmAction({ name, id, label, job, advice, inRow }) {
 
 /**
  * A button that applies an action to one job or run. It confirms destructive actions and reports the outcome.
- * @param {{name: ActionName, id: string, label?: string, primary?: boolean, inRow?: boolean, job?: Api<'StoredJob'>,
+ * @param {{name: ActionName, id: string, label?: string, primary?: boolean, inRow?: boolean,
  *   advice?: Api<'Advice'>, onDone?: (response: {outcome: string}) => void}} props
  * With `inRow`, the button's accessible name includes the label, because every row has the same buttons.
  */
-export function ActionButton({ name, id, label = id, primary, inRow, job, advice, onDone }) {
+export function ActionButton({ name, id, label = id, primary, inRow, advice, onDone }) {
   // Without a leader a request can take many seconds. Another click in that time must not send a second one.
   const inFlight = useRef(false)
   const click = async () => {
     if (inFlight.current) return
     const action = t(`job.action.${name}`)
     inFlight.current = true
-    const body = await confirmAction({ name, id, label, job, advice, inRow })
+    const body = await confirmAction({ name, id, label, advice, inRow })
     if (!body) {
       inFlight.current = false
       return
@@ -166,4 +169,4 @@ export const suspendOrResume = (job) => (job.state === 'SUSPENDED' || job.suspen
 export const RowActions = ({ names, id, label, job }) =>
   names
     .filter((name) => !job.run?.outcome_unknown || (name !== 'retry' && name !== 'trigger'))
-    .map((name) => html`<${ActionButton} key=${name} name=${name} id=${id} label=${label} inRow=${true} job=${job} />`)
+    .map((name) => html`<${ActionButton} key=${name} name=${name} id=${id} label=${label} inRow=${true} />`)

@@ -35,7 +35,7 @@ export function HeaderActions({ job, label, shown, retry }) {
     problems.some(({ advice }) => advice?.code === name && (!runId || advice.run_id === runId))
   const toggle = suspendOrResume(job)
   const onDeleted = (/** @type {Api<'DeleteResponse'>} */ { outcome }) => outcome === 'DELETED' && navigate('/jobs')
-  const button = (/** @type {string} */ name, target = id) => ({ is: ActionButton, name, id: target, label, job })
+  const button = (/** @type {string} */ name, target = id) => ({ is: ActionButton, name, id: target, label })
   const link = (/** @type {'edit' | 'clone'} */ name, /** @type {string} */ href) => ({ is: Link, name, href })
 
   // An action that `fits` can be the primary one, and the first such action is.

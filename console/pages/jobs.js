@@ -94,7 +94,8 @@ function rowActionsOf(queue, row) {
   if (row.parent && row.state === 'SUSPENDED') return []
   if (queue === 'DEAD') return ['dismiss']
   if (needsAdvice(row)) return queue === 'FINISHED' || row.end_time ? [] : [suspendOrResume(row)]
-  if (queue === 'FINISHED') return ['trigger']
+  // A trigger would use the job's input instead of this run's.
+  if (queue === 'FINISHED') return row.run?.overrides ? [] : ['trigger']
   if (queue === 'EXECUTING') return ['terminate']
   if (row.end_time) return ['trigger']
   return queue === 'READY' || queue === 'RETRYING' ? [suspendOrResume(row)] : ['trigger', suspendOrResume(row)]

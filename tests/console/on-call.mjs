@@ -200,3 +200,29 @@ visit('the menu is grouped, and the form has retries and the timeout before shar
   await page.locator('[name=retries]').scrollIntoViewIfNeeded()
   await shoot(page, 'form')
 })
+
+visit('Run now asks before it adds a run beside one that waits, even on an outdated page', cluster, async ({ page, click, agree, sees }, { call }) => {
+  const waits = { WAITING: { payload: 'exit 1', retry: { retries_max: 1, fixed: '1h' } }, READY: { node_group: 'unserved' } }
+  for (const schedule of [DISTANT, { on_demand: true }])
+    for (const [state, wait] of Object.entries(waits)) {
+      const { id, task } = await submit(call, 'unfinished', { ...schedule, ...wait })
+      await page.goto(`/jobs/${id}`)
+      await sees('Run now')
+      await click('Pause refresh')
+      await call('POST', `/v1/jobs/${id}/trigger`, {})
+      await reaches(call, `${id}/0`, state)
+      await click('Run now')
+      await sees(`${task} is still active`, page.getByRole('dialog'))
+      await agree('Cancel')
+      assert.equal((await call('GET', `/v1/jobs/${id}/runs`)).runs.length, 1)
+      await call('POST', `/v1/jobs/${id}/cancel`, {})
+    }
+})
+
+visit('the row of a run with overrides does not offer to run the job without them', cluster, async ({ page }, { call }) => {
+  const { id, task } = await submit(call, 'one-customer', { on_demand: true })
+  await call('POST', `/v1/jobs/${id}/trigger`, { overrides: { params: { customer: 'acme' } } })
+  await page.goto(`/jobs?queue=FINISHED&task=${task}`)
+  await rowOf(page, task).waitFor()
+  assert.equal(await countButtons(page, /^Run now/), 0)
+})

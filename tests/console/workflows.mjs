@@ -291,7 +291,7 @@ scenario('the Schedules page fits 1024 px, and asks before it starts a second ru
     await sees('Executing', page.getByRole('row').filter({ hasText: task }))
     assert.equal(await page.locator('.scroll').evaluate((frame) => frame.scrollWidth - frame.clientWidth), 0)
     await click(`Run now ${task}`)
-    await sees(`${task} is still executing`, page.getByRole('dialog'))
+    await sees(`${task} is still active`, page.getByRole('dialog'))
     assert.equal(await runCount(), 1)
     await agree('Start a second run')
     await sees('was triggered')
