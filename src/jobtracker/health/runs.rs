@@ -158,6 +158,22 @@ impl Health<'_> {
         })
     }
 
+    /// Whether an active run is held back by an operator, is being stopped, or has a required step that has failed.
+    pub(crate) fn is_held_back_or_failing(&self, run: RunId, live: &ActiveRun) -> Result<bool, BaseError> {
+        if let Some(id) = live.parent_state().and(live.extension.workflow)
+            && let Some(steps) = self.rows.started_steps(id)?
+            && let Some((_, workflow)) = &steps.progress
+        {
+            let mut steps = steps.definition.steps.iter().zip(&workflow.steps);
+            if workflow.halt.is_some()
+                || steps.any(|(step, row)| !step.optional && row.state == StepState::Failed)
+            {
+                return Ok(true);
+            }
+        }
+        Ok(live.stop.is_some() || self.add_run_problems((run, live), &mut Vec::new())?)
+    }
+
     /// Returns whether the run waits only because an operator wants it to.
     pub(super) fn add_run_problems(
         &self,

@@ -143,6 +143,12 @@ fn works_again(snapshot: &Snapshot<'_>, alarm: &AlarmView, job: &AlarmJob) -> Re
         return Ok(false);
     }
     let run = job.run.map(|run| rows.run(run)).transpose()?.flatten();
+    if let Some(run) = &run
+        && let RunState::Active(live) = &run.state
+        && snapshot.health.is_held_back_or_failing(run.id, live)?
+    {
+        return Ok(false);
+    }
     Ok(match run.map(|run| run.state) {
         // The alarm of a halted key can name the run that has failed.
         Some(RunState::Ended(row)) if row.extension.retried_by.is_some() => is_made_up_for(snapshot, alarm)?,

@@ -1,6 +1,8 @@
 //! Tests that sharing an alarm or an incident leaves no problem unreported.
 
-use raftsman_domain::MisfirePolicy;
+use std::sync::Arc;
+
+use raftsman_domain::{MisfirePolicy, Step, When, Workflow};
 
 use super::*;
 
@@ -146,5 +148,46 @@ fn success_of_another_request_is_not_the_recovery_of_a_late_run() {
     world.errors.clear();
     trigger(&mut world, "export", "globex");
     world.run_until(250);
+    assert_eq!(labels(&world), ["WARNING", "ENDED"]);
+}
+
+fn workflow(steps: Vec<Step>) -> JobSpec {
+    let mut spec = one_shot("release");
+    spec.extension.workflow = Some(Arc::new(Workflow { steps, ..Workflow::default() }));
+    spec
+}
+
+#[test]
+fn pausing_the_node_group_of_a_blocked_step_is_not_a_recovery() {
+    let mut world = world();
+    let route = TargetRoute { rules: vec![AlarmRule::JobBlocked], ..TargetRoute::default() };
+    let team = world.add_target("team", TargetFormat::Slack, route);
+    let (kind, node_group) = ("k".parse().ok(), "build".parse().ok());
+    world.submit([workflow(vec![Step { kind, node_group, ..Step::new("compile".parse().unwrap()) }])]);
+    world.run_until(100);
+    let pause = PauseQueue { node_group: "build".parse().unwrap(), by: "ann".into(), reason: String::new() };
+    world.apply(Command::PauseQueue(pause));
+    world.run_until(300);
+    let messages = &world.receivers[team].messages;
+    assert!(messages.last().unwrap().title.starts_with("ENDED"), "{messages:?}");
+}
+
+#[test]
+fn rejection_is_not_a_recovery_while_the_cleanup_runs() {
+    let mut world = world();
+    let review = Step { approval: true, ..Step::new("review".parse().unwrap()) };
+    let (kind, after) = ("k".parse().ok(), vec![review.name.clone()]);
+    let cleanup = Step {
+        kind,
+        after,
+        when: When::Always,
+        delay: Some(Millis::from_secs(1000)),
+        ..Step::new("cleanup".parse().unwrap())
+    };
+    world.submit([workflow(vec![review, cleanup])]);
+    world.run_until(30);
+    let approval = JobRef::Id(world.run_with("awaiting_approval").job);
+    cancel(&mut world, approval);
+    world.run_until(200);
     assert_eq!(labels(&world), ["WARNING", "ENDED"]);
 }
