@@ -9,8 +9,10 @@ use crate::query::backfills::{named_source, shares_scope};
 use crate::schema::row::{FinalState, HistoryRow, JobRow};
 use crate::{BaseError, LogEvent, Order, Rows, RunState, RunView};
 
+/// How many runs are read first. They usually include the neighbouring occurrence.
+const NEARBY_RUNS_MIN: usize = 16;
 /// How many runs may lie between a failed occurrence and a trigger that makes up for it.
-const NEARBY_RUNS_MAX: usize = 16;
+const NEARBY_RUNS_MAX: usize = 256;
 /// How many of a periodic job's newest runs are searched for a trigger that makes up for its backfill.
 const SOURCE_RUNS_MAX: usize = 256;
 
@@ -99,8 +101,8 @@ fn is_requested_again(rows: &Rows<'_>, run: RunId, row: &HistoryRow) -> Result<b
 /// Returns another manual run with the same input whose time lies between the same two occurrences, if it may have had an
 /// effect since this work became due. A retry has the time of its original, so run numbers do not show the order.
 fn run_in_same_period(rows: &Rows<'_>, run: RunId, row: &HistoryRow) -> Result<Option<RunId>, BaseError> {
-    let mut nearby = rows.runs(run.job, Order::Oldest, Some(run.number), NEARBY_RUNS_MAX)?.rows;
-    nearby.extend(rows.runs(run.job, Order::Newest, Some(run.number), NEARBY_RUNS_MAX)?.rows);
+    let mut nearby = nearby_runs(rows, run, Order::Oldest)?;
+    nearby.extend(nearby_runs(rows, run, Order::Newest)?);
     let (nearby, time) = (Vec::from_iter(nearby.iter().filter_map(OtherRun::of)), row.planned());
     let occurrences =
         || nearby.iter().filter(|it| !it.is_manual).map(OtherRun::time).chain((!row.manual).then_some(time));
@@ -123,6 +125,15 @@ fn run_in_same_period(rows: &Rows<'_>, run: RunId, row: &HistoryRow) -> Result<O
         }
     }
     Ok(None)
+}
+
+/// Returns the runs on one side of `run`. Within the limit, they reach at least to the neighbouring occurrence.
+fn nearby_runs(rows: &Rows<'_>, run: RunId, order: Order) -> Result<Vec<RunView>, BaseError> {
+    let page = rows.runs(run.job, order, Some(run.number), NEARBY_RUNS_MIN)?;
+    if page.next.is_none() || page.rows.iter().filter_map(OtherRun::of).any(|it| !it.is_manual) {
+        return Ok(page.rows);
+    }
+    Ok(rows.runs(run.job, order, Some(run.number), NEARBY_RUNS_MAX)?.rows)
 }
 
 /// Returns a run of a backfill's periodic job that was triggered after the backfill was created, and may have had an effect.
@@ -183,7 +194,7 @@ fn failed_occurrence_before(
     if !row.manual {
         return Ok(None);
     }
-    for earlier in rows.runs(run.job, Order::Newest, Some(run.number), NEARBY_RUNS_MAX)?.rows {
+    for earlier in nearby_runs(rows, run, Order::Newest)? {
         let RunState::Ended(occurrence) = &earlier.state else { continue };
         if occurrence.manual || matches!(occurrence.final_state, FinalState::Skipped { .. }) {
             continue;

@@ -43,6 +43,7 @@ fn about_substitutes() -> Vec<Example> {
         (vec![trigger, fail, trigger, fail, retry(1)], retry(1)),
         (vec![NextHour, fail, trigger, fail, retry(1), fail, retry(1)], retry(1)),
         (vec![NextHour, fail, Send(Backfill(1)), fail, trigger], retry(0)),
+        ([vec![NextHour], [fail, trigger].repeat(18)].concat(), retry(18)),
     ];
     Vec::from_iter(histories.map(|(before, last)| {
         (
