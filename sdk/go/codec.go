@@ -149,9 +149,6 @@ func encodePayload(value any) ([]byte, string, error) {
 		return typed, bytesType, nil
 	}
 	data, err := encodeResult(value)
-	if string(data) == "{}" && hasUnexportedContent(reflect.Indirect(reflect.ValueOf(value))) {
-		err = fmt.Errorf("%T would be encoded as {}; export the fields that the job needs", value)
-	}
 	if err != nil {
 		failure := invalid("payload", "cannot encode the payload: %v", err)
 		failure.cause = err
@@ -229,6 +226,6 @@ func warnIfOpaque(value reflect.Value) {
 		return
 	}
 	if _, isLogged := opaqueTypes.LoadOrStore(value.Type(), true); !isLogged {
-		slog.Warn("a struct was encoded as {}; export the fields that its reader needs", "type", value.Type().String())
+		slog.Warn("a struct was encoded as {}; export its fields, or use a pointer if it has a marshaler", "type", value.Type().String())
 	}
 }

@@ -68,7 +68,7 @@ func hasReplacement(data []byte) bool {
 	return bytes.Contains(data, []byte(`\ufffd`)) || bytes.Contains(data, []byte("\uFFFD"))
 }
 
-// checkEncoded finds invalid UTF-8 and ignored marshalers. It visits what encoding/json has encoded, so it meets no cycle.
+// checkEncoded rejects invalid UTF-8 and warns of ignored marshalers. It visits what encoding/json has encoded, so it meets no cycle.
 // A type that encodes itself is trusted.
 func checkEncoded(value reflect.Value, path string) (err error) {
 	if !value.IsValid() || encodesItself(value) {
@@ -94,7 +94,7 @@ func checkEncoded(value reflect.Value, path string) (err error) {
 		}
 	case reflect.Struct:
 		if isMarshaler(reflect.PointerTo(value.Type())) && hasUnexportedContent(value) {
-			return fmt.Errorf("%s would be encoded as {}; use a *%v, which has a marshaler", describePath(path), value.Type())
+			warnIfOpaque(value)
 		}
 		for _, field := range jsonFields(value.Type()) {
 			// The fields of a nil embedded pointer are not encoded.

@@ -80,10 +80,6 @@ func (c *valueCheck) check(value any, target reflect.Type, path string) error {
 			}
 		}
 		return nil
-	case isNumber && kind == reflect.Float64 && !c.AllowRounding && !strings.ContainsAny(string(number), ".eE") && !fitsFloat(string(number)):
-		if err := c.lose(fmt.Errorf("%s is %s, which a float64 rounds; use int64 or json.Number", describePath(path), number)); err != nil {
-			return err
-		}
 	case isNumber && kind == reflect.Interface && !c.AllowRounding && !fitsFloat(string(number)):
 		loss := fmt.Errorf("%s is %s, which `any` rounds; use int64 or json.Number, or set Decoding.AllowRounding for a payload",
 			describePath(path), number)
@@ -237,7 +233,7 @@ func isNullable(target reflect.Type) bool {
 func losesNull(element reflect.Type) bool { return element.Size() > 0 && !isNullable(element) }
 
 // hazards lists the parts of a type in which encoding/json can change a value.
-type hazards struct{ hasAny, hasFloat, hasArray, losesNullItem, losesNullMember bool }
+type hazards struct{ hasAny, hasArray, losesNullItem, losesNullMember bool }
 
 var hazardsByType sync.Map
 
@@ -251,7 +247,6 @@ func mayChange(data []byte, target reflect.Type, options Decoding) bool {
 	}
 	h := cached.(*hazards)
 	return h.hasArray || h.hasAny && !options.AllowRounding && hasLongNumber(data) ||
-		h.hasFloat && !options.AllowRounding && hasLongInteger(data) ||
 		h.losesNullItem && hasNullAfter(data, "[,") || h.losesNullMember && hasNullAfter(data, ":")
 }
 
@@ -263,8 +258,6 @@ func (h *hazards) collect(target reflect.Type, seen map[reflect.Type]bool) {
 	switch kind := target.Kind(); kind {
 	case reflect.Interface:
 		h.hasAny = true
-	case reflect.Float64:
-		h.hasFloat = true
 	case reflect.Pointer:
 		h.collect(target.Elem(), seen)
 	case reflect.Map:
@@ -303,19 +296,6 @@ func hasLongNumber(data []byte) bool {
 			}
 		} else if character != '.' {
 			digits = 0
-		}
-	}
-	return false
-}
-
-// hasLongInteger ignores the digits of fractions, which are long in most computed floats.
-func hasLongInteger(data []byte) bool {
-	digits, isFraction := 0, false
-	for _, character := range data {
-		if character < '0' || character > '9' {
-			digits, isFraction = 0, character == '.'
-		} else if digits++; digits > exactDigitsMax && !isFraction {
-			return true
 		}
 	}
 	return false

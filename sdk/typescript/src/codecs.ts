@@ -73,7 +73,6 @@ export const jsonCodec: Codec<unknown> = {
 };
 
 interface ValueRules {
-  isPayload?: boolean;
   requiredFields?: readonly string[];
   /** Whether the default codec may round a decimal. If this is undefined, it does so with a warning. */
   allowRounding?: boolean;
@@ -99,8 +98,6 @@ export class ValueType<Input, Output> {
 
   encode(value: Input): Buffer {
     try {
-      const loss = this.rules.isPayload && this.codec === jsonCodec && describePrivateState(value);
-      if (loss) throw new TypeError(loss);
       const bytes = this.codec.encode(value);
       // Another codec may return memory that its caller changes later.
       return this.codec === jsonCodec ? (bytes as Buffer) : Buffer.from(bytes);

@@ -90,7 +90,7 @@ export function defineJob<Payload, Result, Input>(
   is.nonEmptyString(kind, "kind");
   is.checkOptions(options, DEFINITION_CHECKS);
   const { validate, validateResult, payloadCodec, resultCodec, requiredFields, retryUndecodable, allowRounding, ...defaults } = options;
-  const payloadType = new ValueType(`payload of ${kind}`, payloadCodec, validate, { requiredFields, allowRounding, isPayload: true });
+  const payloadType = new ValueType(`payload of ${kind}`, payloadCodec, validate, { requiredFields, allowRounding });
   const resultType = new ValueType(`result of ${kind}`, resultCodec, validateResult, { allowRounding });
   // The defaults may hold secret params, so they are hidden from `console.log` and JSON.
   return Object.defineProperty({ kind, defaults, payloadType, resultType, retryUndecodable }, "defaults", { enumerable: false });

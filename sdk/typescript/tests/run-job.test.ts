@@ -221,7 +221,7 @@ it("waits for a job whose middleware only attaches a callback to next", async ()
   assert.equal((await runJob(echo, fail, null, { middleware: [observe] })).outcome, "EXECUTE_FAILED");
 });
 
-it("rejects a payload that has only private fields, and warns about other such values", async (test) => {
+it("warns once about a class that has only private fields", async (test) => {
   const { mock } = test.mock.method(process, "emitWarning", () => {});
   class Order {
     #id = 7;
@@ -229,10 +229,8 @@ it("rejects a payload that has only private fields, and warns about other such v
       return this.#id;
     }
   }
-  await assert.rejects(
-    runJob(echo, () => {}, new Order()),
-    /private fields of Order/,
-  );
+  assert.equal((await runJob(echo, () => {}, new Order())).outcome, "EXECUTE_SUCCESS");
+  assert.match(String(mock.calls[0]?.arguments[0]), /private fields of Order/);
   assert.equal((await runJob(echo, () => new Order(), new (class {})())).outcome, "EXECUTE_SUCCESS");
   assert.equal(mock.callCount(), 1);
 });

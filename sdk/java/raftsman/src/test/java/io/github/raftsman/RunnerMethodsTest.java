@@ -125,14 +125,6 @@ class RunnerMethodsTest {
         assertEquals("{\"a\":7}", resultOf(finished).text());
     }
 
-    @Test
-    void longIntegerThatADoubleRoundsIsALoss() {
-        Payloads payloads = Payloads.DEFAULT;
-        assertThrows(RaftsmanException.class, () -> payloads.decode(Texts.encode("9007199254740993"), double.class));
-        assertEquals(1e23, payloads.decode(Texts.encode("100000000000000000000000"), double.class));
-        assertEquals(0x1p62, payloads.decode(Texts.encode("4611686018427387904"), double.class));
-    }
-
     private static Result resultOf(Object returned) {
         JobDefinition<String, Object> kind = JobDefinition.of("k", String.class, Object.class);
         TaskTracker.Builder worker = TaskTracker.builder("g").runner(kind, (payload, job) -> returned);

@@ -1,8 +1,6 @@
 package io.github.raftsman.jackson;
 
 import java.lang.reflect.Field;
-import java.math.BigDecimal;
-import java.math.MathContext;
 import java.time.LocalDate;
 import java.time.LocalDateTime;
 import java.time.format.DateTimeFormatter;
@@ -37,7 +35,6 @@ final class ValueRules {
             double[].class);
 
     private static final Pattern NOT_ZERO = Pattern.compile("[-+]?[0.]*+[1-9].*");
-    private static final Pattern LONG_INTEGER = Pattern.compile("-?[0-9]{16,308}");
     private static final Pattern MIDNIGHT = Pattern.compile(".*T[0:.]+");
 
     private ValueRules() {}
@@ -100,19 +97,7 @@ final class ValueRules {
                 && !MIDNIGHT.matcher(text).matches()) {
             return text + " would lose its time in a LocalDate; declare a LocalDateTime";
         }
-        if ((type == double.class || type == Double.class) && isRoundedInteger(text)) {
-            return text + " would be rounded in a double; declare a long or a BigDecimal";
-        }
         return parse(type, text) == 0 ? outOfRange(type, text) : overflow(type, text);
-    }
-
-    /** Trailing zeros do not count, because other languages pad the shortest form of a large double with them. */
-    private static boolean isRoundedInteger(String text) {
-        if (!LONG_INTEGER.matcher(text).matches()) {
-            return false;
-        }
-        BigDecimal written = new BigDecimal(text).stripTrailingZeros();
-        return new BigDecimal(Double.parseDouble(text), new MathContext(written.precision())).compareTo(written) != 0;
     }
 
     /** Returns NaN if Jackson checks the range of the type itself, or if the text is not a number. */
