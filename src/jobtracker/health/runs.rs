@@ -159,6 +159,7 @@ impl Health<'_> {
     }
 
     /// Whether an active run is held back by an operator, is being stopped, or has a required step that has failed.
+    #[cfg(feature = "server")]
     pub(crate) fn is_held_back_or_failing(&self, run: RunId, live: &ActiveRun) -> Result<bool, BaseError> {
         if let Some(id) = live.parent_state().and(live.extension.workflow)
             && let Some(steps) = self.rows.started_steps(id)?
