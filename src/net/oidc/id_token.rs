@@ -44,7 +44,13 @@ pub(super) async fn fetch_keys(
 }
 
 impl SigningKey {
-    fn read(json: Value) -> Option<SigningKey> {
+    fn read(mut json: Value) -> Option<SigningKey> {
+        // Some providers pad the Base64 of a key's numbers, although RFC 7518 does not.
+        for number in ["n", "e", "x", "y"] {
+            if let Some(Value::String(text)) = json.get_mut(number) {
+                text.truncate(text.trim_end_matches('=').len());
+            }
+        }
         let jwk: Jwk = serde_json::from_value(json).ok()?;
         let is_for_signing = matches!(jwk.common.public_key_use, None | Some(PublicKeyUse::Signature));
         let key = DecodingKey::from_jwk(&jwk).ok().filter(|key| key.family() != AlgorithmFamily::Hmac)?;
@@ -128,5 +134,23 @@ fn describe(error: &Error) -> OidcError {
             OidcError::login("the audience of the ID token is not sso.client_id", CLIENT_FIX)
         }
         _ => OidcError::login(format!("the ID token is invalid ({})", quote(&error.to_string())), CLIENT_FIX),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::SigningKey;
+
+    #[test]
+    fn padded_keys_are_usable() {
+        let number = "A".repeat(43) + "=";
+        for key in [
+            json!({"kty": "RSA", "kid": "a=", "n": number, "e": "Aw=="}),
+            json!({"kty": "EC", "kid": "a=", "crv": "P-256", "x": number, "y": number}),
+        ] {
+            assert_eq!(SigningKey::read(key).unwrap().id.as_deref(), Some("a="));
+        }
     }
 }
