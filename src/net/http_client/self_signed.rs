@@ -8,12 +8,11 @@ use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
-use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-use crate::tls::provider;
+use crate::tls::{pem, provider};
 
 #[derive(Debug)]
 pub(super) struct Verifier {
@@ -25,7 +24,7 @@ impl Verifier {
     pub(super) fn new(roots: Arc<RootCertStore>, ca_file: &Path) -> anyhow::Result<Verifier> {
         Ok(Verifier {
             standard: WebPkiServerVerifier::builder_with_provider(roots, provider()).build()?,
-            listed: CertificateDer::pem_file_iter(ca_file)?.collect::<Result<_, _>>()?,
+            listed: pem::certificates(ca_file)?,
         })
     }
 }

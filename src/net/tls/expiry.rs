@@ -4,13 +4,12 @@ use std::ops::Range;
 use std::time::Duration;
 
 use raftsman_domain::{Clock as _, SystemClock, Timestamp};
-use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use webpki::{EndEntityCert, KeyUsage};
 
 #[cfg(feature = "server")]
 use super::ActiveCertificate;
-use super::{Files, TlsError, Trust, provider, roots};
+use super::{Files, TlsError, Trust, pem, provider, roots};
 
 const MS_PER_DAY: u64 = 24 * 3600 * 1000;
 /// The longest lifetime that is reported. Longer lifetimes need no monitoring.
@@ -109,7 +108,7 @@ fn root_period(root: &TrustAnchor<'_>, trust: &Trust) -> Option<Range<Timestamp>
     let has_key = |ca: &CertificateDer<'_>| {
         webpki::anchor_from_trusted_cert(ca).is_ok_and(|ca| *ca.subject_public_key_info == *key)
     };
-    let copies = CertificateDer::pem_file_iter(file).ok()?.map_while(Result::ok).filter(has_key);
+    let copies = pem::certificates(file).ok()?.into_iter().filter(has_key);
     copies.filter_map(|ca| validity_period(&ca).ok()).max_by_key(|period| period.end)
 }
 

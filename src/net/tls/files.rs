@@ -11,7 +11,7 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::time::Instant;
 
-use super::Trust;
+use super::{Trust, pem};
 
 /// The minimum interval between checks for changed files. A check happens only when the configuration is
 /// used.
@@ -64,16 +64,13 @@ impl Files {
             (None, None) => return Ok(None),
             (Some(_), None) | (None, Some(_)) => return Err(TlsError::Half),
         };
-        let chain = CertificateDer::pem_file_iter(cert).map_err(|error| TlsError::file(cert, error))?;
-        let chain: Vec<_> = chain.collect::<Result<_, _>>().map_err(|error| TlsError::file(cert, error))?;
-        if chain.is_empty() {
-            return Err(TlsError::file(cert, "the file contains no PEM certificate"));
-        }
+        let chain = pem::certificates(cert)?;
         let mode = std::fs::metadata(key).map_err(|error| TlsError::file(key, error))?.mode();
         if mode & WORLD_READABLE != 0 {
             return Err(TlsError::file(key, "the key file is world-readable; run chmod 600 or 640 on it"));
         }
-        let secret = PrivateKeyDer::from_pem_file(key).map_err(|error| TlsError::file(key, error))?;
+        let secret =
+            PrivateKeyDer::from_pem_slice(&pem::read(key)?).map_err(|error| TlsError::file(key, error))?;
         Ok(Some((chain, secret)))
     }
 

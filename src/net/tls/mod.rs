@@ -14,6 +14,7 @@ mod expiry;
 mod files;
 mod handshake_error;
 mod names;
+pub(crate) mod pem;
 mod port;
 mod resolver;
 #[cfg(any(test, feature = "test-support"))]

@@ -159,6 +159,20 @@ fn certificate_is_valid_for_the_requested_days() {
     );
 }
 
+#[tokio::test]
+async fn byte_order_marks_are_ignored() {
+    let (test_ca, other_ca) = (TestCa::new(), TestCa::new());
+    let files = test_ca.files(&["127.0.0.1"]);
+    let marked = |path: &std::path::Path| format!("\u{feff}{}", std::fs::read_to_string(path).unwrap());
+    let [ca, cert, key] = [&files.ca, &files.cert, &files.key].map(|path| path.as_deref().unwrap());
+    std::fs::write(ca, marked(&other_ca.trusted().ca.unwrap()) + &marked(ca)).unwrap();
+    for path in [cert, key] {
+        std::fs::write(path, marked(path)).unwrap();
+    }
+    let port = Port::of(Mode::Require, &files, Arc::default()).unwrap();
+    assert_eq!(echo(port, Dialer::of(Mode::Require, &files, false).unwrap()).await, Ok(true));
+}
+
 #[test]
 fn unusable_files_are_named_in_the_error() {
     let test_ca = TestCa::new();

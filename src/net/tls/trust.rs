@@ -5,10 +5,8 @@ use std::sync::Arc;
 
 use rustls::RootCertStore;
 use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject as _;
 
-use super::TlsError;
+use super::{TlsError, pem};
 
 /// The source of the trusted root certificates.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,13 +58,8 @@ pub fn roots(trust: &Trust) -> Result<RootCertStore, TlsError> {
 
 fn read(path: &Path) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_file_iter(path).map_err(|error| TlsError::file(path, error))? {
-        let certificate = certificate.map_err(|error| TlsError::file(path, error))?;
+    for certificate in pem::certificates(path)? {
         roots.add(certificate).map_err(|error| TlsError::file(path, error))?;
     }
-    if roots.is_empty() {
-        Err(TlsError::file(path, "the file contains no PEM certificate"))
-    } else {
-        Ok(roots)
-    }
+    Ok(roots)
 }
