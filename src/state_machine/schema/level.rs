@@ -96,7 +96,7 @@ pub enum Rule {
     TriggersCannotImitateParams,
     /// A replacement that leaves the work of a schedule unchanged keeps its active run and its fixed delay.
     TuningKeepsActiveRun,
-    /// A step that starts after only the secrets of its job have changed gets the new secrets.
+    /// A step or backfilled run that starts after only the secrets of its job have changed gets the new secrets.
     StepsGetRotatedSecrets,
     /// A step that runs after a blocked step gets the state of that step.
     BlockedStepsAreInputs,

@@ -1,13 +1,14 @@
 //! Gives the children of a started workflow the current values of its secret params.
 //!
 //! The jobs of the children keep the values with which the run started. Those are replaced for each execution, so a rotation
-//! also reaches nested steps, retries and children that already wait. An execution keeps the values that it has
+//! also reaches nested steps, retries, backfills and children that already wait. An execution keeps the values that it has
 //! received, so that its output can be masked.
 
 use std::sync::Arc;
 
-use raftsman_domain::{JobId, JobSpec, SecretParams};
+use raftsman_domain::{JobId, JobSpec, RunId, SecretParams};
 
+use crate::query::backfills::{backfill_job, named_source};
 use crate::query::work_changes::changed_work;
 use crate::schema::key::Key;
 use crate::schema::level::Rule;
@@ -54,17 +55,14 @@ impl Rows<'_> {
             && !live.extension.is_workflow
             && !spec.secret_params.reveal().is_empty()
             && Rule::StepsGetRotatedSecrets.applies_at(self.meta().feature_level)
-            && let (Some(root), Some(job)) = (self.active_run(link.root)?, self.job_row(link.root.job)?)
-            && let used = root.extension.input_revision.unwrap_or(root.revision)
-            && used != job.revision
-            && let Some(Row::OldSpec(old)) = self.get(&Key::OldSpec(link.root.job, used))?
-            && old.spec.secret_params != job.spec.secret_params
-            && changed_work(&old.spec, &job.spec).is_empty()
+            && let Some([old, new]) = self.started_and_newest_spec(link.root)?
+            && old.secret_params != new.secret_params
+            && changed_work(&old, &new).is_empty()
         {
             let mut secrets = spec.secret_params.reveal().clone();
             for (name, value) in &mut secrets {
-                if old.spec.secret_params.reveal().get(name) == Some(&*value)
-                    && let Some(current) = job.spec.secret_params.reveal().get(name)
+                if old.secret_params.reveal().get(name) == Some(&*value)
+                    && let Some(current) = new.secret_params.reveal().get(name)
                 {
                     value.clone_from(current);
                 }
@@ -75,5 +73,32 @@ impl Rows<'_> {
             }));
         }
         Ok(spec)
+    }
+
+    /// Returns the specification with which a workflow run started, and the newest one. A backfill follows its periodic job.
+    fn started_and_newest_spec(&self, run: RunId) -> Result<Option<[Arc<JobSpec>; 2]>, BaseError> {
+        let (Some(root), Some(job)) = (self.active_run(run)?, self.job_row(run.job)?) else {
+            return Ok(None);
+        };
+        let used = root.extension.input_revision.unwrap_or(root.revision);
+        let started = if used == job.revision {
+            Arc::clone(&job.spec)
+        } else if let Some(Row::OldSpec(old)) = self.get(&Key::OldSpec(run.job, used))? {
+            Arc::clone(&old.spec)
+        } else {
+            return Ok(None);
+        };
+        // A run with its own input does other work than the periodic job, and must not receive that job's secrets.
+        if let Some(source) = named_source(&job.spec).filter(|_| root.extension.overrides.is_none())
+            && let Some(source) = self.job_row(source)?
+            && source.revision > 1
+            && source.updated >= job.updated
+            && let Some(step) =
+                started.extension.workflow.as_ref().and_then(|workflow| workflow.steps.first())
+        {
+            let newest = backfill_job(&source.spec, started.task_id.clone(), step.fan_out.clone());
+            return Ok(Some([started, Arc::new(newest)]));
+        }
+        Ok(Some([started, Arc::clone(&job.spec)]))
     }
 }

@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
-use raftsman_domain::{Action, Children, FanOut, JobId, JobPatch, Millis, RunId, Timestamp};
+use raftsman_domain::{
+    Action, Children, FanOut, JobId, JobPatch, Millis, RunId, RunOverrides, SecretParams, Timestamp,
+};
 
 use super::every_minute;
 use crate::fixture::Fixture;
 use crate::query::backfills::{backfill_job, description, unsettled_from};
-use crate::schema::command::{RequestKey, Retry, RetryTarget};
+use crate::schema::command::{RequestKey, Retry, RetryTarget, TriggerWith};
 use crate::schema::level::{CHECKPOINTS, COMPOSITION, HISTORY_BYTES, NEWEST};
 use crate::schema::reply::Rejection;
 use crate::schema::workflow::StepChoices;
@@ -94,6 +96,45 @@ fn retry_repeats_the_failed_times_with_the_newest_revision() {
         let payloads: Vec<_> = it.finish(retry).iter().map(|push| push.spec.payload.clone()).collect();
         assert_eq!(payloads, [payload]);
     }
+}
+
+fn with_secret(value: &str) -> JobPatch {
+    let secrets = SecretParams::new([("key".to_owned(), value.to_owned())].into());
+    JobPatch { secret_params: Some(secrets), ..JobPatch::default() }
+}
+
+fn secrets_of(it: &mut Fixture, run: RunId) -> Vec<String> {
+    it.finish(run).iter().map(|push| push.spec.secret_params.reveal()["key"].clone()).collect()
+}
+
+#[test]
+fn running_backfill_gets_a_rotated_secret_unless_the_work_has_changed() {
+    for (level, patch, expected) in [
+        (NEWEST, with_secret("new"), "new"),
+        (NEWEST, JobPatch { payload: Some("other".into()), ..with_secret("new") }, "old"),
+        (NEWEST, JobPatch { kind: Some("other".parse().unwrap()), ..with_secret("new") }, "old"),
+        (NEWEST, JobPatch { node_group: Some("other".parse().unwrap()), ..with_secret("new") }, "old"),
+        (CHECKPOINTS, with_secret("new"), "old"),
+    ] {
+        let (mut it, job, times) = with_dead_runs(level);
+        it.update(job, with_secret("old"));
+        let run = backfill(&mut it, job, &times);
+        execute(&mut it, Action::ExecuteSuccess);
+        it.update(job, patch);
+        assert_eq!(secrets_of(&mut it, run), [expected; 2]);
+    }
+}
+
+#[test]
+fn backfill_with_its_own_input_gets_no_secret_of_its_job() {
+    let (mut it, job, times) = with_dead_runs(NEWEST);
+    it.update(job, with_secret("old"));
+    let first = backfill(&mut it, job, &times[..1]);
+    it.finish(first);
+    let overrides = Arc::new(RunOverrides { payload: Some("other".into()), ..RunOverrides::default() });
+    it.run(Command::TriggerWith(TriggerWith { operation: operation(first.job), overrides }));
+    it.update(job, with_secret("new"));
+    assert_eq!(secrets_of(&mut it, RunId { number: 1, ..first }), ["old"]);
 }
 
 #[test]
