@@ -265,8 +265,6 @@ impl Planner<'_, '_> {
         }
         // The retry of a dead job needs the corrected settings.
         if let Some(job) = self.one_shot_member(it).filter(|_| it.is_dead)
-            && (it.continued.extension.workflow.is_some()
-                || it.continued.secret_params != job.row.spec.secret_params)
             && it.continued.node_group == job.row.spec.node_group
             && work_hash(&it.continued) == work_hash(&job.row.spec)
             && (JobSpec { task_id: job.row.spec.task_id.clone(), ..it.continued.clone() }) != *job.row.spec

@@ -101,6 +101,21 @@ fn a_dead_workflow_stores_new_settings_without_running() {
 }
 
 #[test]
+fn the_retry_of_a_dead_job_without_steps_has_the_new_settings() {
+    let old = JobSpec { retry: Default::default(), ..real_time() };
+    let new = JobSpec { run_timeout: Some(Millis::from_secs(90)), ..old.clone() };
+    let mut it = Fixture::with_tracker();
+    let run = RunId { job: it.create(&old), number: 0 };
+    let push = it.only_push();
+    it.end_execution(&push, Action::ExecuteException);
+    assert_eq!(it.apply_job(&new).outcome, ApplyOutcome::Updated);
+    assert!(!it.is_active(run.job));
+    assert_eq!(it.apply_without_writes(&new), ApplyOutcome::Ended);
+    it.retry(run, StepChoices::default());
+    assert_eq!(it.only_push().spec.run_timeout, new.run_timeout);
+}
+
+#[test]
 fn an_edit_after_a_termination_starts_nothing() {
     let mut it = Fixture::with_tracker();
     let run = RunId { job: it.create(&payout("mail")), number: 0 };

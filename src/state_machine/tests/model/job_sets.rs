@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, JobSet, JobSpec, Millis, NodeGroup, OnConflict, RunId, Schedule, TaskId};
 
-use super::{Job, Model, Recurrence, Run, Upcoming};
+use super::{Job, Model, Recurrence, Run, State, Upcoming};
 use crate::schema::command::{JobOperation, JobRef, TriggerWith};
 use crate::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, PruneJobs};
 use crate::schema::level::{COMPOSITION, Rule};
 use crate::schema::reply::{OperationReply, Rejection, Reply, SubmitReply};
-use crate::schema::row::StopReason;
+use crate::schema::row::{FinalState, StopReason};
 use crate::schema::schedule_set::{ChangeScheduleSet, Declarer, MembershipChange, ScheduleRef};
 use crate::schema::target::SetTarget;
 
@@ -39,6 +39,15 @@ impl Job {
             Some(recurrence) => recurrence.next != Upcoming::Stopped { restart: false },
             None => self.has_active_run(|run| !run.manual && run.stop != Some(StopReason::Cancel)),
         }
+    }
+
+    fn is_dead_one_shot(&self) -> bool {
+        let last = self.runs.get(&self.next_number.saturating_sub(1));
+        !self.active
+            && !self.spec.is_periodic()
+            && last.is_some_and(|run| {
+                matches!(run.state, State::Ended(FinalState::Dead, _)) && !run.retry.dismissed
+            })
     }
 
     fn has_active_run(&self, condition: impl Fn(&Run) -> bool) -> bool {
@@ -115,6 +124,15 @@ impl Model {
             } else {
                 (ApplyOutcome::Updated, compared)
             };
+        }
+        if let Some(job) = compared.map(|id| &self.jobs[&id]).filter(|job| job.is_dead_one_shot())
+            && Rule::FilesReachRetries.applies_at(self.level)
+            && owned.map(|member| member.job) == compared
+            && let next = self.next_spec(spec, job)
+            && next != *job.spec
+            && self.essence(&next) == self.essence(&job.spec)
+        {
+            return (ApplyOutcome::Updated, compared);
         }
         let is_released = moved.is_some() && moved != compared;
         let is_same = owned.is_some_and(|member| member.definition == Some(self.essence(spec)));
@@ -233,7 +251,10 @@ impl Model {
     fn update_member(&mut self, id: JobId, spec: &JobSpec) -> (ApplyOutcome, JobId) {
         let job = &self.jobs[&id];
         let (old, next) = (Arc::clone(&job.spec), Arc::new(self.next_spec(spec, job)));
-        if !job.is_scheduled() {
+        if !job.active {
+            self.next_id();
+            self.revise(id, next);
+        } else if !job.is_scheduled() {
             self.next_id();
             self.revise(id, next);
             let job = self.jobs.get_mut(&id).expect("the job is active");
