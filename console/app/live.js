@@ -13,7 +13,7 @@ document.addEventListener('visibilitychange', () => (visible.value = !document.h
 
 /** Whether the user has paused automatic refresh. */
 export const paused = signal(false)
-const refreshSuspended = computed(() => paused.value || !visible.value)
+export const refreshSuspended = computed(() => paused.value || !visible.value)
 /** Incremented after each write, which makes all polled data reload immediately. */
 export const writeCount = signal(0)
 
@@ -73,7 +73,7 @@ effect(() => {
  * @template Message
  * @param {string} url @param {(message: Message) => void} onMessage @param {() => void} [onError]
  */
-function subscribe(url, onMessage, onError) {
+export function subscribe(url, onMessage, onError) {
   /** @type {EventSource} */
   let source
   /** @type {number | undefined} */
@@ -143,22 +143,4 @@ export function usePolling(load, inputs, interval = 2000) {
     }
   }, inputs)
   return { ...state, reload: () => reload.current() }
-}
-
-/**
- * Subscribes to Server-Sent Events while the tab is visible and refresh is not paused.
- * @template Message
- * @param {string} url an empty string disables the subscription
- * @param {(message: Message) => void} onMessage
- */
-export function useStream(url, onMessage) {
-  const latest = useRef(onMessage)
-  latest.current = onMessage
-  useEffect(() => {
-    if (!url) return
-    return effect(() => {
-      if (refreshSuspended.value) return
-      return subscribe(url, (/** @type {Message} */ message) => latest.current(message))
-    })
-  }, [url])
 }

@@ -1,9 +1,10 @@
 // Renders job log lines, oldest first, and tails the log live.
+import { effect } from '@preact/signals'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { styledPieces } from '../app/ansi.js'
 import { read } from '../app/api.js'
 import { html } from '../app/html.js'
-import { useStream } from '../app/live.js'
+import { refreshSuspended, subscribe } from '../app/live.js'
 import { path, queryParam, runUrl, setQuery } from '../app/route.js'
 import { dateTime, number, toLocalInput } from '../app/format.js'
 import { displayMessage, enumLabel, serverText, t } from '../app/i18n.js'
@@ -240,4 +241,22 @@ function LogLine({ line, source = 'run' }) {
     }
     <span class="text">${coloured(textOf(line))}</span>
   </div>`
+}
+
+/**
+ * Subscribes to Server-Sent Events while the tab is visible and refresh is not paused.
+ * @template Message
+ * @param {string} url an empty string disables the subscription
+ * @param {(message: Message) => void} onMessage
+ */
+function useStream(url, onMessage) {
+  const latest = useRef(onMessage)
+  latest.current = onMessage
+  useEffect(() => {
+    if (!url) return
+    return effect(() => {
+      if (refreshSuspended.value) return
+      return subscribe(url, (/** @type {Message} */ message) => latest.current(message))
+    })
+  }, [url])
 }
