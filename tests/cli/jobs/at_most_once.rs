@@ -75,9 +75,13 @@ struct Load {
 
 impl Load {
     fn start() -> Load {
-        // A worker on a busy machine must keep its session.
-        let cluster =
-            JobTrackers::start(&["scheduler.stop_working_after=15s", "scheduler.reclaim_after=20s"]);
+        // A busy machine must cause neither a reclaim nor an election, because those may lose at-most-once jobs.
+        let cluster = JobTrackers::start(&[
+            "scheduler.stop_working_after=15s",
+            "scheduler.reclaim_after=20s",
+            "raft.election_timeout_min=4s",
+            "raft.election_timeout_max=5s",
+        ]);
         fs::write(cluster.directory().join("starts"), "").expect("the directory is writable");
         Load { workers: [0, 1].map(|number| worker(&cluster, number)), cluster, batches: Vec::new() }
     }

@@ -1,5 +1,6 @@
 //! Tests that a running execution can still submit while its node group is full or the disks are low.
 
+use raftsman::domain::Millis;
 use raftsman::protocol::SUBMITTER_HEADER;
 use raftsman_test_kit::wait;
 use serde_json::json;
@@ -13,7 +14,16 @@ use crate::support::raw_grpc::{RawTracker, hello};
 #[test]
 fn only_a_current_execution_gets_headroom() {
     let runtime = Runtime::new().unwrap();
-    let nodes = [0, 1].map(|number| Node::start(number, |options| options.tokens = false));
+    let nodes = [0, 1].map(|number| {
+        Node::start(number, |options| {
+            options.tokens = false;
+            // The worker does not reconnect, so a busy machine must not end its session.
+            options.raft.election_timeout_min = Millis::from_secs(10);
+            options.raft.election_timeout_max = Millis::from_secs(11);
+            options.sessions.stop_working_after = wait::TIMEOUT;
+            options.sessions.reclaim_after = 2 * wait::TIMEOUT;
+        })
+    });
     let [leader, follower] = &nodes;
     let init = format!("cluster init --join {},{}", leader.tracker.peer_addr(), follower.tracker.peer_addr());
     assert!(nodes.iter().any(|node| node.run("", &init).0));
