@@ -105,12 +105,12 @@ impl Replace {
         let new_voter = members.iter().find(|node| node.node_id == new_id && votes(node));
         let others = members.iter().filter(|node| node.node_id != new_id);
         let named: Vec<_> = others.filter(|node| node.name == *wanted || node.node_id == *wanted).collect();
-        // An interrupted replacement leaves one voter too many, whose promotion is the latest change. Without
+        // An interrupted replacement leaves one voter too many, whose arrival is the latest change. Without
         // these signs, the address is probably wrong.
         let has_spare_voter = members.iter().filter(|node| votes(node)).count() % 2 == 0;
-        let is_resumed = |new| has_spare_voter && changes.first().is_some_and(|last| promotes(last, new));
+        let is_resumed = |new| has_spare_voter && changes.first().is_some_and(|last| brings_in(last, new));
         let is_finished =
-            |new| changes.windows(2).any(|pair| removes(&pair[0], wanted) && promotes(&pair[1], new));
+            |new| changes.windows(2).any(|pair| removes(&pair[0], wanted) && brings_in(&pair[1], new));
         let conflict = match (&named[..], new_voter) {
             ([], Some(new)) if wanted != new_id && is_finished(new) => return Ok(None),
             ([], _) if wanted == new_id || new_voter.is_some_and(|new| new.name == *wanted) => {
@@ -239,8 +239,9 @@ async fn membership_changes(client: &JobClient) -> Result<Vec<pb::AuditRecord>, 
     }
 }
 
-fn promotes(record: &pb::AuditRecord, node: &pb::ClusterNode) -> bool {
-    record.what == PROMOTE && record.target == node.name
+/// An addition counts too. A leader change can lose the record of the promotion, and a node that seems to be down is added again.
+fn brings_in(record: &pb::AuditRecord, node: &pb::ClusterNode) -> bool {
+    [ADD, PROMOTE].contains(&&*record.what) && record.target == node.name
 }
 
 fn removes(record: &pb::AuditRecord, name_or_id: &str) -> bool {
@@ -255,6 +256,25 @@ fn votes(node: &pb::ClusterNode) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn replacement_resumes_only_if_the_new_voter_arrived_last() {
+        let members = ["n1", "n2", "n3", "n4"].map(|name| pb::ClusterNode {
+            node_id: name.into(),
+            name: name.into(),
+            peer_address: name.into(),
+            ..Default::default()
+        });
+        let replace =
+            Replace { node: "n3".into(), peer_address: "n4".into(), timeout: Millis::new(1), yes: true };
+        for (what, target, resumes) in
+            [(PROMOTE, "n4", true), (ADD, "n4", true), (ADD, "n2", false), (REMOVE, "n4", false)]
+        {
+            let last = pb::AuditRecord { what: what.into(), target: target.into(), ..Default::default() };
+            let old = replace.find_old(&members, "n4", &[last]).ok().flatten();
+            assert_eq!(old, resumes.then_some(&members[2]), "{what} {target}");
+        }
+    }
 
     #[test]
     fn voter_of_a_concurrent_replacement_is_reported() {
