@@ -24,6 +24,8 @@ LABEL org.opencontainers.image.title="Raftsman" \
 # or set listen.insecure.
 ENV RAFTSMAN_LISTEN__CLIENT=0.0.0.0:5870 \
     RAFTSMAN_LISTEN__PEER=0.0.0.0:5871
+# RocksDB's cache fragments across glibc's per-thread arenas, so fewer arenas need less memory.
+ENV MALLOC_ARENA_MAX=2
 
 USER 10001:10001
 VOLUME /var/lib/raftsman
