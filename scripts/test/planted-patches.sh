@@ -92,10 +92,11 @@ report_failure() {
     echo "$name $1; see $log"
 }
 
+# Restores whole files, which works whether or not an interruption came before the patch. They had no uncommitted changes.
 revert() {
-    # An interruption can come before the patch has changed anything.
-    if [[ -n $applied ]] && ! git apply --check "$applied" 2> /dev/null; then
-        git apply --reverse "$applied" || fail "$applied could not be reverted; undo its change manually"
+    if [[ -n $applied ]]; then
+        git apply --numstat "$applied" | cut -f 3 | git restore --pathspec-from-file=- ||
+            fail "$applied could not be reverted; undo its change manually"
     fi
     applied=
 }
