@@ -23,7 +23,7 @@ const REACH_TIMEOUT: Duration = Duration::from_secs(10);
 /// A log is purged in batches of `raft.snapshot_entries`. A snapshot at this index allows the first one.
 const FIRST_PURGE_INDEX: u64 = 400;
 /// How long a busy host may need for such a batch.
-const PURGE_TIMEOUT: Duration = Duration::from_secs(180);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(180);
 const AGREE_TIMEOUT: Duration = Duration::from_secs(10);
 const READMIT_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(10);
@@ -52,8 +52,8 @@ enum FailpointTrigger {
     Truncate,
     /// The node rejoins with an empty disk, so it receives a snapshot.
     Install,
-    /// The normal traffic fills a batch of entries to purge.
-    Purge,
+    /// The normal traffic fills `raft.snapshot_entries`, so the node flushes its state, takes a snapshot and purges its log.
+    Snapshot,
 }
 
 impl FailpointTrigger {
@@ -61,11 +61,12 @@ impl FailpointTrigger {
         match name {
             "leader::before_step_down" => FailpointTrigger::StepDown,
             "leader::before_redispatch" => FailpointTrigger::LoseTracker,
-            "log::before_purge" | "log::after_purge" => FailpointTrigger::Purge,
+            "log::before_purge" | "log::after_purge" => FailpointTrigger::Snapshot,
             "log::before_truncate" => FailpointTrigger::Truncate,
             "snapshot::before_install" | "snapshot::before_current" | "snapshot::after_current" => {
                 FailpointTrigger::Install
             }
+            _ if name.starts_with("snapshot::") || name.ends_with("_flush") => FailpointTrigger::Snapshot,
             _ if name.starts_with("leader::") => FailpointTrigger::Lead,
             _ if name.starts_with("vote::") || name.starts_with("hand_over::") => FailpointTrigger::Elect,
             _ => FailpointTrigger::Traffic,
@@ -74,7 +75,7 @@ impl FailpointTrigger {
 
     /// Returns whether a process reaches the failpoint repeatedly.
     fn is_frequent(self, name: &str) -> bool {
-        let rare = ["recover", "plan", "welcome", "terminate", "snapshot::", "flush", "layer"];
+        let rare = ["recover", "plan", "welcome", "terminate", "layer"];
         let rare = rare.iter().any(|label| name.contains(label));
         matches!(self, FailpointTrigger::Traffic | FailpointTrigger::Lead) && !rare
     }
@@ -187,7 +188,7 @@ async fn in_a_node(injection: &Injection, name: &str, pass: u32) {
 
 /// If the wait times out, the failpoint is reported as not reached.
 async fn await_purged_logs(cluster: &Cluster) {
-    let until = Instant::now() + PURGE_TIMEOUT;
+    let until = Instant::now() + SNAPSHOT_TIMEOUT;
     while Instant::now() < until {
         let status = cluster.admin.status(&cluster.leader().await.name).await;
         if status
@@ -208,7 +209,7 @@ async fn provoke(
 ) -> anyhow::Result<()> {
     let cluster = &injection.cluster;
     let until =
-        Instant::now() + if trigger == FailpointTrigger::Purge { PURGE_TIMEOUT } else { REACH_TIMEOUT };
+        Instant::now() + if trigger == FailpointTrigger::Snapshot { SNAPSHOT_TIMEOUT } else { REACH_TIMEOUT };
     let must_lead = matches!(
         trigger,
         FailpointTrigger::Lead
@@ -221,7 +222,7 @@ async fn provoke(
         let _ = cluster.admin.add_node(node, REACH_TIMEOUT).await;
     }
     while Instant::now() < until && node.is_running().await {
-        if must_lead || (leads && matches!(trigger, FailpointTrigger::Traffic | FailpointTrigger::Purge)) {
+        if must_lead || (leads && matches!(trigger, FailpointTrigger::Traffic | FailpointTrigger::Snapshot)) {
             let leads_now = cluster.admin.transfer(&node.name).await;
             if leads_now {
                 trigger_as_leader(injection, node, trigger).await?;
@@ -264,7 +265,7 @@ async fn trigger_as_leader(
         | FailpointTrigger::Lead
         | FailpointTrigger::Elect
         | FailpointTrigger::Install
-        | FailpointTrigger::Purge => {}
+        | FailpointTrigger::Snapshot => {}
     }
     Ok(())
 }
