@@ -20,7 +20,9 @@ pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
         let Some(t) = time_of(analysis, index) else { continue };
         finding.checked(1);
         finding.count("reclaimed", 1);
-        if !analysis.is_near_fault(t, t, CAUSE_NS) {
+        if is_cancelled_before_delivery(analysis, execution) {
+            finding.count("cancelled before delivery", 1);
+        } else if !analysis.is_near_fault(t, t, CAUSE_NS) {
             finding.violation(format!(
                 "{} of {} was reclaimed at {}, although no fault had affected its TaskTracker",
                 execution.id,
@@ -50,6 +52,13 @@ pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
         }
     }
     finding
+}
+
+/// A session moves from a follower to the leader without any fault. The leader then pushes the undelivered executions
+/// again, and ends those that were cancelled in the meantime with a reclaim.
+fn is_cancelled_before_delivery(analysis: &Analysis<'_>, execution: &Execution) -> bool {
+    analysis.observations_of(execution.id).next().is_none()
+        && analysis.trace.cancels.iter().any(|cancel| cancel.executing.contains(&execution.id))
 }
 
 /// Estimates the monotonic time of a log entry from its cluster time.

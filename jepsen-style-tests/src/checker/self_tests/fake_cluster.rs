@@ -153,6 +153,7 @@ impl FakeCluster {
         self.drain();
         let flood = self.flooded();
         self.drain();
+        self.cancel_before_delivery();
         self.list_real_time();
         let (task, id) = self.any_job();
         for _ in 0..2 {
@@ -582,6 +583,19 @@ impl FakeCluster {
         }
         self.cancel(id, &task);
         self.ms += 6000;
+    }
+
+    /// Cancels an execution whose push is still missing when its session moves to another stream.
+    fn cancel_before_delivery(&mut self) {
+        let id = self.submit(&json!({"job_type": "real_time"}));
+        let (task, _) = self.jobs.last().cloned().unwrap();
+        let dispatch = json!({"dispatch": {"session": self.sessions[TRACKERS[0]].to_string(), "want": 1}});
+        let Some(Reply::Dispatched { pushes, .. }) = self.commit(vec![dispatch]).pop() else {
+            panic!("the job is ready")
+        };
+        self.cancel(id, &task);
+        let executions = [pushes[0].execution.to_string()];
+        self.commit(vec![json!({"reclaim": {"executions": executions, "reason": "unknown"}})]);
     }
 
     /// Suspends, triggers and resumes a repeat job. Then suspends a one-shot job beyond its due time, and

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::fake_cluster::{NODES, valid_evidence};
 use crate::checker::evidence::{CrashMarker, Evidence, NodeDigest};
+use crate::checker::values::Id;
 use crate::checker::{Analysis, RuleFinding, Verdict, check};
 use crate::history::format::{AppliedEntry, Event, EventKind, Exec, ExecEvent, FaultEdge, PERMANENT};
 
@@ -335,6 +336,18 @@ const MUTATIONS: &[Mutation] = &[
         detected_by: &["L5"],
         mutate: |evidence| {
             evidence.faults.clear();
+            Some(())
+        },
+    },
+    Mutation {
+        description: "a healthy TaskTracker lost a cancelled execution that it had started",
+        detected_by: &["L5"],
+        mutate: |evidence| {
+            let mut commands = evidence.logs.values().flatten().flat_map(|entry| &entry.commands);
+            let reclaimed = commands.find_map(|one| one.command["reclaim"]["executions"][0].as_str())?;
+            let mut start = evidence.execs[begun(&evidence.execs)?].clone();
+            start.execution = reclaimed.parse::<Id>().ok()?.0;
+            evidence.execs.push(start);
             Some(())
         },
     },
