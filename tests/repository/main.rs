@@ -5,6 +5,7 @@ mod docs;
 mod monitoring;
 mod old_names;
 mod old_names_page;
+mod planted_bugs;
 mod version;
 
 use std::fs;
