@@ -3,7 +3,7 @@
 //! checkpoints, it keeps the input from which they were computed.
 
 pub(crate) mod applied_work;
-mod rotated_secrets;
+pub(crate) mod rotated_secrets;
 
 use std::sync::Arc;
 

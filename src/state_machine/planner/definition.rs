@@ -6,6 +6,7 @@ use super::manual_run::{add_new_work, add_run};
 use super::steps::CHILDREN_MAX;
 use super::{Plan, PlanEffect, Work, some_of};
 use crate::lifecycle::checkpoints::changed_input::has_same_input;
+use crate::lifecycle::revision::rotated_secrets::only_secret_values_differ;
 use crate::lifecycle::revision::{self, applied_work};
 use crate::lifecycle::workflow::replacement;
 use crate::query::job_set::{continuing, work_hash};
@@ -151,9 +152,13 @@ fn revised(
         }
     }
     if has_new_work || !new.is_periodic() {
-        let backfills = super::backfill::running_backfills(change.rows_before(), id)?;
-        plan.items.extend(backfills.iter().map(|run| (PlanEffect::Keep, Work::of(Some(*run), None))));
-        outdated.extend(backfills);
+        let is_rotation = new.is_periodic() && only_secret_values_differ(old, new);
+        for run in super::backfill::running_backfills(change.rows_before(), id)? {
+            plan.items.push((PlanEffect::Keep, Work::of(Some(run), None)));
+            if !(is_rotation && change.rows_before().backfill_follows_rotation(run)?) {
+                outdated.push(run);
+            }
+        }
     }
     if runs_afterwards {
         add_new_work(change, plan, new, Work::of(None, None))?;

@@ -167,6 +167,13 @@ fn about_backfills() -> Vec<Example> {
             Code::BackfillOverlaps,
             [false, true].map(|overlap| backfill(Definition { overlap, ..hourly() }.job())),
         ),
+        (
+            Code::RunKeepsOldDefinition,
+            [Edit::Input, Edit::Retries].map(|earlier| {
+                let [edit, rotation] = [earlier, Edit::Secret].map(|edit| Send(Update(edit)));
+                after(&hourly(), &[NextHour, FailAt(0), Send(Backfill(1)), Start, edit, rotation])
+            }),
+        ),
         (Code::BackfillSendsNoFeedback, [with_feedback, hourly().job()].map(backfill)),
         (
             Code::BackfillContinues,

@@ -75,6 +75,15 @@ impl Rows<'_> {
         Ok(spec)
     }
 
+    /// Whether the remaining times of a running backfill get new values of its job's secrets.
+    pub(crate) fn backfill_follows_rotation(&self, run: RunId) -> Result<bool, BaseError> {
+        Ok(Rule::StepsGetRotatedSecrets.applies_at(self.meta().feature_level)
+            && self.active_run(run)?.is_some_and(|root| root.extension.overrides.is_none())
+            && self
+                .started_and_newest_spec(run)?
+                .is_some_and(|[old, new]| only_secret_values_differ(&old, &new)))
+    }
+
     /// Returns the specification with which a workflow run started, and the newest one. A backfill follows its periodic job.
     fn started_and_newest_spec(&self, run: RunId) -> Result<Option<[Arc<JobSpec>; 2]>, BaseError> {
         let (Some(root), Some(job)) = (self.active_run(run)?, self.job_row(run.job)?) else {
@@ -101,4 +110,10 @@ impl Rows<'_> {
         }
         Ok(Some([started, Arc::clone(&job.spec)]))
     }
+}
+
+/// Whether two specifications do the same work with secrets of the same names.
+pub(crate) fn only_secret_values_differ(old: &JobSpec, new: &JobSpec) -> bool {
+    changed_work(old, new).is_empty()
+        && old.secret_params.reveal().keys().eq(new.secret_params.reveal().keys())
 }
