@@ -45,10 +45,10 @@ pub(super) async fn fetch_keys(
 
 impl SigningKey {
     fn read(mut json: Value) -> Option<SigningKey> {
-        // Some providers pad the Base64 of a key's numbers, although RFC 7518 does not.
+        // Some providers write a key's numbers with padding or the standard alphabet, although RFC 7518 uses neither.
         for number in ["n", "e", "x", "y"] {
             if let Some(Value::String(text)) = json.get_mut(number) {
-                text.truncate(text.trim_end_matches('=').len());
+                *text = text.trim_end_matches('=').replace('+', "-").replace('/', "_");
             }
         }
         let jwk: Jwk = serde_json::from_value(json).ok()?;
@@ -144,8 +144,8 @@ mod tests {
     use super::SigningKey;
 
     #[test]
-    fn padded_keys_are_usable() {
-        let number = "A".repeat(43) + "=";
+    fn keys_in_standard_base64_are_usable() {
+        let number = format!("+/{}=", "A".repeat(41));
         for key in [
             json!({"kty": "RSA", "kid": "a=", "n": number, "e": "Aw=="}),
             json!({"kty": "EC", "kid": "a=", "crv": "P-256", "x": number, "y": number}),
