@@ -5,11 +5,12 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 use raftsman_net::tls::ca::{self, CertificatePaths};
+use raftsman_net::tls::earlier_expiry_of_ca;
 use serde_json::json;
 
 use super::GlobalOptions;
 use super::common::failure::{CommandResult, Failure};
-use super::common::output::{Row, Shape, column};
+use super::common::output::{Row, Shape, column, warn};
 
 /// The base name of the CA's files.
 const CA: &str = "ca";
@@ -90,7 +91,13 @@ impl TlsCommand {
             Subcommands::Cert { subcommand: CertSubcommands::Create { names, directory, days } } => {
                 let file = names[0].replace('*', "_").replace([':', '/'], "-");
                 let files = CertificatePaths::named(&directory, &file);
-                ca::sign(&CertificatePaths::named(&directory, CA), &files, &names, days)?;
+                let signer = CertificatePaths::named(&directory, CA);
+                ca::sign(&signer, &files, &names, days)?;
+                if let Some(end) =
+                    earlier_expiry_of_ca(&signer.cert, &files.cert).map_err(anyhow::Error::from)?
+                {
+                    warn(format!("the CA expires at {end}, before this certificate; replace the CA by then"));
+                }
                 print(global, &files)
             }
         }

@@ -203,3 +203,14 @@ fn time_without_an_offset_is_read_in_the_local_zone_and_echoed() {
     let (_, stdout, _) = dev.run(&["job", "get", "--task-id", "local"]);
     assert!(stdout.contains("2031-04-04T22:07:00.000Z"), "{stdout}");
 }
+
+#[test]
+fn certificate_that_outlives_its_ca_gives_a_warning() {
+    let dir = tempfile::tempdir().unwrap();
+    let run = |line: &str| capture(raftsman(&words(line)).current_dir(&dir));
+    assert_eq!(run("tls ca create --days 30").0, 0);
+    for (days, warns) in [(29, false), (31, true)] {
+        let (code, _, stderr) = run(&format!("tls cert create n{days} --days {days}"));
+        assert_eq!((code, stderr.contains("the CA expires at")), (0, warns), "{stderr}");
+    }
+}

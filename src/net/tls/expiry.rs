@@ -1,6 +1,7 @@
 //! Computes how long a certificate stays valid, and whether a trusted CA issued it.
 
 use std::ops::Range;
+use std::path::Path;
 use std::time::Duration;
 
 use raftsman_domain::{Clock as _, SystemClock, Timestamp};
@@ -61,6 +62,17 @@ pub(super) fn days_valid(
     let expiry = periods.into_iter().flatten().map(|period| period.end).min();
     let days = expiry.map(|expiry| expiry.since(SystemClock.wall()).get() / MS_PER_DAY);
     Ok(days.map(|days| u32::try_from(days).unwrap_or(u32::MAX).min(DAYS_MAX)))
+}
+
+/// Returns when the CA in the file `ca` expires, if the certificate in the file `issued` outlives it.
+///
+/// # Errors
+/// Fails if one of the files cannot be read.
+pub fn earlier_expiry_of_ca(ca: &Path, issued: &Path) -> Result<Option<Timestamp>, TlsError> {
+    let leaf = &pem::certificates(issued)?[0];
+    let own = validity_period(leaf)?.end;
+    let periods = verified_periods(leaf, &[], &Trust::File(ca.to_owned()))?;
+    Ok(periods.into_iter().flatten().map(|period| period.end).find(|end| *end < own))
 }
 
 /// Checks the dates of a port's own certificate. Its issuer and names are for the clients to check.

@@ -27,6 +27,8 @@ mod verify;
 
 #[cfg(feature = "cli")]
 use expiry::days_valid;
+#[cfg(feature = "cli")]
+pub use expiry::earlier_expiry_of_ca;
 
 pub use counted::Counted;
 pub use dial::{ConnectionSecurityError, Connector, Dialer};
