@@ -13,7 +13,7 @@ use super::GlobalOptions;
 use super::common::connect::{access_service, new_idempotency};
 use super::common::failure::{CommandResult, Failure};
 use super::common::json;
-use super::common::output::{Column, Row, Shape, column, counted, print_stderr, wide};
+use super::common::output::{Column, Row, Shape, column, counted, print_stderr, warn, wide};
 
 /// Manage API tokens and login sessions
 #[derive(Debug, clap::Args)]
@@ -148,6 +148,11 @@ impl AuthCommand {
             Subcommands::Whoami => whoami(global).await,
             Subcommands::Create { name, mut roles, groups, kinds, lifetime } => {
                 roles.dedup();
+                for name in groups.iter().chain(&kinds).filter(|name| name.contains(['*', ','])) {
+                    warn(format!(
+                        "{name:?} is matched literally, not as a pattern or a list; repeat the flag for each name"
+                    ));
+                }
                 let mut request = pb::CreateTokenRequest {
                     name,
                     role: pb::Role::Unspecified.into(),

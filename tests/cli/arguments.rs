@@ -214,3 +214,14 @@ fn certificate_that_outlives_its_ca_gives_a_warning() {
         assert_eq!((code, stderr.contains("the CA expires at")), (0, warns), "{stderr}");
     }
 }
+
+#[test]
+fn pattern_or_list_in_a_scope_gives_a_warning() {
+    let dev = DevCluster::start();
+    for (number, (scope, warns)) in
+        [("-g a,b", true), ("--kind order.*", true), ("-g a -g b", false)].into_iter().enumerate()
+    {
+        let (code, _, stderr) = dev.run(&words(&format!("auth create t{number} --role viewer {scope}")));
+        assert_eq!((code, stderr.contains("matched literally")), (0, warns), "{stderr}");
+    }
+}
