@@ -410,7 +410,7 @@ class Session:
             if now - previous > _STALL and not self._processes and self is self._sessions[0]:
                 logger.warning(
                     "the worker stalled for %.1f s, which can make the cluster run its jobs again;"
-                    ' if a CPU-bound job held the GIL, use pool="processes"',
+                    ' if a CPU-bound job held the GIL, use pool="processes", or the prefork pool in Celery',
                     now - previous,
                 )
             if self._loop.has_ended:
