@@ -109,7 +109,7 @@ function TokenLogin({ isAlternative }) {
   }
   return html`<p>${t(isAlternative ? 'login.or.token' : 'login.hint')}</p>
     <form class="login" onSubmit=${submit}>
-      <label>
+      <label class="field">
         ${t('token')} <input
           name="token"
           type="password"
