@@ -118,12 +118,17 @@ final class ConvertingRunner implements JobRunner {
         return values;
     }
 
+    /** A named class can be data that also implements the interface, and a subclass of Thread can have started. */
+    private static boolean isFunction(Class<?> type) {
+        return type.isSynthetic() || (type.isAnonymousClass() && type.getSuperclass() == Object.class);
+    }
+
     /** Jackson would encode a future or a lambda as a bean, so the job would succeed before its work is done. */
     private static Object awaited(Object returned) throws Exception {
-        if (returned instanceof Callable && returned.getClass().isSynthetic()) {
+        if (returned instanceof Callable && isFunction(returned.getClass())) {
             return awaited(((Callable<?>) returned).call());
         }
-        if (returned instanceof Runnable && returned.getClass().isSynthetic()) {
+        if (returned instanceof Runnable && isFunction(returned.getClass())) {
             ((Runnable) returned).run();
             return null;
         }

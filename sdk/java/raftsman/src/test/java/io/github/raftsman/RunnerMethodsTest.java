@@ -125,6 +125,17 @@ class RunnerMethodsTest {
         assertEquals("{\"a\":7}", resultOf(finished).text());
     }
 
+    @Test
+    void anonymousCallableIsCalled() {
+        Callable<Integer> work = new Callable<Integer>() {
+            @Override
+            public Integer call() {
+                return 7;
+            }
+        };
+        assertEquals("7", resultOf(work).text());
+    }
+
     private static Result resultOf(Object returned) {
         JobDefinition<String, Object> kind = JobDefinition.of("k", String.class, Object.class);
         TaskTracker.Builder worker = TaskTracker.builder("g").runner(kind, (payload, job) -> returned);
