@@ -141,7 +141,13 @@ pub(crate) fn run_if_called_by_script() -> Option<ExitCode> {
         return None;
     }
     let mut script = Script::current()?;
-    let call = match CheckpointCommand::try_parse_from(std::env::args_os().skip(1)) {
+    let mut arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
+    // A cursor's value is data, even if it is spelled like the help flag.
+    if matches!(&arguments[..], [_, call, _, value] if call == "save" && (value == "-h" || value == "--help"))
+    {
+        arguments.insert(3, "--".into());
+    }
+    let call = match CheckpointCommand::try_parse_from(arguments) {
         Ok(command) => Ok(command.call),
         Err(error) if error.use_stderr() => Err(summary(&error)),
         Err(_help) => return None,

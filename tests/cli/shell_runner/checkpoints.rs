@@ -19,6 +19,7 @@ fn scripts_resume_and_never_continue_after_parking_or_a_failed_call() {
     race_has_the_same_winner_in_every_execution(&cluster);
     failed_call_stops_the_script(&cluster);
     marked_script_saves_during_the_grace_period(&cluster);
+    cursor_can_be_spelled_like_the_help_flag(&cluster);
     assert_eq!(cluster.run_line("checkpoint at-most-once").0, 2, "this is not a shell job");
 }
 
@@ -95,6 +96,14 @@ fn failed_call_stops_the_script(cluster: &DevCluster) {
         assert!(run["error"].as_str().is_some_and(|error| error.contains(expected)), "{call}: {run:#}");
         assert_eq!(job.trace(), "", "{call}");
     }
+}
+
+fn cursor_can_be_spelled_like_the_help_flag(cluster: &DevCluster) {
+    let script =
+        "for value in -h --help; do raftsman checkpoint save row $value; raftsman checkpoint load row; done";
+    let job = Job::submit(cluster, script);
+    job.finished();
+    assert_eq!(job.trace(), "-h--help");
 }
 
 fn marked_script_saves_during_the_grace_period(cluster: &DevCluster) {
