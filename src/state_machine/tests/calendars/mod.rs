@@ -242,7 +242,10 @@ fn calendar_beyond_the_limit_is_rejected_but_existing_ones_still_change() {
 
 #[test]
 fn delayed_occurrences_keep_their_times_when_the_schedule_changes() {
-    for (mut spec, is_replaced) in [(cron_job(), false), (cron_job(), true), (repeat_job(1), false)] {
+    let cron_cases = [false, true].into_iter().flat_map(|is_replaced| {
+        [None, Some("0 0 0 * * ?")].map(|expression| (cron_job(), is_replaced, expression))
+    });
+    for (mut spec, is_replaced, new_expression) in cron_cases.chain([(repeat_job(1), false, None)]) {
         let mut it = fixture();
         (spec.rely_on_previous_cycle, spec.extension.spread) = (true, Some(Millis::from_secs(86_400)));
         let job = it.submit(spec.clone()).job;
@@ -251,6 +254,9 @@ fn delayed_occurrences_keep_their_times_when_the_schedule_changes() {
         assert!(delay > Millis::from_secs(3));
         it.now = at(1003);
         (spec.on_conflict, spec.extension.end) = (OnConflict::Replace, Some(at(900_000)));
+        if let (Schedule::Cron(cron), Some(expression)) = (&mut spec.schedule, new_expression) {
+            cron.expression = expression.into();
+        }
         let (request, patch) = (RequestKey::None, Some(Box::new(JobPatch::restoring(&spec))));
         it.run(if is_replaced {
             Command::Submit(Submit { request, jobs: vec![Arc::new(spec.clone())], rejected: Vec::new() })
