@@ -28,7 +28,7 @@ read_headers() {
 
 seeds_of() {
     case $1 in
-        jst*) seq 1 2 ;;
+        jst*) seq 1 5 ;;
         raftsman-simulation*) seq 0 49 ;;
         *) echo 0 ;; # These tests choose their own seeds.
     esac
