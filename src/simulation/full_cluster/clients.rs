@@ -203,6 +203,16 @@ impl World {
                 call.command
             ));
         }
+        // A JobTracker retries a proposal that was not applied, so the client may never see a wrong rejection.
+        if call.has_key
+            && !call.maybe_applied
+            && let Some(first) = self.applied_log.index_of(&call.command).filter(|first| *first < index)
+        {
+            return Err(format!(
+                "A2: a command was applied at {first} and {index} without an unknown outcome in between: {:?}",
+                call.command
+            ));
+        }
         self.clients.newest = self.clients.newest.max(index);
         self.applied_log.check_acknowledgement(index, &call.command, &committed.clone().into_reply())?;
         call.maybe_applied = true;
