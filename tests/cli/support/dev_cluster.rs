@@ -45,7 +45,11 @@ impl DevCluster {
         let addresses: Vec<String> =
             nodes.split(", ").filter_map(|node| Some(node.rsplit_once(' ')?.1.to_owned())).collect();
         let address = addresses[0].clone();
-        DevCluster { process, banner, address, addresses, _stderr: stderr, _temporary: temporary }
+        let cluster =
+            DevCluster { process, banner, address, addresses, _stderr: stderr, _temporary: temporary };
+        // The banner does not wait for the TaskTracker, and a submit warns until it is online.
+        wait::until("the TaskTracker of `raftsman dev`", || cluster.ok("tasktracker list").contains("dev"));
+        cluster
     }
 
     /// Returns a command that connects to this cluster.
