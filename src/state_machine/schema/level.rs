@@ -25,7 +25,7 @@
 //! | 14 | Tokens with several roles; `ChangeScheduleSet`: pruning the schedules of an application |
 //! | 15 | The alarms about blocked, late and skipped work; the queue of notifications; named approvers and their decisions; `finish_within`; the start and duration of runs with steps |
 //! | 16 | `Checkpoint`, `Signal` and `RetryFromStart`: checkpoints, waits and signals; at-most-once runs; fixed delays |
-//! | 17 | The rules at the end of this file |
+//! | 17, 18 | The rules at the end of this file |
 
 /// The level of the first release. Every log starts at this level.
 pub const FIRST: u32 = 1;
@@ -68,7 +68,7 @@ pub const HEALTH: u32 = 15;
 /// Checkpoints, waits, signals, at-most-once runs and fixed delays may be in the log and the tables.
 pub const CHECKPOINTS: u32 = 16;
 /// The highest level that this release supports.
-pub const NEWEST: u32 = 17;
+pub const NEWEST: u32 = 18;
 
 /// A change to the result of `apply` or to the order of dispatch.
 ///
@@ -160,6 +160,12 @@ pub enum Rule {
     OutdatedPlansAreRejected,
     /// A disconnected TaskTracker with executions gets time to reconnect before another process can take its identity.
     IdentitiesSurviveReconnects,
+
+    // The rules from here on belong to level 18.
+    /// A result can name the type and place of its exception, which then decide which failures have the same cause.
+    FailuresGroupByOrigin,
+    /// Retention keeps the latest runs of each active schedule, and the end of their logs and of the logs of open failures.
+    SchedulesKeepLatestRuns,
 }
 
 impl Rule {
@@ -170,7 +176,7 @@ impl Rule {
 
     /// The feature level that introduces the rule.
     pub const fn level(self) -> u32 {
-        // All rules so far belong to one level.
-        17
+        // The variants are in the order of their levels.
+        if self as u32 >= Rule::FailuresGroupByOrigin as u32 { 18 } else { 17 }
     }
 }
