@@ -16,6 +16,7 @@ from cluster_cases import (
     bursts,
     checkpoints,
     connections,
+    deploys,
     failover,
     frozen_follower,
     headroom,
@@ -30,7 +31,8 @@ from suite.driver import Sdk
 
 # These parts have one case for each complete SDK.
 SCENARIOS = {"connections": connections.run, "failover": failover.run, "restarts": restarts.run, "bursts": bursts.run,
-             "frozen_follower": frozen_follower.run, "headroom": headroom.run, "slow_download": slow_download.run}
+             "frozen_follower": frozen_follower.run, "headroom": headroom.run, "slow_download": slow_download.run,
+             "deploys": deploys.run}
 PARTS = ("values", "schedules", "checkpoints", *SCENARIOS)
 # Each part takes at most a few minutes on an idle host.
 PART_SECONDS_MAX = 900

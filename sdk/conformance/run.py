@@ -25,6 +25,7 @@ from suite.client_cases import client_cases
 from suite.driver import Sdk
 from suite.health_cases import health_cases
 from suite.mutants import MUTANTS, Mutant
+from suite.origin_cases import origin_cases
 from suite.runner import STEP_TIMEOUT, Failure, run_case
 from suite.worker_cases import worker_cases
 
@@ -32,7 +33,8 @@ from suite.worker_cases import worker_cases
 GENERATED_AT_A_TIME, STORIES_AT_A_TIME = 10, 4
 # The generated cases of the quick run. Every job depends on these calls.
 QUICK_CASES = {"client meets faults on submit", "worker meets faults on poll", "worker meets faults on complete", "checkpoint requests",
-               "worker meets faults on write_checkpoint", "listener meets faults on feedback", "health from startup to drain"}
+               "worker meets faults on write_checkpoint", "listener meets faults on feedback", "health from startup to drain",
+               "checkpoint loop sees SIGTERM", "error origin names the application", "error origin is not sent to an older cluster"}
 DURATIONS = Durations()
 
 
@@ -100,7 +102,7 @@ def check(sdk: Sdk, *, is_quick: bool) -> bool:
 
 
 def all_cases(sdk: Sdk) -> list[Case]:
-    return [*health_cases(), *worker_cases(sdk), *checkpoint_cases(sdk), *client_cases(sdk), *stories()]
+    return [*health_cases(), *worker_cases(sdk), *checkpoint_cases(sdk), *origin_cases(sdk), *client_cases(sdk), *stories()]
 
 
 def case_tests(sdk: Sdk, timeout: float = STEP_TIMEOUT) -> list[Test]:

@@ -35,6 +35,7 @@ class Trackers:
         self.stop_working_after = stop_working_after
         # If this is set, heartbeats get another lease than polls.
         self.heartbeat_lease = ""
+        self.limits: Json = dict(LIMITS)
         self.sessions: dict[str, Session] = {}
         # These executions are delivered once more, although polls list them.
         self.redelivered: set[str] = set()
@@ -58,7 +59,7 @@ class Trackers:
         if not request.get("leave"):
             self.changed.wait_for(lambda: number < session.newest or self.jobs.stopped or self.has_update(session, request), POLL_WAIT)
         newest = not overtaken and number == session.newest and not session.gone
-        response = {"session_id": "41.0", "stop_working_after": self.stop_working_after, "limits": LIMITS,
+        response = {"session_id": "41.0", "stop_working_after": self.stop_working_after, "limits": dict(self.limits),
                   "jobs": self.pushes(request) if newest else [], "stop": self.stops(request), "slots": request.get("capacity", 1)}
         if session.drain:
             response["drain"], session.drain_sent = session.drain, True
@@ -68,7 +69,7 @@ class Trackers:
         """Serves a poll with `heartbeat_only`."""
         self.session(request)
         lease = self.heartbeat_lease or self.stop_working_after
-        return {"session_id": "41.0", "stop_working_after": lease, "limits": LIMITS, "stop": self.stops(request)}
+        return {"session_id": "41.0", "stop_working_after": lease, "limits": dict(self.limits), "stop": self.stops(request)}
 
     def executions_of(self, identity: str) -> list[tuple[Job, Execution]]:
         """Returns the unfinished executions of a TaskTracker."""
@@ -168,6 +169,6 @@ def push(job: Job, execution: Execution) -> Json:
         "node_group": spec.get("node_group", ""), "kind": spec.get("kind", ""), "content_type": "application/octet-stream",
         "payload": job.payload, "params": spec.get("params", {}), "attempt": job.attempt, "retries": job.retries,
         "reclaims": job.attempt - 1 - job.retries, "planned_time": "2031-04-05T06:07:08.009Z", "due_time": "2031-04-05T06:07:08.009Z",
-        "term": 1, **{name: spec[name] for name in ("run_timeout", "trace", "parent") if name in spec},
+        "term": 1, **{name: spec[name] for name in ("run_timeout", "trace", "parent", "at_most_once") if name in spec},
         **({"has_checkpoints": True} if spec.get("checkpoints") else {}),
     }

@@ -30,14 +30,25 @@ WRITE, READ = "write_checkpoint", "read_checkpoints"
 FURTHER_FAULTS = ("lost response", "200 empty", "200 empty object", "OUTCOME_UNKNOWN")
 STORED_VALUE = to_base64(b'{"quantity":7}')
 FINISH = [end_job(), succeeded()]
+DRAINS: dict[str, Json] = {"SIGTERM": {"signal": "TERM"}, "a drain that ends the worker": {"cluster": {"drain": "t1"}},
+                           "a drain that keeps the worker": {"cluster": {"drain_without_leaving": "t1"}}}
 
 
 def checkpoint_cases(sdk: Sdk) -> Iterator[Case]:
     faults = [fault.name for fault in faults_for("worker", "retry", WRITE, sdk.speaks) if fault.sample or fault.name in FURTHER_FAULTS]
     yield worker_case(f"worker meets faults on {WRITE}", [retried_write(fault) for fault in faults], CONNECT)
     yield worker_case(f"worker meets faults on {READ}", [retried_read(fault) for fault in faults], CONNECT)
-    parts = [*caching(), *commits(), *endings(), *unfinished_work(), *nested_retries(), *rejections(), *map(retried_signal, FURTHER_FAULTS)]
-    yield worker_case("checkpoint requests", parts, [start_worker(), READY], totals=NEVER_LEAVES)
+    parts = [*caching(), *commits(), *endings(), *unfinished_work(), *nested_retries(), *rejections(), *map(retried_signal, FURTHER_FAULTS),
+             *races()]
+    # The job is not defined as at most once, so the setting must cause no request.
+    yield worker_case("checkpoint requests", parts, [start_worker(enforce_at_most_once=True), READY], totals=NEVER_LEAVES)
+    for cause, drain in DRAINS.items():
+        yield worker_case(f"checkpoint loop sees {cause}", [drained_loop(drain)], [start_worker(), READY],
+                          totals=[{"output": {"event": "asked_to_stop"}, "times": 0}])
+    # A Rust worker cannot read the defaults of a job.
+    if sdk.name != "rust":
+        yield worker_case("checkpoint mark precedes an at-most-once function", list(enforced_marks()),
+                          [start_worker(at_most_once=True, enforce_at_most_once=True), READY], totals=NEVER_LEAVES)
 
 
 def retried_write(fault: str) -> Part:
@@ -143,6 +154,41 @@ def rejections() -> Iterator[Part]:
     fenced = "EXECUTION_UNKNOWN"
     yield Part(fenced, [*start_job(fenced), inject(fenced, WRITE, times="always"), script({**once("charge"), "catch": True}),
                         {"expect": {"event": "caught", "execution": "$e"}}, requests(WRITE, 1), end_job()])
+
+
+def races() -> Iterator[Part]:
+    race = {"op": "receive_any", "signals": ["approved", "rejected"], "name": "decision", "type": "integer"}
+    no_wait_began = {"expect_total": {"request": {"call": WRITE, "execution": "$e", "name": "decision"}, "times": 0}}
+    yield Part("receive_any on an older cluster", [*start_job("older"), script(race), completed("EXECUTE_FAILED", error="~upgrade"), no_wait_began])
+    members = [{"name": "decision", "kind": "SIGNAL", "signal": "approved", "pending": True, "preceded_by": "decision:rejected"},
+               stored("decision:rejected", "SIGNAL", signal="rejected")]
+    yield Part("finished receive_any sends nothing", [*start_job("decided", checkpoints=members), script(race),
+                                                      called("receive_any", value="rejected:7"), *FINISH, requests(WRITE, 0)])
+
+
+def drained_loop(drain: Json) -> Part:
+    """The loop ends only with its snooze, because its file never exists."""
+    loop = {"op": "cursor_loop", "name": "row", "file": "$dir", "catch": True}
+    return Part("", [*start_job("rows"), script({"op": "draining"}, loop, {"op": "draining"}), called("draining", value="false"),
+                     {"expect": {"event": "effect", "execution": "$e", "name": "1"}}, drain, delivered(WRITE, snooze="$delay"),
+                     called("draining", value="true"), end_job(), completed("EXECUTE_LATER")])
+
+
+def enforced_marks() -> Iterator[Part]:
+    def submit(task_id: str) -> Json:
+        return {"cluster": {"submit": {"task_id": task_id}}}
+
+    def has_not_begun(task_id: str) -> Json:
+        return {"expect_no": {"event": "began", "task_id": task_id}}
+
+    no_warning = {"expect_total": {"request": {"call": "line", "execution": "$e"}, "times": 0}}
+    yield Part("function waits for the commit", [
+        inject("OUTCOME_UNKNOWN", WRITE, times="always"), submit("waiting"), resent("at_most_once"), has_not_begun("waiting"), CLEAR_FAULTS,
+        {"expect": {"event": "began", "task_id": "waiting", "execution": "$e"}}, delivered(WRITE, at_most_once=True), *FINISH, no_warning])
+    yield Part("rejected mark prevents the function", [
+        inject("CHECKPOINT_REJECTED", WRITE, times="always"), submit("rejected"), delivered("completed", action="EXECUTE_FAILED"),
+        has_not_begun("rejected")])
+    yield Part("job with the option needs no mark", [*start_job("option", at_most_once=True), *FINISH, requests(WRITE, 0)])
 
 
 def stored(name: str, kind: str = "RESULT", **fields: Any) -> Json:

@@ -29,6 +29,7 @@ from scripted.values import milliseconds
 from .case import Case, Part
 from .driver import Driver, Json, Sdk
 from .mutants import MUTANT_TIMEOUT, Mutant
+from .origin_rules import origin_problem
 from .patterns import match, substitute
 
 # This only ends a step that hangs. No step checks how quickly an SDK acts.
@@ -328,6 +329,10 @@ class Runner:
         if text.encode() not in error.encode()[:ERROR_EXCERPT_BYTES]:
             raise Violation(f"a notification would show only {error[:ERROR_EXCERPT_BYTES]!r}")
 
+    def do_expect_origin(self, origin: Json, **expected: Any) -> None:
+        if problem := origin_problem(origin, **expected):
+            raise Violation(f"{problem}: {origin}")
+
     def do_expect_acknowledged(self, run_id: str) -> None:
         if not self.wait(self.cluster.changed, lambda: self.cluster.feedback.items[run_id].acknowledged):
             raise Violation(f"the feedback was not acknowledged; the proxy received {excerpt(self.cluster.requests)}")
@@ -380,8 +385,8 @@ class Runner:
                     cluster.feedback.items[value].acknowledged = False
                 case "retry_feedback_after_failure":
                     cluster.feedback.items[value].is_retried = True
-                case "drain":
-                    cluster.trackers.sessions[value].drain = {"draining": True, "leave": True, "reason": "host replacement"}
+                case "drain" | "drain_without_leaving":
+                    cluster.trackers.sessions[value].drain = {"draining": True, "leave": action == "drain", "reason": "host replacement"}
                 case "open_session":
                     cluster.trackers.session(value)
                 case "close_session":
@@ -390,6 +395,8 @@ class Runner:
                     cluster.trackers.stop_working_after = value
                 case "heartbeat_lease":
                     cluster.trackers.heartbeat_lease = value
+                case "limits":
+                    cluster.trackers.limits.update(value)
                 case "has_majority":
                     cluster.has_majority = value
                 case _:

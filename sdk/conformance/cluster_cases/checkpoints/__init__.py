@@ -36,6 +36,8 @@ election_timeout_max = "4s"
 stop_working_after = "60s"
 reclaim_after = "70s"
 """
+# The files whose cases run with every SDK. The quick run selects those that begin with "sdk".
+SDK_FILES = ("sdk", "sdk-stops", "sdk-receive-any", "waits")
 SMALL_SIZES = {"kills": 3, "snoozes": 20, "parked_runs": 30}
 FULL_SIZES = {"kills": 10, "snoozes": 1000, "parked_runs": 10_000}
 # The small number of kills must exceed this limit too.
@@ -49,7 +51,7 @@ def run(sdks: list[Sdk], raftsman: Path, folder: Path, words: Sequence[str], *, 
     suite = Suite(raftsman, words, FULL_SIZES if full_size else SMALL_SIZES)
     # The stories about the server need only one SDK, and Python's driver restarts quickly.
     one_sdk = [sdk for sdk in sdks if sdk.name == "python"] or sdks[:1]
-    healthy = [*suite.select("stories", one_sdk), *suite.select("sdk", sdks), *suite.select("waits", sdks)]
+    healthy = [*suite.select("stories", one_sdk), *(case for file in SDK_FILES for case in suite.select(file, sdks))]
     passes = {"healthy": partial(suite.on_cluster, healthy, has_faults=False),
               "faulty": partial(suite.on_cluster, suite.select("stories", one_sdk, " (with faults)"), has_faults=True),
               "released": partial(suite.on_release, suite.select("released", sdks))}

@@ -29,6 +29,10 @@ FINAL_STATES = ("SUCCEEDED", "FAILED", "DEAD", "CANCELLED", "SKIPPED")
 BATCH_JOBS = 500
 WRITERS = 20
 CHARACTERS_SHOWN = 1500
+# After five seconds without a checkpoint call, an SDK parks the run for the waits that are still open.
+IDLE_SECONDS = 6.5
+# In these SDKs, `save` reports a stop without any exemption. Their released programs rely on that to end their loops.
+SDKS_WITHOUT_EXEMPT_SAVES = ("go", "typescript")
 
 
 @dataclass
@@ -54,7 +58,8 @@ class Scenario:
         # A codec may add two quotes to a text.
         self.variables: Json = {**setting.sizes, "group": worker.group, "task": task_id, "file": str(setting.folder / task_id),
                                 "large": "x" * (VALUE_BYTES_MAX - 2), "oversized": "x" * (VALUE_BYTES_MAX + 1), "long_name": "n" * 129,
-                                "tomorrow_ms": int(time.time() + 86_400) * 1000 + 250}
+                                "tomorrow_ms": int(time.time() + 86_400) * 1000 + 250,
+                                "exempt_save": "caught save" if worker.sdk.name in SDKS_WITHOUT_EXEMPT_SAVES else "save"}
 
     def run(self, rule: Json) -> None:
         try:
@@ -98,7 +103,7 @@ class Scenario:
         if self.executions:
             check_trace(self.executions[-1])
 
-    def matches(self, pattern: Json, actual: Json) -> bool:
+    def matches(self, pattern: Json | str, actual: Json) -> bool:
         """Binds the pattern's new variables if it matches."""
         variables = match(pattern, actual, self.variables)
         self.variables = variables or self.variables
@@ -149,6 +154,21 @@ class Scenario:
         path = f"{self.variables['run_path']}/checkpoints"
         self.wait(lambda: len(self.api.call(path)["checkpoints"]) == 1 + len(waits), "the cluster has all waits", PAUSE_SECONDS)
 
+    def do_stay_idle(self, _: bool) -> None:
+        """Makes no checkpoint call for longer than an SDK lets an open wait stay unsent."""
+        time.sleep(IDLE_SECONDS)
+
+    def do_cancel_unnoticed(self, _: bool) -> None:
+        """Cancels the job, and waits until its worker knows. The job must not look for the stop, so a job that is cancelled later does."""
+        task_id = f"{self.task_id}-witness"
+        witness_job = self.api.call("jobs", {"node_group": self.worker.group, "task_id": task_id, "kind": KIND})["job_id"]
+        witness = self.wait(lambda: self.worker.started[task_id], "the witness starts").popleft()
+        for job in (self.variables["job"], witness_job):
+            self.api.call(f"jobs/{job}/cancel", {})
+        witness.send("script", calls=[{"op": "until_ending", "name": ""}, {"op": "key", "name": "stopped"}])
+        self.wait(lambda: witness.trace, "the witness sees its stop")
+        witness.send("throw", error="stopped")
+
     def do_expect_key(self, name: str, scope: str) -> None:
         planned = unix_ms(self.api.call(self.variables["run_path"])["run"]["planned_time"])
         self.do_continue([{"op": "key", "name": name}], [f"key={scope}:{planned}:{name}"])
@@ -185,7 +205,7 @@ class Scenario:
         self.do_get(self.variables["run_path"], {"run": run})
 
     def do_expect_log(self, text: str) -> None:
-        self.wait(lambda: text in json.dumps(self.api.call(f"{self.variables['run_path']}/logs")), f"the job log has {text!r}", PAUSE_SECONDS)
+        self.wait(lambda: self.matches(f"~{text}", self.api.call(f"{self.variables['run_path']}/logs")), f"the job log has {text!r}", PAUSE_SECONDS)
 
     def do_expect_gap(self, times: list[str], ms: int) -> None:
         assert unix_ms(times[1]) - unix_ms(times[0]) == ms, f"{times} are not {ms} ms apart"
