@@ -8,6 +8,7 @@ import { typedJob } from "./typed.js";
 export type Command = any;
 
 const HOLD_INTERVAL_MS = 10;
+const ROW_MS = 10;
 const ENDING_DELAY_MS = 100;
 const PROBE = new Error("the function has started");
 
@@ -56,6 +57,27 @@ async function perform(job: JobContext, call: Command, write: (event: object) =>
       return job.waitUntil(name, new Date(call.unix_ms));
     case "receive":
       return describe(await job.receive(call.signal, { name, validate, timeout: call.timeout && toMilliseconds(call.timeout) }));
+    case "receive_any": {
+      const { signal, payload } = await job.receiveAny(call.signals, {
+        name,
+        validate,
+        timeout: call.timeout && toMilliseconds(call.timeout),
+      });
+      return `${signal}:${describe(payload)}`;
+    }
+    case "draining":
+      return String(job.draining);
+    case "cursor_loop": {
+      const integer = valueType("integer");
+      const cursor = await job.load(name, { validate: integer.validate });
+      for (let row = cursor === undefined ? 0 : Number(integer.describe(cursor)); !existsSync(call.file); row++) {
+        write({ event: "effect", execution: String(job.fencingToken), name: String(row) });
+        await setTimeout(ROW_MS);
+        await job.save(name, integer.build(String(row + 1)));
+        if (job.draining) await job.snooze(0);
+      }
+      return undefined;
+    }
     case "snooze":
       return job.snooze(toMilliseconds(call.duration));
     case "submit": {

@@ -18,6 +18,7 @@ import {
 } from "../src/index.js";
 import { type Command, checkpointCalls, runScript } from "./checkpoints.js";
 import { submitExamples } from "./examples.js";
+import { PLACES } from "./places.js";
 import { addSchedule, serveTypedJobs, typedJob } from "./typed.js";
 
 const client = new JobClient();
@@ -152,6 +153,7 @@ function work(job: JobContext<Uint8Array>): Promise<Uint8Array> {
       if (command.do === "script") await runScript(job, command.calls, write);
       else if (command.do === "log") job.log(command.text, command.level);
       else if (command.do === "progress") job.progress(command.done ?? command.percent, command.total);
+      else if (command.place) PLACES[command.place]?.(command.error);
       else if (command.do === "throw" || command.action === "EXECUTE_EXCEPTION") reject(chain(command.error, ...(command.causes ?? [])));
       else if (command.action === "EXECUTE_FAILED") reject(new Failed(command.error));
       else if (command.action === "EXECUTE_LATER") reject(new Later(command.error, command.retry_after));
@@ -177,7 +179,8 @@ async function runWorker(command: Command): Promise<void> {
   const { node_group: nodeGroup, identity, slots: concurrency, results_dir: resultsDir, drain_timeout: drainTimeout } = command;
   // The validators of the typed jobs always reject missing fields.
   const { schedule_set: scheduleSet, prune_after: pruneAfter, retry_undecodable: retryUndecodable } = command;
-  const worker = new Worker({ nodeGroup, identity, concurrency, resultsDir, drainTimeout, scheduleSet, pruneAfter, retryUndecodable });
+  const options = { scheduleSet, pruneAfter, retryUndecodable, enforceAtMostOnce: command.enforce_at_most_once };
+  const worker = new Worker({ nodeGroup, identity, concurrency, resultsDir, drainTimeout, ...options });
   latestWorker = worker;
   for (const schedule of command.schedules ?? [])
     addSchedule(worker, schedule, { job: { atMostOnce: schedule.at_most_once }, every: { fixedDelay: schedule.fixed_delay } });

@@ -51,4 +51,5 @@ export type { CheckpointOptions, RaceOptions, ReceiveOptions } from "./worker/ch
 export { currentJob, type JobContext, type JobHandler, type StepInput } from "./worker/context.js";
 export { type Health, healthHandler } from "./worker/health.js";
 export type { Action } from "./worker/protocol.js";
+export type { Received } from "./worker/receive-any.js";
 export { type ExecutionEvent, type ScheduleOptions, Worker, type WorkerEvents, type WorkerOptions } from "./worker/worker.js";

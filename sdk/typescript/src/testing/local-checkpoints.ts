@@ -14,6 +14,7 @@ interface Write {
   snooze?: string;
   at_most_once?: boolean;
   concurrent_waits?: Write[];
+  keep_running?: boolean;
 }
 
 const WAIT_MAX = "366d";
@@ -40,6 +41,7 @@ export class LocalCheckpoints {
     const { name = "", result, cursor } = request;
     if (result) return this.#put(name, "RESULT", { value: Buffer.from(result.value_base64, "base64") });
     if (cursor) return this.#put(name, "CURSOR", { value: Buffer.from(cursor.value_base64, "base64"), sequence: cursor.sequence });
+    if (request.snooze && request.keep_running) return { compared_waits: true };
     if (!request.at_most_once) return this.#firstOf(request);
     this.isAtMostOnce = true;
     return {};
@@ -53,7 +55,8 @@ export class LocalCheckpoints {
     const first = signalled ?? waits.reduce((best, wait) => (deadlineOf(wait, now) < deadlineOf(best, now) ? wait : best));
     const response = this.#wait(first, now);
     for (const { name, receive } of response.park ? [] : waits)
-      if (name && name !== first.name) this.#put(name, receive ? "SIGNAL" : "WAIT", { pending: true, precededBy: first.name });
+      if (name && name !== first.name)
+        this.#put(name, receive ? "SIGNAL" : "WAIT", { signal: receive?.signal, pending: true, precededBy: first.name });
     return { ...response, compared_waits: true };
   }
 
@@ -84,6 +87,6 @@ function deadlineOf({ wait, wait_until, receive, snooze }: Write, now: number): 
   return wait_until ? Date.parse(wait_until) : now + milliseconds(wait ?? snooze ?? receive?.timeout ?? WAIT_MAX);
 }
 
-function toFields({ name, kind, value, sequence, pending, timedOut, precededBy }: Checkpoint): Fields {
-  return { name, kind, value, sequence, pending, timed_out: timedOut, preceded_by: precededBy };
+function toFields({ name, kind, value, sequence, pending, timedOut, signal, precededBy }: Checkpoint): Fields {
+  return { name, kind, value, sequence, pending, timed_out: timedOut, signal, preceded_by: precededBy };
 }

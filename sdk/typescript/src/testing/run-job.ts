@@ -27,9 +27,11 @@ export interface RunJobOptions extends Pick<JobOptions, "params" | "secretParams
   inputs?: readonly { step: string; result?: unknown; state?: JobState; key?: string; error?: string }[];
   /** Asks the job to stop, like a cancellation. */
   signal?: AbortSignal;
+  /** The value of `JobContext.draining`. Defaults to false. */
+  draining?: boolean;
   /**
    * Continues the run of an earlier `runJob`, with its checkpoints and unread signals. Its wait has reached the deadline, so a pending
-   * `receive` times out unless `signals` has its signal.
+   * `receive` or `receiveAny` times out unless `signals` has its signal.
    */
   previous?: JobRun<unknown>;
   /** The signals that arrive before the execution starts. `codec` defaults to JSON. */
@@ -68,6 +70,7 @@ const RUN_JOB_CHECKS: is.Checks<RunJobOptions> = {
   middleware: is.listOf(is.callable),
   inputs: is.listOf(is.objectOf({ step: is.string, result: is.anything, state: is.string, key: is.string, error: is.string })),
   signal: is.signal,
+  draining: is.boolean,
   previous: is.satisfying("a result of runJob", (run) => states.has(run as object)),
   signals: is.listOf(is.objectOf({ name: is.string, payload: is.anything, codec: checkCodec })),
 };
@@ -107,7 +110,8 @@ export async function runJob<Payload, Result, Input>(
   const log = new JobLog(DEFAULT_LIMITS.biz_log_bytes_max);
   const channel = new StepChannel(localStepCall(options.inputs ?? [], items, state));
   const runner = { definition, handler, middleware: options.middleware ?? [] } as Runner;
-  const { outcome, value } = await execute(runner, push, { signal: stop.signal, log, channel, limits: DEFAULT_LIMITS });
+  const isDraining = () => options.draining ?? false;
+  const { outcome, value } = await execute(runner, push, { signal: stop.signal, log, channel, limits: DEFAULT_LIMITS, isDraining });
   clearTimeout(timer);
   detach();
   log.close();

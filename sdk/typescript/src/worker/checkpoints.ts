@@ -11,11 +11,12 @@ import type { Checkpoint } from "../client/records.js";
 import { type Codec, type Validator, ValueType } from "../codecs.js";
 import { CallError, Failed, messageOf, Parked, SignalTimeout } from "../errors.js";
 import { type Fields, toRecord } from "../http/json.js";
-import { CHECKPOINTS, explainOldCluster } from "../http/levels.js";
+import { CHECKPOINTS, explainOldCluster, lacksCall, UPGRADE } from "../http/levels.js";
 import { type Duration, formatDuration, onAbort } from "../time.js";
 import type { JobLog } from "./job-log.js";
+import { checkSignals, defaultName, isMember, LEVEL_PROBE, RECEIVE_ANY_LEVEL, type Received, toWait } from "./receive-any.js";
 import type { StepCall } from "./step-channel.js";
-import { HEAD_START_MS, IDLE_WARNING, RACE_ADVICE, TICK_MS, WaitOrder } from "./wait-order.js";
+import { flatten, HEAD_START_MS, IDLE_WARNING, RACE_ADVICE, TICK_MS, WaitOrder } from "./wait-order.js";
 
 /** The encoding and validation of a checkpoint's value. */
 export interface CheckpointOptions<Value> {
@@ -31,9 +32,9 @@ export interface RaceOptions {
   abortSignal?: AbortSignal;
 }
 
-/** The options of `JobContext.receive`. */
+/** The options of `JobContext.receive` and `JobContext.receiveAny`. */
 export interface ReceiveOptions<Value> extends CheckpointOptions<Value>, RaceOptions {
-  /** The name of the checkpoint, which must differ in each pass of a loop. Defaults to the name of the signal. */
+  /** The name of the checkpoint, which must differ in each pass of a loop. Defaults to the sorted signal names, joined by `+`. */
   name?: string;
   /** The limit of the wait. Defaults to 366 days. */
   timeout?: Duration;
@@ -60,6 +61,7 @@ const ONCE_PAUSE_MS_MAX = 600_000;
 
 const VALUE_CHECKS: is.Checks<CheckpointOptions<unknown>> = { codec: checkCodec, validate: checkValidator };
 const RACE_CHECKS: is.Checks<RaceOptions> = { abortSignal: is.signal };
+const RECEIVE_CHECKS: is.Checks<ReceiveOptions<unknown>> = { name: is.string, timeout: is.anything, ...VALUE_CHECKS, ...RACE_CHECKS };
 const checkName = is.satisfying(
   `1 to ${NAME_BYTES_MAX} bytes of printable text`,
   (name) => typeof name === "string" && /^[^\p{Cc}\p{Surrogate}]+$/u.test(name) && Buffer.byteLength(name) <= NAME_BYTES_MAX,
@@ -79,6 +81,8 @@ export class Checkpoints {
   #onceCount = 0;
   readonly #order: WaitOrder;
   #hasJobReturned = false;
+  /** Whether the cluster is known to take several waits at a time. */
+  #comparesWaits = false;
   /** What calls throw after the job's function has failed. */
   #closed?: Error;
   /** Whether a stop has kept work from starting. */
@@ -170,11 +174,32 @@ export class Checkpoints {
     const { name = signal, timeout = Infinity } = Object(options) as ReceiveOptions<Value>;
     const stored = await this.#waitFor(name, "SIGNAL", options, () => {
       checkName(signal, "signal");
-      is.checkOptions(options, { name: is.string, timeout: is.anything, ...VALUE_CHECKS, ...RACE_CHECKS });
-      return { receive: { signal, timeout: timeout === Infinity ? undefined : formatWait(timeout, "timeout") } };
+      is.checkOptions(options, RECEIVE_CHECKS);
+      return { receive: { signal, timeout: formatTimeout(timeout) } };
     });
     if (stored.timedOut) throw new SignalTimeout(`${subjectOf(name)}: timed out waiting for the signal "${signal}"`);
     return this.#decode(stored, options);
+  }
+
+  async receiveAny<Value>(signals: readonly string[], options: ReceiveOptions<Value>): Promise<Received<Value>> {
+    const { name = defaultName(signals), timeout = Infinity } = Object(options) as ReceiveOptions<Value>;
+    const subject = subjectOf(name);
+    const wait = await this.#inTurn(subject, async () => {
+      checkSignals(signals, checkName);
+      is.checkOptions(options, RECEIVE_CHECKS);
+      if (this.needsRead) await this.#read();
+      const members = [...this.#entries.values()].flatMap(({ stored }) => (stored && isMember(name, stored) ? [stored] : []));
+      const planned = toWait(name, signals, formatTimeout(timeout), this.#entries.get(name)?.stored);
+      for (const alternative of planned.alternatives ?? []) await this.#claim(alternative.name, "SIGNAL");
+      this.#order.combine(name, members);
+      if (signals.length > 1 && !this.#order.ended.has(name)) await this.#requireComparedWaits(subject);
+      // Concurrent waits must not be sent before this one has joined them.
+      this.#order.noteActivity(TICK_MS);
+      return planned;
+    });
+    const stored = await this.#waitFor(name, "SIGNAL", options, () => wait);
+    if (stored.timedOut) throw new SignalTimeout(`${subject}: timed out waiting for one of the signals ${JSON.stringify(signals)}`);
+    return { signal: stored.signal ?? "", payload: await this.#decode(stored, options) };
   }
 
   async snooze(delay: Duration): Promise<never> {
@@ -257,7 +282,7 @@ export class Checkpoints {
       const stored = await this.#haltOnError(subject, () => this.#finishOrPark(subject, name, race));
       if (!stored) throw race.abortSignal?.reason;
       if (entry) entry.stored = stored;
-      this.#order.noteReturn(wait);
+      this.#order.noteReturn(wait, stored);
       return stored;
     } finally {
       detach();
@@ -289,7 +314,7 @@ export class Checkpoints {
 
   async #sendWaits(subject: string): Promise<void> {
     const waits = this.#order.due();
-    const [first, ...others] = waits;
+    const [first, ...others] = flatten(waits);
     if (!first || this.#onces.size > 0 || this.#hasJobReturned) return;
     this.#checkCanStart();
     const fields: Fields = { ...first, concurrent_waits: others.length > 0 ? others : undefined };
@@ -299,6 +324,17 @@ export class Checkpoints {
     }
     const { checkpoint, compared_waits } = await this.#send(subject, fields, this.signal);
     this.#order.record(compared_waits ? waits : [], checkpoint ? toRecord(checkpoint) : undefined);
+  }
+
+  async #requireComparedWaits(subject: string): Promise<void> {
+    if (this.#comparesWaits) return;
+    this.#checkCanStart();
+    const response = await this.#send(subject, LEVEL_PROBE, this.signal).catch((error: unknown) => {
+      const isRejected = error instanceof CallError && ["CHECKPOINT_REJECTED", "INVALID_ARGUMENT"].includes(error.reason);
+      if (!isRejected && !lacksCall(error)) throw error;
+    });
+    if (!response?.compared_waits) throw new Error(`receiveAny needs feature level ${RECEIVE_ANY_LEVEL}; ${UPGRADE}`);
+    this.#comparesWaits = true;
   }
 
   /** Checks the use of a name, and records it. */
@@ -355,7 +391,8 @@ export class Checkpoints {
     const request = { ...fields, progress_done: done, progress_total: total };
     const response = await this.call("checkpoints/write", request, signal).catch((error: unknown) => {
       // An older server lacks the field.
-      if (!(fields.concurrent_waits && error instanceof CallError && error.reason === "INVALID_ARGUMENT")) throw error;
+      const isInvalid = error instanceof CallError && error.reason === "INVALID_ARGUMENT";
+      if (!fields.concurrent_waits || !isInvalid || this.#comparesWaits) throw error;
       return this.call("checkpoints/write", { ...request, concurrent_waits: undefined }, signal);
     });
     if (fields.concurrent_waits && !response.compared_waits) this.log.add("WARN", `the cluster takes one wait at a time; ${RACE_ADVICE}`);
@@ -414,6 +451,10 @@ function encode<Value>(value: Value, { codec }: CheckpointOptions<Value>): Field
   if (bytes.length > VALUE_BYTES_MAX)
     throw new Error(`the value has ${bytes.length} bytes, but the limit is ${VALUE_BYTES_MAX}; store a reference to the data instead`);
   return { value_base64: bytes.toString("base64") };
+}
+
+function formatTimeout(timeout: Duration): string | undefined {
+  return timeout === Infinity ? undefined : formatWait(timeout, "timeout");
 }
 
 /** A computed duration may be negative, and then counts as 0. */

@@ -14,6 +14,7 @@ import { type Duration, milliseconds } from "../time.js";
 import { type CheckpointOptions, Checkpoints, type RaceOptions, type ReceiveOptions } from "./checkpoints.js";
 import type { JobLog } from "./job-log.js";
 import type { Push } from "./protocol.js";
+import type { Received } from "./receive-any.js";
 import type { StepChannel } from "./step-channel.js";
 
 /** A job's function. It returns the result or further steps. An exception is retried; see also `Failed` and `Later`. */
@@ -64,6 +65,7 @@ export class JobContext<Payload = unknown> {
   readonly #member?: Member;
   readonly #log: JobLog;
   readonly #channel: StepChannel;
+  readonly #isDraining: () => boolean;
   #checkpoints?: Checkpoints;
 
   /** @internal */
@@ -73,7 +75,7 @@ export class JobContext<Payload = unknown> {
     readonly payload: Payload,
     /** Aborted after a cancellation, the run timeout, a lost connection or the drain timeout. Its reason is a `Stopped`. */
     readonly signal: AbortSignal,
-    output: { log: JobLog; channel: StepChannel; member?: Member },
+    output: { log: JobLog; channel: StepChannel; member?: Member; isDraining(): boolean },
   ) {
     this.#member = output.member;
     this.jobId = push.job_id;
@@ -88,6 +90,7 @@ export class JobContext<Payload = unknown> {
     this.#push = push;
     this.#log = output.log;
     this.#channel = output.channel;
+    this.#isDraining = output.isDraining;
   }
 
   /** @internal Names this execution in its submits, which a full node group still accepts. */
@@ -113,6 +116,14 @@ export class JobContext<Payload = unknown> {
   /** The key of the item that the job processes. It is empty if there is none. */
   get itemKey(): string {
     return this.params["item.key"] ?? "";
+  }
+
+  /**
+   * Whether the worker has begun to drain, as in a deploy. This does not stop the job. A long loop can save its cursor and then call
+   * `snooze(0)`, to continue on another worker.
+   */
+  get draining(): boolean {
+    return this.#isDraining();
   }
 
   /** Writes a line to the job log. It never waits for the network. */
@@ -206,6 +217,14 @@ export class JobContext<Payload = unknown> {
    */
   receive<Value = unknown>(signal: string, options: ReceiveOptions<Value> = {}): Promise<Value> {
     return this.#openCheckpoints().receive(signal, options);
+  }
+
+  /**
+   * Like `receive`, for the first of several signals. Later executions get the same winner. The other signals stay unread, and never
+   * park the run. The cluster needs feature level 17.
+   */
+  receiveAny<Value = unknown>(signals: readonly string[], options: ReceiveOptions<Value> = {}): Promise<Received<Value>> {
+    return this.#openCheckpoints().receiveAny(signals, options);
   }
 
   /** Throws `Parked`, and makes the run start again after `delay`. Unlike `Later`, it uses no retry. */

@@ -9,8 +9,9 @@ import { isContinuation } from "../steps.js";
 import { milliseconds } from "../time.js";
 import { describe, summarize } from "./causes.js";
 import { JobContext, type JobHandler, jobStorage } from "./context.js";
+import { applicationOrigin, originOf } from "./error-origin.js";
 import { type JobLog, truncate } from "./job-log.js";
-import type { Limits, Outcome, Push } from "./protocol.js";
+import type { ErrorOrigin, Limits, Outcome, Push } from "./protocol.js";
 import type { StepChannel } from "./step-channel.js";
 
 export interface Runner {
@@ -19,6 +20,7 @@ export interface Runner {
   middleware: readonly ExecutionMiddleware[];
   /** The worker's setting, which the definition can override. */
   retryUndecodable?: boolean;
+  enforceAtMostOnce?: boolean;
 }
 
 export interface Environment {
@@ -27,6 +29,7 @@ export interface Environment {
   channel: StepChannel;
   limits: Limits;
   member?: Member;
+  isDraining(): boolean;
 }
 
 export interface Completion {
@@ -35,7 +38,12 @@ export interface Completion {
   value?: unknown;
   /** The exception, unless the execution succeeded. */
   thrown?: unknown;
+  origin?: ErrorOrigin;
 }
+
+const UNPROTECTED_WARNING =
+  "the job is defined as at most once, but was submitted without that option and can start again;" +
+  " to protect every run, set the worker's option enforceAtMostOnce";
 
 /** Never rejects, because an execution without an outcome would hang. */
 export async function execute(runner: Runner, push: Push, environment: Environment): Promise<Completion> {
@@ -50,6 +58,10 @@ export async function execute(runner: Runner, push: Push, environment: Environme
     const job = new JobContext(push, payload, signal, environment);
     context = job;
     if (job.step && definition.payloadType.contentType === textCodec.contentType) warnOfQuotes(job);
+    if (definition.defaults.atMostOnce && !push.at_most_once) {
+      if (runner.enforceAtMostOnce) await job.atMostOnce();
+      else if (push.at_most_once === false) job.log(UNPROTECTED_WARNING, "WARN");
+    }
     const dispatch = async (depth: number): Promise<unknown> => {
       const wrapper = middleware[depth];
       return wrapper ? callMiddleware(wrapper, job, () => dispatch(depth + 1)) : handler(job);
@@ -65,8 +77,8 @@ export async function execute(runner: Runner, push: Push, environment: Environme
   } catch (error) {
     await context?.settle(milliseconds(limits.terminate_grace));
     const thrown = context?.halt ?? error;
-    const outcome = failure(thrown, signal);
-    return { outcome: { ...outcome, error: truncate(outcome.error, limits.error_bytes_max) }, thrown };
+    const { origin, ...outcome } = failure(thrown, signal);
+    return { outcome: { ...outcome, error: truncate(outcome.error, limits.error_bytes_max) }, thrown, origin };
   }
 }
 
@@ -129,11 +141,13 @@ function failPermanently(cause: unknown): never {
   throw new Failed(messageOf(cause), { cause });
 }
 
-function failure(thrown: unknown, signal: AbortSignal): Outcome & { error: string } {
-  if (thrown instanceof Failed) return { action: "EXECUTE_FAILED", error: summarize(thrown) };
+function failure(thrown: unknown, signal: AbortSignal): Outcome & { error: string; origin?: ErrorOrigin } {
+  // The SDK throws its own failures from a few shared places, so only their messages distinguish them.
+  if (thrown instanceof Failed) return { action: "EXECUTE_FAILED", error: summarize(thrown), origin: applicationOrigin(thrown) };
   if (thrown instanceof Parked) return { action: "EXECUTE_LATER", error: thrown.message };
   if (thrown instanceof Later) return { action: "EXECUTE_LATER", error: messageOf(thrown), retry_after: thrown.after };
   // Node's own APIs wrap the signal's reason in an AbortError, whose message hides it.
   const wasStopped = signal.aborted && [thrown, (thrown as Error | undefined)?.cause].includes(signal.reason);
-  return { action: "EXECUTE_EXCEPTION", error: wasStopped ? messageOf(signal.reason) : describe(thrown) };
+  if (wasStopped) return { action: "EXECUTE_EXCEPTION", error: messageOf(signal.reason) };
+  return { action: "EXECUTE_EXCEPTION", error: describe(thrown), origin: originOf(thrown) };
 }

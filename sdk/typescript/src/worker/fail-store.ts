@@ -4,11 +4,13 @@ import { join } from "node:path";
 import { messageOf } from "../errors.js";
 import type { Log } from "../logger.js";
 import { generateIdentity } from "../member.js";
-import type { ExecutionResult, Line } from "./protocol.js";
+import type { ErrorOrigin, ExecutionResult, Line } from "./protocol.js";
 
 export interface StoredResult {
   result: ExecutionResult;
   lines: Line[];
+  /** It is outside the result, which an earlier release would send unchanged to a cluster that may reject the field. */
+  origin?: ErrorOrigin;
 }
 
 /** Results and log lines may hold secrets, so only their owner can read them. */

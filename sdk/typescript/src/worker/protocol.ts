@@ -35,12 +35,21 @@ export interface Outcome {
   retry_after?: string;
 }
 
+/** The type of an error, and the place where it was thrown. */
+export interface ErrorOrigin {
+  type: string;
+  file: string;
+  function: string;
+  line: number;
+}
+
 export interface ExecutionResult extends Outcome {
   execution: string;
   run_id: string;
   start_time: string;
   end_time: string;
   resent?: boolean;
+  error_origin?: ErrorOrigin;
 }
 
 export interface Line {
@@ -69,7 +78,7 @@ export interface PollResponse {
   stop_working_after: string;
   jobs?: Push[];
   stop?: { execution: string; reason?: string }[];
-  drain?: { leave?: boolean };
+  drain?: { draining?: boolean; leave?: boolean };
   slots?: number;
-  limits?: Partial<Limits>;
+  limits?: Partial<Limits> & { error_origin_bytes_max?: number };
 }

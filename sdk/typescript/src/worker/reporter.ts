@@ -9,9 +9,10 @@ import { exceedsProxyLimit, rejectsContent } from "../http/response.js";
 import { BACKOFF_MS_MIN, delayAfter, persist } from "../http/retry.js";
 import type { Log } from "../logger.js";
 import { pause } from "../time.js";
+import { limitOrigin } from "./error-origin.js";
 import type { FailStore } from "./fail-store.js";
 import { JobLog, LINES_WAIT_MS_MAX, truncate } from "./job-log.js";
-import type { ExecutionResult, ReturnReason } from "./protocol.js";
+import type { ErrorOrigin, ExecutionResult, ReturnReason } from "./protocol.js";
 
 /** How long log lines wait to be batched. They are sent at once if an execution has ended. */
 const LOG_DELAY_MS = 100;
@@ -22,7 +23,7 @@ const REJECTION_BYTES_MAX = 4096;
 
 export class Reporter {
   /** The results that the cluster has not acknowledged, by execution id and oldest first, each with its monotonic time. */
-  readonly unacknowledged = new Map<string, { result: ExecutionResult; since: number }>();
+  readonly unacknowledged = new Map<string, { result: ExecutionResult; origin?: ErrorOrigin; since: number }>();
   /** The returned executions that the cluster has not acknowledged. */
   readonly returning = new Map<string, ReturnReason>();
   readonly #dirtyLogs = new Map<string, JobLog>();
@@ -30,6 +31,8 @@ export class Reporter {
   readonly #isolated = new Set<string>();
   #timer?: NodeJS.Timeout;
   #isSending = false;
+  /** It is 0 if the cluster accepts no error origins, and unknown until the first poll has returned. */
+  #originBytesMax?: number;
 
   /** `send` tries each JobTracker once. */
   constructor(
@@ -43,11 +46,17 @@ export class Reporter {
 
   /** Queues the results that an earlier process left on disk. */
   resendStored(): void {
-    for (const { result, lines } of this.store?.load() ?? []) {
+    for (const { result, lines, origin } of this.store?.load() ?? []) {
       this.#dirtyLogs.set(result.execution, Object.assign(new JobLog(0), { lines }));
-      this.unacknowledged.set(result.execution, { result: { ...result, resent: true }, since: performance.now() });
+      this.unacknowledged.set(result.execution, { result: { ...result, resent: true }, origin, since: performance.now() });
     }
     this.#wake();
+  }
+
+  setOriginLimit(bytesMax: number): void {
+    const isFirst = this.#originBytesMax === undefined;
+    this.#originBytesMax = bytesMax;
+    if (isFirst) this.#wake();
   }
 
   openLog(execution: string, bytesMax: number): JobLog {
@@ -58,11 +67,11 @@ export class Reporter {
     return log;
   }
 
-  queueResult(result: ExecutionResult, log: JobLog): void {
+  queueResult(result: ExecutionResult, origin: ErrorOrigin | undefined, log: JobLog): void {
     log.close();
-    this.store?.save({ result, lines: log.lines });
+    this.store?.save({ result, lines: log.lines, origin });
     this.#dirtyLogs.set(result.execution, log);
-    this.unacknowledged.set(result.execution, { result, since: performance.now() });
+    this.unacknowledged.set(result.execution, { result, origin, since: performance.now() });
     this.#wake();
   }
 
@@ -94,9 +103,10 @@ export class Reporter {
     this.#isSending = false;
   }
 
-  /** Log lines wait for their timer, unless a request is due anyway. */
+  /** Log lines wait for their timer, unless a request is due anyway. A stored result with an origin waits for the limit of origins. */
   #pending(): string[] {
-    const isBatched = (execution: string) => !this.#isolated.has(execution);
+    const lacksLimit = (execution: string) => this.#originBytesMax === undefined && this.unacknowledged.get(execution)?.origin;
+    const isBatched = (execution: string) => !this.#isolated.has(execution) && !lacksLimit(execution);
     const ended = [...this.returning.keys(), ...this.unacknowledged.keys()].filter(isBatched);
     return ended.length || !this.#timer ? [...new Set([...ended, ...[...this.#dirtyLogs.keys()].filter(isBatched)])] : [];
   }
@@ -149,7 +159,11 @@ export class Reporter {
 
   async #settle(executions: string[]): Promise<void> {
     await this.#return(select(this.returning, executions));
-    for (const batch of batches(select(this.unacknowledged, executions).map(([, { result }]) => result))) await this.#complete(batch);
+    const bytesMax = this.#originBytesMax;
+    const results = select(this.unacknowledged, executions).map(([, { result, origin }]) =>
+      origin && bytesMax ? { ...result, error_origin: limitOrigin(origin, bytesMax) } : result,
+    );
+    for (const batch of batches(results)) await this.#complete(batch);
   }
 
   async #report(logs: [string, JobLog][], linesMax: number): Promise<void> {

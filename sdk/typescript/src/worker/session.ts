@@ -58,9 +58,6 @@ const IDENTITY_WAIT_MS = 15_000;
 const GRACES_UNTIL_FREE = 2;
 /** A new leader does not watch earlier timeouts, so the run is also failed from here. Normally it is already DEAD by then. */
 const GRACES_UNTIL_FAILED = 4;
-const UNPROTECTED_WARNING =
-  "the job is defined as at most once, but was submitted without that option and can start again;" +
-  " to protect every run, call job.atMostOnce()";
 
 export class Session {
   readonly #closed = new AbortController();
@@ -80,6 +77,8 @@ export class Session {
   #hasConnected = false;
   #hasSeenSlowDownload = false;
   #isDraining = false;
+  /** An operator's drain need not end the worker, and can be undone. */
+  #isDrainedByOperator = false;
   #drainUntil = Infinity;
   #idleSince = Infinity;
 
@@ -146,6 +145,8 @@ export class Session {
     this.#rejection = undefined;
     this.#lease.renew(sentAt, milliseconds(value.stop_working_after));
     this.#limits = { ...this.#limits, ...Object.fromEntries(Object.entries(value.limits ?? {}).filter(([, limit]) => limit)) };
+    this.#reporter.setOriginLimit(value.limits?.error_origin_bytes_max ?? 0);
+    this.#isDrainedByOperator = Boolean(value.drain?.draining);
     if (value.drain?.leave) this.drain(Infinity);
     if (!this.#hasConnected) this.settings.onConnected();
     this.#hasConnected = true;
@@ -257,8 +258,15 @@ export class Session {
     setMaxListeners(0, signal);
     this.#running.set(push.execution, execution);
     const channel = new StepChannel(this.#stepCall(push.execution, signal));
-    if (push.at_most_once === false && runner.definition.defaults.atMostOnce) log.add("WARN", UNPROTECTED_WARNING);
-    const completion = await execute(runner, push, { signal, log, channel, limits: this.#limits, member: this.settings.member });
+    const isDraining = () => this.#isDraining || this.#isDrainedByOperator;
+    const completion = await execute(runner, push, {
+      signal,
+      log,
+      channel,
+      limits: this.#limits,
+      member: this.settings.member,
+      isDraining,
+    });
     if (this.#abandoned.delete(execution)) return;
     const wasInterrupted = ["DISCONNECTED", "DRAINING"].includes((signal.reason as Stopped | undefined)?.code ?? "");
     if (wasInterrupted && completion.outcome.action === "EXECUTE_EXCEPTION") this.#interrupt(execution);
@@ -292,6 +300,7 @@ export class Session {
     this.#ended.set(execution, undefined);
     this.#reporter.queueResult(
       { execution, run_id, start_time: startTime, end_time: new Date().toISOString(), ...completion.outcome },
+      completion.origin,
       log,
     );
     this.settings.onCompleted(push, completion);

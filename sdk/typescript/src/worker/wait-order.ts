@@ -19,8 +19,13 @@ const IDLE_MS = 5000;
 /** How often waits that must not park the run yet are sent again. */
 const POLL_MS = 1000;
 
-/** The fields of a request. A snooze has an empty name. */
-export type Wait = Fields & { name: string };
+/** The fields of a request. A snooze has an empty name. A `receiveAny` is one wait, which also ends with any of its `alternatives`. */
+export type Wait = Fields & { name: string; alternatives?: Wait[] };
+
+/** Returns the waits as the cluster takes them. */
+export function flatten(waits: Wait[]): Wait[] {
+  return waits.flatMap(({ alternatives = [], ...wait }) => [wait, ...alternatives]);
+}
 
 export class WaitOrder {
   readonly ended = new Map<string, Checkpoint>();
@@ -51,6 +56,15 @@ export class WaitOrder {
     if (!stored.pending) this.ended.set(stored.name, stored);
   }
 
+  /** Makes the stored checkpoints of a `receiveAny` count as one wait with this name. */
+  combine(name: string, members: Checkpoint[]): void {
+    const winner = members.find(({ pending }) => !pending);
+    if (winner) this.ended.set(name, winner);
+    const earlier = this.precededBy.get(winner?.name ?? name);
+    if (earlier === undefined || earlier === name || members.some((member) => member.name === earlier)) this.precededBy.delete(name);
+    else this.precededBy.set(name, earlier);
+  }
+
   /** Records that the job is not idle, and that no wait is sent before the delay has passed. */
   noteActivity(delayMs: number): void {
     this.#activeAt = performance.now();
@@ -63,8 +77,8 @@ export class WaitOrder {
     this.open.delete(wait);
   }
 
-  noteReturn(wait: Wait): void {
-    this.#returned.set(wait.name, performance.now());
+  noteReturn(wait: Wait, stored: Checkpoint): void {
+    this.#returned.set(stored.name, performance.now());
     this.#hasTimerEnded ||= !wait.receive;
     this.noteActivity(this.open.size > 1 ? HEAD_START_MS : 0);
   }
@@ -90,8 +104,9 @@ export class WaitOrder {
       this.#pollAt = performance.now() + POLL_MS;
       return;
     }
-    for (const { name } of compared) if (name && name !== first.name) this.precededBy.set(name, first.name);
-    this.ended.set(first.name, first);
+    const ended = compared.find(({ alternatives }) => alternatives?.some(({ name }) => name === first.name))?.name ?? first.name;
+    for (const { name } of compared) if (name && name !== ended) this.precededBy.set(name, first.name);
+    this.ended.set(ended, first);
   }
 
   #wouldLoseSignal(wait: Wait): boolean {

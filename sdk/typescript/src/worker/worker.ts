@@ -53,6 +53,8 @@ export interface WorkerOptions extends ConnectionOptions {
   pruneAfter?: Duration;
   /** Whether an invalid payload fails only the attempt, so that a newer worker can take the job. The job needs `retries`. */
   retryUndecodable?: boolean;
+  /** Whether a definition with `atMostOnce` also protects the runs that were submitted without that option, such as by name. */
+  enforceAtMostOnce?: boolean;
 }
 
 /** The options of a schedule. It needs `cron` or `every`, here or in its job definition. */
@@ -95,6 +97,7 @@ const WORKER_CHECKS: is.Checks<WorkerOptions> = {
     if (ms < milliseconds("1s") || ms > milliseconds("30d")) throw invalidArgument(field, `it is ${ms} ms; use between "1s" and "30d"`);
   },
   retryUndecodable: is.boolean,
+  enforceAtMostOnce: is.boolean,
 };
 
 const { taskId: _taskId, onConflict: _onConflict, at: _at, delay: _delay, debounce: _debounce, ...SCHEDULE_CHECKS } = JOB_CHECKS;
@@ -156,8 +159,14 @@ export class Worker extends EventEmitter<WorkerEvents> {
     checkHandler(handler, "handler");
     if (this.#runners.has(definition.kind))
       throw invalidArgument("kind", `"${definition.kind}" already has a handler; register each kind once`);
-    const { middleware = [], retryUndecodable } = this.#options;
-    this.#runners.set(definition.kind, { definition, handler: handler as Runner["handler"], middleware, retryUndecodable });
+    const { middleware = [], retryUndecodable, enforceAtMostOnce } = this.#options;
+    this.#runners.set(definition.kind, {
+      definition,
+      handler: handler as Runner["handler"],
+      middleware,
+      retryUndecodable,
+      enforceAtMostOnce,
+    });
     return this;
   }
 
