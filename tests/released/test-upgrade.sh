@@ -3,7 +3,7 @@
 #
 #     test-upgrade.sh RAFTSMAN JST [PART...]
 #
-# Without a part, it runs DEFAULT_PARTS for the newest release. `older` adds the older releases to the other parts. `all` runs everything.
+# Without a part, it runs DEFAULT_PARTS. `older` adds the older releases to the parts that check only the newest. `all` runs everything.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../.." && pwd)
@@ -12,7 +12,7 @@ jst=$(realpath -m "${2:?usage: test-upgrade.sh RAFTSMAN JST [PART...]}")
 target=$(realpath -m "${CARGO_TARGET_DIR:-$root/target}")
 export PYTHONDONTWRITEBYTECODE=1
 
-RELEASES=(e74a56c 6ee1266 11ab109 d6990772)
+RELEASES=(e74a56c 6ee1266 11ab109 d6990772 9f09b2fb)
 NEWEST_RELEASE=${RELEASES[-1]}
 # The releases that have all five SDKs.
 SDK_RELEASES=("${RELEASES[@]:2}")
@@ -34,8 +34,8 @@ main() {
     for part in "${parts[@]}"; do
         [[ " ${DEFAULT_PARTS[*]} ${OTHER_PARTS[*]} " == *" $part "* ]] || fail "unknown part '$part'; use ${DEFAULT_PARTS[*]} ${OTHER_PARTS[*]}"
     done
-    releases=("$NEWEST_RELEASE") sdk_releases=("$NEWEST_RELEASE")
-    if selected older; then releases=("${RELEASES[@]}") sdk_releases=("${SDK_RELEASES[@]}"); fi
+    releases=("$NEWEST_RELEASE")
+    if selected older; then releases=("${RELEASES[@]}"); fi
     work=$(mktemp -d)
     trap clean_up EXIT
     install_tools
@@ -47,8 +47,8 @@ main() {
     done
     if selected protocol; then start protocol; fi
     if needs_java; then start compile_java; finish compile_java; fi
-    if selected fixtures && selected older; then
-        for release in "${RELEASES[@]::${#RELEASES[@]}-1}"; do start "fixtures_$release"; done
+    if selected fixtures; then
+        for release in "${RELEASES[@]}"; do [[ $release == d6990772 ]] || start "fixtures_$release"; done
     fi
     if selected java; then start sdk_java; fi
     finish "${RELEASES[@]/#/fixtures_}" sdk_{rust,python,java,go,typescript} protocol
@@ -93,6 +93,11 @@ fixtures_d6990772() {
     if selected celery-released; then
         "$venv/bin/python" "$here/d6990772/check.py" "$raftsman" --celery "$here"/d6990772/*.whl
     fi
+}
+
+fixtures_9f09b2fb() {
+    "$here/9f09b2fb/check.py" "$raftsman"
+    "$here/9f09b2fb/surface.py" "$raftsman"
 }
 
 sdk_rust() {
@@ -236,10 +241,10 @@ sdk_folder() {
     if [[ $1 == current ]]; then echo "$3"; else "$here/sdk.sh" "$1" "$2"; fi
 }
 
-# Prints the selected releases whose programs run with this version of an SDK. Each runs with its own SDK and with the current one.
+# Prints the releases whose programs run with this version of an SDK. Each runs with its own SDK and with the current one.
 programs_for() {
     local release
-    for release in "${sdk_releases[@]}"; do
+    for release in "${SDK_RELEASES[@]}"; do
         if [[ $1 == "$release" || $1 == current ]]; then echo "$release"; fi
     done
 }
@@ -283,7 +288,7 @@ selected() {
     return 1
 }
 
-needs_java() { selected java || { selected fixtures && selected older; }; }
+needs_java() { selected java fixtures; }
 
 install_tools() {
     local missing=()

@@ -37,8 +37,8 @@ WRONG_IN_RELEASE = {
         r".* as collections\.\S*\[.*\]: '",  # A string arrived instead of the collection.
     ],
 }
-# Release d6990772 still delivered these wrong values.
-WRONG_IN_NEWEST_RELEASE = {"rust": [r"huge number as f32: -?inf$"]}
+# Release d6990772 still delivered these wrong values, so they may fail too.
+WRONG_IN_LATER_RELEASE = {"rust": [r"huge number as f32: -?inf$"]}
 PROBE_SECONDS_MAX = 900
 PRINTED_PROBLEMS_MAX = 40
 
@@ -53,7 +53,7 @@ def main() -> None:
     *releases, current = (run_probe(command, inputs) for command in arguments.probes)
     older = {key: value for release in releases[:-1] for key, value in release.items()}
     expected = without(older, WRONG_IN_RELEASE.get(arguments.language, [])) | releases[-1]
-    expected = without(expected, WRONG_IN_NEWEST_RELEASE.get(arguments.language, []))
+    expected = without(expected, WRONG_IN_LATER_RELEASE.get(arguments.language, []))
     problems = list(differences(expected, current))
     summary = f"{len(expected)} conversions that released SDKs accepted (SEED={seed} ROUNDS={rounds})"
     if problems:
