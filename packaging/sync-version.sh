@@ -43,4 +43,5 @@ copy_to '/<artifactId>raftsman-parent</,/<version>/' sdk/java/pom.xml sdk/java/r
 copy_to '/<groupId>io.github.raftsman</,/<version>/' sdk/java/README.md examples/spring-shop/pom.xml
 copy_to '/^(version|appVersion):/' packaging/helm/raftsman/Chart.yaml
 copy_to '/^raftsman [0-9.]+ dev:/' README.md
+copy_to '/^sudo apt install/' docs/operations/upgrades.md
 exit $status

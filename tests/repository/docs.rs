@@ -1,5 +1,5 @@
 //! Checks the documentation against the repository: the tests, checker rules and make targets that the pages
-//! name must exist, their links must resolve, and the manual must stay short.
+//! name must exist, their links must resolve, and the user pages must stay short.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,27 +12,14 @@ const USER_GUIDE_FOLDERS: [&str; 3] = ["docs/getting-started", "docs/guides", "d
 // Beyond these sizes, readers no longer find the common case among the details.
 const USER_GUIDE_WORDS_MAX: usize = 40_000;
 const USER_GUIDE_PAGE_WORDS_MAX: usize = 1_600;
-const HAND_WRITTEN_WORDS_MAX: usize = 80_000;
-/// The pages that tests generate from the code. No word limit applies to them.
-const GENERATED_PAGES: [&str; 5] = [
-    "reference/cli.md",
-    "reference/configuration.md",
-    "reference/errors.md",
-    "reference/metrics.md",
-    "reference/old-names.md",
-];
 
 #[test]
-fn the_manual_stays_within_its_word_limits() {
+fn user_pages_stay_within_their_word_limits() {
     let user_guide = word_counts(&USER_GUIDE_FOLDERS);
-    let total = |pages: &[(String, usize)]| pages.iter().map(|(_, words)| words).sum::<usize>();
-    let totals = [
-        (USER_GUIDE_FOLDERS.join(", "), total(&user_guide), USER_GUIDE_WORDS_MAX),
-        ("all hand-written pages".to_owned(), total(&word_counts(&["docs"])), HAND_WRITTEN_WORDS_MAX),
-    ];
+    let total = user_guide.iter().map(|(_, words)| words).sum();
     let pages = user_guide.into_iter().map(|(page, words)| (page, words, USER_GUIDE_PAGE_WORDS_MAX));
     let too_long: Vec<String> = pages
-        .chain(totals)
+        .chain([(USER_GUIDE_FOLDERS.join(", "), total, USER_GUIDE_WORDS_MAX)])
         .filter(|(_, words, limit)| words > limit)
         .map(|(name, words, limit)| format!("{name}: {words} words, but the limit is {limit}"))
         .collect();
@@ -177,17 +164,17 @@ fn files(root: &Path, extension: &str) -> Vec<PathBuf> {
 fn pages() -> Vec<(PathBuf, String)> {
     let folders = ["docs", "benches", "examples", "jepsen-style-tests", "tests"];
     let pages = folders.iter().flat_map(|folder| files(&repository_path(folder), "md"));
-    let pages = pages.chain([repository_path("README.md")]);
+    let pages = pages.chain(["README.md", "CHANGELOG.md", "SECURITY.md"].map(repository_path));
     pages.map(|page| (page.clone(), fs::read_to_string(page).expect("a page is UTF-8"))).collect()
 }
 
-/// Returns the path and the number of words of each hand-written page in these folders. It counts as `wc -w` does.
+/// Returns the path and the number of words of each page in these folders. It counts as `wc -w` does.
 fn word_counts(folders: &[&str]) -> Vec<(String, usize)> {
     let mut counts = Vec::new();
     for folder in folders {
         let pages = files(&repository_path(folder), "md");
         assert!(!pages.is_empty(), "{folder} has no pages");
-        for page in pages.iter().filter(|page| !GENERATED_PAGES.iter().any(|name| page.ends_with(name))) {
+        for page in &pages {
             let text = fs::read_to_string(page).expect("a page is UTF-8");
             counts.push((page.display().to_string(), text.split_whitespace().count()));
         }

@@ -151,7 +151,7 @@ fn pages() -> Vec<PathBuf> {
     }
     let files = folders.iter().flat_map(|folder| entries(folder));
     let pages = files.filter(|path| path.extension().is_some_and(|extension| extension == "md"));
-    pages.chain([PathBuf::from("README.md")]).collect()
+    pages.chain(["README.md", "CHANGELOG.md", "SECURITY.md"].map(PathBuf::from)).collect()
 }
 
 /// Returns the relative paths in a folder, or none if the path is not a folder.
