@@ -4,7 +4,7 @@
 use raftsman_state_machine::schema::level::NEWEST;
 
 /// The highest feature level of each release.
-const RELEASED: [u32; 4] = [1, 6, 11, 16];
+const RELEASED: [u32; 5] = [1, 6, 11, 16, 17];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LevelPlan {
@@ -34,11 +34,11 @@ impl LevelPlan {
 }
 
 #[test]
-fn twenty_seeds_keep_and_raise_every_released_level() {
+fn twenty_five_seeds_keep_and_raise_every_released_level() {
     let levels: Vec<_> =
-        (0..20).map(|seed| LevelPlan::of(seed, 1)).map(|plan| (plan.first, plan.last())).collect();
+        (0..25).map(|seed| LevelPlan::of(seed, 1)).map(|plan| (plan.first, plan.last())).collect();
     for level in RELEASED {
         assert!(levels.contains(&(level, level)) && levels.contains(&(level, NEWEST)), "level {level}");
     }
-    assert!(levels.iter().filter(|(first, _)| *first == NEWEST).count() >= 12);
+    assert!(levels.iter().filter(|(first, _)| *first == NEWEST).count() >= 15);
 }

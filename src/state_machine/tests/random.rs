@@ -34,7 +34,7 @@ use crate::{Effect, StateMachine, WriteBuffer};
 const SEEDS: u64 = 34;
 /// The seeds from this one on reach all rare cases, whereas the lowest seeds do not.
 const SEED_FIRST: u64 = 33;
-const RELEASED_LEVELS: [u32; 4] = [FIRST, PURGE, HISTORY_BYTES, CHECKPOINTS];
+const RELEASED_LEVELS: [u32; 5] = [FIRST, PURGE, HISTORY_BYTES, CHECKPOINTS, 17];
 const STEPS: usize = 550;
 /// The number of `Expire` commands per entry. The model has no work limit, so the state machine needs several
 /// to keep up.
