@@ -4,7 +4,7 @@
 # `check.sh --quick` runs the QUICK_TESTS.
 set -euo pipefail
 cd "$(dirname "$0")"
-QUICK_TESTS=(arguments batching checkpoints client package run-job values)
+QUICK_TESTS=(arguments batching checkpoints client error-origin package run-job values)
 if [ "${1:-}" = --quick ]; then set -- "${QUICK_TESTS[@]}"; fi
 sdk=$PWD
 tsc=$sdk/node_modules/.bin/tsc

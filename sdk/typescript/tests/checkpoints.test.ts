@@ -49,6 +49,60 @@ describe("checkpoints", { concurrency: true }, () => {
     assert.equal((await runJob(task, work, undefined, { signals })).result, "no");
   });
 
+  it("return the same winner of receiveAny in every test run, and leave the loser unread", async () => {
+    const work = async (job: JobContext) => {
+      const first = await job.receiveAny(["yes", "no"]);
+      await job.wait("pause", "1h");
+      return [first, await job.receive("yes")];
+    };
+    const parked = await runJob(task, work, undefined);
+    assert.equal(parked.parked?.name, "no+yes");
+    assert.match((await runJob(task, work, undefined, { previous: parked })).error ?? "", /timed out .*\["yes","no"\]/);
+    const signals = ["no", "yes"].map((name) => ({ name, payload: name.length }));
+    const previous = await runJob(task, work, undefined, { previous: parked, signals });
+    assert.deepEqual((await runJob(task, work, undefined, { previous })).result, [{ signal: "no", payload: 2 }, 3]);
+  });
+
+  it("keep the order of receiveAny and a concurrent wait", async () => {
+    const work = async (job: JobContext) => {
+      const order: string[] = [];
+      await Promise.all([
+        job.receive("paid").then(() => order.push("paid")),
+        job.receiveAny(["yes", "no"]).then(({ signal }) => order.push(signal)),
+      ]);
+      await job.save("orders", [...((await job.load<string[]>("orders")) ?? []), order.join()]);
+      await job.wait("pause", "1h");
+      return job.load("orders");
+    };
+    for (const names of [
+      ["no", "paid"],
+      ["paid", "no"],
+    ]) {
+      const previous = await runJob(task, work, undefined, { signals: names.map((name) => ({ name })) });
+      assert.deepEqual((await runJob(task, work, undefined, { previous })).result, [names.join(), names.join()]);
+    }
+  });
+
+  it("reject invalid arguments of receiveAny", async () => {
+    const mistakes: [unknown, RegExp][] = [
+      ["yes", /signals.*an array/],
+      [["yes", 1], /signals\[1\]/],
+      [["a".repeat(50), "b".repeat(50)], /128 bytes/],
+    ];
+    for (const [signals, error] of mistakes) {
+      const run = await runJob(task, (job) => job.receiveAny(signals as string[]), undefined);
+      assert.equal(run.outcome, "EXECUTE_FAILED");
+      assert.match(run.error ?? "", error);
+    }
+  });
+
+  it("let a test run drain", async () => {
+    const work = async (job: JobContext) => (job.draining ? job.snooze(0) : "done");
+    const previous = await runJob(task, work, undefined, { draining: true });
+    assert.equal(previous.outcome, "EXECUTE_LATER");
+    assert.equal((await runJob(task, work, undefined, { previous })).result, "done");
+  });
+
   it("let an at-most-once test run neither wait nor restart", async () => {
     const work = (job: JobContext) => job.atMostOnce().then(() => job.snooze(1).catch(() => "caught"));
     const previous = await runJob(task, work, undefined);

@@ -63,7 +63,7 @@ export interface Body {
   task_id?: string;
   jobs?: Body[];
   poll_number?: number;
-  results?: { action: string; error: string }[];
+  results?: { action: string; error: string; error_origin?: Record<string, unknown> }[];
   logs?: { lines: { text: string }[] }[];
   executions?: string[];
 }
