@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -13,7 +14,8 @@ import (
 // uses neither a slot nor a retry meanwhile.
 var ErrParked = errors.New("the run is parked")
 
-// ErrSignalTimeout means that no signal arrived in time for [Receive]. If the job function returns it, the run fails without a retry.
+// ErrSignalTimeout means that no signal arrived in time for [Receive] or [ReceiveAny]. If the job function returns it, the run fails
+// without a retry.
 var ErrSignalTimeout = errors.New("timed out waiting for the signal")
 
 // Once calls function and stores its result, unless an earlier execution of the run has done so. It always returns the decoded stored
@@ -22,6 +24,9 @@ var ErrSignalTimeout = errors.New("timed out waiting for the signal")
 //
 // A name may be used once in an execution. Calls with different names may run concurrently. The function must not wait, snooze, emit
 // items or call [Execution.Continue].
+//
+// Once the job was asked to stop, Once starts no function, unless ctx is detached from the job's context, as by [context.WithoutCancel].
+// Use such a context only for cleanup.
 func Once[T any](ctx context.Context, job *Execution, name string, function func(context.Context) (T, error)) (T, error) {
 	data, err := job.once(ctx, name, func(ctx context.Context) (any, error) { return function(ctx) })
 	if err != nil && job.ctx != nil && job.ctx.Err() != nil {
@@ -65,7 +70,7 @@ func (e *Execution) WaitUntil(ctx context.Context, name string, until time.Time)
 	return err
 }
 
-// ReceiveParams are the optional settings of [Receive].
+// ReceiveParams are the optional settings of [Receive] and [ReceiveAny].
 type ReceiveParams struct {
 	Name    string        // The name of the checkpoint, which must differ in each pass of a loop. Default: the name of the signal.
 	Timeout time.Duration // The limit of the wait. A negative one accepts only a signal that has already arrived. Default: 366 days.
@@ -74,15 +79,35 @@ type ReceiveParams struct {
 // Receive returns the payload of the oldest unread signal of this name, which [JobHandle.Signal] sends. If there is none, it returns
 // [ErrParked], or [ErrSignalTimeout] after the timeout. Later executions get the same outcome.
 func Receive[T any](ctx context.Context, job *Execution, signal string, params ReceiveParams) (T, error) {
-	write := checkpointWrite{name: firstOf(params.Name, signal), operation: "receive", signal: signal, delay: params.Timeout}
-	if params.Timeout == 0 || params.Timeout == NoDuration {
-		write.delay = waitMax
-	}
+	write := receiveWrite(firstOf(params.Name, signal), signal, params.Timeout)
 	stored, err := job.await(ctx, CheckpointSignal, write)
 	if stored.TimedOut {
 		err = Permanent(fmt.Errorf("%s: %w %q", write.subject(), ErrSignalTimeout, signal))
 	}
 	return decodeCheckpoint[T](job, write.name, stored.Value, err)
+}
+
+// Received is the outcome of [ReceiveAny].
+type Received[T any] struct {
+	Signal  string // The name of the signal that arrived first.
+	Payload T      // Its decoded payload.
+}
+
+// ReceiveAny is like [Receive] for the first of several signals. The others stay unread, and later executions get the same outcome. The
+// default name of the checkpoint is the sorted signal names, joined by "+". If the payloads have different types, receive a []byte and
+// pass it to [Decode]. The cluster needs feature level 17.
+func ReceiveAny[T any](ctx context.Context, job *Execution, signals []string, params ReceiveParams) (none Received[T], _ error) {
+	write := receiveWrite(firstOf(params.Name, defaultRaceName(signals)), "", params.Timeout)
+	write.race = &signalRace{signals: slices.Clone(signals)}
+	stored, err := job.await(ctx, CheckpointSignal, write)
+	if stored.TimedOut {
+		err = Permanent(fmt.Errorf("%s: %w %s", write.subject(), ErrSignalTimeout, write.race))
+	}
+	payload, err := decodeCheckpoint[T](job, write.name, stored.Value, err)
+	if err != nil {
+		return none, err
+	}
+	return Received[T]{Signal: stored.Signal, Payload: payload}, nil
 }
 
 // Snooze makes the run start again after delay. Unlike [Later], it uses no retry. It always returns an error, normally [ErrParked].

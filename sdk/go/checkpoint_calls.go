@@ -46,6 +46,16 @@ func (o *openCalls) running() []string {
 	return slices.Clone(o.onces)
 }
 
+// checkCanStartOnce lets cleanup start after a stop. Cleanup has a context that has outlived that of the job.
+func (e *Execution) checkCanStartOnce(ctx context.Context) error {
+	// Unlike Err, Cause waits until the end of the job's context has reached the contexts that are derived from it.
+	isCleanup := e.ctx != nil && context.Cause(e.ctx) != nil && ctx.Err() == nil
+	if isCleanup && !e.checkpoints.open.hasJobFailed.Load() {
+		return nil
+	}
+	return e.checkCanStart(ctx)
+}
+
 // checkCanStart also applies to a context that is detached from that of the job.
 func (e *Execution) checkCanStart(ctx context.Context) error {
 	open := &e.checkpoints.open

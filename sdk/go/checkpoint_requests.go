@@ -20,6 +20,25 @@ type checkpointWrite struct {
 	progress     Progress
 	concurrent   []checkpointWrite
 	keepRunning  bool
+	// race is set for ReceiveAny, whose members replace this wait in a request.
+	race *signalRace
+	// mustCompare forbids sending the first wait alone if the request is rejected.
+	mustCompare bool
+}
+
+func receiveWrite(name, signal string, timeout time.Duration) checkpointWrite {
+	if timeout == 0 || timeout == NoDuration {
+		timeout = waitMax
+	}
+	return checkpointWrite{name: name, operation: "receive", signal: signal, delay: timeout}
+}
+
+// members returns the waits that stand for this one in a request.
+func (w checkpointWrite) members() []checkpointWrite {
+	if w.race == nil {
+		return []checkpointWrite{w}
+	}
+	return w.race.members
 }
 
 type checkpointResponse struct {
@@ -45,6 +64,9 @@ func (w checkpointWrite) argument() any {
 	case "wait_until":
 		return formatTime(time.UnixMilli(max(w.until.UnixMilli(), 0)))
 	case "receive":
+		if w.delay == waitMax {
+			return object{"signal": w.signal}
+		}
 		return object{"signal": w.signal, "timeout": formatDuration(max(w.delay, 0))}
 	}
 	return true
@@ -62,7 +84,7 @@ func (w checkpointWrite) body() object {
 func (c clusterSteps) writeCheckpoint(ctx context.Context, write checkpointWrite) (response checkpointResponse, err error) {
 	err = c.send(ctx, apiPath("checkpoints", "write"), write.body(), "execution", &response)
 	// An older server lacks the field.
-	if len(write.concurrent) > 0 && errors.Is(err, ErrInvalid) {
+	if len(write.concurrent) > 0 && !write.mustCompare && errors.Is(err, ErrInvalid) {
 		write.concurrent = nil
 		return c.writeCheckpoint(ctx, write)
 	}

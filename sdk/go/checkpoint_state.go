@@ -1,6 +1,6 @@
 // The checkpoints of one execution. Once it has parked or broken a rule, every further call returns the same error, which also becomes
-// the outcome even if the job ignores it. After a stop or a failure no Once starts its function, but one that has started still stores its
-// result.
+// the outcome even if the job ignores it. After a stop or a failure no Once starts its function, except for cleanup after a stop. One that
+// has started still stores its result.
 
 package raftsman
 
@@ -32,15 +32,17 @@ type checkpointState struct {
 	open  openCalls
 	order waitOrder
 
-	// mayRestart is set if the JobTracker has reported that the job lacks the at-most-once option.
-	mayRestart bool
+	// An older JobTracker does not report whether the job has the at-most-once option, so that neither of these is set.
+	hasAtMostOnceOption, mayRestart bool
 
 	// mutex is held while a wait is sent, so that no Once starts whose result the parked run could not store.
 	mutex     sync.Mutex
 	needsRead bool
-	entries   map[string]*checkpointEntry
-	onceCount int
-	nested    map[string]nestedCalls
+	// comparesWaits is set once the cluster is known to support concurrent waits.
+	comparesWaits bool
+	entries       map[string]*checkpointEntry
+	onceCount     int
+	nested        map[string]nestedCalls
 }
 
 // nestedCalls has the numbers of the calls that began while a failed Once ran.
@@ -74,7 +76,7 @@ func (e *Execution) once(ctx context.Context, name string, function func(context
 		}
 	}()
 	// The call is now listed as running, so a concurrent failure of the job cannot miss it.
-	if err := e.checkCanStart(ctx); err != nil {
+	if err := e.checkCanStartOnce(ctx); err != nil {
 		return nil, err
 	}
 	ctx = context.WithValue(ctx, onceKey{}, name)
@@ -91,7 +93,7 @@ func (e *Execution) beginOnce(ctx context.Context, name string) (*Checkpoint, er
 	c := &e.checkpoints
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	if err := e.checkCanStart(ctx); err != nil {
+	if err := e.checkCanStartOnce(ctx); err != nil {
 		return nil, err
 	}
 	entry, err := e.claim(ctx, name, CheckpointResult)

@@ -93,3 +93,62 @@ func TestUpdateResetsAtMostOnceAndFixedDelay(t *testing.T) {
 		equal(t, strings.Contains(string(must(job.Get(f.ctx)).Spec.Raw), field), false)
 	}
 }
+
+func TestOnlyADetachedContextStartsOnceAfterAStop(t *testing.T) {
+	ctx, stop := context.WithCancelCause(context.Background())
+	tracker := raftsman.NewTaskTracker(nil, "g")
+	tracker.Fallback = func(ctx context.Context, job *raftsman.Execution) ([]byte, error) {
+		must(raftsman.Once(ctx, job, "first", func(context.Context) (int, error) { return 1, nil }))
+		stop(raftsman.ErrTerminated)
+		_, err := raftsman.Once(ctx, job, "work", func(context.Context) (int, error) { panic("started after the stop") })
+		must(raftsman.Once(context.WithoutCancel(ctx), job, "cleanup", func(context.Context) (int, error) { return 2, nil }))
+		// The skipped work must not be hidden by a cursor, or by a success.
+		equal(t, job.Save(context.WithoutCancel(ctx), "row", 1), err)
+		return nil, nil
+	}
+	result := must(tracker.Simulate(ctx, raftsman.Simulation{Request: echo.Request("")}))
+	equal(t, []any{errors.Is(result.Err, context.Canceled), len(result.Checkpoints), result.Checkpoints[1].Name}, []any{true, 2, "cleanup"})
+}
+
+func TestCancelledJobOfTheGuideReleasesItsMachine(t *testing.T) {
+	f := setUp(t)
+	f.tracker.Fallback = func(ctx context.Context, job *raftsman.Execution) ([]byte, error) { return nil, renderFilm(ctx, job) }
+	raftsmantest.Start(t, f.tracker)
+	job := must(echo.Submit(f.ctx, f.client, ""))
+	eventually(t, "the machine is rented", func() bool { _, err := job.Checkpoint(f.ctx, "rent"); return err == nil })
+	must(job.Cancel(f.ctx, ""))
+	equal(t, must(job.Wait(f.ctx)).State, "CANCELLED")
+	must(job.Checkpoint(f.ctx, "release"))
+}
+
+func TestSimulatedReceiveAnyKeepsItsWinnerAndLeavesTheLoserUnread(t *testing.T) {
+	tracker := raftsman.NewTaskTracker(nil, "g")
+	tracker.Fallback = func(ctx context.Context, job *raftsman.Execution) ([]byte, error) {
+		decision, err := awaitDecision(ctx, job)
+		if err != nil {
+			return nil, err
+		}
+		return []byte(decision), job.Wait(ctx, "pause", time.Hour)
+	}
+	resume := func(previous *raftsman.SimulationResult, signals ...raftsman.SimulatedSignal) *raftsman.SimulationResult {
+		simulation := raftsman.Simulation{Request: echo.Request(""), Previous: previous, Signals: signals}
+		return raftsman.Ptr(must(tracker.Simulate(context.Background(), simulation)))
+	}
+	waiting := resume(nil)
+	decided := resume(waiting, raftsman.SimulatedSignal{Name: "rejected", Payload: "Ann"})
+	ended := resume(decided, raftsman.SimulatedSignal{Name: "approved", Payload: "Bob"})
+	equal(t, []any{string(ended.Result), len(ended.Signals)}, []any{"rejected by Ann", 1})
+
+	expired := resume(waiting)
+	equal(t, errors.Is(expired.Err, raftsman.ErrSignalTimeout), true)
+	contains(t, resume(expired, raftsman.SimulatedSignal{Name: "rejected"}).Err, `"decision"`, `"approved" or "rejected"`)
+}
+
+func TestSimulationEnforcesAtMostOnce(t *testing.T) {
+	for _, enforces := range []bool{false, true} {
+		tracker := raftsman.NewTaskTracker(nil, "g")
+		tracker.EnforceAtMostOnce = enforces
+		raftsman.AddWorker(tracker, raftsman.Define[string, string]("echo", raftsman.Options{AtMostOnce: true}), echoWork)
+		equal(t, raftsmantest.Work(t, tracker, echo, "").AtMostOnce, enforces)
+	}
+}

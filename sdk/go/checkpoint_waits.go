@@ -23,8 +23,8 @@ const (
 	// waitPollInterval is how often waits that must not park the run yet are sent again.
 	waitPollInterval = time.Second
 
-	raceAdvice  = "waits race only if they begin together on an upgraded cluster; otherwise use Receive with a timeout"
-	idleWarning = "the run parks for its remaining waits; if they have lost a race, cancel them, or do the later work in Once"
+	raceAdvice  = "waits race only if they begin together on an upgraded cluster; otherwise use ReceiveAny, or Receive with a timeout"
+	idleWarning = "the run parks for its remaining waits; if they have lost a race, use ReceiveAny, cancel them, or do the later work in Once"
 )
 
 var errJobReturned = errors.New("the job function has returned")
@@ -67,6 +67,9 @@ func (e *Execution) claimWait(ctx context.Context, kind CheckpointKind, write ch
 	if enclosing, _ := ctx.Value(onceKey{}).(string); slices.Contains(c.open.running(), enclosing) {
 		return c.rejectWait(write, enclosing)
 	}
+	if write.race != nil {
+		return e.claimRace(ctx, write)
+	}
 	if kind != "" {
 		_, err = e.claim(ctx, write.name, kind)
 	}
@@ -105,8 +108,12 @@ func (e *Execution) sendWaits(ctx context.Context) error {
 	if arePreceded && mayPark {
 		e.Log("WARN", idleWarning)
 	}
-	write := waits[0]
-	write.concurrent, write.keepRunning = waits[1:], arePreceded && !mayPark
+	var members []checkpointWrite
+	for _, wait := range waits {
+		members = append(members, wait.members()...)
+	}
+	write := members[0]
+	write.concurrent, write.keepRunning, write.mustCompare = members[1:], arePreceded && !mayPark, c.comparesWaits
 	response, err := e.sendCheckpoint(ctx, write)
 	if err == nil {
 		c.order.record(waits, response)
@@ -153,6 +160,13 @@ func (o *waitOrder) begin(write *checkpointWrite) {
 	o.delay(headStart) // The goroutines of concurrent waits have this long to begin.
 }
 
+// openRace lets a race be sent, or return its stored outcome.
+func (o *waitOrder) openRace(write checkpointWrite, members []checkpointWrite, state waitState) {
+	o.mutex.Lock()
+	defer o.mutex.Unlock()
+	write.race.members, *o.state(write.name) = members, state
+}
+
 func (o *waitOrder) end(write *checkpointWrite) {
 	o.mutex.Lock()
 	defer o.mutex.Unlock()
@@ -170,7 +184,12 @@ func (o *waitOrder) noteActivity(delay time.Duration) {
 func (o *waitOrder) noteReturn(write checkpointWrite) {
 	o.mutex.Lock()
 	defer o.mutex.Unlock()
-	o.state(write.name).returnedAt = time.Now()
+	state := o.state(write.name)
+	state.returnedAt = time.Now()
+	if write.race != nil {
+		// Other waits name the winner as their predecessor.
+		o.state(state.ended.Name).returnedAt = state.returnedAt
+	}
 	o.hasTimerEnded = o.hasTimerEnded || write.operation != "receive"
 	if len(o.open) > 1 {
 		o.delay(headStart)
@@ -200,7 +219,9 @@ func (o *waitOrder) due() (waits []checkpointWrite, arePreceded, mayPark bool) {
 	}
 	arePreceded, isIdle := true, o.isIdle()
 	for _, write := range o.open {
-		if state := o.state(write.name); state.ended == nil {
+		if len(write.members()) == 0 {
+			return nil, false, false // The race has not read its checkpoints yet.
+		} else if state := o.state(write.name); state.ended == nil {
 			waits, arePreceded = append(waits, *write), arePreceded && state.precededBy != ""
 		} else if !isIdle {
 			return nil, false, false
@@ -218,9 +239,10 @@ func (o *waitOrder) record(sent []checkpointWrite, response checkpointResponse) 
 	case first.Name == "":
 		o.pollAt = time.Now().Add(waitPollInterval)
 	default:
-		o.state(first.Name).ended = first
 		for _, write := range sent {
-			if write.name != "" && write.name != first.Name {
+			if slices.ContainsFunc(write.members(), func(member checkpointWrite) bool { return member.name == first.Name }) {
+				o.state(write.name).ended = first
+			} else if write.name != "" {
 				o.state(write.name).precededBy = first.Name
 			}
 		}

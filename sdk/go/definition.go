@@ -63,16 +63,17 @@ type WorkFunc[P, R any] func(ctx context.Context, job *Execution, payload P) (R,
 // decoded, unless [Decoding.RetryUndecodable] is set.
 func (d Definition[P, R]) Handler(work WorkFunc[P, R]) Handler {
 	return func(ctx context.Context, job *Execution) ([]byte, error) {
-		if d.Defaults.AtMostOnce && job.checkpoints.mayRestart {
-			job.Log("WARN", "the job is defined as at most once, but was submitted without that option and can start again;"+
-				" to protect every run, call job.AtMostOnce")
-		}
 		payload, err := decode[P](job.Payload(), job.ContentType, job.decoding, job.warnOfLoss)
 		if err != nil {
 			if err = fmt.Errorf("cannot decode the payload: %w", err); job.decoding.RetryUndecodable {
 				return nil, err
 			}
 			return nil, Permanent(err)
+		}
+		if d.Defaults.AtMostOnce {
+			if err := job.beginAtMostOnceFunction(ctx); err != nil {
+				return nil, err
+			}
 		}
 		result, err := work(ctx, job, payload)
 		if err != nil {
@@ -84,6 +85,19 @@ func (d Definition[P, R]) Handler(work WorkFunc[P, R]) Handler {
 		}
 		return data, nil
 	}
+}
+
+// beginAtMostOnceFunction handles a run whose submitter may not have known the definition.
+func (e *Execution) beginAtMostOnceFunction(ctx context.Context) error {
+	switch c := &e.checkpoints; {
+	case c.hasAtMostOnceOption:
+	case e.tracker != nil && e.tracker.EnforceAtMostOnce:
+		return e.AtMostOnce(ctx)
+	case c.mayRestart:
+		e.Log("WARN", "the job is defined as at most once, but was submitted without that option and can start again;"+
+			" to protect every run, set TaskTracker.EnforceAtMostOnce")
+	}
+	return nil
 }
 
 // AddWorker registers the function of a kind. It panics if work is nil, if the kind already has a function, or during [TaskTracker.Run].

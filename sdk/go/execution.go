@@ -47,6 +47,7 @@ type Execution struct {
 	startTime   time.Time
 	decoding    Decoding
 	tracker     *TaskTracker
+	isDraining  func() bool
 	worker      *Who
 	baseLogger  *slog.Logger
 	log         logBuffer
@@ -102,6 +103,10 @@ func (e *Execution) WhyStopped() string {
 		return cause.Error()
 	}
 }
+
+// Draining reports whether the worker has begun to drain, because the context of [TaskTracker.Run] has ended or an operator has drained
+// it. That does not stop the job. A long job can save its cursor and call [Execution.Snooze] with 0, so that another worker continues it.
+func (e *Execution) Draining() bool { return e.isDraining != nil && e.isDraining() }
 
 // String identifies the execution without its payload or parameters, which may be secret.
 func (e *Execution) String() string {

@@ -29,6 +29,7 @@ var (
 	}}
 	healthFeature      = feature{15, "Approvers and FinishWithin", []string{"approvers"}}
 	checkpointsFeature = feature{16, "checkpoints, waits, signals, AtMostOnce and FixedDelay", []string{"at_most_once", "signal"}}
+	receiveAnyFeature  = feature{level: 17, name: "ReceiveAny"}
 	plansFeature       = feature{level: 17, name: "dry runs"}
 )
 

@@ -58,6 +58,8 @@ type limits struct {
 	ErrorBytes  int      `json:"error_bytes_max"`
 	LogBytes    int      `json:"biz_log_bytes_max"`
 	Grace       duration `json:"terminate_grace"`
+	// OriginBytes is 0 if the cluster would reject an error origin.
+	OriginBytes int `json:"error_origin_bytes_max"`
 }
 
 var defaultLimits = limits{ResultBytes: 64 << 10, ErrorBytes: 8 << 10, LogBytes: 64 << 10, Grace: duration(10 * time.Second)}
@@ -73,6 +75,8 @@ type executionResult struct {
 	StartTime  string `json:"start_time"`
 	EndTime    string `json:"end_time"`
 	Resent     bool   `json:"resent,omitempty"`
+
+	Origin *errorOrigin `json:"error_origin,omitempty"`
 }
 
 // execute runs a job with its middleware, sends its items and steps, and logs a failure. It also returns the job's error.
@@ -82,11 +86,19 @@ func (t *TaskTracker) execute(job *Execution, handler Handler, limits limits) (e
 		job.decoding = decoding
 	}
 	var data []byte
+	var panicStack []uintptr
 	err := protect(func() (err error) {
+		hasReturned := false
+		defer func() {
+			if !hasReturned {
+				panicStack = callers()
+			}
+		}()
 		for i := len(t.Middleware) - 1; i >= 0; i-- {
 			handler = t.Middleware[i](handler)
 		}
 		data, err = handler(job.ctx, job)
+		hasReturned = true
 		return err
 	})
 	if err == nil && len(data) > limits.ResultBytes {
@@ -97,6 +109,9 @@ func (t *TaskTracker) execute(job *Execution, handler Handler, limits limits) (e
 		err = fmt.Errorf("%w: %w", cause, err)
 	}
 	result := job.result(data, err, limits)
+	if panicked := (*PanicError)(nil); errors.As(err, &panicked) {
+		result.Origin = originOfPanic(panicked.Value, panicStack)
+	}
 	if err != nil && !errors.Is(err, ErrParked) {
 		job.logFailure(result.Action, err)
 	}

@@ -28,7 +28,7 @@ type pollResponse struct {
 	Slots  int
 	Jobs   []*push
 	Stop   []struct{ Execution, Reason string }
-	Drain  struct{ Leave bool }
+	Drain  struct{ Draining, Leave bool }
 }
 
 type push struct {

@@ -186,7 +186,21 @@ func (s *session) reportShared(ctx context.Context, logs [][]byte) ([]linesAck, 
 
 type resultAck struct{ Outcome string }
 
+// originBytesMax waits for the first poll, because a stored result can be ready before the cluster's limits are known.
+func (s *session) originBytesMax() int {
+	select {
+	case <-s.connected:
+	case <-s.ctx.Done():
+	}
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	return s.limits.OriginBytes
+}
+
 func (s *session) complete(result executionResult) error {
+	if result.Origin != nil {
+		result.Origin = result.Origin.within(s.originBytesMax())
+	}
 	alone := func() (resultAck, error) {
 		var response struct{ Answers []resultAck }
 		request := s.request("complete", object{"results": []executionResult{result}}, "answers")
@@ -194,10 +208,10 @@ func (s *session) complete(result executionResult) error {
 		err := s.send(s.ctx, request, &response, 1)
 		return append(response.Answers, resultAck{})[0], err
 	}
-	item, _ := json.Marshal(result) // It has only strings and bytes.
+	item, _ := json.Marshal(result) // It has only strings, numbers and bytes.
 	ack, err := s.results.do(s.ctx, item, alone)
 	if rejectsContent(err) {
-		result.Action, result.Result, result.RetryAfter = ActionFailed, nil, ""
+		result.Action, result.Result, result.RetryAfter, result.Origin = ActionFailed, nil, "", nil
 		result.Error = truncateMiddle("the cluster rejected the result: "+err.Error(), defaultLimits.ErrorBytes)
 		ack, err = alone()
 	}

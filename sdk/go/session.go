@@ -43,6 +43,10 @@ type session struct {
 	connecting          context.Context
 	stopConnecting      context.CancelFunc
 	hasSeenSlowDownload atomic.Bool
+	// connected is closed when the first poll has been applied.
+	connected chan struct{}
+	// isDrainedByOperator can become false again. Such a TaskTracker gets no new jobs, but keeps running.
+	isDrainedByOperator atomic.Bool
 	// background counts the SDK's goroutines, but not those of jobs, which may never end.
 	background sync.WaitGroup
 
@@ -75,7 +79,7 @@ type verdict struct {
 
 func newSession(ctx context.Context, tracker *TaskTracker) *session {
 	s := &session{
-		tracker: tracker, logger: tracker.logger(), limits: defaultLimits, uploads: flow.NewWindow(),
+		tracker: tracker, logger: tracker.logger(), limits: defaultLimits, uploads: flow.NewWindow(), connected: make(chan struct{}),
 		running: map[string]*runningJob{}, owed: map[string]time.Time{}, returning: map[string]bool{},
 	}
 	s.ctx, s.abort = context.WithCancelCause(context.WithoutCancel(ctx))
@@ -144,6 +148,12 @@ func (s *session) drain(timeout time.Duration, failure error) {
 	}
 }
 
+func (s *session) hasBegunToDrain() bool {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	return s.isDraining || s.isDrainedByOperator.Load()
+}
+
 func (s *session) pollUntilLeft() error {
 	for number, hasConnected := 1, false; ; number++ {
 		body, response := s.describe(number), pollResponse{Limits: defaultLimits}
@@ -167,12 +177,16 @@ func (s *session) pollUntilLeft() error {
 		if err != nil || body.Leave {
 			return err
 		}
+		s.isDrainedByOperator.Store(response.Drain.Draining)
 		if response.Drain.Leave {
 			s.drain(0, nil)
 		}
 		s.apply(response, sent)
-		if !hasConnected && s.tracker.Ready != nil {
-			s.tracker.Ready()
+		if !hasConnected {
+			close(s.connected)
+			if s.tracker.Ready != nil {
+				s.tracker.Ready()
+			}
 		}
 		hasConnected = true
 		s.acceptAll(response)
@@ -287,11 +301,12 @@ func (s *session) accept(job *push, slots int) {
 // start requires the mutex.
 func (s *session) start(pushed *push, handler Handler) {
 	job, limits := &runningJob{Execution: &pushed.Execution, verdict: make(chan verdict, 1)}, s.limits
-	job.worker = &s.who
+	job.worker, job.isDraining = &s.who, s.hasBegunToDrain
 	job.steps.backend = clusterSteps{s, job.ID}
 	job.checkpoints.needsRead, job.checkpoints.scope = pushed.HasCheckpoints, pushed.CheckpointScope
 	job.checkpoints.order.runTimeout = time.Duration(pushed.RunTimeout)
 	job.checkpoints.mayRestart = pushed.IsAtMostOnce != nil && !*pushed.IsAtMostOnce
+	job.checkpoints.hasAtMostOnceOption = pushed.IsAtMostOnce != nil && *pushed.IsAtMostOnce
 	release := s.begin(job.Execution, time.Duration(pushed.RunTimeout))
 	s.running[job.ID] = job
 	s.spawn(func() { s.report(job.ID, &job.log, job.verdict) })

@@ -19,6 +19,8 @@ type Simulation struct {
 	Previous *SimulationResult
 	// Signals arrive before the execution starts.
 	Signals []SimulatedSignal
+	// Draining is the value of [Execution.Draining].
+	Draining bool
 }
 
 // SimulationResult is everything that an execution would have reported to the cluster.
@@ -66,7 +68,8 @@ func (t *TaskTracker) Simulate(ctx context.Context, simulation Simulation) (Simu
 	if previous := simulation.Previous; previous != nil {
 		job.PlannedTime, job.checkpoints.needsRead = firstOf(previous.plannedTime, job.PlannedTime), true
 	}
-	job.steps.backend = backend
+	job.steps.backend, job.checkpoints.hasAtMostOnceOption = backend, request.AtMostOnce
+	job.isDraining = func() bool { return simulation.Draining }
 	defer job.begin(ctx, t.logger(), request.Timeout, defaultLimits)()
 	result, err := t.execute(job, handler, defaultLimits)
 	job.log.close()

@@ -62,6 +62,9 @@ type TaskTracker struct {
 	ScheduleSet string
 	// PruneAfter is how long a schedule must be undeclared before it is pruned. Default: 10 minutes.
 	PruneAfter time.Duration
+	// EnforceAtMostOnce calls [Execution.AtMostOnce] before each function whose definition has [Options.AtMostOnce], if the job was
+	// submitted without that option. Otherwise such a run only gets a warning, and can start again.
+	EnforceAtMostOnce bool
 	// Decoding determines how typed job functions receive their payloads.
 	Decoding Decoding
 	// DecodingByKind replaces Decoding for some kinds.

@@ -18,14 +18,14 @@ const holdInterval, endingDelay = 10 * time.Millisecond, 100 * time.Millisecond
 type scriptCall struct {
 	Op, Name, Value, Type, Signal, Error, File, Until string
 
-	Catch    bool
-	Percent  int
-	Duration duration
-	Timeout  *duration
-	UnixMs   int64 `json:"unix_ms"`
-	Items    []string
-	Calls    []scriptCall
-	Branches [][]scriptCall
+	Catch, Cleanup bool
+	Percent        int
+	Duration       duration
+	Timeout        *duration
+	UnixMs         int64 `json:"unix_ms"`
+	Items, Signals []string
+	Calls          []scriptCall
+	Branches       [][]scriptCall
 }
 
 type script struct {
@@ -53,7 +53,7 @@ func (s script) run(ctx context.Context, calls []scriptCall) error {
 
 func (s script) perform(ctx context.Context, call scriptCall) (value any, err error) {
 	switch call.Op {
-	case "once", "load", "receive":
+	case "once", "load", "receive", "receive_any":
 		switch call.Type {
 		case "integer":
 			return performTyped(ctx, s, call, func(value integerValue) any { return fmt.Sprint(value.Quantity) })
@@ -73,6 +73,10 @@ func (s script) perform(ctx context.Context, call scriptCall) (value any, err er
 		err = submitFromJob(ctx, call.Name)
 	case "at_most_once":
 		err = s.job.AtMostOnce(ctx)
+	case "draining":
+		value = fmt.Sprint(s.job.Draining())
+	case "cursor_loop":
+		err = s.cursorLoop(ctx, call)
 	case "key":
 		value = s.job.CheckpointKey(call.Name)
 	case "progress":
@@ -82,7 +86,7 @@ func (s script) perform(ctx context.Context, call scriptCall) (value any, err er
 	case "throw":
 		err = errors.New(call.Error)
 	case "hold":
-		for _, missing := os.Stat(call.File); missing != nil; _, missing = os.Stat(call.File) {
+		for !exists(call.File) {
 			time.Sleep(holdInterval)
 		}
 	case "parallel":
@@ -101,6 +105,9 @@ func (s script) perform(ctx context.Context, call scriptCall) (value any, err er
 func performTyped[T any](ctx context.Context, s script, call scriptCall, describe func(T) any) (any, error) {
 	switch call.Op {
 	case "once":
+		if call.Cleanup {
+			ctx = context.WithoutCancel(ctx)
+		}
 		value, err := raftsman.Once(ctx, s.job, call.Name, func(ctx context.Context) (T, error) {
 			s.emit(object{"event": "effect", "execution": s.job.ID, "name": call.Name})
 			return buildValue(call.Type, call.Value).(T), s.run(ctx, call.Calls)
@@ -119,8 +126,30 @@ func performTyped[T any](ctx context.Context, s script, call scriptCall, describ
 			params.Timeout = -time.Second // Zero would select the default.
 		}
 	}
+	if call.Op == "receive_any" {
+		received, err := raftsman.ReceiveAny[T](ctx, s.job, call.Signals, params)
+		return fmt.Sprintf("%s:%v", received.Signal, describe(received.Payload)), err
+	}
 	value, err := raftsman.Receive[T](ctx, s.job, call.Signal, params)
 	return describe(value), err
+}
+
+func (s script) cursorLoop(ctx context.Context, call scriptCall) error {
+	row, _, err := raftsman.Load[integerValue](ctx, s.job, call.Name)
+	for err == nil && !exists(call.File) {
+		s.emit(object{"event": "effect", "execution": s.job.ID, "name": fmt.Sprint(row.Quantity)})
+		time.Sleep(holdInterval)
+		row.Quantity++
+		if err = s.job.Save(ctx, call.Name, row); err == nil && s.job.Draining() {
+			err = s.job.Snooze(ctx, 0)
+		}
+	}
+	return err
+}
+
+func exists(file string) bool {
+	_, err := os.Stat(file)
+	return err == nil
 }
 
 func (s script) startsWork(ctx context.Context, name string) bool {

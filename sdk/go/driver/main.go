@@ -31,12 +31,12 @@ func (d *duration) UnmarshalText(text []byte) error {
 
 // command has the fields of all commands.
 type command struct {
-	Do, Level, Text, Action, Error, Identity, Execution, Group, Reason, Name, Type, Order string
+	Do, Level, Text, Action, Error, Identity, Execution, Group, Reason, Name, Type, Order, Place string
 
 	Call, Percent, Slots int
 	Count, Keys          int
 	Done, Total          int
-	Close                bool
+	Close, Panic         bool
 	Timeout              duration
 	Kinds, Items, Causes []string
 	Kind                 string
@@ -61,6 +61,7 @@ type command struct {
 	IdempotencyKey       string   `json:"idempotency_key"`
 	FromStart            bool     `json:"from_start"`
 	AtMostOnce           bool     `json:"at_most_once"`
+	EnforceAtMostOnce    bool     `json:"enforce_at_most_once"`
 }
 
 type driver struct {
@@ -154,6 +155,7 @@ func (d *driver) newTracker(line command) *raftsman.TaskTracker {
 	if line.DrainTimeout != 0 {
 		tracker.DrainTimeout = time.Duration(line.DrainTimeout)
 	}
+	tracker.EnforceAtMostOnce = line.EnforceAtMostOnce
 	tracker.ScheduleSet, tracker.PruneAfter = line.ScheduleSet, time.Duration(line.PruneAfter)
 	tracker.Decoding = raftsman.Decoding{RetryUndecodable: line.RetryUndecodable, RejectMissingFields: line.RejectMissingFields}
 	for _, schedule := range line.Schedules {
@@ -214,6 +216,9 @@ func (d *driver) work(ctx context.Context, job *raftsman.Execution, payload []by
 					return nil, err
 				}
 			case "throw":
+				if line.Place != "" {
+					return nil, places[line.Place](line)
+				}
 				if len(line.Causes) > 0 {
 					return nil, chain(line.Error, line.Causes)
 				}

@@ -18,7 +18,7 @@ type Result[R any] struct {
 
 // Work runs the function that tracker has for a definition, with the real encoding, middleware, timeout and error mapping. The tracker
 // needs no client. A failed job does not fail the test, so check the result's Action or Err. To set the attempt, the inputs of a step,
-// checkpoints, signals or the context, use [raftsman.TaskTracker.Simulate].
+// checkpoints, signals, a drain or the context, use [raftsman.TaskTracker.Simulate].
 func Work[P, R any](
 	t testing.TB, tracker *raftsman.TaskTracker, definition raftsman.Definition[P, R], payload P, options ...raftsman.Options,
 ) Result[R] {
