@@ -1,5 +1,6 @@
 package io.github.raftsman;
 
+import com.example.driver.Places;
 import com.github.ltsopensource.core.constant.ExtConfig;
 import com.github.ltsopensource.core.constant.Level;
 import com.github.ltsopensource.core.domain.Action;
@@ -190,6 +191,9 @@ final class LtsDriver {
         emit(object("event", "returned", "execution", execution));
         String error = Json.text(command, "error", null);
         if (command.get("do").equals("throw")) {
+            if (command.containsKey("place")) {
+                Places.failAt(Json.text(command, "place", ""), error);
+            }
             throw new Exception(error);
         }
         byte[] result = Json.bytes(command, "result");

@@ -77,6 +77,14 @@ final class CheckpointScript {
                 Duration timeout = duration(call, "timeout");
                 return kind.describe.apply(
                         name == null ? job.receive(signal, type, timeout) : job.receive(signal, type, timeout, name));
+            case "receive_any":
+                ReceivedSignal<T> first = job.receiveAny(Json.strings(call, "signals"), type, duration(call, "timeout"), name);
+                return first.signal() + ':' + kind.describe.apply(first.payload());
+            case "draining":
+                return String.valueOf(job.isDraining());
+            case "cursor_loop":
+                cursorLoop(call, TypedJobs.KINDS.get("integer"));
+                return null;
             case "snooze":
                 job.snooze(duration(call, "duration"));
                 return null;
@@ -100,10 +108,7 @@ final class CheckpointScript {
             case "throw":
                 throw new IllegalStateException(Json.text(call, "error", ""));
             case "hold":
-                while (!Files.exists(Paths.get(Json.text(call, "file", "")))) {
-                    Thread.interrupted();
-                    LockSupport.parkNanos(Duration.ofMillis(10).toNanos());
-                }
+                OpenCalls.pauseWhile(() -> !hasFile(call), Duration.ofDays(1));
                 return null;
             case "parallel":
                 runInParallel((List<List<Map<String, Object>>>) call.get("branches"), Json.text(call, "until", ""));
@@ -114,6 +119,26 @@ final class CheckpointScript {
             default:
                 throw new IllegalArgumentException("unknown call: " + call);
         }
+    }
+
+    @SuppressWarnings("unchecked") // Every kind is defined with its class.
+    private <T> void cursorLoop(Map<String, Object> call, TypedJobs.Kind<T> kind) {
+        String name = Json.text(call, "name", null);
+        long row = job.load(name, (Class<T>) kind.definition.resultType())
+                .map(stored -> Long.parseLong(kind.describe.apply(stored).toString()))
+                .orElse(0L);
+        while (!hasFile(call)) {
+            events.accept(event("effect", Collections.singletonMap("name", String.valueOf(row))));
+            OpenCalls.pause(Duration.ofMillis(10));
+            job.save(name, kind.build.apply(String.valueOf(++row)));
+            if (job.isDraining()) {
+                job.snooze(Duration.ZERO);
+            }
+        }
+    }
+
+    private static boolean hasFile(Map<String, Object> call) {
+        return Files.exists(Paths.get(Json.text(call, "file", "")));
     }
 
     private void untilEnding(String name) {

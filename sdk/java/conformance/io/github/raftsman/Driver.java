@@ -1,5 +1,6 @@
 package io.github.raftsman;
 
+import com.example.driver.Places;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
@@ -400,6 +401,7 @@ final class Driver {
         }
         builder.retryUndecodable(Boolean.TRUE.equals(line.get("retry_undecodable")))
                 .rejectMissingFields(Boolean.TRUE.equals(line.get("reject_missing_fields")))
+                .enforceAtMostOnce(Boolean.TRUE.equals(line.get("enforce_at_most_once")))
                 .scheduleSet(Json.text(line, "schedule_set", null))
                 .pruneAfter(Json.duration(line, "prune_after"));
         Json.objects(line, "schedules")
@@ -471,6 +473,9 @@ final class Driver {
         emit(returned);
         String error = Json.text(command, "error", "");
         if (command.get("do").equals("throw")) {
+            if (command.containsKey("place")) {
+                Places.failAt(Json.text(command, "place", ""), error);
+            }
             throw new Exception(error, causes(command));
         }
         return Result.of(

@@ -15,7 +15,6 @@ import java.util.Set;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Supplier;
-import java.util.stream.Collectors;
 
 /**
  * Implements the checkpoint calls of one execution. Once a call has parked the run or failed, every further call throws
@@ -30,7 +29,7 @@ final class CheckpointCalls {
 
     private static final int VALUE_BYTES_MAX = 64 << 10;
     static final int NAMES_MAX = 1_000;
-    private static final String TRANSACTION_WARNING =
+    private static final String TRANSACTION_PROBLEM =
             " would survive a rollback of the open transaction; put transactions inside once, and save after them";
 
     private final CheckpointStore store;
@@ -39,7 +38,8 @@ final class CheckpointCalls {
     /** The names that were first used while a failed once ran. */
     private final Map<String, List<String>> nestedNames = new HashMap<>();
 
-    private final JobContext job;
+    private final Execution job;
+    private final CheckpointsInTransaction inTransaction;
     private final OpenCalls open = new OpenCalls();
     private final WaitOrder order;
     /** The threads in which a once has failed after a stop request. */
@@ -50,12 +50,13 @@ final class CheckpointCalls {
     private volatile boolean hasJobFailed;
     private volatile boolean hasJobEnded;
     private volatile boolean hasWarnedOfTransaction;
-    /** The reason of the stop that has kept work from starting, or null. */
+    /** The reason of the stop that a call has thrown, or null. */
     private volatile String skipReason;
 
-    CheckpointCalls(CheckpointStore store, WaitOrder order, Payloads payloads, JobContext job) {
+    CheckpointCalls(CheckpointStore store, WaitOrder order, Execution.Owner owner, Execution job) {
         this.store = store;
-        this.payloads = payloads;
+        this.payloads = owner.payloads();
+        this.inTransaction = owner.checkpointsInTransaction();
         this.job = job;
         this.order = order;
     }
@@ -68,6 +69,7 @@ final class CheckpointCalls {
             if (stored != null) {
                 return decode(stored, type);
             }
+            checkTransaction(name);
             if (store.countWith(open.onces.keySet()) >= NAMES_MAX) {
                 throw reject(
                         subject(name),
@@ -90,7 +92,7 @@ final class CheckpointCalls {
                     names.subList(0, names.indexOf(name) + 1).clear();
                     nestedNames.put(name, new ArrayList<>(names));
                     usedNames.remove(name);
-                    if (job.cancelReason() != null) {
+                    if (job.stopReason() != null) {
                         incomplete.add(Thread.currentThread());
                     }
                 }
@@ -101,9 +103,14 @@ final class CheckpointCalls {
 
     void save(String name, Object value) {
         claim(name, CheckpointKind.CURSOR);
+        checkTransaction(name);
         Map<String, Object> cursor = valueFields(name, value, Payloads.typeOf(value));
         cursor.put("sequence", store.nextSequence(name));
         storeWork(name, "cursor", cursor);
+        // Throwing would repeat the work of a running once, or roll back the work that the cursor has just recorded.
+        if (open.onces.isEmpty() && !SpringTransactions.isActive() && job.takeUnseenStop()) {
+            throwIfStopped();
+        }
     }
 
     <T> T load(String name, TypeRef<T> type) {
@@ -112,28 +119,26 @@ final class CheckpointCalls {
     }
 
     void waitFor(String name, Duration duration) {
-        await(name, CheckpointKind.WAIT, "wait", nonNegative(duration));
+        await(new Wait(name, CheckpointKind.WAIT, "wait", Wait.nonNegative(duration)));
     }
 
     void waitUntil(String name, Instant time) {
-        await(name, CheckpointKind.WAIT, "wait_until", Json.time(time.isBefore(Instant.EPOCH) ? Instant.EPOCH : time));
+        String until = Json.time(time.isBefore(Instant.EPOCH) ? Instant.EPOCH : time);
+        await(new Wait(name, CheckpointKind.WAIT, "wait_until", until));
     }
 
     <T> T receive(String signal, TypeRef<T> type, Duration timeout, String name) {
-        Map<String, Object> fields = new LinkedHashMap<>();
-        fields.put("signal", signal);
-        if (timeout != null) {
-            fields.put("timeout", nonNegative(timeout));
-        }
-        Checkpoint stored = await(name, CheckpointKind.SIGNAL, "receive", fields);
-        if (stored.isTimedOut()) {
-            throw new SignalTimeoutException(subject(name) + ": timed out waiting for the signal \"" + signal + '"');
-        }
-        return decode(stored, type);
+        return payloadOf(await(Wait.receive(name, signal, timeout)), type, name, '"' + signal + '"');
+    }
+
+    <T> ReceivedSignal<T> receiveAny(SignalRace race, TypeRef<T> type) {
+        Wait wait = new Wait(race.name);
+        Checkpoint stored = await(wait, subject(race.name), () -> claimRace(wait, race));
+        return new ReceivedSignal<>(stored.signal(), payloadOf(stored, type, race.name, race.toString()));
     }
 
     void snooze(Duration delay) {
-        await("", null, "snooze", nonNegative(delay));
+        await(new Wait("", null, "snooze", Wait.nonNegative(delay)), "snooze", () -> {});
     }
 
     void atMostOnce() {
@@ -207,6 +212,10 @@ final class CheckpointCalls {
 
     private void requireNoStop() {
         requireNoJobFailure();
+        throwIfStopped();
+    }
+
+    private void throwIfStopped() {
         String reason = job.cancelReason();
         if (reason != null) {
             skipReason = reason;
@@ -220,22 +229,52 @@ final class CheckpointCalls {
         }
     }
 
-    private Checkpoint await(String name, CheckpointKind kind, String operation, Object argument) {
-        String subject = kind == null ? operation : subject(name);
+    private void checkTransaction(String name) {
+        if (inTransaction == CheckpointsInTransaction.REJECT && SpringTransactions.isActive()) {
+            throw reject(subject(name), "rejected by checkpoints-in-transaction, because it" + TRANSACTION_PROBLEM);
+        }
+    }
+
+    private <T> T payloadOf(Checkpoint stored, TypeRef<T> type, String name, String signals) {
+        if (stored.isTimedOut()) {
+            throw new SignalTimeoutException(subject(name) + ": timed out waiting for the signal " + signals);
+        }
+        return decode(stored, type);
+    }
+
+    /** Reserves the names of all members, and finds the outcome of an earlier execution. */
+    private synchronized void claimRace(Wait wait, SignalRace race) {
+        String subject = subject(race.name);
+        if (race.problem() != null) {
+            throw reject(subject, race.problem());
+        }
+        List<Wait> members = race.members(claim(race.name, CheckpointKind.SIGNAL));
+        members.stream().skip(1).forEach(member -> claim(member.name, CheckpointKind.SIGNAL));
+        Checkpoint outcome = race.outcome(store.all());
+        // An older cluster would park the run for the lead alone.
+        if (outcome == null && members.size() > 1 && !guarded(subject, store::comparesWaits)) {
+            String problem = "receiveAny needs feature level " + FeatureLevels.CONCURRENT_WAITS;
+            throw reject(subject, problem + "; " + FeatureLevels.UPGRADE_ADVICE);
+        }
+        order.openRace(wait, members, outcome, race.precededBy(store.all()));
+    }
+
+    private Checkpoint await(Wait wait) {
+        return await(wait, subject(wait.name), () -> claim(wait.name, wait.kind));
+    }
+
+    private Checkpoint await(Wait wait, String subject, Runnable claimNames) {
         requireOutsideOnce(subject);
-        Wait wait = new Wait(name, kind, operation, argument);
         order.begin(wait);
         try {
-            if (kind != null) {
-                claim(name, kind);
-            }
+            claimNames.run();
             while (true) {
                 requireActive();
                 Checkpoint ended = order.take(wait);
                 if (ended != null) {
                     return ended;
                 }
-                if (kind != null && !incomplete.isEmpty()) {
+                if (wait.kind != null && !incomplete.isEmpty()) {
                     requireNoStop();
                 }
                 pauseForOnce(wait, subject);
@@ -251,7 +290,7 @@ final class CheckpointCalls {
     /** A parked run could not store running work. The winner of a race may work for any length of time. */
     private void pauseForOnce(Wait wait, String subject) {
         open.onces.keySet().stream().findAny().ifPresent(once -> {
-            if (!order.isPreceded(wait) && !open.pauseForOnce(once, job::isCancelled)) {
+            if (!order.isPreceded(wait) && !open.pauseForOnce(once, () -> job.stopReason() != null)) {
                 throw rejectWait(subject, once);
             }
             requireNoStop();
@@ -298,11 +337,11 @@ final class CheckpointCalls {
     }
 
     private Map<String, Object> requestOf(List<Wait> waits) {
-        Map<String, Object> fields = new LinkedHashMap<>(waits.get(0).fields);
-        if (waits.size() > 1) {
-            fields.put(
-                    "concurrent_waits",
-                    waits.stream().skip(1).map(wait -> wait.fields).collect(Collectors.toList()));
+        List<Map<String, Object>> members = new ArrayList<>();
+        waits.forEach(wait -> wait.members.forEach(member -> members.add(member.fields)));
+        Map<String, Object> fields = new LinkedHashMap<>(members.remove(0));
+        if (!members.isEmpty()) {
+            fields.put("concurrent_waits", members);
         }
         if (waits.stream().allMatch(order::isPreceded)) {
             if (order.mayPark()) {
@@ -354,9 +393,11 @@ final class CheckpointCalls {
         if (open.onces.containsValue(thread) ? incomplete.contains(thread) : !incomplete.isEmpty()) {
             requireNoStop();
         }
-        if (!hasWarnedOfTransaction && SpringTransactions.isActive()) {
+        if (inTransaction != CheckpointsInTransaction.STORE
+                && !hasWarnedOfTransaction
+                && SpringTransactions.isActive()) {
             hasWarnedOfTransaction = true;
-            job.bizLogger().warn(subject(name) + TRANSACTION_WARNING);
+            job.bizLogger().warn(subject(name) + TRANSACTION_PROBLEM);
         }
         return parkIfNull(guarded(subject(name), () -> store.writeDespiteStop(name, operation, argument)));
     }
@@ -430,9 +471,5 @@ final class CheckpointCalls {
 
     private static String subject(String name) {
         return "checkpoint \"" + name + '"';
-    }
-
-    private static String nonNegative(Duration duration) {
-        return Json.duration(duration.isNegative() ? Duration.ZERO : duration);
     }
 }

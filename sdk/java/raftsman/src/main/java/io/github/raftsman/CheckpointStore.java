@@ -1,6 +1,7 @@
 package io.github.raftsman;
 
 import java.time.Duration;
+import java.util.Collection;
 import java.util.Collections;
 import java.util.HashMap;
 import java.util.HashSet;
@@ -20,11 +21,15 @@ final class CheckpointStore {
 
     private static final Duration STORE_RETRY_DELAY = Duration.ofMillis(50);
 
+    /** A cluster with concurrent waits ignores a snooze that keeps running. An older one rejects this length. */
+    static final Duration PROBE_SNOOZE = Duration.ofDays(367);
+
     private final StepChannel channel;
     private final Supplier<Map<String, Object>> progressFields;
     private final Map<String, Checkpoint> cache = new ConcurrentHashMap<>();
     private final Map<String, Long> lastSequences = new HashMap<>();
     private boolean needsRead;
+    private volatile boolean isKnownToCompareWaits;
 
     private final WaitOrder order;
 
@@ -47,6 +52,31 @@ final class CheckpointStore {
             needsRead = false;
         }
         return cache.get(name);
+    }
+
+    /** Returns the checkpoints that {@link #get} has read, and those that were written since. */
+    Collection<Checkpoint> all() {
+        return cache.values();
+    }
+
+    /** Returns whether the cluster supports concurrent waits. Finding that out changes nothing. */
+    boolean comparesWaits() {
+        if (!isKnownToCompareWaits) {
+            Map<String, Object> probe = new LinkedHashMap<>();
+            probe.put("snooze", Json.duration(PROBE_SNOOZE));
+            probe.put("keep_running", true);
+            try {
+                isKnownToCompareWaits =
+                        Boolean.TRUE.equals(channel.post(WRITE_PATH, probe).get("compared_waits"));
+            } catch (RaftsmanException e) {
+                boolean isRejected =
+                        e.reason().equals("CHECKPOINT_REJECTED") || e.reason().equals("INVALID_ARGUMENT");
+                if (!isRejected && !FeatureLevels.lacksWorkerCall(e)) {
+                    throw e;
+                }
+            }
+        }
+        return isKnownToCompareWaits;
     }
 
     private Map<String, Object> readPage(String token) {
@@ -112,7 +142,9 @@ final class CheckpointStore {
             response = channel.post(WRITE_PATH, fields);
         } catch (RaftsmanException e) {
             // An older server lacks the field.
-            if (!e.reason().equals("INVALID_ARGUMENT") || fields.remove("concurrent_waits") == null) {
+            if (isKnownToCompareWaits
+                    || !e.reason().equals("INVALID_ARGUMENT")
+                    || fields.remove("concurrent_waits") == null) {
                 throw e;
             }
             response = channel.post(WRITE_PATH, fields);

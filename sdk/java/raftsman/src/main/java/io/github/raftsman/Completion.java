@@ -20,6 +20,9 @@ final class Completion {
     /** Whether this is the substitute for a result that the cluster rejected. */
     final boolean isReplacement;
 
+    /** The error origin, or an empty map. It is separate from {@link #json}, because an older cluster rejects it. */
+    private final Map<String, Object> origin = new LinkedHashMap<>();
+
     private final long createdAt = MonotonicClock.now();
 
     private Completion(
@@ -48,6 +51,25 @@ final class Completion {
         }
         json.put("start_time", Json.time(execution.startTime()));
         json.put("end_time", Json.time(Instant.now()));
+        boolean isFailure = result.action() == Action.EXECUTE_EXCEPTION || result.action() == Action.EXECUTE_FAILED;
+        // The place at which a stop request happens to reach the job is not the cause of its failure.
+        if (isFailure && result.cause() != null && !isReturned && execution.stopReason() == null) {
+            origin.putAll(ErrorOrigin.of(result.cause()));
+        }
+    }
+
+    boolean hasOrigin() {
+        return !origin.isEmpty();
+    }
+
+    /** Returns the result as a cluster with this {@code error_origin_bytes_max} accepts it. */
+    Map<String, Object> resultFor(int originBytesMax) {
+        if (!hasOrigin() || originBytesMax <= 0) {
+            return json;
+        }
+        Map<String, Object> result = new LinkedHashMap<>(json);
+        result.put("error_origin", ErrorOrigin.within(origin, originBytesMax));
+        return result;
     }
 
     /** Hands back an execution that cannot be started here. */
@@ -66,6 +88,9 @@ final class Completion {
         Map<String, Object> stored = new LinkedHashMap<>();
         stored.put("completed", json);
         stored.put("lines", lines.unacknowledged());
+        if (hasOrigin()) {
+            stored.put("error_origin", origin);
+        }
         return Json.write(stored);
     }
 
@@ -74,12 +99,14 @@ final class Completion {
         Map<String, Object> fields = Json.read(stored);
         Map<String, Object> completed = new LinkedHashMap<>(Json.object(fields, "completed"));
         completed.put("resent", true);
-        return new Completion(
+        Completion restored = new Completion(
                 Json.text(completed, "execution", "0"),
                 LogBuffer.restore(Json.objects(fields, "lines")),
                 false,
                 completed,
                 false);
+        restored.origin.putAll(Json.object(fields, "error_origin"));
+        return restored;
     }
 
     /** Returns the failure to report in place of a result that the cluster rejected. */

@@ -12,6 +12,7 @@ import java.util.Objects;
 import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
+import java.util.function.Consumer;
 
 /**
  * Decodes the payload for a typed runner and encodes its result. By default, a conversion error is permanent, because a
@@ -38,6 +39,15 @@ final class ConvertingRunner implements JobRunner {
         this.runner = runner;
         this.payloads = payloads;
         this.decoding = decoding;
+    }
+
+    /** Returns a copy that performs an action between decoding the payload and calling the runner. */
+    ConvertingRunner afterDecoding(Consumer<JobContext> action) {
+        TypedRunner<Object, Object> extended = (payload, job) -> {
+            action.accept(job);
+            return runner.run(payload, job);
+        };
+        return new ConvertingRunner(payloadType, resultType, extended, payloads, decoding);
     }
 
     @Override

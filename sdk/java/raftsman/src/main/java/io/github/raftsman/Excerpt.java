@@ -45,6 +45,16 @@ final class Excerpt {
         return excerpt.toByteArray();
     }
 
+    /** Returns as much of the beginning as fits, without a marker. */
+    static String start(String text, int bytesMax) {
+        byte[] bytes = text.getBytes(StandardCharsets.UTF_8);
+        int end = Math.min(bytes.length, bytesMax);
+        while (end < bytes.length && isContinuation(bytes[end])) {
+            end--;
+        }
+        return new String(bytes, 0, end, StandardCharsets.UTF_8);
+    }
+
     /** Returns whether this is a UTF-8 continuation byte. */
     private static boolean isContinuation(byte b) {
         return (b & 0xc0) == 0x80;

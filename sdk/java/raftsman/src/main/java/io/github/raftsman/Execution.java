@@ -6,6 +6,7 @@ import java.time.Duration;
 import java.time.Instant;
 import java.util.Iterator;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.function.Supplier;
@@ -36,6 +37,13 @@ final class Execution implements JobContext, BizLogger {
 
     private Thread thread;
     private volatile String cancelReason;
+    /** Whether the SDK has reported the stop request to the job's code, other than by an interrupt. */
+    private volatile boolean hasSeenStop;
+    /** Whether the thread was interrupted, and no save has been exempted from reporting the stop for that yet. */
+    private boolean hasRecentInterrupt;
+    /** Whether the run is at most once, or may be so without an older JobTracker reporting it. */
+    private volatile boolean isAtMostOnce;
+
     private boolean shouldReturn;
     private boolean isAbandoned;
     private long graceDeadline;
@@ -51,6 +59,10 @@ final class Execution implements JobContext, BizLogger {
         LogLevel bizLogLevel();
 
         Payloads payloads();
+
+        CheckpointsInTransaction checkpointsInTransaction();
+
+        boolean hasBegunToDrain();
 
         Duration terminateGrace();
 
@@ -72,7 +84,8 @@ final class Execution implements JobContext, BizLogger {
         this.runner = runner;
         this.lines = new LogBuffer(logBytesMax);
         this.owner = owner;
-        this.channel = owner.openChannel(token, this::cancelReason);
+        this.channel = owner.openChannel(token, this::stopReason);
+        this.isAtMostOnce = Boolean.TRUE.equals(push.get("at_most_once"));
         Duration timeout = Json.duration(push, "run_timeout");
         this.timeoutDeadline = timeout == null ? null : MonotonicClock.deadlineAfter(timeout);
     }
@@ -94,6 +107,7 @@ final class Execution implements JobContext, BizLogger {
             thread = Thread.currentThread();
             if (cancelReason != null) {
                 thread.interrupt();
+                hasRecentInterrupt = true;
             }
         }
         try {
@@ -122,7 +136,22 @@ final class Execution implements JobContext, BizLogger {
         Thread.interrupted();
         lines.end();
         logFailure(reported, thrown);
-        return new Completion(this, reported, isReturned && reported.action() == Action.EXECUTE_EXCEPTION);
+        return new Completion(
+                this,
+                thrown == null ? reported : reported.causedBy(thrown),
+                isReturned && reported.action() == Action.EXECUTE_EXCEPTION);
+    }
+
+    /** Returns whether this frame calls the job's code, so that the frames outside it do not belong to the job. */
+    static boolean isOutermostFrame(StackTraceElement frame) {
+        return frame.getClassName().equals(Execution.class.getName())
+                && frame.getMethodName().equals("runInScope");
+    }
+
+    /** Middleware can pass on a context of its own. Returns null if it has also left the job's thread. */
+    static Execution behind(JobContext job) {
+        JobContext context = job instanceof Execution ? job : JobScope.current();
+        return context instanceof Execution ? (Execution) context : null;
     }
 
     /** Calls the runner or a middleware, and turns parking into a result for the middleware around it. */
@@ -215,9 +244,34 @@ final class Execution implements JobContext, BizLogger {
         }
     }
 
-    /** Returns whether the JobTracker has reported that the job lacks the at-most-once option. */
-    boolean mayRestart() {
-        return Boolean.FALSE.equals(push.get("at_most_once"));
+    /** Precedes a runner that is declared at most once. An older JobTracker does not report the job's option. */
+    void beginAtMostOnceRunner(boolean enforces) {
+        if (isAtMostOnce) {
+            return;
+        }
+        if (enforces) {
+            atMostOnce();
+        } else if (Boolean.FALSE.equals(push.get("at_most_once"))) {
+            warn("the job is defined as at most once, but was submitted without that option and can start again; to"
+                    + " protect every run, set enforceAtMostOnce (Spring: raftsman.tasktracker.enforce-at-most-once)");
+        } else {
+            isAtMostOnce = true;
+        }
+    }
+
+    /**
+     * Returns whether a save has to report a stop request. An at-most-once run could not continue elsewhere, and a job
+     * that has seen the stop is already ending. A cleared interrupt exempts only one save: a handler of
+     * InterruptedException needs no more, and a loop that has swallowed the interrupt must still end.
+     */
+    synchronized boolean takeUnseenStop() {
+        if (stopReason() == null || isAtMostOnce || hasSeenStop) {
+            return false;
+        }
+        boolean hasCaughtInterrupt =
+                hasRecentInterrupt && Thread.currentThread().equals(thread) && !thread.isInterrupted();
+        hasRecentInterrupt = false;
+        return !hasCaughtInterrupt;
     }
 
     /** Delivers the interrupt of a stop request, unless running work can still be stored. */
@@ -233,6 +287,7 @@ final class Execution implements JobContext, BizLogger {
     synchronized void interruptNow() {
         if (interruptDeadline != null && thread != null) {
             thread.interrupt();
+            hasRecentInterrupt = true;
         }
         interruptDeadline = null;
     }
@@ -367,6 +422,20 @@ final class Execution implements JobContext, BizLogger {
 
     @Override
     public String cancelReason() {
+        String reason = stopReason();
+        if (reason != null) {
+            hasSeenStop = true;
+        }
+        return reason;
+    }
+
+    @Override
+    public boolean isDraining() {
+        return owner.hasBegunToDrain();
+    }
+
+    /** Like {@link #cancelReason}, for the SDK's own checks, which the job's code does not see. */
+    String stopReason() {
         // After a process pause, the job's code can get here before the watchdog thread has cancelled the execution.
         if (cancelReason == null && owner.isCutOff()) {
             return "cut off from the cluster";
@@ -470,6 +539,11 @@ final class Execution implements JobContext, BizLogger {
     }
 
     @Override
+    public <T> ReceivedSignal<T> receiveAny(List<String> signals, TypeRef<T> type, Duration timeout, String name) {
+        return checkpoints().receiveAny(new SignalRace(signals, timeout, name), type);
+    }
+
+    @Override
     public void snooze(Duration delay) {
         checkpoints().snooze(delay);
     }
@@ -477,6 +551,7 @@ final class Execution implements JobContext, BizLogger {
     @Override
     public void atMostOnce() {
         checkpoints().atMostOnce();
+        isAtMostOnce = true;
     }
 
     @Override
@@ -492,7 +567,7 @@ final class Execution implements JobContext, BizLogger {
         if (checkpoints == null) {
             WaitOrder order = new WaitOrder(thread, Json.duration(push, "run_timeout"));
             checkpoints = new CheckpointCalls(
-                    new CheckpointStore(channel, push, this::progressFields, order), order, owner.payloads(), this);
+                    new CheckpointStore(channel, push, this::progressFields, order), order, owner, this);
         }
         return checkpoints;
     }

@@ -17,6 +17,10 @@ final class FeatureLevels {
     static final int CHECKPOINTS = 16;
     /** The feature level that introduced dry runs. */
     static final int PLANS = 17;
+    /** The feature level that introduced concurrent waits. */
+    static final int CONCURRENT_WAITS = 17;
+
+    static final String UPGRADE_ADVICE = "upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`";
 
     private static final List<String> GATE_FIELDS =
             Arrays.asList("gate", "debounce", "start_time", "end_time", "spread");
@@ -90,8 +94,7 @@ final class FeatureLevels {
     }
 
     static ConflictException tooLowFor(String feature) {
-        String text = "the cluster's feature level is too low for " + feature + "; upgrade all JobTrackers, then run"
-                + " `raftsman cluster finish-upgrade`";
+        String text = "the cluster's feature level is too low for " + feature + "; " + UPGRADE_ADVICE;
         return new ConflictException("NODE_BEHIND", text, false, false, null);
     }
 }

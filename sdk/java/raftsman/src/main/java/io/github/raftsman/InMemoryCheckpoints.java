@@ -43,6 +43,10 @@ final class InMemoryCheckpoints {
 
     /** Of concurrent waits, the one with the oldest signal continues, or else the shortest one. */
     synchronized Map<String, Object> write(Map<String, Object> request) {
+        if (request.containsKey("keep_running")
+                && CheckpointStore.PROBE_SNOOZE.equals(Json.duration(request, "snooze"))) {
+            return Collections.singletonMap("compared_waits", true);
+        }
         List<Map<String, Object>> others = new ArrayList<>(Json.objects(request, "concurrent_waits"));
         others.add(0, request);
         others.sort(Comparator.comparingInt(this::signalPosition).thenComparing(InMemoryCheckpoints::durationOf));
@@ -53,6 +57,7 @@ final class InMemoryCheckpoints {
                 Map<String, Object> pending = new HashMap<>();
                 pending.put("name", other.get("name"));
                 pending.put("kind", other.containsKey("receive") ? "SIGNAL" : "WAIT");
+                pending.put("signal", Json.object(other, "receive").get("signal"));
                 pending.put("pending", true);
                 pending.put("preceded_by", first.get("name"));
                 checkpoints.put(Json.text(other, "name", ""), pending);

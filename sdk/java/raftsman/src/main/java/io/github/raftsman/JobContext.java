@@ -4,6 +4,7 @@ import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.Iterator;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 
@@ -165,6 +166,17 @@ public interface JobContext {
     String cancelReason();
 
     /**
+     * Returns whether the TaskTracker has begun to drain, because it is shutting down or an operator has drained it.
+     * That does not stop the job. A long job can {@link #save} its cursor and {@link #snooze} for zero seconds, so that
+     * another TaskTracker continues it.
+     *
+     * @return true if the TaskTracker takes no more jobs
+     */
+    default boolean isDraining() {
+        return false;
+    }
+
+    /**
      * Reports the execution's progress for display. Frequent calls are cheap, because updates are coalesced and only
      * the latest is sent.
      *
@@ -322,10 +334,13 @@ public interface JobContext {
     }
 
     /**
-     * Replaces a cursor, and returns after the commit.
+     * Replaces a cursor, and returns after the commit. After a stop request, it stores the cursor and then throws. It
+     * does not throw in an at-most-once run, inside {@code once} or a Spring transaction, or if the job has already seen
+     * the stop, for example in {@link #isCancelled}.
      *
      * @param name the checkpoint's name
      * @param value the value, which is converted like a result of its class
+     * @throws java.util.concurrent.CancellationException if the execution must stop
      */
     default void save(String name, Object value) {
         throw new UnsupportedOperationException(getClass().getName() + " does not implement save");
@@ -432,6 +447,66 @@ public interface JobContext {
      */
     default <T> T receive(String signal, TypeRef<T> type, Duration timeout, String name) {
         throw new UnsupportedOperationException(getClass().getName() + " does not implement receive");
+    }
+
+    /**
+     * Like {@link #receive(String, Class)}, for the first of several signals. The others stay unread, and every later
+     * execution gets the same one. The checkpoint's name is the sorted signal names, joined by {@code +}. Requires
+     * feature level 17.
+     *
+     * @param <T> the type of the payloads
+     * @param signals one or more different signal names
+     * @param type the type of the payloads; use {@code byte[]} or {@code String} if they differ
+     * @return the signal's name and payload
+     * @throws SignalTimeoutException if no signal arrived within 366 days
+     */
+    default <T> ReceivedSignal<T> receiveAny(List<String> signals, Class<T> type) {
+        return receiveAny(signals, type, null);
+    }
+
+    /**
+     * Like {@link #receiveAny(List, Class)}, with a timeout.
+     *
+     * @param <T> the type of the payloads
+     * @param signals one or more different signal names
+     * @param type the type of the payloads
+     * @param timeout the longest wait, counted from the first call, or null for 366 days
+     * @return the signal's name and payload
+     * @throws SignalTimeoutException if no signal arrived in time
+     */
+    default <T> ReceivedSignal<T> receiveAny(List<String> signals, Class<T> type, Duration timeout) {
+        return receiveAny(signals, type, timeout, null);
+    }
+
+    /**
+     * Like {@link #receiveAny(List, Class, Duration)}, with a name, so that a loop can receive several signals and a
+     * deployment can change the list.
+     *
+     * @param <T> the type of the payloads
+     * @param signals one or more different signal names
+     * @param type the type of the payloads
+     * @param timeout the longest wait, counted from the first call, or null for 366 days
+     * @param name the checkpoint's name, or null for the default
+     * @return the signal's name and payload
+     * @throws SignalTimeoutException if no signal arrived in time
+     */
+    default <T> ReceivedSignal<T> receiveAny(List<String> signals, Class<T> type, Duration timeout, String name) {
+        return receiveAny(signals, TypeRef.of(type), timeout, name);
+    }
+
+    /**
+     * Like {@link #receiveAny(List, Class, Duration, String)}, for a generic type.
+     *
+     * @param <T> the type of the payloads
+     * @param signals one or more different signal names
+     * @param type the type of the payloads
+     * @param timeout the longest wait, counted from the first call, or null for 366 days
+     * @param name the checkpoint's name, or null for the default
+     * @return the signal's name and payload
+     * @throws SignalTimeoutException if no signal arrived in time
+     */
+    default <T> ReceivedSignal<T> receiveAny(List<String> signals, TypeRef<T> type, Duration timeout, String name) {
+        throw new UnsupportedOperationException(getClass().getName() + " does not implement receiveAny");
     }
 
     /**

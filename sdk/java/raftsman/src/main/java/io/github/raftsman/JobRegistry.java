@@ -8,6 +8,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.function.BiFunction;
+import java.util.function.Consumer;
 
 /** Collects the runners, middleware and schedules of a {@link TaskTracker.Builder}, in any order. */
 final class JobRegistry {
@@ -16,6 +17,7 @@ final class JobRegistry {
     Payloads payloads = Payloads.DEFAULT;
     Decoding decoding = Decoding.DEFAULT;
     JobRunner fallback;
+    boolean enforcesAtMostOnce;
 
     private final Map<String, BiFunction<Payloads, Decoding, JobRunner>> runners = new LinkedHashMap<>();
     private final Map<String, Schedule> schedules = new LinkedHashMap<>();
@@ -108,11 +110,21 @@ final class JobRegistry {
         if (!defaults.isAtMostOnce(kind)) {
             return runner;
         }
-        return job -> {
-            if (job instanceof Execution && ((Execution) job).mayRestart()) {
-                String problem = "the job is defined as at most once, but was submitted without that option";
-                job.bizLogger().warn(problem + " and can start again; to protect every run, call job.atMostOnce()");
+        boolean enforces = enforcesAtMostOnce;
+        Consumer<JobContext> check = job -> {
+            Execution execution = Execution.behind(job);
+            if (execution != null) {
+                execution.beginAtMostOnceRunner(enforces);
+            } else if (enforces) {
+                job.atMostOnce();
             }
+        };
+        if (runner instanceof ConvertingRunner) {
+            // The mark would keep a newer worker from retrying a payload that this one cannot decode.
+            return ((ConvertingRunner) runner).afterDecoding(check);
+        }
+        return job -> {
+            check.accept(job);
             return runner.run(job);
         };
     }
@@ -130,9 +142,8 @@ final class JobRegistry {
     /** Lets each middleware see the result that would be reported. */
     private static JobRunner normalized(JobRunner runner) {
         return job -> {
-            // Middleware can pass on a context of its own.
-            JobContext context = job instanceof Execution ? job : JobContext.current();
-            Result result = context instanceof Execution ? ((Execution) context).call(runner, job) : runner.run(job);
+            Execution execution = Execution.behind(job);
+            Result result = execution != null ? execution.call(runner, job) : runner.run(job);
             return result == null ? Result.success() : result.withinLimit();
         };
     }

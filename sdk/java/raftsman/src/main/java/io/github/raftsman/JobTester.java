@@ -27,8 +27,10 @@ public final class JobTester {
 
     private final TaskTracker.Builder worker;
     private final int attempt;
+    private final boolean isDraining;
 
-    private JobTester(TaskTracker.Builder worker, int attempt) {
+    private JobTester(TaskTracker.Builder worker, int attempt, boolean isDraining) {
+        this.isDraining = isDraining;
         this.worker = worker;
         this.attempt = attempt;
     }
@@ -40,7 +42,7 @@ public final class JobTester {
      * @return the tester
      */
     public static JobTester of(TaskTracker.Builder worker) {
-        return new JobTester(worker, 1);
+        return new JobTester(worker, 1, false);
     }
 
     /**
@@ -70,7 +72,17 @@ public final class JobTester {
      * @return a modified copy
      */
     public JobTester attempt(int attempt) {
-        return new JobTester(worker, attempt);
+        return new JobTester(worker, attempt, isDraining);
+    }
+
+    /**
+     * Sets {@link JobContext#isDraining} for all executions, including those of {@link TestRun#resume}. Default: false.
+     *
+     * @param draining true to test how a job hands itself over
+     * @return a modified copy
+     */
+    public JobTester draining(boolean draining) {
+        return new JobTester(worker, attempt, draining);
     }
 
     /**
@@ -199,6 +211,16 @@ public final class JobTester {
         @Override
         public LogLevel bizLogLevel() {
             return worker.bizLogLevel;
+        }
+
+        @Override
+        public CheckpointsInTransaction checkpointsInTransaction() {
+            return worker.checkpointsInTransaction;
+        }
+
+        @Override
+        public boolean hasBegunToDrain() {
+            return isDraining;
         }
 
         @Override

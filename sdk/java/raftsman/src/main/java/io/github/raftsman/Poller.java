@@ -46,6 +46,8 @@ final class Poller {
     private volatile long leaseDeadline;
     private volatile long downloadingUntil = MonotonicClock.now();
     private volatile boolean hasResponse;
+    private volatile int originBytesMax;
+    private volatile boolean isDrainedByOperator;
     private volatile Duration stopWorkingAfter = Duration.ofSeconds(7);
     private volatile Duration terminateGrace = TERMINATE_GRACE_DEFAULT;
 
@@ -102,6 +104,16 @@ final class Poller {
     /** Returns the cluster's {@code scheduler.terminate_grace} setting. */
     Duration terminateGrace() {
         return terminateGrace;
+    }
+
+    /** Returns the limit for each string of an error origin, or 0 if the cluster would reject an origin. */
+    int originBytesMax() {
+        return originBytesMax;
+    }
+
+    /** Such a TaskTracker gets no new jobs, but keeps running. The operator can undo the drain. */
+    boolean isDrainedByOperator() {
+        return isDrainedByOperator;
     }
 
     /** Returns whether the cluster has been unreachable for so long that it may have reclaimed the executions. */
@@ -252,9 +264,12 @@ final class Poller {
 
     private void handleResponse(Map<String, Object> response, long sentAt) throws InterruptedException {
         renewLease(response, sentAt);
+        Map<String, Object> limits = Json.object(response, "limits");
+        Map<String, Object> drain = Json.object(response, "drain");
+        originBytesMax = (int) Json.number(limits, "error_origin_bytes_max", 0);
+        isDrainedByOperator = Boolean.TRUE.equals(drain.get("draining"));
         hasResponse = true;
         owner.onResponse();
-        Map<String, Object> limits = Json.object(response, "limits");
         int logBytesMax = (int) Json.number(limits, "biz_log_bytes_max", 64 << 10);
         List<Map<String, Object>> jobs = Json.objects(response, "jobs");
         boolean isNew = jobs.isEmpty();
@@ -265,7 +280,6 @@ final class Poller {
             }
         }
         stopExecutions(response);
-        Map<String, Object> drain = Json.object(response, "drain");
         if (Boolean.TRUE.equals(drain.get("leave"))) {
             owner.drainAndLeave(Json.text(drain, "reason", ""));
         }

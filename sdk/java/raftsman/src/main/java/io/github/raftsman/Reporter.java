@@ -28,18 +28,25 @@ final class Reporter {
     /** How long a result waits for its log lines. The cluster drops lines that arrive after the result. */
     private static final Duration LINES_WAIT_MAX = Duration.ofSeconds(10);
 
+    private static final Duration LIMITS_CHECK_INTERVAL = Duration.ofMillis(100);
+
     private final ExecutionTable executions;
     private final ApiClient api;
     private final Map<String, Object> sessionFields;
+    private final Poller poller;
     private final LogSender logs = new LogSender(fields -> send(request("report", fields)));
     private final ThrottledLog failureLog = new ThrottledLog(LOG);
     private final Deque<List<Completion>> postponed = new ArrayDeque<>();
+    /** Stored results with an error origin, which wait until a poll has shown whether the cluster accepts that. */
+    private final List<Completion> awaitingLimits = new ArrayList<>();
+
     private final Backoff backoff;
     private long retryAt = MonotonicClock.now();
     private volatile String lastFailure = "no response has arrived";
 
     /** {@code sessionFields} holds the node group, identity and start number that every request includes. */
-    Reporter(ExecutionTable executions, ApiClient api, Map<String, Object> sessionFields) {
+    Reporter(ExecutionTable executions, ApiClient api, Map<String, Object> sessionFields, Poller poller) {
+        this.poller = poller;
         this.executions = executions;
         this.api = api;
         this.sessionFields = sessionFields;
@@ -51,8 +58,8 @@ final class Reporter {
     }
 
     void run() throws InterruptedException {
-        while (executions.awaitUpdate(postponed.isEmpty() ? MonotonicClock.deadlineAfter(FOREVER) : retryAt)) {
-            deliverInBatches(executions.takeFinished());
+        while (executions.awaitUpdate(nextAttemptAt())) {
+            deliverInBatches(takeDeliverable());
             if (!postponed.isEmpty() && MonotonicClock.hasPassed(retryAt) && deliver(postponed.remove())) {
                 backoff.reset();
             }
@@ -60,6 +67,25 @@ final class Reporter {
                 reportRunning();
             }
         }
+    }
+
+    private long nextAttemptAt() {
+        if (!awaitingLimits.isEmpty()) {
+            return MonotonicClock.deadlineAfter(LIMITS_CHECK_INTERVAL);
+        }
+        return postponed.isEmpty() ? MonotonicClock.deadlineAfter(FOREVER) : retryAt;
+    }
+
+    private List<Completion> takeDeliverable() {
+        List<Completion> finished = executions.takeFinished();
+        if (poller.hasResponse()) {
+            finished.addAll(awaitingLimits);
+            awaitingLimits.clear();
+        } else {
+            finished.stream().filter(Completion::hasOrigin).forEach(awaitingLimits::add);
+            finished.removeIf(Completion::hasOrigin);
+        }
+        return finished;
     }
 
     private void reportRunning() {
@@ -131,7 +157,7 @@ final class Reporter {
 
     private void complete(List<Completion> batch) {
         List<Map<String, Object>> results = new ArrayList<>();
-        batch.forEach(completion -> results.add(completion.json));
+        batch.forEach(completion -> results.add(completion.resultFor(poller.originBytesMax())));
         ApiClient.Request request = request("complete", Collections.singletonMap("results", results));
         for (Map<String, Object> entry : Json.objects(send(request.expecting("answers", batch.size())), "answers")) {
             if (Json.text(entry, "outcome", "").equals("STALE")) {

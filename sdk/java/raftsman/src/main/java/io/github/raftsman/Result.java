@@ -24,9 +24,10 @@ public final class Result {
     private final Duration retryAfter;
     private final Map<String, Object> stepFields;
     private final boolean isUntruncated;
+    private final Throwable cause;
 
     private Result(Action action, byte[] value, String error, Duration retryAfter) {
-        this(action, value, error, retryAfter, Collections.<String, Object>emptyMap(), false);
+        this(action, value, error, retryAfter, Collections.<String, Object>emptyMap(), false, null);
     }
 
     private Result(
@@ -35,7 +36,9 @@ public final class Result {
             String error,
             Duration retryAfter,
             Map<String, Object> stepFields,
-            boolean isUntruncated) {
+            boolean isUntruncated,
+            Throwable cause) {
+        this.cause = cause;
         this.isUntruncated = isUntruncated;
         this.stepFields = stepFields;
         this.action = Objects.requireNonNull(action, "action");
@@ -107,7 +110,7 @@ public final class Result {
             return success();
         }
         Job workflow = Job.changes().steps(steps).onFailure(rule);
-        return new Result(Action.EXECUTE_SUCCESS, EMPTY, "", null, workflow.json(), false);
+        return new Result(Action.EXECUTE_SUCCESS, EMPTY, "", null, workflow.json(), false, null);
     }
 
     /**
@@ -186,7 +189,23 @@ public final class Result {
      * @return a modified copy
      */
     public Result untruncated() {
-        return new Result(action, value, error, retryAfter, stepFields, true);
+        return new Result(action, value, error, retryAfter, stepFields, true, cause);
+    }
+
+    /**
+     * Names the exception behind a failure that the runner returns instead of throwing. The cluster groups failures by
+     * the exception's type and place. The action and the error message stay as they are.
+     *
+     * @param thrown the exception that the runner has caught
+     * @return a modified copy
+     */
+    public Result causedBy(Throwable thrown) {
+        return isParked() ? this : new Result(action, value, error, retryAfter, stepFields, isUntruncated, thrown);
+    }
+
+    /** Returns the argument of {@link #causedBy}, or null. */
+    Throwable cause() {
+        return cause;
     }
 
     /** Returns a failure if the value of a success is too large and must not be truncated, and otherwise this result. */

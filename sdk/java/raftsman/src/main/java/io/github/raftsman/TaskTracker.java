@@ -229,6 +229,7 @@ public final class TaskTracker implements AutoCloseable {
         LogLevel bizLogLevel = LogLevel.DEBUG;
         Duration drainTimeout = Duration.ofSeconds(25);
         boolean stopsWithProcess = true;
+        CheckpointsInTransaction checkpointsInTransaction = CheckpointsInTransaction.AUTO;
         ThreadFactory threads;
         LeaderListener leaderListener;
 
@@ -398,6 +399,31 @@ public final class TaskTracker implements AutoCloseable {
          */
         public Builder rejectLossyValues(boolean rejects) {
             registry.decoding = registry.decoding.rejectLossyValues(rejects);
+            return this;
+        }
+
+        /**
+         * Sets whether the TaskTracker calls {@link JobContext#atMostOnce} before a runner that is declared at most
+         * once, if the job was submitted without that option. Default: false, so that such a run only gets a warning
+         * and can start again.
+         *
+         * @param enforces true to protect the runs of all submitters
+         * @return this builder
+         */
+        public Builder enforceAtMostOnce(boolean enforces) {
+            registry.enforcesAtMostOnce = enforces;
+            return this;
+        }
+
+        /**
+         * Sets what {@code once} and {@code save} do in an open Spring transaction. Default:
+         * {@link CheckpointsInTransaction#AUTO}.
+         *
+         * @param rule {@link CheckpointsInTransaction#REJECT} unless a job needs its checkpoints to survive a rollback
+         * @return this builder
+         */
+        public Builder checkpointsInTransaction(CheckpointsInTransaction rule) {
+            this.checkpointsInTransaction = Objects.requireNonNull(rule, "rule");
             return this;
         }
 

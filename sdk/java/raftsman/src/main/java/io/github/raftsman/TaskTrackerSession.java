@@ -88,7 +88,7 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
         sessionFields.put("identity", identity);
         sessionFields.put("start_number", Ids.randomStartNumber());
         this.poller = new Poller(executions, api, sessionFields, this);
-        this.reporter = new Reporter(executions, api, sessionFields);
+        this.reporter = new Reporter(executions, api, sessionFields, poller);
         this.threads = new ThreadPoolExecutor(
                 0,
                 Integer.MAX_VALUE,
@@ -215,7 +215,7 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
         execution.interruptIfDue();
         String frame = execution.stuckFrame();
         if (frame != null) {
-            String text = "still running at " + frame + " after a stop request (" + execution.cancelReason()
+            String text = "still running at " + frame + " after a stop request (" + execution.stopReason()
                     + "); code that never blocks must check isCancelled()";
             LOG.warn(execution + ": " + text, null);
             execution.warn(text);
@@ -476,6 +476,16 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     @Override
     public Payloads payloads() {
         return config.registry.payloads;
+    }
+
+    @Override
+    public CheckpointsInTransaction checkpointsInTransaction() {
+        return config.checkpointsInTransaction;
+    }
+
+    @Override
+    public boolean hasBegunToDrain() {
+        return isDraining || poller.isDrainedByOperator();
     }
 
     @Override

@@ -15,9 +15,10 @@ import java.util.Map;
  */
 final class WaitOrder {
     static final String RACE_ADVICE =
-            "waits race only if they begin together on an upgraded cluster; otherwise use receive with a timeout";
+            "waits race only if they begin together on an upgraded cluster; otherwise use receiveAny, or receive with a"
+                    + " timeout";
     static final String IDLE_WARNING = "the run parks for its remaining waits; if they have lost a race,"
-            + " interrupt them, or do the later work in once";
+            + " use receiveAny, interrupt them, or do the later work in once";
 
     /** How long the branch of an ended call may continue before a wait does. It can fail the job or win a race. */
     static final Duration HEAD_START = Duration.ofMillis(50);
@@ -46,12 +47,34 @@ final class WaitOrder {
         final String name;
         final CheckpointKind kind;
         final Map<String, Object> fields = new LinkedHashMap<>();
+        /** The waits that stand for this one in a request. A race has none until it has read its checkpoints. */
+        volatile List<Wait> members = Collections.emptyList();
+
+        /** Creates the wait of a {@link SignalRace}. */
+        Wait(String name) {
+            this.name = name;
+            this.kind = CheckpointKind.SIGNAL;
+        }
 
         Wait(String name, CheckpointKind kind, String operation, Object argument) {
             this.name = name;
             this.kind = kind;
+            this.members = Collections.singletonList(this);
             fields.put("name", name);
             fields.put(operation, argument);
+        }
+
+        static Wait receive(String name, String signal, Duration timeout) {
+            Map<String, Object> argument = new LinkedHashMap<>();
+            argument.put("signal", signal);
+            if (timeout != null) {
+                argument.put("timeout", nonNegative(timeout));
+            }
+            return new Wait(name, CheckpointKind.SIGNAL, "receive", argument);
+        }
+
+        static String nonNegative(Duration duration) {
+            return Json.duration(duration.isNegative() ? Duration.ZERO : duration);
         }
     }
 
@@ -75,6 +98,15 @@ final class WaitOrder {
         noteActivity(Thread.currentThread().equals(jobThread) ? OpenCalls.TICK : THREAD_DELAY);
     }
 
+    /** Lets a race be sent, or return the outcome of an earlier execution if that is not null. */
+    synchronized void openRace(Wait race, List<Wait> members, Checkpoint outcome, String predecessor) {
+        race.members = members;
+        precededBy.compute(race.name, (name, ofLead) -> predecessor.isEmpty() ? null : predecessor);
+        if (outcome != null) {
+            ended.put(race.name, outcome);
+        }
+    }
+
     synchronized void end(Wait wait) {
         open.remove(wait);
         hasCancelledReceive |= wouldLoseSignal(wait);
@@ -94,7 +126,10 @@ final class WaitOrder {
         if (!ended.containsKey(wait.name) || !hasTurn(wait)) {
             return null;
         }
-        headStartEnds.put(wait.name, MonotonicClock.deadlineAfter(HEAD_START));
+        long headStartEnd = MonotonicClock.deadlineAfter(HEAD_START);
+        headStartEnds.put(wait.name, headStartEnd);
+        // Other waits name the winner of a race as their predecessor.
+        headStartEnds.put(ended.get(wait.name).name(), headStartEnd);
         hasTimerEnded |= wait.kind == CheckpointKind.WAIT;
         noteActivity(open.size() > 1 ? HEAD_START : Duration.ZERO);
         return ended.get(wait.name);
@@ -119,6 +154,9 @@ final class WaitOrder {
         if (!hasTurn(sender) || !MonotonicClock.hasPassed(sendAt) || !MonotonicClock.hasPassed(pollAt)) {
             return Collections.emptyList();
         }
+        if (open.stream().anyMatch(wait -> wait.members.isEmpty())) {
+            return Collections.emptyList();
+        }
         List<Wait> pending = new ArrayList<>(open);
         return !pending.removeIf(wait -> ended.containsKey(wait.name)) || isIdle() ? pending : Collections.emptyList();
     }
@@ -131,9 +169,10 @@ final class WaitOrder {
         } else if (first.name().isEmpty()) {
             pollAt = MonotonicClock.deadlineAfter(POLL_INTERVAL);
         } else {
-            ended.put(first.name(), first);
             for (Wait wait : sent) {
-                if (wait.kind != null && !wait.name.equals(first.name())) {
+                if (wait.members.stream().anyMatch(member -> member.name.equals(first.name()))) {
+                    ended.put(wait.name, first);
+                } else if (wait.kind != null) {
                     precededBy.put(wait.name, first.name());
                 }
             }

@@ -110,6 +110,58 @@ class CheckpointsTest {
         assertThrows(IllegalStateException.class, marked::resume);
     }
 
+    @Test
+    void drainingJobContinuesAtItsCursor() {
+        JobTester tester = JobTester.of(TaskTracker.builder("g").runner(job -> {
+            for (int row = job.load("row", Integer.class).orElse(0); row < 2; row++) {
+                effects.add("row " + row);
+                job.save("row", row + 1);
+                if (job.isDraining()) {
+                    job.snooze(Duration.ZERO);
+                }
+            }
+            return Result.success("done");
+        }));
+        assertEquals(
+                "done", tester.draining(true).run(Job.of("k")).resume().resume().value());
+        assertEquals(Arrays.asList("row 0", "row 1"), effects);
+        assertEquals("done", tester.run(Job.of("k")).value());
+    }
+
+    private Result decide(JobContext job) {
+        ReceivedSignal<String> decision = job.receiveAny(Arrays.asList("yes", "no"), String.class, HOUR);
+        job.waitFor("cool-off", HOUR);
+        return Result.success(decision + ", then " + job.receive("yes", String.class));
+    }
+
+    @Test
+    void receiveAnyKeepsItsWinnerAndLeavesTheLoserUnread() {
+        TestRun<String> decided = run(this::decide).signal("no", "Ann").resume();
+        assertEquals("no: Ann, then Bob", decided.signal("yes", "Bob").resume().value());
+    }
+
+    @Test
+    void timeoutOfReceiveAnyIsFinal() {
+        TestRun<String> expired = run(this::decide).resume();
+        assertFailed("\"no+yes\": timed out waiting for the signal \"yes\" or \"no\"", expired);
+        assertFailed("timed out", expired.signal("no", "late").resume());
+    }
+
+    @Test
+    void testerEnforcesAtMostOnce() {
+        TaskTracker.Builder worker = TaskTracker.builder("g").runners(new Sweeper());
+        Job byName = Job.of("sweep").atMostOnce(false);
+        assertTrue(JobTester.of(worker).run(byName).logs().get(0).text().contains("enforceAtMostOnce"));
+
+        JobDefinition<String, Void> charge = JobDefinition.of("charge", String.class, Void.class);
+        worker.enforceAtMostOnce(true).runner(charge.defaults(job -> job.atMostOnce(true)), (payload, job) -> {
+            throw new IllegalStateException("declined");
+        });
+        assertEquals(Collections.emptyList(), JobTester.of(worker).run(byName).logs());
+        TestRun<String> failed = JobTester.of(worker).run(Job.of("charge").atMostOnce(false));
+        assertThrows(IllegalStateException.class, failed::resume);
+    }
+
     static class Sweeper {
         @JobRunnerItem(value = "sweep", atMostOnce = true)
         @JobCron(fixedDelay = "30s")

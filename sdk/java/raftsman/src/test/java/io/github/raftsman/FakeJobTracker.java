@@ -38,6 +38,7 @@ final class FakeJobTracker implements AutoCloseable {
     private final Map<String, String> stops = Collections.synchronizedMap(new LinkedHashMap<>());
     volatile String stopWorkingAfter = "7s";
     volatile String drain = "";
+    volatile String limits = "{}";
 
     static final class RecordedRequest {
         final String route;
@@ -179,7 +180,8 @@ final class FakeJobTracker implements AutoCloseable {
             pause();
         }
         return Response.ok("{\"session_id\":\"1.0\",\"stop_working_after\":\"" + stopWorkingAfter + "\",\"jobs\":["
-                + String.join(",", pushed) + "],\"stop\":[" + String.join(",", stopped) + "]" + drain + "}");
+                + String.join(",", pushed) + "],\"stop\":[" + String.join(",", stopped) + "],\"limits\":" + limits
+                + drain + "}");
     }
 
     /** Simulates the long poll's wait, briefly enough not to slow the tests. */

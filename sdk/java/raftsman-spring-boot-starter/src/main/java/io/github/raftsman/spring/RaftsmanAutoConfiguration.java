@@ -1,5 +1,6 @@
 package io.github.raftsman.spring;
 
+import io.github.raftsman.CheckpointsInTransaction;
 import io.github.raftsman.FeedbackHandler;
 import io.github.raftsman.HealthServer;
 import io.github.raftsman.JobClient;
@@ -98,6 +99,9 @@ public class RaftsmanAutoConfiguration implements BeanFactoryAware {
         binder.bind("raftsman.tasktracker.retry-undecodable", Boolean.class).ifBound(builder::retryUndecodable);
         binder.bind("raftsman.tasktracker.reject-missing-fields", Boolean.class).ifBound(builder::rejectMissingFields);
         binder.bind("raftsman.tasktracker.reject-lossy-values", Boolean.class).ifBound(builder::rejectLossyValues);
+        binder.bind("raftsman.tasktracker.enforce-at-most-once", Boolean.class).ifBound(builder::enforceAtMostOnce);
+        binder.bind("raftsman.tasktracker.checkpoints-in-transaction", CheckpointsInTransaction.class)
+                .ifBound(builder::checkpointsInTransaction);
         binder.bind("raftsman.tasktracker.schedule-set", String.class)
                 .ifBound(name -> builder.scheduleSet(name.isEmpty() ? null : name));
         binder.bind("raftsman.tasktracker.prune-after", Duration.class).ifBound(builder::pruneAfter);

@@ -1,12 +1,16 @@
 package io.github.raftsman.spring;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatIllegalStateException;
 
+import io.github.raftsman.Action;
+import io.github.raftsman.CheckpointsInTransaction;
 import io.github.raftsman.Job;
 import io.github.raftsman.JobContext;
 import io.github.raftsman.JobParkedError;
 import io.github.raftsman.JobRunnerItem;
 import io.github.raftsman.JobTester;
+import io.github.raftsman.Result;
 import io.github.raftsman.TaskTracker;
 import io.github.raftsman.TestRun;
 import io.micrometer.observation.Observation;
@@ -20,6 +24,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.aop.framework.ProxyFactory;
+import org.springframework.boot.test.context.runner.ApplicationContextRunner;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Scope;
 import org.springframework.context.annotation.ScopedProxyMode;
@@ -30,7 +35,7 @@ import org.springframework.transaction.support.AbstractPlatformTransactionManage
 import org.springframework.transaction.support.DefaultTransactionStatus;
 import org.springframework.transaction.support.TransactionTemplate;
 
-/** Tests that the advice around a runner method does not take parking for an error. */
+/** Tests checkpoints under Spring's advice, which must not take parking for an error, and their properties. */
 class ParkingTest {
     private final List<String> events = new ArrayList<>();
 
@@ -129,6 +134,85 @@ class ParkingTest {
         TestRun<String> run = tester.run(Job.of("import"));
         assertThat(run.logs()).hasSize(1);
         assertThat(run.logs().get(0).text()).contains("\"inside\" would survive a rollback");
+    }
+
+    static class Ledger {
+        final List<String> entries = new ArrayList<>();
+
+        @Transactional
+        @JobRunnerItem("debit")
+        public void debit(JobContext job) {
+            job.once("debit", () -> entries.add("debit"));
+        }
+
+        @Transactional
+        @JobRunnerItem("import")
+        public void importRows(JobContext job) {
+            job.save("row", "1");
+        }
+
+        @JobRunnerItem(value = "charge", atMostOnce = true)
+        public void charge(JobContext job) {
+            throw new IllegalStateException("declined");
+        }
+
+        List<String> entries() {
+            return entries;
+        }
+    }
+
+    @EnableTransactionManagement
+    static class TransactionProxies {}
+
+    private ApplicationContextRunner ledgerWith(String property) {
+        return UnreachableCluster.application()
+                .withUserConfiguration(TransactionProxies.class, Ledger.class)
+                .withBean(Transactions.class, Transactions::new)
+                .withPropertyValues("raftsman.tasktracker." + property);
+    }
+
+    @Test
+    void rejectFailsTheRunBeforeTheWork() {
+        ledgerWith("checkpoints-in-transaction=reject").run(context -> {
+            for (String kind : List.of("debit", "import")) {
+                TestRun<String> run =
+                        JobTester.of(context.getBean(TaskTracker.class)).run(Job.of(kind));
+                assertThat(run.result().action()).isEqualTo(Action.EXECUTE_FAILED);
+                assertThat(run.result().error()).contains("checkpoints-in-transaction", "inside once");
+                assertThat(run.checkpoints()).isEmpty();
+            }
+            assertThat(context.getBean(Ledger.class).entries()).isEmpty();
+        });
+        assertThat(events).containsExactly("rollback", "rollback");
+    }
+
+    @Test
+    void rejectAllowsATransactionInsideOnce() {
+        TransactionTemplate transaction = new TransactionTemplate(new Transactions());
+        TaskTracker.Builder worker = TaskTracker.builder("g")
+                .checkpointsInTransaction(CheckpointsInTransaction.REJECT)
+                .runner(job -> Result.success(job.once("debit", String.class, () -> transaction.execute(any -> "1"))));
+        assertThat(JobTester.of(worker).run(Job.of("k")).value()).isEqualTo("1");
+    }
+
+    @Test
+    void storeKeepsTheCheckpointWithoutAWarning() {
+        ledgerWith("checkpoints-in-transaction=store").run(context -> {
+            TestRun<String> run =
+                    JobTester.of(context.getBean(TaskTracker.class)).run(Job.of("debit"));
+            assertThat(run.checkpoints()).hasSize(1);
+            assertThat(run.logs()).isEmpty();
+        });
+    }
+
+    @Test
+    void propertyEnforcesAtMostOnce() {
+        ledgerWith("enforce-at-most-once=true").run(context -> {
+            JobTester tester = JobTester.of(context.getBean(TaskTracker.class));
+            assertThatIllegalStateException()
+                    .isThrownBy(tester.run(Job.of("charge").atMostOnce(false))::resume)
+                    .withMessageContaining("at most once");
+        });
     }
 
     private static Waiter observedWaiter(Observation observation) {

@@ -41,7 +41,7 @@ public final class RunnerOfCluster implements io.github.raftsman.JobRunner {
             return wasStopped ? io.github.raftsman.Result.exception(result.error()) : result;
         } catch (Throwable e) {
             LOGGER.error("job " + context.getJob() + " failed", e);
-            return io.github.raftsman.Result.exception(StringUtils.toString(e));
+            return io.github.raftsman.Result.exception(StringUtils.toString(e)).causedBy(e);
         }
     }
 
