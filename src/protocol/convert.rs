@@ -144,6 +144,7 @@ pub fn result_to_wire(execution: ExecutionId, outcome: Outcome) -> pb::Execution
         end_time: None,
         run_id: String::new(),
         resent: false,
+        error_origin: None,
     }
 }
 

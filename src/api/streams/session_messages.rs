@@ -192,6 +192,7 @@ pub(crate) fn to_tracker(message: ToTracker, params: &SessionParams) -> Vec<pb::
                 error_bytes_max: u32::try_from(limits::ERROR_BYTES_MAX).expect("8 KiB"),
                 biz_log_bytes_max: params.limits.biz_log_bytes_max,
                 terminate_grace: Some(duration(params.times.terminate_grace.into())),
+                error_origin_bytes_max: 0,
             }),
             leader: params.leader.clone(),
             accepts_heartbeat_polls: params.accepts_heartbeat_polls,

@@ -269,6 +269,7 @@ impl Health<'_> {
             error: problem.error.clone(),
             runs: problem.runs,
             rule: problem.rule.map(|rule| rule.to_string()).unwrap_or_default(),
+            ..pb::Problem::default()
         }
     }
 }

@@ -716,6 +716,23 @@ pub struct ExponentialBackoff {
     #[prost(int32, tag = "3")]
     pub jitter_percent: i32,
 }
+/// The type of an exception and the place that raised it. Failures of one kind with the same origin have one cause, even if
+/// their messages differ. The place is the innermost frame of the application, or the innermost frame if it has none.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ErrorOrigin {
+    /// The type of the exception, such as `ValueError`.
+    #[prost(string, tag = "1")]
+    pub r#type: ::prost::alloc::string::String,
+    /// The file or module. It must be the same on every host and in every deploy directory, so it is not an absolute path.
+    #[prost(string, tag = "2")]
+    pub file: ::prost::alloc::string::String,
+    /// The name of the function. Empty if unknown.
+    #[prost(string, tag = "3")]
+    pub function: ::prost::alloc::string::String,
+    /// The line number, starting at 1. 0 if unknown.
+    #[prost(uint32, tag = "4")]
+    pub line: u32,
+}
 /// A W3C trace context.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TraceContext {
@@ -2087,6 +2104,13 @@ pub struct StoredJob {
     /// What needs a person's attention, the most urgent first. Only GetJob and ListSchedules return it.
     #[prost(message, repeated, tag = "22")]
     pub problems: ::prost::alloc::vec::Vec<Problem>,
+    /// The name to display: the task id or, if that was generated, the kind.
+    #[prost(string, tag = "23")]
+    pub name: ::prost::alloc::string::String,
+    /// The job's command or arguments in one line of at most 120 characters, without secrets. Empty if the job has no input
+    /// that is text. If `run` has overrides, they replace the job's own input.
+    #[prost(string, tag = "24")]
+    pub input_preview: ::prost::alloc::string::String,
 }
 /// A condition that needs a person: work that has failed, is late, or cannot continue by itself. Deliberate pauses and
 /// ordinary queueing are not problems. `raftsman help alarms` lists the codes.
@@ -2150,6 +2174,63 @@ pub struct Problem {
     /// True if the run is at most once and may have done its work.
     #[prost(bool, tag = "19")]
     pub outcome_unknown: bool,
+    /// The name to display: the task id or, if that was generated, the kind.
+    #[prost(string, tag = "20")]
+    pub name: ::prost::alloc::string::String,
+    /// The input of the run that the problem names, as in StoredJob.
+    #[prost(string, tag = "21")]
+    pub input_preview: ::prost::alloc::string::String,
+    /// The line of the error that says what went wrong.
+    #[prost(string, tag = "22")]
+    pub error_line: ::prost::alloc::string::String,
+    /// The job's kind.
+    #[prost(string, tag = "23")]
+    pub kind: ::prost::alloc::string::String,
+    /// The origin of the error, if the TaskTracker reported one.
+    #[prost(message, optional, tag = "24")]
+    pub error_origin: ::core::option::Option<ErrorOrigin>,
+    /// The time at which the first of the counted failures ended. Only ListProblems returns it, for open failures.
+    #[prost(message, optional, tag = "25")]
+    pub first_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The time at which the last of the counted failures ended. It is set together with `first_time`.
+    #[prost(message, optional, tag = "26")]
+    pub last_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// Up to three of the counted failures, newest first. Only ListProblems returns them.
+    #[prost(message, repeated, tag = "27")]
+    pub examples: ::prost::alloc::vec::Vec<FailureExample>,
+    /// A value for the filter `failure_group` that selects only the counted runs, as far as their failures are still open.
+    /// Use it to retry or dismiss them. Only ListProblems returns it. Empty if the runs may have done their work, because
+    /// each of them then needs a check.
+    #[prost(string, tag = "28")]
+    pub failure_selection: ::prost::alloc::string::String,
+    /// True if the job is periodic or on demand. Its failures never share a problem with those of other jobs.
+    #[prost(bool, tag = "29")]
+    pub periodic: bool,
+}
+/// One of the failed runs that a problem stands for.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FailureExample {
+    /// The run id, such as `42.0/3`.
+    #[prost(string, tag = "1")]
+    pub run_id: ::prost::alloc::string::String,
+    /// The id of the run's job.
+    #[prost(string, tag = "2")]
+    pub job_id: ::prost::alloc::string::String,
+    /// The job's task id.
+    #[prost(string, tag = "3")]
+    pub task_id: ::prost::alloc::string::String,
+    /// The name to display: the task id or, if that was generated, the kind.
+    #[prost(string, tag = "4")]
+    pub name: ::prost::alloc::string::String,
+    /// The input of the run, as in StoredJob.
+    #[prost(string, tag = "5")]
+    pub input_preview: ::prost::alloc::string::String,
+    /// The line of the run's error that says what went wrong.
+    #[prost(string, tag = "6")]
+    pub error_line: ::prost::alloc::string::String,
+    /// The time at which the run finished.
+    #[prost(message, optional, tag = "7")]
+    pub end_time: ::core::option::Option<::prost_types::Timestamp>,
 }
 /// Explains why a waiting, ready or suspended job is not executing.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2236,6 +2317,9 @@ pub struct RunSummary {
     /// The error of `last_failure`, truncated to 512 bytes.
     #[prost(string, tag = "5")]
     pub last_error: ::prost::alloc::string::String,
+    /// The line of `last_error` that says what went wrong.
+    #[prost(string, tag = "6")]
+    pub last_error_line: ::prost::alloc::string::String,
 }
 /// The result of a finished run.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2343,13 +2427,18 @@ pub struct ListJobsRequest {
     /// field and the next.
     #[prost(bool, tag = "31")]
     pub open_failures: bool,
-    /// Like `open_failures`, but lists only the runs of the problem with this `failure_group`.
+    /// Like `open_failures`, but lists only the runs of the problem with this `failure_group` or `failure_selection`.
     #[prost(string, tag = "32")]
     pub failure_group: ::prost::alloc::string::String,
     /// If true, restricts the results to runs that wait for an automatic retry. Use it with the waiting queue. A JobTracker
     /// that does not support feature level 17 ignores this field.
     #[prost(bool, tag = "33")]
     pub retrying: bool,
+    /// Restricts the results to jobs whose payload or params contain this text, ignoring case. At most 256 characters. Secret
+    /// params never match. Each page searches a bounded amount of input. An older JobTracker ignores this field in a gRPC
+    /// call, so check `input_searched` in the response.
+    #[prost(string, tag = "34")]
+    pub input_contains: ::prost::alloc::string::String,
 }
 /// A half-open time range.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2466,6 +2555,9 @@ pub struct ListJobsResponse {
     /// filter other than `node_group`.
     #[prost(uint64, optional, tag = "4")]
     pub total: ::core::option::Option<u64>,
+    /// True if the request had `input_contains`, and the JobTracker applied it.
+    #[prost(bool, tag = "5")]
+    pub input_searched: bool,
 }
 /// Request message for JobService.ListRuns.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2602,6 +2694,13 @@ pub struct Run {
     /// True if the run was at most once and its execution was lost or interrupted. Its work may or may not have happened.
     #[prost(bool, tag = "34")]
     pub outcome_unknown: bool,
+    /// The line of the most recent error that says what went wrong, without colours or control characters. Also set while
+    /// the run waits for a retry.
+    #[prost(string, tag = "35")]
+    pub error_line: ::prost::alloc::string::String,
+    /// The origin of the error that ended the run. Unset while the run is active, and if the TaskTracker reported none.
+    #[prost(message, optional, tag = "36")]
+    pub error_origin: ::core::option::Option<ErrorOrigin>,
 }
 /// The progress that a runner reports.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -16118,6 +16217,9 @@ pub struct ScheduleStatus {
     /// Whether the job needs attention.
     #[prost(enumeration = "ScheduleHealth", tag = "2")]
     pub health: i32,
+    /// True if no online TaskTracker could take the job's next run. This does not affect `health` until a run is due.
+    #[prost(bool, tag = "3")]
+    pub lacks_tasktracker: bool,
 }
 /// The result of applying a job definition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -17130,6 +17232,9 @@ pub struct SelectJobsResponse {
     /// True if the selection was truncated at the maximum of 100,000 ids.
     #[prost(bool, tag = "2")]
     pub more: bool,
+    /// True if the filter had `input_contains`, and the JobTracker applied it.
+    #[prost(bool, tag = "3")]
+    pub input_searched: bool,
 }
 /// Request message for SelectionService.ActOnJobs.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -17829,6 +17934,10 @@ pub struct SessionLimits {
     /// The time that a terminated execution has to stop before it is killed.
     #[prost(message, optional, tag = "4")]
     pub terminate_grace: ::core::option::Option<::prost_types::Duration>,
+    /// The maximum size of each string of an ErrorOrigin in bytes. Longer strings are truncated. It is 0 below feature
+    /// level 18, where a result must have no origin.
+    #[prost(uint32, tag = "5")]
+    pub error_origin_bytes_max: u32,
 }
 /// Rejects a Hello. The session is not attached.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -17985,6 +18094,10 @@ pub struct ExecutionResult {
     /// then records a RESEND entry.
     #[prost(bool, tag = "9")]
     pub resent: bool,
+    /// Where the exception of a failed execution was raised, if that is known. Send it only while
+    /// `SessionLimits.error_origin_bytes_max` is above 0, because the HTTP API of an older JobTracker rejects it.
+    #[prost(message, optional, tag = "10")]
+    pub error_origin: ::core::option::Option<ErrorOrigin>,
 }
 /// Acknowledges results that were committed or that arrived too late.
 #[derive(Clone, PartialEq, ::prost::Message)]

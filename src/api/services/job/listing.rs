@@ -70,7 +70,7 @@ async fn one_page(
         .await?;
     jobs.iter_mut().for_each(|job| run_progress::add(tracker, job.run.as_mut()));
     let next_page_token = next.map(|cursor| filters.token(&cursor)).unwrap_or_default();
-    Ok(pb::ListJobsResponse { jobs, next_page_token, read: mark, total })
+    Ok(pb::ListJobsResponse { jobs, next_page_token, read: mark, total, input_searched: false })
 }
 
 fn job(

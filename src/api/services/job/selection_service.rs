@@ -130,7 +130,11 @@ fn selected(selection: &BTreeSet<SelectedId>, more: bool) -> Response<pb::Select
         SelectedId::Job(job) => job.to_string(),
         SelectedId::Run(run) => run.to_string(),
     };
-    Response::new(pb::SelectJobsResponse { ids: selection.iter().map(id).collect(), more })
+    Response::new(pb::SelectJobsResponse {
+        ids: selection.iter().map(id).collect(),
+        more,
+        input_searched: false,
+    })
 }
 
 /// Validates a bulk request. All violations are reported before any operation is applied.

@@ -257,6 +257,7 @@ pub(crate) fn job(reasons: &WaitExplainer<'_>, view: &JobView) -> Result<pb::Sto
         summary: None,
         problems: Vec::new(),
         parent: spec.extension.parent.as_deref().map(pb::Parent::from),
+        ..pb::StoredJob::default()
     })
 }
 
@@ -299,6 +300,7 @@ fn run_summary(job: JobId, row: &RunSummaryRow) -> pb::RunSummary {
         last_success_time: row.last_success.map(timestamp),
         last_failure: row.last_failure.as_ref().map(recent_run),
         last_error: row.last_error.clone(),
+        last_error_line: String::new(),
     }
 }
 

@@ -76,6 +76,7 @@ async fn one_page(
             schedules.push(pb::ScheduleStatus {
                 job: Some(job),
                 health: health.schedule_health(&assessment).into(),
+                lacks_tasktracker: false,
             });
         }
         Ok((schedules, page.next))
