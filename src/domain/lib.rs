@@ -18,12 +18,15 @@ mod job;
 mod job_patch;
 mod names;
 mod notify_policy;
+#[doc(hidden)]
+pub mod presentation;
 mod redact;
 mod resubmission;
 mod retry;
 mod route;
 mod run_overrides;
 mod schedule;
+mod secret_mask;
 mod secret_params;
 mod spelling;
 mod time;
@@ -55,6 +58,8 @@ pub use retry::{Backoff, RetryPolicy};
 pub use route::{Labels, Route};
 pub use run_overrides::RunOverrides;
 pub use schedule::{CronSchedule, DstRule, MisfirePolicy, RepeatSchedule, Schedule};
+#[doc(hidden)]
+pub use secret_mask::SecretMask;
 pub use secret_params::SecretParams;
 pub use spelling::{edit_distance, nearest_name};
 pub use time::{Clock, Millis, SystemClock, Timestamp};

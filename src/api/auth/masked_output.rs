@@ -6,12 +6,10 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use raftsman_domain::{Action, ExecutionId, JobSpec, Outcome, RunId, redact_tokens};
+use raftsman_domain::{Action, ExecutionId, JobSpec, Outcome, RunId, SecretMask, redact_tokens};
 use raftsman_jobtracker::JobTracker;
 use raftsman_jobtracker::session_messages::{ExecutionResult, LogLines};
 use raftsman_state_machine::{BaseError, Tables};
-
-use super::secret_mask::SecretMask;
 
 const WITHHELD: &str = "[withheld, because the JobTracker could not read the job's secret params]";
 

@@ -9,7 +9,6 @@ pub(crate) mod masked_output;
 pub(crate) mod middleware;
 pub(crate) mod permissions;
 pub(crate) mod request_targets;
-mod secret_mask;
 mod submitter;
 pub(crate) mod tasktracker_scope;
 pub(crate) mod token_revocation;

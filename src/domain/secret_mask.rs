@@ -4,9 +4,10 @@
 //! recognised.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::ops::{Bound, Range};
 
-use raftsman_domain::SecretParams;
+use crate::SecretParams;
 
 /// It is shorter than anything that it replaces, so masked text stays within its size limit.
 const MASK: &str = "***";
@@ -17,7 +18,8 @@ const PART_BYTES_MIN: usize = 12;
 /// How the marker of the shell runner for omitted output begins and ends.
 const CUT_MARKER: (&str, &str) = ("[... ", " bytes cut ...]");
 
-pub(super) struct SecretMask {
+/// Finds the values of secret params in text. `Debug` prints none of them.
+pub struct SecretMask {
     /// The lines of all values, each followed by a line break.
     lines: String,
     /// Each value and each of its lines, as it is and with common kinds of escaping.
@@ -25,7 +27,7 @@ pub(super) struct SecretMask {
 }
 
 impl SecretMask {
-    pub(super) fn of(secrets: &SecretParams) -> SecretMask {
+    pub fn of(secrets: &SecretParams) -> SecretMask {
         let values = || secrets.reveal().values().map(|value| value.trim());
         let lines = || values().flat_map(str::lines).map(str::trim);
         let texts = values().chain(lines()).filter(|text| text.len() >= VALUE_BYTES_MIN);
@@ -36,7 +38,7 @@ impl SecretMask {
     }
 
     /// Values that overlap or touch become one mask, so that no part of either remains.
-    pub(super) fn apply(&self, text: &mut String) {
+    pub fn apply(&self, text: &mut String) {
         let mut found: Vec<_> = self.whole_values(text.as_bytes()).chain(self.cut_values(text)).collect();
         if found.is_empty() {
             return;
@@ -53,7 +55,7 @@ impl SecretMask {
     }
 
     /// Masks a result without changing its length, on which binary formats and the recognition of a cut result depend.
-    pub(super) fn overwritten(&self, result: &[u8]) -> Vec<u8> {
+    pub fn overwritten(&self, result: &[u8]) -> Vec<u8> {
         let mut masked = result.to_vec();
         self.whole_values(result).for_each(|range| masked[range].fill(b'*'));
         masked
@@ -121,6 +123,12 @@ impl SecretMask {
     }
 }
 
+impl fmt::Debug for SecretMask {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SecretMask").finish_non_exhaustive()
+    }
+}
+
 struct DecodedText {
     bytes: Vec<u8>,
     /// The position of each byte in the original text, followed by that text's length.
@@ -150,7 +158,7 @@ impl DecodedText {
     }
 }
 
-fn json_escape(text: &[u8]) -> Option<Escape> {
+pub(crate) fn json_escape(text: &[u8]) -> Option<Escape> {
     let length = match text {
         // A surrogate pair.
         [b'\\', b'u', b'd' | b'D', b'8'..=b'9' | b'a'..=b'b' | b'A'..=b'B', ..] => 12,
