@@ -40,8 +40,13 @@ class Script:
         ctx, name, typed = self._ctx, call.get("name", ""), _type_of(call)
         if call["op"] == "throw":
             raise RuntimeError(call["error"])
+        if call["op"] == "receive_any":
+            winner, payload = ctx.receive_any(call["signals"], typed.payload_type, timeout=call.get("timeout"), name=name)
+            return f"{winner}:{typed.describe(payload)}"
+        if call["op"] == "draining":
+            return str(ctx.draining).lower()
         operations: dict[str, Callable[[], Any]] = {
-            "once": lambda: ctx.once(name, lambda: self._effect(call), typed.payload_type),
+            "once": lambda: ctx.once(name, lambda: self._effect(call), typed.payload_type, cleanup=call.get("cleanup", False)),
             "save": lambda: ctx.save(name, typed.build(call.get("value"))),
             "load": lambda: ctx.load(name, typed.payload_type),
             "wait": lambda: ctx.wait(name, call["duration"]),
@@ -56,6 +61,7 @@ class Script:
             "hold": lambda: _hold(Path(call["file"])),
             "parallel": lambda: self._parallel(call["branches"], call.get("until")),
             "until_ending": lambda: self._until_ending(name),
+            "cursor_loop": lambda: self._cursor_loop(name, Path(call["file"])),
         }
         value = operations[call["op"]]()
         return None if value is None else typed.describe(value)
@@ -74,6 +80,16 @@ class Script:
         elif until != "started":
             for future in as_completed(futures) if until else futures:
                 future.result()
+
+    def _cursor_loop(self, name: str, file: Path) -> None:
+        row = self._ctx.load(name, int) or 0
+        while not file.exists():
+            self._report("effect", {"name": str(row)})
+            time.sleep(0.01)
+            row += 1
+            self._ctx.save(name, row)
+            if self._ctx.draining:
+                self._ctx.snooze(0)
 
     def _until_ending(self, name: str) -> None:
         with contextlib.suppress(Exception):

@@ -262,7 +262,7 @@ def finish(command: dict[str, Any]) -> bytes | None:
 def create_tracker(line: dict[str, Any]) -> TaskTracker:
     """Creates a TaskTracker with its jobs and schedules."""
     names = ("identity", "results_dir", "retry_undecodable", "reject_missing_fields", "schedule_set", "prune_after")
-    options = {name: line[name] for name in names if name in line}
+    options = {name: line[name] for name in (*names, "enforce_at_most_once") if name in line}
     options.update(concurrency=line.get("slots", 4), drain_timeout=seconds(line.get("drain_timeout"), 25))
     tracker = TaskTracker(line["node_group"], **options)
     if line.get("typed"):

@@ -13,5 +13,12 @@ DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 # The health check replaces a connection that a database restart has broken.
 DATABASES = {"default": dj_database_url.config(conn_max_age=600, conn_health_checks=True)}
 
-# With a schedule set, the cluster prunes a schedule that has been removed from the code.
-RAFTSMAN = {"NODE_GROUP": "django-shop", "CONCURRENCY": 4, "SCHEDULE_SET": "django-shop"}
+RAFTSMAN = {
+    "NODE_GROUP": "django-shop",
+    "CONCURRENCY": 4,
+    # With a schedule set, the cluster prunes a schedule that has been removed from the code.
+    "SCHEDULE_SET": "django-shop",
+    # A checkpoint is not atomic with the database, so a job must not store one inside a transaction.
+    "CHECKPOINTS_IN_TRANSACTION": "reject",
+    "ENFORCE_AT_MOST_ONCE": True,
+}

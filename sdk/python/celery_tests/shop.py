@@ -60,6 +60,8 @@ def act(task, name, ending="return", hold=False):
         raise Declined("the card", 51)
     if ending == "hold the GIL" and starts == 1:
         ctypes.PyDLL(None).sleep(15)
+    if ending == "freeze":
+        ctypes.PyDLL(None).sleep(3600)
     if ending == "shut down":
         raise WorkerShutdown
     if ending == "chdir":

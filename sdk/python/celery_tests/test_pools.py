@@ -98,6 +98,16 @@ def test_a_busy_worker_keeps_its_lease_but_a_suspended_one_loses_it(site, pool):
     site.kill(worker)
 
 
+def test_a_frozen_worker_loses_its_tasks_after_the_time_limit(site):
+    site.configure("broker_transport_options = {'heartbeat_time_limit': 2}")
+    worker = site.worker("--pool", "threads", "-c", "1")
+    result = late.delay("frozen", "freeze")
+    wait_until(lambda: site.starts("frozen"))
+    site.wait_for_state(result.id, "READY")
+    assert worker.output().count("(heartbeat_time_limit)") == 1
+    site.kill(worker)
+
+
 @pytest.mark.parametrize("pool", POOLS)
 def test_a_task_that_raises_worker_shutdown_ends(site, pool):
     site.worker("--pool", pool, "-c", "1")

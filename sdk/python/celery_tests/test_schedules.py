@@ -62,6 +62,25 @@ def test_a_dry_run_an_invalid_entry_and_a_purge_change_no_schedule(site):
 
 
 @pytest.mark.quick
+def test_a_purge_ends_the_backlog_of_a_schedule(site):
+    site.configure(TICK.replace("1}", "0.05}") + "beat_schedule['paused'] = {'task': 'shop.tick', 'schedule': 3600}")
+    site.celery("raftsman", "sync")
+    site.operate("suspend", "paused")
+    site.operate("trigger", "paused")
+    wait_until(lambda: site.count("ready") >= 5)
+
+    def runs():
+        return site.cluster.get(f"/v1/jobs/{site.job('tick')['job_id']}/runs?page_size=1000")["runs"]
+
+    queued = {run["run_id"] for run in runs()}
+    purged = site.app.control.purge()
+    ended = {run["run_id"] for run in runs() if run["state"] == "SKIPPED" and run.get("error")}
+    assert queued <= ended and purged == len(ended)
+    wait_until(lambda: runs()[-1]["state"] == "READY", "the schedule continues")
+    assert "NOT_SUSPENDED" not in site.cluster.command("job", "resume", site.job("paused")["job_id"], "-o", "json")
+
+
+@pytest.mark.quick
 def test_inexact_entries_are_reported(site, monkeypatch):
     for reason, entry in {
         "both the day": {"schedule": crontab(0, 0, "mon", "1-7")},

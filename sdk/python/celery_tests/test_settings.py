@@ -57,6 +57,13 @@ def test_only_a_worker_checks_the_version(site, monkeypatch, caplog):
         site.app.WorkController(pool="solo")
 
 
+@pytest.mark.parametrize("limit", [0, "10m", True])
+def test_an_invalid_heartbeat_time_limit(site, limit):
+    site.configure(f"broker_transport_options = {{'heartbeat_time_limit': {limit!r}}}")
+    with pytest.raises(SystemExit, match="use a positive number of seconds"):
+        site.app.WorkController(pool="threads")
+
+
 def test_an_unknown_exchange_type(site):
     site.configure("task_default_exchange_type = 'headers'")
     with pytest.raises(ImproperlyConfigured, match="use direct, topic or fanout"):

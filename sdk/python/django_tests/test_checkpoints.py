@@ -1,5 +1,6 @@
 """Checkpoints inside transactions: a run either has all its rows, or does not succeed."""
 
+import contextlib
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -8,6 +9,7 @@ from django.db import connection, connections, transaction
 from raftsman import JobContext, TaskTracker
 from raftsman.django import get_client, submit_via_outbox
 from raftsman.django.models import OutboxJob
+from raftsman.testing import run_job
 from support import TIMEOUT
 
 
@@ -109,3 +111,59 @@ def test_next_execution_detects_a_crash_before_the_commit(unique, monkeypatch, f
         assert "did not confirm the commit around checkpoint 'row'" in handle.wait(TIMEOUT).error
         handle.retry(from_start=from_start)
         assert (handle.wait(TIMEOUT).state, OutboxJob.objects.count()) == ("SUCCEEDED", int(from_start))
+
+
+def run_in_mode(mode, function, **options):
+    tracker = TaskTracker(checkpoints_in_transaction=mode)
+    return run_job(tracker, tracker.job("work")(function), **options)
+
+
+@contextlib.contextmanager
+def transaction_of_a_test():
+    with transaction.atomic():
+        yield
+        transaction.set_rollback(True)
+
+
+@pytest.mark.parametrize("around", [contextlib.nullcontext, transaction_of_a_test])
+def test_reject_fails_before_the_work_and_only_inside_the_jobs_transaction(around):
+    def right(ctx):
+        ctx.once("row", transaction.atomic(write))
+        with transaction.atomic():
+            ctx.load("position")
+        ctx.save("position", 1)
+
+    with around():
+        for wrong in (lambda ctx: ctx.once("row", pytest.fail), lambda ctx: ctx.save("row", 1)):
+            failed = run_in_mode("reject", transaction.atomic(wrong))
+            assert (failed.outcome, failed.checkpoints) == ("EXECUTE_FAILED", {})
+            assert "checkpoint 'row' is inside a transaction of database 'default'" in failed.error
+        assert run_in_mode("reject", right).outcome == "EXECUTE_SUCCESS"
+
+
+@pytest.mark.parametrize(("mode", "stored"), [("store", ["sent"]), ("auto", [])])
+def test_only_store_keeps_a_cursor_after_a_rollback(mode, stored):
+    @transaction.atomic
+    def job(ctx):
+        ctx.load("sent")
+        write()
+        ctx.save("sent", 1)
+        raise OSError
+
+    failed = run_in_mode(mode, job)
+    assert (failed.outcome, list(failed.checkpoints), OutboxJob.objects.count()) == ("EXECUTE_EXCEPTION", stored, 0)
+
+
+@pytest.mark.parametrize("mode", ["store", "auto"])
+def test_save_reports_a_stop_only_after_the_commit(mode):
+    hooks = []
+
+    def job(ctx):
+        with transaction.atomic():
+            cursor(ctx)
+            transaction.on_commit(lambda: hooks.append("called"))
+        ctx.save("row", 2)
+        ctx.save("row", 3)
+
+    stopped = run_in_mode(mode, job, cancelled=True)
+    assert (stopped.checkpoints["row"].value(), OutboxJob.objects.count(), hooks) == (2, 1, ["called"])

@@ -29,6 +29,7 @@ def test_project_passes_the_checks_and_needs_no_migration():
         ({"node_group": "a"}, "Did you mean 'NODE_GROUP'?"),
         ({"CONCURRENCY": "4"}, "E002 RAFTSMAN['CONCURRENCY'] has an invalid value of type str. Use an integer"),
         ({"POOL": "prefork"}, "Use 'threads' or 'processes'."),
+        ({"CHECKPOINTS_IN_TRANSACTION": "never"}, "Use 'auto' or 'store' or 'reject'."),
         ({"MAX_MEMORY_PER_CHILD": "much"}, "512MiB"),
         ({"JOB_MODULES": "library.reports"}, "Use a list of strings."),
         ({"OUTBOX_DATABASES": ["replica"]}, "E003 RAFTSMAN['OUTBOX_DATABASES'] has the unknown database 'replica'."),
@@ -105,3 +106,10 @@ def test_each_node_group_of_a_worker_gets_the_settings_and_its_own_schedule_set(
 def test_guide_lists_every_key():
     guide = Path("django.md").read_text()
     assert [key for key in KEYS if f"`{key}`" not in guide] == []
+
+
+def test_at_most_once_is_enforced_for_a_task_that_is_submitted_by_name(unique):
+    with override_settings(RAFTSMAN={"ENFORCE_AT_MOST_ONCE": True}):
+        [tracker] = load_trackers([unique])
+    assert run_job(tracker, "library.tasks.pay").at_most_once
+    assert not run_job(tracker, "library.tasks.add", {"args": [1]}).at_most_once

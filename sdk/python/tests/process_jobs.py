@@ -28,6 +28,16 @@ class Announce(Middleware):
 tracker = TaskTracker("processes", pool="processes", concurrency=1, middleware=[Announce()])
 retained: list[bytes] = []
 tenant = contextvars.ContextVar("tenant", default="nobody")
+
+
+@tracker.job("until_draining")
+def until_draining(ctx: JobContext) -> bool:
+    ctx.log("INFO", f"draining: {ctx.draining}")
+    while not ctx.draining:
+        ctx.sleep(0.01)
+    return ctx.cancelled
+
+
 background: list[asyncio.Task[None]] = []
 
 

@@ -98,34 +98,7 @@ def test_an_async_job_resumes_and_its_once_calls_overlap() -> None:
         run(job, resume=last)
 
 
-def test_a_once_outlasts_the_cancellation_by_a_failed_sibling() -> None:
-    effects = list[int]()
-
-    async def job(ctx: JobContext) -> None:
-        started, cancelled = asyncio.Event(), asyncio.Event()
-
-        async def send() -> None:
-            effects.append(1)
-            started.set()
-            await cancelled.wait()
-
-        sending = asyncio.ensure_future(ctx.once_async("a", send))
-        await started.wait()
-        for _ in range(2):  # Nested task groups can cancel a task repeatedly. Python 3.9 has none.
-            sending.cancel()
-            await asyncio.sleep(0)
-        cancelled.set()
-        await asyncio.wait([sending])
-        assert sending.cancelled()
-        await ctx.once_async("a", send)
-
-    run(job).result()
-    assert effects == [1]
-
-
-def test_a_hung_once_is_cancelled_and_frees_its_name(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftsman._runtime._execution.GRACE_DEFAULT", 0.05)
-
+def test_a_hung_once_is_cancelled_and_frees_its_name() -> None:
     async def job(ctx: JobContext) -> None:
         with contextlib.suppress(asyncio.TimeoutError):
             await asyncio.wait_for(ctx.once_async("a", asyncio.Event().wait), 0.01)
@@ -217,17 +190,6 @@ def test_the_timeout_of_wait_for_becomes_that_of_its_receive() -> None:
     parked = run(job)
     assert run(job, resume=parked).result() == "not paid"
     assert run(job, resume=parked, signals=[("paid", 5)]).result() == 5
-
-
-if sys.version_info >= (3, 11):
-
-    @pytest.mark.parametrize(("timeout", "warnings"), [(None, 1), (60, 0)])
-    def test_a_receive_that_relies_on_asyncio_timeout_logs_a_warning(timeout: int | None, warnings: int) -> None:
-        async def job(ctx: JobContext) -> None:
-            async with asyncio.timeout(3600):
-                await ctx.receive_async("paid", timeout=timeout)
-
-        assert sum("cannot wake" in line.text for line in run(job).logs) == warnings
 
 
 def test_a_race_of_receives_keeps_its_winner() -> None:

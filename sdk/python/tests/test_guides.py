@@ -15,6 +15,7 @@ import pytest
 import raftsman
 from raftsman import JobClient, NotApplied, Rejected, TaskTracker
 from raftsman.dev import DevCluster
+from raftsman.testing import run_job
 from workers import TIMEOUT
 
 DOCS = Path(__file__).parent.parent / "docs"
@@ -52,12 +53,27 @@ def test_middleware_guide(raftsman_cluster: DevCluster) -> None:
         assert guide["client"].submit(whose).result(TIMEOUT) == "acme"
 
 
+def stop_current_job() -> None:
+    job = raftsman.current_job()
+    assert job is not None
+    job._stop.set()
+    job.sleep(TIMEOUT)
+
+
 def test_checkpoints_guide(raftsman_cluster: DevCluster) -> None:
     tracker, client = TaskTracker("checkpoints-guide"), JobClient(node_group="checkpoints-guide")
     imports = "from dataclasses import dataclass; from raftsman.testing import run_job"
-    services = {"pay": lambda order_id, key: f"charge {order_id}", "ship": "{} for {}".format}
+    services: dict[str, Any] = {"pay": lambda order_id, key: f"charge {order_id}", "ship": "{} for {}".format}
+    stored, released = list[int](), list[str]()
+    services.update(read_rows=lambda start, limit: range(250)[start : start + limit], store_rows=stored.extend)
+    services.update(rent_machine=lambda: "m1", render_on=lambda _: stop_current_job(), release_machine=released.append)
     guide = execute([imports, *blocks("checkpoints.md")], tracker=tracker, client=client, **services)
     guide["test_fulfil"]()
+    guide["test_import_continues_after_a_deploy"]()
+    run_job(tracker, "video.render")
+    assert (stored, released) == (list(range(250)), ["m1"])
+    assert run_job(tracker, "refund.review", signals=[("rejected", "too late")]).result() == "rejected: too late"
+    assert run_job(tracker, "refund.review", resume=run_job(tracker, "refund.review")).result() == "expired"
     with tracker:
         assert guide["job"].result(TIMEOUT) == "charge 7 for A1"
     assert guide["job"].info().run.has_checkpoints

@@ -1,11 +1,15 @@
 """A program written against the Python SDK of release d6990772. RAFTSMAN_ADDR names an empty cluster."""
 
+import asyncio
 from dataclasses import dataclass
 
 from raftsman import JobClient, JobContext, SignalTimeout, Steps, TaskTracker, bind
 
 tracker = TaskTracker(concurrency=4, retry_undecodable=True, reject_missing_fields=True)
 charges: list[str] = []
+bookings: list[str] = []
+#: One session for each task, as a task-scoped database session has.
+sessions: dict[object, list[str]] = {}
 
 
 @dataclass
@@ -37,6 +41,29 @@ def weigh(parcel: Parcel) -> int:
     return parcel.grams
 
 
+async def book(carrier: str, seconds: float) -> str:
+    await asyncio.sleep(seconds)
+    bookings.append(carrier)
+    return carrier
+
+
+@tracker.job("ship")
+async def ship(ctx: JobContext) -> str:
+    try:
+        return await asyncio.wait_for(ctx.once_async("preferred", lambda: book("slow", 5), str), 0.1)
+    except asyncio.TimeoutError:
+        return await ctx.once_async("fallback", lambda: book("fast", 0), str)
+
+
+@tracker.job("record")
+async def record(ctx: JobContext) -> list[str]:
+    async def insert() -> None:
+        sessions.setdefault(asyncio.current_task(), []).append("row")
+
+    await ctx.once_async("insert", insert)
+    return sessions.pop(asyncio.current_task(), [])
+
+
 def main() -> None:
     client = JobClient()
     order = client.submit(bind(fulfil, 950, customer="Ann"), task_id="order")
@@ -48,6 +75,10 @@ def main() -> None:
     workflow = client.submit(Steps().then(None, signal="packed").add(weigh, payload_from="packed", at_most_once=True))
     workflow.signal("packed", Parcel(40))
     assert workflow.result() == 40
+    assert client.submit(ship).result() == "fast"
+    assert bookings == ["fast"]
+    assert client.submit(record).result() == ["row"]
+    assert not sessions
     assert client.submit("poll", every="1h", fixed_delay=True).cancel() == "CANCELLED"
 
 

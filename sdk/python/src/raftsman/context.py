@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import inspect
 import logging
 import threading
@@ -16,6 +17,7 @@ from ._encoding import _serialization
 from ._encoding._time_format import Duration, parse_timestamp
 from ._runtime._job_log import JobLogBuffer, current
 from ._support._open_calls import Wait
+from ._support._uninterrupted import finish_then_cancel
 from ._support._wait_for import enclosing_timeout
 from .items import Input
 from .steps import StepRef, step_name
@@ -23,6 +25,7 @@ from .steps import StepRef, step_name
 if TYPE_CHECKING:
     from ._runtime._checkpoints import Checkpoints
     from ._runtime._step_channel import StepChannel
+    from ._runtime._transactions import TransactionMode
 
 T = TypeVar("T")
 
@@ -70,12 +73,14 @@ class JobContext:
     """The context of one execution, which is passed to the job's function."""
 
     _progress: tuple[int, int] | None = None
+    #: The settings `interrupt` and `checkpoints_in_transaction` of the job's function.
+    _is_interruptible = True
+    _transaction_mode: TransactionMode = "auto"
 
     def __init__(self, push: dict[str, Any], log_buffer: JobLogBuffer) -> None:
         self._push, self._job_log = push, log_buffer
         self._stop = threading.Event()
-        #: For how many seconds, and until which monotonic time at the latest, a running `once` delays its cancellation.
-        self._once_grace, self._once_deadline = 0.0, float("inf")
+        self._is_draining: Callable[[], bool] = lambda: False
         #: The id of the thread that runs the job's function.
         self._thread = 0
         self._reason = ""
@@ -199,36 +204,46 @@ class JobContext:
                 yield item
 
     @overload
-    def once(self, name: str, function: Callable[[], object], returns: type[T]) -> T: ...
+    def once(self, name: str, function: Callable[[], object], returns: type[T], *, cleanup: bool = False) -> T: ...
     @overload
-    def once(self, name: str, function: Callable[[], object], returns: Any = None) -> Any: ...
-    def once(self, name: str, function: Callable[[], object], returns: Any = None) -> Any:
+    def once(self, name: str, function: Callable[[], object], returns: Any = None, *, cleanup: bool = False) -> Any: ...
+    def once(self, name: str, function: Callable[[], object], returns: Any = None, *, cleanup: bool = False) -> Any:
         """Calls `function` and stores its result under `name`, unless an earlier execution of the run has stored one.
 
         It always returns the stored value, decoded as `returns`. That defaults to the function's declared return type, and
         for a lambda to parsed JSON. An exception stores nothing. A crash before the commit repeats the function, so pass
         `checkpoint_key(name)` to the system that it changes. The function must not wait, snooze or emit. After a stop
-        request, it is not started and the call raises `Stopped`.
+        request, it is not started and the call raises `Stopped`, unless `cleanup` is true.
         """
-        return self._checkpoints().once(name, function, returns)
+        return self._checkpoints().once(name, function, returns, cleanup=cleanup)
 
     @overload
-    async def once_async(self, name: str, function: Callable[[], object], returns: type[T]) -> T: ...
+    async def once_async(self, name: str, function: Callable[[], object], returns: type[T], *, cleanup: bool = False) -> T: ...
     @overload
-    async def once_async(self, name: str, function: Callable[[], object], returns: Any = None) -> Any: ...
-    async def once_async(self, name: str, function: Callable[[], object], returns: Any = None) -> Any:
-        """Like `once`, for async jobs. It awaits the function's result if that is awaitable."""
-        return await self._checkpoints().once_async(name, function, returns)
+    async def once_async(
+        self, name: str, function: Callable[[], object], returns: Any = None, *, cleanup: bool = False
+    ) -> Any: ...
+    async def once_async(self, name: str, function: Callable[[], object], returns: Any = None, *, cleanup: bool = False) -> Any:
+        """Like `once`, for async jobs. It awaits the function's result in the caller's task if that is awaitable.
+
+        A stop request waits for the work, for most of the grace period. The job's own timeouts and task groups cancel it at
+        once, and it may then run again.
+        """
+        return await self._checkpoints().once_async(name, function, returns, cleanup=cleanup)
 
     def save(self, name: str, value: Any) -> None:
-        """Replaces the cursor `name`, and returns after the commit. The value is encoded like a result."""
+        """Replaces the cursor `name`, and returns after the commit. The value is encoded like a result.
+
+        After a stop request, it stores the cursor and then raises `Stopped`. It does not raise if the job has already seen the
+        request, has `interrupt=False` or is at most once, nor inside `once` or a Django transaction.
+        """
         checkpoints = self._checkpoints()
         checkpoints.save(name, checkpoints.encode(name, value))
 
     async def save_async(self, name: str, value: Any) -> None:
-        """Like `save`, for async jobs."""
+        """Like `save`, for async jobs. A cancellation takes effect when the cursor is stored."""
         checkpoints = self._checkpoints()
-        await asyncio.to_thread(checkpoints.save, name, checkpoints.encode(name, value))
+        await finish_then_cancel(functools.partial(checkpoints.save, name, checkpoints.encode(name, value)))
 
     @overload
     def load(self, name: str, returns: type[T]) -> T | None: ...
@@ -275,8 +290,7 @@ class JobContext:
         After `timeout` (default: 366 days), it raises `SignalTimeout`. Either outcome is stored as the checkpoint `name`, which
         defaults to `signal`. A loop must pass a new name each time.
         """
-        checkpoints = self._checkpoints()
-        return checkpoints.payload(checkpoints.wait(Wait.receive(name, signal, timeout)), signal, returns)
+        return self._checkpoints().receive(Wait.receive(name, signal, timeout), returns)[1]
 
     @overload
     async def receive_async(
@@ -291,7 +305,43 @@ class JobContext:
     ) -> Any:
         """Like `receive`, for async jobs. The timeout of an `asyncio.wait_for` directly around it also applies."""
         limit = enclosing_timeout(inspect.currentframe())
-        return await self._checkpoints().receive_async(Wait.receive(name, signal, timeout), returns, limit)
+        return (await self._checkpoints().receive_async(Wait.receive(name, signal, timeout), returns, limit))[1]
+
+    @overload
+    def receive_any(
+        self, signals: Iterable[str], returns: type[T], *, timeout: Duration | None = None, name: str | None = None
+    ) -> tuple[str, T]: ...
+    @overload
+    def receive_any(
+        self, signals: Iterable[str], returns: Any = Any, *, timeout: Duration | None = None, name: str | None = None
+    ) -> tuple[str, Any]: ...
+    def receive_any(
+        self, signals: Iterable[str], returns: Any = Any, *, timeout: Duration | None = None, name: str | None = None
+    ) -> tuple[str, Any]:
+        """Like `receive`, for the first of several signals. Returns its name and its payload.
+
+            signal, comment = ctx.receive_any(["approved", "rejected"], str, timeout="3 days")
+
+        `returns` is one type, or a dictionary of types by signal. Every execution of the run gets the same outcome, and the
+        other signals stay unread. `name` defaults to the sorted signals, joined by `+`. It needs feature level 17.
+        """
+        checkpoints = self._checkpoints()
+        return checkpoints.receive(checkpoints.choice(signals, name, timeout), returns)
+
+    @overload
+    async def receive_any_async(
+        self, signals: Iterable[str], returns: type[T], *, timeout: Duration | None = None, name: str | None = None
+    ) -> tuple[str, T]: ...
+    @overload
+    async def receive_any_async(
+        self, signals: Iterable[str], returns: Any = Any, *, timeout: Duration | None = None, name: str | None = None
+    ) -> tuple[str, Any]: ...
+    async def receive_any_async(
+        self, signals: Iterable[str], returns: Any = Any, *, timeout: Duration | None = None, name: str | None = None
+    ) -> tuple[str, Any]:
+        """Like `receive_any`, for async jobs. The timeout of an `asyncio.wait_for` directly around it also applies."""
+        checkpoints, limit = self._checkpoints(), enclosing_timeout(inspect.currentframe())
+        return await checkpoints.receive_async(checkpoints.choice(signals, name, timeout), returns, limit)
 
     def snooze(self, delay: Duration) -> NoReturn:
         """Raises `Parked`, and the function restarts after `delay`. Unlike `Later`, this uses no retry."""
@@ -379,6 +429,14 @@ class JobContext:
         if self._stop.is_set():
             self._stop_observed = True
         return self._stop_observed
+
+    @property
+    def draining(self) -> bool:
+        """Whether the worker is shutting down, or an operator has drained it. This does not stop the job.
+
+        A job that has just saved its cursor can call `snooze(0)`, and then continues on another worker without repeating work.
+        """
+        return self._is_draining()
 
     @property
     def stop_reason(self) -> str:

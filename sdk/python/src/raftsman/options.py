@@ -165,6 +165,8 @@ class Job:
         if callable(kind):
             kind, payload = prepare_payload(kind, payload, options)
         self.kind, self.payload, self.options = kind, payload, options
+        #: The kind as the caller gave it, for error messages. Middleware sees only its name.
+        self._given_kind: object = self._bound or kind
 
 
 def resolve_kind(kind: Kind) -> tuple[str, JobOptions]:
@@ -218,22 +220,27 @@ _ALTERNATIVES: tuple[dict[str, tuple[str, ...]], ...] = (
 )
 
 
-def check_option_names(options: Iterable[str], known: type, subject: str) -> None:
-    """@private Raises `TypeError` for an option that the TypedDict `known` does not have."""
+def check_option_names(options: Iterable[str], known: type, subject: str, kind: object = None) -> None:
+    """@private Raises `TypeError` for an option that the TypedDict `known` does not have. It may be an argument for `kind`."""
     unknown = [name for name in options if name not in known.__annotations__]
-    if unknown:
-        suggestions = difflib.get_close_matches(unknown[0], known.__annotations__, 1)
-        hint = f"; did you mean {suggestions[0]!r}?" if suggestions else ""
-        raise TypeError(f"unknown {subject} option {unknown[0]!r}{hint}")
+    if not unknown:
+        return
+    signature = None if isinstance(kind, BoundJob) else getattr(kind, "__raftsman_signature__", None)
+    arguments = [name for name in unknown if signature and signature.has_parameter(name)]
+    hints = [f"did you mean {name!r}?" for name in difflib.get_close_matches(unknown[0], known.__annotations__, 1)]
+    if arguments or (signature and signature.takes_any_key):
+        call = ", ".join([getattr(kind, "__name__", "function"), *(f"{name}=..." for name in arguments or unknown)])
+        hints = [f"to pass arguments, use raftsman.bind({call}) in place of the function", *([] if arguments else hints)]
+    raise TypeError("; ".join([f"unknown {subject} option {(arguments or unknown)[0]!r}", *hints]))
 
 
-def encode_options(options: JobOptions) -> dict[str, Any]:
+def encode_options(options: JobOptions, kind: object = None) -> dict[str, Any]:
     """Converts options to fields of the API's `Job`. Options that were not given produce no field."""
     values: dict[str, Any] = dict(options)
     job = {name: values[name] for name in _PASS_THROUGH if name in values}
     if len(job) == len(values) and "tags" not in job:  # Most jobs have no option that needs converting.
         return job
-    check_option_names(options, JobOptions, "job")
+    check_option_names(options, JobOptions, "job", kind)
     job.update(
         {name: format_duration(values[name]) for name in ("run_timeout", "start_deadline", "misfire_after") if name in values}
     )

@@ -110,7 +110,7 @@ class Step:
     """
 
     def __init__(self, kind: Kind | Steps | None, payload: Any = _INHERITED, **options: Unpack[StepOptions]) -> None:
-        check_option_names(options, StepOptions, "step")
+        check_option_names(options, StepOptions, "step", kind)
         if isinstance(kind, BoundJob) and payload is _INHERITED:
             payload = None
         if payload is not _INHERITED:

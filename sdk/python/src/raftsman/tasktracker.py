@@ -13,6 +13,7 @@ from ._encoding._time_format import Duration
 from ._runtime._hooks import Hook, check_hook
 from ._runtime._job_function import JobFunction, RetryOn
 from ._runtime._schedules import check_pruning
+from ._runtime._transactions import TRANSACTION_MODES, TransactionMode
 from ._runtime._worker import DEFAULT_LOG_FORMAT, Worker
 from ._support import _aliases
 from .middleware import Middleware, check_middleware
@@ -49,6 +50,8 @@ class _Settings(TypedDict, total=False):
     prune_after: Duration | None
     retry_undecodable: bool
     reject_missing_fields: bool
+    enforce_at_most_once: bool
+    checkpoints_in_transaction: TransactionMode
 
 
 class TaskTracker(Worker):
@@ -75,6 +78,10 @@ class TaskTracker(Worker):
     and `every` are not submitted. With a `schedule_set`, which names the application, the cluster cancels the schedules that
     none of its workers has declared for `prune_after` (default: 10 minutes). `retry_undecodable` and `reject_missing_fields`
     are the defaults for `job`.
+
+    With `enforce_at_most_once`, a function that is declared with `at_most_once=True` never starts twice for one run, even if
+    its job was submitted by name. `checkpoints_in_transaction` applies to `once` and `save` in an open Django transaction:
+    `"reject"` fails the run, `"store"` stores them immediately, and `"auto"` lets a cursor wait for the commit.
 
     With threads, a job that is blocked in a call into C cannot be stopped. About 30 seconds after its run timeout, its slot
     is replaced. With more than `blocked_max` such jobs (default: `concurrency`), the TaskTracker becomes unhealthy, drains and
@@ -106,7 +113,13 @@ class TaskTracker(Worker):
         prune_after: Duration | None = None,
         retry_undecodable: bool = False,
         reject_missing_fields: bool = False,
+        enforce_at_most_once: bool = False,
+        checkpoints_in_transaction: TransactionMode = "auto",
     ) -> None:
+        if checkpoints_in_transaction not in TRANSACTION_MODES:
+            raise ValueError(
+                f"invalid checkpoints_in_transaction {checkpoints_in_transaction!r}; use 'auto', 'store' or 'reject'"
+            )
         self.node_group: str = node_group
         super().__init__(
             [self],
@@ -125,6 +138,7 @@ class TaskTracker(Worker):
         self.labels = dict(labels or {})
         self._middleware, self._access = check_middleware(middleware), access
         self._retry_undecodable, self._reject_missing_fields = retry_undecodable, reject_missing_fields
+        self._enforce_at_most_once, self._transaction_mode = enforce_at_most_once, checkpoints_in_transaction
         self._functions: dict[str | None, JobFunction] = {}
         self._defaults: dict[str, JobOptions] = {}
         self._schedules: dict[str, Job] = {}
@@ -188,6 +202,8 @@ class TaskTracker(Worker):
                 retry_on=retry_on,
                 retry_undecodable=self._retry_undecodable if retry_undecodable is None else retry_undecodable,
                 reject_missing_fields=self._reject_missing_fields if reject_missing_fields is None else reject_missing_fields,
+                enforce_at_most_once=self._enforce_at_most_once,
+                transaction_mode=self._transaction_mode,
             )
             self._functions[kind].is_at_most_once = bool(defaults.get("at_most_once"))
             if kind is not None:
@@ -253,7 +269,7 @@ class TaskTracker(Worker):
             raise TypeError("the schedule of a workflow needs a name; pass name=...")
         if name in self._schedules:
             raise ValueError(f"two schedules have the name {name!r}; give each its own with name=...")
-        encode_options(options)  # Reports a wrong option at the line that has it.
+        encode_options(options, job)  # Reports a wrong option at the line that has it.
         self._schedules[name] = Job(job, payload, **merge_options(options, {"task_id": name, "on_conflict": "REPLACE"}))
 
     def _schedules_with_defaults(self) -> dict[str, Job]:

@@ -93,6 +93,7 @@ class _RunOptions(JobOptions, total=False):
     attempt: int
     inputs: Sequence[Input]
     cancelled: bool
+    draining: bool
     resume: JobRun
     signals: Sequence[tuple[str, Any]]
 
@@ -102,9 +103,9 @@ def run_job(tracker: TaskTracker, job: Kind, payload: Any = None, **options: Unp
 
         assert run_job(tracker, ship, Order(7), params={"dock": "3"}).result() == "label 7"
 
-    It takes the `JobOptions` and five more. `attempt` is the attempt's number (default: 1). `inputs` is what `ctx.inputs`
-    returns. With `cancelled=True`, the job has been asked to stop from the start. Options that only the cluster acts on, such
-    as retries, timeouts and gates, have no effect.
+    It takes the `JobOptions` and six more. `attempt` is the attempt's number (default: 1). `inputs` is what `ctx.inputs`
+    returns. With `cancelled=True`, the job has been asked to stop from the start, and `draining` sets `ctx.draining`. Options
+    that only the cluster acts on, such as retries, timeouts and gates, have no effect.
 
     `signals` are pairs of a name and a payload. `resume` continues an earlier `JobRun` with its checkpoints, as if its wait had
     passed: a pending `receive` gets one of the signals, or otherwise times out.
@@ -143,6 +144,7 @@ class _Harness:
         signals: Sequence[tuple[str, Any]] = (),
         inputs: Sequence[Input] = (),
         cancelled: bool = False,
+        draining: bool = False,
         **options: Unpack[JobOptions],
     ) -> None:
         spec = _submit.encode_job(_submit.resolve_job(Job(job, payload, **options), tracker.node_group, "test"))
@@ -161,6 +163,7 @@ class _Harness:
         self._emitted: list[dict[str, Any]] = []
         open_channel = functools.partial(_MemoryChannel, inputs, self._emitted, self._memory)
         self.execution = Execution(push, function, JobLogBuffer(lambda: None), (RESULT_BYTES_MAX, ERROR_BYTES_MAX), open_channel)
+        self.execution.job._is_draining = lambda: draining
         if cancelled:
             self.execution.request_stop(StopCause.TERMINATED, StopCause.TERMINATED.value)
 

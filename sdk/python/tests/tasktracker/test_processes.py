@@ -270,3 +270,11 @@ def test_a_child_reads_checkpoints_and_survives_parking(worker: Worker) -> None:
     assert worker.result(execution)["action"] == "EXECUTE_LATER"
     assert {"execution": str(execution), "done": 4, "total": 9} in worker.leader.progress
     assert is_running(int(worker.lines(execution)[0]))
+
+
+def test_a_job_in_a_child_sees_the_drain(tmp_path: Path) -> None:
+    with worker_command(tmp_path, TARGET) as worker:
+        execution = worker.push("until_draining")
+        wait_until(lambda: "draining: False" in worker.lines(execution))
+        worker.process.send_signal(signal.SIGTERM)
+        assert worker.result(execution)["result"] == "false"

@@ -359,3 +359,18 @@ def test_an_unfit_typed_dict_gets_one_warning(caplog: pytest.LogCaptureFixture) 
 
     assert [run(weigh, {"grams": grams}).result() for grams in (19.99, 0.5)] == ["19.99", "0.5"]
     assert caplog.text.count("does not fit Parcel") == 1
+
+
+def test_arguments_in_place_of_options_name_bind() -> None:
+    tracker = TaskTracker()
+
+    @tracker.job("add")
+    def add(a: int, b: int) -> int:
+        return a + b
+
+    mistaken: Any = {"a": 1, "b": 2}
+    for call in (JobClient().submit, Step, functools.partial(tracker.cron, expression="@daily")):
+        with pytest.raises(TypeError, match=r"option 'a'; to pass arguments, use raftsman.bind\(add, a=..., b=...\) in place of"):
+            call(add, **mistaken)
+    with pytest.raises(TypeError, match=r"option 'max_retrys'; did you mean 'max_retries'\?$"):
+        JobClient().submit(add, max_retrys=1)  # type: ignore[call-overload]

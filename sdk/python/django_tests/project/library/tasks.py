@@ -23,6 +23,11 @@ def add(a, b=0):
     return a + b
 
 
+@task(job_options={"at_most_once": True})
+def pay():
+    return "paid"
+
+
 @task
 def identity(value):
     return value

@@ -29,6 +29,7 @@ CHECKPOINTS_LEVEL = 16
 PLANS_LEVEL = 17
 #: The reasons with which a JobTracker rejects a call that it, or its cluster, is too old for.
 UNSUPPORTED_REASONS = ("PATH_UNKNOWN", "NODE_BEHIND")
+UPGRADE_ADVICE = "upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`"
 #: Most jobs have only these fields, which every level supports.
 _PLAIN_FIELDS = frozenset(
     ("kind", "node_group", "task_id", "payload", "payload_base64", "content_type", "params", "priority", "retry", "trace")
@@ -154,5 +155,4 @@ def read_level() -> Operation[int]:
 
 def level_error(feature: str) -> Conflict:
     """Returns the error for a feature that the cluster does not support yet."""
-    fix = "upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`"
-    return Conflict(f"the cluster's feature level is too low for {feature}; {fix}", reason="NODE_BEHIND")
+    return Conflict(f"the cluster's feature level is too low for {feature}; {UPGRADE_ADVICE}", reason="NODE_BEHIND")

@@ -101,9 +101,10 @@ def resolve_job(job: Job, node_group: str, task_id: str) -> Job:
     kind, defaults = _kind_and_defaults(job.kind)
     running = current.get()
     trace: Any = {name: value for name, value in running.trace.items() if value} if running else {}
-    return Job(
-        kind, job.payload, **merge_options({"node_group": node_group, "task_id": task_id, **trace, **defaults}, job.options)
-    )
+    options = merge_options({"node_group": node_group, "task_id": task_id, **trace, **defaults}, job.options)
+    resolved = Job(kind, job.payload, **options)
+    resolved._given_kind = job._given_kind
+    return resolved
 
 
 def resolve_with_default_id(job: Job, node_group: str, task_id: str) -> Job:
@@ -115,7 +116,8 @@ def encode_job(job: Job) -> dict[str, Any]:
     """Returns the API's `Job` for a resolved job."""
     kind, _ = _kind_and_defaults(job.kind)
     # Only an update has something to remove, and an older JobTracker rejects these names even without a value.
-    fields = {name: value for name, value in encode_options(job.options).items() if value is not None or name not in GATE_FIELDS}
+    encoded = encode_options(job.options, job._given_kind)
+    fields = {name: value for name, value in encoded.items() if value is not None or name not in GATE_FIELDS}
     if job.options.get("debounce") is not None and isinstance(job.options.get("task_id") or _GeneratedId(), _GeneratedId):
         text = "debounce merges the submits that have the same task id; pass task_id=..."
         raise Rejected(text, reason="INVALID_ARGUMENT", fields={"task_id": "is required with debounce"})

@@ -2,7 +2,7 @@
 
 The stored checkpoints are read at most once. A park, a broken rule or a fenced write decides the outcome of the execution even
 if the job catches the exception. No function of `once` runs during a wait, because a parked run could not store its result.
-After a stop or a failure no such function starts, but one that has started still stores its result.
+After a stop or a failure no such function starts unless it is cleanup, but one that has started still stores its result.
 """
 
 from __future__ import annotations
@@ -18,17 +18,19 @@ import threading
 import time
 import typing
 import weakref
-from collections.abc import Awaitable, Iterator
+from collections.abc import Awaitable, Iterable, Iterator, Mapping
 from typing import Any, Callable, NoReturn
 
-from .._api._levels import UNSUPPORTED_REASONS, level_error
-from .._api._transport import RequestAborted
+from .._api._levels import UNSUPPORTED_REASONS, UPGRADE_ADVICE, level_error
 from .._encoding import _serialization
+from .._encoding._time_format import Duration
+from .._support import _signal_choice
 from .._support._open_calls import TICK, Wait, pause_while
-from .._support._wait_for import TIMEOUT_WARNING, is_inside_timeout
+from .._support._uninterrupted import finish_and_return, raise_postponed_cancellation
 from .._support._wait_order import HEAD_START, IDLE_WARNING, RACE_ADVICE, WaitOrder
 from ..context import Failed, JobContext, Parked, SignalTimeout, Stopped
 from ..errors import Rejected, UnreadableValue
+from . import _django
 from ._job_function import result_type
 from ._schedules import milliseconds
 from ._transactions import UNCOMMITTED, Transactions, crash_problem
@@ -38,8 +40,6 @@ from ._transactions import UNCOMMITTED, Transactions, crash_problem
 NAMES_MAX, _NAME_BYTES_MAX, _VALUE_BYTES_MAX = 1_000, 128, 64 << 10
 #: This many names always fit into one value.
 _UNCOMMITTED_NAMES_MAX = 100
-#: For how long and how often, in seconds, the write of finished work is retried after a stop request.
-_STORE_GRACE, _STORE_RETRY_DELAY = 1.0, 0.05
 #: The limit, in seconds, of a wait's pause for one `once`. It ends a deadlock.
 _ONCE_PAUSE_MAX = 600.0
 #: How long, in seconds, a wait outside the job's own thread gives the threads of concurrent waits to start.
@@ -49,6 +49,8 @@ _CALL_BY_KIND = {"RESULT": "once", "CURSOR": "save or load", "WAIT": "wait", "SI
 
 #: The name of the `once` whose function is running in this thread or task.
 _enclosing_once = contextvars.ContextVar("raftsman_once", default="")
+#: Whether that `once`, or one around it, is marked as cleanup.
+_is_cleanup = contextvars.ContextVar("raftsman_cleanup", default=False)
 
 
 class _WaitForTimeout(SignalTimeout, asyncio.TimeoutError):
@@ -73,7 +75,9 @@ class Checkpoints:
         #: The thread of each `once` that has started its function, by name.
         self.onces: dict[str, int] = {}
         self._order = WaitOrder(_seconds(job._push.get("run_timeout")))
-        self.transactions = Transactions(functools.partial(job._job_log.add_line, "WARN"))
+        self.transactions = Transactions(job._transaction_mode, functools.partial(job._job_log.add_line, "WARN"))
+        #: Whether the cluster is known to compare concurrent waits.
+        self._has_concurrent_waits = False
         self._has_job_returned = False
         #: Whether the job's function has failed, and whether a stop has kept work from starting.
         self.has_job_failed = self.has_skipped_work = False
@@ -83,18 +87,20 @@ class Checkpoints:
         #: The class and message of the exception that decides the outcome.
         self._ending: tuple[type[BaseException], str] | None = None
 
-    def once(self, name: str, function: Callable[[], Any], returns: Any) -> Any:
+    def once(self, name: str, function: Callable[[], Any], returns: Any, *, cleanup: bool) -> Any:
         returns = returns or self._declared_type(name, function)
+        self._check_transaction(name)
         checkpoint = self._begin_once(name)
         if checkpoint is None:
-            with self._inside_once(name):
+            with self._inside_once(name, cleanup=cleanup):
                 with self.transactions.around_once(name, self._store_uncommitted):
                     value_fields = self.encode(name, function())
                 checkpoint = self._store_result(name, value_fields)
         return self._decode(name, checkpoint, returns)
 
-    async def once_async(self, name: str, function: Callable[[], Any], returns: Any) -> Any:
+    async def once_async(self, name: str, function: Callable[[], Any], returns: Any, *, cleanup: bool) -> Any:
         returns = returns or self._declared_type(name, function)
+        await raise_postponed_cancellation()
         # The name is claimed on the event loop, so that a cancellation cannot come between the claim and its release.
         while not (self._has_read and self._lock.acquire(blocking=False)):
             await asyncio.to_thread(self._read)
@@ -103,22 +109,24 @@ class Checkpoints:
         finally:
             self._lock.release()
         if checkpoint is None:
-            with self._inside_once(name):
+            with self._inside_once(name, cleanup=cleanup):
                 value = function()
-                if inspect.isawaitable(value):
-                    value = await self._await_work(name, asyncio.ensure_future(value))
-                checkpoint = await self._store_result_async(name, value)
+                value_fields = self.encode(name, await value if inspect.isawaitable(value) else value)
+                checkpoint, is_cancelled = await finish_and_return(lambda: self._store_result(name, value_fields))
+            if is_cancelled:
+                del self._used[name]  # Whoever cancelled the call may repeat it to get the result.
         return self._decode(name, checkpoint, returns)
 
     def save(self, name: str, value_fields: dict[str, str]) -> None:
-        with self._lock:
-            stored = self._claim(name, "CURSOR")
-            if self.transactions.defer_cursor(name, value_fields, lambda: self.save(name, value_fields)):
-                return
-            sequence = self._sequences[name] = max(self._sequences.get(name, 0), _sequence(stored)) + 1
-        checkpoint = self._store(name, {"cursor": {**value_fields, "sequence": str(sequence)}})
-        with self._lock:
-            self._stored[name] = max(checkpoint, self._stored.get(name, checkpoint), key=_sequence)
+        """Stores the cursor, and then reports a stop request to a job that can continue from it."""
+        self._check_transaction(name)
+        self._store_cursor(name, value_fields)
+        job = self._job
+        if not job._stop.is_set() or job._stop_observed or not job._is_interruptible or self.is_at_most_once:
+            return
+        # An exception here would repeat the work of the `once`, or roll back rows that the cursor counts.
+        if _enclosing_once.get() not in self.onces and not _django.open_transactions():
+            self._check_is_not_stopped()
 
     def load(self, name: str, returns: Any) -> Any:
         with self._lock:
@@ -146,26 +154,30 @@ class Checkpoints:
                     raise asyncio.CancelledError  # Nobody awaits the loser of a race, so asyncio would log any other error.
             return self._order.ended[wait.name]
 
-    async def receive_async(self, wait: Wait, returns: Any, limit: float | None) -> Any:
-        """`limit` is the timeout of an enclosing `asyncio.wait_for`."""
-        signal, timeout = wait.operation["receive"]["signal"], wait.operation["receive"].get("timeout", "366d")
-        if limit is None and "timeout" not in wait.operation["receive"] and is_inside_timeout():
-            self._job._job_log.add_line("WARN", TIMEOUT_WARNING)
-        if limit is None or limit >= _seconds(timeout):
-            return self.payload(await self.wait_async(wait), signal, returns)
+    def choice(self, signals: Iterable[str], name: str | None, timeout: Duration | None) -> Wait:
+        """Returns the wait of a `receive_any`."""
         try:
-            return self.payload(await self.wait_async(Wait.receive(wait.name, signal, limit)), signal, returns)
+            return _signal_choice.choice_of(signals, name, timeout)
+        except _signal_choice.InvalidSignals as error:
+            self._end(Failed, str(error))
+
+    def receive(self, wait: Wait, returns: Any) -> tuple[str, Any]:
+        """Returns the name and the payload of the signal."""
+        return self._signal(wait, self.wait(wait), returns)
+
+    async def receive_async(self, wait: Wait, returns: Any, limit: float | None) -> tuple[str, Any]:
+        """`limit` is the timeout of an enclosing `asyncio.wait_for`."""
+        receive = wait.operation["receive"]
+        if limit is None or limit >= _seconds(receive.get("timeout", "366d")):
+            return self._signal(wait, await self.wait_async(wait), returns)
+        wait = Wait.receive(wait.name, receive["signal"], limit)._replace(signals=wait.signals)
+        try:
+            return self._signal(wait, await self.wait_async(wait), returns)
         except SignalTimeout as error:
             raise _WaitForTimeout(str(error)) from None
 
     def end_snooze(self) -> NoReturn:
         self._end(Parked, "the run is parked by snooze")
-
-    def payload(self, checkpoint: dict[str, Any], signal: str, returns: Any) -> Any:
-        """Decodes the outcome of a `receive`."""
-        if checkpoint.get("timed_out"):
-            raise SignalTimeout(f"checkpoint {checkpoint['name']!r} timed out before the signal {signal!r} arrived")
-        return self._decode(checkpoint["name"], checkpoint, returns)
 
     def at_most_once(self) -> None:
         with self._lock:
@@ -176,7 +188,7 @@ class Checkpoints:
 
     def encode(self, name: str, value: Any) -> dict[str, str]:
         """Returns the API field for the value of a result or cursor, unless that could hide unfinished work."""
-        if _enclosing_once.get() in self._incomplete:
+        if _enclosing_once.get() in self._incomplete and not _is_cleanup.get():
             self._check_can_start()
         return self._encode(name, value)
 
@@ -245,31 +257,11 @@ class Checkpoints:
                 if number in nested and other in self._stored and other not in self.onces:
                     self._used.pop(other, None)
 
-    async def _await_work(self, name: str, work: asyncio.Future[Any]) -> Any:
-        """Delays a cancellation, because cancelled work would repeat. The work has its own task, so its own timeouts apply."""
-        try:
-            await asyncio.wait([work])
-        except asyncio.CancelledError:
-            deadline = time.monotonic() + self._job._once_grace
-            while not work.done() and time.monotonic() < min(deadline, self._job._once_deadline):
-                with contextlib.suppress(asyncio.CancelledError):
-                    await asyncio.wait([work], timeout=TICK)
-            work.cancel()
-            with contextlib.suppress(Exception):  # The caller expects the cancellation, even if the work has failed.
-                await self._store_result_async(name, await work)
-            raise
-        return work.result()
-
-    async def _store_result_async(self, name: str, value: Any) -> dict[str, Any]:
-        storing = asyncio.get_running_loop().run_in_executor(None, self._store_result, name, self.encode(name, value))
-        try:
-            return await asyncio.shield(storing)
-        except asyncio.CancelledError:
-            await asyncio.wait([storing])  # The effect has happened, so the call stays open until it is stored.
-            raise
-
     def _check_can_start(self) -> None:
         self._check_has_not_failed()
+        self._check_is_not_stopped()
+
+    def _check_is_not_stopped(self) -> None:
         if self._job.cancelled:
             self.has_skipped_work = True
             raise Stopped(self._job._reason)
@@ -278,11 +270,17 @@ class Checkpoints:
         if self.has_job_failed:
             raise Stopped("the job's function has failed")
 
+    def _check_transaction(self, name: str) -> None:
+        if problem := self.transactions.rejection(name):
+            self._end(Failed, problem)
+
     @contextlib.contextmanager
-    def _inside_once(self, name: str) -> Iterator[None]:
+    def _inside_once(self, name: str, *, cleanup: bool) -> Iterator[None]:
         enclosing, token = _enclosing_once.get(), _enclosing_once.set(name)
+        cleanup_token = _is_cleanup.set(cleanup or _is_cleanup.get())
         try:
-            self._check_can_start()  # The call is already listed as running, so a concurrent stop cannot miss it.
+            if not _is_cleanup.get():
+                self._check_can_start()  # The call is already listed as running, so a concurrent stop cannot miss it.
             yield
         except BaseException:
             self._nested[name] = range(self._once_numbers[name] + 1, self._once_count)
@@ -293,6 +291,7 @@ class Checkpoints:
         finally:
             del self.onces[name]
             _enclosing_once.reset(token)
+            _is_cleanup.reset(cleanup_token)
 
     def _wait_steps(self, wait: Wait, blocked_thread: int | None) -> Iterator[float | Callable[[], None]]:
         """Yields delays and blocking calls until the wait may return."""
@@ -318,7 +317,10 @@ class Checkpoints:
             if (enclosing := _enclosing_once.get()) in self.onces:
                 self._reject_wait(wait, enclosing)
             if wait.kind:
-                self._claim(wait.name, wait.kind)
+                self._read()
+                for member in _signal_choice.members(wait, self._stored):
+                    self._claim(member.name, member.kind)
+                self._order.recall_choices()
 
     def _pause_for_once(self, wait: Wait, once: str, blocked_thread: int | None) -> Iterator[float]:
         if blocked_thread and self.onces.get(once) == blocked_thread:
@@ -332,23 +334,35 @@ class Checkpoints:
 
     def _send_waits(self) -> None:
         with self._lock:
+            self._order.recall_choices()
             waits = self._order.due()
             if not waits or self.onces or self._ending or self.has_job_failed or self._has_job_returned:
                 return
             if problem := self.transactions.wait_problem():
                 self._end(Failed, problem)
             concurrency: dict[str, Any] = {}
-            if waits[1:]:
-                concurrency["concurrent_waits"] = [{"name": wait.name, **wait.operation} for wait in waits[1:]]
+            if choice := next((wait for wait in waits if wait.signals[1:]), None):
+                self._require_concurrent_waits(choice.name)
+            first, *others = [member for wait in waits for member in _signal_choice.members(wait, self._stored)]
+            if others:
+                concurrency["concurrent_waits"] = [{"name": wait.name, **wait.operation} for wait in others]
             if all(wait.name in self._order.preceded_by for wait in waits):
                 if self._order.is_idle() and not self._order.is_marked:
                     self._job._job_log.add_line("WARN", IDLE_WARNING)
                 else:
                     concurrency["keep_running"] = True
-            response = self._send(waits[0].name, {**waits[0].operation, **concurrency})
+            response = self._send(first.name, {**first.operation, **concurrency})
             if checkpoint := response.get("checkpoint"):
                 self._stored[checkpoint["name"]] = checkpoint
             self._order.record(waits, response)
+
+    def _require_concurrent_waits(self, name: str) -> None:
+        """An older cluster would park the run for one of the signals alone."""
+        if not self._has_concurrent_waits:
+            response = self._call("checkpoints/write", {"name": "", **_signal_choice.LEVEL_PROBE}, f"checkpoint {name!r}")
+            if not response.get("compared_waits"):
+                self._end(Failed, f"checkpoint {name!r}: receive_any needs feature level 17; {UPGRADE_ADVICE}")
+            self._has_concurrent_waits = True
 
     def _reject_wait(self, wait: Wait, once: str) -> NoReturn:
         action = f"wait for checkpoint {wait.name!r}" if wait.kind else "snooze"
@@ -394,23 +408,21 @@ class Checkpoints:
         with self._lock:
             value_fields = self._encode(UNCOMMITTED, self.transactions.uncommitted_results()[:_UNCOMMITTED_NAMES_MAX])
             sequence = str(_sequence(self._stored.get(UNCOMMITTED)) + 1)
-            self._stored[UNCOMMITTED] = self._store(UNCOMMITTED, {"cursor": {**value_fields, "sequence": sequence}})
+            self._stored[UNCOMMITTED] = self._write(UNCOMMITTED, {"cursor": {**value_fields, "sequence": sequence}})
 
     def _store_result(self, name: str, value_fields: dict[str, str]) -> dict[str, Any]:
-        checkpoint = self._stored[name] = self._store(name, {"result": value_fields})
+        checkpoint = self._stored[name] = self._write(name, {"result": value_fields})
         return checkpoint
 
-    def _store(self, name: str, operation: dict[str, Any]) -> dict[str, Any]:
-        """Writes finished work, which is worth retrying even after a stop request."""
-        deadline = float("inf")
-        while True:
-            try:
-                return self._write(name, operation)
-            except Stopped as error:
-                deadline = min(deadline, time.monotonic() + _STORE_GRACE)
-                if not isinstance(error.__context__, RequestAborted) or time.monotonic() >= deadline:
-                    raise
-            time.sleep(_STORE_RETRY_DELAY)
+    def _store_cursor(self, name: str, value_fields: dict[str, str]) -> None:
+        with self._lock:
+            stored = self._claim(name, "CURSOR")
+            if self.transactions.defer_cursor(name, value_fields, lambda: self._store_cursor(name, value_fields)):
+                return
+            sequence = self._sequences[name] = max(self._sequences.get(name, 0), _sequence(stored)) + 1
+        checkpoint = self._write(name, {"cursor": {**value_fields, "sequence": str(sequence)}})
+        with self._lock:
+            self._stored[name] = max(checkpoint, self._stored.get(name, checkpoint), key=_sequence)
 
     def _write(self, name: str, operation: dict[str, Any]) -> dict[str, Any]:
         response = self._send(name, operation)
@@ -429,18 +441,30 @@ class Checkpoints:
         return response
 
     def _call(self, route: str, fields: dict[str, Any], subject: str) -> Any:
+        is_probe = _signal_choice.LEVEL_PROBE.items() <= fields.items()
         try:
             with self._job._open_channel() as channel:
-                return channel.call(route, fields)
+                is_finished_work = "result" in fields or "cursor" in fields
+                return channel.call_despite_stop(route, fields) if is_finished_work else channel.call(route, fields)
         except Rejected as error:
-            if error.reason == "INVALID_ARGUMENT" and "concurrent_waits" in fields:  # An older server lacks the field.
+            # An older server lacks the field.
+            if error.reason == "INVALID_ARGUMENT" and "concurrent_waits" in fields and not self._has_concurrent_waits:
                 return self._call(route, {key: value for key, value in fields.items() if key != "concurrent_waits"}, subject)
             if error.reason == "EXECUTION_UNKNOWN":
                 self._job._reason, self._job._stop_observed = self._job._reason or f"stopped: {error}", True
                 self._job._stop.set()
                 self._end(Stopped, f"{subject} was rejected: {error}")
+            if is_probe:
+                return {}
             cause = level_error("checkpoints, waits and at most once") if error.reason in UNSUPPORTED_REASONS else error
             self._end(Failed, f"{subject} was rejected: {cause}")
+
+    def _signal(self, wait: Wait, checkpoint: dict[str, Any], returns: Any) -> tuple[str, Any]:
+        signals = wait.signals or (wait.operation["receive"]["signal"],)
+        if checkpoint.get("timed_out"):
+            raise SignalTimeout(f"checkpoint {wait.name!r} timed out before the signal {' or '.join(map(repr, signals))} arrived")
+        signal = checkpoint.get("signal") or signals[0]
+        return signal, self._decode(wait.name, checkpoint, returns.get(signal, Any) if isinstance(returns, Mapping) else returns)
 
     def _declared_type(self, name: str, function: Callable[[], Any]) -> Any:
         if not callable(function):

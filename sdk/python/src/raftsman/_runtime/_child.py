@@ -1,7 +1,7 @@
 """The child's side of `pool="processes"`. It loads the tracker and runs one execution at a time in its main thread.
 
-The parent sends a `ChildSetup`, and then `run` and `stop` messages; it closes the connection to end the child. The child
-sends `step` before each start hook, `ready` or `failed` once, `line` and `progress` for the job log, `record` for the
+The parent sends a `ChildSetup`, and then `run`, `draining` and `stop` messages; it closes the connection to end the child.
+The child sends `step` before each start hook, `ready` or `failed` once, `line` and `progress` for the job log, `record` for the
 application's log, and `done`. Items, returned steps, inputs and checkpoints go directly to the cluster.
 """
 
@@ -231,6 +231,8 @@ def _receive(parent: _Parent, groups: Mapping[str, _Group], executions: queue.Si
                 execution = Execution(push, function, _ForwardingLog(parent), limits, open_channel)
                 execution.grace = grace
                 executions.put(execution)
+            elif execution and name == "draining":
+                execution.job._is_draining = functools.partial(bool, values[0])
             elif execution:
                 execution.request_stop(*values)
     except (EOFError, OSError):

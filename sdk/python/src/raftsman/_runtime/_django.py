@@ -19,7 +19,8 @@ logger = logging.getLogger("raftsman")
 
 #: One entry for each async job that is running.
 _async_jobs: set[object] = set()
-_is_in_test = contextvars.ContextVar("raftsman_is_in_test", default=False)
+#: In a unit test, the atomic blocks that were open before the job began.
+_blocks_of_test: contextvars.ContextVar[list[Any] | None] = contextvars.ContextVar("raftsman_blocks_of_test", default=None)
 
 
 def close_stale_connections() -> None:
@@ -37,11 +38,11 @@ def close_stale_connections() -> None:
 @contextlib.contextmanager
 def keep_connections() -> Iterator[None]:
     """Leaves the connections alone during a unit test, because closing one would end the test's transaction."""
-    token = _is_in_test.set(True)
+    token = _blocks_of_test.set([block for connection in _connections() for block in _atomic_blocks(connection)])
     try:
         yield
     finally:
-        _is_in_test.reset(token)
+        _blocks_of_test.reset(token)
 
 
 @contextlib.contextmanager
@@ -87,9 +88,30 @@ async def around_async_job() -> AsyncIterator[None]:
             await close()
 
 
-def connections() -> list[Any]:
+def open_transactions() -> list[str]:
+    """Returns the aliases of the databases on which the job has an open transaction in this thread."""
+    return [each.alias for each in _connections() if not all(map(_belongs_to_test, _atomic_blocks(each)))]
+
+
+def committing_connections() -> list[Any]:
+    """Returns this thread's connections, except those in the transaction of a unit test, which never commits."""
+    return [each for each in _connections() if not any(map(_belongs_to_test, _atomic_blocks(each)))]
+
+
+def _atomic_blocks(connection: Any) -> list[Any]:
+    """Django lists them from release 4.1."""
+    return list(getattr(connection, "atomic_blocks", [connection])) if connection.in_atomic_block else []
+
+
+def _belongs_to_test(block: Any) -> bool:
+    """The blocks of a `TestCase` can belong to another thread than the one that called `run_job`."""
+    outer = _blocks_of_test.get()
+    return outer is not None and (block in outer or getattr(block, "_from_testcase", False))
+
+
+def _connections() -> list[Any]:
     """Returns this thread's connections, whether or not they are open."""
-    database, found = _database(), []
+    database, found = _configured_database(), []
     for alias in database.connections if database else ():
         with contextlib.suppress(Exception):  # A database that the worker never uses may lack its driver.
             found.append(database.connections[alias])
@@ -97,9 +119,13 @@ def connections() -> list[Any]:
 
 
 def _database() -> Any:
-    """The module `django.db`, if the application uses it."""
+    """The module `django.db`, if its connections are to be closed."""
+    return _configured_database() if _blocks_of_test.get() is None else None
+
+
+def _configured_database() -> Any:
     database = sys.modules.get("django.db")
-    return database if hasattr(database, "close_old_connections") and _is_configured() and not _is_in_test.get() else None
+    return database if hasattr(database, "close_old_connections") and _is_configured() else None
 
 
 def _is_configured() -> bool:

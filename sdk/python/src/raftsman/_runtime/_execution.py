@@ -38,7 +38,7 @@ GRACE_DEFAULT = 10.0
 _ONCE_SHARE_OF_GRACE = 0.8
 _UNPROTECTED_WARNING = (
     "the job is defined as at most once, but was submitted without that option and can start again;"
-    " to protect every run, call ctx.at_most_once()"
+    " to protect every run, create the TaskTracker with enforce_at_most_once=True"
 )
 
 
@@ -92,6 +92,7 @@ class Execution:
         self.run_id: str = push.get("run_id", "")
         self.job: JobContext = _RunningContext(push, log_buffer)
         self.job._result_bytes_max = limits[0]
+        self.job._is_interruptible, self.job._transaction_mode = function.interrupt, function.transaction_mode
         self._channel = self.job._channel = open_channel(self.job._stop)
         self.log_buffer = log_buffer
         self.cause: StopCause | None = None
@@ -108,6 +109,8 @@ class Execution:
         #: How long, in seconds, running work may continue after a failure or, once there is one, after the stop request.
         self.grace = GRACE_DEFAULT
         self._stopped_at, self._start_time = float("inf"), now()
+        #: Until this monotonic time, a running `once` delays the cancellation that a stop request causes.
+        self._once_deadline = float("inf")
         self._job_function, self._limits = function, limits
         self._lock = threading.Lock()
         self._thread: int | None = None
@@ -187,8 +190,8 @@ class Execution:
         for variable, value in self.variables.items():
             variable.set(value)
         decimal.setcontext(decimal.getcontext().copy())  # It is changed in place, so a copy of the variable is not enough.
-        self.job._once_grace = _ONCE_SHARE_OF_GRACE * self.grace
-        if self._job_function.is_at_most_once and self.job._push.get("at_most_once") is False:
+        function = self._job_function
+        if function.is_at_most_once and not function.enforces_at_most_once and self.job._push.get("at_most_once") is False:
             self.log_buffer.add_line("WARN", _UNPROTECTED_WARNING)
         current.set(self.job)
         self.job._thread = threading.get_ident()
@@ -203,7 +206,7 @@ class Execution:
     def request_stop(self, cause: StopCause, reason: str, grace: float = GRACE_DEFAULT) -> None:
         """Makes the stop request visible to the job, and cancels an async one."""
         self.job._reason, self.grace, self._stopped_at = reason, grace, time.monotonic()
-        self.job._once_deadline = self._stopped_at + (0 if cause is StopCause.CUT_OFF else _ONCE_SHARE_OF_GRACE * grace)
+        self._once_deadline = self._stopped_at + (0 if cause is StopCause.CUT_OFF else _ONCE_SHARE_OF_GRACE * grace)
         with self._lock:
             self.cause = cause
             self.job._stop.set()
@@ -275,7 +278,10 @@ class Execution:
             with contextlib.ExitStack() as stack:
                 for middleware in self._job_function.middleware:
                     stack.enter_context(middleware.around_execute(self.job))
-                value = self._job_function.invoke(self.job)
+                call = self._job_function.prepare_call(self.job)
+                if self._job_function.needs_mark(self.job):
+                    self.job.at_most_once()
+                value = call()
                 if inspect.iscoroutine(value):
                     self._detach_thread()
                     value, failure = self.run_coroutine(self._await_returned(value))
@@ -310,7 +316,10 @@ class Execution:
         async with contextlib.AsyncExitStack() as stack:
             for middleware in self._job_function.middleware:
                 await stack.enter_async_context(middleware.around_execute_async(self.job))
-            value = await self._job_function.invoke(self.job)
+            call = self._job_function.prepare_call(self.job)
+            if self._job_function.needs_mark(self.job):
+                await self.job.at_most_once_async()
+            value = await call()
             if self._close_channel(value):
                 await asyncio.to_thread(self._channel.send)
             outcome = self._success_outcome(value)
@@ -381,7 +390,7 @@ class Execution:
         if self._task is None:
             return
         (loop, task), checkpoints = self._task, self._channel.checkpoints
-        can_wait = time.monotonic() < self.job._once_deadline
+        can_wait = time.monotonic() < self._once_deadline
         if can_wait and checkpoints and (checkpoints.onces or checkpoints.has_skipped_work):
             loop.call_later(TICK, self._cancel_on_loop)
         else:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import inspect
 import traceback
 import typing
 from collections.abc import Iterable, Sequence
 from pathlib import Path
-from typing import Any, Callable, Union
+from typing import TYPE_CHECKING, Any, Callable, Union
 
 from .._encoding import _serialization
 from .._encoding._time_format import format_duration
@@ -18,6 +19,9 @@ from ..middleware import Middleware
 from ..steps import Steps
 from ._job_log import truncate_middle
 from ._job_signature import JobSignature, function_name, resolve_annotation
+
+if TYPE_CHECKING:
+    from ._transactions import TransactionMode
 
 _PACKAGE_DIR = str(Path(__file__).parents[1])
 #: The limits of a cluster with default settings for a result and for an error.
@@ -45,6 +49,8 @@ class JobFunction:
         retry_on: RetryOn | None = None,
         retry_undecodable: bool = False,
         reject_missing_fields: bool = False,
+        enforce_at_most_once: bool = False,
+        transaction_mode: TransactionMode = "auto",
     ) -> None:
         self.call, self.kind, self.interrupt, self.middleware = call, kind, interrupt, middleware
         call_method = getattr(call, "__call__", None)  # noqa: B004 (the job may be a callable object)
@@ -53,7 +59,7 @@ class JobFunction:
         self.may_return_coroutine = inspect.iscoroutinefunction(inspect.unwrap(call))
         #: Returns a text to append to the error of an attempt. A framework uses it to recognize the exception later.
         self.error_suffix: Callable[[BaseException], str] = lambda _: ""
-        self.is_at_most_once = False
+        self.is_at_most_once, self.enforces_at_most_once, self.transaction_mode = False, enforce_at_most_once, transaction_mode
         self._retry_on = check_retry_on(retry_on)
         self._retry_undecodable, self._reject_missing_fields = retry_undecodable, reject_missing_fields
         self._signature = JobSignature(call)
@@ -64,13 +70,17 @@ class JobFunction:
         """Raises `TypeError` if the type of the payload does not exist at run time."""
         self._signature.resolve()
 
-    def invoke(self, job: JobContext) -> Any:
-        """Decodes the payload and calls the function. The caller awaits the result of an async one."""
+    def needs_mark(self, job: JobContext) -> bool:
+        """Whether the worker must commit the at-most-once mark before it calls the function."""
+        return self.is_at_most_once and self.enforces_at_most_once and not job._push.get("at_most_once")
+
+    def prepare_call(self, job: JobContext) -> Callable[[], Any]:
+        """Decodes the payload, and returns the call of the function. The caller awaits the result of an async one."""
         try:
             arguments = self._signature.decode(job, reject_missing_fields=self._reject_missing_fields)
         except ValueError as error:
             raise (UndecodablePayload if self._retry_undecodable else Failed)(f"cannot decode the payload: {error}") from None
-        return self._signature.call(arguments, job)
+        return functools.partial(self._signature.call, arguments, job)
 
     def failure_outcome(self, error: BaseException, bytes_max: int, job: JobContext) -> dict[str, Any]:
         """Returns the outcome of a function that raised. Never raises, because an attempt without a result would hang."""

@@ -45,7 +45,7 @@ class JobSignature:
         variadic = {item.kind: item for item in self._all if item.kind in _VARIADIC}
         self._keywords = variadic.get(Parameter.VAR_KEYWORD)
         # `*args, **kwargs` is usually a wrapper, whose function may not expect the keys of a payload.
-        self._takes_any_key = self._keywords is not None and Parameter.VAR_POSITIONAL not in variadic
+        self.takes_any_key = self._keywords is not None and Parameter.VAR_POSITIONAL not in variadic
         # A decorator may supply keyword-only arguments itself.
         is_decorated = hasattr(function, "__wrapped__")
         self._required = [
@@ -67,6 +67,10 @@ class JobSignature:
             for first, second in _ambiguity.identical_classes(self._type_of(parameter)):
                 text = "parameter %s of %s cannot distinguish %s from %s, because they have the same fields; %s"
                 logger.warning(text, parameter.name, self._name, first, second, _ambiguity.FIX)
+
+    def has_parameter(self, name: str) -> bool:
+        """Whether the function has a parameter of this name, other than its context."""
+        return name in self._named
 
     def name_arguments(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
         """Returns the arguments of a call by name. Raises `TypeError` if the function does not take them."""
@@ -116,7 +120,7 @@ class JobSignature:
         if job.content_type == _serialization.ARGUMENTS and job.payload.lstrip().startswith(b"{"):
             return self._decode_arguments(job, reject_missing_fields)
         if parameter is None:
-            return self._decode_arguments(job, reject_missing_fields) if self._named or self._takes_any_key else {}
+            return self._decode_arguments(job, reject_missing_fields) if self._named or self.takes_any_key else {}
         has_default = not job.payload and parameter.default is not Parameter.empty
         if has_default and _serialization.is_absent(job.payload, job.content_type):
             return {parameter.name: parameter.default}
@@ -166,7 +170,7 @@ class JobSignature:
         if missing := [name for name in self._required if name not in document]:
             raise ValueError(f"{missing[0]} is missing")
         is_bound = job.content_type == _serialization.ARGUMENTS
-        keywords = self._keywords if is_bound or self._takes_any_key else None
+        keywords = self._keywords if is_bound or self.takes_any_key else None
         decoder = Decoder(job.payload, document, reject_missing_fields=reject_missing_fields)
         arguments: dict[str, Any] = {}
         unknown = []

@@ -1,6 +1,7 @@
 """A process that sends a worker's heartbeats while a call that holds the GIL blocks the worker's own threads.
 
-The worker regularly writes its sessions to a pipe. The process sends nothing unless that pipe is silent.
+The worker regularly writes its sessions to a pipe. The process sends nothing unless that pipe is silent. With a time
+limit, it gives up on a worker that stays silent for longer, so that the cluster reclaims its tasks.
 """
 
 from __future__ import annotations
@@ -8,12 +9,14 @@ from __future__ import annotations
 import contextlib
 import json
 import logging
+import math
 import os
 import select
 import signal
 import subprocess
 import sys
 import threading
+import time
 from pathlib import Path
 from typing import Any, Callable
 
@@ -32,12 +35,12 @@ _REQUEST_TIMEOUT = 3.0
 class LeaseProcess:
     """It runs only on Linux, where it can distinguish a busy worker from a suspended one."""
 
-    def __init__(self, access: Access, identities: Callable[[], list[dict[str, Any]]]) -> None:
+    def __init__(self, access: Access, identities: Callable[[], list[dict[str, Any]]], time_limit: float | None) -> None:
         self._identities = identities
         self._stopped = threading.Event()
         self._child: ChildProcess | None = None
         if sys.platform == "linux" and not getattr(sys, "frozen", False):  # A bundled program has no interpreter to start.
-            program = f"from {__name__} import main; main({os.getpid()})"
+            program = f"from {__name__} import main; main({os.getpid()}, float('{time_limit or math.inf}'))"
             try:
                 self._child = ChildProcess(program, [], os.environ, stdin=subprocess.PIPE, bufsize=0)
             except OSError as error:
@@ -72,16 +75,20 @@ class LeaseProcess:
             logger.warning("the heartbeat process has failed, so a task that holds the GIL can run twice: %s", error)
 
 
-def main(worker_pid: int) -> None:
+def main(worker_pid: int, time_limit: float) -> None:
     """The entry point of the process."""
     die_with_parent()
     signal.signal(signal.SIGTERM, signal.SIG_IGN)  # A service manager signals every process at the start of a warm shutdown.
     pipe = os.fdopen(0, "rb", buffering=0)
     transport = Transport(Access(**json.loads(pipe.readline())))
-    line = pipe.readline()
+    line, give_up_at, has_given_up = pipe.readline(), time.monotonic() + time_limit, False
     while line and os.getppid() == worker_pid:  # A fork of a dead worker can keep the pipe open.
         if select.select([pipe], [], [], _INTERVAL)[0]:
-            line = pipe.readline()
+            line, give_up_at, has_given_up = pipe.readline(), time.monotonic() + time_limit, False
+        elif time.monotonic() >= give_up_at:
+            if not has_given_up:
+                logger.warning("the worker has been frozen for %g s (heartbeat_time_limit), so it loses its tasks", time_limit)
+            has_given_up = True
         elif not _is_suspended(worker_pid):
             for identity in json.loads(line):
                 with contextlib.suppress(RaftsmanError):  # The worker's next poll reports a lasting problem.

@@ -324,8 +324,11 @@ class ProcessExecution(Execution):
                 self._child = None
 
     def _relay(self, child: _Child) -> dict[str, Any]:
-        has_sent_stop = False
+        has_sent_stop = is_draining = False
         while True:
+            if self.job.draining != is_draining:
+                is_draining = not is_draining
+                child.send(("draining", is_draining))
             if self.cause is not None and not has_sent_stop:
                 has_sent_stop = True
                 child.send(("stop", self.cause, self.job._reason, self.grace))

@@ -110,6 +110,8 @@ class Session:
         self._throttled_log = ThrottledLog()
         self._closed = threading.Event()
         self._draining = False
+        #: An operator's drain keeps new executions away, but does not end the session.
+        self._is_drained_by_operator = False
         self._drain_until = self._lease = self._lease_until = self._idle_since = float("inf")
         #: When the request that obtained the lease was sent.
         self._lease_from = float("-inf")
@@ -304,6 +306,8 @@ class Session:
             self._processes.stalled_after = self._lease
         if self._has_raised_capacity and is_newest and not response.get("jobs"):
             self._dispatch_at, self._has_raised_capacity = 0.0, False  # The first request may have overtaken its poll.
+        if is_newest:
+            self._is_drained_by_operator = bool(response.get("drain", {}).get("draining"))
         if response.get("drain", {}).get("leave") and not self._draining:
             logger.info("shutting down at an operator's request")
             self.drain(float("inf"))
@@ -361,6 +365,7 @@ class Session:
             execution.timeout_at = time.monotonic() + parse_duration(push["run_timeout"], float("inf"))
         execution.variables, execution.grace = self._variables, self._grace
         execution.is_draining = lambda: self._draining
+        execution.job._is_draining = lambda: self._draining or self._is_drained_by_operator
         self._running[execution.id] = execution
         self._run_execution(execution, function)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import collections
 import threading
+import time
 from typing import Any
 
 from .._api._levels import (
@@ -34,6 +35,8 @@ _BATCH_ITEMS_MAX, _BATCH_BYTES_MAX = 1_000, 1 << 20
 _PAGE_SIZE = 1_000
 #: The range, in seconds, of the exponential backoff after a rejected token or a failure at every address.
 _BACKOFF_MIN, _BACKOFF_MAX = 0.05, 1.0
+#: For how long, in seconds, the write of finished work is retried after a stop request.
+_STORE_GRACE = 1.0
 
 
 class StepChannel:
@@ -156,6 +159,18 @@ class StepChannel:
             if self._stop.wait(backoff):
                 raise RequestAborted
             backoff = min(2 * backoff, _BACKOFF_MAX)
+
+    def call_despite_stop(self, route: str, fields: dict[str, Any]) -> Any:
+        """Like `call`, for finished work, which is worth retrying briefly even after a stop request."""
+        deadline = float("inf")
+        while True:
+            try:
+                return self.call(route, fields)
+            except RequestAborted:
+                deadline = min(deadline, time.monotonic() + _STORE_GRACE)
+                if time.monotonic() >= deadline:
+                    raise
+            time.sleep(_BACKOFF_MIN)
 
     def _request(self, request: Request) -> Any:
         return self._transport.send(request._replace(sender=Sender.CONNECTED), None, self._stop).value

@@ -3,6 +3,8 @@
 A cursor that follows uncommitted writes is stored after their commit. The result of a `once` is stored immediately, because its
 function may have other effects that must not repeat. The run therefore fails if those writes are lost. Until the commit,
 the cursor `UNCOMMITTED` lists such results, so that the next execution also detects a crash.
+
+That is the mode `auto`. The mode `store` ignores transactions, and `reject` allows no result or cursor inside one.
 """
 
 from __future__ import annotations
@@ -10,7 +12,7 @@ from __future__ import annotations
 import contextlib
 import re
 from collections.abc import Iterator
-from typing import Any, Callable
+from typing import Any, Callable, Literal, get_args
 
 from . import _django
 
@@ -21,15 +23,27 @@ _WRITE = re.compile(
 )
 UNCOMMITTED = "raftsman.uncommitted"
 
+TransactionMode = Literal["auto", "store", "reject"]
+TRANSACTION_MODES = get_args(TransactionMode)
+
 
 class Transactions:
     """It has no effect unless the application uses Django's databases."""
 
-    def __init__(self, warn: Callable[[str], None]) -> None:
-        self._warn = warn
+    def __init__(self, mode: TransactionMode, warn: Callable[[str], None]) -> None:
+        self._mode, self._warn = mode, warn
         self._results: list[tuple[str, _Commit]] = []
         self._cursors: dict[str, list[tuple[dict[str, str], _Commit]]] = {}
         self._has_observed = False
+
+    def rejection(self, name: str) -> str | None:
+        """Returns the error of a `once` or `save` that the mode does not allow here."""
+        if self._mode != "reject" or not (aliases := _django.open_transactions()):
+            return None
+        return (
+            f"checkpoint {name!r} is inside a transaction of database {aliases[0]!r}, and checkpoints_in_transaction is "
+            "'reject'; put the transaction inside `once`, and call `save` after the commit"
+        )
 
     @contextlib.contextmanager
     def around_once(self, name: str, store_uncommitted: Callable[[], None]) -> Iterator[None]:
@@ -78,7 +92,7 @@ class Transactions:
     def _open_transactions(self) -> list[_WriteLog]:
         """Also begins to observe this thread's other connections."""
         logs = []
-        for connection in _django.connections():
+        for connection in _django.committing_connections() if self._mode == "auto" else ():
             known = next((each for each in connection.execute_wrappers if isinstance(each, _WriteLog)), None)
             log = known or _WriteLog(connection)
             if connection.in_atomic_block:

@@ -24,6 +24,8 @@ class Wait(NamedTuple):
     name: str
     kind: str
     operation: dict[str, Any]
+    #: The signals of a `receive_any`.
+    signals: tuple[str, ...] = ()
 
     @staticmethod
     def lasting(name: str, duration: Duration) -> Wait:

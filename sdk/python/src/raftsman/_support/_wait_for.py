@@ -9,8 +9,6 @@ import asyncio
 from types import FrameType
 from typing import Any
 
-TIMEOUT_WARNING = "the enclosing asyncio.timeout cannot wake the parked run; pass timeout= to receive_async instead"
-
 
 def enclosing_timeout(call: FrameType | None) -> float | None:
     """Returns the seconds of a `wait_for` whose argument is the running coroutine with this frame."""
@@ -21,14 +19,6 @@ def enclosing_timeout(call: FrameType | None) -> float | None:
         frames = map(_innermost_frame, asyncio.all_tasks())
         caller = next((frame for frame in frames if _arguments(frame).get("fut") is task), None)
     return _arguments(caller).get("timeout")
-
-
-def is_inside_timeout() -> bool:
-    """Whether the running task is in an `asyncio.timeout` block. Only asyncio's own event loop reveals its timers."""
-    timers = getattr(asyncio.get_running_loop(), "_scheduled", ())
-    owners = (getattr(timer._callback, "__self__", None) for timer in timers)
-    tasks = (getattr(owner, "_task", None) for owner in owners if isinstance(owner, getattr(asyncio, "Timeout", ())))
-    return asyncio.current_task() in tasks
 
 
 def _arguments(frame: FrameType | None) -> dict[str, Any]:

@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from ._open_calls import Wait
+from ._signal_choice import is_member
 
 #: How long, in seconds, the branch of a call that has ended may continue before a wait does. It can fail the job or win a race.
 HEAD_START = 0.05
@@ -20,7 +21,9 @@ HEAD_START = 0.05
 _IDLE_TIME = 5.0
 #: How often, in seconds, waits that must not park the run yet are sent again.
 _POLL_INTERVAL = 1.0
-RACE_ADVICE = "waits race only if they begin together on an upgraded cluster; otherwise use receive with a timeout"
+RACE_ADVICE = (
+    "waits race only if they begin together on an upgraded cluster; otherwise use receive with a timeout, or receive_any"
+)
 IDLE_WARNING = "the run parks for its remaining waits; if they have lost a race, cancel them, or do the later work in once"
 
 
@@ -45,6 +48,18 @@ class WaitOrder:
         if not checkpoint.get("pending"):
             self.ended[checkpoint["name"]] = checkpoint
 
+    def recall_choices(self) -> None:
+        """Gives each open `receive_any` the outcome that one of its members has from an earlier execution."""
+        for wait in [wait for wait in self._open if wait.signals]:
+            for checkpoint in list(self.ended.values()):
+                if checkpoint.get("signal") and is_member(wait, checkpoint):
+                    self.ended[wait.name] = checkpoint
+            earlier = self.preceded_by.get(self._checkpoint_name(wait))
+            if earlier and earlier != wait.name and earlier not in [f"{wait.name}:{signal}" for signal in wait.signals]:
+                self.preceded_by[wait.name] = earlier
+            else:
+                self.preceded_by.pop(wait.name, None)
+
     @contextlib.contextmanager
     def waiting(self, wait: Wait, delay: float) -> Iterator[None]:
         """Surrounds a wait. Concurrent ones have `delay` seconds to begin."""
@@ -52,7 +67,7 @@ class WaitOrder:
         self._open.append(wait)
         try:
             yield
-            self._returned[wait.name] = time.monotonic()
+            self._returned[self._checkpoint_name(wait)] = time.monotonic()
             self._has_timer_ended |= wait.kind == "WAIT"
             self.note_activity(HEAD_START if len(self._open) > 1 else 0)
         except asyncio.CancelledError:
@@ -89,14 +104,19 @@ class WaitOrder:
         if not response.get("compared_waits"):
             self.ended[sent[0].name] = first
         elif first:
-            self.preceded_by.update({wait.name: first["name"] for wait in sent if wait.name not in ("", first["name"])})
-            self.ended[first["name"]] = first
+            winner = next((wait.name for wait in sent if is_member(wait, first)), first["name"])
+            self.preceded_by.update({wait.name: first["name"] for wait in sent if wait.name not in ("", winner)})
+            self.ended[winner] = self.ended[first["name"]] = first
         else:
             self._poll_at = time.monotonic() + _POLL_INTERVAL
 
     def has_receive_lost(self) -> bool:
         """Whether a job that returns now has preferred a timer to a signal, which may have arrived first."""
         return self._has_cancelled_receive or any(map(self._would_lose_signal, list(self._open)))
+
+    def _checkpoint_name(self, wait: Wait) -> str:
+        """For a `receive_any` that has ended, this is the name of the winner."""
+        return str(self.ended.get(wait.name, {}).get("name", wait.name))
 
     def _would_lose_signal(self, wait: Wait) -> bool:
         return self._has_timer_ended and wait.kind == "SIGNAL" and wait.name not in self.preceded_by

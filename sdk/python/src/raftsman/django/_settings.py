@@ -16,6 +16,7 @@ from django.utils.module_loading import import_string
 
 from .._api._access import Access
 from .._runtime._process_pool import parse_memory_limit
+from .._runtime._transactions import TRANSACTION_MODES
 from ..middleware import Middleware
 
 #: The longest name of a kind or a schedule set.
@@ -70,6 +71,8 @@ _TRACKER_KEYS = {
     "PRUNE_AFTER": _Rule("a number of seconds, at least 1", lambda value: type(value) in (int, float) and value >= 1),
     "RETRY_UNDECODABLE": _BOOLEAN,
     "REJECT_MISSING_FIELDS": _BOOLEAN,
+    "ENFORCE_AT_MOST_ONCE": _BOOLEAN,
+    "CHECKPOINTS_IN_TRANSACTION": _one_of(*TRANSACTION_MODES),
 }
 _HOOK_KEYS = ("ON_PROCESS_START", "ON_PROCESS_STOP")
 KEYS = {

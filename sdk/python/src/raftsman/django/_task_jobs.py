@@ -6,9 +6,10 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Optional
 
+from ..options import JobOptions, merge_options
 from ._project import get_settings
 from ._settings import shorten_name
-from ._tasks_api import base
+from ._tasks_api import BaseTaskBackend, base
 
 #: The tasks that `@task` has declared for a Raftsman backend in this process, by kind.
 declared_tasks: dict[str, base.Task[..., Any]] = {}
@@ -49,6 +50,11 @@ class TaskCall:
 def kind_of(task: base.Task[..., Any]) -> str:
     """Returns the task's import path, shortened if necessary."""
     return shorten_name(task.module_path)
+
+
+def job_options_of(task: base.Task[..., Any], backend: BaseTaskBackend) -> JobOptions:
+    """Returns the task's job options, with the defaults of the backend."""
+    return merge_options(backend.options.get("JOB_OPTIONS", {}), getattr(task, "job_options", {}))
 
 
 def node_group_of(queue_name: str) -> str:

@@ -15,7 +15,7 @@ from .._runtime._job_function import encode_result
 from ..context import JobContext, Killed, Parked, Stopped
 from ..tasktracker import TaskTracker
 from ._task_errors import NO_EXCEPTION, class_line, class_path
-from ._task_jobs import TaskCall, declared_tasks, update_result
+from ._task_jobs import TaskCall, declared_tasks, job_options_of, update_result
 from ._tasks_api import base, normalize_json, signals
 
 _NO_ARGUMENTS = TaskCall()
@@ -28,7 +28,9 @@ def register_tasks(tracker: TaskTracker) -> None:
     for kind, task in list(declared_tasks.items()):
         if kind not in registered:
             tracker.job(kind, retry_on=getattr(task, "retry_on", None))(_job_function(task, tracker))
-            tracker._functions[kind].error_suffix = class_line
+            function = tracker._functions[kind]
+            function.error_suffix = class_line
+            function.is_at_most_once = bool(job_options_of(task, task.get_backend()).get("at_most_once"))
             registered.add(kind)
 
 

@@ -20,11 +20,11 @@ from django.utils import timezone
 from .._runtime._job_function import RetryOn, check_retry_on
 from .._support._ids import new_uuid
 from ..errors import NotFound
-from ..options import Job, JobOptions, check_option_names, merge_options
+from ..options import Job, JobOptions, check_option_names
 from ._project import get_client
 from ._settings import unknown_keys
 from ._submit import insert_outbox_row
-from ._task_jobs import TaskCall, declared_tasks, kind_of, node_group_of
+from ._task_jobs import TaskCall, declared_tasks, job_options_of, kind_of, node_group_of
 from ._task_results import result_of_job, result_of_spec
 from ._tasks_api import BaseTaskBackend, base, exceptions, normalize_json, signals
 
@@ -85,7 +85,7 @@ class RaftsmanBackend(BaseTaskBackend):
         args, kwargs = normalize_json(args), normalize_json(kwargs)
         call = TaskCall(args, kwargs, task.queue_name, task.priority, task.run_after, timezone.now())
         result = call.ready_result(task, f"{key.hex}.{task.queue_name}")
-        options = merge_options(self.options.get("JOB_OPTIONS", {}), getattr(task, "job_options", {}))
+        options = job_options_of(task, self)
         options["task_id"], options["node_group"] = result.id, node_group_of(task.queue_name)
         options["priority"] = _PRIORITY_OFFSET - int(task.priority)
         if task.run_after:

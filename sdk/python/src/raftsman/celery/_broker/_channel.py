@@ -15,6 +15,7 @@ from .._apps import exchange_problem
 from .._cluster import broker_errors
 from .._messages import Message, add_missing_headers, assign_id, from_job, is_template
 from . import _control, _fanout, _queues
+from ._purge import purge
 from ._session import Delivery, QueueSession
 from ._topics import TopicExchange
 
@@ -136,7 +137,7 @@ class Channel(virtual.Channel):
     def queue_purge(self, queue: str, **_: Any) -> int:
         """Returns the number of deleted messages."""
         with broker_errors():
-            return _queues.purge(self.connection.cluster, queue)
+            return purge(self.connection.cluster, queue)
 
     def queue_delete(self, queue: str, if_unused: bool = False, if_empty: bool = False, **_: Any) -> None:
         """A conditional deletion keeps the messages. The node group and its history always remain."""

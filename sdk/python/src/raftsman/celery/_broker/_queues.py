@@ -1,4 +1,4 @@
-"""Publishes, revokes, counts and purges the jobs of queues.
+"""Publishes, revokes and counts the jobs of queues.
 
 A retry has the Celery id of a task that is still running. A job's task id is therefore the first of `ID`, `ID~1`, `ID~2` and
 so on that no active job has, and a revoke looks these up.
@@ -105,20 +105,6 @@ def cancel(cluster: Cluster, job_id: str) -> object:
 def size(cluster: Cluster, queue: str) -> int:
     """Returns the number of tasks that are due and wait for a worker."""
     return _count(cluster.call(get("jobs", "counts", node_group=cluster.node_group(queue)))["total"], "ready")
-
-
-def purge(cluster: Cluster, queue: str) -> int:
-    """Deletes the ready, delayed and suspended tasks, but no schedules, and returns their number."""
-    deleted = 0
-    for job_type in ("REAL_TIME", "TRIGGER_TIME"):
-        filters = {"node_group": cluster.node_group(queue), "job_type": job_type, "states": ["WAITING", "READY", "SUSPENDED"]}
-        selection: dict[str, Any] = {"more": True}
-        while selection.get("more"):
-            selection = cluster.call(Request("POST", "/v1/jobs/select", {**filters, "top_level_only": True}))
-            for job_ids in chunks(selection["ids"]):
-                body = {"act": "DELETE", "ids": job_ids, "reason": "celery purge"}
-                deleted += _count(cluster.call(post("jobs", "bulk", body=body)), "done")
-    return deleted
 
 
 def _finish_submit(cluster: Cluster, job: dict[str, Any], celery_id: str, job_id: str | None) -> None:

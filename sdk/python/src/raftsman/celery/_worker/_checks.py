@@ -22,6 +22,11 @@ _SATISFIED_QUEUE_ARGUMENTS = ("x-queue-type", "x-queue-mode", "x-ha-policy", "x-
 _INSTALL_TESTED = "install Celery {}.{} to {}.{}".format(*_internals.VERSION_MIN, *_internals.TESTED_VERSION_MAX)
 
 
+def heartbeat_time_limit(app: Any) -> Any:
+    """Returns for how many seconds the heartbeat process stands in for a frozen worker, or `None` for no limit."""
+    return (app.conf.broker_transport_options or {}).get("heartbeat_time_limit")
+
+
 def problems(worker: Any) -> Iterator[str]:
     """Describes what keeps the worker from starting."""
     if tuple(celery.VERSION[:2]) < _internals.VERSION_MIN:
@@ -30,6 +35,9 @@ def problems(worker: Any) -> Iterator[str]:
         yield f"Celery {celery.__version__} lacks {', '.join(missing)}; upgrade raftsman, or {_INSTALL_TESTED}"
     if not _internals.pool_name(worker.pool_cls):
         yield f"the pool {worker.pool_cls.__module__} is not supported; use --pool prefork, or threads for I/O"
+    limit = heartbeat_time_limit(worker.app)
+    if limit is not None and not (type(limit) in (int, float) and limit > 0):
+        yield f"heartbeat_time_limit in broker_transport_options is {limit!r}; use a positive number of seconds, such as 600"
     for queue in worker.app.amqp.queues.consume_from.values():
         if queue.exchange and (problem := exchange_problem(queue.exchange.name, queue.exchange.type)):
             yield problem

@@ -111,7 +111,8 @@ class RaftsmanHooks(bootsteps.StartStopStep):
         if self._lease_process:
             self._lease_process.stop()
         if pool != "prefork":
-            self._lease_process = LeaseProcess(transport.cluster.access, transport.identities)
+            time_limit = _checks.heartbeat_time_limit(self._consumer.app)
+            self._lease_process = LeaseProcess(transport.cluster.access, transport.identities, time_limit)
         transport.wait_until_connected()
 
     def _on_shutdown_signal(self, **_: Any) -> None:

@@ -1,0 +1,96 @@
+"""Removes the tasks that wait in a queue, including the occurrences that its schedules have queued."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+from collections.abc import Iterator
+from typing import Any
+
+from kombu.exceptions import OperationalError
+
+from ..._api._operation import post
+from ..._api._request import Request
+from ...errors import RaftsmanError, Rejected
+from .._cluster import Cluster, chunks, describe
+
+_REASON = "celery purge"
+
+
+def purge(cluster: Cluster, queue: str) -> int:
+    """Returns the number of removed tasks. The schedules stay."""
+    group = cluster.node_group(queue)
+    return _delete_tasks(cluster, group) + _end_occurrences(cluster, group)
+
+
+def _delete_tasks(cluster: Cluster, group: str) -> int:
+    deleted = 0
+    for job_type in ("REAL_TIME", "TRIGGER_TIME"):
+        selection: dict[str, Any] = {"more": True}
+        while selection.get("more"):
+            selection = _select(cluster, node_group=group, job_type=job_type, states=["WAITING", "READY", "SUSPENDED"])
+            deleted += _act(cluster, "DELETE", selection["ids"])
+    return deleted
+
+
+def _end_occurrences(cluster: Cluster, group: str) -> int:
+    ended = 0
+    for job_type in ("CRON", "REPEAT"):
+        selection: dict[str, Any] = {"more": True}
+        while selection.get("more"):
+            selection = _select(cluster, node_group=group, job_type=job_type, queue="READY")
+            backlogs = itertools.groupby(sorted(selection["ids"]), lambda run_id: run_id.partition("/")[0])
+            count = sum(_end_backlog(cluster, job_id, set(run_ids)) for job_id, run_ids in backlogs)
+            ended += count
+            if not count:
+                break
+    return ended
+
+
+def _end_backlog(cluster: Cluster, job_id: str, queued: set[str]) -> int:
+    """Only a suspension ends the ready runs of a schedule. It holds those that a task has requeued, so they are terminated."""
+    oldest = min(map(_run_number, queued))
+    with _suspension(cluster, job_id):
+        newest_first = cluster.list_all("runs", "jobs", job_id, "runs", newest_first="true")
+        runs = list(itertools.takewhile(lambda run: _run_number(run["run_id"]) >= oldest, newest_first))
+        held = _act(cluster, "TERMINATE", [run["run_id"] for run in runs if run["state"] == "SUSPENDED"])
+    # A run that a worker has given back ends as FAILED.
+    return held + sum(
+        run.get("skip_reason") == "SUSPENDED" or (run["state"] == "FAILED" and run["run_id"] in queued) for run in runs
+    )
+
+
+@contextlib.contextmanager
+def _suspension(cluster: Cluster, job_id: str) -> Iterator[None]:
+    """A schedule that was already suspended stays so."""
+    outcome = None
+    try:
+        outcome = cluster.call(post("jobs", job_id, "suspend", body={"reason": _REASON}))["outcome"]
+        yield
+    except Rejected:
+        outcome = outcome or "REJECTED"
+        raise
+    finally:
+        if outcome in (None, "SUSPENDED"):
+            _resume(cluster, job_id)
+
+
+def _resume(cluster: Cluster, job_id: str) -> None:
+    try:
+        cluster.call(post("jobs", job_id, "resume", body={"reason": _REASON}))
+    except RaftsmanError as error:
+        fix = f"run `raftsman job resume {job_id}`"
+        raise OperationalError(f"the purge may have left schedule {job_id} suspended; {fix}: {describe(error)}") from error
+
+
+def _select(cluster: Cluster, **filters: Any) -> dict[str, Any]:
+    return cluster.call(Request("POST", "/v1/jobs/select", {**filters, "top_level_only": True}))
+
+
+def _act(cluster: Cluster, act: str, ids: list[str]) -> int:
+    bodies = ({"act": act, "ids": chunk, "reason": _REASON} for chunk in chunks(ids))
+    return sum(int(cluster.call(post("jobs", "bulk", body=body)).get("done", 0)) for body in bodies)
+
+
+def _run_number(run_id: str) -> int:
+    return int(run_id.partition("/")[2])

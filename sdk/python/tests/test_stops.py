@@ -1,0 +1,240 @@
+"""How `once` and `save` meet timeouts, stop requests and drains, and the enforced at-most-once mark."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import sys
+import threading
+from typing import Any, Callable
+
+import pytest
+
+from jobtracker import TIMEOUT
+from raftsman import JobContext, Stopped, TaskTracker
+from raftsman._api._transport import RequestAborted
+from raftsman._support._memory_checkpoints import MemoryCheckpoints
+from raftsman.testing import JobRun, run_job
+
+
+def run(function: Callable[..., Any], *, interrupt: bool = True, **options: Any) -> JobRun:
+    tracker = TaskTracker()
+    return run_job(tracker, tracker.job("k", interrupt=interrupt)(function), **options)
+
+
+def request_stop(ctx: JobContext) -> None:
+    """Stops a job that has already begun."""
+    ctx._stop.set()
+
+
+class HeldWrites:
+    """Holds back the writes of checkpoints until `release` is set."""
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.sent, self.release, write = threading.Event(), threading.Event(), MemoryCheckpoints.write
+
+        def write_later(memory: MemoryCheckpoints, request: dict[str, Any]) -> Any:
+            self.sent.set()
+            assert self.release.wait(TIMEOUT)
+            return write(memory, request)
+
+        monkeypatch.setattr(MemoryCheckpoints, "write", write_later)
+
+    async def cancel_during_write(self, task: asyncio.Future[Any]) -> None:
+        await asyncio.to_thread(self.sent.wait, TIMEOUT)
+        for _ in range(2):  # Nested task groups can cancel a task repeatedly.
+            task.cancel()
+            await asyncio.sleep(0)
+        self.release.set()
+        await asyncio.wait([task])
+
+
+def test_once_async_works_in_the_task_of_its_caller() -> None:
+    async def job(ctx: JobContext) -> Any:
+        caller = asyncio.current_task()
+
+        async def work() -> bool:
+            return asyncio.current_task() is caller
+
+        return await ctx.once_async("a", work)
+
+    assert run(job).result() is True
+
+
+def test_a_timeout_cancels_the_work_of_once_async() -> None:
+    booked = list[str]()
+
+    async def book(carrier: str, seconds: float) -> None:
+        await asyncio.sleep(seconds)
+        booked.append(carrier)
+
+    async def job(ctx: JobContext) -> None:
+        try:
+            await asyncio.wait_for(ctx.once_async("first", lambda: book("slow", 5)), 0.01)
+        except asyncio.TimeoutError:
+            await ctx.once_async("second", lambda: book("fast", 0))
+
+    assert (list(run(job).checkpoints), booked) == (["second"], ["fast"])
+
+
+def test_a_timeout_during_the_write_returns_the_finished_work(monkeypatch: pytest.MonkeyPatch) -> None:
+    writes = HeldWrites(monkeypatch)
+
+    async def job(ctx: JobContext) -> Any:
+        asyncio.get_running_loop().call_later(0.1, writes.release.set)
+        label = await asyncio.wait_for(ctx.once_async("book", lambda: "A1"), 0.05)
+        await asyncio.sleep(0.01)  # No cancellation is left over.
+        return label
+
+    assert run(job).result() == "A1"
+
+
+def test_a_cancellation_during_the_write_arrives_at_the_next_await(monkeypatch: pytest.MonkeyPatch) -> None:
+    writes, labels = HeldWrites(monkeypatch), list[str]()
+
+    async def job(ctx: JobContext) -> bool:
+        async def branch() -> None:
+            labels.append(await ctx.once_async("book", lambda: "A1"))
+            await ctx.once_async("next", lambda: labels.append("next"))
+
+        await writes.cancel_during_write(task := asyncio.ensure_future(branch()))
+        return task.cancelled()
+
+    assert (run(job).result(), labels) == (True, ["A1"])
+
+
+if sys.version_info >= (3, 11):
+
+    @pytest.mark.parametrize(("later_work", "outcome"), [(0, "finished"), (TIMEOUT, "timed out")])
+    def test_a_timeout_block_spares_only_finished_work(monkeypatch: pytest.MonkeyPatch, later_work: int, outcome: str) -> None:
+        writes = HeldWrites(monkeypatch)
+
+        async def job(ctx: JobContext) -> str:
+            asyncio.get_running_loop().call_later(0.05, writes.release.set)
+            try:
+                async with asyncio.timeout(0):
+                    await ctx.once_async("book", lambda: "A1")
+                    if later_work:
+                        await asyncio.sleep(later_work)
+            except TimeoutError:
+                return "timed out"
+            await asyncio.sleep(0.01)
+            return "finished"
+
+        assert run(job).result() == outcome
+
+
+def test_a_cancelled_save_async_stores_its_cursor_first(monkeypatch: pytest.MonkeyPatch) -> None:
+    writes = HeldWrites(monkeypatch)
+
+    async def job(ctx: JobContext) -> list[Any]:
+        saving = asyncio.ensure_future(ctx.save_async("row", 1))
+        saving.add_done_callback(lambda _: states.append(writes.release.is_set()))
+        await writes.cancel_during_write(saving)
+        return [saving.cancelled(), await ctx.load_async("row")]
+
+    states = list[bool]()
+    assert (run(job).result(), states) == ([True, 1], [True])
+
+
+def save_rows(ctx: JobContext) -> None:
+    for row in range(3):
+        ctx.save("row", row + 1)
+
+
+async def save_rows_async(ctx: JobContext) -> None:
+    request_stop(ctx)
+    for row in range(3):
+        await ctx.save_async("row", row + 1)
+
+
+def swallow_the_stop(ctx: JobContext) -> None:
+    with contextlib.suppress(Exception):
+        save_rows(ctx)
+
+
+@pytest.mark.parametrize("job", [save_rows, save_rows_async, swallow_the_stop])
+def test_save_stores_its_cursor_and_then_raises_the_stop(job: Callable[..., Any]) -> None:
+    stopped = run(job, cancelled=job is not save_rows_async)
+    assert (stopped.outcome, stopped.checkpoints["row"].value()) == ("EXECUTE_EXCEPTION", 1)
+
+
+def test_a_write_that_is_retried_after_the_stop_does_not_count_as_seeing_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    failures, write = [RequestAborted()], MemoryCheckpoints.write
+
+    def fail_once(memory: MemoryCheckpoints, request: dict[str, Any]) -> Any:
+        if failures:
+            raise failures.pop()
+        return write(memory, request)
+
+    monkeypatch.setattr(MemoryCheckpoints, "write", fail_once)
+    assert run(save_rows, cancelled=True).checkpoints["row"].value() == 1
+
+
+@pytest.mark.parametrize(
+    ("job", "options"),
+    [
+        (save_rows, {"cancelled": True, "at_most_once": True}),
+        (save_rows, {"cancelled": True, "interrupt": False}),
+        (lambda ctx: ctx.cancelled and save_rows(ctx), {"cancelled": True}),
+        (lambda ctx: [ctx.at_most_once(), request_stop(ctx), save_rows(ctx)], {}),
+        (lambda ctx: ctx.once("batch", lambda: [request_stop(ctx), save_rows(ctx)]), {}),
+    ],
+    ids=["option", "no interrupt", "seen", "mark", "inside once"],
+)
+def test_save_does_not_raise_in_an_exempt_job(job: Callable[..., Any], options: dict[str, Any]) -> None:
+    finished = run(job, **options)
+    assert (finished.outcome, finished.checkpoints["row"].value()) == ("EXECUTE_SUCCESS", 3)
+
+
+def test_only_cleanup_runs_after_a_stop() -> None:
+    def job(ctx: JobContext) -> None:
+        with contextlib.suppress(Stopped):
+            ctx.once("work", lambda: 1)
+        ctx.once("release", lambda: ctx.once("nested", lambda: 2), cleanup=True)
+        ctx.once("more work", lambda: 3)
+
+    stopped = run(job, cancelled=True)
+    assert (stopped.outcome, list(stopped.checkpoints)) == ("EXECUTE_EXCEPTION", ["nested", "release"])
+
+
+def test_an_async_job_cleans_up_after_its_cancellation() -> None:
+    async def job(ctx: JobContext) -> None:
+        try:
+            await asyncio.sleep(TIMEOUT)
+        except asyncio.CancelledError:
+            await ctx.once_async("release", lambda: asyncio.sleep(0.01), cleanup=True)
+            raise
+
+    assert list(run(job, cancelled=True).checkpoints) == ["release"]
+
+
+def test_cleanup_does_not_run_when_the_run_parks() -> None:
+    def job(ctx: JobContext) -> None:
+        try:
+            ctx.wait("rest", 60)
+        finally:
+            ctx.once("release", lambda: released.append(ctx.attempt), cleanup=True)
+
+    released = list[int]()
+    run(job, resume=run(job)).result()
+    assert released == [2]
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+@pytest.mark.parametrize("enforce", [False, True])
+def test_the_worker_marks_a_run_that_was_submitted_by_name(is_async: bool, enforce: bool) -> None:
+    tracker = TaskTracker(enforce_at_most_once=enforce)
+
+    def pay(ctx: JobContext, cents: int) -> bool:
+        return ctx._checkpoints().is_at_most_once
+
+    async def pay_async(ctx: JobContext, cents: int) -> bool:
+        return pay(ctx, cents)
+
+    tracker.job("pay", at_most_once=True)(pay_async if is_async else pay)
+    tracker.job("quote")(lambda: None)
+    paid = run_job(tracker, "pay", 5)
+    assert paid.result() is paid.at_most_once is enforce
+    assert not run_job(tracker, "pay", "no number").at_most_once
+    assert not run_job(tracker, "quote").at_most_once
