@@ -79,6 +79,21 @@ const paletteOpenings = signal(0)
  */
 const bulkProgress = signal(() => null)
 
+/** @type {Promise<unknown> | undefined} */
+let pageStyles
+/** Loads the style sheet of the pages other than the Overview. After a failure, the next call tries again. */
+function loadPageStyles() {
+  pageStyles ??= new Promise((onload, reject) => {
+    const href = new URL('../pages.css', import.meta.url)
+    const onerror = () => {
+      pageStyles = undefined
+      reject(new Error(`${href} could not be loaded`))
+    }
+    document.head.append(Object.assign(document.createElement('link'), { rel: 'stylesheet', href, onload, onerror }))
+  })
+  return pageStyles
+}
+
 function Page() {
   const page = pageOf(path.value)
   const [loaded, setLoaded] = useState(
@@ -91,8 +106,8 @@ function Page() {
     if (!page) return setLoaded({})
     // Ignore a page module that finishes loading after the user has navigated away.
     let cancelled = false
-    page[1]().then(
-      (module) => cancelled || setLoaded({ page, content: module.default }),
+    Promise.all([page[1](), page === OVERVIEW || loadPageStyles()]).then(
+      ([module]) => cancelled || setLoaded({ page, content: module.default }),
       () => cancelled || setLoaded({ page, failed: true }),
     )
     return () => {
@@ -418,5 +433,5 @@ render(html`<${App} />`, /** @type {HTMLElement} */ (document.getElementById('ap
 // Prefetch all pages and their lazy parts, because this JobTracker may be down by the time that they are needed.
 setTimeout(() => {
   const parts = [import('../components/activity.js'), import('../components/problem-action.js')]
-  Promise.allSettled([...parts, ...PAGES.map(([, load]) => load())])
+  Promise.allSettled([...parts, loadPageStyles(), ...PAGES.map(([, load]) => load())])
 }, 1500)

@@ -1,14 +1,11 @@
-// Turns the server's advice into a button or a link. Only its code decides: an unknown code gets neither.
-import { queryString } from '../app/api.js'
+// Turns the server's advice into a button. Only its code decides: an unknown code gets none.
 import { html } from '../app/html.js'
 import { t } from '../app/i18n.js'
 import { SkippedBackfillButton } from './backfill.js'
 import { SignalButton } from './checkpoints.js'
 import { releaseKey } from './gate-actions.js'
-import { gateUrl, keyQuery } from './gate.js'
 import { ActionButton } from './job-actions.js'
 import { Button } from './permissions.js'
-import { calendarUrl } from './schedule.js'
 import { ApprovalButtons, RetryButton, StopButton } from './step-actions.js'
 
 /** The codes whose button needs a sentence of explanation. */
@@ -20,32 +17,6 @@ export function AdviceText({ advice }) {
   return (
     code && html`<p>${t('explain.remedy')} ${t(advice?.steps?.length ? 'advice.check_steps' : `advice.${code}`)}</p>`
   )
-}
-
-/**
- * Returns the page on which advice is followed, if it is not about a job.
- * @param {Api<'Advice'>} advice @returns {{text: string, url: string} | undefined}
- */
-export function advisedPage({ code, node_group: group, name, key }) {
-  switch (code) {
-    case 'start_tasktracker':
-    case 'undrain':
-    case 'add_slots':
-      return { text: t('problem.open.workers'), url: `/tasktrackers${queryString({ group })}` }
-    case 'resume_group':
-      return { text: t('menu.groups'), url: `/groups${queryString({ group })}` }
-    case 'create_gate':
-    case 'set_gate':
-    case 'release_key':
-      return {
-        text: t('problem.open.gate'),
-        url: gateUrl(group, name) + queryString(key === undefined ? {} : keyQuery(key)),
-      }
-    case 'show_calendar':
-      return { text: t('calendar'), url: calendarUrl(name) }
-    case 'check_cluster':
-      return { text: t('menu.cluster'), url: '/cluster' }
-  }
 }
 
 /**

@@ -1,7 +1,8 @@
 // The actions of a problem: the one that the server advises, and the dismissal of its open failures.
 import { html } from '../app/html.js'
 import { t } from '../app/i18n.js'
-import { advisedButton, advisedPage } from './advice.js'
+import { advisedButton } from './advice.js'
+import { advisedPage } from './advised-page.js'
 import { ActionButton } from './job-actions.js'
 import { notify, perform } from './notifications.js'
 import { Button } from './permissions.js'

@@ -3,7 +3,6 @@ import { plainText } from '../app/ansi.js'
 import { html } from '../app/html.js'
 import { runUrl } from '../app/route.js'
 import { deadAsFailed, enumLabel, serverText, t } from '../app/i18n.js'
-import { lazy } from './lazy.js'
 import { gateValues, localTimes, withPlainKey } from './wait-reason.js'
 
 /** A few words, such as "Key halted". @param {Api<'Problem'>} problem */
@@ -37,6 +36,3 @@ export const approvalsOf = ({ problems = [] }) => problems.filter(({ code }) => 
 
 /** The page of the run that has the problem, or of the job. @param {Api<'Problem'>} problem */
 export const problemUrl = ({ job_id, run_id }) => (run_id ? runUrl(run_id) : `/jobs/${job_id}`)
-
-/** The button or link that resolves a problem. See `problem-action.js` for its properties. */
-export const ProblemAction = lazy(async () => (await import('./problem-action.js')).ProblemAction)

@@ -20,9 +20,10 @@ import {
   Time,
 } from '../components/common.js'
 import { lazy } from '../components/lazy.js'
-import { ProblemAction, ProblemBadge, problemText, problemUrl } from '../components/problems.js'
+import { ProblemBadge, problemText, problemUrl } from '../components/problems.js'
 
 const Activity = lazy(async () => (await import('../components/activity.js')).Activity)
+const ProblemAction = lazy(async () => (await import('../components/problem-action.js')).ProblemAction)
 
 const APPROVAL = 'awaiting_approval'
 /** Further rows are shown on request, so that the counts stay within reach. */

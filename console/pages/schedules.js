@@ -23,14 +23,8 @@ import { SelectionBar, useSelection } from '../components/bulk-actions.js'
 import { findNextMatch } from '../components/continue-search.js'
 import { RowActions, suspendOrResume } from '../components/job-actions.js'
 import { errorDetails, notify } from '../components/notifications.js'
-import {
-  approvalsOf,
-  ProblemAction,
-  ProblemBadge,
-  problemText,
-  problemTitle,
-  problemUrl,
-} from '../components/problems.js'
+import { ProblemAction } from '../components/problem-action.js'
+import { approvalsOf, ProblemBadge, problemText, problemTitle, problemUrl } from '../components/problems.js'
 import { DurationTrend, LastFailure, Ownership, recentSlowdown, RunStrip } from '../components/run-summary.js'
 import { Schedule } from '../components/schedule.js'
 import { waitReason } from '../components/wait-reason.js'

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: lint-console.sh [--fix]
 # Checks the console: its JSDoc types with tsc, against the API types generated from docs/openapi.json, and its format and lints
-# with Biome. --fix applies the format instead. Building the console needs none of these tools.
+# with Biome. It also rejects import cycles. --fix applies the format instead. Building the console needs none of these tools.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -35,7 +35,7 @@ install_packages "$TOOLS" "${packages[@]}"
 [ -d console/node_modules ] || ln -sfn "$TOOLS/node_modules" console/node_modules
 case "$*" in
     "") ;;
-    --fix) biome format --write console/style.css; exit ;;
+    --fix) biome format --write console/*.css; exit ;;
     *) echo "Usage: $0 [--fix]" >&2; exit 2 ;;
 esac
 
@@ -50,13 +50,14 @@ if grep -rnE '([{<(,:|&[]|=>) *any *([]}>),|&[]|$)' console/{app,components,page
 fi
 echo "console types: ok"
 
-biome format console/style.css || { echo "To format the console, run $0 --fix." >&2; exit 1; }
+biome format console/*.css || { echo "To format the console, run $0 --fix." >&2; exit 1; }
 # Each translation stays on one line, so the locales are exempt.
-if LC_ALL=C.UTF-8 grep -rnE "^.{$COLUMNS_MAX}." console/{app,components,pages,style.css}; then
+if LC_ALL=C.UTF-8 grep -rnE "^.{$COLUMNS_MAX}." console/{app,components,pages,*.css}; then
     echo "These lines exceed $COLUMNS_MAX columns. Break them by hand." >&2
     exit 1
 fi
 echo "console format: ok"
 
+node scripts/lint/console-cycles.mjs
 biome lint --error-on-warnings
 echo "console lint: ok"

@@ -51,6 +51,7 @@ pub(super) const BUILT_IN: &[(&str, &[u8])] = files! {
     "components/action-menu.js" "components/job-header-actions.js" "components/job-problems.js"
     "components/checkpoints.js" "components/log-run.js" "components/step-grid.js" "components/wait-reason.js"
     "components/workflow.js" "components/calendar.js" "components/gate.js" "components/gate-actions.js"
+    "components/advised-page.js" "pages.css"
     "locales/en.js" "locales/zh-server-messages.js" "locales/zh.js"
     "pages/access.js" "pages/alarms.js" "pages/audit.js" "pages/cluster.js" "pages/feedback.js"
     "pages/job-detail.js" "pages/job-form.js" "pages/jobs.js" "pages/logs.js" "pages/monitoring.js"
