@@ -71,12 +71,12 @@ export const timeOfDay = (at, seconds = true) =>
   })
 
 /** @param {string | number} at */
-export const dateTime = (at) =>
+export const dateTime = (at, timeZone = zone.value.name) =>
   new Date(at).toLocaleString(language(), {
     dateStyle: 'medium',
     timeStyle: 'medium',
     hourCycle: 'h23',
-    timeZone: zone.value.name,
+    timeZone,
   })
 
 /** @param {number} at */

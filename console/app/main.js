@@ -220,7 +220,7 @@ function Search() {
   </form>`
 }
 
-/** Returns the palette's entries: the pages whose name or URL contains the text, then a search for the text. @param {string} text */
+/** Returns the palette's entries: the pages whose name or URL contains the text, then the searches for the text. @param {string} text */
 function paletteEntries(text) {
   const pages = /** @type {const} */ ([...MENU, 'new']).map((name) => ({
     url: urlOf(name),
@@ -230,7 +230,11 @@ function paletteEntries(text) {
   const matches = pages.filter(({ url, label }) =>
     [label, url].some((candidate) => candidate.toLowerCase().includes(text.toLowerCase())),
   )
-  return text ? [...matches, { url: searchUrl(text), icon: 'search', label: t('palette.search', { text }) }] : matches
+  const searches = [
+    { url: searchUrl(text), icon: 'search', label: t('palette.search', { text }) },
+    { url: `/jobs?input=${encodeURIComponent(text)}`, icon: 'search', label: t('search.input.for', { text }) },
+  ]
+  return text ? [...matches, ...searches] : matches
 }
 
 /** The command palette, which opens any page or job. The focus stays in the input while the arrow keys select an entry. */

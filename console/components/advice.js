@@ -5,6 +5,7 @@ import { SkippedBackfillButton } from './backfill.js'
 import { SignalButton } from './checkpoints.js'
 import { releaseKey } from './gate-actions.js'
 import { ActionButton } from './job-actions.js'
+import { jobLabel } from './job-name.js'
 import { Button } from './permissions.js'
 import { ApprovalButtons, RetryButton, StopButton } from './step-actions.js'
 
@@ -24,11 +25,12 @@ export function AdviceText({ advice }) {
  * @param {Api<'Problem'>} problem @param {{primary?: boolean, onJobPage?: boolean, hasSteps?: boolean}} options
  */
 export function advisedButton(problem, { primary, onJobPage, hasSteps }) {
-  const { advice, task_id } = problem
+  const { advice } = problem
+  const jobText = jobLabel(problem)
   const { code, job_id, run_id, name } = advice
   /** Advice can concern another job, such as the one ahead at a gate. @param {string} name @param {string} id */
   const action = (name, id) =>
-    html`<${ActionButton} ...${{ name, id, advice, primary }} label=${job_id === problem.job_id ? task_id : id} inRow=${!onJobPage} />`
+    html`<${ActionButton} ...${{ name, id, advice, primary }} label=${job_id === problem.job_id ? jobText : id} inRow=${!onJobPage} />`
   const review = html`<${RetryButton} name="review" runId=${run_id} advice=${advice} />`
   switch (code) {
     case 'retry':
@@ -53,14 +55,14 @@ export function advisedButton(problem, { primary, onJobPage, hasSteps }) {
     case 'backfill':
       return html`<${SkippedBackfillButton} runId=${problem.run_id} />`
     case 'approve': {
-      const label = [!onJobPage && task_id, problem.child_path || problem.step || run_id].filter(Boolean).join(' · ')
+      const label = [!onJobPage && jobText, problem.child_path || problem.step || run_id].filter(Boolean).join(' · ')
       return html`<${ApprovalButtons} child=${advice} label=${label} primary=${primary} />`
     }
     case 'release_key':
       return html`<${Button}
         needs="OPERATE"
         class=${primary ? 'primary' : ''}
-        aria-label=${`${t('gate.release')} ${task_id}`}
+        aria-label=${`${t('gate.release')} ${jobText}`}
         onClick=${() => releaseKey(advice, advice.key ?? '', problem.waiting?.gate?.run_ids)}>${t('gate.release')}<//>`
   }
 }

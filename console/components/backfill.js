@@ -5,6 +5,7 @@ import { now } from '../app/live.js'
 import { navigate } from '../app/route.js'
 import { clockChangeNote, dateTime, number, toLocalInput, toTimestamp } from '../app/format.js'
 import { t } from '../app/i18n.js'
+import { jobName } from './job-name.js'
 import { confirm, errorDetails, notify, perform } from './notifications.js'
 import { Button } from './permissions.js'
 import { dryRun, PlanPreview, reportWarnings } from './plan.js'
@@ -75,7 +76,7 @@ export function BackfillButton({ job }) {
       { name: 'parallel', label: t('backfill.parallel'), type: 'number', value: initial.parallel },
       { name: 'missing', label: t('backfill.missing'), type: 'checkbox' },
     ]
-    await confirmBackfill(job.job_id, job.spec.task_id, (values) => requestOf({ ...initial, ...values }), fields)
+    await confirmBackfill(job.job_id, jobName(job), (values) => requestOf({ ...initial, ...values }), fields)
   }
   return html`<${Button} needs="SUBMIT" onClick=${open}>${t('backfill')}<//>`
 }

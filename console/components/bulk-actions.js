@@ -12,6 +12,7 @@ import { Copy } from './code.js'
 import { Button } from './permissions.js'
 import { dryRun, mergePlans, Plan, PlanPreview } from './plan.js'
 import { confirm, errorDetails, notify, reasonField } from './notifications.js'
+import { checkInputSearched } from './job-search.js'
 import { JobTargets } from './bulk-targets.js'
 
 /** @typedef {import('./job-actions.js').ActionName} ActionName */
@@ -44,7 +45,7 @@ let running = false
  * Returns the IDs that currently match a filter. `more` is true if the matches exceed the selection limit.
  * @param {import('../app/api.js').Query} filter @returns {Promise<{ids: string[], more?: boolean}>}
  */
-export const selectMatching = (filter) => {
+export async function selectMatching(filter) {
   const nested = /** @type {Record<string, unknown>} */ ({})
   for (const [name, value] of Object.entries(filter)) {
     const [field, subfield] = name.split('.')
@@ -52,7 +53,9 @@ export const selectMatching = (filter) => {
     if (subfield) nested[field] = { .../** @type {object | undefined} */ (nested[field]), [subfield]: value }
     else nested[field] = value
   }
-  return write('/v1/jobs/select', nested)
+  const selection = await write('/v1/jobs/select', nested)
+  checkInputSearched(filter, selection)
+  return selection
 }
 
 /**

@@ -7,6 +7,7 @@ import { number } from '../app/format.js'
 import { t } from '../app/i18n.js'
 import { ChildTag } from './common.js'
 import { Copy } from './code.js'
+import { InputPreview, jobName } from './job-name.js'
 import { Schedule } from './schedule.js'
 
 /** The dialog lists this many targets, which keeps the lookup to one short URL. The ids of all can be copied. */
@@ -24,7 +25,7 @@ export const Targets = ({ ids, describe }) => html`<div class="targets">
 </div>`
 
 /**
- * The ids appear at once. Task ids, node groups and schedules follow when they have been read.
+ * The ids appear at once. Names, node groups and schedules follow when they have been read.
  * @param {{ids: string[]}} props ids of jobs or runs
  */
 export function JobTargets({ ids }) {
@@ -41,7 +42,8 @@ export function JobTargets({ ids }) {
     const spec = job?.spec
     return (
       spec &&
-      html`<b>${spec.task_id}</b> <${ChildTag} job=${job} />
+      html`<b>${jobName(job)}</b> <${ChildTag} job=${job} />
+        ${!spec.cron && !spec.repeat && html`<${InputPreview} of=${job} />`}
         <span>${spec.node_group}</span> ${(spec.cron || spec.repeat) && html`<span><${Schedule} spec=${spec} /></span>`}`
     )
   }

@@ -55,22 +55,22 @@ export function parseExpression(expression) {
   return undefined
 }
 
-/** @param {CronForm} choice */
+/** Returns the five fields of a crontab line. @param {CronForm} choice */
 export function buildExpression({ frequency, step, minute, time, days, day }) {
   const [hour, minuteOfHour] = time.split(':').map(Number)
   const workdays = DAYS.slice(0, 5)
   const ordered = DAYS.filter((item) => days.includes(item))
   switch (frequency) {
     case 'minute':
-      return step === 1 ? '0 * * * * ?' : `0 0/${step} * * * ?`
+      return step === 1 ? '* * * * *' : `*/${step} * * * *`
     case 'hour':
-      return `0 ${minute} * * * ?`
+      return `${minute} * * * *`
     case 'day':
-      return `0 ${minuteOfHour} ${hour} * * ?`
+      return `${minuteOfHour} ${hour} * * *`
     case 'week':
-      return `0 ${minuteOfHour} ${hour} ? * ${ordered.join() === workdays.join() ? 'MON-FRI' : ordered.join()}`
+      return `${minuteOfHour} ${hour} * * ${ordered.join() === workdays.join() ? 'MON-FRI' : ordered.join()}`
     case 'month':
-      return `0 ${minuteOfHour} ${hour} ${day} * ?`
+      return `${minuteOfHour} ${hour} ${day} * *`
   }
 }
 

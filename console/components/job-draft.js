@@ -4,17 +4,20 @@ import { newIdempotencyKey } from '../app/api.js'
 import { jobtrackers } from '../app/live.js'
 import { currentUrl } from '../app/route.js'
 import { parseDuration, toLocalInput, toTimestamp, zone } from '../app/format.js'
+import { SHELL_KIND } from '../app/shell-command.js'
 import { editableAmount } from '../app/units.js'
+import { commandDraftOf, scriptOf } from './command-draft.js'
 import { modeOf, parseGateLimits } from './gate.js'
 import { parseParamLines } from './job-payload.js'
 
 /** @typedef {{spec: Api<'Job'>, payload: string | undefined}} Stored an existing job's spec, and its payload if that is text */
 /**
- * @typedef {{task_id: string, node_group: string, kind: string, payload: string, params: string, content_type: string,
+ * @typedef {{work: 'command' | 'function', command: string, env: string, dir: string,
+ *   task_id: string, node_group: string, kind: string, payload: string, params: string, content_type: string,
  *   when: 'now' | 'at' | 'delay' | 'cron' | 'repeat' | 'on_demand', at: string, delay: string,
  *   expression: string, time_zone: string, dst: string, interval: string, count: string, first: string, fixed_delay: boolean,
- *   priority: string, retries: string, backoff: 'fixed' | 'exponential', pause: string, run_timeout: string, start_deadline: string,
- *   relies: boolean, misfire: 'once' | 'skip' | 'catch_up', catch_up: string, on_conflict: string, feedback: string, at_most_once: boolean,
+ *   priority: string, retries: string, backoff: string, run_timeout: string, start_deadline: string,
+ *   allow_overlap: boolean, misfire: 'once' | 'skip' | 'catch_up', catch_up: string, on_conflict: string, feedback: string, at_most_once: boolean,
  *   description: string, owner: string, tags: string,
  *   sharding: string, shards: string, parallel: string, tolerate: string, labels: string, sticky_key: string,
  *   on_failure: boolean, on_recovery: boolean, failures_in_a_row: string, running_longer_than: string, no_success_for: string,
@@ -30,6 +33,10 @@ export const SHARDINGS = /** @type {const} */ (['shards', 'auto_shards', 'broadc
 
 /** @returns {Draft} */
 export const emptyDraft = () => ({
+  work: 'command',
+  command: '',
+  env: '',
+  dir: '',
   task_id: '',
   node_group: 'default',
   kind: '',
@@ -39,7 +46,7 @@ export const emptyDraft = () => ({
   when: 'now',
   at: '',
   delay: '10m',
-  expression: '0 0 2 * * ?',
+  expression: '0 2 * * *',
   time_zone: zone.value.name,
   dst: '',
   interval: '10m',
@@ -49,11 +56,10 @@ export const emptyDraft = () => ({
   priority: '',
   retries: '',
   at_most_once: false,
-  backoff: 'fixed',
-  pause: '30s',
+  backoff: '',
   run_timeout: '',
   start_deadline: '',
-  relies: true,
+  allow_overlap: false,
   misfire: 'once',
   catch_up: '10',
   on_conflict: 'REJECT',
@@ -125,12 +131,15 @@ export function draftOf(stored) {
   const spec = withoutPlaceholder(stored.spec)
   /** @type {Pick<ApiInput<'Job'>, 'retry' | 'notify'>} */
   const { retry = {}, notify = {} } = spec
+  const command = spec.steps?.length ? undefined : commandDraftOf(spec.kind, payload)
   return {
     ...emptyDraft(),
     task_id: spec.task_id,
     node_group: spec.node_group,
     kind: spec.kind,
     payload: payload ?? '',
+    work: command ? 'command' : 'function',
+    ...command,
     params: formatParams(spec),
     content_type: spec.content_type ?? '',
     when: spec.on_demand
@@ -160,11 +169,12 @@ export function draftOf(stored) {
     priority: spec.priority === undefined ? '' : String(spec.priority),
     retries: retry.retries_max ? String(retry.retries_max) : '',
     at_most_once: Boolean(spec.at_most_once),
-    backoff: retry.exponential ? 'exponential' : 'fixed',
-    pause: retry.exponential?.initial ?? retry.fixed ?? '30s',
+    backoff: retry.exponential
+      ? [retry.exponential.initial, retry.exponential.max].map(editableDuration).join('..')
+      : editableDuration(retry.fixed),
     run_timeout: spec.run_timeout ?? '',
     start_deadline: spec.start_deadline ?? '',
-    relies: spec.rely_on_previous_cycle !== false,
+    allow_overlap: spec.rely_on_previous_cycle === false,
     misfire: spec.misfire?.catch_up ? 'catch_up' : spec.misfire?.skip ? 'skip' : 'once',
     catch_up: String(spec.misfire?.catch_up ?? 10),
     feedback: spec.need_feedback ? spec.submit_node_group : '',
@@ -227,6 +237,12 @@ const notifyPolicy = (draft, periodic) => ({
   ...(draft.finish_within && { finish_within: draft.finish_within.trim() }),
 })
 
+/** Parses a backoff as job files write it: `30s` is fixed, and `1s..1h` is exponential. @param {string} text */
+function backoffOf(text) {
+  const [initial, max] = text.split('..').map((part) => part.trim())
+  return max === undefined ? { fixed: initial || '30s' } : { exponential: { initial, max } }
+}
+
 /** @param {Draft} draft */
 const gateOf = (draft) => ({
   name: draft.gate.trim(),
@@ -236,12 +252,19 @@ const gateOf = (draft) => ({
   }),
 })
 
+/** @param {Draft} draft */
+export const workOf = (draft) =>
+  draft.work === 'command'
+    ? { kind: SHELL_KIND, payload: scriptOf(draft) }
+    : { kind: draft.kind.trim(), payload: draft.payload }
+
 /** Converts the form's fields to an API job. Empty fields are omitted. @param {Draft} draft */
 function formFields(draft) {
   const periodic = draft.when === 'cron' || draft.when === 'repeat'
+  const { kind, payload } = workOf(draft)
   /** @type {ApiInput<'Job'>} */
-  const job = { task_id: draft.task_id.trim(), node_group: draft.node_group.trim(), kind: draft.kind.trim() }
-  if (draft.payload) job.payload = draft.payload
+  const job = { task_id: draft.task_id.trim(), node_group: draft.node_group.trim(), kind }
+  if (payload) job.payload = payload
   if (draft.content_type) job.content_type = draft.content_type
   if (draft.params.trim()) job.params = parseParams(draft)
   if (draft.when === 'at' && draft.at) job.trigger_time = toTimestamp(draft.at)
@@ -273,15 +296,12 @@ function formFields(draft) {
     job.debounce = { delay: draft.debounce.trim(), ...(draft.debounce_max && { max_wait: draft.debounce_max.trim() }) }
   if (draft.gate.trim()) job.gate = gateOf(draft)
   if (draft.priority !== '') job.priority = Number(draft.priority)
-  if (Number(draft.retries) || draft.stored)
-    job.retry = {
-      retries_max: Number(draft.retries),
-      ...(draft.backoff === 'exponential' ? { exponential: { initial: draft.pause } } : { fixed: draft.pause }),
-    }
+  if (Number(draft.retries) || draft.backoff || draft.stored)
+    job.retry = { retries_max: Number(draft.retries), ...backoffOf(draft.backoff) }
   if (draft.at_most_once) job.at_most_once = true
   if (draft.run_timeout) job.run_timeout = draft.run_timeout.trim()
   if (draft.start_deadline) job.start_deadline = draft.start_deadline.trim()
-  if (periodic && !draft.relies) job.rely_on_previous_cycle = false
+  if (periodic && draft.allow_overlap) job.rely_on_previous_cycle = false
   if (periodic && draft.misfire !== 'once')
     job.misfire = draft.misfire === 'skip' ? { skip: {} } : { catch_up: Number(draft.catch_up) }
   if (draft.feedback) Object.assign(job, { need_feedback: true, submit_node_group: draft.feedback.trim() })
@@ -354,10 +374,15 @@ export function jobOf(draft) {
   const initial = draftOf(stored)
   const job = merge(storedFields(stored), formFields(initial), formFields(draft))
   // `payload_base64` would take precedence over the edited `payload`.
-  if (draft.payload !== initial.payload) {
+  if (workOf(draft).payload !== workOf(initial).payload) {
     delete job.payload_base64
     // A text area turns every line break into a line feed.
-    if (draft.payload && /\r\n/.test(initial.payload) && !/(?<!\r)\n/.test(initial.payload))
+    if (
+      draft.work === 'function' &&
+      draft.payload &&
+      /\r\n/.test(initial.payload) &&
+      !/(?<!\r)\n/.test(initial.payload)
+    )
       job.payload = draft.payload.replace(/\r?\n/g, '\r\n')
   }
   return job

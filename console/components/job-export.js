@@ -3,6 +3,7 @@ import { ApiError, jobPath, readText } from '../app/api.js'
 import { number } from '../app/format.js'
 import { rawField } from '../app/raw-json.js'
 import { t } from '../app/i18n.js'
+import { checkInputSearched } from './job-search.js'
 import { notify } from './notifications.js'
 import { saveFile } from './save-file.js'
 
@@ -18,8 +19,9 @@ const PROGRESS_ROWS = 200
  * Saves the rows that match a filter, with their payloads.
  * @param {import('../app/api.js').Query} filter
  * @param {(rows: number) => void} progress
+ * @param {import('./job-search.js').RowFilter} [keep]
  */
-export async function download(filter, progress) {
+export async function download(filter, progress, keep) {
   /** One per page, so that the browser can move large payloads out of memory. @type {Blob[]} */
   const parts = []
   let [listed, exported] = [0, 0]
@@ -28,12 +30,15 @@ export async function download(filter, progress) {
   do {
     /** @type {string} */
     const text = await readText('/v1/jobs', { ...filter, page_size: PAGE_SIZE, page_token: token })
-    const rows = objects(rawField(text, ['jobs']) ?? '')
+    /** @type {Api<'ListJobsResponse'>} */
+    const page = JSON.parse(text)
+    checkInputSearched(filter, page)
+    const rows = objects(rawField(text, ['jobs']) ?? '').filter((_, at) => keep?.(page.jobs[at]) ?? true)
     const lines = await withPayloads(rows.slice(0, ROWS_MAX - listed), (done) => progress(listed + done))
     parts.push(new Blob(lines.map((line) => `${line}\n`)))
     listed += rows.length
     exported += lines.length
-    token = JSON.parse(text).next_page_token
+    token = page.next_page_token
   } while (token && listed <= ROWS_MAX)
   const removed = Math.min(listed, ROWS_MAX) - exported
   if (removed) notify('warn', t('export.removed', { count: number(removed) }))

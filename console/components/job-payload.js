@@ -5,10 +5,13 @@ import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
 import { bytes } from '../app/format.js'
 import { prettyJson, rawField } from '../app/raw-json.js'
+import { recoverCommand, SHELL_KIND } from '../app/shell-command.js'
 import { t } from '../app/i18n.js'
 import { Card, LoadError, Properties } from './common.js'
 import { Code } from './code.js'
+import { formatEnv } from './command-draft.js'
 import { describeOutcome, triggerCautions } from './job-actions.js'
+import { jobName } from './job-name.js'
 import { confirm, notify, reasonField } from './notifications.js'
 import { Button } from './permissions.js'
 import { dryRun, PlanPreview, reportWarnings, writePlanned } from './plan.js'
@@ -46,6 +49,23 @@ export function displayedPayload(text, fields) {
   return payload === undefined ? raw : raw.startsWith('"') ? payload : prettyJson(raw)
 }
 
+/** Returns the command of a payload as it was written, if it is one. @param {string} kind @param {string} [payload] */
+function commandOf(kind, payload) {
+  const source = payload ? recoverCommand(payload) : undefined
+  return source?.form === 'plain' && kind !== SHELL_KIND ? undefined : source
+}
+
+/** Shows a compiled or imported script as its command, and any other payload as it is. @param {{kind: string, payload: string}} props */
+function Payload({ kind, payload }) {
+  const source = commandOf(kind, payload)
+  if (!source || source.form === 'plain') return html`<${Code} text=${payload} />`
+  const env = formatEnv(source.env)
+  return html`<${Code} text=${source.command} />
+    ${env && html`<h3>${t('env')}</h3><${Code} text=${env} />`}
+    ${source.dir && html`<h3>${t('dir')}</h3><${Code} text=${source.dir} />`}
+    <details class="script"><summary>${t('command.script')}</summary><${Code} text=${payload} /></details>`
+}
+
 /** @param {{job: Api<'StoredJob'>}} props */
 function LargePayload({ job }) {
   const [requested, setRequested] = useState(false)
@@ -58,7 +78,7 @@ function LargePayload({ job }) {
         ? html`<button type="button" disabled=${requested && !error} onClick=${() => (requested ? reload() : setRequested(true))}>
           ${t('payload.load', { size: bytes(job.payload_bytes) })}
         </button>`
-        : html`<${Code} text=${data} />`
+        : html`<${Payload} kind=${job.spec.kind} payload=${data} />`
     }`
 }
 
@@ -74,7 +94,7 @@ export function JobInput({ job, text }) {
   ]
   return html`${
     payload !== undefined
-      ? html`<${Code} text=${payload} />`
+      ? html`<${Payload} kind=${job.spec.kind} payload=${payload} />`
       : job.payload_bytes
         ? html`<${LargePayload} job=${job} />`
         : html`<p class="none">${t('payload.none')}</p>`
@@ -83,8 +103,10 @@ export function JobInput({ job, text }) {
 }
 
 /** @param {{job: Api<'StoredJob'>, text: string}} props */
-export const PayloadCard = ({ job, text }) =>
-  html`<${Card} title=${t('payload')}><${JobInput} job=${job} text=${text} /><//>`
+export function PayloadCard({ job, text }) {
+  const isCommand = commandOf(job.spec.kind, payloadOf(text, ['job', 'spec']))
+  return html`<${Card} title=${t(isCommand ? 'command' : 'payload')}><${JobInput} job=${job} text=${text} /><//>`
+}
 
 /** Parses `name=value` lines. @param {string} text @param {(value: string) => string} [decode] */
 export const parseParamLines = (text, decode = String) =>
@@ -100,7 +122,7 @@ export const parseParamLines = (text, decode = String) =>
 
 /** Runs a job now with another payload or further parameters. @param {{job: Api<'StoredJob'>}} props */
 export function OverrideButton({ job }) {
-  const name = job.spec.task_id
+  const name = jobName(job)
   const path = /** @type {const} */ (`${jobPath(job.job_id)}/trigger`)
   /** @param {Record<string, string>} values */
   const inputOf = ({ payload, params = '' }) =>

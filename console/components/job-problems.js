@@ -8,9 +8,10 @@ import { errorText, t } from '../app/i18n.js'
 import { AdviceText } from './advice.js'
 import { ApprovalDetails } from './approval-details.js'
 import { Time } from './common.js'
+import { Failure } from './failure.js'
 import { GateWaitLinks } from './gate.js'
 import { ProblemAction } from './problem-action.js'
-import { problemText, problemTitle, problemTone } from './problems.js'
+import { isFailure, problemText, problemTitle, problemTone } from './problems.js'
 
 /** A fan-out can have hundreds of approvals. Further problems are folded. */
 const UNFOLDED_MAX = 3
@@ -51,7 +52,12 @@ function Banner({ problem, hasSteps, isFolded, primary }) {
   return html`<div class="banner job-problem ${problemTone(problem)}">
     <div>
       <p><b>${problemTitle(problem)}</b> <${Time} at=${since_time} /></p>
-      <p>${problemText(problem)}</p>
+      ${code === 'failed_earlier' && isFailure(problem) && html`<p>${t('failure.earlier', { id: run_id })}</p>`}
+      ${
+        isFailure(problem)
+          ? html`<${Failure} failure=${problem} job=${problem} runId=${!isFolded && (problem.child_run_id || (!hasSteps && run_id))} />`
+          : html`<p>${problemText(problem)}</p>`
+      }
       <${AdviceText} advice=${problem.advice} />
       ${code === 'awaiting_approval' && hasAction && !isFolded && html`<${ApprovalDetails} childRunId=${problem.child_run_id} />`}
       <p class="links">

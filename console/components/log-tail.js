@@ -8,6 +8,7 @@ import { refreshSuspended, subscribe } from '../app/live.js'
 import { path, queryParam, runUrl, setQuery } from '../app/route.js'
 import { dateTime, number, toLocalInput } from '../app/format.js'
 import { displayMessage, enumLabel, serverText, t } from '../app/i18n.js'
+import { jobName } from './job-name.js'
 import { errorDetails } from './notifications.js'
 
 /** @typedef {'run' | 'task' | 'child'} Source what each line is labelled with */
@@ -206,7 +207,7 @@ export function LogPage({ lines, label, atEnd, source, role = 'region' }) {
 const isAtEnd = (box) => box.scrollHeight - box.scrollTop - box.clientHeight < 40
 
 /** Renders colours as elements with fixed classes, so a job's output is never parsed as markup. @param {string} output */
-const coloured = (output) =>
+export const coloured = (output) =>
   styledPieces(output).map(({ text, classes }) => (classes ? html`<span class=${classes}>${text}</span>` : text))
 
 /** Returns a line's text. Server messages are translated; job output is unchanged. @param {Api<'JobLogEntry'>} line */
@@ -222,7 +223,7 @@ const labelOf = (line, source) =>
   source === 'child'
     ? line.child_path
     : source === 'task'
-      ? line.task_id || line.job_id
+      ? jobName(line, line.job_id) || line.job_id
       : (line.run_id?.split('/')[1] ?? '·')
 
 /** @param {{line: Api<'JobLogEntry'>, source?: Source}} props */

@@ -3,6 +3,7 @@ import { plainText } from '../app/ansi.js'
 import { html } from '../app/html.js'
 import { runUrl } from '../app/route.js'
 import { deadAsFailed, enumLabel, serverText, t } from '../app/i18n.js'
+import { errorLine } from './error-line.js'
 import { gateValues, localTimes, withPlainKey } from './wait-reason.js'
 
 /** A few words, such as "Key halted". @param {Api<'Problem'>} problem */
@@ -12,6 +13,10 @@ export const problemTitle = ({ code, outcome_unknown }) =>
 /** The class of a problem's banner. @param {Api<'Problem'>} problem */
 export const problemTone = ({ code }) => (['failed', 'failed_earlier', 'step_failed'].includes(code) ? 'bad' : 'warn')
 
+/** Whether a problem is shown as a failure, with its error in place of its description. @param {Api<'Problem'>} problem */
+export const isFailure = (problem) =>
+  problemTone(problem) === 'bad' && Boolean(problem.error) && !problem.outcome_unknown
+
 /** The title as a state badge. @param {{problem: Api<'Problem'>}} props */
 export function ProblemBadge({ problem }) {
   const style =
@@ -20,13 +25,14 @@ export function ProblemBadge({ problem }) {
 }
 
 /** One sentence in the user's language and time zone. It includes the error, if any. @param {Api<'Problem'>} problem */
-export function problemText({ code, description, error, run_id, step, child_path, waiting }) {
+export function problemText(problem) {
+  const { code, description, run_id, step, child_path, waiting } = problem
   const gate = waiting?.gate
   const values = { run: run_id, ...(gate && gateValues(gate)) }
   const sentence = serverText(`${gate?.code === code ? 'wait' : 'problem'}.${code}`, '', values)
   const english = deadAsFailed(plainText(withPlainKey(description, gate)))
   if (!sentence) return localTimes(english).replace(/^./, (first) => first.toUpperCase())
-  return [step && t('step.named', { name: child_path || step }), sentence, deadAsFailed(plainText(error ?? ''))]
+  return [step && t('step.named', { name: child_path || step }), sentence, errorLine(problem)]
     .filter(Boolean)
     .join('：')
 }

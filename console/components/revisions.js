@@ -3,8 +3,11 @@ import { jobPath, read, write } from '../app/api.js'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
 import { enumLabel, t } from '../app/i18n.js'
+import { recoverCommand } from '../app/shell-command.js'
+import { formatEnv } from './command-draft.js'
 import { Card, LoadError, Time } from './common.js'
 import { confirm, perform, reasonField } from './notifications.js'
+import { jobName } from './job-name.js'
 import { Button } from './permissions.js'
 import { dryRun, PlanPreview, reportWarnings } from './plan.js'
 
@@ -13,6 +16,13 @@ const RECENT = 3
 
 /** Reads a job's retained revisions, newest first. @param {string} id @param {AbortSignal} [signal] */
 export const readRevisions = async (id, signal) => (await read(`${jobPath(id)}/revisions`, {}, signal)).revisions
+
+/** Shows a compiled script as the command that was written. @param {string} field @param {string} [value] */
+function displayed(field, value = '') {
+  const source = field === 'payload' && recoverCommand(value)
+  if (!source || source.form === 'plain') return value
+  return [formatEnv(source.env), source.dir && `${t('dir')}: ${source.dir}`, source.command].filter(Boolean).join('\n')
+}
 
 /** @param {{revisions: Api<'Revision'>[], action?: (revision: Api<'Revision'>) => Content}} props */
 export const RevisionList = ({ revisions, action }) =>
@@ -34,7 +44,7 @@ export const RevisionList = ({ revisions, action }) =>
           (change) =>
             html`<div>
               <dt><code>${change.field}</code></dt>
-              <dd><del>${change.before || t('unset')}</del> → <ins>${change.after || t('unset')}</ins></dd>
+              <dd><del>${displayed(change.field, change.before) || t('unset')}</del> → <ins>${displayed(change.field, change.after) || t('unset')}</ins></dd>
             </div>`,
         )}
       </dl>
@@ -48,7 +58,7 @@ async function rollBack(job, revision) {
   const path = /** @type {const} */ (`${jobPath(job.job_id)}/rollback`)
   const body = { revision, expected_revision: job.revision }
   const confirmed = await confirm({
-    title: t('rollback.title', { name: job.spec.task_id, number: revision }),
+    title: t('rollback.title', { name: jobName(job), number: revision }),
     text,
     body: html`<${PlanPreview} load=${async () => (await dryRun(path, body))?.update} />`,
     fields: [{ ...reasonField(), lengthMax: 200 }],

@@ -1,11 +1,11 @@
 // The recent results of a periodic job: a strip of runs, a duration trend, and the last failure.
-import { plainText } from '../app/ansi.js'
 import { html } from '../app/html.js'
 import { runUrl } from '../app/route.js'
 import { slowdownOf } from '../app/steps.js'
 import { dateTime, duration, number, parseDuration } from '../app/format.js'
-import { displayMessage, enumLabel, t } from '../app/i18n.js'
+import { enumLabel, t } from '../app/i18n.js'
 import { Time } from './common.js'
+import { errorLine } from './error-line.js'
 
 /**
  * One link for each run, oldest first. A failure is taller, so that colour is not the only cue. The links are not tab stops, because a
@@ -76,8 +76,8 @@ export function DurationTrend({ summary }) {
 }
 
 /** When the job last failed and why, with a link to that run. @param {{summary: Api<'RunSummary'>}} props */
-export function LastFailure({ summary: { last_failure, last_error, failures_in_a_row } }) {
-  const error = plainText(displayMessage(last_error)) || t('error.none')
+export function LastFailure({ summary: { last_failure, last_error, last_error_line, failures_in_a_row } }) {
+  const error = errorLine({ error: last_error, error_line: last_error_line }) || t('error.none')
   return html`<span class="last-failure">
     <a href=${runUrl(last_failure.run_id)}>
       ${failures_in_a_row > 1 ? t('failures.in.a.row', { count: failures_in_a_row }) : t('last.failure')} · <${Time}

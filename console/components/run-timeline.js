@@ -1,19 +1,21 @@
 // A job's runs on a timeline: how long each run waited, which TaskTracker executed it, and the outcome.
 import { useEffect, useRef } from 'preact/hooks'
-import { plainText } from '../app/ansi.js'
 import { jobPath, queryString, readText } from '../app/api.js'
 import { html } from '../app/html.js'
 import { now, usePolling } from '../app/live.js'
 import { queryParam, runUrl, setQuery } from '../app/route.js'
 import { dateTime, duration, timeOfDay } from '../app/format.js'
 import { prettyJson, rawField } from '../app/raw-json.js'
-import { displayMessage, enumLabel, t } from '../app/i18n.js'
+import { enumLabel, t } from '../app/i18n.js'
 import { ActionButton } from './job-actions.js'
 import { Checkpoints, SignalButton } from './checkpoints.js'
 import { Icon, Properties, StateBadge, Table, Time } from './common.js'
 import { Code } from './code.js'
+import { errorLine } from './error-line.js'
+import { Failure } from './failure.js'
 import { displayedPayload } from './job-payload.js'
 import { RunLog } from './log-run.js'
+import { zonedTime } from './schedule.js'
 import { parkedText } from './wait-reason.js'
 
 /** A request to run later is a failure if it has ended the run. @param {Api<'Run'>} run @returns {Api<'Attempt'>[]} */
@@ -98,8 +100,8 @@ export const Resolution = ({ run }) =>
       : null
 
 /**
- * @param {{runs: Api<'Run'>[], group: string, isChild: boolean, onDemand?: boolean, shownError?: string, retry?: Api<'Advice'>}} props
- *   `shownError` is the error of the open run, if the page already shows it; `retry` is the advice to retry a run
+ * @param {{runs: Api<'Run'>[], isChild: boolean, spec: Api<'Job'>, isErrorShown: boolean, retry?: Api<'Advice'>}} props
+ *   `isErrorShown` is set if the page already shows the open run's failure; `retry` is the advice to retry a run
  */
 export function RunTimeline({ runs, ...details }) {
   const currentTime = now.value
@@ -174,8 +176,8 @@ function showSteps() {
   first?.focus({ preventScroll: true })
 }
 
-/** @param {{run: Api<'Run'>, group: string, isChild: boolean, onDemand?: boolean, shownError?: string, retry?: Api<'Advice'>}} props */
-function RunDetails({ run, group, isChild, onDemand, shownError, retry }) {
+/** @param {{run: Api<'Run'>, isChild: boolean, spec: Api<'Job'>, isErrorShown: boolean, retry?: Api<'Advice'>}} props */
+function RunDetails({ run, isChild, spec, isErrorShown, retry }) {
   const { data } = usePolling(
     async (signal) => {
       const text = await readText(`${jobPath(run.run_id)}/result`, { timeout: '1ms' }, signal)
@@ -185,12 +187,16 @@ function RunDetails({ run, group, isChild, onDemand, shownError, retry }) {
     0,
   )
   const details = useRef(/** @type {HTMLElement | null} */ (null))
-  // A link can open a run that is far down the list. The log arrives later and makes the details taller. A workflow's steps are above
-  // the list, and stay in view instead.
-  const reveal = () => void (run.has_steps || details.current?.scrollIntoView({ block: 'nearest' }))
+  // A link can open a run that is far down the list. The log arrives later and makes the details taller. A workflow's steps and the
+  // failure's banner are above the list, and stay in view instead.
+  const reveal = () => void (run.has_steps || isErrorShown || details.current?.scrollIntoView({ block: 'nearest' }))
   useEffect(reveal, [])
   const { start, bars } = timelineOf(run, now.value)
-  const ownError = (/** @type {Api<'Attempt'>} */ row) => (row.error === run.error ? '' : plainText(row.error))
+  const ownError = (/** @type {Api<'Attempt'>} */ row) => (row.error === run.error ? '' : row.error)
+  const attemptError = (/** @type {Api<'Attempt'>} */ row) =>
+    ownError(row)?.includes('\n')
+      ? html`<details><summary>${errorLine(row)}</summary><${Failure} failure=${row} /></details>`
+      : ownError(row) && errorLine(row)
   const columns = [
     {
       label: t('execution'),
@@ -200,7 +206,7 @@ function RunDetails({ run, group, isChild, onDemand, shownError, retry }) {
     {
       label: t('tasktracker'),
       cell: (/** @type {Api<'Attempt'>} */ row) =>
-        html`<a href=${`/tasktrackers${queryString({ group, identity: row.tasktracker })}`}>${row.tasktracker}</a>`,
+        html`<a href=${`/tasktrackers${queryString({ group: spec.node_group, identity: row.tasktracker })}`}>${row.tasktracker}</a>`,
     },
     {
       label: t('started'),
@@ -215,24 +221,24 @@ function RunDetails({ run, group, isChild, onDemand, shownError, retry }) {
         duration(timeOr(row.end_time, now.value) - timeOr(row.dispatch_time, now.value)),
     },
     { label: t('outcome'), cell: (/** @type {Api<'Attempt'>} */ row) => outcome(row) },
-    run.attempts?.some(ownError) && { label: t('error'), class: 'error', cell: ownError },
+    run.attempts?.some(ownError) && { label: t('error'), class: 'error', cell: attemptError },
   ]
   const final = hasEnded(run)
   return html`<div class="run-details" ref=${details}>
     ${run.outcome_unknown && html`<p class="banner warn"><b>${t('unknown.outcome')}</b> ${t('unknown.text')}</p>`}
     <div class="actions">
-      ${(run.state === 'EXECUTING' || run.parked || (onDemand && !final)) && html`<${ActionButton} name="terminate" id=${run.run_id} />`}
+      ${(run.state === 'EXECUTING' || run.parked || (spec.on_demand && !final)) && html`<${ActionButton} name="terminate" id=${run.run_id} />`}
       ${run.has_steps && html`<button type="button" onClick=${showSteps}>${t('steps.show')}</button>`}
       ${retry?.run_id === run.run_id && !run.has_steps && html`<${ActionButton} name="retry" id=${run.run_id} advice=${retry} />`}
       ${!final && html`<${SignalButton} runId=${run.run_id} awaited=${run.parked?.signal} />`}
       ${!isChild && isUnresolved(run) && html`<${ActionButton} name="dismiss" id=${run.run_id} />`}
     </div>
     <${Properties} items=${[
-      [t('scheduled.time'), dateTime(run.planned_time)],
+      [t('scheduled.time'), zonedTime(run.planned_time, spec)],
       [t('run.wait'), bars[0] && duration(bars[0].from - start)],
       [t('parked'), run.parked && parkedText(run.parked)],
       [t('due'), run.state === 'WAITING' && !run.parked && run.due_time && dateTime(run.due_time)],
-      [t('finished.at'), run.end_time && dateTime(run.end_time)],
+      [t('finished.at'), run.end_time && zonedTime(run.end_time, spec)],
       [t('retried.by'), run.retried_by && html`<${RunLink} id=${run.retried_by} />`],
       [t('dismissed'), run.dismissed && t('yes')],
       [
@@ -265,7 +271,6 @@ function RunDetails({ run, group, isChild, onDemand, shownError, retry }) {
         keyOf=${(/** @type {Api<'Attempt'>} */ row) => row.execution} />`
     }
     ${run.has_checkpoints && html`<${Checkpoints} runId=${run.run_id} isActive=${!final} />`}
-    ${run.error && run.error !== shownError && html`<h3>${t('error')}</h3><${Code} text=${plainText(displayMessage(run.error))} />`}
     ${
       run.overrides &&
       html`<h3>${t('overrides')}</h3>
@@ -273,6 +278,7 @@ function RunDetails({ run, group, isChild, onDemand, shownError, retry }) {
         <${Properties} items=${Object.entries(run.overrides.params ?? {})} />`
     }
     ${data?.result && html`<h3>${t('result')}</h3><${Code} text=${prettyJson(data.result)} />`}
+    ${run.error && !isErrorShown && html`<h3>${t('error')}</h3><${Failure} failure=${run} />`}
     ${!run.has_steps && html`<${RunLog} runId=${run.run_id} final=${final} follows=${true} onLoad=${reveal} />`}
   </div>`
 }

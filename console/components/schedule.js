@@ -1,7 +1,7 @@
 // Describes a job's schedule, and previews a cron expression.
 import { encodeSegment, get } from '../app/api.js'
 import { html } from '../app/html.js'
-import { duration, parseDuration } from '../app/format.js'
+import { dateTime, duration, parseDuration } from '../app/format.js'
 import { language, previewText, t } from '../app/i18n.js'
 import { Time } from './common.js'
 
@@ -24,6 +24,25 @@ export function Schedule({ spec = {} }) {
       ${spec.repeat.count > 0 && ` × ${spec.repeat.count}`}`
   if (spec.trigger_time) return html`<${Time} at=${spec.trigger_time} />`
   return t(spec.trigger_delay ? 'schedule.delayed' : 'schedule.immediate')
+}
+
+/** A fixed offset such as `GMT+8`. A browser knows it only as `+08:00`. */
+const OFFSET = /^(?:GMT|UTC)?([+-])(\d\d?):?(\d\d)?$/
+
+/** Formats a time in the user's time zone and, if its clock differs, in the job's own. @param {string} at @param {Api<'Job'>} spec */
+export function zonedTime(at, { cron }) {
+  const [local, jobZone] = [dateTime(at), cron?.time_zone || 'UTC']
+  const timeZone = jobZone.replace(
+    OFFSET,
+    (_, sign, hours, minutes = '00') => `${sign}${hours.padStart(2, '0')}:${minutes}`,
+  )
+  try {
+    const own = cron ? dateTime(at, timeZone) : local
+    return own === local ? local : `${local} (${own} ${jobZone})`
+  } catch {
+    // The server can know a time zone that this browser does not.
+    return local
+  }
 }
 
 /** Whether a job has scheduled times that a backfill can fill. @param {Api<'Job'>} spec */

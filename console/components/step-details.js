@@ -1,6 +1,5 @@
 // The side panel of one step: its children, failed ones first, with their errors, logs, results and input, and the step's settings.
 import { useEffect, useRef } from 'preact/hooks'
-import { plainText } from '../app/ansi.js'
 import { jobPath, queryString, read, readText, runPath } from '../app/api.js'
 import { html } from '../app/html.js'
 import { now, usePolling } from '../app/live.js'
@@ -8,10 +7,12 @@ import { navigate, queryParam, setQuery, urlWith } from '../app/route.js'
 import { isFanOut, isNested, stepState } from '../app/steps.js'
 import { dateTime, duration, number, parseDuration } from '../app/format.js'
 import { prettyJson, rawField } from '../app/raw-json.js'
-import { displayMessage, enumLabel, t } from '../app/i18n.js'
+import { enumLabel, t } from '../app/i18n.js'
 import { Checkpoints, SignalButton } from './checkpoints.js'
 import { Icon, Labels, LoadError, Properties, StateBadge } from './common.js'
 import { Code } from './code.js'
+import { ErrorLine } from './error-line.js'
+import { Failure } from './failure.js'
 import { Causes, isStepOutcome, useExplanation } from './explanation.js'
 import { INLINE_PAYLOAD_BYTES_MAX, JobInput, textOf } from './job-payload.js'
 import { RunLog } from './log-run.js'
@@ -106,7 +107,7 @@ export function StepDetails({ runId, via, status, canRetry }) {
     <${Approvers} step=${step} />
     <${Decision} decision=${status.decision} />
     ${causes.length > 0 && html`<${Causes} causes=${causes} />`}
-    ${error && html`<h3>${t('error')}</h3><${Code} text=${plainText(displayMessage(error))} />`}
+    ${error && html`<h3>${t('error')}</h3><${Failure} failure=${{ error }} />`}
     ${
       child
         ? html`<${ChildDetails} key=${child.job_id} child=${child} label=${step.name} isOnly=${true} />`
@@ -246,7 +247,7 @@ function ChildItem({ workflow, step, child, isOpen }) {
     </button>
     ${
       child.error
-        ? html`<p class="child-outcome error-text">${plainText(displayMessage(child.error))}</p>`
+        ? html`<div class="child-outcome"><${isOpen ? Failure : ErrorLine} failure=${child} /></div>`
         : result && html`<p class="child-outcome code-like">${result}</p>`
     }
     <${Decision} decision=${child.decision} />

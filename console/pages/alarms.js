@@ -4,7 +4,7 @@ import { encodeSegment, read, write } from '../app/api.js'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
 import { queryParam, runUrl, urlWith } from '../app/route.js'
-import { deadAsFailed, enumLabel, t } from '../app/i18n.js'
+import { enumLabel, t } from '../app/i18n.js'
 import { AlarmTargets } from '../components/alarm-targets.js'
 import {
   alarmText,
@@ -17,6 +17,8 @@ import {
   Table,
   Time,
 } from '../components/common.js'
+import { ErrorLine, errorLine } from '../components/error-line.js'
+import { jobName } from '../components/job-name.js'
 import { Button } from '../components/permissions.js'
 import { confirm, nameField, perform } from '../components/notifications.js'
 import { calendarUrl } from '../components/schedule.js'
@@ -67,12 +69,12 @@ function describe(alarm) {
     return html`<b>${subject}</b> ${text}
       <br />
       <span class="muted">${rule}${local_to && ` · ${t('local.to', { name: local_to })}`}</span>`
-  const error = deadAsFailed(plainText(job.error))
+  const error = errorLine(job)
   // The English text quotes the error on one line. Translations do not.
-  const quotesError = text.includes(error.split('\n')[0])
-  return html`<a class="row" href=${`/jobs/${job.job_id}`}>${job.task_id}</a> · ${enumLabel('rule', rule)}
+  const quotesError = text.includes(error)
+  return html`<a class="row" href=${`/jobs/${job.job_id}`}>${jobName(job)}</a> · ${enumLabel('rule', rule)}
     ${job.run_id && html` · <a class="run-link" href=${runUrl(job.run_id)}>${t('run')} ${job.run_id}</a>`}
-    <p>${text}</p>${!quotesError && html`<p class="error-text">${error}</p>`}
+    <p>${text}</p>${!quotesError && html`<${ErrorLine} failure=${job} />`}
     <span class="muted">${[rule, job.node_group, job.owner, ...(job.tags ?? [])].filter(Boolean).join(' · ')}</span>`
 }
 

@@ -16,6 +16,7 @@ import {
   weekendText,
 } from '../components/calendar.js'
 import { Card, EmptyState, Heading, LoadError, Properties } from '../components/common.js'
+import { jobName } from '../components/job-name.js'
 import { Button } from '../components/permissions.js'
 
 const [FIRST_MONTH, LAST_MONTH] = ['1970-01', '9999-12']
@@ -147,6 +148,6 @@ function Day({ calendar, item, weekday, isToday }) {
 /** The time is local to the job, like the date on which it is shown. @param {Api<'DayRuns'>} runs */
 const dayRuns = ({ job_id, task, count, first }) =>
   html`<a key=${job_id} href=${`/jobs/${job_id}`} title=${`${task.node_group} / ${task.task_id}\n${first.local_time}`}>
-    ${first.local_time.match(/\d\d:\d\d/)?.[0]} ${task.task_id}
+    ${first.local_time.match(/\d\d:\d\d/)?.[0]} ${jobName(task, job_id)}
     ${count > 1 && ` × ${number(count)}`}
   </a>`

@@ -17,6 +17,7 @@ import {
   Time,
 } from '../components/common.js'
 import { Pager } from '../components/list-controls.js'
+import { jobName } from '../components/job-name.js'
 import { Button } from '../components/permissions.js'
 import { confirm, errorDetails, notify, perform } from '../components/notifications.js'
 import { Targets } from '../components/bulk-targets.js'
@@ -136,7 +137,7 @@ function GroupFeedback({ group }) {
       class: 'main-cell',
       cell: (/** @type {Api<'StoredFeedback'>} */ { feedback }) =>
         html`<a class="row" href=${`/jobs/${feedback.job_id}?open=${encodeURIComponent(feedback.run_id)}`}>
-          ${feedback.task_id}
+          ${jobName(feedback)}
         </a> <span class="muted id">
             ${feedback.run_id}
           </span>`,
@@ -210,13 +211,13 @@ function GroupFeedback({ group }) {
 /** Retries the dead letters that the dialog lists, and none that arrive later. @param {string} group */
 async function retryDeadLetters(group) {
   const path = /** @type {const} */ (`/v1/feedback/${encodeSegment(group)}`)
-  /** Task ids by run id. @type {Map<string, string>} */
+  /** Job names by run id. @type {Map<string, string>} */
   const tasks = new Map()
   let page_token
   do {
     /** @type {Api<'ListFeedbackResponse'>} */
     const page = await read(path, { state: 'DEAD', page_size: BATCH, page_token })
-    for (const { feedback } of page.feedback) tasks.set(feedback.run_id, feedback.task_id)
+    for (const { feedback } of page.feedback) tasks.set(feedback.run_id, jobName(feedback))
     page_token = page.next_page_token
   } while (page_token)
   const ids = [...tasks.keys()]

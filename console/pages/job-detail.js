@@ -11,14 +11,16 @@ import { Code } from '../components/code.js'
 import { Explanation, useExplanation, withoutCommand } from '../components/explanation.js'
 import { describeLimits, GateLink, GateWaitLinks } from '../components/gate.js'
 import { HeaderActions } from '../components/job-header-actions.js'
+import { InputPreview, jobName } from '../components/job-name.js'
 import { INLINE_PAYLOAD_BYTES_MAX, PayloadCard } from '../components/job-payload.js'
 import { JobProblems } from '../components/job-problems.js'
 import { LogDownload } from '../components/log-download.js'
 import { LifecycleToggle, LogTail, outputFilter } from '../components/log-tail.js'
+import { isFailure } from '../components/problems.js'
 import { RevisionHistory } from '../components/revisions.js'
 import { DurationTrend, RunStrip } from '../components/run-summary.js'
 import { hasEnded, RunTimeline } from '../components/run-timeline.js'
-import { calendarUrl, Occurrences, previewCron, Schedule } from '../components/schedule.js'
+import { calendarUrl, Occurrences, previewCron, Schedule, zonedTime } from '../components/schedule.js'
 import { waitReason } from '../components/wait-reason.js'
 import { describeFanOut } from '../components/step-details.js'
 import { ExpiredWorkflow, ParentLinks, Workflow } from '../components/workflow.js'
@@ -108,7 +110,7 @@ export default function Job() {
   const active = !hasEnded(job)
   const periodic = !spec.on_demand && (spec.cron || spec.repeat)
   const failing = active && problems.some(({ code }) => code === 'failed')
-  const taskId = job.parent ? `${spec.task_id} · ${job.parent.step}` : spec.task_id
+  const name = job.parent ? `${jobName(job)} · ${job.parent.step}` : jobName(job)
   const isChild = Boolean(job.parent)
   const retry = explanation?.causes.map(({ advice }) => advice).find((advice) => advice?.code === 'retry')
   const shown = openRun ?? runs.runs.find((run) => run.has_steps || run.attempts?.length)
@@ -127,12 +129,13 @@ export default function Job() {
       </a>
     </nav>
     <${Heading}
-      title=${taskId}
+      title=${name}
       about=${html`${failing && html`<${StateBadge} state="FAILING" /> `}
         ${!(failing && job.state === 'WAITING') && html`<${StateBadge} state=${job.state} />`} <span class="id">
           ${job.job_id}
-        </span> · ${enumLabel('type', spec.on_demand ? 'ON_DEMAND' : job.job_type)} · ${spec.kind}`}>
-      <${HeaderActions} job=${job} label=${taskId} shown=${shown} retry=${retry} />
+        </span> · ${enumLabel('type', spec.on_demand ? 'ON_DEMAND' : job.job_type)} · ${spec.kind}
+        ${!job.run?.overrides && !problems.some(isFailure) && html`<${InputPreview} of=${job} />`}`}>
+      <${HeaderActions} job=${job} label=${name} shown=${shown} retry=${retry} />
     <//>
     <${LoadError} error=${error} stale=${true} />
     ${isChild && html`<${ParentLinks} parent=${job.parent} via=${via} />`}
@@ -157,11 +160,10 @@ export default function Job() {
             runs.runs.length
               ? html`<${RunTimeline}
                 runs=${runs.runs}
-                group=${spec.node_group}
+                spec=${spec}
                 isChild=${isChild}
                 retry=${retry}
-                onDemand=${spec.on_demand}
-                shownError=${problems.find(({ code, run_id }) => code === 'failed' && run_id === open)?.error} />`
+                isErrorShown=${problems.some((problem) => isFailure(problem) && problem.run_id === open && problem.code !== 'step_failed')} />`
               : html`<p class="none">${t('runs.none')}</p>`
           }
           <nav class="pager" aria-label=${t('pagination')}>
@@ -182,7 +184,7 @@ export default function Job() {
             (periodic || !job.run?.parked) &&
             job.state !== 'SUSPENDED' &&
             html`<p>
-              ${t('next.run')}: <b><${Time} at=${job.next_time} /></b> <span class="muted">${dateTime(job.next_time)}</span>
+              ${t('next.run')}: <b><${Time} at=${job.next_time} /></b> <span class="muted">${zonedTime(job.next_time, spec)}</span>
             </p>`
           }
           ${next && active && html`<${Occurrences} preview=${next} />`}
@@ -191,14 +193,14 @@ export default function Job() {
               t('recent.runs'),
               job.summary && html`<${RunStrip} summary=${job.summary} /><${DurationTrend} summary=${job.summary} />`,
             ],
-            [t('last.success'), job.summary?.last_success_time && dateTime(job.summary.last_success_time)],
+            [t('last.success'), job.summary?.last_success_time && zonedTime(job.summary.last_success_time, spec)],
             [t('calendar'), cron?.calendar && html`<a href=${calendarUrl(cron.calendar)}>${cron.calendar}</a>`],
             [
               t('shift'),
               !!cron?.shift && t(cron.shift > 0 ? 'shift.after' : 'shift.before', { count: Math.abs(cron.shift) }),
             ],
-            [t('window.start'), start_time && dateTime(start_time)],
-            [t('window.end'), end_time && dateTime(end_time)],
+            [t('window.start'), start_time && zonedTime(start_time, spec)],
+            [t('window.end'), end_time && zonedTime(end_time, spec)],
             [t('spread'), spec.spread && duration(parseDuration(spec.spread))],
             [t('debounce'), spec.debounce && duration(parseDuration(spec.debounce.delay))],
             [t('debounce.max'), spec.debounce?.max_wait && duration(parseDuration(spec.debounce.max_wait))],
@@ -218,6 +220,7 @@ export default function Job() {
         <${Card} title=${t('settings')}>
           <${Properties} items=${[
             [t('group'), html`<a href=${`/groups?open=${encodeURIComponent(spec.node_group)}`}>${spec.node_group}</a>`],
+            [t('task.id'), jobName(job) !== spec.task_id && spec.task_id],
             [t('kind'), spec.kind],
             [t('owner'), spec.owner && html`<a href=${`/jobs${queryString({ owner: spec.owner })}`}>${spec.owner}</a>`],
             [

@@ -1,12 +1,10 @@
 // The Jobs page: all jobs or one queue, with filters, selection and export. The URL holds every filter.
 import { useState } from 'preact/hooks'
-import { plainText } from '../app/ansi.js'
-import { read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
 import { isRestricted, queryParam, runUrl, setQuery, urlWith } from '../app/route.js'
 import { number, toTimestamp } from '../app/format.js'
-import { displayMessage, enumLabel, t } from '../app/i18n.js'
+import { enumLabel, t } from '../app/i18n.js'
 import {
   Card,
   ChildTag,
@@ -27,6 +25,9 @@ import { RowActions, suspendOrResume } from '../components/job-actions.js'
 import { countJobs, formatCount, queueQuery } from '../components/job-counts.js'
 import { download } from '../components/job-export.js'
 import { findNextMatch } from '../components/continue-search.js'
+import { errorLine } from '../components/error-line.js'
+import { InputPreview, jobLabel, jobName } from '../components/job-name.js'
+import { searchJobs, selectKept } from '../components/job-search.js'
 import { errorDetails, notify } from '../components/notifications.js'
 import { Ownership } from '../components/run-summary.js'
 import { hasFailed, isUnresolved, Resolution, RunTag } from '../components/run-timeline.js'
@@ -37,9 +38,25 @@ import { TimePresets, TimeRange } from '../components/time-filter.js'
 const QUEUES = ['WAITING', 'RETRYING', 'READY', 'EXECUTING', 'CRON', 'REPEAT', 'SUSPENDED', 'FINISHED', 'DEAD']
 /** The queues whose rows are runs rather than jobs. */
 const RUN_QUEUES = new Set(['WAITING', 'RETRYING', 'READY', 'EXECUTING', 'FINISHED', 'DEAD'])
-const STATES = ['WAITING', 'READY', 'EXECUTING', 'SUSPENDED', 'SUCCEEDED', 'FAILED,DEAD', 'SKIPPED', 'CANCELLED']
+const FAILED_STATES = 'FAILED,DEAD'
+const STATES = ['WAITING', 'READY', 'EXECUTING', 'SUSPENDED', 'SUCCEEDED', FAILED_STATES, 'SKIPPED', 'CANCELLED']
 const TYPES = ['REAL_TIME', 'TRIGGER_TIME', 'CRON', 'REPEAT', 'ON_DEMAND']
-const FILTERS = ['task', 'group', 'kind', 'state', 'type', 'owner', 'tag', 'tasktracker', 'from', 'to', 'failures']
+const FILTERS = [
+  'task',
+  'input',
+  'group',
+  'kind',
+  'state',
+  'type',
+  'owner',
+  'tag',
+  'tasktracker',
+  'from',
+  'to',
+  'failures',
+]
+/** A search can read every job, so it is rarely repeated. */
+const SEARCH_REFRESH_MS = 20_000
 const GROUPED_MAX = 1000
 /** Captures what tells errors apart in alarms too: exit codes, HTTP statuses and names such as `db2`. */
 const CODE_OR_NUMBER =
@@ -66,19 +83,17 @@ const filterValue = (queue, name) => (hasFilter(queue, name) ? queryParam(name) 
 const showsChildren = () => Boolean(queryParam('children'))
 
 /**
- * The bulk actions of a tab. Tabs of runs have no Delete, which would remove the whole job.
+ * The bulk actions of a tab. Tabs of runs have no Delete, which would remove the whole job, and no Run now, which would use the job's
+ * input instead of the run's.
  * @param {string} queue
  * @returns {import('../components/job-actions.js').ActionName[]}
  */
 function actionsOf(queue) {
   if (queue === 'DEAD') return ['retry', 'dismiss']
-  if (queue === 'FINISHED') return ['retry', 'trigger']
-  // The trigger of a periodic job would add a run beside the one that is retrying.
+  if (queue === 'FINISHED') return ['retry']
   if (queue === 'RETRYING') return ['suspend', 'cancel']
   if (queue === 'EXECUTING') return ['terminate', 'suspend', 'cancel']
-  return RUN_QUEUES.has(queue)
-    ? ['suspend', 'resume', 'trigger', 'cancel']
-    : ['suspend', 'resume', 'trigger', 'cancel', 'delete']
+  return RUN_QUEUES.has(queue) ? ['suspend', 'resume', 'cancel'] : ['suspend', 'resume', 'trigger', 'cancel', 'delete']
 }
 
 /**
@@ -93,12 +108,11 @@ function rowActionsOf(queue, row) {
   // Resuming a child can grant an approval, whose details only its page shows.
   if (row.parent && row.state === 'SUSPENDED') return []
   if (queue === 'DEAD') return ['dismiss']
-  if (needsAdvice(row)) return queue === 'FINISHED' || row.end_time ? [] : [suspendOrResume(row)]
-  // A trigger would use the job's input instead of this run's.
-  if (queue === 'FINISHED') return row.run?.overrides ? [] : ['trigger']
+  if (queue === 'FINISHED') return []
+  if (needsAdvice(row)) return row.end_time ? [] : [suspendOrResume(row)]
   if (queue === 'EXECUTING') return ['terminate']
   if (row.end_time) return ['trigger']
-  return queue === 'READY' || queue === 'RETRYING' ? [suspendOrResume(row)] : ['trigger', suspendOrResume(row)]
+  return RUN_QUEUES.has(queue) ? [suspendOrResume(row)] : ['trigger', suspendOrResume(row)]
 }
 
 /** Lists have no advice, so a row leaves it to the run's page whether failed work should run again. @param {Api<'StoredJob'>} row */
@@ -108,7 +122,17 @@ const needsAdvice = ({ run }) => hasFailed(run) || run?.outcome_unknown
 const isFailing = ({ state, run }) => state === 'WAITING' && isUnresolved(run)
 
 /** @param {Api<'StoredJob'>} row */
-const errorOf = (row) => plainText(displayMessage(row.run?.error || row.run?.attempts?.at(-1)?.error))
+const errorOf = ({ run }) =>
+  errorLine({ error_line: run?.error_line, error: run?.error || run?.attempts?.at(-1)?.error })
+
+/**
+ * The API lists a failing schedule as WAITING, but its label is Failed. These two filters therefore also check each row.
+ * @param {string} queue @returns {import('../components/job-search.js').RowFilter | undefined}
+ */
+function labelFilter(queue) {
+  if (!queue && queryParam('state') === FAILED_STATES) return (row) => row.state !== 'WAITING' || isFailing(row)
+  if (!queue && queryParam('state') === 'WAITING') return (row) => !isFailing(row)
+}
 
 function filter(queue = queryParam('queue')) {
   const timeField =
@@ -119,15 +143,18 @@ function filter(queue = queryParam('queue')) {
         : 'create_time'
   const suspended = queue === 'SUSPENDED'
   const type = filterValue(queue, 'type')
+  const states = filterValue(queue, 'state').split(',').filter(Boolean)
+  if (!queue && queryParam('state') === FAILED_STATES) states.push('WAITING')
   return {
     ...queueQuery(suspended ? '' : queue),
     failure_group: filterValue(queue, 'failures'),
     search: queryParam('task'),
+    input_contains: queryParam('input'),
     owner: queryParam('owner'),
     tags: queryParam('tag') ? [queryParam('tag')] : [],
     node_group: queryParam('group'),
     kind: queryParam('kind'),
-    states: suspended ? [queue] : filterValue(queue, 'state') ? queryParam('state').split(',') : [],
+    states: suspended ? [queue] : states,
     job_type: type === 'ON_DEMAND' ? 'REPEAT' : type,
     on_demand: type === 'ON_DEMAND' ? true : type === 'REPEAT' ? false : undefined,
     tasktracker: queryParam('tasktracker'),
@@ -139,6 +166,12 @@ function filter(queue = queryParam('queue')) {
   }
 }
 
+/** Further typing aborts the request before it is sent. @param {AbortSignal} signal */
+async function debounce(signal) {
+  await new Promise((resolve) => setTimeout(resolve, 120))
+  signal.throwIfAborted()
+}
+
 export default function Jobs() {
   const [found, setFound] = useState(0)
   const queue = queryParam('queue')
@@ -148,21 +181,26 @@ export default function Jobs() {
     page_size: byError ? GROUPED_MAX : Number(queryParam('rows')) || PAGE_SIZES[0],
     page_token: byError ? '' : queryParam('page'),
   }
+  const keep = labelFilter(queue)
+  const isSearch = Boolean(query.input_contains || keep)
   const view = JSON.stringify(query)
   const { data: latest, error } = usePolling(
-    async (signal) => ({ ...(await read('/v1/jobs', query, signal)), tab: queue, view }),
+    async (signal) => {
+      if (query.input_contains) await debounce(signal)
+      return { ...(await searchJobs(query, keep, signal)), tab: queue, view }
+    },
     [view],
-    byError ? 10_000 : 2000,
+    isSearch ? SEARCH_REFRESH_MS : byError ? 10_000 : 2000,
   )
-  // While a filter is typed the previous rows stay. Those of another tab do not.
-  const data = latest?.tab === queue ? latest : undefined
+  // While a filter is typed the previous rows stay. Those of another tab do not, and a search, which can take long, shows none.
+  const data = latest?.tab === queue && (!isSearch || latest.view === view) ? latest : undefined
   const [selected, setSelected] = useSelection(view, data?.view)
   const groups = useGroups(5000)
   const counts = usePolling(
     async (signal) => {
-      // Debounce: further typing aborts this request before it is sent.
-      await new Promise((resolve) => setTimeout(resolve, 120))
-      signal.throwIfAborted()
+      // Counting would repeat a search by input for every tab.
+      if (query.input_contains) return undefined
+      await debounce(signal)
       return Object.fromEntries(
         await Promise.all(QUEUES.map(async (item) => [item, await countJobs(filter(item), signal)])),
       )
@@ -189,26 +227,29 @@ export default function Jobs() {
   }
   const selectAll = () =>
     withProgress(async () => {
-      const { ids, more } = await selectMatching(filter())
+      const { ids, more } = await (keep ? selectKept(filter(), keep) : selectMatching(filter()))
       setSelected(new Set(ids))
       if (more) notify('warn', t('select.truncated', { count: number(ids.length) }))
     })
   const continueSearch = () =>
-    withProgress(() => findNextMatch('/v1/jobs', query, data?.next_page_token, (page) => page.jobs, setFound))
-  const exportRows = () => withProgress(() => download(filter(), setFound))
+    withProgress(() =>
+      findNextMatch('/v1/jobs', query, data?.next_page_token, (page) => page.jobs.filter(keep ?? Boolean), setFound),
+    )
+  const exportRows = () => withProgress(() => download(filter(), setFound, keep))
   const ended = queue === 'FINISHED' || queue === 'DEAD'
 
   const columns = [
     {
-      label: t('task.id'),
+      label: t('name'),
       class: 'main-cell',
       cell: (/** @type {Api<'StoredJob'>} */ row) =>
         html`<a
           class="row"
           href=${`/jobs/${row.job_id}${RUN_QUEUES.has(queue) && row.run ? `?open=${encodeURIComponent(row.run.run_id)}` : ''}`}>
-          ${row.spec.task_id}
+          ${jobName(row)}
         </a> <${ChildTag} job=${row} />
           <span class="muted id">${keyOf(row)}</span>
+          <${InputPreview} of=${row} />
           <${Ownership} spec=${row.spec} />`,
     },
     {
@@ -264,13 +305,13 @@ export default function Jobs() {
       cell: (/** @type {Api<'StoredJob'>} */ row) =>
         html`${
           needsAdvice(row) &&
-          html`<a class="button" href=${runUrl(row.run.run_id)} aria-label=${`${t('details')} ${row.spec.task_id}`}>
+          html`<a class="button" href=${runUrl(row.run.run_id)} aria-label=${`${t('details')} ${jobLabel(row)}`}>
           ${t('details')}
         </a>`
         }<${RowActions}
           names=${rowActionsOf(queue, row)}
           id=${keyOf(row)}
-          label=${row.parent ? `${row.spec.task_id} · ${row.parent.step}` : row.spec.task_id}
+          label=${row.parent ? `${jobName(row)} · ${row.parent.step}` : jobLabel(row)}
           job=${row} />`,
     },
   ]
@@ -294,6 +335,7 @@ export default function Jobs() {
     ]} />
     <form class="filters" onSubmit=${(/** @type {Event} */ e) => e.preventDefault()}>
       <${Filter} name="task" label=${t('search.jobs')} placeholder=${t('search.jobs.hint')} />
+      <${Filter} name="input" label=${t('search.input')} />
       <${GroupFilter} groups=${groups.map((group) => group.name)} />
       <${Filter} name="kind" label=${t('kind')} />
       ${hasFilter(queue, 'state') && html`<${Filter} name="state" label=${t('state')} options=${stateOptions()} />`}
@@ -355,6 +397,7 @@ export default function Jobs() {
         }
       <//>`
     }
+    ${isSearch && !data && !error && html`<p class="loading" role="status">${t('searching')}</p>`}
     ${
       data &&
       !rows.length &&
@@ -365,6 +408,12 @@ export default function Jobs() {
             html`<button type="button" class="primary" disabled=${found > 0} onClick=${continueSearch}>
               ${t(found ? 'searching' : 'search.continue')}
             </button>`
+          }
+          ${
+            queryParam('task') &&
+            html`<a class="button" href=${urlWith({ task: undefined, input: queryParam('task'), page: undefined })}>
+              ${t('search.input.for', { text: queryParam('task') })}
+            </a>`
           }
           ${!queue && !filtered && !more && html`<a class="button primary" href="/jobs/new">${t('menu.new')}</a>`}<//><//>`
     }
@@ -392,7 +441,7 @@ export default function Jobs() {
 function ErrorGroups({ rows, selected, onSelect }) {
   const byMessage = new Map()
   for (const row of rows) {
-    const error = errorOf(row).split('\n')[0]
+    const error = errorOf(row)
     const key = `${row.spec.kind}\n${error.replace(CODE_OR_NUMBER, (_, code) => code ?? '#')}`
     const group = byMessage.get(key) ?? {
       key,

@@ -3,7 +3,7 @@ import { plainText } from '../app/ansi.js'
 import { queryString, read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { now, usePolling } from '../app/live.js'
-import { isRestricted, queryParam, urlWith } from '../app/route.js'
+import { isRestricted, queryParam, runUrl, urlWith } from '../app/route.js'
 import { lastNight, number, toLocalInput } from '../app/format.js'
 import { enumLabel, t } from '../app/i18n.js'
 import {
@@ -19,8 +19,10 @@ import {
   Tabs,
   Time,
 } from '../components/common.js'
+import { ErrorLine } from '../components/error-line.js'
+import { InputPreview, jobName } from '../components/job-name.js'
 import { lazy } from '../components/lazy.js'
-import { ProblemBadge, problemText, problemUrl } from '../components/problems.js'
+import { isFailure, ProblemBadge, problemText, problemUrl } from '../components/problems.js'
 
 const Activity = lazy(async () => (await import('../components/activity.js')).Activity)
 const ProblemAction = lazy(async () => (await import('../components/problem-action.js')).ProblemAction)
@@ -31,7 +33,7 @@ const ROWS_SHOWN = 20
 /** Each refresh makes the server examine every schedule. */
 const REFRESH_MS = 5000
 
-/** @typedef {{key: string, subject: Content, cause: Content, text: string, since: string, action: Content}} Row */
+/** @typedef {{key: string, subject: Content, cause: Content, time: Content, action: Content}} Row */
 
 /** @param {string} node_group @param {AbortSignal} signal */
 async function readProblems(node_group, signal) {
@@ -51,21 +53,46 @@ const isCovered = ({ rule, subject }, problems) =>
       problem.node_group === subject && (problem.rule === rule || (rule === 'dead_run' && problem.failure_group)),
   )
 
-/** @param {Api<'Problem'>} problem @returns {Row} */
+/** @param {string} text */
+const sentence = (text) => html`<p class="sentence" title=${text}>${text}</p>`
+
+/** A few of the runs that a row counts. Each opens its failure. @param {{problem: Api<'Problem'>}} props */
+const Examples = ({ problem: { examples = [], kind, periodic } }) =>
+  html`<ul class="examples" aria-label=${t('failure.examples')}>${examples.map((example) => {
+    const name = periodic ? example.run_id : example.name !== kind && example.name
+    return html`<li><a href=${runUrl(example.run_id)} title=${example.error_line}>
+      ${name || (!example.input_preview && example.run_id)} <${InputPreview} of=${example} />
+    </a></li>`
+  })}</ul>`
+
+/** Open failures with one cause are one row. @param {Api<'Problem'>} problem @returns {Row} */
 function problemRow(problem) {
-  const { code, node_group, task_id, job_id, run_id, step, child_run_id, runs, since_time, failure_group } = problem
+  const { code, node_group, job_id, run_id, step, child_run_id, runs, failure_group, periodic, first_time } = problem
   const count = { count: number(runs) }
-  const others = failure_group
-    ? html`<a href=${`/jobs${queryString({ queue: 'DEAD', group: node_group, failures: failure_group })}`}>${t('failures.open', count)}</a>`
+  const isGroup = runs > 1 && Boolean(failure_group)
+  const name = (isGroup && !periodic && problem.kind) || jobName(problem)
+  const list = `/jobs${queryString({ queue: 'DEAD', group: node_group, failures: failure_group })}`
+  const others = isGroup
+    ? html`<a href=${list}>${t(periodic ? 'plan.runs' : 'failure.jobs', count)}</a>`
     : t('attention.runs', count)
   return {
-    key: [code, job_id, run_id, step, child_run_id].join(' '),
-    subject: html`<a class="row" href=${problemUrl(problem)}>${task_id}</a>
+    key: [
+      code,
+      ...(failure_group ? [failure_group, problem.outcome_unknown] : [job_id, run_id, step, child_run_id]),
+    ].join(' '),
+    subject: html`<a class="row" href=${problemUrl(problem)}>${name}</a>
+      ${!isGroup && html`<${InputPreview} of=${problem} />`}
       <p class="muted">${node_group}${runs > 1 && html` · ${others}`}</p>`,
-    cause: html`<${ProblemBadge} problem=${problem} />`,
-    text: problemText(problem),
-    since: since_time,
-    action: html`<${ProblemAction} problem=${problem} withDismiss=${true} />`,
+    cause: html`<${ProblemBadge} problem=${problem} />
+      ${isFailure(problem) && step && html` <span class="muted">${t('step.named', { name: step })}</span>`}
+      ${isFailure(problem) ? html`<${ErrorLine} failure=${problem} />` : sentence(problemText(problem))}
+      ${isGroup && html`<${Examples} problem=${problem} />`}`,
+    time:
+      isGroup && first_time
+        ? html`<p>${t('failure.last')} <${Time} at=${problem.last_time} /></p>
+          <p class="muted">${t('failure.first')} <${Time} at=${first_time} /></p>`
+        : html`<${Time} at=${problem.since_time} />`,
+    action: html`<${ProblemAction} problem=${problem} name=${name} withDismiss=${true} />`,
   }
 }
 
@@ -73,9 +100,8 @@ function problemRow(problem) {
 const alarmRow = (alarm) => ({
   key: [alarm.rule, alarm.subject, alarm.local_to].join(' '),
   subject: html`<a class="row" href="/alarms">${alarm.subject}</a><p class="muted">${enumLabel('rule', alarm.rule)}</p>`,
-  cause: html`<${StateBadge} state=${alarm.severity} />`,
-  text: plainText(alarmText(alarm)),
-  since: alarm.raised_time,
+  cause: html`<${StateBadge} state=${alarm.severity} />${sentence(plainText(alarmText(alarm)))}`,
+  time: html`<${Time} at=${alarm.raised_time} />`,
   action: html`<a class="button" href="/alarms">${t('attention.open.alarm')}</a>`,
 })
 
@@ -126,7 +152,11 @@ export default function Overview() {
       { value: '', text: t('attention.all'), count: countOf('all') },
       { value: 'approvals', text: t('attention.approvals'), count: countOf('approvals') },
     ]} />
-    ${isSettled && html`<${AttentionList} tab=${tab} isStale=${isStale} ...${lists[tab]} /><${Activity} />`}`
+    ${
+      isSettled
+        ? html`<${AttentionList} tab=${tab} isStale=${isStale} ...${lists[tab]} /><${Activity} />`
+        : html`<p class="loading" role="status">${t('attention.loading')}</p>`
+    }`
 }
 
 /**
@@ -139,12 +169,8 @@ function AttentionList({ tab, rows, error, incomplete, isStale }) {
   /** @type {import('../components/common.js').Column<Row>[]} */
   const columns = [
     { label: t('attention.subject'), class: 'main-cell', cell: (row) => row.subject },
-    {
-      label: t('attention.cause'),
-      class: 'cause',
-      cell: (row) => html`${row.cause}<p title=${row.text}>${row.text}</p>`,
-    },
-    { label: t('since'), class: 'time', cell: (row) => html`<${Time} at=${row.since} />` },
+    { label: t('attention.cause'), class: 'cause', cell: (row) => row.cause },
+    { label: t('time'), class: 'time', cell: (row) => row.time },
     { label: '', class: 'end row-actions', cell: (row) => row.action },
   ]
   return html`${

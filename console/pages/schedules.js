@@ -1,12 +1,11 @@
 // The Schedules page: every active periodic job with its health and recent results. The server filters and sorts them.
 import { useState } from 'preact/hooks'
-import { plainText } from '../app/ansi.js'
 import { read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { now, usePolling } from '../app/live.js'
 import { isRestricted, queryParam, runUrl, urlWith } from '../app/route.js'
 import { lastNight, number, toTimestamp } from '../app/format.js'
-import { displayMessage, enumLabel, t } from '../app/i18n.js'
+import { enumLabel, t } from '../app/i18n.js'
 import {
   Card,
   EmptyState,
@@ -21,12 +20,14 @@ import {
 import { DisplayOption, MoreFilters, Pager, useGroups } from '../components/list-controls.js'
 import { SelectionBar, useSelection } from '../components/bulk-actions.js'
 import { findNextMatch } from '../components/continue-search.js'
+import { errorLine } from '../components/error-line.js'
+import { InputPreview, jobName } from '../components/job-name.js'
 import { RowActions, suspendOrResume } from '../components/job-actions.js'
 import { errorDetails, notify } from '../components/notifications.js'
 import { ProblemAction } from '../components/problem-action.js'
 import { approvalsOf, ProblemBadge, problemText, problemTitle, problemUrl } from '../components/problems.js'
 import { DurationTrend, LastFailure, Ownership, recentSlowdown, RunStrip } from '../components/run-summary.js'
-import { Schedule } from '../components/schedule.js'
+import { Schedule, zonedTime } from '../components/schedule.js'
 import { waitReason } from '../components/wait-reason.js'
 import { TimePresets } from '../components/time-filter.js'
 
@@ -47,12 +48,16 @@ const isInProgress = (run) =>
 const detail = (text) => html`<p class="muted" title=${text}>${text}</p>`
 
 /** The most urgent problem, or else the health and why a run in progress waits. @param {Api<'ScheduleStatus'>} schedule */
-function healthCell({ job, health }) {
+function healthCell({ job, health, lacks_tasktracker }) {
   const [problem, ...others] = job.problems ?? []
   if (problem)
     return html`<a href=${problemUrl(problem)}><${ProblemBadge} problem=${problem} /></a>
       ${others.length > 0 && html` <span class="tag" title=${others.map(problemTitle).join('\n')}>+${others.length}</span>`}
-      ${detail(problem.error ? plainText(displayMessage(problem.error)) : problemText(problem))}`
+      ${detail(problem.error ? errorLine(problem) : problemText(problem))}`
+  if (health === 'HEALTHY' && lacks_tasktracker)
+    return html`<a href=${`/tasktrackers?group=${encodeURIComponent(job.spec.node_group)}`}>
+      <span class="state warning">${t('problem.no_tasktracker')}</span>
+    </a>${detail(t('schedules.no.worker'))}`
   const waits = isInProgress(job.run) && job.run.state !== 'EXECUTING' && job.why_waiting
   return html`<${StateBadge} state=${health} />${waits && detail(waitReason(job))}`
 }
@@ -90,7 +95,7 @@ function actionsCell({ job }) {
   if (problem?.code === 'awaiting_approval') {
     const text = t('approval.choose')
     return approvalsOf(job).length > 1
-      ? html`<a class="button" href=${`/jobs/${job.job_id}`} aria-label=${`${text} ${job.spec.task_id}`}>${text}</a>`
+      ? html`<a class="button" href=${`/jobs/${job.job_id}`} aria-label=${`${text} ${jobName(job)}`}>${text}</a>`
       : resolve
   }
   // The cell has room for two buttons.
@@ -98,19 +103,19 @@ function actionsCell({ job }) {
   return html`${problem && resolve}<${RowActions}
     names=${problem ? usual : ['trigger', ...usual]}
     id=${job.job_id}
-    label=${job.spec.task_id}
+    label=${jobName(job)}
     job=${job} />`
 }
 
 /** @returns {import('../components/common.js').Column<Api<'ScheduleStatus'>>[]} */
 const columnsOf = () => [
   {
-    label: t('task.id'),
+    label: t('name'),
     class: 'main-cell',
     order: { value: 'NAME', direction: 'ascending' },
-    cell: ({ job: { job_id, spec } }) =>
-      html`<a class="row" href=${`/jobs/${job_id}`} title=${[spec.task_id, spec.description].join('\n').trim()}>${spec.task_id}</a>
-        <p><span class="muted">${spec.node_group}${spec.owner && ' ·'}</span> <${Ownership} spec=${spec} /></p>`,
+    cell: ({ job, job: { job_id, spec } }) =>
+      html`<a class="row" href=${`/jobs/${job_id}`} title=${[spec.task_id, spec.description].join('\n').trim()}>${jobName(job)}</a>
+        <p><span class="muted">${spec.node_group}${spec.owner && ' ·'}</span> <${Ownership} spec=${spec} /> <${InputPreview} of=${job} /></p>`,
   },
   { label: t('health'), class: 'health-cell', order: { value: '', direction: 'ascending' }, cell: healthCell },
   {
@@ -137,10 +142,25 @@ const columnsOf = () => [
           ? html`<${StateBadge} state=${state} />`
           : html`<${Time} at=${state === 'SUSPENDED' ? undefined : next_time} />`
       }
-        <p title=${spec.cron && `${spec.cron.expression} ${spec.cron.time_zone || 'UTC'}`}><${Schedule} spec=${spec} /></p>`,
+        <p title=${spec.cron && `${spec.cron.expression} ${spec.cron.time_zone || 'UTC'}\n${next_time ? zonedTime(next_time, spec) : ''}`}>
+          <${Schedule} spec=${spec} />
+        </p>`,
   },
   { label: '', class: 'end row-actions', cell: actionsCell },
 ]
+
+/**
+ * The filter Healthy leaves out the schedules that are labelled as lacking a TaskTracker, which the API counts as healthy.
+ * @param {ApiQuery<'/v1/schedules'>} query @param {Api<'ListSchedulesResponse'>} page
+ */
+const matching = ({ health }, { schedules }) =>
+  schedules.filter((row) => health !== 'HEALTHY' || !row.lacks_tasktracker)
+
+/** @param {ApiQuery<'/v1/schedules'>} query @param {AbortSignal} [signal] */
+async function readSchedules(query, signal) {
+  const page = await read('/v1/schedules', query, signal)
+  return { ...page, schedules: matching(query, page) }
+}
 
 /** Returns the IDs of all jobs that match the filters. @param {ApiQuery<'/v1/schedules'>} filters */
 async function findAll(filters) {
@@ -149,7 +169,7 @@ async function findAll(filters) {
   let page_token = ''
   do {
     // The order by name is stable while runs start and end.
-    const page = await read('/v1/schedules', { ...filters, order: 'NAME', page_size: 1000, page_token })
+    const page = await readSchedules({ ...filters, order: 'NAME', page_size: 1000, page_token })
     for (const { job } of page.schedules) ids.add(job.job_id)
     page_token = page.next_page_token
   } while (page_token && ids.size < SELECTED_MAX)
@@ -190,7 +210,7 @@ export default function Schedules() {
   const view = JSON.stringify([query, onlySlower])
   const { data, error } = usePolling(
     async (signal) => ({
-      ...(await (onlySlower ? findSlower(query, signal) : read('/v1/schedules', query, signal))),
+      ...(await (onlySlower ? findSlower(query, signal) : readSchedules(query, signal))),
       view,
     }),
     [view],
@@ -211,7 +231,7 @@ export default function Schedules() {
         '/v1/schedules',
         query,
         data?.next_page_token,
-        (page) => page.schedules,
+        (page) => matching(query, page),
         () => {},
       ),
     )

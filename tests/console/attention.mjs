@@ -68,7 +68,7 @@ visit('at least 15 schedules fit on a laptop, and they can be sorted, filtered a
   assert.ok(await rowOf(page, ARCHIVE).locator('.main-cell').evaluate((cell) => cell.scrollWidth <= cell.clientWidth))
 
   await page.getByRole('combobox', { name: /^Health/ }).selectOption('Needs attention')
-  await click('Task ID')
+  await click('Name')
   await until('the problems are sorted by name', async () => (await tasksOf(page)).join() === 'billing,ledger,payroll')
 
   await page.goto('/schedules?health=HEALTHY&search=idle')

@@ -14,8 +14,7 @@ const inThreeClicks = (name, body) =>
 
 inThreeClicks('to submit a cron job, with its next instants told before', async ({ page, click, sees }) => {
   await click('New job')
-  await page.getByLabel('Kind').fill('sh')
-  await page.getByLabel('Payload').fill('echo tick')
+  await page.getByLabel('Command', { exact: true }).fill('echo tick')
   await click('Cron')
   await page.getByLabel('Expression').fill('*/2 * * * * ?')
   await page.locator('.occurrences li').nth(4).waitFor()

@@ -81,12 +81,11 @@ const PAYLOAD = 'echo "typed: 50 % & 雨"'
 
 /** Types a job that nobody works on. */
 async function type(page, node_group, payload = PAYLOAD) {
-  await page.getByLabel('Kind').fill('sh')
   await page.getByLabel('Node group').fill(node_group)
-  await page.getByLabel('Payload').fill(payload)
+  await page.getByLabel('Command', { exact: true }).fill(payload)
 }
 
-const payloadOf = (page) => page.getByLabel('Payload').inputValue()
+const payloadOf = (page) => page.getByLabel('Command', { exact: true }).inputValue()
 
 scenario('what was typed is there after a reload, until it is submitted or given up', async ({ page, click, sees }) => {
   await type(page, 'typed')
@@ -101,14 +100,14 @@ scenario('what was typed is there after a reload, until it is submitted or given
   await click('Submit')
   await page.waitForURL(/\/jobs\/\d+\.\d+$/)
   await click('New job')
-  await page.getByLabel('Kind').waitFor()
+  await page.getByLabel('Command', { exact: true }).waitFor()
   assert.equal(await payloadOf(page), '')
 }, { at: '/jobs/new' })
 
 scenario('a change that was typed is there after a reload, with what it does not touch', async ({ page, click }, call) => {
   const { id } = await submit(call, 'changed', { trigger_delay: '1h', priority: 7 })
   await page.goto(`/jobs/new?edit=${id}`)
-  await page.getByLabel('Payload').fill(PAYLOAD)
+  await page.getByLabel('Command', { exact: true }).fill(PAYLOAD)
   await page.reload()
   await until('the change is there', async () => (await payloadOf(page)) === PAYLOAD)
   await click('Save')
@@ -177,7 +176,7 @@ scenario('a draft that is too long for an address says that it stays', async ({ 
     await sees(`It remains in this tab at ${new URL(mine.url).host}.`)
     await click(page.locator('.other-nodes a').first())
     await page.waitForURL((url) => !url.href.startsWith(mine.url))
-    await page.getByLabel('Kind').waitFor()
+    await page.getByLabel('Command', { exact: true }).waitFor()
     assert.equal(await payloadOf(page), '')
   } finally {
     mine.die()
@@ -190,7 +189,7 @@ scenario('an address with a broken draft leaves the one that is kept as it is', 
   for (const text of ['%E0%A4%A', '%7B', 'null', JSON.stringify({ once }), JSON.stringify({ typed: { kind: 7, other: 'x' }, once })]) {
     await page.goto('about:blank')
     await page.goto(`/jobs/new#draft=${text}`)
-    await page.getByLabel('Kind').waitFor()
+    await page.getByLabel('Command', { exact: true }).waitFor()
     assert.deepEqual([await payloadOf(page), new URL(page.url()).hash], [PAYLOAD, ''], text)
   }
 }, { at: '/jobs/new' })

@@ -69,8 +69,7 @@ test('the leader dies, then the JobTracker of the page: it says so, loses no cli
   try {
     await page.goto('/jobs/new')
     await page.locator('.leader.has-leader', { hasText: leader }).waitFor()
-    await page.getByLabel('Kind').fill('sh')
-    await page.getByLabel('Payload').fill('echo survived')
+    await page.getByLabel('Command', { exact: true }).fill('echo survived')
     // Both are seen by the page itself, whose clock does not wait for this test.
     await page.evaluate(() => {
       const seen = (window.seen = {})

@@ -103,11 +103,12 @@ scenario('a halted key is released, unless another run has halted it since the d
 })
 
 scenario('the form submits a debounced job with a gate, and an edit keeps the other fields', async ({ page, click, choose }, call) => {
-  await page.getByLabel('Kind').fill('sh')
+  await page.getByLabel('Command', { exact: true }).fill('true')
+  await page.getByText('More settings').click()
   await page.getByLabel('Debounce').fill('1h')
   await page.getByLabel('Longest wait').fill('2h')
-  assert.equal(await page.getByLabel('Task ID', { exact: true }).evaluate((input) => input.validity.valueMissing), true)
-  await page.getByLabel('Task ID', { exact: true }).fill('reindex')
+  assert.equal(await page.getByLabel('Name', { exact: true }).evaluate((input) => input.validity.valueMissing), true)
+  await page.getByLabel('Name', { exact: true }).fill('reindex')
   await page.getByLabel('Gate', { exact: true }).fill('search')
   await page.getByLabel('Declare the limits').check()
   await page.getByLabel('Total rate').fill('5/s')

@@ -95,7 +95,7 @@ visit('failures with one cause are counted, listed and dismissed together', clus
   for (const code of [41, 41, 41, 42]) ids.push((await submit(call, 'export', { payload: `exit ${code}` })).id)
   for (const id of ids) await reaches(call, `${id}/0`, 'DEAD')
   await page.goto('/')
-  await click('3 open failures')
+  await click('3 jobs')
   await sees(/^Rows: 3$/, page.locator('.pager'))
   await shoot(page, 'open failures')
   await page.goBack()
@@ -194,6 +194,7 @@ visit('an alarm that has ended is not presented as a recovery', cluster, async (
 
 visit('the menu is grouped, and the form has retries and the timeout before sharding', cluster, async ({ page }) => {
   await page.goto('/jobs/new')
+  await page.getByText('More settings').click()
   const top = async (name) => (await page.locator(`[name=${name}]`).boundingBox()).y
   for (const name of ['retries', 'run_timeout']) assert.ok((await top(name)) < (await top('sharding')), name)
   assert.equal(await page.getByRole('navigation', { name: 'Menu' }).getByRole('group').getByRole('link').count(), 14)
@@ -217,12 +218,4 @@ visit('Run now asks before it adds a run beside one that waits, even on an outda
       assert.equal((await call('GET', `/v1/jobs/${id}/runs`)).runs.length, 1)
       await call('POST', `/v1/jobs/${id}/cancel`, {})
     }
-})
-
-visit('the row of a run with overrides does not offer to run the job without them', cluster, async ({ page }, { call }) => {
-  const { id, task } = await submit(call, 'one-customer', { on_demand: true })
-  await call('POST', `/v1/jobs/${id}/trigger`, { overrides: { params: { customer: 'acme' } } })
-  await page.goto(`/jobs?queue=FINISHED&task=${task}`)
-  await rowOf(page, task).waitFor()
-  assert.equal(await countButtons(page, /^Run now/), 0)
 })

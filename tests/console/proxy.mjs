@@ -64,8 +64,7 @@ visit('under a path prefix no link, call or stream leaves it', behindProxy, asyn
   await heading(task)
 
   await click('New job')
-  await page.getByLabel('Kind').fill('sh')
-  await page.getByLabel('Payload').fill('true')
+  await page.getByLabel('Command', { exact: true }).fill('true')
   assert.ok((await page.locator('pre', { hasText: 'curl' }).textContent()).endsWith(` ${root}/v1/jobs`))
   await click('Submit')
   await page.waitForURL(new RegExp(`^${root}/jobs/\\d+\\.\\d+$`))

@@ -52,7 +52,7 @@ for (const [way, rootOf] of [['directly', ({ url }) => url], ['behind nginx with
     assert.equal(page.url(), `${root}/jobs/new?from=a%26b`)
     assert.equal(await page.evaluate(() => document.cookie), '')
     await page.goto(`${root}/jobs/new`)
-    await page.getByLabel('Kind').fill('report')
+    await page.getByLabel('Command', { exact: true }).fill('report')
     await click('Submit')
     await page.waitForURL(/\/jobs\/\d+\.\d+$/)
     await sees('admin-user', page.locator('main'))
@@ -114,12 +114,12 @@ visit('a draft outlives its session, but does not pass to another person', clust
   }
   await page.goto(`${url}/jobs/new`)
   await logIn(reader, 'admin-user')
-  await page.getByLabel('Kind').fill('confidential')
+  await page.getByLabel('Command', { exact: true }).fill('confidential')
   await page.waitForFunction(() => Object.values(sessionStorage).join().includes('confidential'))
   await endSessions()
   await click('Log in with single sign-on')
   await loggedIn(reader, 'admin-user')
-  assert.equal(await page.getByLabel('Kind').inputValue(), 'confidential')
+  assert.equal(await page.getByLabel('Command', { exact: true }).inputValue(), 'confidential')
   await click('Alarms')
   await page.keyboard.press('Control+k')
   await page.getByRole('dialog').waitFor()
@@ -128,7 +128,7 @@ visit('a draft outlives its session, but does not pass to another person', clust
   await page.context().clearCookies()
   await logIn(reader, 'trade-user')
   await click('New job')
-  assert.notEqual(await page.getByLabel('Kind').inputValue(), 'confidential')
+  assert.notEqual(await page.getByLabel('Command', { exact: true }).inputValue(), 'confidential')
 })
 
 visit('ending a session on the Access page returns its browser to the login page', cluster, async (reader, { url }) => {

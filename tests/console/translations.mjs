@@ -7,7 +7,7 @@ const CHINESE_FORM = { at: '/jobs/new', locale: 'zh-CN' }
 
 scenario('a cron error is Chinese in the preview, at the field and in the toast', async ({ page, click, sees }) => {
   const message = '小时字段 "25" 有误："25" 无效，可用的值为 0 到 23'
-  await page.getByLabel('类别').fill('sh')
+  await page.getByLabel('命令', { exact: true }).fill('true')
   await click('Cron')
   await page.getByLabel('表达式').fill('0 0 25 * * ?')
   await sees(message, page.locator('#occurrences'))

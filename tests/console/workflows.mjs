@@ -260,7 +260,8 @@ scenario('a backfill is previewed without submitting anything, and then runs', a
 })
 
 scenario('the form sets shards and routes, the page explains the wait, and an edit keeps the steps', async ({ page, click, sees }, call) => {
-  await page.getByLabel('Kind').fill('sh')
+  await page.getByLabel('Command', { exact: true }).fill('true')
+  await page.getByText('More settings').click()
   await page.getByLabel('Sharding').selectOption('shards')
   await page.getByLabel('Shard count').fill('2')
   await page.getByLabel('Required labels').fill('gpu=none')
@@ -306,6 +307,7 @@ scenario('an on-demand job is created, run with parameters, edited and cloned wi
     await page.waitForURL(/jobs\/\d/)
     return jobOf(call, new URL(page.url()).pathname.split('/').at(-1))
   }
+  await click('A worker’s function')
   await page.getByLabel('Kind').fill('unserved')
   await click('On demand')
   await click('Submit')

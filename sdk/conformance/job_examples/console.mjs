@@ -17,17 +17,18 @@ const { emptyDraft, jobOf } = await import(new URL('components/job-draft.js', CO
 const FUTURE = '2099-01-01T00:00'
 const EXAMPLES = {
   plain: {
-    payload: 'hi', params: 'a=b', priority: '5', retries: '3', pause: '5s', run_timeout: '1m', start_deadline: '1h',
+    payload: 'hi', params: 'a=b', priority: '5', retries: '3', backoff: '5s', run_timeout: '1m', start_deadline: '1h',
     feedback: 'shop', description: 'text', owner: 'ann', tags: 'eu', labels: 'gpu=a100', sticky_key: 'a', on_conflict: 'REJECT',
   },
-  at: { when: 'at', at: FUTURE, retries: '3', backoff: 'exponential', pause: '2s' },
+  command: { work: 'command', command: 'true', env: 'A=1', dir: '/' },
+  at: { when: 'at', at: FUTURE, retries: '3', backoff: '2s..7m' },
   delay: { when: 'delay', delay: '1h' },
   cron: {
     when: 'cron', expression: '0 2 * * *', time_zone: 'Asia/Shanghai', dst: 'SKIP_FIRST', calendar: 'office', shift: '1', misfire: 'skip',
     start: '2098-01-01T00:00', end: FUTURE, spread: '1m',
   },
   repeat: {
-    when: 'repeat', interval: '1h', count: '3', first: FUTURE, relies: false, misfire: 'catch_up', catch_up: '2', on_failure: false,
+    when: 'repeat', interval: '1h', count: '3', first: FUTURE, allow_overlap: true, misfire: 'catch_up', catch_up: '2', on_failure: false,
     on_recovery: false, failures_in_a_row: '2', running_longer_than: '1h', no_success_for: '1d', finish_within: '4h',
   },
   careful: { when: 'repeat', interval: '1h', fixed_delay: true, at_most_once: true },
@@ -43,14 +44,14 @@ const EXAMPLES = {
   ordered: { gate: 'b', declares_gate: true, gate_mode: 'halting' },
 }
 
-const form = readFileSync(new URL('pages/job-form.js', CONSOLE), 'utf8')
+const form = ['basics', 'settings'].map((part) => readFileSync(new URL(`components/job-form-${part}.js`, CONSOLE), 'utf8')).join('')
 // The form builds the names of these inputs from lists.
-const isListed = (name) => /^(when|gate_|on_failure|on_recovery)/.test(name)
+const isListed = (name) => /^(work|when|gate_|on_failure|on_recovery)/.test(name)
 // The inputs of times get their name as the last argument of `timeField`.
 const hasInput = (name) => form.includes(`bind('${name}')`) || new RegExp(`timeField\\(.*, '${name}'\\)`).test(form)
 for (const [task_id, inputs] of Object.entries(EXAMPLES)) {
   for (const name of Object.keys(inputs)) assert.ok(isListed(name) || hasInput(name), `the form has no input ${name}`)
-  const draft = { ...emptyDraft(), task_id, node_group: process.argv[2], kind: 'k', ...inputs }
+  const draft = { ...emptyDraft(), task_id, node_group: process.argv[2], work: 'function', kind: 'k', ...inputs }
   const response = await fetch(`http://${process.env.RAFTSMAN_ADDR.split(',')[0]}/v1/jobs`, {
     method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify({ ...jobOf(draft), on_conflict: draft.on_conflict }),
   })

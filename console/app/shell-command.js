@@ -1,0 +1,177 @@
+// Compiles a job's `command`, `env` and `dir` to its script, and recovers them from a script. The result must equal that of job files
+// byte for byte, so this file mirrors `src/domain/shell_command/`, and both are tested with its `vectors.json`.
+
+/** @typedef {{command: string, env?: Record<string, string | {secret: string}>, dir?: string}} ShellCommand */
+/** @typedef {'empty' | 'characters' | 'interpreter' | 'size' | 'name' | 'param' | 'secret'} Reason */
+
+export const SHELL_KIND = 'sh'
+
+/** The longest script that the shell runner accepts. */
+const SCRIPT_BYTES_MAX = 120_000
+const PARAM_PREFIX = 'RAFTSMAN_PARAM_'
+const HEADER = '#!/bin/sh\n# Compiled by Raftsman from command, env and dir.\n'
+const DIR_START = "CDPATH='' cd -- "
+const DIR_END = ' || exit\n'
+const HOME = `"\${HOME?}"`
+const LINES_START = 'raftsman_command='
+const LINES_END = `
+# Stop at the first line that fails. \`set -e\` alone would continue after a failed \`a && b\`.
+set -e
+raftsman_check() { return "$?"; }
+raftsman_command=$(statement=; printf '%s\\n' "$raftsman_command" | while IFS= read -r line; do
+  [ -n "$statement" ] || printf 'raftsman_check; '
+  printf '%s\\n' "$line"
+  statement="$statement$line
+"
+  if /bin/sh -n -c "{ :
+$statement}" 2>/dev/null; then statement=; fi
+done)
+eval "$raftsman_command"
+`
+/** How the crontab import ends a script that waits for background processes. */
+const CRONTAB_WAIT = `)
+# Like cron, read both outputs until all background processes have closed them.
+exec 3>&1
+exit "$({ { { run 2>&5 3>&- 4>&- 5>&-; echo $? >&4; } | command -p cat >&3; } 5>&1 | command -p cat >&2; } 4>&1)"
+`
+
+/** @param {string} text */
+const quoted = (text) => `'${text.replaceAll("'", "'\\''")}'`
+/** @param {string} secret */
+const secretValue = (secret) => `"\${${PARAM_PREFIX}${secret.toUpperCase().replace(/[-.]/g, '_')}?}"`
+/** @param {string} command */
+const isOneLine = (command) => !/\n[^\n]/.test(command)
+
+/** Returns the payload that runs a command. `commandProblem` says whether the command is valid. @param {ShellCommand} source */
+export function compileCommand({ command, env = {}, dir }) {
+  const names = Object.keys(env).sort()
+  if (isOneLine(command) && !names.length && dir === undefined) return command
+  let script = HEADER
+  for (const name of names) {
+    const value = env[name]
+    script += `export ${name}=${typeof value === 'string' ? quoted(value) : `${secretValue(value.secret)} # ${value.secret}`}\n`
+  }
+  if (dir !== undefined)
+    script += DIR_START + (/^~(\/|$)/.test(dir) ? HOME + quoted(dir.slice(1)) : quoted(dir)) + DIR_END
+  return script + (isOneLine(command) ? `\n${command}` : LINES_START + quoted(command) + LINES_END)
+}
+
+/**
+ * Returns the first reason for which a job file would be rejected. The field is `command`, `dir` or `env.NAME`.
+ * @param {ShellCommand} source @returns {{field: string, reason: Reason} | undefined}
+ */
+export function commandProblem(source) {
+  const { command, env = {}, dir } = source
+  const isUnusable = (/** @type {string} */ text) => text.includes('\0') || text.includes('\r\n')
+  const script = compileCommand(source)
+  if (!/[^ \t\r\n]/.test(command)) return { field: 'command', reason: 'empty' }
+  if (isUnusable(command)) return { field: 'command', reason: 'characters' }
+  if (script !== command && command.startsWith('#!')) return { field: 'command', reason: 'interpreter' }
+  for (const [name, value] of Object.entries(env)) {
+    const field = `env.${name}`
+    if (!/^[A-Za-z_]\w*$/.test(name)) return { field, reason: 'name' }
+    if (name.startsWith(PARAM_PREFIX)) return { field, reason: 'param' }
+    if (typeof value === 'string' && isUnusable(value)) return { field, reason: 'characters' }
+    if (typeof value !== 'string' && !/^[\w.-]+$/.test(value.secret)) return { field, reason: 'secret' }
+  }
+  if (dir === '') return { field: 'dir', reason: 'empty' }
+  if (dir && isUnusable(dir)) return { field: 'dir', reason: 'characters' }
+  if (new TextEncoder().encode(script).length > SCRIPT_BYTES_MAX) return { field: 'command', reason: 'size' }
+}
+
+/**
+ * Returns the command of a whole script as it was written, or nothing for any other script. Any single line is `plain`, so the caller
+ * must check the job's kind. A `crontab` command has the crontab's spelling, and must not be compiled again.
+ * @param {string} script @returns {(ShellCommand & {form: 'plain' | 'compiled' | 'crontab'}) | undefined}
+ */
+export function recoverCommand(script) {
+  const cursor = new Cursor(script)
+  const isCompiled = cursor.skip(HEADER)
+  try {
+    if (!isCompiled && !isOneLine(script)) return { ...readCrontab(cursor), form: 'crontab' }
+    const source = isCompiled ? readCompiled(cursor) : { command: script }
+    if (compileCommand(source) === script && !commandProblem(source))
+      return { ...source, form: isCompiled ? 'compiled' : 'plain' }
+  } catch (error) {
+    if (!(error instanceof UnknownForm)) throw error
+  }
+}
+
+/** @param {Cursor} cursor @returns {ShellCommand} */
+function readCompiled(cursor) {
+  const variables = []
+  while (cursor.skip('export ')) {
+    const name = cursor.until('=')
+    const isSecret = cursor.skip('"') && Boolean(cursor.until(' # '))
+    variables.push([name, isSecret ? { secret: cursor.until('\n') } : cursor.quotedBefore('\n')])
+  }
+  const dir = cursor.skip(DIR_START) ? (cursor.skip(HOME) ? '~' : '') + cursor.quotedBefore(DIR_END) : undefined
+  const command = cursor.skip(LINES_START) ? cursor.quotedBefore(LINES_END) : cursor.rest.slice(1)
+  return { command, env: Object.fromEntries(variables), dir }
+}
+
+/** @param {Cursor} cursor @returns {ShellCommand} */
+function readCrontab(cursor) {
+  cursor.expect('#!/bin/sh\n')
+  // The import adds this line if the crontab does not set a shell.
+  cursor.skip("export SHELL='/bin/sh'\n")
+  const variables = []
+  while (cursor.skip('export ')) {
+    const name = cursor.until('=')
+    if (/\W/.test(name)) throw new UnknownForm()
+    variables.push([name, cursor.skip(`${secretValue(name)}\n`) ? { secret: name } : cursor.quotedBefore('\n')])
+  }
+  cursor.expect(`cd "\${HOME:-/}" || exit 1\n`)
+  const end = cursor.skip('run() (') ? CRONTAB_WAIT : '\n'
+  const escaped = (/** @type {string} */ text) => text.replaceAll('%', '\\%')
+  let command
+  if (cursor.skip('printf %s ')) {
+    const input = escaped(cursor.quotedBefore(' | "$SHELL" -c ').replace(/\n$/, '')).replaceAll('\n', '%')
+    command = `${escaped(cursor.quotedBefore(''))}%${input}`
+  } else {
+    cursor.expect('exec "$SHELL" -c ')
+    command = escaped(cursor.quotedBefore(' </dev/null'))
+  }
+  if (cursor.rest !== end) throw new UnknownForm()
+  return { command, env: Object.fromEntries(variables) }
+}
+
+class UnknownForm extends Error {}
+
+/** The part of a script that has not been read. Its methods throw `UnknownForm` if the script continues differently. */
+class Cursor {
+  /** @param {string} script */
+  constructor(script) {
+    this.rest = script
+  }
+
+  /** Skips a text if it comes next, and returns whether it did. @param {string} text */
+  skip(text) {
+    const isNext = this.rest.startsWith(text)
+    if (isNext) this.rest = this.rest.slice(text.length)
+    return isNext
+  }
+
+  /** @param {string} text */
+  expect(text) {
+    if (!this.skip(text)) throw new UnknownForm()
+  }
+
+  /** Returns the text before the next `end`, and skips both. @param {string} end */
+  until(end) {
+    const at = this.rest.indexOf(end)
+    if (at < 0) throw new UnknownForm()
+    const text = this.rest.slice(0, at)
+    this.rest = this.rest.slice(at + end.length)
+    return text
+  }
+
+  /** Reads a quoted argument and the `end` that must follow it. @param {string} end */
+  quotedBefore(end) {
+    this.expect("'")
+    let text = this.until("'")
+    while (this.skip("\\''")) text += `'${this.until("'")}`
+    this.expect(end)
+    return text
+  }
+}

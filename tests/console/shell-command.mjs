@@ -1,0 +1,24 @@
+// Checks that the console compiles and recovers commands exactly as job files do. Both are tested with the same vectors.
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { test } from 'node:test'
+import { commandProblem, compileCommand, recoverCommand } from '../../console/app/shell-command.js'
+
+const vectors = JSON.parse(readFileSync(new URL('../../src/domain/shell_command/vectors.json', import.meta.url), 'utf8'))
+const written = ({ command, env = {}, dir, form = 'crontab' } = {}) => ({ command, env, dir, form })
+
+test('a command compiles to the script of a job file, and is recovered from it', () => {
+  for (const vector of vectors.compiled) {
+    assert.equal(commandProblem(vector), undefined, vector.name)
+    assert.equal(compileCommand(vector), vector.script, vector.name)
+  }
+  for (const vector of [...vectors.compiled, ...vectors.crontab]) assert.deepEqual(written(recoverCommand(vector.script)), written(vector), vector.name)
+})
+
+test('a command that a job file cannot have is rejected for the same field', () => {
+  for (const vector of vectors.rejected) assert.equal(commandProblem(vector)?.field, vector.field, vector.name)
+})
+
+test('any other script is shown as it is', () => {
+  for (const vector of vectors.unrecognized) assert.equal(recoverCommand(vector.script), undefined, vector.name)
+})
