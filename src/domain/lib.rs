@@ -28,6 +28,7 @@ mod run_overrides;
 mod schedule;
 mod secret_mask;
 mod secret_params;
+pub mod shell_command;
 mod spelling;
 mod time;
 mod warning;

@@ -1,9 +1,6 @@
 //! Helpers for generating the shell scripts that replace another scheduler's executors.
 
-/// Quotes `text` as one shell argument.
-pub fn quoted(text: &str) -> String {
-    format!("'{}'", text.replace('\'', r"'\''"))
-}
+pub use raftsman_domain::shell_command::quoted;
 
 /// Builds a script that runs `interpreter` with `arguments` and passes `source` on stdin.
 pub fn heredoc_script(interpreter: &str, arguments: &str, source: &str) -> String {

@@ -1,0 +1,129 @@
+//! Checks both directions against `vectors.json`, and runs compiled scripts with `/bin/sh`.
+
+use serde_json::Value;
+
+use super::{EnvValue, ScriptForm, ShellCommand, compile_command, recover_command};
+
+fn vectors(group: &str) -> Vec<Value> {
+    let all: Value = serde_json::from_str(include_str!("vectors.json")).unwrap();
+    let cases = all[group].as_array().unwrap().clone();
+    assert!(!cases.is_empty(), "{group} has no cases");
+    cases
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().unwrap().to_owned()
+}
+
+fn source(case: &Value) -> ShellCommand {
+    let variable = |(name, value): (&String, &Value)| match value.get("secret") {
+        Some(secret) => (name.clone(), EnvValue::Secret(text(secret))),
+        None => (name.clone(), EnvValue::Text(text(value))),
+    };
+    ShellCommand {
+        command: text(&case["command"]),
+        env: case["env"].as_object().into_iter().flatten().map(variable).collect(),
+        dir: case.get("dir").map(text),
+    }
+}
+
+fn alone(command: &str) -> ShellCommand {
+    ShellCommand { command: command.into(), ..ShellCommand::default() }
+}
+
+#[test]
+fn commands_compile_to_the_pinned_scripts_and_are_recovered_exactly() {
+    for case in vectors("compiled") {
+        let script = text(&case["script"]);
+        assert_eq!(compile_command(&source(&case)).unwrap(), script, "{}", case["name"]);
+        let form = if case["form"] == "plain" { ScriptForm::Plain } else { ScriptForm::Compiled };
+        assert_eq!(recover_command(script.as_bytes()), Some((source(&case), form)), "{}", case["name"]);
+    }
+}
+
+#[test]
+fn invalid_commands_are_rejected_with_their_field() {
+    for case in vectors("rejected") {
+        let error = compile_command(&source(&case)).unwrap_err();
+        assert_eq!(error.field, text(&case["field"]), "{}", case["name"]);
+    }
+    assert!(compile_command(&alone(&"x".repeat(120_000))).is_ok());
+    assert!(compile_command(&alone(&"x".repeat(120_001))).is_err());
+}
+
+#[test]
+fn imported_crontab_lines_are_recovered() {
+    for case in vectors("crontab") {
+        let recovered = recover_command(text(&case["script"]).as_bytes());
+        assert_eq!(recovered, Some((source(&case), ScriptForm::Crontab)), "{}", case["name"]);
+    }
+}
+
+#[test]
+fn other_scripts_have_no_command() {
+    for case in vectors("unrecognized") {
+        assert_eq!(recover_command(text(&case["script"]).as_bytes()), None, "{}", case["name"]);
+    }
+    assert_eq!(recover_command(b"echo \xff"), None);
+}
+
+/// Returns the exit code and the output of a command whose job has the secret `db-password`.
+#[cfg(unix)]
+fn run(source: &ShellCommand) -> (i32, String) {
+    let mut shell = std::process::Command::new("/bin/sh");
+    shell.arg("-c").arg(compile_command(source).unwrap());
+    let output =
+        shell.env("RAFTSMAN_PARAM_DB_PASSWORD", "it's $secret").env("HOME", "/usr").output().unwrap();
+    (output.status.code().unwrap(), String::from_utf8(output.stdout).unwrap())
+}
+
+#[cfg(unix)]
+#[test]
+fn several_lines_stop_at_the_first_that_fails() {
+    for (command, code, output) in [
+        ("echo a\n(exit 7)\necho b\n", 7, "a\n"),
+        ("echo a\nfalse && echo b\necho c", 1, "a\n"),
+        ("echo a\nfalse && echo b", 1, "a\n"),
+        ("for n in 1 2; do\n  echo $n\n  false\ndone\necho c", 1, "1\n"),
+        ("false || echo a\n\n# It's a comment.\necho b", 0, "a\nb\n"),
+        ("set +e\n(exit 3)\n\necho $?", 0, "3\n"),
+        ("echo a\nif true; then\necho b", 2, "a\n"),
+    ] {
+        assert_eq!(run(&alone(command)), (code, output.to_owned()), "{command}");
+    }
+    assert_eq!(run(&ShellCommand { dir: Some("/".into()), ..alone("false; echo a") }), (0, "a\n".into()));
+}
+
+#[cfg(unix)]
+#[test]
+fn statements_that_span_lines_are_unchanged() {
+    for (command, output) in [
+        ("cat <<'END'\n  a $x \\\n\n}\n订单 é\nEND\necho b", "  a $x \\\n\n}\n订单 é\nb\n"),
+        ("echo a \\\n  b\necho 'c\nd' |\n  cat &&\n  echo e", "a b\nc\nd\ne\n"),
+        ("f()\n{\n  echo \"$1\"\n}\ncase a in\n  a) f b ;;\nesac", "b\n"),
+        ("x=$(\n  echo a\n)\ncd /\necho \"$x $PWD $#\"", "a / 0\n"),
+        ("(exit 4) &\nwait $! || echo $?", "4\n"),
+    ] {
+        assert_eq!(run(&alone(command)), (0, output.to_owned()), "{command}");
+    }
+}
+
+#[cfg(unix)]
+#[test]
+fn variables_stay_text_and_a_missing_secret_or_directory_stops_the_script() {
+    let value = "it's $HOME `id` \\ \"a\"\nb";
+    let with = |secret: &str, dir: &str| ShellCommand {
+        command: "printenv statement\nprintenv PASSWORD\npwd".into(),
+        env: [
+            ("statement".into(), EnvValue::Text(value.into())),
+            ("PASSWORD".into(), EnvValue::Secret(secret.into())),
+        ]
+        .into(),
+        dir: Some(dir.into()),
+    };
+    assert_eq!(run(&with("db-password", "~/bin")), (0, format!("{value}\nit's $secret\n/usr/bin\n")));
+    for broken in [with("other", "/"), with("db-password", "/no such directory")] {
+        let (code, output) = run(&broken);
+        assert!(code != 0 && output.is_empty(), "{code}: {output}");
+    }
+}
