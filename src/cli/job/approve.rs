@@ -1,5 +1,7 @@
 //! `raftsman job approve`: decides an approval step by resuming or cancelling its suspended child.
 
+use std::io::{self, IsTerminal as _};
+
 use clap::builder::NonEmptyStringValueParser;
 use raftsman_client::JobClient;
 use raftsman_protocol::pb;
@@ -64,7 +66,7 @@ impl Approve {
             let state = step_state(&step.status);
             return Err(conflict(&format!("is {state}, and no child{which} is waiting for an approval")));
         };
-        if run_choice::is_interactive()
+        if io::stdout().is_terminal()
             && let Some(approval) = approval_details::read(&client, &format!("{job_id}/0")).await?
         {
             print_stderr(approval_details::text(&approval).trim_end());
@@ -92,11 +94,8 @@ impl Approve {
                     format!("runs {} and {newest} are waiting with different input", earlier.join(", "))
                 }
                 Some((newest, earlier, false)) => {
-                    return run_choice::announce(
-                        if self.reject { "reject" } else { "approve" },
-                        &newest,
-                        &earlier,
-                    );
+                    run_choice::announce(&newest, &earlier);
+                    return Ok(());
                 }
                 None => return Ok(()),
             },

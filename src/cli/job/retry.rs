@@ -2,7 +2,6 @@
 
 use clap::builder::NonEmptyStringValueParser;
 use raftsman_client::JobClient;
-use raftsman_domain::WarningCode;
 use raftsman_protocol::pb;
 
 use super::super::GlobalOptions;
@@ -13,7 +12,6 @@ use super::super::common::output::{printable, warn};
 use super::explain::find_cause;
 use super::outcome::print;
 use super::plan::{DryRunFlag, PLANS_LEVEL, conditional_key, print_plan, print_warnings, require_safe};
-use super::run_choice;
 use super::target::RunTarget;
 use super::workflow_flags::require_workflows;
 
@@ -82,9 +80,6 @@ impl Retry {
             request.run_id.clone_from(&id);
         } else {
             request.last_dead_of = Some(pb::retry_request::LastDeadOf::JobId(id.clone()));
-            if !request.dry_run && run_choice::is_interactive() {
-                confirm_choice(&client, &request).await?;
-            }
         }
         if self.if_safe {
             client.require_feature_level(PLANS_LEVEL, "--if-safe").await?;
@@ -110,19 +105,6 @@ impl Retry {
         }
         retry_result(outcome, &id)
     }
-}
-
-/// Asks first if the job has several runs that the retry could mean.
-async fn confirm_choice(client: &JobClient, request: &pb::RetryRequest) -> CommandResult {
-    if client.require_feature_level(PLANS_LEVEL, "plans").await.is_err() {
-        return Ok(());
-    }
-    let plan = dry_run(client, request).await?.plan;
-    if plan.iter().flat_map(|plan| &plan.warnings).any(|it| it.code == WarningCode::OtherRunsMatch.as_str()) {
-        print_warnings(plan.as_ref());
-        run_choice::ask("retry the chosen run")?;
-    }
-    Ok(())
 }
 
 async fn dry_run(client: &JobClient, request: &pb::RetryRequest) -> Result<pb::RetryResponse, Failure> {

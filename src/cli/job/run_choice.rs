@@ -1,13 +1,12 @@
-//! Handles a job that stands for several runs: the command says which one it chose, and a terminal asks first.
-
-use std::io::{self, IsTerminal as _};
+//! Handles a job that stands for several runs: the command says which one it chose.
+//!
+//! It never asks, because a script that was started from a terminal would wait at the prompt.
 
 use raftsman_client::JobClient;
 use raftsman_domain::Warning;
 use raftsman_protocol::pb;
 
-use crate::cluster::confirm;
-use crate::common::failure::{CommandResult, Failure};
+use crate::common::failure::Failure;
 use crate::common::output::warn;
 
 /// Returns the job's active runs, oldest first.
@@ -29,19 +28,9 @@ pub(super) async fn active_runs(client: &JobClient, job: &pb::StoredJob) -> Resu
     }
 }
 
-/// A script that was started from a terminal usually captures some output, and must not be asked.
-pub(super) fn is_interactive() -> bool {
-    io::stdin().is_terminal() && io::stdout().is_terminal() && io::stderr().is_terminal()
-}
-
 /// Names the chosen run and the others, if there are any.
-pub(super) fn announce(verb: &str, chosen: &str, others: &[String]) -> CommandResult {
-    let Some(warning) = Warning::of_choice(chosen, others) else { return Ok(()) };
-    warn(warning);
-    ask(&format!("{verb} run {chosen}"))
-}
-
-pub(super) fn ask(action: &str) -> CommandResult {
-    confirm(action, !is_interactive())
-        .map_err(|_| Failure::Conflict("the choice of run was declined; nothing changed".into()))
+pub(super) fn announce(chosen: &str, others: &[String]) {
+    if let Some(warning) = Warning::of_choice(chosen, others) {
+        warn(warning);
+    }
 }

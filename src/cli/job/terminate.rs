@@ -55,7 +55,7 @@ async fn run_id(client: &JobClient, id: &str) -> Result<String, Failure> {
             run.run_id
         )));
     }
-    run_choice::announce("terminate", &run.run_id, &others)?;
+    run_choice::announce(&run.run_id, &others);
     Ok(run.run_id)
 }
 

@@ -2,7 +2,10 @@
 
 use std::fs;
 
-use crate::support::DevCluster;
+use raftsman_test_kit::process::isolated_command;
+use raftsman_test_kit::wait;
+
+use crate::support::{DevCluster, RAFTSMAN, capture, words};
 
 /// Submits a workflow from the text of its steps, and returns the job's id.
 fn submit(dev: &DevCluster, steps: &str, fields: &str) -> String {
@@ -129,4 +132,37 @@ fn explanation_of_a_cancelled_schedule_gives_the_reason() {
     dev.ok(&format!("job cancel {job} --reason obsolete"));
     let explanation = dev.ok(&format!("job explain {job}"));
     assert!(explanation.contains("no further run") && explanation.contains("obsolete"), "{explanation}");
+}
+
+#[test]
+fn command_in_a_terminal_names_its_choice_of_run_and_does_not_ask() {
+    // The terminal's input would decline a prompt.
+    const IN_TERMINAL: &str = "
+import os, subprocess, sys
+screen, terminal = os.openpty()
+os.write(screen, b'no\\n')
+code = subprocess.call(sys.argv[1:], stdin=terminal, stdout=terminal, stderr=terminal)
+os.write(terminal, b'[end]')
+while b'[end]' not in (text := os.read(screen, 65536)):
+    os.write(1, text)
+os.write(1, text)
+sys.exit(code)";
+    let dev = DevCluster::start();
+    let check = |action: &str, job: &str| {
+        let mut command = isolated_command("python3");
+        command.args(["-c", IN_TERMINAL, RAFTSMAN, "job", action, job]);
+        let (code, screen, stderr) = capture(command.env("RAFTSMAN_ADDR", &dev.address));
+        assert!(code == 0 && screen.contains("was chosen"), "{action}: {code}: {screen}{stderr}");
+    };
+    let submit = |script: &str| {
+        let line = words("job submit sh --every 100ms --count 2 --allow-overlap -o id --payload");
+        dev.succeed(&[&line[..], &[script]].concat()).trim().to_owned()
+    };
+    let (dead, running) = (submit("exit 75"), submit("sleep 600"));
+    dev.run_line(&format!("job wait {dead}"));
+    check("retry", &dead);
+    wait::until("two executing runs", || {
+        dev.ok(&format!("job runs {running}")).matches("EXECUTING").count() == 2
+    });
+    check("terminate", &running);
 }
