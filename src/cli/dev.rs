@@ -69,6 +69,9 @@ pub(super) struct Dev {
     /// Run one job, print its result and exit
     #[arg(long, conflicts_with = "demo")]
     once: bool,
+    /// If params such as `n` and `N` would share a variable of a script, leave it unset instead of failing the job
+    #[arg(long)]
+    unset_ambiguous_params: bool,
     /// Log filter; RAFTSMAN_LOG takes precedence
     // openraft also returns every error that it logs, and it logs errors after a Ctrl-C, which is not a
     // failure.
@@ -140,14 +143,18 @@ impl Dev {
         let nodes: Vec<RunningNode> =
             bound.into_iter().map(|(tracker, port)| RunningNode::serve(tracker, port)).collect();
         let stop_tasktracker = CancellationToken::new();
+        let configure = |runner: ShellRunner| {
+            let runner = runner.supervised();
+            if self.unset_ambiguous_params { runner.unset_ambiguous_params() } else { runner }
+        };
         let tasktracker = TaskTracker::builder(NODE_GROUP_DEFAULT)
             .addresses(addresses(&nodes))
             .access(Access::new().tls(Mode::Off))
             .identity("dev")
             .concurrency(CONCURRENCY)
             .drain_timeout(DRAIN_TIMEOUT)
-            .register_raw("echo", ShellRunner::command("cat").supervised())
-            .register_raw("sh", ShellRunner::script_from_payload().supervised().step_parser(parse_steps))
+            .register_raw("echo", configure(ShellRunner::command("cat")))
+            .register_raw("sh", configure(ShellRunner::script_from_payload()).step_parser(parse_steps))
             .run_until(stop_tasktracker.clone().cancelled_owned());
         let tasktracker = tokio::spawn(tasktracker);
         Ok(DevCluster { tasktracker, stop_tasktracker, nodes, data })
@@ -291,7 +298,15 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn every_node_has_left_the_first_level_when_it_starts_to_serve_clients() {
-        let dev = Dev { nodes: 3, port: 0, data_dir: None, demo: false, once: false, log: String::new() };
+        let dev = Dev {
+            nodes: 3,
+            port: 0,
+            data_dir: None,
+            demo: false,
+            once: false,
+            unset_ambiguous_params: false,
+            log: String::new(),
+        };
         let started = dev.start().await.unwrap_or_else(|failure| panic!("{}", failure.message()));
         for node in &started.nodes {
             assert!(node.tracker.with_state(|machine| machine.feature_level()) > 1);

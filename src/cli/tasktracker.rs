@@ -112,6 +112,9 @@ struct Run {
     /// shell: how to handle background processes that outlive the command
     #[arg(long, value_enum, ignore_case = true, default_value_t, value_name = "POLICY")]
     background: Background,
+    /// shell: if params such as `n` and `N` would share a variable, leave it unset instead of failing the job
+    #[arg(long)]
+    unset_ambiguous_params: bool,
     /// shell: exit codes that mean EXECUTE_SUCCESS
     #[arg(long, default_value = "0", value_delimiter = ',', value_name = "CODES")]
     exit_success: Vec<i32>,
@@ -302,6 +305,7 @@ impl Run {
             Background::Stay => raftsman_tasktracker::Background::Stay,
             Background::Stop => raftsman_tasktracker::Background::Stop,
         };
+        let runner = if self.unset_ambiguous_params { runner.unset_ambiguous_params() } else { runner };
         Ok(runner
             .exit_codes(exit_codes)
             .grace(self.grace.into())

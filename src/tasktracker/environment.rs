@@ -3,7 +3,8 @@
 //! A param's variable name is its name in upper case, with `_` for every character that is not a letter or
 //! digit. If two names collide, the last in byte order wins. Params with such characters therefore get a
 //! second variable that encodes each of them as a hex code point. `RAFTSMAN_PARAMS` also holds all params
-//! under their original names as one JSON object. A job fails if a param would be left without a variable of its own.
+//! under their original names as one JSON object. A job fails if a param would be left without a variable of its own,
+//! unless the runner leaves ambiguous variables unset.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -50,12 +51,26 @@ pub(super) fn check_params(context: &JobContext, script: &[u8]) -> Result<(), St
         for variable in [escaped_name(name), simple_name(name)] {
             if let Some((other, _)) = owners.get(&variable).filter(|(_, owned)| *owned != value) {
                 return Err(format!(
-                    "params {name:?} and {other:?} have different values, but both become {variable}; use one spelling"
+                    "params {name:?} and {other:?} have different values, but both become {variable}; use one spelling, \
+                     or start the TaskTracker with --unset-ambiguous-params if the script does not read that variable"
                 ));
             }
         }
     }
     Ok(())
+}
+
+/// Returns the variables that stand for several params with different values.
+pub(super) fn ambiguous_variables(context: &JobContext) -> BTreeSet<String> {
+    let (mut values, mut ambiguous) = (BTreeMap::new(), BTreeSet::new());
+    for (name, value) in context.params() {
+        for variable in [escaped_name(name), simple_name(name)] {
+            if *values.entry(variable.clone()).or_insert(value) != value {
+                ambiguous.insert(variable);
+            }
+        }
+    }
+    ambiguous
 }
 
 /// Returns the simple variable name: `order-id` becomes `RAFTSMAN_PARAM_ORDER_ID`.

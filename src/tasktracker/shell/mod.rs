@@ -34,7 +34,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use bytes::Bytes;
 
-use super::environment::{check_params, environment};
+use super::environment::{ambiguous_variables, check_params, environment};
 use super::workflow::parse_json_steps;
 use super::{JobContext, JobError, JobResult, RawRun, RawRunner, StepParser};
 use checkpoints::CheckpointServer;
@@ -106,6 +106,7 @@ pub struct ShellRunner {
     grace: Duration,
     background: Background,
     step_parser: StepParser,
+    unsets_ambiguous_params: bool,
     /// `None` in programs whose binary cannot act as a supervisor.
     supervisors: Option<Arc<SupervisorPool>>,
     /// The `PATH` of scripts, if it differs from that of this process.
@@ -132,6 +133,7 @@ impl ShellRunner {
             grace: GRACE_DEFAULT,
             background,
             step_parser: parse_json_steps,
+            unsets_ambiguous_params: false,
             supervisors: None,
             search_path: None,
         }
@@ -165,6 +167,14 @@ impl ShellRunner {
         self
     }
 
+    /// Leaves a variable unset if params with different values would share it, as `n` and `N` share `RAFTSMAN_PARAM_N`. By
+    /// default, such a job fails. `RAFTSMAN_PARAMS` has all params in either case.
+    #[must_use]
+    pub fn unset_ambiguous_params(mut self) -> ShellRunner {
+        self.unsets_ambiguous_params = true;
+        self
+    }
+
     /// Runs commands under supervisors, so that their processes do not survive if this process is killed. The
     /// binary's `main` must call [`run_supervisor_if_requested`] first, and this method must be called inside
     /// a Tokio runtime. Scripts can then also call that binary as `raftsman`.
@@ -186,7 +196,13 @@ impl ShellRunner {
             Script::Command(command) => command.as_bytes(),
             Script::Payload => &payload[..],
         };
-        check_params(&context, script).map_err(JobError::fail)?;
+        let mut environment = environment(&context);
+        if self.unsets_ambiguous_params {
+            let ambiguous = ambiguous_variables(&context);
+            environment.retain(|(variable, _)| !ambiguous.contains(variable));
+        } else {
+            check_params(&context, script).map_err(JobError::fail)?;
+        }
         let (program, input) = match &self.script {
             Script::Command(command) => (Program::command(command), payload),
             Script::Payload => (Program::payload(&payload)?, Bytes::new()),
@@ -197,7 +213,6 @@ impl ShellRunner {
         };
         let marker = RunMarker::create(context.tasktracker());
         let workflow_files = WorkflowFiles::prepare(marker.directory(), &context).await?;
-        let mut environment = environment(&context);
         environment.extend(workflow_files.variables());
         environment.extend(self.search_path.clone().map(|path| ("PATH".to_owned(), path)));
         let (streams, files) = Streams::open().context("cannot open pipes")?;
@@ -321,6 +336,20 @@ mod tests {
             run(ShellRunner::script_from_payload(), &"#".repeat(200_000)).await.0,
             Action::ExecuteFailed
         );
+    }
+
+    #[tokio::test]
+    async fn ambiguous_variables_fail_the_job_unless_they_are_left_unset() {
+        let params = [("n", "50"), ("N", "9"), ("dry_run", "0"), ("dry-run", "1"), ("a", "x"), ("A", "x")];
+        let runner = ShellRunner::command(
+            r#"echo ${RAFTSMAN_PARAM_N-unset} ${RAFTSMAN_PARAM_DRY_RUN-unset} $RAFTSMAN_PARAM_DRY_2D_RUN $RAFTSMAN_PARAM_A "$RAFTSMAN_PARAMS""#,
+        );
+        let error = runner.run(context_with(&params).0, Bytes::new()).await.unwrap_err();
+        assert!(error.to_string().contains("--unset-ambiguous-params"), "{error}");
+        let runner = runner.unset_ambiguous_params();
+        let output = runner.run(context_with(&params).0, Bytes::new()).await.unwrap();
+        let all = r#"{"A":"x","N":"9","a":"x","dry-run":"1","dry_run":"0","n":"50"}"#;
+        assert_eq!(output, format!("unset unset 1 x {all}\n"));
     }
 
     async fn lines(script: &str) -> Vec<String> {
