@@ -11,7 +11,7 @@ use raftsman::protocol::pb;
 use raftsman::{ClientError, JobClient, JobContext, JobResult, SignalTimeout};
 use serde_json::{Value, json};
 
-use crate::line::{base64, duration, emit, text};
+use crate::line::{base64, duration, emit, text, texts};
 use crate::typed_jobs::{Float, Integer, Text, Typed};
 use crate::user_code::emit_items;
 
@@ -60,6 +60,20 @@ async fn run_call<T: Typed>(context: &JobContext, call: &Value, value: &Value) -
             }
             return Ok(receive.await?.describe());
         }
+        "receive_any" => {
+            let mut receive = context.receive_any::<T>(texts(call, "signals"));
+            if call["name"].is_string() {
+                receive = receive.name(name);
+            }
+            if call["timeout"].is_string() {
+                receive = receive.timeout(time("timeout"));
+            }
+            let received = receive.await?;
+            let payload = received.payload.describe();
+            return Ok(format!("{}:{}", received.signal, payload.as_str().unwrap_or_default()).into());
+        }
+        "draining" => return Ok(context.is_draining().to_string().into()),
+        "cursor_loop" => cursor_loop(context, call).await?,
         "key" => return Ok(context.checkpoint_key(name).into()),
         "save" => context.save(name, T::build(value)).await?,
         "wait" => context.wait(name, time("duration")).await?,
@@ -117,6 +131,22 @@ async fn run_call<T: Typed>(context: &JobContext, call: &Value, value: &Value) -
         unknown => panic!("the suite sent the unknown call {unknown:?}"),
     }
     Ok(Value::Null)
+}
+
+/// The loop that the guide teaches.
+async fn cursor_loop(context: &JobContext, call: &Value) -> JobResult {
+    let name = text(call, "name");
+    let mut row = context.load::<Integer>(name).await?.map_or(0, |row| row.quantity);
+    while !Path::new(text(call, "file")).exists() {
+        report(context, &json!({ "name": row.to_string() }), json!({ "event": "effect" }));
+        tokio::time::sleep(Duration::from_millis(10)).await;
+        row += 1;
+        context.save(name, Integer { quantity: row }).await?;
+        if context.is_draining() {
+            return context.snooze(Duration::ZERO).await;
+        }
+    }
+    Ok(())
 }
 
 fn report(context: &JobContext, call: &Value, mut event: Value) {

@@ -67,7 +67,7 @@ macro_rules! scalar_payloads {
         #[derive(Serialize, Deserialize)]
         $(#[$attribute])?
         pub(crate) struct $name {
-            $field: $type,
+            pub(crate) $field: $type,
         }
 
         impl Payload for $name {

@@ -94,7 +94,8 @@ enum Call {
     ///
     /// Example:
     ///   raftsman job submit sh --payload 'raftsman checkpoint receive packed --timeout 3d'
-    #[command(verbatim_doc_comment)]
+    // These abbreviations are released, and `receive-any` would make them ambiguous.
+    #[command(verbatim_doc_comment, aliases = ["r", "re", "rec", "rece", "recei", "receiv"])]
     Receive {
         /// Name of the signal
         signal: String,
@@ -108,6 +109,27 @@ enum Call {
         #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
         default: Option<OsString>,
     },
+    /// Wait for the first of several signals, and print its name, a line break and its payload
+    ///
+    /// Every later execution gets the same signal. The other signals stay unread.
+    ///
+    /// Example:
+    ///   raftsman job submit sh --payload 'raftsman checkpoint receive-any approved rejected --timeout 3d'
+    #[command(verbatim_doc_comment)]
+    ReceiveAny {
+        /// Names of the signals
+        #[arg(required = true, value_name = "SIGNAL")]
+        signals: Vec<String>,
+        /// Name of the checkpoint, which a loop must vary [default: the names of the signals, sorted and joined by +]
+        #[arg(long)]
+        name: Option<String>,
+        /// Fail the run if no signal arrives within this time [default: 366d]
+        #[arg(long, value_name = "DURATION")]
+        timeout: Option<Millis>,
+        /// After the timeout, print only this and continue
+        #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
+        default: Option<OsString>,
+    },
     /// End this execution, and start the script again later without using a retry
     ///
     /// Example:
@@ -117,6 +139,15 @@ enum Call {
         /// Time until the next execution
         duration: Millis,
     },
+    /// Exit 0 if the TaskTracker has begun to drain, and 1 otherwise
+    ///
+    /// A drain does not stop the script before the drain timeout. A long script can save its cursor
+    /// and snooze for 0s, so that another TaskTracker continues it and no work is interrupted.
+    ///
+    /// Example:
+    ///   raftsman job submit sh --payload 'if raftsman checkpoint draining; then raftsman checkpoint snooze 0s; fi' --wait
+    #[command(verbatim_doc_comment)]
+    Draining,
     /// Make this execution the last one of its run
     ///
     /// Example:
@@ -181,6 +212,10 @@ impl Call {
             Call::Load { name, default } => {
                 return print(script.request(&Request::Load { name }).await.or(default.map(bytes)));
             }
+            Call::Draining => {
+                let is_draining = script.request(&Request::IsDraining).await.is_some();
+                return if is_draining { ExitCode::SUCCESS } else { ExitCode::FAILURE };
+            }
             Call::Save { name, value } => Request::Save { name, value: bytes(value) },
             Call::Wait { name, until: Some(at), .. } => Request::WaitUntil { name, unix_ms: at.as_millis() },
             Call::Wait { name, duration, until: None } => {
@@ -192,13 +227,22 @@ impl Call {
                 timeout: timeout.map(Into::into),
                 default: default.map(bytes),
             },
+            Call::ReceiveAny { signals, name, timeout, default } => Request::ReceiveAny {
+                name: name.unwrap_or_else(|| Request::default_name(&signals)),
+                signals,
+                timeout: timeout.map(Into::into),
+                default: default.map(bytes),
+            },
             Call::Snooze { duration } => Request::Snooze { delay: duration.into() },
             Call::AtMostOnce => Request::AtMostOnce,
             Call::Key { name } => Request::Key { name },
         };
         match (&request, terminate) {
             (
-                Request::Wait { name, .. } | Request::WaitUntil { name, .. } | Request::Receive { name, .. },
+                Request::Wait { name, .. }
+                | Request::WaitUntil { name, .. }
+                | Request::Receive { name, .. }
+                | Request::ReceiveAny { name, .. },
                 Ok(terminate),
             ) => wait(script, &request, name, terminate).await,
             _ => print(script.request(&request).await),

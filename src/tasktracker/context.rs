@@ -73,7 +73,8 @@ impl StopSignal {
         self.requested.notify_waiters();
     }
 
-    async fn requested(&self) {
+    /// Waits for a stop request, which this does not mark as observed.
+    pub(super) async fn requested(&self) {
         let mut notified = pin!(self.requested.notified());
         // Register before checking the cause, so that a concurrent notification is not missed.
         notified.as_mut().enable();
@@ -107,7 +108,7 @@ impl StopSignal {
         }
     }
 
-    fn mark_observed(&self) {
+    pub(super) fn mark_observed(&self) {
         self.observed.store(true, Ordering::Relaxed);
     }
 }
@@ -240,6 +241,13 @@ impl JobContext {
     /// Returns why the execution was asked to stop, or `None` if it was not.
     pub fn stop_cause(&self) -> Option<&StopCause> {
         self.stop.cause.get().inspect(|_| self.stop.mark_observed())
+    }
+
+    /// Returns whether the TaskTracker has begun to drain, because it is shutting down or an operator has drained it. This
+    /// does not stop the execution. A long job can save its cursor and call [`JobContext::snooze`] with a delay of zero, so
+    /// that another TaskTracker continues it before the drain timeout interrupts its work.
+    pub fn is_draining(&self) -> bool {
+        self.link.is_draining.load(Ordering::Relaxed)
     }
 
     /// Delays the end of the execution until `task` finishes, even if the runner's future was dropped.

@@ -83,7 +83,7 @@ use runner::TypedRunner;
 use session::TaskTrackerInfo;
 use workflow::WorkflowLink;
 
-pub use checkpoint::{Receive, SignalTimeout};
+pub use checkpoint::{Receive, ReceiveAny, Received, SignalTimeout};
 pub use context::{JobContext, StopCause};
 #[doc(hidden)]
 pub use endpoint::GAUGES;

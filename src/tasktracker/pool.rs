@@ -9,6 +9,7 @@ use std::fmt;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::anyhow;
@@ -168,6 +169,11 @@ impl RunnerPool {
             within_limit(result)
         };
         with_execution(Some(header), with_trace(trace, running)).instrument(span)
+    }
+
+    /// Sets the value that [`JobContext::is_draining`] returns in all executions.
+    pub(super) fn set_draining(&self, is_draining: bool) {
+        self.link.is_draining.store(is_draining, Ordering::Relaxed);
     }
 
     /// Asks an execution to stop.

@@ -246,6 +246,7 @@ impl EventLoop {
         self.continue_move(&mut effects);
         self.open_if_due(&mut effects);
         self.session.flush(now, &mut effects);
+        self.pool.set_draining(self.session.is_draining());
         // A send can lose the stream, which produces further effects.
         while !effects.is_empty() {
             for effect in self.persist_results(std::mem::take(&mut effects)) {

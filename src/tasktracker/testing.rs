@@ -57,6 +57,7 @@ pub struct Tester {
 pub struct TestJob {
     push: pb::JobPush,
     stop_after: Option<Duration>,
+    is_draining: bool,
     inputs: Vec<pb::Input>,
     checkpoints: Option<TestCheckpoints>,
 }
@@ -126,6 +127,7 @@ impl Tester {
         let mut push = job.push;
         push.has_checkpoints = Some(memory.checkpoints.begin_execution());
         let payload = std::mem::take(&mut push.payload);
+        pool.set_draining(job.is_draining);
         pool.start(Arc::new(push), payload);
         let end = match (job.stop_after, timeout) {
             (Some(after), _) => {
@@ -199,7 +201,7 @@ impl TestJob {
             attempt: 1,
             ..pb::JobPush::default()
         };
-        TestJob { push, stop_after: None, inputs: Vec::new(), checkpoints: None }
+        TestJob { push, stop_after: None, is_draining: false, inputs: Vec::new(), checkpoints: None }
     }
 
     #[must_use]
@@ -275,6 +277,13 @@ impl TestJob {
     #[must_use]
     pub fn run_timeout(mut self, timeout: Duration) -> TestJob {
         self.push.run_timeout = Some(duration(Millis::from(timeout)));
+        self
+    }
+
+    /// Runs the job as on a TaskTracker that has begun to drain. See [`JobContext::is_draining`](crate::JobContext::is_draining).
+    #[must_use]
+    pub fn draining(mut self) -> TestJob {
+        self.is_draining = true;
         self
     }
 

@@ -79,6 +79,10 @@ impl<'a> Checkpoints<'a> {
         self.write("", Operation::AtMostOnce(true)).await.map(drop)
     }
 
+    pub(super) fn is_at_most_once(self) -> bool {
+        self.context.push.at_most_once() || self.state.waits.lock().is_marked
+    }
+
     pub(crate) fn check_size(self, name: &str, bytes: usize) -> JobResult {
         if bytes > VALUE_BYTES_MAX {
             return Err(self.reject(format!(
@@ -176,17 +180,7 @@ impl<'a> Checkpoints<'a> {
         request: pb::WriteCheckpointRequest,
     ) -> JobResult<pb::WriteCheckpointResponse> {
         let (context, is_concurrent) = (self.context, !request.concurrent_waits.is_empty());
-        let (progress_done, progress_total) = *context.stop.progress.lock();
-        let request = pb::WriteCheckpointRequest {
-            node_group: context.node_group().into(),
-            identity: context.tasktracker().into(),
-            execution: context.fencing_token(),
-            progress_done,
-            progress_total,
-            ..request
-        };
-        // The box keeps the state of the call out of the runner's future.
-        let response = Box::pin(context.link.write_checkpoint(context, action, request)).await;
+        let response = self.call(action, request).await;
         let response = response.map_err(|error| self.state.halt(Halt::Failed(error)))?;
         if is_concurrent && !response.compared_waits {
             context.biz_logger().warn(format_args!("the cluster takes one wait at a time; {RACE_ADVICE}"));
@@ -198,6 +192,26 @@ impl<'a> Checkpoints<'a> {
             self.state.names.lock().remember(stored.clone());
         }
         Ok(response)
+    }
+
+    /// Sends a request in the name of this execution, without acting on the response.
+    pub(super) async fn call(
+        self,
+        action: &str,
+        request: pb::WriteCheckpointRequest,
+    ) -> Result<pb::WriteCheckpointResponse, LinkError> {
+        let context = self.context;
+        let (progress_done, progress_total) = *context.stop.progress.lock();
+        let request = pb::WriteCheckpointRequest {
+            node_group: context.node_group().into(),
+            identity: context.tasktracker().into(),
+            execution: context.fencing_token(),
+            progress_done,
+            progress_total,
+            ..request
+        };
+        // The box keeps the state of the call out of the runner's future.
+        Box::pin(context.link.write_checkpoint(context, action, request)).await
     }
 }
 

@@ -113,7 +113,7 @@ impl Checkpoints<'_> {
 
     /// Whether a concurrent wait has ended before the one with this name.
     pub(crate) fn is_preceded(self, name: &str) -> bool {
-        self.state.waits.lock().preceded_by.contains_key(name)
+        self.state.waits.lock().predecessor(name).is_some()
     }
 
     pub(crate) fn has_job_ended(self) -> bool {

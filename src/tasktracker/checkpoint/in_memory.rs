@@ -8,6 +8,7 @@ use pb::CheckpointKind as Kind;
 use pb::write_checkpoint_request::Operation;
 use raftsman_protocol::pb;
 
+use super::receive_any::LEVEL_PROBE;
 use crate::workflow::LinkError;
 
 /// The checkpoints and signals of a run in a test. Pass it to [`TestJob::checkpoints`](crate::testing::TestJob::checkpoints)
@@ -21,6 +22,8 @@ struct Run {
     inbox: Vec<(String, Bytes)>,
     /// The name of the pending wait with the earliest deadline.
     current_wait: String,
+    /// The names in the last request for waits. The losers of an earlier `receive_any` are pending too, but take no signal.
+    awaited: Vec<String>,
     is_parked: bool,
     is_marked: bool,
 }
@@ -39,7 +42,8 @@ impl TestCheckpoints {
     /// Lets the deadline of the current wait pass. A wait for a signal that has not been sent times out.
     pub fn end_wait(&self) {
         let run = &mut *self.run();
-        let pending = || run.checkpoints.values().filter(|wait| wait.pending);
+        let pending =
+            || run.checkpoints.values().filter(|wait| wait.pending && run.awaited.contains(&wait.name));
         let signalled = run.inbox.iter().find_map(|(name, _)| pending().find(|wait| wait.signal == *name));
         let first = signalled.or_else(|| pending().find(|wait| wait.name == run.current_wait));
         if let Some(mut wait) = first.cloned() {
@@ -83,6 +87,16 @@ impl TestCheckpoints {
         mut request: pb::WriteCheckpointRequest,
     ) -> Result<pb::WriteCheckpointResponse, LinkError> {
         let run = &mut *self.run();
+        if request.keep_running && request.operation == Some(LEVEL_PROBE) {
+            return Ok(pb::WriteCheckpointResponse { compared_waits: true, ..Default::default() });
+        }
+        if !matches!(
+            request.operation,
+            Some(Operation::Result(_) | Operation::Cursor(_) | Operation::AtMostOnce(_))
+        ) {
+            run.awaited =
+                request.concurrent_waits.iter().chain([&request]).map(|wait| wait.name.clone()).collect();
+        }
         if request.keep_running || !request.concurrent_waits.is_empty() {
             let mut waits = std::mem::take(&mut request.concurrent_waits);
             waits.insert(0, request);

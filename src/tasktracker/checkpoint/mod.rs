@@ -9,6 +9,7 @@ mod calls;
 mod ending;
 mod in_memory;
 mod receive;
+mod receive_any;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -25,11 +26,14 @@ use raftsman_protocol::{duration, pb, timestamp};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{JobContext, JobResult};
+use super::{JobContext, JobError, JobResult};
 
 pub(super) use calls::Once;
 pub use in_memory::TestCheckpoints;
 pub use receive::{Receive, SignalTimeout};
+#[cfg(feature = "cli")]
+pub(super) use receive_any::name_of_signals;
+pub use receive_any::{ReceiveAny, Received};
 pub(super) use state::CheckpointSlot;
 pub(super) use waits::OpenWait;
 
@@ -47,7 +51,7 @@ impl JobContext {
     /// An error of `work` is returned unchanged and stores nothing. The run fails permanently if the name was already
     /// used, the value does not fit its type or 64 KiB of JSON, or the cluster is below feature level 16. After such an
     /// error, or if the execution is no longer current, it cannot succeed, even if the runner ignores the error. After
-    /// a stop request, `work` is not started and the error is [`JobError::Cancelled`](crate::JobError::Cancelled).
+    /// a stop request, `work` is not started and the error is [`JobError::Cancelled`].
     /// An error waits for the task's other running calls, for up to 80% of the grace period, because `try_join!` would
     /// drop them.
     pub async fn once<T, Working>(&self, name: &str, work: impl FnOnce() -> Working) -> JobResult<T>
@@ -72,10 +76,19 @@ impl JobContext {
     /// Replaces a cursor, and returns after the commit.
     ///
     /// # Errors
-    /// See [`JobContext::once`], but the name may be used repeatedly.
+    /// After a stop request, the cursor is stored and the error is [`JobError::Cancelled`], which ends a loop. That does not
+    /// apply inside a `once`, in an at-most-once run, or if the runner has already seen the stop, so that it can clean up.
+    /// For other errors, see [`JobContext::once`], but the name may be used repeatedly.
     pub async fn save(&self, name: &str, value: impl Serialize) -> JobResult {
         let value = self.encode_checkpoint(name, &value)?;
-        self.checkpoints().save(name, value).await
+        self.checkpoints().save(name, value).await?;
+        let is_exempt = self.stop.is_observed()
+            || self.checkpoints().is_at_most_once()
+            || ENCLOSING_ONCE.try_with(|_| ()).is_ok();
+        if !is_exempt && self.is_cancelled() {
+            return Err(JobError::Cancelled.into());
+        }
+        Ok(())
     }
 
     /// Returns the value that the run last saved under this name, or `None` if there is none.
@@ -107,9 +120,18 @@ impl JobContext {
     /// Prepares to receive the oldest unread signal of this name. Await the returned value to get its payload. If there
     /// is no such signal yet, the run is parked as by [`JobContext::wait`].
     ///
-    /// Waits can be joined, or raced with `select!`. Tokio's own timers cannot wake a parked run.
+    /// Waits can be joined. To race signals, use [`JobContext::receive_any`]. Tokio's own timers cannot wake a parked run.
     pub fn receive<T: DeserializeOwned>(&self, signal: impl Into<String>) -> Receive<T> {
         Receive::new(self.clone(), signal.into())
+    }
+
+    /// Like [`JobContext::receive`], for the first of several signals. Await the returned value to get that signal's name and
+    /// payload, which are the same in every later execution. The other signals stay unread. It requires feature level 17.
+    pub fn receive_any<T: DeserializeOwned>(
+        &self,
+        signals: impl IntoIterator<Item = impl Into<String>>,
+    ) -> ReceiveAny<T> {
+        ReceiveAny::new(self.clone(), signals.into_iter().map(Into::into).collect())
     }
 
     /// Ends this execution, and starts another one after `delay` without using a retry. Write

@@ -28,7 +28,7 @@ pub struct Receive<T> {
 pub struct SignalTimeout {
     /// The checkpoint's name.
     pub name: String,
-    /// The signal's name.
+    /// The signal's name. The names of several signals are joined by ` or `.
     pub signal: String,
 }
 
@@ -58,8 +58,8 @@ impl<T: DeserializeOwned + 'static> IntoFuture for Receive<T> {
         // A `select!` may drop the future without ever polling it.
         let mut open = OpenWait::receive(&context, &name, self.signal, self.timeout);
         Box::pin(async move {
-            let payload = open.finish().await?;
-            context.decode_checkpoint(&name, &payload)
+            let received = open.finish().await?;
+            context.decode_checkpoint(&name, &received.value)
         })
     }
 }

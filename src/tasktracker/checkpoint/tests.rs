@@ -236,3 +236,101 @@ async fn save_that_is_not_polled_blocks_no_wait() {
     }
     assert_eq!(execute(import, "", &TestCheckpoints::new()).await.action, Action::ExecuteLater);
 }
+
+async fn decide(context: JobContext, case: Case) -> JobResult<String> {
+    let decision = context.receive_any::<u32>(case.0.split(' ')).name("decision").timeout(HOUR).await?;
+    context.wait("cool-off", HOUR).await?;
+    Ok(format!("{} {}", decision.signal, decision.payload))
+}
+
+#[tokio::test]
+async fn receive_any_has_the_same_winner_in_every_execution_and_closes_the_losers() {
+    for (winner, loser) in [("yes", "no"), ("no", "yes")] {
+        let run = TestCheckpoints::new();
+        execute(decide, "yes no", &run).await;
+        assert!(run.is_parked());
+        run.signal(winner, "1");
+        // A deploy may reorder the list, and may remove the winner from it afterwards.
+        assert_eq!(execute(decide, "no yes", &run).await.error, "parked to wait at checkpoint \"cool-off\"");
+        run.signal(loser, "2");
+        run.end_wait();
+        for signals in ["yes no", loser] {
+            assert_eq!(execute(decide, signals, &run).await.result, format!("\"{winner} 1\""));
+        }
+        let later = move |context: JobContext, _: Case| context.receive::<u32>(loser).into_future();
+        assert_eq!(execute(later, "", &run).await.result, "2", "the loser's signal stays unread");
+    }
+}
+
+#[tokio::test]
+async fn timeout_of_receive_any_is_final() {
+    let run = TestCheckpoints::new();
+    execute(decide, "yes no", &run).await;
+    run.end_wait();
+    run.signal("no", "1");
+    let last = execute(decide, "yes no", &run).await;
+    let error = r#"checkpoint "decision" timed out while waiting for the signal "yes or no""#;
+    assert_eq!((last.action, last.error.as_str()), (Action::ExecuteFailed, error));
+}
+
+#[tokio::test]
+async fn receive_any_counts_as_one_wait_in_a_join() {
+    async fn both(context: JobContext, _: Case) -> JobResult<String> {
+        let decision = context.receive_any::<u32>(["yes", "no"]).into_future();
+        let (decision, paid) = tokio::try_join!(decision, context.receive::<u32>("paid").into_future())?;
+        Ok(format!("{} {paid}", decision.signal))
+    }
+    let run = TestCheckpoints::new();
+    for signal in ["no", "yes", "paid"] {
+        assert_eq!(execute(both, "", &run).await.action, Action::ExecuteLater);
+        run.signal(signal, "5");
+    }
+    assert_eq!(execute(both, "", &run).await.result, "\"no 5\"");
+}
+
+#[tokio::test]
+async fn invalid_list_of_signals_fails_the_run() {
+    async fn receive(context: JobContext, case: Case) -> JobResult {
+        let _ignored = context.receive_any::<u32>(case.0.split_terminator(',')).name("vote").await;
+        Ok(())
+    }
+    let long = format!("a,{}", "b".repeat(128));
+    for (signals, expected) in [
+        ("", "at least one"),
+        ("a,b,a", "listed twice"),
+        (",a", "is empty"),
+        (long.as_str(), "has 133 bytes"),
+    ] {
+        let TestOutcome { action, error, .. } = execute(receive, signals, &TestCheckpoints::new()).await;
+        assert!(
+            action == Action::ExecuteFailed && error.contains(expected) && error.contains("vote"),
+            "{error}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn save_stores_and_then_reports_a_stop_unless_the_job_must_continue() {
+    async fn stopped(context: JobContext, case: Case) -> JobResult {
+        let save = async {
+            context.stop.request_stop(StopCause::TimedOut);
+            if case.0 == "seen" {
+                context.cancelled().await;
+            }
+            context.save("row", 1).await
+        };
+        match case.0.as_str() {
+            "once" => context.once("batch", || save).await,
+            "marked" => {
+                context.at_most_once().await?;
+                save.await
+            }
+            _ => save.await,
+        }
+    }
+    for (case, error) in [("plain", "cancelled"), ("seen", ""), ("once", ""), ("marked", "")] {
+        let run = TestCheckpoints::new();
+        assert_eq!(execute(stopped, case, &run).await.error, error, "{case}");
+        assert_eq!(run.value("row"), Some("1".into()), "{case}");
+    }
+}

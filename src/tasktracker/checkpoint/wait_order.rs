@@ -10,6 +10,8 @@ use pb::write_checkpoint_request::Operation;
 use raftsman_protocol::pb;
 use tokio::time::Instant;
 
+use super::receive_any::member_name;
+
 /// How long the branch of a call that has ended may continue before a wait does. It can fail the job or win a race.
 pub(super) const HEAD_START: Duration = Duration::from_millis(50);
 /// How often waits that must not park the run yet are sent again.
@@ -19,7 +21,11 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct WaitOrder {
     /// A snooze has an empty name.
     pub(super) open: Vec<(String, Operation)>,
-    pub(super) ended: BTreeMap<String, pb::Checkpoint>,
+    /// The signals of each open `receive_any`. Such a call is one entry of `open`, and becomes its members in a request.
+    pub(super) choices: BTreeMap<String, Vec<String>>,
+    /// The signal of each receive that earlier executions left pending.
+    stored_signals: BTreeMap<String, String>,
+    ended: BTreeMap<String, pb::Checkpoint>,
     pub(super) preceded_by: BTreeMap<String, String>,
     returned: BTreeMap<String, Instant>,
     active_at: Option<Instant>,
@@ -39,7 +45,54 @@ impl WaitOrder {
         }
         if !stored.pending && matches!(stored.kind(), pb::CheckpointKind::Wait | pb::CheckpointKind::Signal) {
             self.ended.insert(stored.name.clone(), stored.clone());
+        } else if stored.kind() == pb::CheckpointKind::Signal {
+            self.stored_signals.insert(stored.name.clone(), stored.signal.clone());
         }
+    }
+
+    /// Returns the checkpoint that has ended a call. A deploy may have removed the winner of a `receive_any` from its list.
+    pub(super) fn outcome(&self, name: &str) -> Option<&pb::Checkpoint> {
+        let own = self.ended.get(name);
+        if own.is_some() || !self.choices.contains_key(name) {
+            return own;
+        }
+        let prefix = member_name(name, "");
+        let later = self.ended.range(prefix.clone()..).map(|(_, ended)| ended);
+        later.take_while(|ended| ended.name.starts_with(&prefix)).find(|ended| {
+            ended.kind() == pb::CheckpointKind::Signal && ended.name == member_name(name, &ended.signal)
+        })
+    }
+
+    /// Returns the concurrent wait that ended before this call. The members of a `receive_any` do not precede each other.
+    pub(super) fn predecessor(&self, name: &str) -> Option<&String> {
+        let earlier = self.preceded_by.get(self.deciding_member(name))?;
+        let is_member = self.choices.get(name).is_some_and(|signals| {
+            earlier == name || signals.iter().any(|signal| *earlier == member_name(name, signal))
+        });
+        (!is_member).then_some(earlier)
+    }
+
+    /// Returns the name under which the cluster orders a call among the other waits.
+    fn deciding_member<'a>(&'a self, name: &'a str) -> &'a str {
+        match self.outcome(name) {
+            Some(winner) if self.choices.contains_key(name) => &winner.name,
+            _ => name,
+        }
+    }
+
+    /// Returns the waits that stand for a call in a request, with the lead first. The lead keeps its stored signal, so that
+    /// a deploy may reorder the list.
+    pub(super) fn members(&self, name: &str, operation: &Operation) -> Vec<(String, Operation)> {
+        let (Some(signals), Operation::Receive(first)) = (self.choices.get(name), operation) else {
+            return vec![(name.into(), operation.clone())];
+        };
+        let lead = self.stored_signals.get(name).filter(|it| signals.contains(it)).unwrap_or(&first.signal);
+        let receive = |signal: &String, timeout| {
+            Operation::Receive(pb::ReceiveSignal { signal: signal.clone(), timeout })
+        };
+        let others = signals.iter().filter(|signal| *signal != lead);
+        let others = others.map(|signal| (member_name(name, signal), receive(signal, None)));
+        std::iter::once((name.to_owned(), receive(lead, first.timeout))).chain(others).collect()
     }
 
     /// Records that the job is not idle, and that no wait is sent before `delay` has passed.
@@ -49,7 +102,8 @@ impl WaitOrder {
     }
 
     pub(super) fn note_return(&mut self, name: &str) {
-        self.returned.insert(name.into(), Instant::now());
+        let member = self.deciding_member(name).to_owned();
+        self.returned.insert(member, Instant::now());
         self.note_activity(if self.open.len() > 1 { HEAD_START } else { Duration::ZERO });
     }
 
@@ -64,7 +118,7 @@ impl WaitOrder {
 
     /// Whether the wait that precedes this one has had its head start, or is no longer expected.
     pub(super) fn has_turn(&self, name: &str, idle_time: Duration) -> bool {
-        self.preceded_by.get(name).is_none_or(|earlier| {
+        self.predecessor(name).is_none_or(|earlier| {
             self.returned
                 .get(earlier)
                 .map_or_else(|| self.is_idle_for(idle_time), |at| at.elapsed() >= HEAD_START)
@@ -74,11 +128,27 @@ impl WaitOrder {
     pub(super) fn is_request_due(&self, idle_time: Duration) -> bool {
         self.send_at.max(self.poll_at) <= Some(Instant::now())
             && (self.is_idle_for(idle_time)
-                || !self.open.iter().any(|(name, _)| self.ended.contains_key(name)))
+                || !self.open.iter().any(|(name, _)| self.outcome(name).is_some()))
     }
 
+    /// Returns the waits to send.
     pub(super) fn pending(&self) -> Vec<(String, Operation)> {
-        self.open.iter().filter(|(name, _)| !self.ended.contains_key(name)).cloned().collect()
+        self.undecided().flat_map(|(name, operation)| self.members(name, operation)).collect()
+    }
+
+    /// Whether each undecided call follows a concurrent wait that has ended.
+    pub(super) fn are_pending_preceded(&self) -> bool {
+        self.undecided().all(|(name, _)| self.predecessor(name).is_some())
+    }
+
+    /// Returns the name of an undecided `receive_any` with several signals.
+    pub(super) fn undecided_choice(&self) -> Option<String> {
+        let has_several = |name: &&String| self.choices.get(*name).is_some_and(|signals| signals.len() > 1);
+        self.undecided().map(|(name, _)| name).find(has_several).cloned()
+    }
+
+    fn undecided(&self) -> impl Iterator<Item = &(String, Operation)> {
+        self.open.iter().filter(|(name, _)| self.outcome(name).is_none())
     }
 
     pub(super) fn record(&mut self, sent: &[(String, Operation)], response: pb::WriteCheckpointResponse) {
@@ -101,6 +171,6 @@ impl WaitOrder {
     }
 
     pub(super) fn is_uncompared_receive(&self, name: &str, operation: &Operation) -> bool {
-        matches!(operation, Operation::Receive(_)) && !self.preceded_by.contains_key(name)
+        matches!(operation, Operation::Receive(_)) && self.predecessor(name).is_none()
     }
 }

@@ -1,8 +1,8 @@
 //! Runs a wait, a receive or a snooze until it is over or has parked the run. `wait_order` orders concurrent ones.
 
+use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
-use bytes::Bytes;
 use parking_lot::MutexGuard;
 use pb::CheckpointKind as Kind;
 use pb::write_checkpoint_request::Operation;
@@ -10,6 +10,7 @@ use raftsman_protocol::{duration, pb};
 
 use super::calls::{describe, in_background, request};
 use super::ending::{TICK, pause_while};
+use super::receive_any::signals_problem;
 use super::wait_order::{HEAD_START, WaitOrder};
 use super::{ENCLOSING_ONCE, SignalTimeout};
 use crate::{JobContext, JobResult};
@@ -56,6 +57,22 @@ impl OpenWait {
         OpenWait::new(context, name, Operation::Receive(pb::ReceiveSignal { signal, timeout }))
     }
 
+    /// Fails the run if the list of signals is invalid.
+    pub(crate) fn receive_any(
+        context: &JobContext,
+        name: &str,
+        signals: Vec<String>,
+        timeout: Option<Duration>,
+    ) -> JobResult<OpenWait> {
+        if let Some(problem) = signals_problem(&signals) {
+            return Err(context.checkpoints().reject(format!("checkpoint {name:?}: {problem}")));
+        }
+        let first = signals[0].clone();
+        // The signals are listed first, so that no concurrent request has the lead alone.
+        context.checkpoints().state.waits.lock().choices.insert(name.into(), signals);
+        Ok(OpenWait::receive(context, name, first, timeout))
+    }
+
     /// Gives concurrent waits this long to begin.
     pub(crate) fn delay_request(&self, delay: Duration) {
         self.order().note_activity(delay);
@@ -66,19 +83,21 @@ impl OpenWait {
         self.context.checkpoints().is_preceded(&self.name)
     }
 
-    /// Returns the payload of the signal, which is empty for a timer.
-    pub(crate) async fn finish(&mut self) -> JobResult<Bytes> {
+    /// Returns the checkpoint that has ended the wait.
+    pub(crate) async fn finish(&mut self) -> JobResult<pb::Checkpoint> {
         let ended = self.finish_or_park().await?;
         self.has_ended = true;
         self.order().note_return(&self.name);
         match &self.operation {
             Operation::Receive(receive) if ended.timed_out => {
-                return Err(SignalTimeout { name: self.name.clone(), signal: receive.signal.clone() }.into());
+                let signals = self.order().choices.get(&self.name).map(|signals| signals.join(" or "));
+                let signal = signals.unwrap_or_else(|| receive.signal.clone());
+                return Err(SignalTimeout { name: self.name.clone(), signal }.into());
             }
             Operation::Receive(_) => {}
             _ => self.order().timers_ended += 1,
         }
-        Ok(ended.value)
+        Ok(ended)
     }
 
     async fn finish_or_park(&self) -> JobResult<pb::Checkpoint> {
@@ -86,13 +105,20 @@ impl OpenWait {
         ENCLOSING_ONCE.try_with(|once| self.reject(once)).map_or(Ok(()), Err)?;
         match self.operation {
             Operation::Snooze(_) => {}
-            Operation::Receive(_) => _ = checkpoints.claim(&self.name, Kind::Signal).await?,
+            Operation::Receive(_) => {
+                // The first claim reads the stored checkpoints, on which the other members depend.
+                checkpoints.claim(&self.name, Kind::Signal).await?;
+                let members = self.order().members(&self.name, &self.operation);
+                for (name, _) in &members[1..] {
+                    checkpoints.claim(name, Kind::Signal).await?;
+                }
+            }
             _ => _ = checkpoints.claim(&self.name, Kind::Wait).await?,
         }
         loop {
             checkpoints.state.check()?;
             let has_turn = self.order().has_turn(&self.name, self.idle_time());
-            let ended = self.order().ended.get(&self.name).cloned();
+            let ended = self.order().outcome(&self.name).cloned();
             if let Some(ended) = ended.filter(|_| has_turn) {
                 return Ok(ended);
             }
@@ -122,7 +148,7 @@ impl OpenWait {
         Ok(())
     }
 
-    /// Sends all pending waits, and returns whether it did.
+    /// Sends all pending waits or the level check that precedes them, and returns whether it did.
     async fn send_if_due(&self) -> JobResult<bool> {
         if !self.order().is_request_due(self.idle_time()) {
             return Ok(false);
@@ -158,6 +184,7 @@ impl Drop for OpenWait {
         {
             order.has_dropped_receive = true;
         }
+        order.choices.remove(&self.name);
     }
 }
 
@@ -171,11 +198,18 @@ async fn send_pending(context: JobContext, idle_time: Duration) -> JobResult<boo
     checkpoints.check_job_is_running()?;
     checkpoints.state.check()?;
     let has_once = checkpoints.state.names.lock().running_once().is_some();
-    let pending = order().pending();
+    let (pending, are_preceded, choice) = {
+        let order = order();
+        (order.pending(), order.are_pending_preceded(), order.undecided_choice())
+    };
     let Some(((name, operation), others)) = pending.split_first().filter(|_| !has_once && is_due()) else {
         return Ok(false);
     };
-    let are_preceded = pending.iter().all(|(name, _)| order().preceded_by.contains_key(name));
+    if let Some(choice) = choice.filter(|_| !checkpoints.state.compares_waits.load(SeqCst)) {
+        checkpoints.require_concurrent_waits(&choice).await?;
+        // The open waits may have changed during the call, so the caller starts again.
+        return Ok(true);
+    }
     let keep_running = are_preceded && !order().may_park(idle_time);
     if are_preceded && !keep_running {
         context.biz_logger().warn(IDLE_WARNING);

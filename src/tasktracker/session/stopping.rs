@@ -76,6 +76,11 @@ impl Session {
         }
     }
 
+    /// Whether the TaskTracker is shutting down, or an operator has drained it.
+    pub(crate) fn is_draining(&self) -> bool {
+        self.draining.is_some() || self.drained
+    }
+
     /// Handles an operator's drain. The cluster stops dispatching by itself, so the TaskTracker acts only if
     /// it must also exit.
     pub(super) fn on_drain(&mut self, request: &pb::Drain, now: Millis) {

@@ -14,6 +14,9 @@ use crate::excerpt::{Excerpt, complete_utf8_len};
 
 /// Longer lines are split into several log lines.
 const LINE_BYTES_MAX: usize = 4 << 10;
+/// The length of a control sequence that sets a style and two 24-bit colours, with some room to spare.
+const CONTROL_SEQUENCE_BYTES_MAX: usize = 64;
+const ESCAPE: u8 = 0x1b;
 
 /// The TaskTracker's ends of a command's stdin, stdout and stderr pipes.
 #[derive(Debug)]
@@ -126,10 +129,34 @@ async fn capture_stream(
     }
 }
 
-/// Returns the length of the next line to log: a complete line with its newline, or as many whole characters
-/// as fit in a log line.
+/// Returns the length of the next line to log: a complete line with its newline, or a part of a long one.
 fn line_length(output: &[u8]) -> Option<usize> {
     let end = output.iter().take(LINE_BYTES_MAX + 1).position(|byte| *byte == b'\n');
-    let part = || (output.len() > LINE_BYTES_MAX).then(|| complete_utf8_len(&output[..LINE_BYTES_MAX]));
+    let part = || (output.len() > LINE_BYTES_MAX).then(|| part_length(&output[..LINE_BYTES_MAX]));
     end.map(|end| end + 1).or_else(part)
+}
+
+/// Returns where to split a long line, so that an update of a progress meter, a colour and a character each stay whole.
+fn part_length(line: &[u8]) -> usize {
+    let last = |wanted: u8| line.iter().rposition(|byte| *byte == wanted).filter(|at| *at > 0);
+    let sequence = last(ESCAPE).filter(|at| line.len() - at < CONTROL_SEQUENCE_BYTES_MAX);
+    last(b'\r').or(sequence).unwrap_or_else(|| complete_utf8_len(line))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_line_is_not_split_inside_a_colour_or_a_progress_update() {
+        for whole in ["\x1b[38;2;255;128;0m", "\r\x1b[31mdisk full"] {
+            for fitting in 1..whole.len() {
+                let start = LINE_BYTES_MAX - fitting;
+                let line = format!("{}{whole}", "x".repeat(start));
+                assert_eq!(line_length(line.as_bytes()), Some(start), "{whole:?}, {fitting}");
+            }
+        }
+        let line = format!("\r\x1b[31m{}", "x".repeat(LINE_BYTES_MAX));
+        assert_eq!(line_length(line.as_bytes()), Some(LINE_BYTES_MAX));
+    }
 }

@@ -4,7 +4,7 @@
 //! stop. The session asks for that before the cluster gives the run to another TaskTracker.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -30,10 +30,11 @@ const STORE_GRACE: Duration = Duration::from_secs(1);
 /// Identifies the denial of a call for admins, which has no reason code of its own.
 const ADMIN_REQUIRED: &str = "requires a token that has the role admin";
 
-/// The identity of a TaskTracker, and the destination of its executions' calls.
+/// The identity and drain state of a TaskTracker, and the destination of its executions' calls.
 #[derive(Debug)]
 pub(crate) struct WorkflowLink {
     pub(crate) identity: String,
+    pub(crate) is_draining: AtomicBool,
     destination: Destination,
     #[cfg(feature = "cli")]
     pub(crate) input_cache: Arc<crate::shell::InputCache>,
@@ -84,6 +85,7 @@ impl WorkflowLink {
     fn new(identity: &str, destination: Destination) -> Arc<WorkflowLink> {
         Arc::new(WorkflowLink {
             identity: identity.into(),
+            is_draining: AtomicBool::new(false),
             destination,
             #[cfg(feature = "cli")]
             input_cache: Arc::default(),
@@ -214,10 +216,12 @@ where
     let mut backoff = Backoff::seeded(context.fencing_token());
     let mut log = LogThrottle::default();
     let mut stopped = std::pin::pin!(async {
-        context.cancelled().await;
+        context.stop.requested().await;
         if !grace.is_zero() {
             tokio::time::sleep(grace).await;
         }
+        // The job sees the stop only if it ends this call.
+        context.stop.mark_observed();
     });
     loop {
         let target = tokio::select! {

@@ -2,11 +2,11 @@
 
 use std::fs;
 
-use raftsman_test_kit::wait;
+use raftsman_test_kit::{Process, Signal, wait};
 use serde_json::Value;
 use tempfile::NamedTempFile;
 
-use crate::support::{DevCluster, raftsman};
+use crate::support::{DevCluster, raftsman, words};
 
 /// The cases share one cluster, because starting it takes longer than they do.
 #[test]
@@ -17,10 +17,49 @@ fn scripts_resume_and_never_continue_after_parking_or_a_failed_call() {
     let cluster = DevCluster::spawn(dev);
     script_resumes(&cluster);
     race_has_the_same_winner_in_every_execution(&cluster);
+    first_of_several_signals_is_received(&cluster);
     failed_call_stops_the_script(&cluster);
     marked_script_saves_during_the_grace_period(&cluster);
     cursor_can_be_spelled_like_the_help_flag(&cluster);
     assert_eq!(cluster.run_line("checkpoint at-most-once").0, 2, "this is not a shell job");
+}
+
+#[test]
+fn cursor_loop_handles_each_row_once_across_ten_deploys_and_an_operators_drain() {
+    let cluster = DevCluster::start();
+    let (ledger, finish) = (NamedTempFile::new().unwrap(), NamedTempFile::new().unwrap());
+    let script = r#"
+row=$(raftsman checkpoint load row --default 0)
+while [ -e "$FINISH" ]; do
+  row=$((row + 1))
+  echo "$row $RAFTSMAN_TASKTRACKER" >> "$LEDGER"
+  raftsman checkpoint save row "$row"
+  if raftsman checkpoint draining; then raftsman checkpoint snooze 0s; fi
+done"#;
+    let rows = || fs::read_to_string(ledger.path()).unwrap();
+    let deploy = |number: u32| {
+        let identity = format!("w{number}");
+        let mut command =
+            cluster.command(&words("tasktracker run -g rows --runner shell --drain-timeout 1h"));
+        command.args(["--identity", &identity, "--command", script]);
+        let worker =
+            Process::spawn(&identity, command.env("LEDGER", ledger.path()).env("FINISH", finish.path()));
+        wait::until("the new worker to handle a row", || rows().contains(&format!(" {identity}\n")));
+        worker
+    };
+    let job = cluster.ok("job submit import -g rows -o id");
+    for number in 0..10 {
+        let mut worker = deploy(number);
+        worker.signal(Signal::TERM);
+        worker.wait();
+    }
+    let _drained = deploy(10);
+    cluster.ok("tasktracker drain -g rows w10");
+    let _last = deploy(11);
+    fs::remove_file(finish.path()).unwrap();
+    cluster.ok(&format!("job wait {job}"));
+    let rows = rows();
+    assert!(rows.lines().zip(1..).all(|(line, row)| line.starts_with(&format!("{row} "))), "{rows}");
 }
 
 fn script_resumes(cluster: &DevCluster) {
@@ -77,6 +116,22 @@ raftsman checkpoint receive next'"#
     }
 }
 
+fn first_of_several_signals_is_received(cluster: &DevCluster) {
+    let script = r#"
+decision=$(raftsman checkpoint receive-any yes no)
+unread=$(raftsman checkpoint rec yes)
+late=$(raftsman checkpoint receive-any yes no --name late --timeout 1ms --default expired)
+echo "$decision, $unread, $late"
+"#;
+    let job = Job::submit(cluster, script);
+    for (parks, signal) in [(1, "no"), (2, "yes")] {
+        wait::until("the script to park", || job.run()["parks"] == parks);
+        cluster.ok(&format!("job signal {} {signal} --payload said-{signal}", job.id));
+    }
+    let run = job.finished();
+    assert_eq!(job.trace(), "no\nsaid-no, said-yes, expired\n", "{run:#}");
+}
+
 fn failed_call_stops_the_script(cluster: &DevCluster) {
     let cases = [
         ("raftsman checkpoint at-most-once --typo", "--typo"),
@@ -86,6 +141,8 @@ fn failed_call_stops_the_script(cluster: &DevCluster) {
         ),
         ("raftsman checkpoint at-most-once; raftsman checkpoint wait a 1h", "cannot wait"),
         ("raftsman checkpoint receive a --timeout 1ms", "timed out"),
+        ("raftsman checkpoint receive-any a b --timeout 1ms", "timed out"),
+        ("raftsman checkpoint once a -- raftsman checkpoint receive-any b c", "is running"),
         ("raftsman checkpoint once a -- head -c 70000 /dev/zero", "has 70000 bytes"),
         ("raftsman checkpoint once a -- raftsman checkpoint snooze 1h", "is running"),
         (r#"raftsman checkpoint once a -- sh -c 'echo x > "$RAFTSMAN_ITEMS"'"#, "cannot emit"),

@@ -21,6 +21,8 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::UnixStream;
 
+use crate::checkpoint::name_of_signals;
+
 pub use script::Script;
 pub(super) use script::search_path;
 pub(super) use server::CheckpointServer;
@@ -60,6 +62,13 @@ pub enum Request {
         timeout: Option<Duration>,
         default: Option<Bytes>,
     },
+    /// The response is the name of the signal, a line break and the payload.
+    ReceiveAny {
+        name: String,
+        signals: Vec<String>,
+        timeout: Option<Duration>,
+        default: Option<Bytes>,
+    },
     /// Asks whether the command of this wait may exit after a SIGTERM. The response is `None` unless it has lost a race.
     MayCancel {
         name: String,
@@ -68,6 +77,8 @@ pub enum Request {
         delay: Duration,
     },
     AtMostOnce,
+    /// The response is `None` unless the TaskTracker has begun to drain.
+    IsDraining,
     Key {
         name: String,
     },
@@ -79,6 +90,13 @@ pub enum Request {
     WaitInsideOnce {
         name: String,
     },
+}
+
+impl Request {
+    /// Returns the checkpoint name of a `ReceiveAny` for which the script gives none.
+    pub fn default_name(signals: &[String]) -> String {
+        name_of_signals(signals)
+    }
 }
 
 /// How the command of a `once` ended. The response is the stored value, or `None` after a failure.

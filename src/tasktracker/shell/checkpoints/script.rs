@@ -45,6 +45,7 @@ impl Script {
             Request::Wait { .. }
                 | Request::WaitUntil { .. }
                 | Request::Receive { .. }
+                | Request::ReceiveAny { .. }
                 | Request::Snooze { .. }
         );
         let enclosing = std::env::var(Script::ONCE_VARIABLE).ok().filter(|_| may_park);

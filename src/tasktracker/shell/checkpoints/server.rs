@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use raftsman_domain::Timestamp;
 use raftsman_protocol::pb::write_checkpoint_request::Operation;
-use raftsman_protocol::{duration, timestamp};
+use raftsman_protocol::{duration, pb, timestamp};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 
@@ -108,7 +108,17 @@ async fn perform(caller: &mut Connection, context: &JobContext) -> JobResult<Opt
         Request::Receive { name, signal, timeout, default } => {
             match wait(caller, context, OpenWait::receive(context, &name, signal, timeout)).await {
                 Err(error) if error.is::<SignalTimeout>() && default.is_some() => default,
-                received => Some(received?),
+                received => Some(received?.value),
+            }
+        }
+        Request::ReceiveAny { name, signals, timeout, default } => {
+            let open = OpenWait::receive_any(context, &name, signals, timeout)?;
+            match wait(caller, context, open).await {
+                Err(error) if error.is::<SignalTimeout>() && default.is_some() => default,
+                received => {
+                    let pb::Checkpoint { signal, value, .. } = received?;
+                    Some([signal.as_bytes(), b"\n", &value[..]].concat().into())
+                }
             }
         }
         Request::MayCancel { name } => {
@@ -116,6 +126,7 @@ async fn perform(caller: &mut Connection, context: &JobContext) -> JobResult<Opt
         }
         Request::Snooze { delay } => context.snooze(delay).await?,
         Request::AtMostOnce => context.at_most_once().await.map(|()| None)?,
+        Request::IsDraining => context.is_draining().then(Bytes::new),
         Request::Key { name } => Some(format!("{}\n", context.checkpoint_key(&name)).into()),
         Request::Invalid { problem } => {
             return Err(checkpoints.reject(format!("invalid call of `raftsman checkpoint`: {problem}")));
@@ -124,7 +135,11 @@ async fn perform(caller: &mut Connection, context: &JobContext) -> JobResult<Opt
     })
 }
 
-async fn wait(caller: &mut Connection, context: &JobContext, mut open: OpenWait) -> JobResult<Bytes> {
+async fn wait(
+    caller: &mut Connection,
+    context: &JobContext,
+    mut open: OpenWait,
+) -> JobResult<pb::Checkpoint> {
     open.delay_request(WAIT_DELAY);
     let finished = tokio::select! {
         biased;
