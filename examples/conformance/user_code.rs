@@ -96,6 +96,14 @@ async fn follow_commands(context: &JobContext, mut lines: UnboundedReceiver<Valu
 }
 
 fn thrown(line: &Value) -> anyhow::Error {
+    if line["panic"] == true {
+        // Each place needs its own line.
+        match text(line, "place") {
+            "parse" => panic!("{}", text(line, "error")),
+            "charge" => panic!("{}", text(line, "error")),
+            _ => panic!("{}", text(line, "error")),
+        }
+    }
     let mut messages = vec![text(line, "error").to_owned()];
     messages.extend(texts(line, "causes").map(str::to_owned));
     let innermost = anyhow!(messages.pop().unwrap_or_default());

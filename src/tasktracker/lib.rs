@@ -38,6 +38,7 @@ mod lease_renewal;
 #[cfg(feature = "cli")]
 mod metadata;
 mod middleware;
+mod panics;
 mod pool;
 mod resource_gate;
 mod run;
@@ -408,11 +409,15 @@ impl TaskTrackerBuilder {
     /// Runs the TaskTracker until `shutdown` completes. It then stops accepting jobs, drains its running
     /// executions, reports their results and disconnects.
     ///
+    /// To report where a runner panicked, the first call adds a panic hook that also calls the previous one. Install your own
+    /// hook before that.
+    ///
     /// # Errors
     /// Fails if the configuration is invalid, the FailStore cannot be used, or the cluster rejects this
     /// TaskTracker permanently. An unreachable cluster is not an error: the TaskTracker keeps trying to
     /// connect.
     pub async fn run_until(self, shutdown: impl Future<Output = ()>) -> Result<(), TaskTrackerError> {
+        panics::record_locations();
         let drain = CancellationToken::new();
         let _watchdog = Watchdog::of_current_runtime();
         let lifecycle = self.lifecycle.clone();

@@ -3,7 +3,6 @@
 //! The pool makes no decisions: the session chooses which executions start, stop or are killed. A panic in
 //! user code ends only that execution, not the TaskTracker.
 
-use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::panic::AssertUnwindSafe;
@@ -25,6 +24,7 @@ use tracing::Instrument;
 
 use super::context::StopSignal;
 use super::middleware::{self, Middleware};
+use super::panics::{self, panicked};
 use super::runner::{is_failure, outcome, within_limit};
 use super::session::GRACE_DEFAULT;
 use super::workflow::WorkflowLink;
@@ -35,6 +35,8 @@ use super::{JobContext, JobError, JobResult, Journal, RawRunner, StopCause};
 pub(super) struct EndedExecution {
     pub(super) execution: ExecutionId,
     pub(super) outcome: Outcome,
+    /// Where the execution panicked, if that is its error.
+    pub(super) origin: Option<pb::ErrorOrigin>,
     /// Whether the execution was killed or observed its stop signal. If so, its error does not indicate a
     /// problem with the job.
     pub(super) interrupted: bool,
@@ -121,12 +123,19 @@ impl RunnerPool {
         let (ends, clock) = (self.ends.clone(), Arc::clone(&self.clock));
         let task = tokio::spawn(async move {
             let (result, killed) = until_killed(running, &order).await;
-            let outcome = conclude(result, &order, logged.as_deref());
+            let (outcome, origin) = conclude(result, &order, logged.as_deref());
             let interrupted = killed || order.is_observed();
             order.wait_for_cleanup().await;
             // The send fails only if the TaskTracker has stopped.
             let _ = ends
-                .send(EndedExecution { execution, outcome, interrupted, started_at, ended_at: clock.wall() })
+                .send(EndedExecution {
+                    execution,
+                    outcome,
+                    origin,
+                    interrupted,
+                    started_at,
+                    ended_at: clock.wall(),
+                })
                 .await;
         });
         self.active.insert(execution, ActiveExecution { stop, task: task.abort_handle() });
@@ -228,7 +237,11 @@ async fn until_killed(
 }
 
 /// Logs a failure and converts the result. Formatting or dropping the user's error can panic too.
-fn conclude(result: JobResult<Bytes>, stop: &StopSignal, logged: Option<&pb::JobPush>) -> Outcome {
+fn conclude(
+    result: JobResult<Bytes>,
+    stop: &StopSignal,
+    logged: Option<&pb::JobPush>,
+) -> (Outcome, Option<pb::ErrorOrigin>) {
     let convert = move || {
         let result = stop.checkpoints.overrule(result);
         if let (Some(push), Err(error)) = (logged, &result)
@@ -243,16 +256,15 @@ fn conclude(result: JobResult<Bytes>, stop: &StopSignal, logged: Option<&pb::Job
                 "job failed"
             );
         }
-        outcome(result)
+        with_origin(result)
     };
     std::panic::catch_unwind(AssertUnwindSafe(convert))
-        .unwrap_or_else(|panic| outcome(Err(panicked(panic.as_ref()))))
+        .unwrap_or_else(|panic| with_origin(Err(panicked(panic.as_ref()))))
 }
 
-fn panicked(panic: &(dyn Any + Send)) -> anyhow::Error {
-    let text = panic.downcast_ref::<&str>().copied();
-    let text = text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("no message");
-    anyhow!("panicked: {text}")
+fn with_origin(result: JobResult<Bytes>) -> (Outcome, Option<pb::ErrorOrigin>) {
+    let origin = result.as_ref().err().and_then(panics::origin);
+    (outcome(result), origin)
 }
 
 #[cfg(test)]

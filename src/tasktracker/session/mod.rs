@@ -108,6 +108,8 @@ pub(super) struct Session {
     returned: BTreeMap<pb::ReturnReason, Vec<u64>>,
     heartbeats: Heartbeats,
     grace: Millis,
+    /// The limit of each string of an error origin. It is 0 while the cluster accepts none.
+    origin_bytes_max: u32,
     lines: LogBuffer,
     lines_due: Option<Millis>,
     samples: Samples,
@@ -160,6 +162,7 @@ impl Session {
             returned: BTreeMap::new(),
             heartbeats: Heartbeats::new(HEARTBEAT_DEFAULT, STOP_WORKING_DEFAULT),
             grace: GRACE_DEFAULT,
+            origin_bytes_max: 0,
             lines,
             lines_due: None,
             samples: Samples::default(),
@@ -379,6 +382,7 @@ impl Session {
         self.heartbeats.interval = duration(welcome.heartbeat_interval, self.heartbeats.interval);
         self.heartbeats.stop_working_after =
             duration(welcome.stop_working_after, self.heartbeats.stop_working_after);
+        self.origin_bytes_max = welcome.limits.as_ref().map_or(0, |limits| limits.error_origin_bytes_max);
         if let Some(limits) = welcome.limits {
             self.grace = duration(limits.terminate_grace, self.grace);
             if limits.biz_log_bytes_max > 0 {
@@ -478,6 +482,7 @@ impl Session {
             start_time: Some(timestamp(ended.started_at)),
             end_time: Some(timestamp(ended.ended_at)),
             run_id: running.push.run_id.clone(),
+            error_origin: ended.origin,
             ..result_to_wire(ended.execution, outcome)
         };
         effects.push(Effect::SaveResult(stored_results::result(&result)));

@@ -2,7 +2,7 @@
 
 use pb::session_request::Message as ToCluster;
 use raftsman_domain::Millis;
-use raftsman_protocol::pb;
+use raftsman_protocol::{pb, truncate_utf8};
 
 use super::events::Effect;
 use super::heartbeat::plus;
@@ -93,7 +93,7 @@ impl Session {
                 let result =
                     self.unacknowledged.get_mut(&execution).expect("every unsent result is unacknowledged");
                 bytes += result.result.len() + result.error.len();
-                results.push(pb::ExecutionResult::clone(result));
+                results.push(with_allowed_origin(result, self.origin_bytes_max));
                 result.resent = true;
             }
             effects.push(Effect::Send(ToCluster::Completed(pb::Completed { results, free_slots })));
@@ -126,4 +126,18 @@ impl Session {
         }
         effects.push(Effect::Finished);
     }
+}
+
+/// Applies the limit when a result is sent, because a stored result can reach another version of the cluster.
+fn with_allowed_origin(result: &pb::ExecutionResult, bytes_max: u32) -> pb::ExecutionResult {
+    let mut result = result.clone();
+    if bytes_max == 0 {
+        result.error_origin = None;
+    }
+    if let Some(origin) = &mut result.error_origin {
+        for text in [&mut origin.r#type, &mut origin.file, &mut origin.function] {
+            *text = truncate_utf8(std::mem::take(text), bytes_max as usize);
+        }
+    }
+    result
 }

@@ -102,7 +102,7 @@ impl Scenario {
         let outcome = Outcome { action, result: Bytes::new(), error, retry_after: None };
         let (started_at, ended_at) = (Timestamp::from_millis(1), Timestamp::from_millis(2));
         let execution = ExecutionId::from_u64(e(n));
-        let ended = EndedExecution { execution, outcome, interrupted, started_at, ended_at };
+        let ended = EndedExecution { execution, outcome, origin: None, interrupted, started_at, ended_at };
         self.on(Event::Ended(ended, Vec::new()))
     }
 
@@ -650,4 +650,24 @@ fn late_acknowledgements_lead_to_renewals_that_extend_the_lease() {
     assert!(!scenario.advance_to(8_999).contains("stop"));
     assert!(scenario.advance_to(9_000).contains("stop"));
     assert_eq!(Scenario::attached(2).advance_to(2_500), "", "an older cluster must get no poll");
+}
+
+#[test]
+fn stored_origin_is_sent_as_the_latest_welcome_allows() {
+    let mut scenario = Scenario::with_unacknowledged(1, &[3]);
+    let origin = pb::ErrorOrigin { file: "src/订单.rs".into(), ..Default::default() };
+    scenario.session.unacknowledged.get_mut(&e(3)).unwrap().error_origin = Some(origin);
+    for (bytes_max, expected) in [(8, Some("src/订")), (0, None), (256, Some("src/订单.rs"))] {
+        scenario.on(Event::Opened);
+        let limits = Some(pb::SessionLimits { error_origin_bytes_max: bytes_max, ..Default::default() });
+        let welcome = pb::Welcome { session_id: "1.0".into(), limits, ..Default::default() };
+        let mut effects = Vec::new();
+        scenario.session.on(Event::Received(FromCluster::Welcome(welcome)), Millis::ZERO, &mut effects);
+        scenario.session.flush(Millis::ZERO, &mut effects);
+        let sent = effects.iter().find_map(|effect| match effect {
+            Effect::Send(ToCluster::Completed(completed)) => Some(&completed.results[0].error_origin),
+            _ => None,
+        });
+        assert_eq!(sent.unwrap().as_ref().map(|origin| origin.file.as_str()), expected);
+    }
 }
