@@ -10,6 +10,7 @@ import { Pager } from '../components/list-controls.js'
 import { gateUrl } from '../components/gate.js'
 import { calendarUrl } from '../components/schedule.js'
 import { TimePresets, TimeRange } from '../components/time-filter.js'
+import { jobName } from '../components/job-name.js'
 
 /** Audit actions are named after CLI commands, such as `job cancel`. The filter selects by the first word. */
 const ACTION_GROUPS = [
@@ -36,9 +37,10 @@ function target({ what: action, target, task_id, node_group }) {
   if (action.startsWith('gate ')) return html`<a href=${gateUrl(node_group, target)}>${target}</a>`
   if (action.startsWith('calendar ')) return html`<a href=${calendarUrl(target)}>${target}</a>`
   const job = action.startsWith('job ') && target.split('/')[0]
+  const name = job && jobName({ task_id }, target)
   return html`${
-    job ? html`<a href=${`/jobs/${job}`}>${task_id || target}</a>` : target
-  } ${job && task_id && html`<span class="muted id">${target}</span>`}`
+    job ? html`<a href=${`/jobs/${job}`}>${name || target}</a>` : target
+  } ${name && name !== target && html`<span class="muted id">${target}</span>`}`
 }
 
 export default function Audit() {

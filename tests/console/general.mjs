@@ -132,7 +132,7 @@ scenario('the palette knows a page by its Chinese name and by its address', asyn
   await page.keyboard.press('Meta+k')
   for (const text of ['告警', 'alarm']) {
     await palette.getByRole('combobox').fill(text)
-    assert.deepEqual(await palette.getByRole('option').allInnerTexts(), ['告警', `搜索 ${text}`])
+    assert.deepEqual(await palette.getByRole('option').allInnerTexts(), ['告警', `搜索 ${text}`, `在命令和参数中查找 ${text}`])
   }
   await palette.getByRole('option').first().click()
   await page.getByRole('heading', { name: '告警', level: 1 }).waitFor()
