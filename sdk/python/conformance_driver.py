@@ -25,6 +25,7 @@ sys.path.insert(0, str(Path(__file__).parent / "src"))
 import conformance_checkpoints  # noqa: E402
 import conformance_values  # noqa: E402
 from conformance_examples import submit_examples  # noqa: E402
+from conformance_places import PLACES  # noqa: E402
 
 from raftsman import (  # noqa: E402
     AsyncJobClient,
@@ -248,6 +249,8 @@ def finish(command: dict[str, Any]) -> bytes | None:
     action = "EXECUTE_EXCEPTION" if command["do"] == "throw" else command.get("action", "EXECUTE_SUCCESS")
     if action == "EXECUTE_SUCCESS":
         return base64.b64decode(command.get("result_base64", ""))
+    if "place" in command:
+        PLACES[command["place"]](message)
     cause = None
     for text in reversed(command.get("causes", [])):
         outer = RuntimeError(text)

@@ -52,6 +52,7 @@ class _Settings(TypedDict, total=False):
     reject_missing_fields: bool
     enforce_at_most_once: bool
     checkpoints_in_transaction: TransactionMode
+    capture_print: bool
 
 
 class TaskTracker(Worker):
@@ -82,6 +83,8 @@ class TaskTracker(Worker):
     With `enforce_at_most_once`, a function that is declared with `at_most_once=True` never starts twice for one run, even if
     its job was submitted by name. `checkpoints_in_transaction` applies to `once` and `save` in an open Django transaction:
     `"reject"` fails the run, `"store"` stores them immediately, and `"auto"` lets a cursor wait for the commit.
+
+    With `capture_print`, what a job writes to `sys.stdout` and `sys.stderr` also goes to its job log.
 
     With threads, a job that is blocked in a call into C cannot be stopped. About 30 seconds after its run timeout, its slot
     is replaced. With more than `blocked_max` such jobs (default: `concurrency`), the TaskTracker becomes unhealthy, drains and
@@ -115,6 +118,7 @@ class TaskTracker(Worker):
         reject_missing_fields: bool = False,
         enforce_at_most_once: bool = False,
         checkpoints_in_transaction: TransactionMode = "auto",
+        capture_print: bool = False,
     ) -> None:
         if checkpoints_in_transaction not in TRANSACTION_MODES:
             raise ValueError(
@@ -139,6 +143,7 @@ class TaskTracker(Worker):
         self._middleware, self._access = check_middleware(middleware), access
         self._retry_undecodable, self._reject_missing_fields = retry_undecodable, reject_missing_fields
         self._enforce_at_most_once, self._transaction_mode = enforce_at_most_once, checkpoints_in_transaction
+        self._capture_print = capture_print
         self._functions: dict[str | None, JobFunction] = {}
         self._defaults: dict[str, JobOptions] = {}
         self._schedules: dict[str, Job] = {}
@@ -204,6 +209,7 @@ class TaskTracker(Worker):
                 reject_missing_fields=self._reject_missing_fields if reject_missing_fields is None else reject_missing_fields,
                 enforce_at_most_once=self._enforce_at_most_once,
                 transaction_mode=self._transaction_mode,
+                capture_print=self._capture_print,
             )
             self._functions[kind].is_at_most_once = bool(defaults.get("at_most_once"))
             if kind is not None:

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import functools
 import threading
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast, overload
 
@@ -19,6 +20,7 @@ from ._runtime import _django
 from ._runtime._execution import Execution, StopCause
 from ._runtime._job_function import ERROR_BYTES_MAX, RESULT_BYTES_MAX, result_type
 from ._runtime._job_log import JobLogBuffer, capture_job_logs
+from ._runtime._printed_output import capture_print
 from ._runtime._step_channel import StepChannel
 from ._support._memory_checkpoints import MemoryCheckpoints
 from .checkpoints import Checkpoint, ParkedWait
@@ -111,7 +113,7 @@ def run_job(tracker: TaskTracker, job: Kind, payload: Any = None, **options: Unp
     passed: a pending `receive` gets one of the signals, or otherwise times out.
     """
     harness = _Harness(tracker, job, payload, **options)
-    with capture_job_logs(), _django.keep_connections():
+    with harness.environment():
         if harness.function.is_async:
             asyncio.run(harness.execution.run_async(harness.finish))
         else:
@@ -122,7 +124,7 @@ def run_job(tracker: TaskTracker, job: Kind, payload: Any = None, **options: Unp
 async def run_job_async(tracker: TaskTracker, job: Kind, payload: Any = None, **options: Unpack[_RunOptions]) -> JobRun:
     """Like `run_job`, for async tests. An async job runs on the current event loop, and any other in a thread."""
     harness = _Harness(tracker, job, payload, **options)
-    with capture_job_logs(), _django.keep_connections():
+    with harness.environment():
         if harness.function.is_async:
             await asyncio.ensure_future(harness.execution.run_async(harness.finish))
         else:
@@ -166,6 +168,12 @@ class _Harness:
         self.execution.job._is_draining = lambda: draining
         if cancelled:
             self.execution.request_stop(StopCause.TERMINATED, StopCause.TERMINATED.value)
+
+    @contextlib.contextmanager
+    def environment(self) -> Iterator[None]:
+        printing = capture_print() if self.function.captures_print else contextlib.nullcontext()
+        with capture_job_logs(), printing, _django.keep_connections():
+            yield
 
     def finish(self, _: Execution, message: dict[str, Any]) -> None:
         self._message = message

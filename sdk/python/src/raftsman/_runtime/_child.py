@@ -35,6 +35,7 @@ from ._hooks import process_hooks
 from ._job_function import JobFunction
 from ._job_log import LINE_BYTES_MAX, JobLogBuffer, capture_job_logs, truncate_middle
 from ._lifeline import die_with_parent
+from ._printed_output import capture_print
 from ._process_pool import ChildSetup
 from ._step_channel import StepChannel
 from ._target import load_worker
@@ -69,6 +70,8 @@ def main(descriptor: int) -> None:
             if not root.handlers:
                 root.addHandler(_ForwardingHandler(parent))
             stack.enter_context(capture_job_logs())
+            if any(tracker._capture_print for tracker in trackers.values()):
+                stack.enter_context(capture_print())
             # The loop outlives each job, so that async jobs can share connection pools.
             loop = stack.enter_context(contextlib.closing(asyncio.new_event_loop()))
             _track_thread_calls(loop)

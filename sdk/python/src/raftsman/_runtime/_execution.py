@@ -28,6 +28,7 @@ from ..steps import Steps
 from . import _django, _job_function
 from ._job_function import JobFunction
 from ._job_log import JobLogBuffer, current
+from ._printed_output import PrintedOutput, destination
 from ._step_channel import StepChannel
 
 logger = logging.getLogger("raftsman")
@@ -95,6 +96,7 @@ class Execution:
         self.job._is_interruptible, self.job._transaction_mode = function.interrupt, function.transaction_mode
         self._channel = self.job._channel = open_channel(self.job._stop)
         self.log_buffer = log_buffer
+        self._output = PrintedOutput(log_buffer) if function.captures_print else None
         self.cause: StopCause | None = None
         #: The monotonic times at which the run timeout expires and at which the stop request escalates.
         self.timeout_at = self.kill_at = float("inf")
@@ -143,6 +145,7 @@ class Execution:
             del ended  # Its traceback refers to this frame, and the cycle would keep the job's variables alive.
         _django.close_stale_connections()
         current.set(None)
+        self._finish_output()
         on_finished(self, self._result_message(outcome, start_time))
 
     async def run_async(self, on_finished: Callable[[Execution, dict[str, Any]], None]) -> None:
@@ -165,6 +168,7 @@ class Execution:
             outcome = outcome or self._failure_outcome(error)
         with self._lock:
             self._task = None
+        self._finish_output()
         on_finished(self, self._result_message(outcome, start_time))
 
     def _attach_task(self) -> None:
@@ -194,7 +198,13 @@ class Execution:
         if function.is_at_most_once and not function.enforces_at_most_once and self.job._push.get("at_most_once") is False:
             self.log_buffer.add_line("WARN", _UNPROTECTED_WARNING)
         current.set(self.job)
+        destination.set(self._output)
         self.job._thread = threading.get_ident()
+
+    def _finish_output(self) -> None:
+        destination.set(None)
+        if self._output:
+            self._output.finish()
 
     def stop(self, cause: StopCause, reason: str, grace: float) -> None:
         """Asks the job to stop, and starts the grace period. Only the first request has an effect."""

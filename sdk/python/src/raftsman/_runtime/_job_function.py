@@ -17,6 +17,7 @@ from ..context import Failed, JobContext, Later
 from ..errors import UnreadableValue
 from ..middleware import Middleware
 from ..steps import Steps
+from ._error_origin import error_origin, group_members
 from ._job_log import truncate_middle
 from ._job_signature import JobSignature, function_name, resolve_annotation
 
@@ -50,6 +51,7 @@ class JobFunction:
         retry_undecodable: bool = False,
         reject_missing_fields: bool = False,
         enforce_at_most_once: bool = False,
+        capture_print: bool = False,
         transaction_mode: TransactionMode = "auto",
     ) -> None:
         self.call, self.kind, self.interrupt, self.middleware = call, kind, interrupt, middleware
@@ -60,6 +62,9 @@ class JobFunction:
         #: Returns a text to append to the error of an attempt. A framework uses it to recognize the exception later.
         self.error_suffix: Callable[[BaseException], str] = lambda _: ""
         self.is_at_most_once, self.enforces_at_most_once, self.transaction_mode = False, enforce_at_most_once, transaction_mode
+        self.captures_print = capture_print
+        #: The module of the application's function, which a framework may have wrapped.
+        self.module = str(getattr(inspect.unwrap(call), "__module__", ""))
         self._retry_on = check_retry_on(retry_on)
         self._retry_undecodable, self._reject_missing_fields = retry_undecodable, reject_missing_fields
         self._signature = JobSignature(call)
@@ -91,6 +96,8 @@ class JobFunction:
                 # An at-most-once run has no retry to prevent, and a permanent failure would hide its unknown outcome.
                 is_at_most_once = job._channel is not None and job._checkpoints().is_at_most_once
                 outcome["action"] = "EXECUTE_EXCEPTION" if is_at_most_once else "EXECUTE_FAILED"
+            if outcome["action"] != "EXECUTE_LATER" and (origin := error_origin(error, self.module)):
+                outcome["error_origin"] = origin
         except Exception as problem:
             text = (
                 f"the job raised an invalid {type(error).__name__}: {traceback.format_exception_only(type(problem), problem)[-1]}"
@@ -101,7 +108,7 @@ class JobFunction:
     def _is_retried(self, error: BaseException) -> bool:
         if self._retry_on is None or isinstance(error, (*self._retry_on, UndecodablePayload, Later)):
             return True
-        members = _group_members(error)
+        members = group_members(error)
         return bool(members) and all(map(self._is_retried, members))
 
 
@@ -177,14 +184,9 @@ def _with_cause(summary: str, cause: BaseException | None) -> str:
 
 def _cause_of(error: BaseException) -> BaseException | None:
     """Returns the exception that a traceback shows before this one, or the first member of a group."""
-    if members := _group_members(error):
+    if members := group_members(error):
         return members[0]
     return error.__cause__ if error.__suppress_context__ else error.__context__
-
-
-def _group_members(error: BaseException) -> Sequence[BaseException]:
-    is_group = any(kind.__name__ == "BaseExceptionGroup" for kind in type(error).__mro__)  # It may be the backport.
-    return getattr(error, "exceptions", ()) if is_group else ()
 
 
 def _summary(error: BaseException) -> str:

@@ -35,8 +35,8 @@ class JobLogBuffer:
     """The unacknowledged log lines and the unreported progress of one execution."""
 
     def __init__(self, on_write: Callable[[], None], bytes_max: int = BYTES_MAX) -> None:
-        self._on_write, self._bytes_max = on_write, bytes_max
-        self._lock = threading.Lock()
+        self._on_write, self.bytes_max = on_write, bytes_max
+        self._lock = threading.RLock()  # A finalizer or a signal handler can print while the lock is held.
         self._lines: list[dict[str, Any]] = []
         self._number = self._bytes = self._tail_bytes = self._dropped = 0
         self._tail: collections.deque[dict[str, Any]] = collections.deque()
@@ -50,6 +50,11 @@ class JobLogBuffer:
         log_buffer._lines, log_buffer._closed = lines, True
         return log_buffer
 
+    @property
+    def is_closed(self) -> bool:
+        """Whether the execution has ended."""
+        return self._closed
+
     def add_line(self, level: str, text: str) -> None:
         """Appends a line. Does nothing once the buffer is closed."""
         self.add_line_at(now(), level, text)
@@ -58,11 +63,11 @@ class JobLogBuffer:
         """Like `add_line`, for a line that was logged earlier."""
         text = truncate_middle(text, LINE_BYTES_MAX)
         line = {"time": time, "level": level, "text": text}
-        cost, tail_bytes_max = len(text.encode()) + _LINE_OVERHEAD, self._bytes_max // _TAIL_DIVISOR
+        cost, tail_bytes_max = len(text.encode()) + _LINE_OVERHEAD, self.bytes_max // _TAIL_DIVISOR
         with self._lock:
             if self._closed:
                 return
-            if self._tail or self._dropped or self._bytes + cost > self._bytes_max - tail_bytes_max:
+            if self._tail or self._dropped or self._bytes + cost > self.bytes_max - tail_bytes_max:
                 self._tail.append(line)
                 self._tail_bytes += cost
                 while self._tail_bytes > tail_bytes_max:

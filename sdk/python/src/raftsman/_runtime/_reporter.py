@@ -19,6 +19,7 @@ from .._api._routing import Undelivered
 from .._api._transport import RequestAborted, Transport
 from .._support._throttled_log import ThrottledLog
 from ..errors import Rejected
+from ._error_origin import limit_origin
 from ._fail_store import FailStore
 from ._job_log import JobLogBuffer, truncate_middle
 
@@ -68,6 +69,9 @@ class Reporter:
         self._queued_at: dict[str, float] = {}
         #: Executions with a new result or return.
         self._unsent: list[str] = []
+        #: The cluster's limit for the origin of an error. Results that have one are held back until it is known.
+        self._origin_bytes_max: int | None = None
+        self._held: list[str] = []
         #: A heap of the batches that have failed, and their executions. Only the reporter's thread uses them.
         self._retries: list[_Batch] = []
         self._postponed: set[str] = set()
@@ -97,7 +101,14 @@ class Reporter:
         with self._changed:
             self.unacknowledged[execution] = result
             self._queued_at[execution] = time.monotonic()
-            self._unsent.append(execution)
+            (self._held if "error_origin" in result and self._origin_bytes_max is None else self._unsent).append(execution)
+            self._changed.notify_all()
+
+    def set_origin_limit(self, bytes_max: int) -> None:
+        """Takes the limit of the latest poll, which is 0 if the cluster rejects origins. The caller must hold `changed`."""
+        self._origin_bytes_max = bytes_max
+        if self._held:
+            self._unsent, self._held = [*self._unsent, *self._held], []
             self._changed.notify_all()
 
     def queue_return(self, execution: str, reason: str) -> None:
@@ -235,13 +246,16 @@ class Reporter:
             self._changed.notify_all()
 
     def _complete(self, results: list[dict[str, Any]]) -> None:
+        results = [limit_origin(result, self._origin_bytes_max or 0) for result in results]
         response = self._send("complete", results=results)
         if response is None and len(results) > 1:  # The batch was rejected. Resend the results one by one to isolate the bad one.
             for result in results:
                 self._complete([result])
             return
         if response is None:
-            stripped = {name: value for name, value in results[0].items() if not name.startswith(("result", "retry_after"))}
+            stripped = {
+                name: value for name, value in results[0].items() if not name.startswith(("result", "retry_after", "error"))
+            }
             self._send("complete", results=[{**stripped, "action": "EXECUTE_EXCEPTION", "error": self._last_rejection}])
         for item in (response or {}).get("answers", []):
             if item["outcome"] == "STALE":

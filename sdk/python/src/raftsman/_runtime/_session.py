@@ -302,6 +302,8 @@ class Session:
             self._lease = parse_duration(response["stop_working_after"], 7.0)
             self._lease_from, self._lease_until = sent_at, sent_at + self._lease
         self._apply_limits(response.get("limits", {}))
+        if is_newest:
+            self._reporter.set_origin_limit(response.get("limits", {}).get("error_origin_bytes_max", 0))
         if self._processes:
             self._processes.stalled_after = self._lease
         if self._has_raised_capacity and is_newest and not response.get("jobs"):

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from ._worker import Worker
 
 #: The name of the main program in a child process. It differs from `__main__`, so that guarded code does not run again.
-_MAIN_IN_CHILD = "__raftsman_main__"
+MAIN_IN_CHILD = "__raftsman_main__"
 _is_loading_program = False
 
 
@@ -118,12 +118,12 @@ def _import_module(name: str) -> Any:
 
 def _import_program(package: str, file: str) -> Any:
     global _is_loading_program  # noqa: PLW0603
-    if _MAIN_IN_CHILD in sys.modules:
-        return sys.modules[_MAIN_IN_CHILD]
-    loader = importlib.machinery.SourceFileLoader(_MAIN_IN_CHILD, file)
-    module = type(sys)(_MAIN_IN_CHILD)
+    if MAIN_IN_CHILD in sys.modules:
+        return sys.modules[MAIN_IN_CHILD]
+    loader = importlib.machinery.SourceFileLoader(MAIN_IN_CHILD, file)
+    module = type(sys)(MAIN_IN_CHILD)
     module.__file__, module.__package__, module.__loader__ = file, package, loader
-    sys.modules[_MAIN_IN_CHILD] = sys.modules["__main__"] = module
+    sys.modules[MAIN_IN_CHILD] = sys.modules["__main__"] = module
     _is_loading_program = True
     try:
         with contextlib.suppress(_ReachedStart):

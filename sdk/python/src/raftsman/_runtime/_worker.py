@@ -26,6 +26,7 @@ from ._fail_store import FailStore, move_results
 from ._health import Health, serve_health
 from ._hooks import HookThread
 from ._job_log import capture_job_logs
+from ._printed_output import capture_print
 from ._process_pool import ChildSetup, ProcessPool, parse_memory_limit
 from ._schedules import ScheduleRegistration
 from ._session import Resources, Session, generate_identity
@@ -255,6 +256,8 @@ class Worker:
                 slots = SharedSlots(self.concurrency) if is_shared else None
                 resources = Resources(threads, JobLoop(loop), self._process_pool(), slots, [], {})
                 stack.enter_context(capture_job_logs())
+                if not resources.processes and any(tracker._capture_print for tracker in self.trackers):
+                    stack.enter_context(capture_print())
                 for resource in (resources.threads, resources.loop, resources.processes):
                     if resource:
                         stack.callback(resource.close)

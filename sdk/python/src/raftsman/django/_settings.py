@@ -71,6 +71,7 @@ _TRACKER_KEYS = {
     "PRUNE_AFTER": _Rule("a number of seconds, at least 1", lambda value: type(value) in (int, float) and value >= 1),
     "RETRY_UNDECODABLE": _BOOLEAN,
     "REJECT_MISSING_FIELDS": _BOOLEAN,
+    "CAPTURE_PRINT": _BOOLEAN,
     "ENFORCE_AT_MOST_ONCE": _BOOLEAN,
     "CHECKPOINTS_IN_TRANSACTION": _one_of(*TRANSACTION_MODES),
 }

@@ -29,7 +29,7 @@ def register_tasks(tracker: TaskTracker) -> None:
         if kind not in registered:
             tracker.job(kind, retry_on=getattr(task, "retry_on", None))(_job_function(task, tracker))
             function = tracker._functions[kind]
-            function.error_suffix = class_line
+            function.error_suffix, function.module = class_line, task.func.__module__
             function.is_at_most_once = bool(job_options_of(task, task.get_backend()).get("at_most_once"))
             registered.add(kind)
 

@@ -66,9 +66,11 @@ class Delivery(Execution):
                 self.session.dismiss_if_stale(self)
             self._end({"action": "EXECUTE_SUCCESS", "result_base64": base64.b64encode(data).decode()})
 
-    def fail(self, error: str, action: str = "EXECUTE_EXCEPTION") -> None:
+    def fail(self, error: str, action: str = "EXECUTE_EXCEPTION", origin: dict[str, Any] | None = None) -> None:
         """Ends the run as DEAD, or as CANCELLED if its job was cancelled."""
-        self._end({"action": action, "error": truncate_middle(error, self._limits[1])})
+        self._end(
+            {"action": action, "error": truncate_middle(error, self._limits[1]), **({"error_origin": origin} if origin else {})}
+        )
 
     def give_back(self) -> None:
         """Returns the run to the cluster. That counts as an attempt if the work has started."""

@@ -16,6 +16,7 @@ from celery import Task, signals
 from celery.exceptions import ImproperlyConfigured, SoftTimeLimitExceeded
 
 from ..._api._request import Request, Sender
+from ..._runtime._error_origin import error_origin
 from ..._runtime._job_log import JobLogBuffer, level_name
 from ...errors import NotApplied, OutcomeUnknown
 from .._broker._queues import record_successors
@@ -51,6 +52,8 @@ class Report:
     chord_error: str = ""
     #: Whether the task lists its exception in `throws`.
     is_failure_expected: bool = False
+    #: The origin of the task's exception. Its traceback does not reach the parent.
+    error_origin: dict[str, Any] | None = None
     successors: list[str] = field(default_factory=list)
     lines: list[dict[str, Any]] = field(default_factory=list)
 
@@ -126,7 +129,9 @@ def _counting_member() -> contextlib.AbstractContextManager[None]:
 def _record_failure(sender: Task, **_: Any) -> None:
     """Celery replaces an exception that cannot be unpickled, so only this process knows its class. The outermost task is last."""
     if report := _report.get():
-        report.is_failure_expected = isinstance(sys.exc_info()[1], sender.throws or ())
+        error = sys.exc_info()[1]
+        report.is_failure_expected = isinstance(error, sender.throws or ())
+        report.error_origin = error_origin(error, sender.__module__) if error else None
 
 
 def _record_chord_error(error: str) -> None:

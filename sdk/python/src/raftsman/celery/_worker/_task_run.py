@@ -237,7 +237,8 @@ class TaskRun:
             delivery.log_buffer.add_line("ERROR", traceback)  # A notification shows the last lines of the log.
             # After the mark, the cluster takes an exception for an unknown outcome. That is true only of a lost process.
             is_known = not self._request.task.acks_late and not report.error
-            delivery.fail(description, "EXECUTE_LATER" if is_known else "EXECUTE_EXCEPTION")
+            origin = None if report.error or isinstance(error, (Reject, Retry)) else report.error_origin
+            delivery.fail(description, "EXECUTE_LATER" if is_known else "EXECUTE_EXCEPTION", origin)
 
     def _limit_attempts(self, description: str) -> None:
         """The requeues that the task has asked for do not count. Only the cluster knows their number."""
