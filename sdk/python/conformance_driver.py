@@ -206,6 +206,8 @@ def work(ctx: JobContext) -> bytes | None:
     if traceparent := ctx.trace.get("traceparent"):
         details["traceparent"] = traceparent
     emit(event="began", execution=execution, fencing_token=execution, payload_base64=payload, **details)
+    # `interrupt=False` keeps injected exceptions out of this loop, but `save` must behave as it does in an ordinary job.
+    ctx._is_interruptible = True
     stop_reported = False
     while True:
         if ctx.cancelled and not stop_reported:
