@@ -22,11 +22,6 @@ def run(function: Callable[..., Any], *, interrupt: bool = True, **options: Any)
     return run_job(tracker, tracker.job("k", interrupt=interrupt)(function), **options)
 
 
-def request_stop(ctx: JobContext) -> None:
-    """Stops a job that has already begun."""
-    ctx._stop.set()
-
-
 class HeldWrites:
     """Holds back the writes of checkpoints until `release` is set."""
 
@@ -142,8 +137,18 @@ def save_rows(ctx: JobContext) -> None:
         ctx.save("row", row + 1)
 
 
+def stop_and_save_rows(ctx: JobContext) -> None:
+    ctx._stop.set()
+    save_rows(ctx)
+
+
+def mark_and_save_rows(ctx: JobContext) -> None:
+    ctx.at_most_once()
+    stop_and_save_rows(ctx)
+
+
 async def save_rows_async(ctx: JobContext) -> None:
-    request_stop(ctx)
+    ctx._stop.set()
     for row in range(3):
         await ctx.save_async("row", row + 1)
 
@@ -176,9 +181,9 @@ def test_a_write_that_is_retried_after_the_stop_does_not_count_as_seeing_it(monk
     [
         (save_rows, {"cancelled": True, "at_most_once": True}),
         (save_rows, {"cancelled": True, "interrupt": False}),
-        (lambda ctx: ctx.cancelled and save_rows(ctx), {"cancelled": True}),
-        (lambda ctx: [ctx.at_most_once(), request_stop(ctx), save_rows(ctx)], {}),
-        (lambda ctx: ctx.once("batch", lambda: [request_stop(ctx), save_rows(ctx)]), {}),
+        (lambda ctx: save_rows(ctx) if ctx.cancelled else None, {"cancelled": True}),
+        (mark_and_save_rows, {}),
+        (lambda ctx: ctx.once("batch", lambda: stop_and_save_rows(ctx)), {}),
     ],
     ids=["option", "no interrupt", "seen", "mark", "inside once"],
 )

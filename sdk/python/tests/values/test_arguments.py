@@ -368,9 +368,9 @@ def test_arguments_in_place_of_options_name_bind() -> None:
     def add(a: int, b: int) -> int:
         return a + b
 
-    mistaken: Any = {"a": 1, "b": 2}
-    for call in (JobClient().submit, Step, functools.partial(tracker.cron, expression="@daily")):
+    calls: list[Callable[..., Any]] = [JobClient().submit, Step, functools.partial(tracker.cron, expression="@daily")]
+    for call in calls:
         with pytest.raises(TypeError, match=r"option 'a'; to pass arguments, use raftsman.bind\(add, a=..., b=...\) in place of"):
-            call(add, **mistaken)
+            call(add, a=1, b=2)
     with pytest.raises(TypeError, match=r"option 'max_retrys'; did you mean 'max_retries'\?$"):
-        JobClient().submit(add, max_retrys=1)  # type: ignore[call-overload]
+        calls[0](add, max_retrys=1)
