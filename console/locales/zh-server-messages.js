@@ -87,6 +87,7 @@ export default {
   'limit.finished_kept': '已结束实例的保留时长',
   'limit.finished_runs_max': '每个节点组最多保留的已结束实例数，超出时先清理最早的',
   'limit.finished_bytes_max': '所有已结束实例的总大小上限，超出时先清理占用最多的节点组中最早的实例；0 表示不限制',
+  'limit.schedule_runs_min': '每个活动的定时任务不受时长和数量限制而保留的最近实例数（含日志末尾）；未设置时，若上述任一限制低于默认值则为 0',
   'limit.dead_kept': '重试耗尽队列中的实例在此时长内不受已结束实例保留策略的限制',
   'limit.dead_runs_max': '每个节点组的重试耗尽队列中，最多有多少个实例不受已结束实例保留策略的限制',
   'limit.offline_kept': '离线 TaskTracker 在列表中的保留时长',

@@ -17,7 +17,7 @@ pub(super) fn apply(change: &mut Change<'_>, raise: &RaiseLevel) -> Result<Reply
     }
     let rises = raise.to > change.feature_level();
     if raise.to >= HISTORY_BYTES && is_new_cluster(change)? {
-        change.set_limits(Limits::of_new_cluster());
+        change.set_limits(Limits::of_cluster_created_at(raise.to));
     }
     if change.feature_level() < COMPOSITION && raise.to >= COMPOSITION {
         control::revisit_all(change)?;

@@ -545,6 +545,7 @@ impl Indexes {
             | Key::Revision(..)
             | Key::RunSummary(_)
             | Key::LogAge(..)
+            | Key::Kept(_)
             | Key::GroupStats(..)
             | Key::TrackerStats(..)
             | Key::JobTrackerStats(..)

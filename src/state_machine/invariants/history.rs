@@ -10,12 +10,13 @@ use crate::schema::row::{FinalState, NodeEvent, NodeEventRow, NodeType};
 use crate::tables::state::Tables;
 
 /// The index of finished runs has one entry per history row, in the node group in which the run finished. An
-/// entry with the maximum run number stands for the end of the job itself.
+/// entry with the maximum run number stands for the end of the job itself. A kept run has no entry.
 pub(super) fn finished_index_mirrors_history(rows: &AllRows, violations: &mut Vec<Violation>) {
     let mut retained = BTreeMap::<NodeGroup, u64>::new();
     let mut expected = BTreeSet::new();
     for (run, row) in &rows.history {
-        if rows.jobs.contains_key(&run.job) || rows.deleted.contains_key(&run.job) {
+        let is_kept = rows.kept.get(run).is_some_and(|kept| kept.run_bytes > 0);
+        if !is_kept && (rows.jobs.contains_key(&run.job) || rows.deleted.contains_key(&run.job)) {
             expected.insert((row.ended, *run));
         }
     }
@@ -43,6 +44,28 @@ pub(super) fn finished_index_mirrors_history(rows: &AllRows, violations: &mut Ve
         let bytes = rows.finished_bytes.get(group).copied().unwrap_or_default();
         if row.extension.finished_bytes != bytes {
             violations.push(Violation::History("finished run", row.extension.finished_bytes, bytes));
+        }
+    }
+}
+
+/// The totals of the table of kept runs are correct, and its runs exist.
+pub(super) fn kept_runs_add_up(tables: &Tables, rows: &AllRows, violations: &mut Vec<Violation>) {
+    let (totals, kept) = (tables.meta().extension, &rows.kept);
+    for (name, stored, actual) in [
+        ("kept row", totals.kept_rows, kept.len() as u64),
+        ("kept run", totals.kept_run_bytes, kept.values().map(|row| row.run_bytes).sum()),
+        ("kept log", totals.kept_log_bytes, kept.values().map(|row| row.log_bytes).sum()),
+    ] {
+        if stored != actual {
+            violations.push(Violation::History(name, stored, actual));
+        }
+    }
+    for (run, row) in kept {
+        if row.is_empty() || row.run_bytes > 0 && !rows.history.contains_key(run) {
+            violations.push(Violation::Run(
+                *run,
+                "it is in the table of kept runs, but nothing of it is kept".into(),
+            ));
         }
     }
 }
@@ -87,13 +110,14 @@ pub(super) fn job_log_refers_to_existing_runs(rows: &AllRows, violations: &mut V
     }
 }
 
-/// The audit log has no gaps. Every stored job log line has a retention record. The counters of job log bytes
+/// The audit log has no gaps. Every stored job log line has a retention record or is kept. The counters of job log bytes
 /// and node events are correct. The events of each node alternate between connected and disconnected.
 pub(super) fn histories_add_up(tables: &Tables, rows: &AllRows, violations: &mut Vec<Violation>) {
     for (run, position) in rows.job_log.keys() {
         let at_most = rows.log_ages.range(..=(*position, *run)).rev();
         let age = at_most.into_iter().find(|((_, of), _)| of == run);
-        if age.is_none_or(|(_, age)| age.last < *position) {
+        let is_kept = rows.kept.get(run).is_some_and(|kept| *position < kept.log_end && kept.log_bytes > 0);
+        if !is_kept && age.is_none_or(|(_, age)| age.last < *position) {
             violations.push(Violation::Run(*run, format!("its log line {position} has no retention record")));
         }
     }

@@ -145,6 +145,7 @@ pub(super) fn check(tables: &Tables) -> Result<Vec<Violation>, BaseError> {
     gates::runs_match_their_gates(tables, &rows, &mut violations);
     gates::key_rows_belong_to_gates(tables, &rows, &mut violations);
     history::histories_add_up(tables, &rows, &mut violations);
+    history::kept_runs_add_up(tables, &rows, &mut violations);
     workflows::owned_trees_are_counted(tables, &rows, &mut violations);
     ids::ids_are_unique_and_applied(tables, &rows, &mut violations);
     monitoring::stats_rows_are_counted_and_aligned(tables, &rows, &mut violations);

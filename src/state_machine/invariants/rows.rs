@@ -14,6 +14,7 @@ use crate::schema::alarm::AlarmRow;
 use crate::schema::calendar::CalendarRow;
 use crate::schema::finished_index;
 use crate::schema::job_set::SetMemberRow;
+use crate::schema::kept_run::KeptRow;
 use crate::schema::key::Key;
 use crate::schema::revision::RevisionRow;
 use crate::schema::row::{
@@ -53,6 +54,7 @@ pub(super) struct AllRows {
     pub(super) node_events: BTreeMap<Position, NodeEventRow>,
     pub(super) audit: BTreeMap<u64, Timestamp>,
     pub(super) log_ages: BTreeMap<(Position, RunId), LogAgeRow>,
+    pub(super) kept: BTreeMap<RunId, KeptRow>,
     pub(super) stats: Vec<(Timestamp, Key)>,
     pub(super) sampled: BTreeMap<NodeGroup, GroupRow>,
     pub(super) alarms: BTreeMap<(AlarmRule, AlarmSubject), AlarmRow>,
@@ -133,6 +135,7 @@ impl AllRows {
             (Key::LogAge(position, run), Row::LogAge(row)) => {
                 self.log_ages.insert((position, run), row);
             }
+            (Key::Kept(run), Row::Kept(row)) => _ = self.kept.insert(run, row),
             (Key::Paused(group), Row::Paused(row)) => drop(self.paused.insert(group, *row)),
             (Key::Sampled(group), Row::Sampled(row)) => drop(self.sampled.insert(group, *row)),
             (key @ Key::GroupStats(minute, _), Row::GroupStats(_))

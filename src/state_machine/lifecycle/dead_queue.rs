@@ -1,6 +1,6 @@
 //! Moves dead runs into and out of the dead-run table, which protects them from the retention of finished runs.
 //!
-//! Every finished run is in exactly one of two tables: the dead-run table or the index of finished runs.
+//! Every finished run is in exactly one of three tables: the dead-run table, the index of finished runs, or the table of kept runs.
 
 use std::sync::Arc;
 

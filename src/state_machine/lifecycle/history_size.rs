@@ -14,7 +14,7 @@ const ROW_BYTES: usize = 128;
 const ATTEMPT_BYTES: usize = 48;
 
 /// Returns the size of a finished run. A one-shot job is retained as long as its run, so it counts too.
-pub(super) fn of_run(
+pub(crate) fn of_run(
     change: &Change<'_>,
     run: RunId,
     history: &HistoryRow,

@@ -11,7 +11,7 @@ pub(super) mod end;
 pub(super) mod feedback;
 pub(super) mod fixed_delay;
 pub(super) mod gates;
-mod history_size;
+pub(crate) mod history_size;
 pub(super) mod job_alarms;
 pub(super) mod manual_retry;
 pub(super) mod manual_run;

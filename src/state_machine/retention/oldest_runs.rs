@@ -23,7 +23,7 @@ impl Tables {
     pub fn excess_history_bytes(&self) -> u64 {
         match self.meta.limits.extension.finished_bytes_max {
             0 => 0,
-            bytes_max => self.retained_runs.bytes().saturating_sub(bytes_max),
+            bytes_max => self.history_bytes().saturating_sub(bytes_max),
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use raftsman_domain::extension::extension;
 use raftsman_domain::{
-    CalendarName, Millis, Position, Route, RunOverrides, SecretParams, ShiftProgress, Timestamp,
+    CalendarName, Millis, Position, Route, RunId, RunOverrides, SecretParams, ShiftProgress, Timestamp,
 };
 
 use super::alarm_delivery::{AlarmOccasion, DeliveryState, Incident, MergedOccasions};
@@ -202,6 +202,8 @@ extension! {
         [tag 2, level 7] dead_runs_max: u64 = 100_000,
         /// The maximum size of the finished runs of all node groups; 0 means unlimited. A new cluster starts with a limit.
         [tag 3, level 11] finished_bytes_max: u64 = 0,
+        /// The value that an operator has set. [`Limits::schedule_runs_min`](super::limits::Limits::schedule_runs_min) has the default.
+        [tag 75, level 18] schedule_runs_min: Option<u32> = None,
     }
 }
 
@@ -247,5 +249,13 @@ extension! {
         [tag 15, level 15] queued_alarms: u32 = 0,
         /// Continues `later_job_alarm_rows` for `signal_unread`.
         [tag 41, level 17] signal_alarm_rows: u32 = 0,
+        /// The number of rows in the table of kept runs.
+        [tag 75, level 18] kept_rows: u64 = 0,
+        /// The total size of their runs.
+        [tag 76, level 18] kept_run_bytes: u64 = 0,
+        /// The total size of their logs.
+        [tag 77, level 18] kept_log_bytes: u64 = 0,
+        /// The row of that table at which the next cleanup continues, unless it starts at the first.
+        [tag 78, level 18] kept_swept: Option<RunId> = None,
     }
 }

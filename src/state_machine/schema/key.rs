@@ -85,6 +85,8 @@ pub enum Key {
     Calendar(CalendarName),
     /// An earlier occasion of an alarm that some target may still need. A later occasion has a greater number.
     QueuedAlarm(AlarmRule, AlarmSubject, u64),
+    /// What is kept of a run beyond the limits on age and count. If that includes the run itself, it is not in [`Key::Finished`].
+    Kept(RunId),
 }
 
 /// The stored tag of each table.
@@ -132,6 +134,7 @@ pub(crate) mod tag {
     pub(crate) const GATE_KEY: u8 = 50;
     pub(crate) const CALENDAR: u8 = 51;
     pub(crate) const QUEUED_ALARM: u8 = 52;
+    pub(crate) const KEPT: u8 = 53;
 }
 
 /// The stored tag of each variant of [`TreePart`].
@@ -193,6 +196,7 @@ impl Key {
             Key::GateKey(_) => tag::GATE_KEY,
             Key::Calendar(_) => tag::CALENDAR,
             Key::QueuedAlarm(..) => tag::QUEUED_ALARM,
+            Key::Kept(_) => tag::KEPT,
         }
     }
 
@@ -219,7 +223,7 @@ impl Key {
                 name(out, group.as_str());
                 name(out, task.as_str());
             }
-            Key::Active(run) | Key::History(run) | Key::TreeOwner(run) => run_id(out, *run),
+            Key::Active(run) | Key::History(run) | Key::TreeOwner(run) | Key::Kept(run) => run_id(out, *run),
             Key::Finished(group, at, run) | Key::DeadRun(group, at, run) => {
                 name(out, group.as_str());
                 number(out, at.as_millis());
@@ -418,7 +422,12 @@ impl Key {
 
     /// An upper bound for all keys that this version knows.
     pub fn end() -> Key {
-        Key::queued_alarms().1
+        Key::kept_runs().1
+    }
+
+    /// Returns the half-open key range of all kept runs.
+    pub(crate) fn kept_runs() -> (Key, Key) {
+        (Key::Kept(RunId::default()), Key::Kept(RunId::of_whole(JobId(Position::MAX))))
     }
 
     /// A lower bound for the keys of gates, which are followed by those of gate keys and calendars.
@@ -579,6 +588,7 @@ impl Key {
                 Key::TrackerLabels(NodeGroup::new(rest.name()?).ok()?, Identity::new(rest.name()?).ok()?)
             }
             tag::TREE_OWNER => Key::TreeOwner(rest.run_id()?),
+            tag::KEPT => Key::Kept(rest.run_id()?),
             tag::UNUSED_TREE => Key::UnusedTree(TreeId(rest.position()?)),
             tag::TREE => Key::Tree(TreeId(rest.position()?), rest.tree_part()?),
             tag::GATE => Key::Gate(NodeGroup::new(rest.name()?).ok()?, GateName::new(rest.name()?).ok()?),
@@ -814,6 +824,7 @@ mod tests {
             (any_name(), any_name())
                 .prop_map(|(g, i)| Key::TrackerLabels(NodeGroup::new(g).unwrap(), Identity::new(i).unwrap())),
             any_run().prop_map(Key::TreeOwner),
+            any_run().prop_map(Key::Kept),
             any::<u64>().prop_map(|id| Key::UnusedTree(TreeId(Position::from_u64(id)))),
             any_tree_key(),
             (any_rule(), "[ab]{1,2}", 255..257u64).prop_map(|(rule, s, n)| Key::QueuedAlarm(

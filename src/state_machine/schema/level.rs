@@ -166,6 +166,8 @@ pub enum Rule {
     FailuresGroupByOrigin,
     /// Retention keeps the latest runs of each active schedule, and the end of their logs and of the logs of open failures.
     SchedulesKeepLatestRuns,
+    /// A new cluster stores 1 MiB of log output for each execution.
+    NewClustersKeepLongerLogs,
 }
 
 impl Rule {

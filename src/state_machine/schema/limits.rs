@@ -9,7 +9,7 @@ use raftsman_domain::{FieldError, Millis};
 use serde::{Deserialize, Serialize};
 
 use super::extension::LimitsExtension;
-use super::level;
+use super::level::{self, Rule};
 use crate::threshold::Threshold;
 
 /// The maximum number of runs that become ready in one log entry. 100,000 runs that are due in the same
@@ -54,6 +54,11 @@ pub const PURGE_MAX: usize = 16 * EXPIRE_MAX;
 /// The minimum number of adjacent rows for a range deletion; fewer rows are deleted individually. It is small
 /// in tests so that they use ranges often.
 pub(crate) const RANGE_DELETE_ROWS_MIN: Threshold = Threshold { normal: 32, small: 2 };
+
+/// The default of `schedule_runs_min`.
+const SCHEDULE_RUNS_MIN: u32 = 20;
+/// The maximum size of the end of a log that is kept beyond the limits of the job log, including the overhead per line.
+pub const KEPT_LOG_BYTES_MAX: u64 = 16 << 10;
 
 /// The maximum number of feedback items in one command.
 pub const FEEDBACK_BATCH_MAX: usize = 1024;
@@ -385,6 +390,16 @@ pub const FIELDS: &[LimitField] = &[
         get: |limits| limits.extension.finished_bytes_max,
         set: |limits, value| limits.extension.finished_bytes_max = value,
     },
+    LimitField {
+        name: "schedule_runs_min",
+        unit: LimitUnit::Count,
+        description: "number of latest runs that each active schedule keeps, with the end of their logs, beyond \
+         the limits on age and count; until it is set, it is 0 if one of those limits is below its default",
+        get: Limits::schedule_runs_min,
+        set: |limits, value| {
+            limits.extension.schedule_runs_min = Some(u32::try_from(value).unwrap_or(u32::MAX))
+        },
+    },
 ];
 
 impl LimitField {
@@ -400,11 +415,34 @@ impl LimitField {
 }
 
 impl Limits {
-    /// The limits of a cluster that is created today. An upgraded one has no size limit for finished runs until its operator sets one,
-    /// because the upgrade would otherwise delete history.
+    /// The limits of a cluster that is created today. An upgraded one keeps its limits until its operator changes them, because a
+    /// size limit for finished runs, or longer logs under the same total size, would delete history.
     pub fn of_new_cluster() -> Limits {
-        let extension = LimitsExtension { finished_bytes_max: 4 << 30, ..LimitsExtension::default() };
-        Limits { extension, ..Limits::default() }
+        Limits::of_cluster_created_at(level::NEWEST)
+    }
+
+    /// The limits of a cluster that is created at this feature level.
+    pub(crate) fn of_cluster_created_at(feature_level: u32) -> Limits {
+        let mut limits = Limits::default();
+        if feature_level >= level::HISTORY_BYTES {
+            limits.extension.finished_bytes_max = 4 << 30;
+        }
+        if Rule::NewClustersKeepLongerLogs.applies_at(feature_level) {
+            limits.biz_log_bytes_max = 1 << 20;
+        }
+        limits
+    }
+
+    /// How many of its latest runs each active schedule keeps. An operator who has lowered a limit on age or count may have to
+    /// delete that data, so the default is then 0.
+    pub fn schedule_runs_min(&self) -> u64 {
+        let default = Limits::default();
+        let is_lowered = self.finished_kept < default.finished_kept
+            || self.finished_runs_max < default.finished_runs_max
+            || self.job_log_kept < default.job_log_kept
+            || self.extension.dead_kept < default.extension.dead_kept
+            || self.extension.dead_runs_max < default.extension.dead_runs_max;
+        self.extension.schedule_runs_min.unwrap_or(if is_lowered { 0 } else { SCHEDULE_RUNS_MIN }).into()
     }
 
     /// Validates the limits. The error texts can become part of a stored reply, so they must not change.
@@ -425,6 +463,9 @@ impl Limits {
         if self.feedback_tries_max > 1000 {
             let problem = format!("is {}; at most 1000", self.feedback_tries_max);
             errors.push(FieldError::new("feedback_tries_max", problem));
+        }
+        if let Some(runs) = self.extension.schedule_runs_min.filter(|runs| *runs > 1000) {
+            errors.push(FieldError::new("schedule_runs_min", format!("is {runs}; at most 1000")));
         }
         for (field, span) in [("request_window", self.request_window), ("client_kept", self.client_kept)] {
             if span < Millis::from_secs(60) {
@@ -517,11 +558,14 @@ mod tests {
         let shown = format!("{changed:?}").replace("extension: ", "");
         for (position, field) in FIELDS.iter().enumerate() {
             assert!(shown.contains(&format!("{}: ", field.name)), "{} is missing from {shown}", field.name);
-            let mut limits = Limits::default();
+            // Unless it is set, this limit depends on the others.
+            let mut before = Limits::default();
+            before.extension.schedule_runs_min = Some(1);
+            let mut limits = before;
             field.set(&mut limits, 1000 + position as u64);
             assert_eq!(field.get(&limits), 1000 + position as u64, "{}", field.name);
             let others = FIELDS.iter().filter(|other| other.name != field.name);
-            others.for_each(|other| assert_eq!(other.get(&limits), other.get(&Limits::default())));
+            others.for_each(|other| assert_eq!(other.get(&limits), other.get(&before)));
         }
         assert_eq!(shown.matches(": ").count(), FIELDS.len(), "a limit is missing from FIELDS: {shown}");
     }

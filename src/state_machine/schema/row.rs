@@ -23,6 +23,7 @@ use super::extension::{
 use super::finished_index::FinishedRow;
 use super::gate::{GateKeyRow, GateRow};
 use super::job_set::{AppliedJob, SetMemberRow};
+use super::kept_run::KeptRow;
 use super::limits::{AddedLimits, Limits};
 use super::reply::{CancelReply, OperationReply, Rejection, SubmitReply, UpdateReply};
 use super::revision::RevisionRow;
@@ -102,6 +103,7 @@ pub enum Row {
     Checkpoint(Arc<CheckpointRow>),
     Signal(Arc<SignalRow>),
     Receiver,
+    Kept(KeptRow),
 }
 
 const _: () = assert!(size_of::<Row>() <= 40, "a row must stay small because it is moved often");

@@ -157,6 +157,7 @@ fn table_name(table: u8) -> String {
         tag::GATE_KEY => "gate_keys",
         tag::CALENDAR => "calendars",
         tag::QUEUED_ALARM => "queued_alarms",
+        tag::KEPT => "kept_runs",
         other => return format!("table_{other}"),
     }
     .to_owned()

@@ -1,7 +1,7 @@
 //! The stored lines of the job log: output of user code, and events that no other row records. All lines are
 //! written and deleted through this module, so that it can track their total size and find the oldest ones.
 
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 
 use raftsman_domain::{JobId, Position, RunId, Timestamp};
 
@@ -118,12 +118,14 @@ fn first_record(tables: &Tables) -> Result<Position, BaseError> {
 }
 
 /// Purges the oldest lines until none is older than `oldest_retained` and the rest fit in `bytes_max`.
-/// Returns false if it used up `budget` row deletions.
+/// Returns false if it used up `budget` row deletions. `purge_lines` handles the lines of one retention record, and returns how
+/// much of the remaining budget it has used.
 pub(crate) fn purge_old(
     change: &mut Change<'_>,
     oldest_retained: Timestamp,
     bytes_max: u64,
     mut budget: usize,
+    mut purge_lines: impl FnMut(&mut Change<'_>, RunId, Range<Position>, usize) -> Result<usize, BaseError>,
 ) -> Result<bool, BaseError> {
     let (from, to) = (Key::LogAge(first_record(change.tables_before())?, RunId::default()), END_OF_RECORDS);
     // Fast path: this runs many times per second while runs are being purged, and the oldest line usually
@@ -138,7 +140,7 @@ pub(crate) fn purge_old(
             return Ok(true);
         }
         let end = Position::from_u64(row.last.as_u64().saturating_add(1));
-        budget -= purge(change, *run, *first, end, budget)?;
+        budget -= purge_lines(change, *run, *first..end, budget)?;
         if budget == 0 {
             return Ok(false);
         }

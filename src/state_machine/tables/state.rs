@@ -137,7 +137,7 @@ impl Tables {
 
     /// The size of all finished runs that counts towards `finished_bytes_max`.
     pub fn history_bytes(&self) -> u64 {
-        self.retained_runs.bytes()
+        self.retained_runs.bytes() + self.meta.extension.kept_run_bytes
     }
 
     /// The number of finished runs of all node groups, including dead runs.

@@ -341,6 +341,7 @@ fn payload_bytes(row: &Row) -> usize {
         | Row::Deleted(_)
         | Row::NodeEvent(_)
         | Row::LogAge(_)
+        | Row::Kept(_)
         | Row::Paused(_)
         | Row::Sampled(_)
         | Row::GroupStats(_)

@@ -16,6 +16,7 @@ mod helpers;
 mod io_budget;
 mod job_alarms;
 mod job_sets;
+mod kept_runs;
 mod listing;
 mod manual_runs;
 mod model;

@@ -314,7 +314,9 @@ fn signer_and_reason(command: &Command) -> (&str, &str) {
 }
 
 fn changed(old: &Limits, new: &Limits) -> Vec<AuditedLimitChange> {
-    let set = FIELDS.iter().filter(|field| field.get(old) != field.get(new));
+    // The default of this limit follows other limits. Only setting it is a change, as releases without it require.
+    let is_default = |name| name == "schedule_runs_min" && new.extension.schedule_runs_min.is_none();
+    let set = FIELDS.iter().filter(|field| field.get(old) != field.get(new) && !is_default(field.name));
     set.map(|field| AuditedLimitChange { name: field.name.into(), from: field.get(old), to: field.get(new) })
         .collect()
 }

@@ -21,7 +21,7 @@ use crate::tables::secondary_index::{FinalStateKind, IdSet};
 
 /// Builds a key of a table that orders finished runs by end time.
 type KeyBuilder = fn(NodeGroup, Timestamp, RunId) -> Key;
-/// Every finished run is in exactly one of these tables, and has the same cursor in either.
+/// A finished run has the same cursor in either table. One that only `schedule_runs_min` keeps is in neither, and is listed with its job.
 const TABLES: [KeyBuilder; 2] = [Key::Finished, Key::DeadRun];
 
 type Cursors<'a> = Box<dyn Iterator<Item = Result<EndCursor, BaseError>> + 'a>;

@@ -3,7 +3,7 @@
 
 use raftsman_domain::{NodeGroup, RunId, Timestamp};
 
-use super::{RunPurge, range_deletes, run_lines};
+use super::{RunPurge, kept_runs, range_deletes, run_lines};
 use crate::schema::effect::Effect;
 use crate::schema::finished_index::FinishedBatch;
 use crate::schema::key::Key;
@@ -28,12 +28,15 @@ pub(super) fn purge(change: &mut Change<'_>) -> Result<(), BaseError> {
         }
     }
     runs.sort_unstable();
+    let is_full = runs.len() == EXPIRE_RANGE_RUNS_MAX;
+    let latest = kept_runs::take_latest(change, &mut runs)?;
     let jobs_with_lines = run_lines::purge(change, &runs)?;
-    if jobs_with_lines.is_none() || runs.len() == EXPIRE_RANGE_RUNS_MAX {
+    if jobs_with_lines.is_none() || is_full {
         change.effect(Effect::MoreToExpire);
     }
     let Some(jobs_with_lines) = jobs_with_lines else { return Ok(()) };
     let bytes = groups.into_iter().map(|oldest| oldest.purge(change)).sum::<Result<u64, _>>()?;
+    kept_runs::keep(change, &latest)?;
     let (end_markers, finished): (Vec<RunId>, _) = runs.iter().partition(|run| run.is_whole());
     let mut others = range_deletes::purge_jobs(change, finished, Some(&jobs_with_lines))?;
     others.extend(end_markers);

@@ -9,6 +9,7 @@ mod audit_records;
 mod batch_purge;
 mod dead_runs;
 mod deleted_job_runs;
+mod kept_runs;
 mod planned_purge;
 mod range_deletes;
 mod run_lines;
@@ -34,6 +35,7 @@ use crate::tables::base_store::BaseError;
 use crate::tables::job_log;
 use crate::tables::transaction::Change;
 use deleted_job_runs::IndexRemovals;
+use kept_runs::log_end::LogEnds;
 
 pub(crate) fn apply(change: &mut Change<'_>, plan: Option<&Purge>) -> Result<Reply, BaseError> {
     match plan {
@@ -51,6 +53,7 @@ pub(crate) fn apply(change: &mut Change<'_>, plan: Option<&Purge>) -> Result<Rep
     unused_trees::purge(change)?;
     dead_runs::release_excess(change)?;
     purge_logs(change)?;
+    kept_runs::sweep::purge(change)?;
     purge_request_ids(change)?;
     purge_client_sessions(change)?;
     purge_offline_trackers(change)?;
@@ -66,7 +69,14 @@ pub(crate) fn apply(change: &mut Change<'_>, plan: Option<&Purge>) -> Result<Rep
 fn purge_logs(change: &mut Change<'_>) -> Result<(), BaseError> {
     let limits = *change.limits();
     let oldest = change.now() - limits.job_log_kept;
-    let lines = job_log::purge_old(change, oldest, limits.job_log_bytes_max, EXPIRE_MAX)?;
+    let mut ends = LogEnds::default();
+    let lines = job_log::purge_old(
+        change,
+        oldest,
+        limits.job_log_bytes_max,
+        EXPIRE_MAX,
+        |change, run, lines, budget| ends.purge(change, run, lines, budget),
+    )?;
     let oldest = change.now() - limits.node_events_kept;
     let events = node_history::purge_old(change, oldest, limits.node_events_max, EXPIRE_MAX)?;
     let oldest = change.now() - limits.audit_kept;
@@ -221,13 +231,19 @@ impl RunPurge {
             {
                 return Ok(false);
             }
-            let ended_in = match dead_queue::remove(change, *run, ended.ended)? {
-                Some(group) => group,
-                None => self.index_removals.remove(change, (*run, ended.ended), group)?,
+            // A kept run no longer counts in any node group.
+            let ended_in = if kept_runs::remove(change, *run)? {
+                None
+            } else if let Some(group) = dead_queue::remove(change, *run, ended.ended)? {
+                Some(group)
+            } else {
+                Some(self.index_removals.remove(change, (*run, ended.ended), group)?)
             };
             change.release_tree_of(*run)?;
             change.delete(key)?;
-            change.count(&ended_in, |row| row.retained -= 1)?;
+            if let Some(group) = ended_in {
+                change.count(&group, |row| row.retained -= 1)?;
+            }
         }
         let job_entry = RunId::of_whole(job);
         self.budget -= job_log::purge(change, job_entry, Position::MIN, Position::MAX, self.budget)?;

@@ -9,7 +9,7 @@
 use raftsman_domain::{JobId, NodeGroup, Position, RunId, TaskId, Timestamp};
 
 use super::batch_purge::OldestRuns;
-use super::{RunPurge, range_deletes};
+use super::{RunPurge, kept_runs, range_deletes};
 use crate::lifecycle::active;
 use crate::schema::command::{JobIdRange, Purge, PurgedTaskKeys};
 use crate::schema::effect::Effect;
@@ -39,6 +39,8 @@ pub(super) fn purge(change: &mut Change<'_>, plan: &Purge) -> Result<bool, BaseE
         groups.push(oldest);
     }
     runs.sort_unstable();
+    let is_full = runs.len() == PURGE_MAX;
+    let latest = kept_runs::take_latest(change, &mut runs)?;
     let Some((single_runs, others)) =
         partition_runs(plan, &runs).filter(|(_, others)| others.len() <= EXPIRE_MAX)
     else {
@@ -58,6 +60,7 @@ pub(super) fn purge(change: &mut Change<'_>, plan: &Purge) -> Result<bool, BaseE
         job_log::purge(change, run, Position::MIN, Position::MAX, EXPIRE_MAX)?;
     }
     let bytes = groups.into_iter().map(|oldest| oldest.purge(change)).sum::<Result<u64, _>>()?;
+    kept_runs::keep(change, &latest)?;
     RunPurge::new().purge_individually(change, others, |_| have_lines)?;
     plan.jobs.iter().zip(single_runs).try_for_each(|(range, runs)| purge_jobs(change, range, runs))?;
     for free in &plan.tasks {
@@ -67,7 +70,7 @@ pub(super) fn purge(change: &mut Change<'_>, plan: &Purge) -> Result<bool, BaseE
     }
     task_keys.into_iter().try_for_each(|key| change.delete(key))?;
     range_deletes::cover_large_rows(change, &runs, bytes)?;
-    if runs.len() == PURGE_MAX {
+    if is_full {
         change.effect(Effect::MoreToExpire);
     }
     Ok(true)

@@ -32,6 +32,7 @@ use crate::schema::effect::Effect;
 use crate::schema::extension::MetaExtension;
 use crate::schema::gate::{GateKeyRow, GateRow};
 use crate::schema::job_set::SetMemberRow;
+use crate::schema::kept_run::KeptRow;
 use crate::schema::key::Key;
 use crate::schema::limits::{JOB_LINES_MAX, Limits};
 use crate::schema::revision::RevisionRow;
@@ -363,6 +364,7 @@ impl Change<'_> {
     table!(Arc<ActiveRun> as Active, get active_run(run: RunId) by Key::Active(run));
     table!(Arc<PeriodicRow> as Periodic, get periodic(job: JobId) by Key::Periodic(job));
     table!(Arc<HistoryRow> as History, get history_row(run: RunId) by Key::History(run));
+    table!(KeptRow as Kept, get kept_row(run: RunId) by Key::Kept(run));
     table!(Arc<TrackerRow> as Tracker, get tracker(group: &NodeGroup, identity: &Identity) by Key::Tracker(group.clone(), identity.clone()));
     table!(Box<GroupRow> as Group, get group_row(group: &NodeGroup) by Key::Group(group.clone()));
     table!(Box<GroupRow> as Sampled, get sampled(group: &NodeGroup) by Key::Sampled(group.clone()));

@@ -19,7 +19,10 @@ fn rows_have_their_released_bytes() {
             extension: GroupExtension { finished_bytes: 900, ..GroupExtension::default() },
             ..GroupRow::default()
         })),
-        Row::Meta(Box::new(MetaRow { limits: Limits::of_new_cluster(), ..MetaRow::default() })),
+        Row::Meta(Box::new(MetaRow {
+            limits: Limits::of_cluster_created_at(HISTORY_BYTES),
+            ..MetaRow::default()
+        })),
     ];
     let hex = |row: Row| {
         assert_eq!(decode_row(encode_row(&row)).as_ref(), Ok(&row));
