@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func panicInLibrary(count int) string { return strings.Repeat("x", count) }
+func panicInLibrary(count int) { new(strings.Builder).Grow(count) }
 
 func panicInRuntime(index int) int { return []int{}[index] }
 

@@ -1,6 +1,7 @@
 package com.example.origin;
 
 import java.io.IOException;
+import java.io.PipedInputStream;
 import java.lang.reflect.Proxy;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
@@ -23,7 +24,7 @@ public final class Orders {
     }
 
     public static void fetch() throws IOException {
-        throw new IOException("unreachable");
+        new PipedInputStream().read();
     }
 
     public static void fetchThroughProxyAndReflection() {

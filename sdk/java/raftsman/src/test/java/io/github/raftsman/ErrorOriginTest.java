@@ -38,7 +38,7 @@ class ErrorOriginTest {
     void originIsTheInnermostFrameOfTheApplication() {
         assertEquals(
                 "{type=java.lang.NumberFormatException, file=com/example/origin/Orders.java, function=Orders.parse,"
-                        + " line=13}",
+                        + " line=14}",
                 originOf(Orders::parse).toString());
         assertEquals("Orders.parseInLambda", originOf(Orders::parseInLambda).get("function"));
     }
