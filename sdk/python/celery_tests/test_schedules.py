@@ -10,6 +10,7 @@ from celery.beat import BeatLazyFunc
 from celery.schedules import crontab, schedule
 
 from python_kit import wait_until
+from raftsman import TaskTracker
 from raftsman.celery._beat._entries import NotExpressible, definition
 from raftsman.celery._cluster import cluster_at
 from shop import add, early
@@ -78,6 +79,22 @@ def test_a_purge_ends_the_backlog_of_a_schedule(site):
     assert queued <= ended and purged == len(ended)
     wait_until(lambda: runs()[-1]["state"] == "READY", "the schedule continues")
     assert "NOT_SUSPENDED" not in site.cluster.command("job", "resume", site.job("paused")["job_id"], "-o", "json")
+
+
+def test_a_purge_ends_a_requeued_occurrence(site):
+    site.configure(TICK.replace("1}", "3600.5}"))
+    site.celery("raftsman", "sync")
+    tracker = TaskTracker(f"{site.prefix}.celery", access=cluster_at(site.url).access)
+
+    @tracker.job()
+    def requeue(ctx):
+        wait_until(lambda: ctx.draining)
+        ctx.snooze(0)
+
+    with tracker:
+        wait_until(lambda: site.count("executing"))
+    wait_until(lambda: site.count("ready"))
+    assert (site.app.control.purge(), site.count("ready"), site.job("tick")["state"]) == (1, 0, "WAITING")
 
 
 @pytest.mark.quick

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import sys
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Callable
 
 import pytest
@@ -184,8 +185,9 @@ def test_a_write_that_is_retried_after_the_stop_does_not_count_as_seeing_it(monk
         (lambda ctx: save_rows(ctx) if ctx.cancelled else None, {"cancelled": True}),
         (mark_and_save_rows, {}),
         (lambda ctx: ctx.once("batch", lambda: stop_and_save_rows(ctx)), {}),
+        (lambda ctx: ctx.once("batch", lambda: ThreadPoolExecutor(1).submit(stop_and_save_rows, ctx).result()), {}),
     ],
-    ids=["option", "no interrupt", "seen", "mark", "inside once"],
+    ids=["option", "no interrupt", "seen", "mark", "inside once", "in a thread of a once"],
 )
 def test_save_does_not_raise_in_an_exempt_job(job: Callable[..., Any], options: dict[str, Any]) -> None:
     finished = run(job, **options)

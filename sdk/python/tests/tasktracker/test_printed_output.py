@@ -129,6 +129,22 @@ def test_a_thread_that_serves_several_jobs_belongs_to_none() -> None:
         requests.put("")
 
 
+def test_a_library_can_also_wrap_the_threads(monkeypatch: pytest.MonkeyPatch) -> None:
+    def start_traced(thread: Any) -> None:
+        function = getattr(thread.run, "__func__", thread.run)
+        thread.run = lambda: function(thread)
+        start(thread)
+
+    def job() -> None:
+        thread = threading.Thread(target=print, args=("traced",))
+        thread.start()
+        thread.join()
+
+    start = threading.Thread.start
+    monkeypatch.setattr(threading.Thread, "start", start_traced)
+    assert logged(job) == [("INFO", "traced")]
+
+
 def test_a_child_process_captures_its_jobs(tmp_path: Path) -> None:
     (tmp_path / "shop.py").write_text(
         'import raftsman\ntracker = raftsman.TaskTracker(pool="processes", concurrency=1, capture_print=True)\n'

@@ -28,7 +28,7 @@ from .._support import _signal_choice
 from .._support._open_calls import TICK, Wait, pause_while
 from .._support._uninterrupted import finish_and_return, raise_postponed_cancellation
 from .._support._wait_order import HEAD_START, IDLE_WARNING, RACE_ADVICE, WaitOrder
-from ..context import Failed, JobContext, Parked, SignalTimeout, Stopped
+from ..context import Failed, JobContext, Parked, SignalTimeout, Stopped, current_job
 from ..errors import Rejected, UnreadableValue
 from . import _django
 from ._job_function import result_type
@@ -124,8 +124,10 @@ class Checkpoints:
         job = self._job
         if not job._stop.is_set() or job._stop_observed or not job._is_interruptible or self.is_at_most_once:
             return
-        # An exception here would repeat the work of the `once`, or roll back rows that the cursor counts.
-        if _enclosing_once.get() not in self.onces and not _django.open_transactions():
+        # A thread without the job's context may have been started by any `once` that is running.
+        is_inside_once = _enclosing_once.get() in self.onces if current_job() else bool(self.onces)
+        # An exception would repeat the work of the `once`, or roll back rows that the cursor counts.
+        if not is_inside_once and not _django.open_transactions():
             self._check_is_not_stopped()
 
     def load(self, name: str, returns: Any) -> Any:

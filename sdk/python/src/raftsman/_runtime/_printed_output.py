@@ -14,6 +14,7 @@ import logging
 import os
 import sys
 import threading
+import types
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Callable, TextIO
@@ -118,13 +119,14 @@ def _start_with_output(start: Callable[[threading.Thread], None]) -> Callable[[t
     @functools.wraps(start)
     def start_thread(thread: threading.Thread) -> None:
         if (output := destination.get()) and thread.ident is None:
-            vars(thread)["run"] = functools.partial(_run_thread, thread, thread.run, output)
+            # It must be a method, because tracing libraries such as Sentry's call its function with the thread.
+            vars(thread)["run"] = types.MethodType(functools.partial(_run_thread, thread.run, output), thread)
         start(thread)
 
     return start_thread
 
 
-def _run_thread(thread: threading.Thread, run: Callable[[], None], output: PrintedOutput) -> None:
+def _run_thread(run: Callable[[], None], output: PrintedOutput, thread: threading.Thread) -> None:
     vars(thread).pop("run", None)  # The reference cycle would keep the thread's object alive.
     held = PrintedOutput(JobLogBuffer(lambda: None, output.log_buffer.bytes_max))
     destination.set(held)
