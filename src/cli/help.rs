@@ -45,6 +45,7 @@ const PAGES: &[Page] = pages! {
     "gates" "guides/gates" "concurrency, order and rate limits by key; debounce"
     "guarantees" "reference/guarantees" "delivery and durability guarantees, and their limits"
     "identity-providers" "operations/single-sign-on" + "reference/access" "single sign-on with Keycloak, Microsoft Entra ID and Google"
+    "job-fields" "reference/job-fields" "every field of a job file, with an example"
     "job-files" "guides/job-files" + "reference/job-files" "schedules in YAML or JSON files: apply, diff and export"
     "jobs" "guides/jobs" + "reference/jobs" "submitting, scheduling and stopping jobs; missed runs; size limits"
     "limits" "operations/limits" "retention, rate limits and backpressure"

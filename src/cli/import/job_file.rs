@@ -10,7 +10,7 @@ use raftsman_protocol::{pb, read_timestamp};
 
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::output::{print_stderr, warn};
-use super::super::job_files::{FileFormat, write_jobs};
+use super::super::job_files::{FileFormat, Form, Style, write_jobs};
 use super::report::{JobOutcome, Report};
 
 // The flags for a job file. A doc comment would replace the help of the commands.
@@ -23,6 +23,9 @@ pub(super) struct JobFileFlags {
     /// Replace the job file if it exists
     #[arg(long, requires = "to_file")]
     overwrite: bool,
+    /// Write the job file in the short form (name, cron, command and so on) wherever that gives the same job
+    #[arg(long, requires = "to_file")]
+    short: bool,
 }
 
 impl JobFileFlags {
@@ -55,7 +58,9 @@ impl JobFileFlags {
         if definitions.is_empty() {
             warn(format!("{} was not written, because there is no job for it", path.display()));
         } else {
-            self.create(path, &write_jobs(&definitions, None, FileFormat::of_path(path)))?;
+            let form = if self.short { Form::Short } else { Form::Long };
+            let style = Style { format: FileFormat::of_path(path), form };
+            self.create(path, &write_jobs(&definitions, None, style))?;
             print_stderr(format!(
                 "job file written; review it, then run `raftsman apply -f {}`",
                 path.display()

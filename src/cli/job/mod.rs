@@ -33,7 +33,7 @@ mod step_tree;
 pub(crate) mod step_warnings;
 mod step_watch;
 mod steps;
-mod submit;
+pub(crate) mod submit;
 mod suspend;
 mod target;
 mod terminate;

@@ -9,12 +9,13 @@ use prost_reflect::{
 };
 use raftsman_protocol::json::{
     BASE64, PROTOCOL, SECRET_PARAMS_FIELD, WellKnownType, base64_target, conflicting_oneof_field,
-    entry_value, excerpt, from_base64, from_text, unknown_field_problem,
+    entry_value, excerpt, from_base64, from_text,
 };
 use raftsman_protocol::pb;
 use raftsman_protocol::workflow::TOLERATE_ALL;
 use serde::de::IgnoredAny;
 
+use super::fields::unknown_key_problem;
 use super::secrets::Secret;
 use super::tree::{Content, Entry, Node, Position, Problem};
 
@@ -110,7 +111,12 @@ impl Findings {
                 true => "{}".to_owned(),
                 false => format!("a mapping with fields such as {}", names.join(", ")),
             };
-            return self.reject(path, node.at, node.is_not(&expected));
+            let advice = match descriptor.name() {
+                "RetryPolicy" => ", or a number in `retries`",
+                "RepeatSchedule" => ", or an interval in `every`",
+                _ => "",
+            };
+            return self.reject(path, node.at, node.is_not(&expected) + advice);
         };
         let mut message = DynamicMessage::new(descriptor);
         for entry in entries {
@@ -145,12 +151,12 @@ impl Findings {
         }
         let descriptor = message.descriptor();
         let Some(field) = descriptor.get_field_by_name(&entry.key) else {
-            return self.reject(path, entry.at, unknown_field_problem(&descriptor, &entry.key));
+            return self.reject(path, entry.at, unknown_key_problem(&descriptor, &entry.key));
         };
         if matches!(field.kind(), Kind::Bytes) && uses_companion(parent, &entry.key) {
             return None;
         }
-        let (field, value) = match short_form(&field, &entry.value) {
+        let (field, value) = match abbreviation(&field, &entry.value) {
             Some(expanded) => expanded,
             None => (field.clone(), self.field(&field, path, &entry.value)?),
         };
@@ -226,7 +232,7 @@ fn uses_companion(parent: &Node, name: &str) -> bool {
 }
 
 /// Expands `shards: auto`, `tolerate: all`, `shift: +4`, and `after` with one name instead of a list.
-fn short_form(field: &FieldDescriptor, node: &Node) -> Option<(FieldDescriptor, Value)> {
+fn abbreviation(field: &FieldDescriptor, node: &Node) -> Option<(FieldDescriptor, Value)> {
     match (field.name(), node.text().filter(|_| !node.is_null())?) {
         ("shards", AUTO) => {
             Some((field.parent_message().get_field_by_name("auto_shards")?, Value::Bool(true)))
@@ -242,7 +248,7 @@ fn short_form(field: &FieldDescriptor, node: &Node) -> Option<(FieldDescriptor, 
     }
 }
 
-fn scalar(kind: &Kind, node: &Node) -> Result<Value, String> {
+pub(super) fn scalar(kind: &Kind, node: &Node) -> Result<Value, String> {
     let Some(text) = node.text() else {
         if !matches!(kind, Kind::Bytes) {
             return Err(node.is_not("a single value"));

@@ -14,7 +14,7 @@ use super::plan::{self, COMPOSITION_LEVEL, count};
 use super::resource_plan::Stored;
 use super::resources::{self, Resource, ResourceId};
 use super::write::write_set;
-use super::{FileFormat, SET_DEFAULT, write_jobs};
+use super::{FileFormat, Form, SET_DEFAULT, Style, write_jobs};
 use crate::GlobalOptions;
 use crate::common::failure::{CommandResult, Failure};
 use crate::common::output::{Format, print_stderr, warn, write_raw};
@@ -29,7 +29,7 @@ const CONCURRENT_READS: usize = 32;
 /// without values. Jobs of different sets are written as separate documents, with the gates and calendars of each set.
 ///
 /// Examples:
-///   raftsman job export -g reports
+///   raftsman job export -g reports --short
 ///   raftsman job export --owner data-team --file data-team.json
 #[derive(Debug, Default, clap::Args)]
 #[command(verbatim_doc_comment)]
@@ -61,6 +61,9 @@ pub(crate) struct ExportArgs {
     /// File format. Default: json for a .json file or with -o json, otherwise yaml
     #[arg(long, value_enum, ignore_case = true)]
     format: Option<FileFormat>,
+    /// Write the short form (name, cron, command and so on) wherever that gives the same job
+    #[arg(long)]
+    short: bool,
 }
 
 impl ExportArgs {
@@ -206,8 +209,9 @@ impl ExportArgs {
         if sets.is_empty() {
             return Ok((write_jobs(&[], None, format), warnings));
         }
+        let style = Style { format, form: if self.short { Form::Short } else { Form::Long } };
         let documents = sets.into_iter().map(|(set, it)| {
-            write_set(&Vec::from_iter(it.jobs.into_values()), &it.resources, set.as_deref(), format)
+            write_set(&Vec::from_iter(it.jobs.into_values()), &it.resources, set.as_deref(), style)
         });
         Ok((
             documents.collect::<Vec<_>>().join(if format == FileFormat::Yaml { "---\n" } else { "" }),

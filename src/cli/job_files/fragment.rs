@@ -10,8 +10,9 @@ use raftsman_protocol::{parse_job, pb};
 
 use super::convert::{Findings, to_job};
 use super::documents::{misread_payload, only_document, untyped_payload};
-use super::read::{place, read_sources};
+use super::read::{payloads_without_kind, place, read_sources};
 use super::secrets::Secret;
+use super::short_form::{Expansion, SecretSource};
 use super::source::{self, Source};
 use super::tree::{Budget, Content, EXPANSION_BYTES_MAX, Entry, Node, Position, Problem};
 use super::variables::{VariableFlags, Variables};
@@ -57,7 +58,7 @@ pub(super) fn read_job(source: &Source, variables: &mut Variables) -> Result<pb:
     let (mut job, secrets) = if document.entry("jobs").is_some() {
         let files = read_sources(std::slice::from_ref(source), None, Budget(EXPANSION_BYTES_MAX), variables);
         let files = files.map_err(|errors| errors.join("\n"))?;
-        files.payload_warning.iter().for_each(warn);
+        files.payload_warning.iter().chain(&files.default_warnings).for_each(warn);
         if files.needs_apply() {
             let text =
                 "a submit cannot apply gates, calendars, renamed_from or suspended; use `raftsman apply`";
@@ -92,7 +93,8 @@ pub(super) fn read_job(source: &Source, variables: &mut Variables) -> Result<pb:
 }
 
 fn bare_job(document: &Node) -> Result<(pb::Job, Vec<Secret>), Vec<Problem>> {
-    let (job, secrets) = convert(document)?;
+    let expansion = Expansion::new(document, None, SecretSource::Anywhere);
+    let (job, secrets) = convert(&expansion)?;
     let mut complete = job.clone();
     for name in
         [&mut complete.task_id, &mut complete.node_group, &mut complete.kind, &mut complete.submit_node_group]
@@ -101,8 +103,9 @@ fn bare_job(document: &Node) -> Result<(pb::Job, Vec<Secret>), Vec<Problem>> {
             name.push_str("placeholder");
         }
     }
-    parse_job(complete, Timestamp::ZERO).map_err(|violations| located(document, violations))?;
-    Ok((job, secrets))
+    let mut violations = parse_job(complete, Timestamp::ZERO).err().unwrap_or_default();
+    violations.extend(payloads_without_kind(&job.steps, ""));
+    if violations.is_empty() { Ok((job, secrets)) } else { Err(located(&expansion, &violations)) }
 }
 
 fn steps_of(text: &str) -> Result<(Vec<pb::Step>, pb::OnFailure), Vec<Problem>> {
@@ -122,27 +125,23 @@ fn steps_of(text: &str) -> Result<(Vec<pb::Step>, pb::OnFailure), Vec<Problem>> 
         let text = format!("{key}: is unknown; give a list of steps, or the keys steps and on_failure");
         return Err(vec![entry.at.problem(text)]);
     }
-    let (job, _) = convert(&document)?;
+    let expansion = Expansion::new(&document, None, SecretSource::Anywhere);
+    let (job, _) = convert(&expansion)?;
     workflow_from_pb(job.steps.clone(), job.on_failure)
-        .map_err(|violations| located(&document, violations))?;
+        .map_err(|violations| located(&expansion, &violations))?;
     let on_failure = job.on_failure();
     Ok((job.steps, on_failure))
 }
 
-fn convert(document: &Node) -> Result<(pb::Job, Vec<Secret>), Vec<Problem>> {
-    let (job, Findings { secrets, problems }) = to_job(document);
-    if problems.is_empty() {
-        Ok((job, secrets))
-    } else {
-        Err(problems.into_iter().map(|(_, problem)| problem).collect())
-    }
+fn convert(expansion: &Expansion<'_>) -> Result<(pb::Job, Vec<Secret>), Vec<Problem>> {
+    let (job, Findings { secrets, problems }) = to_job(&expansion.node);
+    let problems = problems.into_iter().map(|(path, problem)| expansion.respell(&path, problem));
+    let problems: Vec<Problem> = problems.chain(expansion.problems.iter().cloned()).collect();
+    if problems.is_empty() { Ok((job, secrets)) } else { Err(problems) }
 }
 
-fn located(document: &Node, violations: Vec<FieldError>) -> Vec<Problem> {
-    violations
-        .into_iter()
-        .map(|violation| document.locate(&violation.field).problem(violation.to_string()))
-        .collect()
+fn located(expansion: &Expansion<'_>, violations: &[FieldError]) -> Vec<Problem> {
+    violations.iter().map(|violation| expansion.locate(violation)).collect()
 }
 
 fn in_order(mut problems: Vec<Problem>) -> impl Iterator<Item = Problem> {

@@ -1,9 +1,9 @@
 //! Job files: job definitions in YAML or JSON, and the commands that apply, compare and export them.
 //!
-//! A file becomes a tree with positions (`source`, `documents`, `variables`), the tree becomes jobs by reflection
-//! (`convert`, `read`), and the cluster plans what applying them would change (`plan`). Gates and calendars are
-//! `resources`, and `changes` puts all parts in order. `write` goes the other way.
-//! docs/reference/job-files.md describes the format.
+//! A file becomes a tree with positions (`source`, `documents`, `variables`), `short_form` rewrites the tree in the
+//! protocol's fields, reflection turns it into jobs (`convert`, `read`), and the cluster plans what applying them would
+//! change (`plan`). Gates and calendars are `resources`, and `changes` puts all parts in order. `write` goes the other way.
+//! docs/reference/job-files.md describes the format, and `fields` lists its fields.
 
 mod apply;
 mod changes;
@@ -12,6 +12,7 @@ mod convert;
 mod diff;
 mod documents;
 mod export;
+mod fields;
 mod fragment;
 #[cfg(feature = "test-support")]
 #[cfg(feature = "server")]
@@ -25,6 +26,7 @@ mod resource_plan;
 mod resources;
 mod schema;
 mod secrets;
+mod short_form;
 mod source;
 #[cfg(test)]
 mod tests;
@@ -44,7 +46,7 @@ pub(crate) use export::ExportArgs;
 pub(crate) use fragment::{parse_steps, read_job_file};
 pub(crate) use variables::VariableFlags;
 pub(super) use write::in_largest_unit;
-pub(crate) use write::write_jobs;
+pub(crate) use write::{Form, Style, write_jobs};
 
 /// The set of the jobs for which neither their file nor `--set` names one. It cannot be pruned unless it is named.
 const SET_DEFAULT: &str = "default";

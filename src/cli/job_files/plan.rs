@@ -98,7 +98,7 @@ impl SetFlags {
         let files = read_paths(paths, self.set.as_deref(), &mut variables);
         variables.warnings().for_each(warn);
         let files = files.map_err(|errors| invalid_files(&errors))?;
-        files.payload_warning.iter().for_each(warn);
+        files.payload_warning.iter().chain(&files.default_warnings).for_each(warn);
         if !self.prune {
             return Ok(files);
         }

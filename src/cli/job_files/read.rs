@@ -9,10 +9,12 @@ use raftsman_domain::{CronSchedule, DstRule, FieldError, JobSet, TaskId, Timesta
 use raftsman_protocol::json::excerpt;
 use raftsman_protocol::{parse_job, pb};
 
-use super::convert::{job_descriptor, to_definition, with_defaults};
+use super::convert::to_definition;
 use super::documents;
+use super::fields::JOB;
 use super::resources::{self, Resource, ResourceEntry, ResourceId, Uses};
 use super::secrets::Secret;
+use super::short_form::{Defaults, Expansion, SecretSource, with_default_group};
 use super::source::Source;
 use super::tree::{Budget, EXPANSION_BYTES_MAX, Entry, Node, Position, Problem};
 use super::variables::Variables;
@@ -81,6 +83,8 @@ pub(super) struct JobFiles {
     pub(super) named_sets: BTreeSet<String>,
     /// The advice for the first structured payload without a content type.
     pub(super) payload_warning: Option<String>,
+    /// The defaults that a job does not get although its author may expect that.
+    pub(super) default_warnings: Vec<String>,
 }
 
 impl JobFiles {
@@ -192,6 +196,9 @@ impl Reader<'_> {
                 key => self.report(entry.at.problem(unknown_key(excerpt(key)))),
             }
         }
+        let (short_defaults, problems) = defaults.map(Defaults::new).unzip();
+        problems.into_iter().flatten().for_each(|problem| self.report(problem));
+        let defaults = short_defaults.as_ref().map(|defaults| &defaults.expanded);
         let items =
             |key: &str| document.entry(key).and_then(|entry| entry.value.items()).unwrap_or_default().iter();
         let gates = items("gates").map(|node| (node.at, Resource::read_gate(node, defaults)));
@@ -208,13 +215,11 @@ impl Reader<'_> {
             }
         }
         for job in jobs {
-            let mut node = job.clone();
             if let Some(defaults) = defaults {
                 self.budget.charge(defaults, job.at)?;
-                node = with_defaults(job, defaults, Some(&job_descriptor()));
             }
             if self.problems.len() < ERRORS_MAX {
-                self.job(path, set.clone(), node);
+                self.job(path, set.clone(), Expansion::new(job, short_defaults.as_ref(), SecretSource::Job));
             }
         }
         Ok(())
@@ -255,18 +260,23 @@ impl Reader<'_> {
         }
     }
 
-    fn job(&mut self, path: &Rc<Path>, set: Option<String>, node: Node) {
+    fn job(&mut self, path: &Rc<Path>, set: Option<String>, mut expansion: Expansion<'_>) {
+        let node = with_default_group(expansion.node.clone());
         let (mut job, options, findings) = to_definition(&node);
         // A field that could not be converted is unset, and must not be reported again as missing.
         let is_reported =
             |field: &str| findings.problems.iter().any(|(path, _)| field.starts_with(path.as_str()));
         let violations = validate(&job, &findings.secrets);
-        let is_valid = violations.is_empty() && findings.problems.is_empty();
-        for FieldError { field, problem } in violations.into_iter().filter(|found| !is_reported(&found.field))
-        {
-            self.report(node.locate(&field).problem(format!("{field}: {problem}")));
+        let is_valid = violations.is_empty() && findings.problems.is_empty() && expansion.problems.is_empty();
+        for violation in violations.iter().filter(|found| !is_reported(&found.field)) {
+            self.report(expansion.locate(violation));
         }
-        findings.problems.into_iter().for_each(|(_, problem)| self.report(problem));
+        for (field, problem) in findings.problems {
+            self.report(expansion.respell(&field, problem));
+        }
+        expansion.problems.drain(..).for_each(|problem| self.report(problem));
+        let warnings = expansion.warnings.iter().map(|it| format!("{}: {}", place(path, it.at), it.text));
+        self.files.default_warnings.extend(warnings);
         let key = (job.node_group.clone(), job.task_id.clone());
         if let Some(first) = self.places.get(&key) {
             let (group, task_id) = (excerpt(&key.0).escape_debug(), excerpt(&key.1).escape_debug());
@@ -305,7 +315,9 @@ impl Reader<'_> {
 fn unknown_key(key: &str) -> String {
     let advice = match nearest_name(key, KEYS) {
         Some(nearest) => format!("did you mean {nearest}?"),
-        None if job_descriptor().get_field_by_name(key).is_some() => "put each job in the list `jobs`".into(),
+        None if JOB.fields.iter().any(|field| field.path.split('.').next() == Some(key)) => {
+            "put each job in the list `jobs`".into()
+        }
         None => format!("a job file has the keys {}", KEYS.join(", ")),
     };
     format!("{}: is unknown; {advice}", key.escape_debug())
@@ -316,6 +328,7 @@ fn validate(job: &pb::Job, secrets: &[Secret]) -> Vec<FieldError> {
     let secret_params = secrets.iter().map(|secret| (secret.name.clone(), String::new())).collect();
     let mut violations =
         parse_job(pb::Job { secret_params, ..job.clone() }, Timestamp::ZERO).err().unwrap_or_default();
+    violations.extend(payloads_without_kind(&job.steps, ""));
     match &job.schedule {
         Some(pb::job::Schedule::TriggerDelay(_)) => violations.push(FieldError::new(
             "trigger_delay",
@@ -330,6 +343,22 @@ fn validate(job: &pb::Job, secrets: &[Secret]) -> Vec<FieldError> {
         _ => {}
     }
     violations
+}
+
+/// Finds the steps that have a payload but would succeed at once. A cluster accepts them with a warning.
+pub(super) fn payloads_without_kind(steps: &[pb::Step], path: &str) -> Vec<FieldError> {
+    let mut found = Vec::new();
+    for (index, step) in steps.iter().enumerate() {
+        let path = format!("{path}steps[{index}].");
+        let waits = step.approval || step.signal.is_some() || step.delay.is_some();
+        if step.payload.is_some() && step.kind.is_empty() && step.steps.is_empty() && !waits {
+            let problem = "is missing, so the step would succeed without running its payload; write a script as \
+                           `command`, or set `kind` on the step, which gets it from neither the job nor `defaults`";
+            found.push(FieldError::new(format!("{path}kind"), problem));
+        }
+        found.extend(payloads_without_kind(&step.steps, &path));
+    }
+    found
 }
 
 fn cron_schedule(cron: &pb::CronSchedule) -> CronSchedule {

@@ -12,6 +12,7 @@ use raftsman_protocol::pb;
 
 use super::convert::{to_message, with_defaults};
 use super::read::Definition;
+use super::short_form::with_default_group;
 use super::tree::{Content, Node, Problem};
 
 /// The fields of `SetCalendarRequest` that describe the call and not the calendar.
@@ -51,6 +52,7 @@ impl Resource {
     pub(super) fn read_gate(node: &Node, defaults: Option<&Node>) -> Result<Resource, Vec<Problem>> {
         let group = defaults.and_then(|defaults| defaults.entry("node_group")).cloned();
         let node = with_defaults(node, &Node::new(node.at, Content::Map(group.into_iter().collect())), None);
+        let node = with_default_group(node);
         let gate: pb::GateDefinition = to_message(gate_descriptor(), "gate", &node)?;
         let (.., limits) = parse_gate_definition(&gate).map_err(|errors| located(&node, "gate", errors))?;
         Ok(Resource::Gate(pb::GateDefinition { limits: Some(gate_limits_to_pb(&limits)), ..gate }))

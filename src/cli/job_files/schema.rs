@@ -1,10 +1,12 @@
-//! Derives the JSON Schema of job files from the protocol's descriptors. docs/job-file.schema.json is a copy.
+//! Derives the JSON Schema of job files from the protocol's descriptors and the table of fields.
+//! docs/job-file.schema.json is a copy.
 
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
-use raftsman_protocol::json::{BASE64, PROTOCOL, SECRET_PARAMS_FIELD, entry_value, enum_value_names};
+use raftsman_protocol::json::{BASE64, SECRET_PARAMS_FIELD, entry_value, enum_value_names};
 use serde_json::{Map, Value, json};
 
 use super::convert::{ALL, AUTO, OPTIONS, definition_descriptor, job_descriptor, object_type};
+use super::fields::{self, Section, ShortField, ValueType, comment};
 use super::resources::{CALL_FIELDS, calendar_descriptor, gate_descriptor};
 
 /// Matches text that refers to a variable, which is allowed in a field of any type.
@@ -14,7 +16,6 @@ const STEP: &str = "raftsman.v1.Step";
 const OMITTED_FIELDS: [&str; 2] = ["raftsman.v1.Job.trigger_delay", "raftsman.v1.Step.planned_times"];
 
 pub(super) fn json_schema() -> String {
-    let step = PROTOCOL.get_message_by_name(STEP).expect("the protocol defines Step");
     let job = json!({ "$ref": "#/definitions/Job" });
     let (mut job_schema, options) =
         (message_schema(&job_descriptor()), message_schema(&definition_descriptor()));
@@ -25,6 +26,8 @@ pub(super) fn json_schema() -> String {
     if let Some(fields) = calendar["properties"].as_object_mut() {
         fields.retain(|name, _| !CALL_FIELDS.contains(&name.as_str()));
     }
+    let (gate, calendar) = (with_table(gate, &fields::GATE), with_table(calendar, &fields::CALENDAR));
+    let step = with_table(message_schema(&fields::STEP.descriptor()), &fields::STEP);
     let schema = json!({
         "$schema": "http://json-schema.org/draft-07/schema#",
         "title": "Raftsman job file",
@@ -45,9 +48,56 @@ pub(super) fn json_schema() -> String {
         "patternProperties": { "^x-": {} },
         "additionalProperties": false,
         // No field is required, because `defaults` can supply any of them.
-        "definitions": { "Job": job_schema, "Step": message_schema(&step) },
+        "definitions": { "Job": with_table(job_schema, &fields::JOB), "Step": step },
     });
     format!("{schema:#}\n")
+}
+
+/// Adds the fields that only job files have, and an example to the description of each field.
+fn with_table(mut schema: Value, section: &Section) -> Value {
+    for field in section.fields {
+        let property = field.path.split('.').fold(&mut schema, property_of);
+        if let Some(short) = &field.short {
+            *property = match property.take() {
+                Value::Null => short_schema(short),
+                long => json!({ "anyOf": [long, short_schema(short)] }),
+            };
+            property["description"] = short.description.into();
+        }
+        let description = property["description"].as_str().unwrap_or_default();
+        let description = format!("{description} Example: `{{{}}}`", field.example);
+        property["description"] = description.into();
+    }
+    schema
+}
+
+/// Returns the schema of a key in a mapping, which may be an item of a list or the first of several alternatives.
+fn property_of<'a>(schema: &'a mut Value, key: &str) -> &'a mut Value {
+    if schema.get("anyOf").is_some() {
+        property_of(&mut schema["anyOf"][0], key)
+    } else if schema.get("items").is_some() {
+        property_of(&mut schema["items"], key)
+    } else {
+        &mut schema["properties"][key]
+    }
+}
+
+fn short_schema(short: &ShortField) -> Value {
+    match short.value {
+        ValueType::Text => json!({ "type": ["string", "number", "boolean", "null"] }),
+        ValueType::Integer => json!({ "type": ["integer", "string", "null"], "pattern": VARIABLE }),
+        ValueType::Boolean => json!({ "type": ["boolean", "string", "null"], "pattern": VARIABLE }),
+        ValueType::Variables => json!({
+            "type": ["object", "null"],
+            "propertyNames": { "pattern": "^[A-Za-z_][A-Za-z0-9_]*$" },
+            "additionalProperties": {
+                "type": ["string", "number", "boolean", "null", "object"],
+                "properties": { "secret": { "description": "The name of a secret param.", "type": "string" } },
+                "required": ["secret"],
+                "additionalProperties": false,
+            },
+        }),
+    }
 }
 
 fn message_schema(message: &MessageDescriptor) -> Value {
@@ -121,12 +171,4 @@ fn single_schema(field: &FieldDescriptor) -> Value {
         Kind::Float | Kind::Double => json!({ "type": ["number", "string"], "pattern": VARIABLE }),
         _ => json!({ "type": ["integer", "string"], "pattern": VARIABLE }),
     }
-}
-
-/// Returns the comment above a field in its proto file.
-fn comment(field: &FieldDescriptor) -> String {
-    let file = field.parent_file();
-    let mut locations = file.file_descriptor_proto().source_code_info.iter().flat_map(|info| &info.location);
-    let text = locations.find(|at| at.path == field.path()).and_then(|at| at.leading_comments.as_deref());
-    text.unwrap_or_default().split_whitespace().collect::<Vec<_>>().join(" ")
 }

@@ -14,16 +14,39 @@ use raftsman_protocol::{duration, pb};
 use super::FileFormat;
 use super::convert::{ALL, AUTO, job_descriptor, object_type};
 use super::resources::{Resource, calendar_descriptor, gate_descriptor};
+use super::short_form::shortened;
 
 /// YAML requires an explicit `?` before a key of more than 1,024 characters.
 const SIMPLE_KEY_BYTES_MAX: usize = 1_000;
 /// The words that YAML 1.1 or 1.2 reads as a boolean or as null, in some letter case.
 const RESERVED_WORDS: [&str; 9] = ["y", "n", "yes", "no", "on", "off", "true", "false", "null"];
 
+/// How a job file is written.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Style {
+    pub(crate) format: FileFormat,
+    pub(crate) form: Form,
+}
+
+/// The spelling of the jobs.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Form {
+    /// The fields of the protocol, which every release reads.
+    Long,
+    /// The short form, wherever it gives exactly the same job.
+    Short,
+}
+
+impl From<FileFormat> for Style {
+    fn from(format: FileFormat) -> Style {
+        Style { format, form: Form::Long }
+    }
+}
+
 /// Returns a job file with the jobs in the given order. Fields at their defaults are omitted. Secret params are written
 /// as names without values.
-pub(crate) fn write_jobs(jobs: &[pb::JobDefinition], set: Option<&str>, format: FileFormat) -> String {
-    write_set(jobs, &[], set, format)
+pub(crate) fn write_jobs(jobs: &[pb::JobDefinition], set: Option<&str>, style: impl Into<Style>) -> String {
+    write_set(jobs, &[], set, style.into())
 }
 
 /// Like `write_jobs`, with gates and calendars.
@@ -31,13 +54,13 @@ pub(super) fn write_set(
     jobs: &[pb::JobDefinition],
     resources: &[Resource],
     set: Option<&str>,
-    format: FileFormat,
+    style: Style,
 ) -> String {
-    let shortened = |definition: &pb::JobDefinition| pb::JobDefinition {
+    let reduced = |definition: &pb::JobDefinition| pb::JobDefinition {
         job: definition.job.clone().map(without_defaults),
         ..definition.clone()
     };
-    write_exactly(&jobs.iter().map(shortened).collect::<Vec<_>>(), resources, set, format)
+    write_exactly(&jobs.iter().map(reduced).collect::<Vec<_>>(), resources, set, style)
 }
 
 /// Like `write_set`, but writes every field that is set.
@@ -45,8 +68,9 @@ pub(super) fn write_exactly(
     jobs: &[pb::JobDefinition],
     resources: &[Resource],
     set: Option<&str>,
-    format: FileFormat,
+    style: impl Into<Style>,
 ) -> String {
+    let Style { format, form } = style.into();
     let mut document = Object::default();
     if let Some(set) = set {
         document.add("set", set);
@@ -63,7 +87,7 @@ pub(super) fn write_exactly(
             document.add(key, Json::List(items));
         }
     }
-    document.add("jobs", Json::List(jobs.iter().map(job_to_json).collect()));
+    document.add("jobs", Json::List(jobs.iter().map(|job| job_to_json(job, form)).collect()));
     match format {
         FileFormat::Json => serde_json::to_string_pretty(&document).expect("all keys are strings") + "\n",
         FileFormat::Yaml => {
@@ -137,7 +161,7 @@ fn clear<T: PartialEq + Default>(field: &mut T, default: T) {
     }
 }
 
-fn job_to_json(definition: &pb::JobDefinition) -> Json {
+fn job_to_json(definition: &pb::JobDefinition, form: Form) -> Json {
     let mut job = definition.job.clone().unwrap_or_default();
     job.secret_params
         .extend(definition.stored_secret_params.iter().map(|name| (name.clone(), String::new())));
@@ -148,7 +172,10 @@ fn job_to_json(definition: &pb::JobDefinition) -> Json {
     if definition.suspended {
         fields.add("suspended", Json::Plain(true.into()));
     }
-    fields.into()
+    match form {
+        Form::Long => fields.into(),
+        Form::Short => shortened(fields).into(),
+    }
 }
 
 fn fields_of(descriptor: MessageDescriptor, value: &impl prost::Message) -> Object {

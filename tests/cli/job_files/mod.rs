@@ -42,9 +42,10 @@ fn export_then_apply_changes_nothing() {
     let dev = DevCluster::start();
     check(&dev, "apply", EVERY_FIELD, (0, "3 created"));
     dev.ok("job submit sh -g reports --task-id manual --every 1d --secret-param PATH");
-    for flags in ["--set everything", "--one-shot", "--one-shot -o json"] {
+    for flags in ["--set everything", "--one-shot", "--one-shot -o json", "--one-shot --short"] {
         let exported = dev.succeed(&words(&format!("job export {flags}")));
         assert!(exported.contains("PASSWORD") && !exported.contains(PASSWORD), "{exported}");
+        assert_eq!(exported.contains("- name: nightly"), flags.ends_with("--short"), "{exported}");
         check(&dev, "diff", &exported, (0, "no differences"));
         let count = if flags == "--set everything" { 3 } else { 4 };
         check(&dev, "apply", &exported, (0, &format!("0 created, 0 updated, {count} unchanged")));
@@ -54,6 +55,28 @@ fn export_then_apply_changes_nothing() {
     }
     let count = |flags: &str| dev.ok(&format!("job export {flags}")).matches("task_id:").count();
     assert_eq!(["-g reports", "--tag finance", "--owner nobody", "--task-id once"].map(count), [3, 1, 0, 1]);
+}
+
+#[test]
+fn short_job_runs_its_command_with_its_secret_and_directory() {
+    let dev = DevCluster::start();
+    let file = r#"
+jobs:
+  - name: backup
+    cron: "0 0 1 1 *"
+    dir: /usr
+    env: {GREETING: it's $HOME, PGPASSWORD: {secret: db-password}}
+    secret_params: {db-password: {env: REPORTS_PASSWORD}}
+    command: |
+      echo "$GREETING in $PWD"
+      echo "${#PGPASSWORD} characters"
+"#;
+    check(&dev, "apply", file, (0, "1 created"));
+    let result = dev.ok("job trigger --task-id backup -g default --wait");
+    assert!(result.contains("it's $HOME in /usr") && result.contains("14 characters"), "{result}");
+    let exported = dev.ok("job export");
+    assert!(exported.contains("RAFTSMAN_PARAM_DB_PASSWORD") && !exported.contains(PASSWORD), "{exported}");
+    check(&dev, "diff", &exported, (0, "no differences"));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The flags of `raftsman job submit` and the parsers of their values, some of which other commands share.
+//! The flags of `raftsman job submit` and the parsers of their values, some of which other commands and job files share.
 
 use std::path::PathBuf;
 
@@ -14,6 +14,9 @@ use crate::job::metadata_flags::MetadataFlags;
 use crate::job::plan::DryRunFlag;
 use crate::job::timing_flags::TimingFlags;
 use crate::job::workflow_flags::WorkflowFlags;
+
+/// The jitter of an exponential backoff that is written as a range, in a flag or in a job file.
+pub(crate) const JITTER_PERCENT_DEFAULT: i32 = 20;
 
 /// The arguments and groups of arguments that cannot be combined with `--file`.
 const SET_BY_FILE: [&str; 24] = [
@@ -50,7 +53,7 @@ const SET_BY_FILE: [&str; 24] = [
 /// --request-id.
 ///
 /// With --file, the job is read from a YAML or JSON file, which can define steps; see `raftsman
-/// help workflows`. The flags for the task id, payload, params and --on-conflict override the file.
+/// help job-fields`. The flags for the task id, payload, params and --on-conflict override the file.
 ///
 /// Examples:
 ///   raftsman job submit echo --payload '{"hi":1}' --wait
@@ -159,7 +162,7 @@ pub(in crate::job) struct Submit {
     #[arg(long, value_name = "DURATION[..DURATION]", value_parser = backoff, default_value = "30s")]
     pub(super) backoff: Backoff,
     /// Maximum random reduction of an exponential backoff delay, from 0 to 100 percent
-    #[arg(long, value_name = "PERCENT", default_value_t = 20, allow_negative_numbers = true)]
+    #[arg(long, value_name = "PERCENT", default_value_t = JITTER_PERCENT_DEFAULT, allow_negative_numbers = true)]
     pub(super) jitter: i32,
     /// Stop an execution that runs longer than this
     #[arg(long, value_name = "DURATION")]
@@ -222,14 +225,14 @@ pub(super) enum OnConflict {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::job) enum Misfire {
+pub(crate) enum Misfire {
     RunOnceLate,
     Skip,
     CatchUp(i32),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::job) enum Backoff {
+pub(crate) enum Backoff {
     Fixed(Millis),
     Exponential(Millis, Millis),
 }
@@ -257,7 +260,7 @@ pub(in crate::job) fn name_and_value(text: &str) -> Result<(String, String), Str
     Ok((name.into(), value.into()))
 }
 
-pub(in crate::job) fn misfire(text: &str) -> Result<Misfire, String> {
+pub(crate) fn misfire(text: &str) -> Result<Misfire, String> {
     let text = text.to_ascii_lowercase().replace('_', "-");
     match text.split_once('=') {
         None if text == "run-once-late" => Ok(Misfire::RunOnceLate),
@@ -269,7 +272,7 @@ pub(in crate::job) fn misfire(text: &str) -> Result<Misfire, String> {
     }
 }
 
-pub(in crate::job) fn backoff(text: &str) -> Result<Backoff, String> {
+pub(crate) fn backoff(text: &str) -> Result<Backoff, String> {
     match text.split_once("..") {
         Some((initial, max)) => Ok(Backoff::Exponential(initial.parse()?, max.parse()?)),
         None => text.parse().map(Backoff::Fixed),

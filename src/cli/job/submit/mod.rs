@@ -26,7 +26,8 @@ use crate::common::output::{print_stderr, warn};
 use output::{Submitted, explain_outcome};
 use worker_check::WorkerCheck;
 
-pub(super) use flags::{Backoff, Misfire, Submit, backoff, misfire, name_and_value, secret_param};
+pub(crate) use flags::{Backoff, JITTER_PERCENT_DEFAULT, Misfire, backoff, misfire};
+pub(super) use flags::{Submit, name_and_value, secret_param};
 pub(super) use request::read_payload;
 
 impl Submit {

@@ -63,7 +63,7 @@ fn ambiguous_and_misplaced_values_are_rejected() {
         ("params: {p: null}", "params.p: has no value"),
         ("tags: daily", "expected a list"),
         ("misfire: {skip: null}", "expected {}"),
-        ("cron: daily", "fields such as expression"),
+        ("cron: [daily]", "fields such as expression"),
         ("trigger_delay: 1h", "use trigger_time"),
         ("payload: !!binary aGk=", "tags are not supported"),
         ("payload_base64: '?'", "not valid base64"),

@@ -1,0 +1,138 @@
+//! `command`, `env` and `dir`, and the steps and defaults that would silently do nothing.
+
+use raftsman_domain::shell_command::{EnvValue, ShellCommand, recover_command};
+
+use super::{only_job, read};
+use crate::job_files::fragment::read_job;
+use crate::job_files::parse_steps;
+use crate::job_files::source::Source;
+
+fn command_of(payload: &[u8]) -> ShellCommand {
+    recover_command(payload).unwrap().0
+}
+
+fn warnings(defaults: &str, fields: &str) -> Vec<String> {
+    read("a.yaml", format!("defaults: {{{defaults}}}\njobs:\n- {{name: a, {fields}}}"))
+        .unwrap()
+        .default_warnings
+}
+
+#[test]
+fn four_lines_are_a_complete_job() {
+    let short =
+        "jobs:\n  - name: backup\n    cron: \"30 2 * * *\"\n    command: pg_dump shop > /backup/shop.sql\n";
+    let long = "task_id: backup, node_group: default, cron: {expression: 30 2 * * *}, kind: sh, \
+                payload: pg_dump shop > /backup/shop.sql";
+    assert_eq!(read("a.yaml", short).unwrap().definitions[0].job, only_job("", long).unwrap());
+}
+
+#[test]
+fn variables_stay_text_and_merge_with_the_defaults() {
+    let defaults = "env: {A: 1, B: 2, C: 3}, dir: /srv, secret_params: {db: {env: PATH}}";
+    let job =
+        only_job(defaults, "name: a, command: make, env: {B: 007, C: null, D: no, E: {secret: db}}").unwrap();
+    let text = |value: &str| EnvValue::Text(value.into());
+    let env = [("A", text("1")), ("B", text("007")), ("D", text("no")), ("E", EnvValue::Secret("db".into()))];
+    let env = env.map(|(name, value)| (name.to_owned(), value)).into();
+    assert_eq!(
+        command_of(&job.payload),
+        ShellCommand { command: "make".into(), env, dir: Some("/srv".into()) }
+    );
+    assert_eq!(only_job(defaults, "name: a, command: make, env: null, dir: null").unwrap().payload, "make");
+    assert_eq!(only_job(defaults, "name: a, kind: report, payload: x").unwrap().payload, "x");
+}
+
+#[test]
+fn defaults_do_not_reach_steps() {
+    let defaults = "command: other, env: {A: 1}, dir: /srv, retries: 0, timeout: 1m";
+    let job = only_job(defaults, "name: a, steps: [{name: b, steps: [{name: c, command: make}]}]").unwrap();
+    let step = &job.steps[0].steps[0];
+    assert_eq!(
+        (step.kind.as_str(), step.payload.as_deref(), step.run_timeout),
+        ("sh", Some(&b"make"[..]), None)
+    );
+    assert!(job.payload.is_empty() && job.kind.is_empty(), "{job:?}");
+}
+
+#[test]
+fn misplaced_and_malformed_commands_are_rejected() {
+    for (fields, expected) in [
+        ("command: a, kind: sh", "3:13: command: stands for `kind: sh` and a payload"),
+        ("command: a, payload: b", "cannot be combined with payload"),
+        ("command: a, steps: [{name: b}]", "command: cannot be combined with steps"),
+        ("command: [a, b]", "command: is a list; expected one text"),
+        ("command: ''", "command: is empty"),
+        ("command: null", "kind: is missing; write a shell `command`"),
+        ("kind: k, env: {A: b}", "3:22: env: applies only together with `command`"),
+        ("command: a, env: [A=b]", "env: is a list; expected a mapping"),
+        ("command: a, env: {A: }", "env.A: has no value"),
+        ("command: a, env: {A-B: c}", "3:31: env.A-B: is not a variable name"),
+        ("command: a, env: {A: {env: hunter2}}", "{secret: NAME}"),
+        ("command: a, env: {A: {secret: hunter2}}", "env.A: refers to a secret that it does not receive"),
+        ("command: a, dir: ~", "dir: is ~, which YAML reads as null"),
+        (
+            "steps: [{name: b, kind: k}, {name: c, command: d, payload_from: b}]",
+            "steps[1].command: cannot be",
+        ),
+        ("steps: [{name: b, kind: k}, {name: c, command: d, items_from: b}]", "combined with items_from"),
+        (
+            "secret_params: {s: }, steps: [{name: b, secrets: [], steps: [{name: c, command: d, env: {A: {secret: s}}}]}]",
+            "steps[0].steps[0].env.A: refers to a secret",
+        ),
+    ] {
+        let error = only_job("", &format!("name: a, {fields}")).unwrap_err();
+        assert!(
+            error.contains(expected) && error.lines().count() == 1 && !error.contains("hunter2"),
+            "{error}"
+        );
+    }
+    assert!(only_job("command: a, kind: k", "name: a").unwrap_err().contains("cannot be combined with kind"));
+}
+
+#[test]
+fn submitted_jobs_and_returned_steps_can_have_commands() {
+    let source = Source { path: "a.yaml".into(), bytes: "command: a\nenv: {A: {secret: from-flag}}".into() };
+    let job = read_job(&source, &mut Default::default()).unwrap();
+    assert_eq!((job.kind.as_str(), command_of(&job.payload).env.len()), ("sh", 1));
+    let steps = parse_steps("- {name: a, command: b, retries: 1, each_item: false}").unwrap().0;
+    assert_eq!((steps[0].kind.as_str(), steps[0].retry.unwrap().retries_max), ("sh", 1));
+    assert!(parse_steps("- {name: a, command: b, each_item: true}").unwrap_err().contains("with each_item"));
+}
+
+#[test]
+fn step_whose_payload_would_never_run_is_rejected() {
+    let workflow =
+        |step: &str| format!("name: a, steps: [{{name: b, steps: [{{name: c, payload: make, {step}}}]}}]");
+    let error = only_job("kind: sh", &workflow("")).unwrap_err();
+    assert!(error.contains("steps[0].steps[0].kind: is missing") && error.contains("`command`"), "{error}");
+    let source = Source { path: "a.yaml".into(), bytes: format!("{{{}}}", workflow("")).into() };
+    assert!(read_job(&source, &mut Default::default()).unwrap_err().contains("kind: is missing"));
+    for step in ["kind: sh", "approval: true", "signal: s", "delay: 1m", "steps: [{name: d, kind: sh}]"] {
+        only_job("kind: sh", &workflow(step)).unwrap();
+    }
+}
+
+#[test]
+fn job_that_does_not_get_the_default_gate_key_gets_a_warning() {
+    let defaults = "kind: k, gate: {name: deploys, key: production}";
+    let found = warnings(defaults, "gate: {name: database}");
+    assert!(matches!(&found[..], [only] if only.starts_with("a.yaml:3:13: gate:") && only.contains("key")));
+    for fields in ["", "gate: null", "gate: {name: deploys}", "gate: {name: database, key: ''}"] {
+        assert_eq!(warnings(defaults, fields), [""; 0], "{fields}");
+    }
+    assert_eq!(warnings("kind: k, gate: {name: deploys}", "gate: {name: database}"), [""; 0]);
+}
+
+#[test]
+fn script_that_does_not_get_the_default_directory_gets_a_warning() {
+    for (fields, count) in [
+        ("kind: sh, payload: make", 1),
+        ("steps: [{name: b, command: make}]", 1),
+        ("steps: [{name: b, command: make, dir: /tmp}]", 0),
+        ("dir: null, steps: [{name: b, command: make}]", 0),
+        ("command: make", 0),
+        ("kind: report", 0),
+    ] {
+        assert_eq!(warnings("dir: /srv", fields).len(), count, "{fields}");
+    }
+}
