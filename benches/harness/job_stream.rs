@@ -128,5 +128,5 @@ fn completion(execution: ExecutionId) -> Completion {
         error: String::new(),
         retry_after: None,
     };
-    Completion { execution, run: RunId::default(), outcome, resent: false }
+    Completion { execution, run: RunId::default(), outcome, resent: false, extension: Default::default() }
 }

@@ -5,9 +5,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use raftsman_domain::{
-    BizLogLine, ExecutionId, Identity, Kind, Labels, Millis, NodeGroup, Outcome, RunId, SessionId, Timestamp,
+    BizLogLine, ErrorOrigin, ExecutionId, Identity, Kind, Labels, Millis, NodeGroup, Outcome, RunId,
+    SessionId, Timestamp,
 };
+use raftsman_state_machine::schema::command::Completion;
 use raftsman_state_machine::schema::command::FeedbackFailure;
+use raftsman_state_machine::schema::extension::CompletionExtension;
 use raftsman_state_machine::schema::reply::{CompleteReply, Push};
 use raftsman_state_machine::schema::row::FeedbackRow;
 use raftsman_state_machine::schema::stats::TrackerStats;
@@ -89,10 +92,23 @@ pub struct ExecutionResult {
     /// The run under which a stale result is recorded, if the TaskTracker specified it.
     pub run: Option<RunId>,
     pub outcome: Outcome,
+    pub error_origin: Option<Box<ErrorOrigin>>,
     /// Whether the result was sent before without being acknowledged.
     pub resent: bool,
     /// The duration by the TaskTracker's clock, if it reported both the start and the end.
     pub took: Option<Millis>,
+}
+
+impl From<ExecutionResult> for Completion {
+    fn from(result: ExecutionResult) -> Completion {
+        Completion {
+            execution: result.execution,
+            run: result.run.unwrap_or_default(),
+            outcome: result.outcome,
+            resent: result.resent,
+            extension: CompletionExtension { error_origin: result.error_origin.map(Into::into) },
+        }
+    }
 }
 
 /// Consecutive log lines of one execution. `first` is the number of the first line.

@@ -4,8 +4,8 @@ use std::fmt::Display;
 use std::str::FromStr;
 
 use raftsman_domain::{
-    Action, BizLogLevel, BizLogLine, ContentType, DstRule, ExecutionId, FieldError, JobType, OnConflict,
-    Outcome, Right, Role, limits,
+    Action, BizLogLevel, BizLogLine, ContentType, DstRule, ErrorOrigin, ExecutionId, FieldError, JobType,
+    OnConflict, Outcome, Right, Role, limits,
 };
 
 use super::{duration, pb, read_duration};
@@ -145,6 +145,25 @@ pub fn result_to_wire(execution: ExecutionId, outcome: Outcome) -> pb::Execution
         run_id: String::new(),
         resent: false,
         error_origin: None,
+    }
+}
+
+/// Reads the origin of an error. A malformed one must not cost a result, so it is repaired, or ignored if it names nothing.
+pub fn parse_error_origin(origin: pb::ErrorOrigin) -> Option<ErrorOrigin> {
+    let clean = |text: String| truncate_utf8(text, ErrorOrigin::BYTES_MAX).replace(char::is_control, " ");
+    let (type_name, file, function) = (clean(origin.r#type), clean(origin.file), clean(origin.function));
+    (!type_name.is_empty() || !file.is_empty()).then_some(ErrorOrigin {
+        type_name,
+        file,
+        function,
+        line: origin.line,
+    })
+}
+
+impl From<&ErrorOrigin> for pb::ErrorOrigin {
+    fn from(origin: &ErrorOrigin) -> pb::ErrorOrigin {
+        let ErrorOrigin { type_name, file, function, line } = origin.clone();
+        pb::ErrorOrigin { r#type: type_name, file, function, line }
     }
 }
 

@@ -37,7 +37,7 @@ mod time;
 pub mod unary;
 pub mod workflow;
 
-pub use convert::{line_to_wire, parse_id, parse_result, result_to_wire, truncate_utf8};
+pub use convert::{line_to_wire, parse_error_origin, parse_id, parse_result, result_to_wire, truncate_utf8};
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub use display_texts::{display_limit_meaning, display_message};

@@ -330,8 +330,16 @@ impl Tracker {
             self.interrupted.push(execution);
             self.given_up.insert(execution);
         } else {
-            self.unacked
-                .insert(execution, Completion { execution, run: running.run, outcome, resent: false });
+            self.unacked.insert(
+                execution,
+                Completion {
+                    execution,
+                    run: running.run,
+                    outcome,
+                    resent: false,
+                    extension: Default::default(),
+                },
+            );
             self.unsent.insert(execution);
         }
         self.report(actions);

@@ -31,6 +31,7 @@ pub(super) fn to_leader_message(message: FromTracker) -> real::FromTracker {
                 execution: result.execution,
                 run: Some(result.run),
                 outcome: result.outcome,
+                error_origin: None,
                 resent: result.resent,
                 took: None,
             };

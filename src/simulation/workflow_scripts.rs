@@ -152,7 +152,13 @@ impl Driver {
 
     fn complete(&mut self, push: &Push, action: Action) {
         let outcome = Outcome { action, result: Bytes::new(), error: String::new(), retry_after: None };
-        let results = vec![Completion { execution: push.execution, run: push.run, outcome, resent: false }];
+        let results = vec![Completion {
+            execution: push.execution,
+            run: push.run,
+            outcome,
+            resent: false,
+            extension: Default::default(),
+        }];
         self.run(Command::Complete(Complete { results }));
     }
 }

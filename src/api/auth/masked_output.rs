@@ -6,9 +6,11 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use raftsman_domain::{Action, ExecutionId, JobSpec, Outcome, RunId, SecretMask, redact_tokens};
+use raftsman_domain::{Action, ErrorOrigin, ExecutionId, JobSpec, Outcome, RunId, SecretMask, redact_tokens};
 use raftsman_jobtracker::JobTracker;
 use raftsman_jobtracker::session_messages::{ExecutionResult, LogLines};
+use raftsman_protocol::truncate_utf8;
+use raftsman_state_machine::schema::level::Rule;
 use raftsman_state_machine::{BaseError, Tables};
 
 const WITHHELD: &str = "[withheld, because the JobTracker could not read the job's secret params]";
@@ -31,8 +33,21 @@ pub(crate) fn mask_results(tracker: &JobTracker, results: &mut [ExecutionResult]
         return;
     }
     let specs = specs_of(tracker, failures.iter().map(|result| (result.execution, result.run)));
-    for (ExecutionResult { outcome, .. }, mask) in failures.into_iter().zip(specs.into_iter().map(mask_of)) {
+    let stores_origins =
+        tracker.with_state(|machine| Rule::FailuresGroupByOrigin.applies_at(machine.feature_level()));
+    for (result, mask) in failures.into_iter().zip(specs.into_iter().map(mask_of)) {
+        let ExecutionResult { outcome, error_origin, .. } = result;
         apply(&mask, &mut outcome.error);
+        // Below its feature level, an older JobTracker could not read an origin in the log.
+        if !stores_origins {
+            *error_origin = None;
+        }
+        if let Some(ErrorOrigin { type_name, file, function, .. }) = error_origin.as_deref_mut() {
+            for text in [type_name, file, function] {
+                apply(&mask, text);
+                *text = truncate_utf8(std::mem::take(text), ErrorOrigin::BYTES_MAX);
+            }
+        }
         if has_failed(outcome)
             && let Some(mask) = mask.transpose()
         {

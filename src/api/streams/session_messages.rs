@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use raftsman_domain::{
-    BizLogLevel, BizLogLine, ExecutionId, FieldError, Identity, Kind, Millis, NodeGroup, Route, RunId,
-    Timestamp, limits,
+    Action, BizLogLevel, BizLogLine, ErrorOrigin, ExecutionId, FieldError, Identity, Kind, Millis, NodeGroup,
+    Route, RunId, Timestamp, limits,
 };
 use raftsman_jobtracker::SessionTimes;
 use raftsman_jobtracker::session_messages::{
@@ -12,7 +12,9 @@ use raftsman_jobtracker::session_messages::{
 };
 use raftsman_protocol::pb::session_request::Message as Request;
 use raftsman_protocol::pb::session_response::Message as Response;
-use raftsman_protocol::{Reason, duration, parse_result, pb, read_duration, read_timestamp, truncate_utf8};
+use raftsman_protocol::{
+    Reason, duration, parse_error_origin, parse_result, pb, read_duration, read_timestamp, truncate_utf8,
+};
 use raftsman_state_machine::schema::limits::{CAPACITY_MAX, Limits};
 use raftsman_state_machine::schema::reply::CompleteReply;
 use raftsman_state_machine::schema::stats::{ProcessStats, TrackerStats};
@@ -140,19 +142,21 @@ fn sample(reported: pb::Sample) -> Result<Sample, Vec<FieldError>> {
     Ok(Sample { number: reported.number, minute, stats })
 }
 
-fn result((index, result): (usize, pb::ExecutionResult)) -> Result<ExecutionResult, Vec<FieldError>> {
+fn result((index, mut result): (usize, pb::ExecutionResult)) -> Result<ExecutionResult, Vec<FieldError>> {
     // The run id is used only for the job log, so a result without it is still valid.
     let run: Option<RunId> = result.run_id.parse().ok();
     let read = |at: Option<prost_types::Timestamp>| at.and_then(|at| read_timestamp(at).ok());
     let took = read(result.end_time).zip(read(result.start_time)).map(|(end, start)| end.since(start));
-    let resent = result.resent;
+    let (resent, origin) = (result.resent, result.error_origin.take());
     let (execution, outcome) = parse_result(result).map_err(|violations| -> Vec<FieldError> {
         violations
             .into_iter()
             .map(|violations| violations.under(&format!("completed.results[{index}]")))
             .collect()
     })?;
-    Ok(ExecutionResult { execution, run, outcome, resent, took })
+    let has_failed = matches!(outcome.action, Action::ExecuteFailed | Action::ExecuteException);
+    let error_origin = if has_failed { origin.and_then(parse_error_origin).map(Box::new) } else { None };
+    Ok(ExecutionResult { execution, run, outcome, error_origin, resent, took })
 }
 
 /// Parses the lines of one execution. Their numbers have no gaps, because a lost line is resent.
@@ -173,6 +177,7 @@ pub(crate) struct SessionParams {
     pub(crate) limits: Limits,
     pub(crate) leader: String,
     pub(crate) accepts_heartbeat_polls: bool,
+    pub(crate) accepts_error_origins: bool,
 }
 
 /// Converts a message to its wire form. The result is a single message, except for a push of large jobs.
@@ -192,7 +197,11 @@ pub(crate) fn to_tracker(message: ToTracker, params: &SessionParams) -> Vec<pb::
                 error_bytes_max: u32::try_from(limits::ERROR_BYTES_MAX).expect("8 KiB"),
                 biz_log_bytes_max: params.limits.biz_log_bytes_max,
                 terminate_grace: Some(duration(params.times.terminate_grace.into())),
-                error_origin_bytes_max: 0,
+                error_origin_bytes_max: if params.accepts_error_origins {
+                    u32::try_from(ErrorOrigin::BYTES_MAX).expect("256 bytes")
+                } else {
+                    0
+                },
             }),
             leader: params.leader.clone(),
             accepts_heartbeat_polls: params.accepts_heartbeat_polls,

@@ -81,6 +81,8 @@ pub(crate) fn open(
         leader: tracker.name().to_owned(),
         accepts_heartbeat_polls: tracker
             .with_state(|machine| Rule::HeartbeatPollsAreForwarded.applies_at(machine.feature_level())),
+        accepts_error_origins: tracker
+            .with_state(|machine| Rule::FailuresGroupByOrigin.applies_at(machine.feature_level())),
     };
     let responses = ReceiverStream::new(inbox).flat_map(move |message| {
         let _ = &responses_live;

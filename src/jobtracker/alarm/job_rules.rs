@@ -80,6 +80,14 @@ impl JobRules<'_> {
             return Ok(true);
         }
         if self.rows.periodic_row(failed.job)?.is_some() {
+            // After a success, only an open failure keeps the alarm of an on-demand job, and retention may have removed it.
+            if job.spec.is_on_demand()
+                && let Some(summary) = self.rows.run_summary(failed.job)?
+                && summary.failures_in_a_row == 0
+                && summary.last_success >= Some(row.seen)
+            {
+                return Ok(self.rows.current_failure((failed.job, &job.spec), &summary)?.is_none());
+            }
             return Ok(false);
         }
         // If the failed run was the job's last one, the alarm stays visible for the quiet period.

@@ -5,6 +5,7 @@
 
 mod advice;
 mod audience;
+mod failure_rows;
 mod failures;
 mod outcomes;
 mod problem;

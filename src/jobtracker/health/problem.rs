@@ -9,6 +9,7 @@ use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use raftsman_state_machine::schema::limits::ALARM_TEXT_BYTES_MAX;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::failure_rows::CountedFailures;
 use super::{Advice, Assessment, Health, option};
 
 /// How much of a long subject is kept before its hash. It exceeds the length of a node group.
@@ -92,6 +93,8 @@ pub struct Problem {
     /// Set if the problem stands for open failures.
     pub failure_group: Option<String>,
     pub outcome_unknown: bool,
+    /// Set if a complete search has counted the open failures.
+    pub(super) counted: Option<CountedFailures>,
     /// The number of runs that the problem stands for.
     pub runs: u64,
 }
@@ -140,6 +143,7 @@ impl Problem {
             routed_tags: String::new(),
             failure_group: None,
             outcome_unknown: false,
+            counted: None,
             runs: 1,
         }
     }
@@ -269,7 +273,7 @@ impl Health<'_> {
             error: problem.error.clone(),
             runs: problem.runs,
             rule: problem.rule.map(|rule| rule.to_string()).unwrap_or_default(),
-            ..pb::Problem::default()
+            ..self.details(problem)
         }
     }
 }

@@ -10,6 +10,7 @@ use raftsman_domain::{AlarmRule, JobId, NodeGroup, RunId, Scope, Timestamp};
 use raftsman_state_machine::schema::row::{ActiveState, PeriodicRow, Row};
 use raftsman_state_machine::{BaseError, Key};
 
+use super::failure_rows::CountedFailures;
 use super::{Condition, Health, OpenFailure, Problem, read_indexes};
 
 /// How many classes of ready runs, and how many halted keys, one search examines.
@@ -40,6 +41,13 @@ struct Merged {
     /// The runs that the indexes count. They may include the runs that were found one by one.
     indexed: u64,
     found: u64,
+    /// For open failures, which of them `indexed` counts.
+    counted: Option<CountedFailures>,
+}
+
+/// Unknown outcomes stay apart from other failures with their error, because they must not be retried with those.
+fn key_of_failures(group: &str, outcome_unknown: bool) -> String {
+    format!("{group} {outcome_unknown}")
 }
 
 /// A search in progress.
@@ -93,18 +101,23 @@ impl<'a> Search<'a> {
     fn add_open_failures(&mut self) -> Result<(), BaseError> {
         let open = self.health.open_failures(self.scope)?;
         self.found.is_incomplete |= open.is_incomplete;
-        let mut groups = BTreeMap::<&str, Vec<&OpenFailure>>::new();
+        let mut groups = BTreeMap::<(&str, bool), Vec<&OpenFailure>>::new();
         for failure in open.runs.iter().filter(|failure| !failure.is_retrying) {
-            groups.entry(&failure.group).or_default().push(failure);
+            groups.entry((&failure.group, failure.outcome_unknown)).or_default().push(failure);
             self.found.open_failures += 1;
         }
-        for (group, failures) in groups {
-            if let Some(known) = self.causes.get_mut(group).filter(|known| known.first.spec.is_periodic()) {
-                known.indexed = failures.len() as u64;
-            } else if let Some(oldest) = failures.iter().min_by_key(|failure| (failure.ended, failure.run))
+        for ((group, outcome_unknown), mut failures) in groups {
+            failures.sort_by_key(|failure| (failure.ended, failure.run));
+            let key = key_of_failures(group, outcome_unknown);
+            if !self.causes.get(&key).is_some_and(|known| known.first.spec.is_periodic())
+                && let Some(oldest) = failures.first()
                 && let Some(problem) = self.health.listed_failure(oldest)?
             {
-                self.add(problem, Some(failures.len() as u64));
+                self.add(problem, None);
+            }
+            if let Some(cause) = self.causes.get_mut(&key) {
+                (cause.indexed, cause.found) = (failures.len() as u64, 0);
+                cause.counted = CountedFailures::of(&failures, open.is_incomplete);
             }
         }
         Ok(())
@@ -225,15 +238,19 @@ impl<'a> Search<'a> {
         problem.routed_tags = self.health.routed_tags(&problem.spec);
         let Problem { code, job, run, step, child, spec, routed_tags, .. } = &problem;
         let key = match (&problem.failure_group, &problem.shared_cause) {
-            (Some(group), _) => group.clone(),
+            (Some(group), _) => key_of_failures(group, problem.outcome_unknown),
             (None, Some(cause)) => {
                 let audience = (&spec.node_group, &spec.extension.owner, routed_tags);
                 format!("{:?}", (code, audience, cause, problem.gate_key()))
             }
             (None, None) => format!("{:?}", (code, job, run, step, child)),
         };
-        let cause =
-            self.causes.entry(key).or_insert_with(|| Merged { first: problem.clone(), indexed: 0, found: 0 });
+        let cause = self.causes.entry(key).or_insert_with(|| Merged {
+            first: problem.clone(),
+            indexed: 0,
+            found: 0,
+            counted: None,
+        });
         match indexed {
             Some(runs) => cause.indexed += runs,
             None => cause.found += 1,
@@ -246,7 +263,11 @@ impl<'a> Search<'a> {
 
     pub fn finish(mut self) -> Found {
         self.found.is_incomplete |= self.health.has_reached_a_limit.get();
-        let merged = |cause: Merged| Problem { runs: cause.indexed.max(cause.found).max(1), ..cause.first };
+        let merged = |cause: Merged| Problem {
+            runs: cause.indexed.max(cause.found).max(1),
+            counted: cause.counted,
+            ..cause.first
+        };
         self.found.problems = self.causes.into_values().map(merged).collect();
         self.found.problems.sort_by_key(|problem| (problem.condition, problem.since));
         self.found

@@ -181,6 +181,28 @@ impl<'a> WaitExplainer<'a> {
         Ok(self.of_demand(&spec.node_group, &spec.kind, spec)?.details.reason() == pb::WaitReason::Drained)
     }
 
+    /// Whether a new run of the job, or one of its top-level steps, would find no TaskTracker that can take it.
+    ///
+    /// # Errors
+    /// Fails if the disk cannot be read.
+    pub fn lacks_tasktracker(&self, spec: &JobSpec) -> Result<bool, BaseError> {
+        let is_lacking = |why: WaitExplanation| {
+            matches!(why.details.reason(), pb::WaitReason::NoTasktracker | pb::WaitReason::KindNotTaken)
+        };
+        let Some(workflow) = &spec.extension.workflow else {
+            return self.of_demand(&spec.node_group, &spec.kind, spec).map(is_lacking);
+        };
+        for step in &workflow.steps {
+            let Some(kind) = step.kind.clone() else { continue };
+            let group = step.node_group.as_ref().unwrap_or(&spec.node_group).clone();
+            let demand = Demand { group, kind, labels: Labels::default(), pin: None, is_sticky: false };
+            if is_lacking(self.explain_demand(demand)?) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     fn gate_wait(&self, run: RunId, active: &ActiveRun) -> Option<GateWait> {
         active.extension.gate.as_ref()?;
         read_indexes(self.indexes, |indexes| indexes.gates().wait_of(run, active))
@@ -242,13 +264,16 @@ impl<'a> WaitExplainer<'a> {
         spec: &JobSpec,
     ) -> Result<WaitExplanation, BaseError> {
         let route = spec.extension.route.as_deref();
-        let demand = Demand {
+        self.explain_demand(Demand {
             group: group.clone(),
             kind: kind.clone(),
             labels: route.map(|route| route.labels.clone()).unwrap_or_default(),
             pin: route.and_then(|route| route.pin.clone()),
             is_sticky: route.is_some_and(|route| route.sticky_key.is_some()),
-        };
+        })
+    }
+
+    fn explain_demand(&self, demand: Demand) -> Result<WaitExplanation, BaseError> {
         if let Some(reason) = self.ready.borrow().get(&demand) {
             return Ok(reason.clone());
         }

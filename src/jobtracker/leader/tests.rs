@@ -251,6 +251,7 @@ fn success(execution: ExecutionId) -> FromTracker {
             execution,
             run: None,
             outcome,
+            error_origin: None,
             resent: false,
             took: Some(Millis::new(5)),
         }],
@@ -295,6 +296,7 @@ fn slot_that_is_freed_without_a_message_of_its_session_is_filled() {
         run: Default::default(),
         outcome: results.remove(0).outcome,
         resent: false,
+        extension: Default::default(),
     };
     term.propose(Command::Complete(Complete { results: vec![result] }));
     assert_eq!(pushed(&mut inbox).len(), 1, "after a result without a session");

@@ -20,6 +20,14 @@ impl Target {
     pub(crate) fn takes_incidents(&self) -> bool {
         self.settings.format != TargetFormat::Webhook
     }
+
+    /// Whether people read each message. The other targets track the state of alarms or incidents, and so need every end.
+    pub(crate) fn is_chat_or_mail(&self) -> bool {
+        !matches!(
+            self.settings.format,
+            TargetFormat::Webhook | TargetFormat::IncidentWebhook | TargetFormat::PagerDuty
+        )
+    }
 }
 
 /// Where a target is defined.

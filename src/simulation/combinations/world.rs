@@ -284,7 +284,8 @@ impl World {
             }
             let outcome =
                 Outcome { action, result: bytes::Bytes::new(), error: String::new(), retry_after: None };
-            let results = vec![Completion { execution, run, outcome, resent: false }];
+            let results =
+                vec![Completion { execution, run, outcome, resent: false, extension: Default::default() }];
             self.run(Command::Complete(Complete { results }));
         }
     }

@@ -73,7 +73,8 @@ fn end_with(
 fn run_end(final_state: FinalState, completion: &Completion) -> RunEnd {
     let outcome = &completion.outcome;
     let (result, error) = (outcome.result.clone(), outcome.error.clone());
-    RunEnd { final_state, result, error, runner_action: Some(outcome.action) }
+    let error_origin = completion.extension.error_origin.clone();
+    RunEnd { final_state, result, error, error_origin, runner_action: Some(outcome.action) }
 }
 
 fn retry_or_end(
@@ -109,7 +110,8 @@ fn retry_or_end(
     let until = change.now() + delay;
     let is_suspended = suspension::is_suspended(change, run.job, &live)?;
     if is_suspended && live.periodic && !spec.is_on_demand() && !live.is_resumable() {
-        let failed = RunEnd::without_result(FinalState::Failed, "its job was suspended");
+        let mut failed = RunEnd::without_result(FinalState::Failed, "its job was suspended");
+        failed.error_origin.clone_from(&result.extension.error_origin);
         return end::end_run(
             change,
             run,

@@ -10,9 +10,9 @@ mod job_sets;
 use bytes::Bytes;
 use raftsman_domain::{
     Action, AlarmId, AlarmRule, AlarmSeverity, AlarmSubject, AlarmTarget, Backoff, BizLogLevel, BizLogLine,
-    ClientId, CronSchedule, DstRule, ExecutionId, Identity, JobId, JobPatch, JobSpec, Kind, Millis,
-    MisfirePolicy, NodeGroup, OnConflict, Outcome, RepeatSchedule, RequestId, RunId, Schedule, SchedulePatch,
-    SessionId, TaskId, Timestamp,
+    ClientId, CronSchedule, DstRule, ErrorOrigin, ExecutionId, Identity, JobId, JobPatch, JobSpec, Kind,
+    Millis, MisfirePolicy, NodeGroup, OnConflict, Outcome, RepeatSchedule, RequestId, RunId, Schedule,
+    SchedulePatch, SessionId, TaskId, Timestamp,
 };
 
 use super::Source;
@@ -27,6 +27,7 @@ use crate::schema::command::{
     RetryTarget, Return, SetAlarms, SetLimits, SetSlots, SilenceAlarm, SkippedRange, Stats, Submit,
     Terminate, TrackerOffline, TrackerOnline, TrackerSample, Undrain, Update,
 };
+use crate::schema::extension::CompletionExtension;
 use crate::schema::level::NEWEST;
 use crate::schema::limits::{CAPACITY_MAX, FIELDS, Limits};
 use crate::schema::reply::{OperationReply, SubmitReply};
@@ -394,11 +395,15 @@ impl KnownIds {
         let run = if source.byte() >= 240 { self.run(source) } else { run };
         let retry_after = source.flag().then(|| Millis::new(source.number()));
         let (action, error) = (source.pick(&Action::ALL), "e".repeat(source.below(4)));
+        let error_origin = (error.len() == 3).then(|| {
+            ErrorOrigin { type_name: "E".into(), file: "f".into(), function: String::new(), line: 1 }.into()
+        });
         Completion {
             execution,
             run,
             outcome: Outcome { action, result: Bytes::from_static(b"r"), error, retry_after },
             resent: source.flag(),
+            extension: CompletionExtension { error_origin },
         }
     }
 

@@ -1,8 +1,10 @@
 //! Ends runs and jobs. A run's final state is written to the run history and, if the job requests it, to the
 //! feedback for its JobClients. A job ends with its last run.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
-use raftsman_domain::{Action, JobId, RunId};
+use raftsman_domain::{Action, ErrorOrigin, JobId, RunId};
 
 use super::checkpoints::{at_most_once, inheritance, signal_reports, waits};
 use super::job_alarms::Intent;
@@ -13,7 +15,7 @@ use crate::schema::effect::Effect;
 use crate::schema::extension::{ActiveRunExtension, HistoryExtension};
 use crate::schema::finished_index::FinishedBatch;
 use crate::schema::key::Key;
-use crate::schema::level::{EXTENSIONS, HEALTH, JOB_SETS};
+use crate::schema::level::{EXTENSIONS, HEALTH, JOB_SETS, Rule};
 use crate::schema::row::{
     ActiveRun, FinalState, GroupRow, HistoryRow, JobRow, PeriodicRow, Recurrence, SkipReason,
 };
@@ -26,6 +28,7 @@ pub(crate) struct RunEnd {
     pub(crate) final_state: FinalState,
     pub(crate) result: Bytes,
     pub(crate) error: String,
+    pub(crate) error_origin: Option<Arc<ErrorOrigin>>,
     /// The action that the runner returned, if an execution result ended the run.
     pub(crate) runner_action: Option<Action>,
 }
@@ -33,7 +36,13 @@ pub(crate) struct RunEnd {
 impl RunEnd {
     /// Describes the end of a run that has no execution result.
     pub(crate) fn without_result(final_state: FinalState, error: impl Into<String>) -> RunEnd {
-        RunEnd { final_state, result: Bytes::new(), error: error.into(), runner_action: None }
+        RunEnd {
+            final_state,
+            result: Bytes::new(),
+            error: error.into(),
+            error_origin: None,
+            runner_action: None,
+        }
     }
 }
 
@@ -87,6 +96,12 @@ pub(crate) fn end_run(
             })
             .unwrap_or_default(),
     };
+    if end.error_origin.is_some()
+        && final_state != FinalState::Succeeded
+        && Rule::FailuresGroupByOrigin.applies_at(change.feature_level())
+    {
+        history.extension.error_origin = end.error_origin;
+    }
     if intent == Intent::Deliberate {
         history.extension.failure_closed = true;
     }

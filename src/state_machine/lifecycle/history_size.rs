@@ -25,7 +25,8 @@ pub(crate) fn of_run(
     }
     let attempts: usize = history.attempts.iter().map(|attempt| ATTEMPT_BYTES + attempt.error.len()).sum();
     let overrides = history.extension.overrides.as_ref().map_or(0, |overrides| overrides.bytes());
-    let own = ROW_BYTES + history.result.len() + history.error.len() + attempts + overrides;
+    let origin = history.extension.error_origin.as_ref().map_or(0, |origin| origin.bytes());
+    let own = ROW_BYTES + history.result.len() + history.error.len() + attempts + overrides + origin;
     let tree =
         match history.extension.workflow.map(|id| id.tree).or(history.extension.store.map(|id| id.tree)) {
             Some(tree) if change.tree_owned_by(run)?.is_some() => change.tree_bytes(tree)?,

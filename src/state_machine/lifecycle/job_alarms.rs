@@ -10,12 +10,14 @@ mod further_causes;
 mod intent;
 pub(crate) mod rows;
 
-use raftsman_domain::{AlarmRule, AlarmSeverity, AlarmSubject, JobId, JobSpec, JobType, RunId};
+use std::sync::Arc;
+
+use raftsman_domain::{AlarmRule, AlarmSeverity, AlarmSubject, ErrorOrigin, JobId, JobSpec, JobType, RunId};
 
 pub(crate) use self::intent::Intent;
 use super::run_summary::{self, RunResult};
 use crate::query::failures;
-use crate::schema::alarm::AlarmReading;
+use crate::schema::alarm::{AlarmReading, AlarmRow};
 use crate::schema::job_alarm::AlarmJob;
 use crate::schema::level::{HEALTH, Rule};
 use crate::schema::row::{
@@ -24,6 +26,21 @@ use crate::schema::row::{
 use crate::schema::run_summary::RunSummaryRow;
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
+
+const LATER_SUCCESS: &str = "a later run succeeded";
+
+/// A failed run, as an alarm reports it.
+struct Failure {
+    job: AlarmJob,
+    /// `None` if the outcome is unknown, because each such run needs a check of its own.
+    origin: Option<Arc<ErrorOrigin>>,
+}
+
+impl Failure {
+    fn shares_origin_with(&self, alarm: &AlarmRow) -> bool {
+        self.origin.is_some() && self.origin == alarm.extension.error_origin
+    }
+}
 
 /// Updates the summary and the alarms of a job whose run has ended. `spec` is the job's newest revision. The
 /// success of a one-shot job reads and writes nothing.
@@ -56,13 +73,16 @@ pub(crate) fn on_run_ended(
         Some(_) if intent != Intent::Unintended => RunResult::Cancelled,
         Some(result) => result,
     };
-    let failed_job = |error: &str| AlarmJob {
-        error: run_summary::without_colours(error),
-        ..AlarmJob::new(run.job, spec, Some(run))
+    let failure = |error: &str| Failure {
+        job: AlarmJob {
+            error: run_summary::without_colours(error),
+            ..AlarmJob::new(run.job, spec, Some(run))
+        },
+        origin: if history.extension.outcome_unknown { None } else { history.extension.error_origin.clone() },
     };
     if !matches!(spec.job_type(), JobType::Cron | JobType::Repeat) {
         return match result {
-            RunResult::Failure(error) if policy.on_failure => one_shot_failed(change, failed_job(error)),
+            RunResult::Failure(error) if policy.on_failure => one_shot_failed(change, failure(error)),
             RunResult::Failure(_) | RunResult::Success | RunResult::Cancelled => Ok(()),
         };
     }
@@ -71,13 +91,28 @@ pub(crate) fn on_run_ended(
     let failures = failures_before.saturating_add(1);
     match result {
         RunResult::Failure(error) if policy.on_failure && failures >= policy.failures_in_a_row => {
-            periodic_failed(change, failed_job(error), spec, failures)
+            periodic_failed(change, failure(error), spec, failures)
         }
-        RunResult::Success if failures_before > 0 => {
-            recover(change, (run.job, spec), "a later run succeeded")
+        RunResult::Success if spec.is_on_demand() && Rule::OpenTriggersKeepTheirAlarm.applies_at(level) => {
+            trigger_succeeded(change, (run.job, spec))
         }
+        RunResult::Success if failures_before > 0 => recover(change, (run.job, spec), LATER_SUCCESS),
         RunResult::Failure(_) | RunResult::Success | RunResult::Cancelled => Ok(()),
     }
+}
+
+/// The runs of an on-demand job are separate requests, so a success ends only the alarms whose failures it has closed.
+fn trigger_succeeded(change: &mut Change<'_>, (id, spec): (JobId, &JobSpec)) -> Result<(), BaseError> {
+    let summary = change.run_summary(id)?.unwrap_or_default();
+    if summary.last_failure.is_none() {
+        return Ok(());
+    }
+    if failures::current_failure(&|key| change.get(key), (id, spec), &summary)?.is_some() {
+        return further_causes::end_closed(change, (id, spec), LATER_SUCCESS);
+    }
+    // The further alarms end with the job's own at the latest, so this spares most successes their scan.
+    let own = change.alarm(AlarmRule::JobFailed, &AlarmJob::new(id, spec, None).subject())?;
+    if own.is_some_and(|row| row.is_raised()) { recover(change, (id, spec), LATER_SUCCESS) } else { Ok(()) }
 }
 
 fn reports_each_trigger(change: &Change<'_>, spec: &JobSpec) -> bool {
@@ -118,7 +153,7 @@ pub(crate) fn on_failure_closed(
     if !spec.is_periodic() || !Rule::FailuresStayOpen.applies_at(change.feature_level()) {
         return Ok(());
     }
-    further_causes::end_closed(change, (id, spec))?;
+    further_causes::end_closed(change, (id, spec), "the run was dismissed or retried")?;
     let Some(old) = change.run_summary(id)? else { return Ok(()) };
     // A failure that retention has removed was not closed, so its job is still failing.
     let last = old.failing_run(id).map(|run| change.history_row(run)).transpose()?.flatten();
@@ -174,29 +209,25 @@ pub(crate) fn on_unread_signals(
 
 fn periodic_failed(
     change: &mut Change<'_>,
-    job: AlarmJob,
+    failure: Failure,
     spec: &JobSpec,
     failures: u32,
 ) -> Result<(), BaseError> {
+    let job = &failure.job;
     let times = if failures == 1 { String::new() } else { format!(" {failures} times in a row") };
     let text = format!("job {} in node group {} failed{times}", job.task_id, job.node_group);
     let (failures, threshold) = (i64::from(failures), i64::from(spec.extension.notify.failures_in_a_row));
-    if let Some(main) = further_causes::unrelated_alarm(change, &job, spec)? {
+    if let Some(main) = further_causes::unrelated_alarm(change, &failure, spec)? {
         let reading =
             reading(failures, threshold, text, main.extension.job.as_ref().map_or("", |first| &first.error));
         rows::recount(change, job.subject(), main, &reading)?;
-        return further_causes::raise(change, job, failures, threshold);
+        return further_causes::raise(change, failure, failures, threshold);
     }
     if reports_each_trigger(change, spec) {
-        rows::renotify_if_quiet(change, &job.subject(), &job)?;
+        rows::renotify_if_quiet(change, &job.subject(), job)?;
     }
-    rows::raise(
-        change,
-        AlarmRule::JobFailed,
-        &job.subject(),
-        reading(failures, threshold, text, &job.error),
-        Some(job),
-    )
+    let (subject, reading) = (job.subject(), reading(failures, threshold, text, &job.error));
+    rows::raise_for_failure(change, (AlarmRule::JobFailed, &subject), reading, failure)
 }
 
 fn recover(change: &mut Change<'_>, (id, spec): (JobId, &JobSpec), why: &str) -> Result<(), BaseError> {
@@ -221,11 +252,11 @@ fn recover_alarm(
     rows::recover(change, AlarmRule::JobFailed, subject, &row)
 }
 
-fn one_shot_failed(change: &mut Change<'_>, job: AlarmJob) -> Result<(), BaseError> {
-    let group = failure_group::choose(change, &job)?;
+fn one_shot_failed(change: &mut Change<'_>, failure: Failure) -> Result<(), BaseError> {
+    let (group, job) = (failure_group::choose(change, &failure)?, &failure.job);
     let raised = change.alarm(AlarmRule::RunFailures, &group)?.filter(|row| row.is_raised());
     let count = raised.map_or(0, |row| row.reading.value).saturating_add(1);
-    let AlarmJob { task_id, kind, node_group, .. } = &job;
+    let AlarmJob { task_id, kind, node_group, .. } = job;
     let errors = if rows::is_shared(&group) { "various errors" } else { "similar errors" };
     let text = match count {
         1 => format!("job {task_id} of kind {kind} in node group {node_group} failed"),
@@ -235,7 +266,7 @@ fn one_shot_failed(change: &mut Change<'_>, job: AlarmJob) -> Result<(), BaseErr
         ),
     };
     let reading = reading(count, 1, text, &job.error);
-    rows::raise(change, AlarmRule::RunFailures, &group, reading, Some(job))
+    rows::raise_for_failure(change, (AlarmRule::RunFailures, &group), reading, failure)
 }
 
 fn one_shot_dropped(

@@ -129,10 +129,15 @@ impl HistoryRow {
     }
 
     pub(super) fn error_excerpt(&self) -> &str {
+        excerpt(self.whole_error(), ERROR_EXCERPT_BYTES_MAX)
+    }
+
+    /// The error of which [`HistoryRow::failure_text`] is the beginning.
+    pub fn whole_error(&self) -> &str {
         // If the retries were cut short, the run's own error only says why there was no further attempt.
         let attempt =
             self.attempts.last().filter(|last| !last.error.is_empty() && !self.extension.outcome_unknown);
-        excerpt(attempt.map_or(&self.error, |last| &last.error), ERROR_EXCERPT_BYTES_MAX)
+        attempt.map_or(&self.error, |last| &last.error)
     }
 
     /// The start of the run's first retained execution or, if it had none, of its steps.

@@ -36,7 +36,11 @@ impl Rows<'_> {
         Ok(self.run_summary(job)?.map(|summary| summary.successful_times()).unwrap_or_default())
     }
 
-    pub(crate) fn finished_run(&self, run: RunId) -> Result<Option<Arc<HistoryRow>>, BaseError> {
+    /// Returns the row of a run that has finished and is still retained.
+    ///
+    /// # Errors
+    /// Fails if the disk fails.
+    pub fn finished_run(&self, run: RunId) -> Result<Option<Arc<HistoryRow>>, BaseError> {
         Ok(if let Some(Row::History(row)) = self.get(&Key::History(run))? { Some(row) } else { None })
     }
 

@@ -18,7 +18,7 @@ use super::alarm::{AlarmReading, AlarmTransition};
 use super::audit::Note;
 use super::calendar::SetCalendar;
 use super::checkpoint::{Signal, WriteCheckpoint};
-use super::extension::{NotifiedExtension, PlanExtension};
+use super::extension::{CompletionExtension, NotifiedExtension, PlanExtension};
 use super::gate::ChangeGate;
 use super::guard::Guard;
 use super::job_alarm::SetJobAlarms;
@@ -374,7 +374,7 @@ pub struct Complete {
     pub results: Vec<Completion>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Completion {
     pub execution: ExecutionId,
     /// The run in whose job log a stale completion is recorded.
@@ -382,6 +382,25 @@ pub struct Completion {
     pub outcome: Outcome,
     /// Whether the completion was sent before without the sender knowing that it arrived.
     pub resent: bool,
+    #[serde(skip)]
+    pub extension: CompletionExtension,
+}
+
+/// Omits an unused extension, because the golden files record this text.
+impl std::fmt::Debug for Completion {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Completion { execution, run, outcome, resent, extension } = self;
+        let mut shown = f.debug_struct("Completion");
+        shown
+            .field("execution", execution)
+            .field("run", run)
+            .field("outcome", outcome)
+            .field("resent", resent);
+        if *extension != CompletionExtension::default() {
+            shown.field("extension", extension);
+        }
+        shown.finish()
+    }
 }
 
 /// Why an execution is reclaimed.

@@ -111,7 +111,7 @@ command_table! {
     TrackerOffline     7    FIRST       No            Completion  Unneeded       No     No;
     Dispatch           8    FIRST       No            Completion  Unneeded       No     No;
     Return             9    FIRST       No            Completion  Unneeded       No     No;
-    Complete           10   FIRST       No            Completion  Unneeded       No     No;
+    Complete           10   FIRST       Yes           Completion  Unneeded       No     No;
     Reclaim            11   FIRST       No            Completion  Unneeded       No     No;
     Plan               12   FIRST       Yes           Completion  Unneeded       No     No;
     Tick               13   FIRST       No            Completion  Unneeded       No     No;
@@ -246,6 +246,9 @@ impl Command {
                 rules.copied().map(level_of_rule).chain(of_format).max().unwrap_or(FIRST)
             }
             Command::Plan(plan) => plan.jobs.iter().map(|job| job.extension.level()).max().unwrap_or(FIRST),
+            Command::Complete(complete) => {
+                complete.results.iter().map(|result| result.extension.level()).max().unwrap_or(FIRST)
+            }
             Command::Emit(emit) => emit.steps.as_ref().map_or(FIRST, |steps| steps.level()),
             Command::Deduplicated(deduplicated) => deduplicated.inner.level(),
             Command::Audited(audited) => audited.inner.level(),

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use raftsman_domain::extension::extension;
 use raftsman_domain::{
-    CalendarName, Millis, Position, Route, RunId, RunOverrides, SecretParams, ShiftProgress, Timestamp,
+    CalendarName, ErrorOrigin, Millis, Position, Route, RunId, RunOverrides, SecretParams, ShiftProgress,
+    Timestamp,
 };
 
 use super::alarm_delivery::{AlarmOccasion, DeliveryState, Incident, MergedOccasions};
@@ -165,6 +166,8 @@ extension! {
         [tag 40, level 17] failure_closed: bool = false,
         /// Whether the run is a retry that was cancelled after its start, and so stands for the failure of its original.
         [tag 41, level 17] inherits_failure: bool = false,
+        /// The origin of the error that ended the run.
+        [tag 60, level 18] error_origin: Option<Arc<ErrorOrigin>> = None,
     }
 }
 
@@ -179,6 +182,16 @@ extension! {
         [tag 3, level 15] merged: Option<Box<MergedOccasions>> = None,
         /// The incident to which the leader has assigned this occasion.
         [tag 4, level 17] incident: Option<Box<Incident>> = None,
+        /// The origin of the failures that the alarm reports, unless their outcome is unknown.
+        [tag 60, level 18] error_origin: Option<Arc<ErrorOrigin>> = None,
+    }
+}
+
+extension! {
+    /// Further fields of a [`Completion`](super::command::Completion).
+    pub struct CompletionExtension {
+        /// The origin of the error, if the execution has failed.
+        [tag 60, level 18] error_origin: Option<Arc<ErrorOrigin>> = None,
     }
 }
 

@@ -168,6 +168,8 @@ pub enum Rule {
     SchedulesKeepLatestRuns,
     /// A new cluster stores 1 MiB of log output for each execution.
     NewClustersKeepLongerLogs,
+    /// The `job_failed` alarm of an on-demand job lasts until none of its failures is open, not until any run succeeds.
+    OpenTriggersKeepTheirAlarm,
 }
 
 impl Rule {

@@ -152,7 +152,13 @@ pub(super) fn completion(push: &Push, action: Action) -> Completion {
     let error = if action == Action::ExecuteSuccess { "" } else { "disk full" };
     let result = Bytes::from(push.spec.kind.to_string());
     let outcome = Outcome { action, result, error: error.into(), retry_after: None };
-    Completion { execution: push.execution, run: push.run, outcome, resent: false }
+    Completion {
+        execution: push.execution,
+        run: push.run,
+        outcome,
+        resent: false,
+        extension: Default::default(),
+    }
 }
 
 pub(super) fn dispatch(session: SessionId) -> Command {

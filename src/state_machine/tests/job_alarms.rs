@@ -213,6 +213,22 @@ fn only_tags_that_a_route_names_separate_one_shot_failures() {
 }
 
 #[test]
+fn failures_with_one_origin_share_the_subject_of_their_first_message() {
+    let (mut plain, mut it) = (at_level(NEWEST), at_level(NEWEST));
+    plain.play("at 0 submit ann trade");
+    plain.execute(0, "failed error=ann");
+    for (task, line) in [("ann", 7), ("bob", 7), ("cem", 7), ("dora", 9)] {
+        it.play(&format!("at 0 submit {task} trade"));
+        it.execute(0, &format!("failed error={task} origin=E,app.py,send,{line}"));
+    }
+    let (subject, _) = plain.alarms(AlarmRule::RunFailures).remove(0);
+    let alarms = it.alarms(AlarmRule::RunFailures);
+    let mut counts = Vec::from_iter(alarms.iter().map(|(own, row)| (*own == subject, row.reading.value)));
+    counts.sort_unstable();
+    assert_eq!(counts, [(false, 1), (true, 3)]);
+}
+
+#[test]
 fn many_different_errors_become_six_alarms() {
     let mut it = at_level(NEWEST);
     for n in 1..=50 {

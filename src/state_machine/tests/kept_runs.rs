@@ -182,7 +182,11 @@ fn row_has_its_released_bytes() {
     let row = Row::Kept(KeptRow { run_bytes: 300, log_bytes: 90, log_end: Position::new(4, 2) });
     assert_eq!(decode_row(encode_row(&row)).as_ref(), Ok(&row));
     let key = Key::Kept("4.0/7".parse().unwrap());
-    expect!["3500000000004000000000000000000007 35010900000000000000fb2c015afc02004000"].assert_eq(&format!("{:x} {:x}", bytes::Bytes::from(key.to_bytes()), encode_row(&row)));
+    expect!["3500000000004000000000000000000007 35010900000000000000fb2c015afc02004000"].assert_eq(&format!(
+        "{:x} {:x}",
+        bytes::Bytes::from(key.to_bytes()),
+        encode_row(&row)
+    ));
 }
 
 fn cluster(level: u32, edit: impl FnOnce(&mut Limits)) -> Fixture {

@@ -160,6 +160,8 @@ pub(super) struct Run {
     ignores_suspension: bool,
     /// The results that were accepted.
     recorded: BTreeSet<(ExecutionId, Action)>,
+    /// The line of the origin of the error that ended the run.
+    pub(super) origin_line: Option<u32>,
     pub(super) retry: manual_retries::RetryState,
     overrides: Option<Arc<RunOverrides>>,
 }

@@ -77,6 +77,7 @@ impl Fixture {
             run: push.run,
             outcome: outcome.clone(),
             resent: false,
+            extension: Default::default(),
         };
         self.run(Command::Complete(Complete { results: pushes.iter().map(completion).collect() }));
     }

@@ -465,7 +465,15 @@ impl<'a> CommandParser<'a> {
         let result = Bytes::copy_from_slice(self.option("result").unwrap_or_default().as_bytes());
         let error = self.option("error").unwrap_or_default().to_owned();
         let outcome = Outcome { action, result, error, retry_after: self.duration("after") };
-        Completion { execution, run: run.unwrap_or_default(), outcome, resent: self.has("resent") }
+        let error_origin = self.option("origin").map(|origin| {
+            let [type_name, file, function, line] = Vec::from_iter(origin.split(','))[..] else {
+                panic!("an origin is TYPE,FILE,FUNCTION,LINE")
+            };
+            let (type_name, file, function) = (type_name.into(), file.into(), function.into());
+            raftsman_domain::ErrorOrigin { type_name, file, function, line: parse(line) }.into()
+        });
+        let extension = crate::schema::extension::CompletionExtension { error_origin };
+        Completion { execution, run: run.unwrap_or_default(), outcome, resent: self.has("resent"), extension }
     }
 
     fn reclaim(&self) -> Reclaim {

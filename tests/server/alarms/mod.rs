@@ -1,5 +1,6 @@
 //! Tests alarms and the delivery of their notifications.
 
+mod causes;
 mod delivery;
 mod job_alarms;
 mod local_alarms;

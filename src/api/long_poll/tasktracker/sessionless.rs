@@ -29,13 +29,7 @@ pub(super) async fn complete(
     let foreign = foreign_executions(tracker, key, &executions);
     mask_results(tracker, &mut results);
     let own = results.into_iter().filter(|result| !foreign.contains(&result.execution));
-    let completion = |result: ExecutionResult| Completion {
-        execution: result.execution,
-        run: result.run.unwrap_or_default(),
-        outcome: result.outcome,
-        resent: result.resent,
-    };
-    let results: Vec<Completion> = own.map(completion).collect();
+    let results: Vec<Completion> = own.map(Completion::from).collect();
     let own: Vec<ExecutionId> = results.iter().map(|result| result.execution).collect();
     let committed = propose_command(tracker, Command::Complete(Complete { results })).await?;
     let Reply::Completed(replies) = &committed.reply else { return Err(mismatch_status(&committed)) };

@@ -356,12 +356,18 @@ fn schedule(schedule: &Schedule) -> Value {
 }
 
 fn completion(result: &Completion) -> Value {
-    let Completion { execution: id, run, outcome, resent } = result;
-    json!({
+    let Completion { execution: id, run, outcome, resent, extension } = result;
+    let mut fields = json!({
         "execution": execution(*id), "run": text(run), "action": action(outcome.action),
         "retry_after_ms": outcome.retry_after.map(Millis::get),
         "result": {"bytes": outcome.result.len()}, "error": outcome.error, "resent": resent,
-    })
+    });
+    if let Some(origin) = &extension.error_origin {
+        fields["error_origin"] = json!({
+            "type": origin.type_name, "file": origin.file, "function": origin.function, "line": origin.line,
+        });
+    }
+    fields
 }
 
 fn job_plan(plan: &JobPlan) -> Value {

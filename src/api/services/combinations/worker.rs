@@ -167,7 +167,13 @@ impl Worker {
             Ending::Loss | Ending::Interruption => Action::ExecuteException,
         };
         let outcome = Outcome { action, result: Default::default(), error: String::new(), retry_after: None };
-        let results = vec![Completion { execution: push.execution, run: push.run, outcome, resent: false }];
+        let results = vec![Completion {
+            execution: push.execution,
+            run: push.run,
+            outcome,
+            resent: false,
+            extension: Default::default(),
+        }];
         cluster.apply(vec![Command::Complete(Complete { results })]);
         self.entries.push(entry);
     }

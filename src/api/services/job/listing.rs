@@ -103,7 +103,9 @@ pub(crate) fn filter(request: &pb::ListJobsRequest) -> Result<(Queue, JobFilter)
     filter.held = request.held;
     filter.retrying = request.retrying;
     filter.on_demand = request.on_demand;
-    filter.failure_group = Some(request.failure_group.clone()).filter(|group| !group.is_empty());
+    filter.failure_group = errors.name("failure_group", &request.failure_group, |text| {
+        text.parse().map_err(|problem: &str| FieldError::new("failure_group", problem))
+    });
     filter.open_failures = request.open_failures || filter.failure_group.is_some();
     filter.job_type = request.job_type().to_domain();
     (filter.priority_min, filter.priority_max) = (request.priority_min, request.priority_max);

@@ -180,6 +180,7 @@ fn ended_run(id: RunId, row: &HistoryRow) -> pb::Run {
         dismissed: row.extension.dismissed,
         parks: row.extension.parks,
         outcome_unknown: row.extension.outcome_unknown,
+        error_origin: row.extension.error_origin.as_deref().map(pb::ErrorOrigin::from),
         overrides: row.extension.overrides.as_deref().map(pb::RunOverrides::from),
         ..pb::Run::default()
     }

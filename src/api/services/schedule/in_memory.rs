@@ -102,6 +102,7 @@ impl InMemoryCluster {
                 run: push.run,
                 outcome: outcome.clone(),
                 resent: false,
+                extension: Default::default(),
             });
             self.run(Command::Complete(Complete { results: results.collect() }));
         }

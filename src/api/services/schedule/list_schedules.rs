@@ -76,7 +76,7 @@ async fn one_page(
             schedules.push(pb::ScheduleStatus {
                 job: Some(job),
                 health: health.schedule_health(&assessment).into(),
-                lacks_tasktracker: false,
+                lacks_tasktracker: health.waits().lacks_tasktracker(&view.row.spec)?,
             });
         }
         Ok((schedules, page.next))

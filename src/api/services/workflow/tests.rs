@@ -102,7 +102,13 @@ impl Harness {
             Outcome { action, result: Bytes::from_static(b"7"), error: String::new(), retry_after: None };
         let executions = self.fixture.machine.tables().indexes().executing_after(None);
         let results = executions
-            .map(|(execution, run)| Completion { execution, run, outcome: outcome.clone(), resent: false })
+            .map(|(execution, run)| Completion {
+                execution,
+                run,
+                outcome: outcome.clone(),
+                resent: false,
+                extension: Default::default(),
+            })
             .collect();
         self.fixture.run(Command::Complete(Complete { results }));
     }

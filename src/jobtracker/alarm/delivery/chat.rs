@@ -74,7 +74,7 @@ impl Chat {
         notifications: &[Notification],
     ) -> (usize, String) {
         let text =
-            |count: usize, log_lines: usize| self.text(source.text(&notifications[..count], log_lines));
+            |count: usize, log_lines: usize| self.escape(&source.chat(&notifications[..count], log_lines));
         let fits = |count: usize, log_lines: usize| text(count, log_lines).len() <= self.text_bytes_max();
         let count = (2..=notifications.len()).take_while(|count| fits(*count, 0)).last().unwrap_or(1);
         let log_lines = (1..=LOG_LINES_MAX).rev().find(|lines| fits(count, *lines)).unwrap_or(0);

@@ -9,7 +9,7 @@ use raftsman_state_machine::schema::alarm::AlarmTransition;
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
 
 use super::incident::cause;
-use super::notification::{IncidentReport, Notification};
+use super::notification::{IncidentReport, Notification, RunDetails};
 use super::snapshot::{self, Snapshot};
 use super::{AlarmView, ending, route, run_log};
 use crate::JobTracker;
@@ -46,6 +46,9 @@ pub(super) fn add(
             let mut listed = BTreeSet::new();
             report.jobs.retain(|job| listed.insert(job.job));
         }
+        if let Some(job) = notification.alarm.row.extension.job.as_deref() {
+            notification.run = run_details(snapshot, job)?;
+        }
         if notification.pending.transition == AlarmTransition::Recovered {
             // Counting failures is too expensive to repeat for the event of every job.
             if target.takes_incidents() || ending::is_rate(&notification.alarm) {
@@ -57,6 +60,17 @@ pub(super) fn add(
         }
     }
     Ok(())
+}
+
+fn run_details(snapshot: &Snapshot<'_>, job: &AlarmJob) -> Result<RunDetails, BaseError> {
+    let row = job.run.map(|run| snapshot.rows.finished_run(run)).transpose()?.flatten();
+    let failed = row.filter(|row| row.has_failed() && row.failure_text() == job.error);
+    let description = snapshot.rows.job_row(job.job)?.map(|row| row.spec.extension.description.clone());
+    Ok(RunDetails {
+        description: description.unwrap_or_default(),
+        error: failed.as_ref().map(|row| row.whole_error().to_owned()),
+        origin: failed.and_then(|row| row.extension.error_origin.clone()),
+    })
 }
 
 /// An alarm about waiting runs names at most one job, so the others are looked up.

@@ -75,7 +75,12 @@ fn counts(snapshot: &Snapshot<'_>, alarm: &AlarmView, failure: &OpenFailure) -> 
             let state = snapshot.rows.run(failure.run).ok().flatten().map(|run| run.state);
             !matches!(state, Some(RunState::Ended(row)) if row.has_failed())
         }
-        _ => spec.kind == job.kind && (alarm.has_mixed_causes() || failure.cause == error_cause(&job.error)),
+        _ => {
+            let shares_origin =
+                failure.origin.is_some() && failure.origin == alarm.row.extension.error_origin;
+            spec.kind == job.kind
+                && (alarm.has_mixed_causes() || shares_origin || failure.cause == error_cause(&job.error))
+        }
     };
     let is_similar = || {
         (&spec.node_group, &spec.extension.owner) == (&job.node_group, &job.owner)

@@ -11,6 +11,7 @@ mod details;
 mod ending;
 mod incident;
 mod mail;
+mod message_text;
 mod notification;
 mod pagerduty;
 mod progress;

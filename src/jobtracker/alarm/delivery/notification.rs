@@ -1,24 +1,19 @@
-//! Builds alarm notifications: the stable JSON body of a webhook and the text of an email.
+//! Defines alarm notifications, and builds the stable JSON body of a webhook.
 //! `docs/reference/alarms.md` documents the body.
 
-use std::fmt::Write as _;
 use std::num::NonZeroU64;
 use std::sync::Arc;
 
-use raftsman_domain::{AlarmRule, AlarmSeverity, AlarmSubject, Timestamp};
+use raftsman_domain::{AlarmRule, AlarmSeverity, AlarmSubject, ErrorOrigin, Timestamp};
 use raftsman_state_machine::schema::alarm::{AlarmTransition, PendingNotification};
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use serde::Serialize;
 
 use super::AlarmView;
 use super::ending::Ending;
-use super::incident::cause;
-use super::run_log::one_line;
 
 /// The maximum number of alarms that an email lists individually.
 pub(super) const MAIL_LINES_MAX: usize = 100;
-/// The room for the names of affected jobs in a text, which is a third of the smallest chat message.
-const TEXT_JOBS_BYTES_MAX: usize = 700;
 /// How many affected jobs a JSON body lists.
 const BODY_JOBS_MAX: usize = 100;
 
@@ -31,9 +26,20 @@ pub(super) struct Notification {
     pub(super) merged: u64,
     /// The last log lines of the alarm's run, oldest first. They are read just before sending.
     pub(super) log: Vec<String>,
+    pub(super) run: RunDetails,
     /// For a recovery, what remains. It is read just before sending.
     pub(super) ending: Ending,
     pub(super) incident: Option<IncidentReport>,
+}
+
+/// What people learn about the alarm's run beyond the alarm itself. It is read just before sending.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct RunDetails {
+    /// The description of the job.
+    pub(super) description: String,
+    /// The whole error, if the run has failed and is still retained.
+    pub(super) error: Option<String>,
+    pub(super) origin: Option<Arc<ErrorOrigin>>,
 }
 
 /// An incident, as far as one target may see it.
@@ -46,11 +52,21 @@ pub(super) struct IncidentReport {
     pub(super) jobs: Vec<AlarmJob>,
     /// Whether a limit cut the search for jobs short.
     pub(super) has_more_jobs: bool,
+    /// Whether the members have joined an incident that the target already knows.
+    pub(super) is_update: bool,
 }
 
 impl Notification {
     pub(super) fn new(alarm: Arc<AlarmView>, pending: PendingNotification) -> Notification {
-        Notification { alarm, pending, merged: 0, log: Vec::new(), ending: Ending::default(), incident: None }
+        Notification {
+            alarm,
+            pending,
+            merged: 0,
+            log: Vec::new(),
+            run: RunDetails::default(),
+            ending: Ending::default(),
+            incident: None,
+        }
     }
 
     /// Returns the notifications that count as delivered with this one.
@@ -67,7 +83,7 @@ impl Notification {
     }
 
     /// Returns when the first alarm was raised and, if the incident is over, when the last one recovered.
-    fn period(&self) -> (Timestamp, Option<Timestamp>) {
+    pub(super) fn period(&self) -> (Timestamp, Option<Timestamp>) {
         let rows = self.alarms().iter().map(|alarm| &alarm.row);
         let is_over =
             self.pending.transition == AlarmTransition::Recovered || rows.clone().all(|row| !row.is_raised());
@@ -76,7 +92,11 @@ impl Notification {
     }
 
     fn text(&self) -> String {
-        let text = self.alarm.text_of(self.pending.transition);
+        self.with_remarks(self.alarm.text_of(self.pending.transition))
+    }
+
+    /// Appends the numbers of open failures and of merged occasions.
+    pub(super) fn with_remarks(&self, text: String) -> String {
         let bound = if self.ending.is_lower_bound { "at least " } else { "" };
         let text = match self.ending.open_failures {
             None => text,
@@ -121,6 +141,9 @@ pub(super) struct WebhookBody {
     pub(super) subject: String,
     pub(super) severity: &'static str,
     pub(super) text: String,
+    /// The form of `text` for people, which has one line of the error.
+    #[serde(skip)]
+    pub(super) summary: String,
     value: i64,
     threshold: i64,
     unit: &'static str,
@@ -188,6 +211,7 @@ impl NotificationSource {
             subject: subject.to_string(),
             severity: notification.severity().as_str(),
             text: notification.text(),
+            summary: notification.summary(),
             value: row.reading.value,
             threshold: row.reading.threshold,
             unit: rule.unit(),
@@ -223,7 +247,7 @@ impl NotificationSource {
     }
 
     /// Returns the URL of the job's page in the console, with the run opened.
-    fn link(&self, job: &AlarmJob) -> String {
+    pub(super) fn link(&self, job: &AlarmJob) -> String {
         let run = job.run.map(|run| format!("?open={}%2F{}", run.job, run.number)).unwrap_or_default();
         format!("{}/jobs/{}{run}", self.console_url.trim_end_matches('/'), job.job)
     }
@@ -242,6 +266,7 @@ impl NotificationSource {
             subject: "test".into(),
             severity: AlarmSeverity::Warning.as_str(),
             text: TEST_TEXT.into(),
+            summary: TEST_TEXT.into(),
             value: 0,
             threshold: 0,
             unit: "",
@@ -264,45 +289,6 @@ impl NotificationSource {
         format!("{cluster}/{rule}/{subject}{node_suffix}")
     }
 
-    /// Returns the subject and the text of one email that covers all `notifications`.
-    pub(super) fn mail(&self, notifications: &[Notification]) -> (String, String) {
-        self.text(notifications, usize::MAX)
-    }
-
-    /// Returns a title and a text with at most `log_lines_max` log lines per alarm.
-    pub(super) fn text(&self, notifications: &[Notification], log_lines_max: usize) -> (String, String) {
-        let mut text = String::new();
-        for notification in notifications.iter().take(MAIL_LINES_MAX) {
-            write_alarm(&mut text, notification);
-            write_incident(&mut text, notification);
-            if let Some(job) = &notification.alarm.row.extension.job {
-                let skipped = notification.log.len().saturating_sub(log_lines_max);
-                self.write_job(&mut text, job, &notification.log[skipped..]);
-            }
-        }
-        if notifications.len() > MAIL_LINES_MAX {
-            let more = notifications.len() - MAIL_LINES_MAX;
-            writeln!(text, "and {more} more: raftsman alarm list").expect("writing to a String cannot fail");
-        }
-        write!(text, "\nSent by JobTracker {} of cluster {}.\n", self.node, self.cluster)
-            .expect("writing to a String cannot fail");
-        (title(notifications), text)
-    }
-
-    /// Indents every line, so that a job's output cannot pass for another alarm.
-    fn write_job(&self, text: &mut String, job: &AlarmJob, log: &[String]) {
-        let owner = job.owner.as_ref().map(|owner| format!(", owner {owner}")).unwrap_or_default();
-        let mut lines =
-            vec![format!("task {}, node group {}{owner}", job.task_id, job.node_group), self.link(job)];
-        if !job.error.is_empty() {
-            lines.push(format!("error: {}", one_line(&job.error)));
-        }
-        lines.extend(log.iter().map(|line| format!("| {line}")));
-        for line in lines {
-            writeln!(text, "    {line}").expect("writing to a String cannot fail");
-        }
-    }
-
     pub(super) fn test_mail(&self) -> (String, String) {
         (
             "[raftsman] test".into(),
@@ -318,64 +304,6 @@ fn state(event: AlarmTransition) -> &'static str {
         AlarmTransition::Raised => "raised",
         AlarmTransition::Recovered => "recovered",
     }
-}
-
-/// Returns the email subject, which names the most severe alarm.
-fn title(notifications: &[Notification]) -> String {
-    let worst = |notification: &&Notification| {
-        let raised = notification.pending.transition == AlarmTransition::Raised;
-        (raised, raised.then_some(notification.severity()))
-    };
-    let Some(worst) = notifications.iter().rev().max_by_key(worst) else {
-        return "[raftsman] no alarm".into();
-    };
-    let more = match notifications.len() {
-        1 => String::new(),
-        all => format!(" and {} more", all - 1),
-    };
-    format!("[raftsman] {} {} {}{more}", status_label(worst), worst.alarm.rule, worst.alarm.subject)
-}
-
-fn status_label(notification: &Notification) -> &'static str {
-    match (notification.pending.transition, notification.severity()) {
-        (AlarmTransition::Recovered, _) if notification.ending.is_unresolved => "ENDED",
-        (AlarmTransition::Recovered, _) => "RECOVERED",
-        (AlarmTransition::Raised, AlarmSeverity::Critical) => "CRITICAL",
-        (AlarmTransition::Raised, AlarmSeverity::Warning) => "WARNING",
-    }
-}
-
-fn write_alarm(text: &mut String, notification: &Notification) {
-    let AlarmView { rule, subject, .. } = &*notification.alarm;
-    let (raised, recovered) = notification.period();
-    let verb = if notification.ending.is_unresolved { "ended" } else { "recovered" };
-    let over = recovered.map_or(String::new(), |at| format!(", {verb} {at}"));
-    writeln!(text, "{} {rule} {subject}: {}", status_label(notification), one_line(&notification.text()))
-        .expect("writing to a String cannot fail");
-    writeln!(text, "    raised {raised}{over}").expect("writing to a String cannot fail");
-}
-
-fn write_incident(text: &mut String, notification: &Notification) {
-    let alarm = &notification.alarm;
-    let Some((incident, report)) = alarm.incident().zip(notification.incident.as_ref()) else { return };
-    let is_obvious = incident.cause == cause::of_alarm(alarm.rule, &alarm.subject);
-    let cause = if is_obvious { String::new() } else { format!(", caused by {}", one_line(&incident.cause)) };
-    writeln!(text, "    incident {}{cause}", incident.id).expect("writing to a String cannot fail");
-    if report.jobs.len() <= usize::from(alarm.row.extension.job.is_some()) {
-        return;
-    }
-    let (mut names, mut bytes) = (Vec::new(), 0);
-    for name in report.jobs.iter().map(|job| job.subject().to_string()) {
-        bytes += name.len() + ", ".len();
-        if bytes > TEXT_JOBS_BYTES_MAX {
-            names.push(format!("and {} more", report.jobs.len() - names.len()));
-            break;
-        }
-        names.push(name);
-    }
-    let bound = if report.has_more_jobs { "at least " } else { "" };
-    writeln!(text, "    affected jobs ({bound}{}): {}", report.jobs.len(), names.join(", "))
-        .expect("writing to a String cannot fail");
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ pub(super) fn event(routing_key: &str, body: &WebhookBody) -> Value {
         event["event_action"] = "resolve".into();
         return event;
     }
-    let summary = one_line(&format!("{} {}: {}", body.rule, body.subject, body.text));
+    let summary = one_line(&format!("{} {}: {}", body.rule, body.subject, body.summary));
     event["event_action"] = "trigger".into();
     event["client"] = "Raftsman".into();
     event["payload"] = json!({
@@ -81,7 +81,7 @@ mod tests {
     fn long_summary_and_keys_stay_within_the_limits() {
         let trigger = |last: char| {
             let mut body = source().body(&job_failure(&format!("{}{last}", "𠀀".repeat(63)), "", &[]));
-            body.text = "a".repeat(2000);
+            body.summary = "a".repeat(2000);
             event("key", &body)
         };
         let (first, second) = (trigger('a'), trigger('b'));

@@ -7,6 +7,7 @@ use super::incident::messages::Outbox;
 use super::notification::Notification;
 use super::schedule::Schedule;
 use super::send::{self, Sent};
+use super::snapshot::{self, Snapshot};
 use super::{SendError, progress, stored_state};
 use crate::JobTracker;
 use crate::node_state::alarm_targets::Target;
@@ -24,6 +25,7 @@ pub(super) struct Round {
 impl Round {
     /// Sends the notifications until the schedule or the time limit stops it, and returns the updated schedule.
     pub(super) async fn run(mut self, outbox: Outbox) -> Schedule {
+        let outbox = self.without_needless_ends(outbox).await;
         let mut due = outbox.messages;
         let ends = self.now() + DURATION_MAX;
         loop {
@@ -45,6 +47,17 @@ impl Round {
         // If this fails, the next scan finds them again.
         let _ = progress::record_delivery(&self.tracker, &self.target.name, &outbox.absorbed).await;
         self.schedule
+    }
+
+    /// If the open failures cannot be read, the ends are sent.
+    async fn without_needless_ends(&self, outbox: Outbox) -> Outbox {
+        if !outbox.has_timed_end(&self.target) {
+            return outbox;
+        }
+        let (target, mut copy) = (Arc::clone(&self.target), outbox.clone());
+        let read =
+            move |snapshot: &Snapshot<'_>| copy.absorb_ends_without_news(snapshot, &target).map(|()| copy);
+        snapshot::read(&self.tracker, read).await.and_then(Result::ok).unwrap_or(outbox)
     }
 
     /// Sends one message, and removes its notifications from `due`.

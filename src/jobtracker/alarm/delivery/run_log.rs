@@ -7,7 +7,7 @@ use raftsman_state_machine::{BaseError, Key, Rows};
 
 /// Enough lines for the end of a stack trace, and few enough for a chat message.
 pub(super) const LOG_LINES_MAX: usize = 10;
-const LINE_BYTES_MAX: usize = 256;
+pub(super) const LINE_BYTES_MAX: usize = 256;
 /// The maximum number of rows to read per run. Not every row holds output.
 const ROWS_MAX: usize = 4 * LOG_LINES_MAX;
 

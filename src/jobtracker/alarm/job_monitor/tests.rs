@@ -18,6 +18,7 @@ use super::*;
 use crate::alarm::offline::OfflineMonitor;
 use crate::alarm::readings;
 
+mod causes;
 mod failures;
 mod outcomes;
 mod problems;
@@ -76,7 +77,13 @@ impl Harness {
         let outcome = Outcome { action, result: bytes::Bytes::new(), error: error.into(), retry_after: None };
         let executing = self.fixture.machine.tables().indexes().executing_after(None);
         let results = executing
-            .map(|(execution, run)| Completion { execution, run, outcome: outcome.clone(), resent: false })
+            .map(|(execution, run)| Completion {
+                execution,
+                run,
+                outcome: outcome.clone(),
+                resent: false,
+                extension: Default::default(),
+            })
             .collect();
         self.apply(second, Command::Complete(Complete { results }));
     }

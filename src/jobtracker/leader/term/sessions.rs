@@ -212,12 +212,6 @@ impl LeaderState {
             |origin: &Origin| matches!(origin, Origin::BizLogs { session: by, .. } if *by == session);
         self.queues.promote_logs(is_session_log);
         self.record_durations(session, &results);
-        let completion = |result: ExecutionResult| Completion {
-            execution: result.execution,
-            run: result.run.unwrap_or_default(),
-            outcome: result.outcome,
-            resent: result.resent,
-        };
         let mut push = |results: Vec<Completion>, permit| {
             let executions = results.iter().map(|result| result.execution).collect();
             let origin = Origin::Completed { session, executions, _permit: permit };
@@ -230,7 +224,8 @@ impl LeaderState {
                 bytes = 0;
             }
             bytes += result.outcome.result.len() + result.outcome.error.len();
-            part.push(completion(result));
+            bytes += result.error_origin.as_ref().map_or(0, |origin| origin.bytes());
+            part.push(Completion::from(result));
         }
         push(part, permit);
     }

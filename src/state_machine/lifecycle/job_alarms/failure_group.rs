@@ -5,10 +5,14 @@
 //! so that a failure never joins an alarm that is sent elsewhere. Tags that no route names are left out,
 //! because a tag such as an order number would give each job its own alarm. `ERROR` is a hash of the normalised
 //! error. Both hashes are stored in keys, so a change to them needs a feature level.
+//!
+//! The origin of an error is not part of the subject, so that raised alarms and silences keep their subjects when workers
+//! begin to report it. A failure instead joins the alarm that an earlier message with the same origin has created.
 
 use raftsman_domain::{AlarmRule, AlarmSubject, Tag};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::Failure;
 use super::rows::{self, OTHER_ERRORS};
 use crate::query::failures::{error_cause, without_numbers};
 use crate::schema::alarm::AlarmRow;
@@ -25,14 +29,14 @@ const ERRORS_MAX: usize = 5;
 const KIND_CHARS_MAX: usize = 40;
 
 /// Returns the subject for the failure. It may delete a recovered alarm of the audience to make room.
-pub(super) fn choose(change: &mut Change<'_>, job: &AlarmJob) -> Result<AlarmSubject, BaseError> {
-    let audience = audience(job, &routed_tags(change, job)?);
-    choose_by_error(change, AlarmRule::RunFailures, &audience, job)
+pub(super) fn choose(change: &mut Change<'_>, failure: &Failure) -> Result<AlarmSubject, BaseError> {
+    let audience = audience(&failure.job, &routed_tags(change, &failure.job)?);
+    choose_by_error(change, AlarmRule::RunFailures, &audience, failure)
 }
 
 /// Like [`choose`], for a further error of an on-demand job.
-pub(super) fn choose_further(change: &mut Change<'_>, job: &AlarmJob) -> Result<AlarmSubject, BaseError> {
-    choose_by_error(change, AlarmRule::JobFailed, &prefix_of_job(job), job)
+pub(super) fn choose_further(change: &mut Change<'_>, failure: &Failure) -> Result<AlarmSubject, BaseError> {
+    choose_by_error(change, AlarmRule::JobFailed, &prefix_of_job(&failure.job), failure)
 }
 
 /// Returns the raised alarms among those that [`choose_further`] can choose.
@@ -52,19 +56,31 @@ fn choose_by_error(
     change: &mut Change<'_>,
     rule: AlarmRule,
     prefix: &str,
-    job: &AlarmJob,
+    failure: &Failure,
 ) -> Result<AlarmSubject, BaseError> {
+    let job = &failure.job;
     let subject = |suffix: &str| joined(prefix, suffix);
     let keeps_codes = Rule::CodesTellErrorsApart.applies_at(change.feature_level());
     let cause = if keeps_codes { error_cause(&job.error) } else { without_numbers(&job.error) };
     let own = subject(&format!("-{}", hash(&cause)));
-    if change.alarm(rule, &own)?.is_some() {
+    let of_message = change.alarm(rule, &own)?;
+    if of_message.as_ref().is_some_and(|row| row.is_raised() || failure.origin.is_none()) {
         return Ok(own);
     }
     // Hexadecimal digits sort before `g`, so the range leaves out the alarm of the other errors.
     let key = |suffix: &str| Key::Alarm(rule, subject(suffix));
     let known = change.scan(&key("-"), &key("-g"), ERRORS_MAX)?;
-    if known.len() < ERRORS_MAX {
+    let of_origin = known.iter().filter_map(|entry| match entry {
+        (Key::Alarm(_, subject), Row::Alarm(row)) if failure.shares_origin_with(row) => Some((subject, row)),
+        _ => None,
+    });
+    // A recovered alarm is reused for the sake of its silence, unless the message has an alarm or a silence of its own.
+    if let Some((subject, row)) = of_origin.max_by_key(|(_, row)| (row.is_raised(), row.seen))
+        && (row.is_raised() || of_message.is_none() && change.silence(rule, Some(&own))?.is_none())
+    {
+        return Ok(subject.clone());
+    }
+    if of_message.is_some() || known.len() < ERRORS_MAX {
         return Ok(own);
     }
     let recovered = known.into_iter().filter_map(|(key, row)| match row {

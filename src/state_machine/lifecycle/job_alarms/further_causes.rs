@@ -5,7 +5,7 @@
 
 use raftsman_domain::{AlarmRule, AlarmSubject, JobId, JobSpec};
 
-use super::{failure_group, reading, rows};
+use super::{Failure, failure_group, reading, rows};
 use crate::query::failures::{self, FailureState, error_cause};
 use crate::schema::alarm::AlarmRow;
 use crate::schema::job_alarm::AlarmJob;
@@ -29,47 +29,48 @@ impl AlarmRow {
 /// Returns the job's own alarm, if it is raised for another error or for a failure that was dismissed.
 pub(super) fn unrelated_alarm(
     change: &Change<'_>,
-    job: &AlarmJob,
+    failure: &Failure,
     spec: &JobSpec,
 ) -> Result<Option<Box<AlarmRow>>, BaseError> {
     if !applies(change, spec) {
         return Ok(None);
     }
+    let job = &failure.job;
     let main = change.alarm(AlarmRule::JobFailed, &job.subject())?.filter(|row| row.is_raised());
     let first = main.as_ref().and_then(|row| row.extension.job.as_deref());
     let Some(first) = first.filter(|first| first.job == job.job) else { return Ok(None) };
     let run = first.run.map(|run| change.history_row(run)).transpose()?.flatten();
-    let is_unrelated = error_cause(&first.error) != error_cause(&job.error)
-        || run.is_some_and(|row| row.extension.dismissed);
+    let has_same_cause = error_cause(&first.error) == error_cause(&job.error)
+        || main.as_ref().is_some_and(|row| failure.shares_origin_with(row));
+    let is_unrelated = !has_same_cause || run.is_some_and(|row| row.extension.dismissed);
     Ok(main.filter(|_| is_unrelated))
 }
 
 pub(super) fn raise(
     change: &mut Change<'_>,
-    job: AlarmJob,
+    failure: Failure,
     failures: i64,
     threshold: i64,
 ) -> Result<(), BaseError> {
-    let subject = failure_group::choose_further(change, &job)?;
-    rows::renotify_if_quiet(change, &subject, &job)?;
+    let (subject, job) = (failure_group::choose_further(change, &failure)?, &failure.job);
+    rows::renotify_if_quiet(change, &subject, job)?;
     let text = format!("another run of job {} in node group {} failed", job.task_id, job.node_group);
-    rows::raise(
-        change,
-        AlarmRule::JobFailed,
-        &subject,
-        reading(failures, threshold, text, &job.error),
-        Some(job),
-    )
+    let reading = reading(failures, threshold, text, &job.error);
+    rows::raise_for_failure(change, (AlarmRule::JobFailed, &subject), reading, failure)
 }
 
 /// Ends the alarms whose last failure is closed.
-pub(super) fn end_closed(change: &mut Change<'_>, (id, spec): (JobId, &JobSpec)) -> Result<(), BaseError> {
+pub(super) fn end_closed(
+    change: &mut Change<'_>,
+    (id, spec): (JobId, &JobSpec),
+    why: &str,
+) -> Result<(), BaseError> {
     for (subject, alarm) in raised(change, (id, spec))? {
         if let Some(run) = alarm.extension.job.as_ref().and_then(|job| job.run)
             && let Some(row) = change.history_row(run)?
             && failures::state(&|key| change.get(key), run, &row, spec)? == FailureState::Closed
         {
-            super::recover_alarm(change, (id, spec), &subject, "the run was dismissed or retried")?;
+            super::recover_alarm(change, (id, spec), &subject, why)?;
         }
     }
     Ok(())

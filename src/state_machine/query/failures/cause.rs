@@ -3,7 +3,7 @@
 //! The keys of alarms hold a hash of the cause, so a change needs a feature level. Only ASCII characters are classified,
 //! because Unicode tables may differ between the builds of two nodes.
 
-use raftsman_domain::{JobId, JobSpec};
+use raftsman_domain::{ErrorOrigin, JobId, JobSpec};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::schema::row::HistoryRow;
@@ -27,15 +27,29 @@ const GENERIC_ERRORS: [&str; 6] = [
 ];
 
 /// Returns an id that the failures of one job with one cause share. One-shot jobs without steps often fail by the
-/// thousand, so those of one kind and owner count as one job.
-pub fn failure_group((job, spec): (JobId, &JobSpec), row: &HistoryRow) -> String {
+/// thousand, so those of one kind and owner count as one job. The cause is the origin of the error, if it is known.
+pub fn failure_group(job: (JobId, &JobSpec), row: &HistoryRow) -> String {
+    let Some(ErrorOrigin { type_name, file, function, line }) = row.extension.error_origin.as_deref() else {
+        return message_group(job, row);
+    };
+    // A normalised message never begins with a number, so the two kinds of causes never coincide.
+    let outcome = u8::from(row.extension.outcome_unknown);
+    group_id(job, row, &format!("{outcome}\n{type_name}\n{file}\n{function}\n{line}"))
+}
+
+/// Like [`failure_group`], with the normalised message as the cause.
+pub(super) fn message_group(job: (JobId, &JobSpec), row: &HistoryRow) -> String {
+    group_id(job, row, &error_cause(&row.failure_text()))
+}
+
+fn group_id((job, spec): (JobId, &JobSpec), row: &HistoryRow, cause: &str) -> String {
     let work = if spec.is_periodic() || row.extension.workflow.is_some() {
         job.to_string()
     } else {
         let owner = spec.extension.owner.as_ref().map_or("", |owner| owner.as_str());
         format!("{}\n{}\n{owner}", spec.node_group, spec.kind)
     };
-    format!("{:016x}", xxh3_64(format!("{work}\n{}", error_cause(&row.failure_text())).as_bytes()))
+    format!("{:016x}", xxh3_64(format!("{work}\n{cause}").as_bytes()))
 }
 
 /// Replaces numbers, ids and UUIDs with `#`, but keeps exit codes, HTTP statuses and names such as `db2`.

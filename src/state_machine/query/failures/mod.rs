@@ -5,6 +5,7 @@
 
 mod cause;
 mod decisions;
+mod selection;
 
 use std::sync::Arc;
 
@@ -13,6 +14,7 @@ use raftsman_domain::{JobId, JobSpec, RunId};
 pub(crate) use self::cause::without_numbers;
 pub use self::cause::{described_cause, error_cause, failure_group};
 pub(crate) use self::decisions::has_failed_by_decision;
+pub use self::selection::{EndOfRun, FailureSelection};
 use crate::schema::key::Key;
 use crate::schema::row::{FinalState, HistoryRow, Row, SKIPPED_BY_RESTORE, SkipReason};
 use crate::schema::run_summary::RunSummaryRow;

@@ -2,6 +2,7 @@
 
 use raftsman_domain::{Identity, JobId, JobType, Kind, NodeGroup, Owner, Tag, TaskId, Timestamp};
 
+use crate::query::failures::FailureSelection;
 use crate::query::job_view::JobState;
 use crate::schema::row::JobRow;
 
@@ -64,8 +65,8 @@ pub struct JobFilter {
     pub retrying: bool,
     /// Whether only the finished runs whose failure is open match.
     pub open_failures: bool,
-    /// Narrows `open_failures` to one [`failure_group`](crate::query::failures::failure_group).
-    pub failure_group: Option<String>,
+    /// Narrows `open_failures` to one cause.
+    pub failure_group: Option<FailureSelection>,
 }
 
 /// The filterable attributes of a list entry that are not in its job row.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use raftsman_domain::{JobSpec, NodeGroup, RunId, Scope, Timestamp};
+use raftsman_domain::{ErrorOrigin, JobSpec, NodeGroup, RunId, Scope, Timestamp};
 
 use super::filter::JobFilter;
 use super::finished_runs::EndCursor;
@@ -31,6 +31,8 @@ pub struct OpenFailure {
     pub error: String,
     /// See [`error_cause`].
     pub cause: String,
+    pub origin: Option<Arc<ErrorOrigin>>,
+    pub outcome_unknown: bool,
     /// See [`failure_group`].
     pub group: String,
     /// See [`FailureState::Retrying`].
@@ -108,6 +110,8 @@ impl Rows<'_> {
             ended: row.ended,
             cause: error_cause(&error),
             error,
+            origin: row.extension.error_origin.clone(),
+            outcome_unknown: row.extension.outcome_unknown,
             group: failure_group((run.job, &job.spec), row),
             is_retrying: state == FailureState::Retrying,
         }))
@@ -129,6 +133,6 @@ impl JobFilter {
             && self
                 .failure_group
                 .as_ref()
-                .is_none_or(|id| *id == failure_group((run.id.job, &job.spec), row)))
+                .is_none_or(|selection| selection.matches((run.id, &job.spec), row)))
     }
 }

@@ -8,7 +8,9 @@ use raftsman_domain::{Actor, RequestId, SecretParams};
 use super::extension_block::{frame_tag, put_extended};
 use super::frame::{Frame, Sink, put_frame, put_frame_v2};
 use super::{CodecError, decode_command, encode_command};
-use crate::schema::command::{Audited, Command, Deduplicated, Fingerprint, Guarded, Plan, SetLimits, Update};
+use crate::schema::command::{
+    Audited, Command, Complete, Deduplicated, Fingerprint, Guarded, Plan, SetLimits, Update,
+};
 use crate::schema::command_table::CommandKind as Kind;
 use crate::schema::guard::Guard;
 use crate::schema::job_set::ApplyJobs;
@@ -32,7 +34,7 @@ pub(super) fn put_command(out: &mut impl Sink, command: &Command) {
         Command::Dispatch(c) => put_frame(out, tag, c, &[]),
         Command::DispatchOnly(c) => put_frame(out, tag, c, &[]),
         Command::Return(c) => put_frame(out, tag, c, &[]),
-        Command::Complete(c) => put_frame(out, tag, c, &[]),
+        Command::Complete(c) => put_extended(out, c, |out| put_frame(out, tag, c, &[])),
         Command::Reclaim(c) => put_frame(out, tag, c, &[]),
         Command::Plan(c) => put_extended(out, c, |out| put_frame(out, tag, c, &[])),
         Command::Tick => put_frame(out, tag, &(), &[]),
@@ -122,7 +124,7 @@ pub(super) fn take_command<'a>(rest: &mut &'a [u8], source: &'a Bytes) -> Result
         Kind::Dispatch => Command::Dispatch(frame.body()?),
         Kind::DispatchOnly => Command::DispatchOnly(frame.body()?),
         Kind::Return => Command::Return(frame.body()?),
-        Kind::Complete => Command::Complete(frame.body()?),
+        Kind::Complete => Command::Complete(frame.extended(Frame::body::<Complete>)?),
         Kind::Reclaim => Command::Reclaim(frame.body()?),
         Kind::Plan => Command::Plan(frame.extended(Frame::body::<Plan>)?),
         Kind::Tick => frame.body::<()>().map(|()| Command::Tick)?,

@@ -16,7 +16,7 @@ use super::frame::{Sink, decode_within, expect_end, length, need, put_value};
 use super::{CodecError, TreeRow};
 use crate::schema::alarm::AlarmRow;
 use crate::schema::calendar::{CalendarRow, SetCalendar};
-use crate::schema::command::{AlarmsNotified, Plan, SetLimits, Submit, Update};
+use crate::schema::command::{AlarmsNotified, Complete, Plan, SetLimits, Submit, Update};
 use crate::schema::finished_index::FinishedRow;
 use crate::schema::gate::GateRow;
 use crate::schema::job_set::{ApplyJobs, SetMemberRow};
@@ -207,6 +207,16 @@ impl Extended for SetLimits {
     fn fill(&mut self, block: &mut BlockReader<'_>) -> Result<(), CodecError> {
         block.section(&mut self.limits.extension)?;
         self.expected.iter_mut().try_for_each(|limits| block.section(&mut limits.extension))
+    }
+}
+
+impl Extended for Complete {
+    fn visit(&self, visitor: &mut impl Visitor) {
+        self.results.iter().for_each(|result| visitor.section(&result.extension));
+    }
+
+    fn fill(&mut self, block: &mut BlockReader<'_>) -> Result<(), CodecError> {
+        self.results.iter_mut().try_for_each(|result| block.section(&mut result.extension))
     }
 }
 

@@ -139,8 +139,10 @@ fn flow_control_command() -> BoxedStrategy<Command> {
 pub(in crate::tests) fn command() -> BoxedStrategy<Command> {
     let retry_of =
         prop_oneof![run().prop_map(RetryTarget::Run), job_ref().prop_map(RetryTarget::LastDead)].boxed();
-    let completion = (execution(), run(), outcome(), any::<bool>())
-        .prop_map(|(execution, run, outcome, resent)| Completion { execution, run, outcome, resent });
+    let completion =
+        (execution(), run(), outcome(), any::<bool>()).prop_map(|(execution, run, outcome, resent)| {
+            Completion { execution, run, outcome, resent, extension: Default::default() }
+        });
     let requests = prop_oneof![
         identity().prop_map(|identity| Command::ClientOpen(ClientOpen { identity })),
         (request(), vec(spec(), 0..3), vec(any::<u32>(), 0..3))

@@ -6,6 +6,7 @@ mod approvals;
 mod checkpoints;
 mod codec;
 mod edits;
+mod error_origins;
 mod gates;
 mod golden_retries;
 mod history_size;

@@ -75,7 +75,13 @@ impl Fixture {
     fn end_execution(&mut self, push: &Push, action: Action) {
         let retry_after = Some(Millis::from_secs(1));
         let outcome = Outcome { action, result: Bytes::new(), error: String::new(), retry_after };
-        let results = vec![Completion { execution: push.execution, run: push.run, outcome, resent: false }];
+        let results = vec![Completion {
+            execution: push.execution,
+            run: push.run,
+            outcome,
+            resent: false,
+            extension: Default::default(),
+        }];
         self.run(Command::Complete(Complete { results }));
     }
 

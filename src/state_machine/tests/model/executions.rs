@@ -6,7 +6,7 @@ use raftsman_domain::{Action, ExecutionId, Millis, RunId, SessionId, Timestamp};
 
 use super::{Model, Recurrence, Run, State, Tracker, forced_final_state};
 use crate::schema::command::{Completion, ReclaimReason, RunClass};
-use crate::schema::level::COMPOSITION;
+use crate::schema::level::{COMPOSITION, Rule};
 use crate::schema::reply::{CompleteReply, Dispatched, Push, Rejection, Reply};
 use crate::schema::row::{FinalState, SkipReason};
 
@@ -117,6 +117,15 @@ impl Model {
                 let run = run.clone();
                 self.retry_or_end(id, &run, result.outcome.retry_after);
             }
+        }
+        let has_origins = Rule::FailuresGroupByOrigin.applies_at(self.level);
+        if let Some(origin) = &result.extension.error_origin
+            && let Some(run) = self.run_mut(id)
+            && has_origins
+            && action != Action::ExecuteSuccess
+            && !run.is_active()
+        {
+            run.origin_line = Some(origin.line);
         }
         CompleteReply::Accepted
     }

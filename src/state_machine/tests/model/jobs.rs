@@ -183,6 +183,7 @@ impl Model {
             false => State::Waiting(due),
         };
         let run = Run {
+            origin_line: None,
             spec: Arc::clone(&job.spec),
             group: job.spec.node_group.clone(),
             revision: job.revision,

@@ -2,8 +2,8 @@
 //! completion, reclaims and business logs.
 
 use raftsman_domain::{
-    Action, Actor, BizLogLevel, BizLogLine, ExecutionId, Identity, Kind, Millis, NodeGroup, Outcome,
-    Principal, RequestId, RunId, SessionId, Timestamp,
+    Action, Actor, BizLogLevel, BizLogLine, ErrorOrigin, ExecutionId, Identity, Kind, Millis, NodeGroup,
+    Outcome, Principal, RequestId, RunId, SessionId, Timestamp,
 };
 
 use super::{Simulation, group};
@@ -12,7 +12,9 @@ use crate::schema::command::{
     ExecutionLines, Fingerprint, OfflineReason, PauseQueue, Reclaim, ReclaimReason, ResumeQueue, RunClass,
     SetSlots, TrackerOffline, TrackerOnline, Undrain,
 };
+use crate::schema::extension::CompletionExtension;
 use crate::schema::level::EXTENSIONS;
+use crate::schema::level::Rule;
 use crate::tests::model::State;
 
 impl Simulation {
@@ -102,7 +104,14 @@ impl Simulation {
                 rng.choose(&[ExecuteSuccess, ExecuteSuccess, ExecuteFailed, ExecuteLater, ExecuteException]);
             let retry_after = rng.one_in(4).then(|| Millis::new(rng.below(900)));
             let outcome = Outcome { action, result: bytes::Bytes::new(), error: String::new(), retry_after };
-            Completion { execution, run, outcome, resent: rng.one_in(4) }
+            let resent = rng.one_in(4);
+            // The origin follows from the execution, so that it draws no number and every seed keeps its history.
+            let line = (execution.as_u64() % 3) as u32;
+            let origin =
+                ErrorOrigin { type_name: "E".into(), file: "f".into(), function: String::new(), line };
+            let has_origin = line > 0 && Rule::FailuresGroupByOrigin.applies_at(self.level);
+            let extension = CompletionExtension { error_origin: has_origin.then(|| origin.into()) };
+            Completion { execution, run, outcome, resent, extension }
         });
         Command::Complete(Complete { results: results.collect() })
     }

@@ -62,7 +62,7 @@ pub(super) fn view_of_model(model: &Model) -> String {
                 run.due, run.revision, run.manual
             )
             .unwrap();
-            let rerun = (run.retry.planned, run.retry.retried_by, run.retry.dismissed);
+            let rerun = (run.retry.planned, run.retry.retried_by, run.retry.dismissed, run.origin_line);
             writeln!(text, "  {id}/{number} {rerun:?}").unwrap();
         }
     }
@@ -124,14 +124,19 @@ pub(super) fn view_of_machine(machine: &StateMachine) -> String {
                 let counts = (live.executions, live.retries, live.reclaims);
                 let (due, revision, manual, stop) = (live.due, live.revision, live.manual, live.stop);
                 let text = format!("{due:?} {revision} {manual} {counts:?} {stop:?} {state}");
-                let text = format!("{text}\n  {run} {:?}", (live.extension.planned, None::<u64>, false));
+                let text = format!(
+                    "{text}\n  {run} {:?}",
+                    (live.extension.planned, None::<u64>, false, None::<u32>)
+                );
                 jobs.entry(run.job).or_default().2.insert(run.number, text);
             }
             (Key::History(run), Row::History(it)) => {
                 let counts = (it.executions, it.retries, it.reclaims);
                 let state = format!("ended {:?} {:?}", it.final_state, it.ended);
                 let text = format!("{:?} {} {} {counts:?} None {state}", it.due, it.revision, it.manual);
-                let rerun = (it.extension.planned, it.extension.retried_by, it.extension.dismissed);
+                let origin_line = it.extension.error_origin.as_ref().map(|origin| origin.line);
+                let rerun =
+                    (it.extension.planned, it.extension.retried_by, it.extension.dismissed, origin_line);
                 let text = format!("{text}\n  {run} {rerun:?}");
                 jobs.entry(run.job).or_default().2.insert(run.number, text);
             }

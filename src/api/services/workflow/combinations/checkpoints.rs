@@ -218,7 +218,13 @@ fn late_success_replaces_the_advice_to_retry() {
         error: String::new(),
         retry_after: None,
     };
-    let late = Completion { execution: row.attempts[0].execution, run, outcome, resent: false };
+    let late = Completion {
+        execution: row.attempts[0].execution,
+        run,
+        outcome,
+        resent: false,
+        extension: Default::default(),
+    };
     cluster.apply(Command::Complete(Complete { results: vec![late] }));
     let cause = cluster.explain(&Target::Run(run)).remove(0);
     assert!(

@@ -129,7 +129,7 @@ impl Cluster {
             Vec::from_iter(tables.indexes().executing_after(None).filter_map(|(execution, run)| {
                 let action = action_of(tables.active_run(run).unwrap()?.kind.as_str())?;
                 let outcome = Outcome { action, result: "7".into(), error: String::new(), retry_after: None };
-                Some(Completion { execution, run, outcome, resent: false })
+                Some(Completion { execution, run, outcome, resent: false, extension: Default::default() })
             }));
         let has_results = !results.is_empty();
         self.apply(Command::Complete(Complete { results }));

@@ -13,6 +13,8 @@ use super::super::snapshot::Snapshot;
 use super::{AlarmView, Role};
 use crate::health::{Cause, Condition, Problem, read_indexes};
 
+const ERROR_PREFIX: &str = "the error ";
+
 /// Returns the causes that would explain the alarm. It joins an incident with the first that has one, or opens one with
 /// the last.
 pub(super) fn candidates(snapshot: &Snapshot<'_>, alarm: &AlarmView) -> Result<Vec<String>, BaseError> {
@@ -70,8 +72,33 @@ pub(super) fn candidates(snapshot: &Snapshot<'_>, alarm: &AlarmView) -> Result<V
 
 /// Whether the alarm's job now fails with another error than the one that is the cause of its incident.
 pub(super) fn has_changed(alarm: &AlarmView, cause: &str) -> bool {
+    // Such an alarm quotes the latest of many messages, but it has only one cause.
+    if alarm.rule == AlarmRule::RunFailures && alarm.row.extension.error_origin.is_some() {
+        return false;
+    }
     let job = alarm.row.extension.job.as_deref().filter(|_| Role::of(alarm.rule) == Role::Failure);
     job.is_some_and(|job| cause != failure_of(job.job) && cause != of_error(job.job, &job.error))
+}
+
+/// Whether the alarm's error is the cause. An alarm with an origin can be in the incident of another message.
+pub(super) fn has_message(alarm: &AlarmView, cause: &str) -> bool {
+    let job = alarm.row.extension.job.as_deref();
+    alarm.row.extension.error_origin.is_some()
+        && job.is_some_and(|job| cause == of_error(job.job, &job.error))
+}
+
+/// Whether both alarms report one exception from one place, in jobs of one node group, kind and owner.
+pub(super) fn share_origin(one: &AlarmView, other: &AlarmView) -> bool {
+    let (one, other) = (&one.row.extension, &other.row.extension);
+    let Some((a, b)) = one.job.as_deref().zip(other.job.as_deref()) else { return false };
+    one.error_origin.is_some()
+        && one.error_origin == other.error_origin
+        && (&a.node_group, &a.kind, &a.owner) == (&b.node_group, &b.kind, &b.owner)
+}
+
+/// Whether the cause quotes an error.
+pub(in crate::alarm::delivery) fn is_an_error(cause: &str) -> bool {
+    cause.starts_with(ERROR_PREFIX)
 }
 
 /// Returns the causes of all problems of a job.
@@ -144,7 +171,7 @@ fn of_workers(
 fn of_error(job: JobId, error: &str) -> String {
     let Some(cause) = described_cause(error) else { return failure_of(job) };
     let address = last_address(error).map(|address| format!(" at {address}")).unwrap_or_default();
-    format!("the error \"{cause}\"{address}")
+    format!("{ERROR_PREFIX}\"{cause}\"{address}")
 }
 
 /// Addresses are masked like ids, but they tell dependencies apart. The remote end of a connection is named last.

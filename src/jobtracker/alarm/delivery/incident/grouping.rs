@@ -39,14 +39,16 @@ pub(in crate::alarm::delivery) fn command(
             };
             active.filter(|(member, _)| is_counted(member)).max_by_key(|(member, _)| member.row.seen)
         } else {
-            causes.iter().find_map(|cause| {
+            let by_cause = causes.iter().find_map(|cause| {
                 active.clone().find(|(member, incident)| {
                     // The symptoms of a halted key follow it into the incident of its failure.
                     incident.cause == *cause && !cause::has_changed(member, cause)
+                        || cause::has_message(member, cause)
                         || member.rule == AlarmRule::JobBlocked
                             && cause::of_alarm(member.rule, &member.subject) == *cause
                 })
-            })
+            });
+            by_cause.or_else(|| active.clone().find(|(member, _)| cause::share_origin(member, alarm)))
         };
         let incident = match joined {
             Some((_, incident)) => incident.clone(),
@@ -69,7 +71,7 @@ fn shows_cause_persists(member: &AlarmView, new: &AlarmView, window: Millis) -> 
         Role::Symptom if is_about_a_job && member.rule != AlarmRule::JobSlow => member.row.raised,
         Role::Obstacle if Role::of(new.rule) == Role::Failure => member.row.raised,
         Role::Failure if new.is_context() => member.row.seen,
-        // A job can keep failing for weeks, and the jobs that join its incident send no message.
+        // A job can keep failing for weeks, and the jobs that join its incident page nobody.
         Role::Context | Role::Failure => member.row.raised,
         Role::Alone | Role::Obstacle | Role::Symptom => new.row.raised,
     };

@@ -1,22 +1,29 @@
-//! Turns the notifications that wait for a target into one for the start of each incident, its reminders and one for its
-//! end. Only the alarms that the target may see count. Pure: the queue and the time are inputs.
+//! Turns the notifications that wait for a target into one for the start of each incident, its updates and reminders, and
+//! one for its end. Only the alarms that the target may see count. Pure: the queue and the time are inputs.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use raftsman_domain::{AlarmId, AlarmRule, Millis, Timestamp};
+use raftsman_state_machine::BaseError;
 use raftsman_state_machine::schema::alarm::{AlarmTransition, PendingNotification};
 use raftsman_state_machine::schema::target::TargetFormat;
 
-use super::super::AlarmOptions;
 use super::super::notification::{IncidentReport, Notification};
 use super::super::queue::{Queue, Recipient};
+use super::super::snapshot::Snapshot;
+use super::super::{AlarmOptions, ending};
 use super::{AlarmView, Role};
 use crate::node_state::alarm_targets::Target;
 
+/// How long schedules that join a known incident wait for others. Between these limits, the wait is the age of the incident,
+/// so that a long outage sends few updates.
+const UPDATE_DELAY_MIN: Millis = Millis::from_secs(30);
+const UPDATE_DELAY_MAX: Millis = Millis::from_secs(300);
+
 /// What a target's next round has to do.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(in crate::alarm::delivery) struct Outbox {
     pub(in crate::alarm::delivery) messages: Vec<Notification>,
     /// Changes within incidents that the target already knows. They are recorded as delivered, in this order, and not sent.
@@ -52,6 +59,7 @@ impl Outbox {
                 incident.members.push(Arc::clone(alarm));
             }
         }
+        let first_ungrouped = queue.ungrouped().map(|alarm| alarm.row.raised).min();
         for mut incident in incidents.into_values() {
             incident
                 .members
@@ -59,12 +67,51 @@ impl Outbox {
             incident.members.dedup_by_key(|alarm| alarm.row.id);
             let is_young =
                 |alarm: &Arc<AlarmView>| now.since(alarm.row.raised) < delay(alarm.rule, gather_for, options);
-            if !incident.members.iter().all(is_young) {
-                incident.fill(&mut outbox);
+            // An alarm that was raised before a recovery may still join the incident, which is then not over.
+            let may_grow = first_ungrouped.is_some()
+                && incident.recovered.iter().any(|it| it.alarm.row.recovered >= first_ungrouped);
+            if !may_grow && !incident.members.iter().all(is_young) {
+                incident.fill(&mut outbox, now);
             }
         }
         outbox
     }
+
+    /// Whether [`Outbox::absorb_ends_without_news`] has anything to check.
+    pub(in crate::alarm::delivery) fn has_timed_end(&self, target: &Target) -> bool {
+        self.messages.iter().any(|message| is_timed_end(message, target))
+    }
+
+    /// Drops the ends that say only that no further job has failed for a while, although the failures are still open.
+    pub(in crate::alarm::delivery) fn absorb_ends_without_news(
+        &mut self,
+        snapshot: &Snapshot<'_>,
+        target: &Target,
+    ) -> Result<(), BaseError> {
+        for message in std::mem::take(&mut self.messages) {
+            if is_timed_end(&message, target)
+                && ending::of(snapshot, message.alarms())?.open_failures > Some(0)
+            {
+                self.absorbed.push(message);
+            } else {
+                self.messages.push(message);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether the message tells people that alarms about one-shot jobs have timed out, all of which they know already.
+fn is_timed_end(message: &Notification, target: &Target) -> bool {
+    let is_end = message.incident.is_some() && message.pending.transition == AlarmTransition::Recovered;
+    if !is_end || !target.is_chat_or_mail() {
+        return false;
+    }
+    let alarms = Vec::from_iter(message.alarms().iter().filter(|alarm| !alarm.is_context()));
+    let notified = |alarm: &&Arc<AlarmView>| Some(alarm.row.last_notification(&target.name)?.at);
+    // An alarm that joined after the last message was recorded as delivered, but only the end names it.
+    let Some(last_message) = alarms.iter().map(notified).min().flatten() else { return false };
+    alarms.iter().all(|alarm| ending::is_rate(alarm) && alarm.row.raised <= last_message)
 }
 
 /// Returns how long an alarm of the rule waits for others with its cause.
@@ -110,7 +157,7 @@ impl<'a> TargetIncident<'a> {
         }
     }
 
-    fn fill(self, outbox: &mut Outbox) {
+    fn fill(self, outbox: &mut Outbox, now: Timestamp) {
         let ongoing = self.ongoing();
         let is_announced = self.is_announced();
         let is_reminder_due =
@@ -123,8 +170,13 @@ impl<'a> TargetIncident<'a> {
                 PendingNotification { transition, times: last.map_or(0, |last| last.times) },
             )
         };
+        let (joined, unnamed): (Vec<_>, Vec<_>) =
+            self.raised.iter().cloned().partition(|raised| is_announced && self.needs_update(&raised.alarm));
         if is_announced {
-            outbox.absorbed.extend_from_slice(&self.raised);
+            outbox.absorbed.extend(unnamed);
+            if !is_reminder_due {
+                outbox.messages.extend(self.update(&joined, now));
+            }
         } else {
             outbox.messages.extend(message(&self.members, self.raised.clone()));
         }
@@ -136,7 +188,8 @@ impl<'a> TargetIncident<'a> {
                 .extend(message(&self.members, self.recovered.iter().cloned().chain(closed).collect()));
         }
         // Unless an ongoing alarm is going to report the end, the recoveries wait for it.
-        if is_announced && ongoing.iter().any(|alarm| alarm.row.notifies_recovery()) {
+        let is_known = |alarm: &Arc<AlarmView>| joined.iter().all(|it| it.alarm.row.id != alarm.row.id);
+        if is_announced && ongoing.iter().any(|alarm| alarm.row.notifies_recovery() && is_known(alarm)) {
             outbox.absorbed.extend_from_slice(&self.recovered);
         }
         if is_announced && is_reminder_due {
@@ -145,6 +198,32 @@ impl<'a> TargetIncident<'a> {
             let covered = audible.iter().map(|alarm| cover(alarm, AlarmTransition::Raised)).collect();
             outbox.messages.extend(message(&audible, covered));
         }
+    }
+
+    /// A schedule stays failed until its next run, which may be a month away, so people must learn its name.
+    fn needs_update(&self, alarm: &AlarmView) -> bool {
+        let job = |alarm: &AlarmView| alarm.row.extension.job.as_ref().map(|job| job.job);
+        let names_job = |member: &Arc<AlarmView>| {
+            job(member) == job(alarm) && member.row.is_raised() && self.last_transition(member).is_some()
+        };
+        self.target.is_chat_or_mail()
+            && alarm.rule == AlarmRule::JobFailed
+            && alarm.row.is_raised()
+            && !self.members.iter().any(names_job)
+    }
+
+    /// Returns the message about the schedules that have joined, once the first of them has waited long enough.
+    fn update(&self, joined: &[Notification], now: Timestamp) -> Option<Notification> {
+        let mut alarms = Vec::from_iter(joined.iter().map(|notification| Arc::clone(&notification.alarm)));
+        alarms.sort_by_key(|alarm| alarm.row.raised);
+        let first = alarms.first()?.row.raised;
+        let began = self.members.iter().map(|alarm| alarm.row.raised).min()?;
+        if now.since(first) < first.since(began).clamp(UPDATE_DELAY_MIN, UPDATE_DELAY_MAX) {
+            return None;
+        }
+        let mut update = message(&alarms, joined.to_vec())?;
+        update.incident.as_mut()?.is_update = true;
+        Some(update)
     }
 
     /// Returns the alarms that keep the incident open. They include those whose recovery a silence holds back.
@@ -186,9 +265,17 @@ impl<'a> TargetIncident<'a> {
 fn message(members: &[Arc<AlarmView>], mut covered: Vec<Notification>) -> Option<Notification> {
     // The oldest comes first, because it gives the message an id that later alarms do not change.
     covered.sort_by_key(|notification| notification.alarm.row.id);
-    let mut message = Notification::new(Arc::clone(members.first()?), covered.first()?.pending);
+    let pending = covered.first()?.pending;
+    // A warning is headed by a job that still has the problem.
+    let unresolved = members.iter().find(|alarm| alarm.row.is_raised() && !alarm.is_context());
+    let mut message = Notification::new(Arc::clone(unresolved.or(members.first())?), pending);
     message.merged = covered.iter().map(|notification| notification.merged).sum();
-    message.incident =
-        Some(IncidentReport { members: members.to_vec(), covered, jobs: Vec::new(), has_more_jobs: false });
+    message.incident = Some(IncidentReport {
+        members: members.to_vec(),
+        covered,
+        jobs: Vec::new(),
+        has_more_jobs: false,
+        is_update: false,
+    });
     Some(message)
 }

@@ -75,6 +75,15 @@ fn failures_of_a_schedule_are_counted_by_cause_and_outlast_its_recovery() {
 }
 
 #[test]
+fn any_success_ends_the_alarm_of_an_on_demand_job_below_level_18() {
+    let mut harness = Harness::at_level(17);
+    harness.submit(one_shot("export").into_on_demand());
+    harness.export(1, "acme", Action::ExecuteFailed);
+    harness.export(2, "globex", Action::ExecuteSuccess);
+    assert_eq!(harness.raised_rules(), NOTHING);
+}
+
+#[test]
 fn success_of_an_on_demand_job_closes_only_the_failures_of_its_input() {
     let mut harness = Harness::new();
     harness.submit(one_shot("export").into_on_demand());
@@ -82,9 +91,11 @@ fn success_of_an_on_demand_job_closes_only_the_failures_of_its_input() {
     for second in 2..30 {
         harness.export(second, "globex", Action::ExecuteSuccess);
     }
-    assert_eq!(harness.raised_rules(), NOTHING);
+    assert_eq!(harness.evaluate(30), NOTHING);
+    assert_eq!(harness.raised_rules(), ["job_failed"]);
     assert_eq!(harness.codes(30), [("failed", 1)]);
     harness.export(31, "acme", Action::ExecuteSuccess);
+    assert_eq!(harness.raised_rules(), NOTHING);
     assert_eq!(harness.codes(31), []);
 }
 

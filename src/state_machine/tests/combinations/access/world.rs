@@ -237,7 +237,13 @@ impl World {
         let items = vec![Item { payload: job.payload.clone(), key: String::new() }];
         let outcome =
             Outcome { action, result: job.payload.clone(), error: String::new(), retry_after: None };
-        let results = vec![Completion { execution, run: push.run, outcome, resent: false }];
+        let results = vec![Completion {
+            execution,
+            run: push.run,
+            outcome,
+            resent: false,
+            extension: Default::default(),
+        }];
         self.entry(vec![
             Command::Emit(Emit { execution, first: 0, items, steps }),
             Command::Complete(Complete { results }),

@@ -258,7 +258,13 @@ impl Cluster {
         }
         let result = if action == Action::ExecuteSuccess { program.result.clone() } else { Bytes::new() };
         let outcome = Outcome { action, result, error: error.into(), retry_after: None };
-        let results = vec![Completion { execution, run: push.run, outcome, resent: false }];
+        let results = vec![Completion {
+            execution,
+            run: push.run,
+            outcome,
+            resent: false,
+            extension: Default::default(),
+        }];
         commands.push(Command::Complete(Complete { results }));
         commands
     }

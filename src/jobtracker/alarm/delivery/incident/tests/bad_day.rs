@@ -20,12 +20,14 @@ fn each_cause_that_needs_a_person_sends_one_message_and_one_true_recovery() {
     let sales = world.add_target("sales", TargetFormat::Slack, route);
     live_through_the_day(&mut world, pager);
 
-    let chat = &world.receivers[CHAT].messages;
+    let (updates, chat): (Vec<_>, Vec<_>) =
+        world.receivers[CHAT].messages.iter().partition(|message| message.text.contains("joins incident"));
+    assert!((1..=3).contains(&updates.len()), "{:#?}", titles(&world));
     let changes: Vec<_> = chat.iter().filter(|message| message.body["repeated"] == 0).collect();
     assert_eq!(changes.len(), 10, "{:#?}", titles(&world));
     for sign in [
         "caused by no TaskTracker online in node group etl",
-        "caused by the error \"db1 refused the connection\"",
+        "error: db1 refused the connection",
         "job_slow trade/export",
         "target_failing pager",
         "approval_pending trade/",

@@ -1,6 +1,7 @@
 //! Tests incidents by what their receivers get.
 
 mod bad_day;
+mod causes;
 mod unreported;
 mod world;
 
@@ -144,7 +145,7 @@ fn open_failure_of_an_on_demand_job_does_not_hide_a_later_one() {
         trigger(&mut world, "export", customer);
         world.run_until(second);
     }
-    assert_eq!(labels(&world), ["WARNING", "ENDED", "WARNING"]);
+    assert_eq!(labels(&world), ["WARNING", "WARNING"]);
 }
 
 #[test]
@@ -167,6 +168,7 @@ fn rate_alarm_counts_its_open_failures_and_recovers_only_after_a_success() {
         let rest = format!("; {open} failures are still open");
         let mut world = world();
         let events = world.add_target("events", TargetFormat::Webhook, TargetRoute::default());
+        let incidents = world.add_target("incidents", TargetFormat::IncidentWebhook, TargetRoute::default());
         world.errors.insert("invoice", "invalid VAT number");
         world.submit([one_shot("invoice-1"), one_shot("invoice-2")]);
         world.run_until(30);
@@ -178,9 +180,10 @@ fn rate_alarm_counts_its_open_failures_and_recovers_only_after_a_success() {
         world.errors.clear();
         (1..=resubmitted).for_each(|n| world.submit([one_shot(&format!("invoice-{n}"))]));
         world.run_until(700);
-        assert_eq!(labels(&world), ["WARNING", label]);
-        let (chat, event) = (&world.receivers[CHAT].messages[1], &world.receivers[events].messages[1].body);
-        assert!(chat.text.contains(&rest) && chat.body["state"] == label.to_lowercase(), "{chat:?}");
+        assert_eq!(labels(&world), if open > 0 { vec!["WARNING"] } else { vec!["WARNING", label] });
+        let (end, event) =
+            (&world.receivers[incidents].messages[1], &world.receivers[events].messages[1].body);
+        assert!(end.text.contains(&rest) && end.body["state"] == label.to_lowercase(), "{end:?}");
         assert!(event["state"] == "recovered" && event["open_failures"] == open, "{event}");
     }
 }
@@ -227,8 +230,10 @@ fn silence_of_one_job_does_not_silence_its_incident() {
     }));
     world.errors.insert("", REFUSED);
     world.submit([repeating("a", 60), repeating("b", 60)]);
-    world.run_until(200);
+    world.run_until(90);
     assert_eq!(titles(&world), ["WARNING job_failed trade/b"]);
+    world.run_until(200);
+    assert_eq!(titles(&world)[1..], ["WARNING job_failed trade/a"]);
 }
 
 #[test]
@@ -257,7 +262,7 @@ fn incident_is_closed_although_its_occasion_was_merged_during_an_outage_of_the_t
     world.receivers[CHAT].is_down = false;
     world.run_until(1400);
     let messages = &world.receivers[CHAT].messages;
-    let incident = format!("incident {},", messages[0].body["incident_id"].as_str().unwrap());
+    let incident = format!("incident {}\n", messages[0].body["incident_id"].as_str().unwrap());
     let later = String::from_iter(messages[1..].iter().map(|message| message.text.as_str()));
     assert_eq!(later.matches(&incident).count(), 1, "{later}");
 }
@@ -365,8 +370,11 @@ fn each_error_of_an_on_demand_job_has_its_own_incident_and_no_further_plain_even
         world.errors.clear();
         trigger(&mut world, "export", "globex");
         world.run_until(150);
-        assert_eq!(labels(&world), ["WARNING", "WARNING", "ENDED", "RECOVERED"]);
-        for (message, error) in world.receivers[CHAT].messages.iter().zip([first, second, first, second]) {
+        assert_eq!(labels(&world), ["WARNING", "WARNING", "RECOVERED"]);
+        trigger(&mut world, "export", "acme");
+        world.run_until(180);
+        assert_eq!(labels(&world)[3..], ["RECOVERED"]);
+        for (message, error) in world.receivers[CHAT].messages.iter().zip([first, second, second, first]) {
             assert_eq!(message.body["job"]["error"], error);
         }
         let sent = Vec::from_iter(world.receivers[events].messages.iter().map(|it| it.title.as_str()));

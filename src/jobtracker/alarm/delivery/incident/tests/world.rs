@@ -7,13 +7,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
 use raftsman_domain::{
-    Action, Clock as _, JobSpec, Millis, Outcome, RunId, SessionId, SystemClock, Timestamp,
+    Action, Clock as _, ErrorOrigin, JobSpec, Millis, Outcome, RunId, SessionId, SystemClock, Timestamp,
 };
 use raftsman_state_machine::fixture::Fixture;
 use raftsman_state_machine::schema::command::{
     Complete, Completion, Dispatch, OfflineReason, RequestKey, SetAlarms, Submit, TrackerOffline,
     TrackerOnline,
 };
+use raftsman_state_machine::schema::extension::CompletionExtension;
 use raftsman_state_machine::schema::target::{SetTarget, TargetFormat, TargetRoute, TargetRow, WriteOnly};
 use raftsman_state_machine::{Command, LogEntry, Reply, Tables};
 use serde_json::Value;
@@ -42,6 +43,10 @@ pub(super) struct World {
     pub(super) options: AlarmOptions,
     /// The errors with which jobs fail, by the start of their task ids.
     pub(super) errors: BTreeMap<&'static str, &'static str>,
+    /// The errors and origins with which jobs fail, by their task ids.
+    pub(super) exceptions: BTreeMap<String, (String, ErrorOrigin)>,
+    /// Whether the assignment of new alarms to incidents is still being committed.
+    pub(super) is_grouping_delayed: bool,
     /// The task ids whose executions do not end.
     pub(super) hung: BTreeSet<&'static str>,
     pub(super) receivers: Vec<Receiver>,
@@ -77,6 +82,8 @@ impl World {
             window: SlidingWindow::new(options.thresholds.dead_run_window),
             options,
             errors: BTreeMap::new(),
+            exceptions: BTreeMap::new(),
+            is_grouping_delayed: false,
             hung: BTreeSet::new(),
             receivers: Vec::new(),
             now: Timestamp::ZERO,
@@ -175,13 +182,18 @@ impl World {
         let mut results = Vec::new();
         for (execution, run) in self.tables().indexes().executing_after(None) {
             let task = self.tables().job_row(run.job).unwrap().unwrap().spec.task_id.to_string();
-            let (action, error) = match self.errors.iter().find(|(start, _)| task.starts_with(**start)) {
+            let exception = self.exceptions.get(&task);
+            let error =
+                self.errors.iter().find(|(start, _)| task.starts_with(**start)).map(|(_, error)| *error);
+            let extension =
+                CompletionExtension { error_origin: exception.map(|(_, origin)| origin.clone().into()) };
+            let (action, error) = match exception.map(|(error, _)| error.as_str()).or(error) {
                 _ if self.hung.contains(task.as_str()) => continue,
-                Some((_, error)) => (Action::ExecuteFailed, (*error).to_owned()),
+                Some(error) => (Action::ExecuteFailed, error.to_owned()),
                 None => (Action::ExecuteSuccess, String::new()),
             };
             let outcome = Outcome { action, result: bytes::Bytes::new(), error, retry_after: None };
-            results.push(Completion { execution, run, outcome, resent: false });
+            results.push(Completion { execution, run, outcome, resent: false, extension });
         }
         self.apply(Command::Complete(Complete { results }));
     }
@@ -211,7 +223,7 @@ impl World {
 
     fn notify(&mut self) {
         let mut queue = self.queue();
-        if queue.ungrouped().next().is_some() {
+        if !self.is_grouping_delayed && queue.ungrouped().next().is_some() {
             let command = self.read(|snapshot| grouping::command(&queue, snapshot)).unwrap();
             self.apply(command);
             queue = self.queue();
@@ -232,7 +244,8 @@ impl World {
     }
 
     fn round(&mut self, queue: &Queue, receiver: &mut Receiver) {
-        let outbox = Outbox::of(queue, receiver.recipient(), &self.options, (self.now, STEP));
+        let mut outbox = Outbox::of(queue, receiver.recipient(), &self.options, (self.now, STEP));
+        self.read(|snapshot| outbox.absorb_ends_without_news(snapshot, &receiver.target)).unwrap();
         let mut due = receiver.schedule.select(outbox.messages, Duration::ZERO, self.monotonic());
         let mut delivered = Vec::new();
         while !due.is_empty() {
