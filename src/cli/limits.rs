@@ -58,7 +58,7 @@ fn retains_nothing(limit: &pb::Limit, value: u64) -> bool {
     match (limit.name.as_str(), value) {
         _ if value == limit.value => false,
         ("reclaims_max" | "feedback_tries_max" | "request_window" | "client_kept", _)
-        | ("finished_bytes_max" | "schedule_runs_min", 0) => false,
+        | ("finished_bytes_max" | "schedule_runs_min" | "quarantine_stall_max", 0) => false,
         // The quotas are unlimited by default.
         (_, 0) => limit.default_value > 0,
         _ => limit.unit() == pb::LimitUnit::Bytes && value < RECORD_BYTES,

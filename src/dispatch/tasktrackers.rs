@@ -130,6 +130,11 @@ impl Roster {
             .map(|(session, _)| session)
     }
 
+    /// The kinds that an attached session takes. The empty set stands for all kinds.
+    pub fn kinds_of(&self, session: SessionId) -> Option<&BTreeSet<Kind>> {
+        self.trackers.get(&session)?.kinds()
+    }
+
     /// The slots of the session that are reserved by proposals in flight.
     pub fn reserved_of(&self, session: SessionId) -> u32 {
         self.trackers.get(&session).map_or(0, |tracker| tracker.reserved)

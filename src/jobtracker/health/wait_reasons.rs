@@ -33,6 +33,8 @@ pub enum WaitDetail {
     LabelsNotOffered(Labels),
     PinnedUnavailable(Identity),
     PinnedBusy,
+    /// Every TaskTracker that could take the run is quarantined. One of them executes this suspected poison job.
+    Quarantine(RunId),
     /// Every TaskTracker that could take the run is shutting down.
     ShuttingDown,
     Sticky,
@@ -464,7 +466,31 @@ fn why_not_taken(
     }
     // The free slots of a TaskTracker that is shutting down cannot be used.
     capable.retain(|t| t.row.drained.is_some() || !t.row.is_draining());
-    Ok(slots_busy(busy, demand, &capable))
+    Ok(quarantine(rows, busy, &capable).unwrap_or_else(|| slots_busy(busy, demand, &capable)))
+}
+
+/// Returns `None` unless all these TaskTrackers are quarantined, and more slots would not help.
+fn quarantine(rows: &Rows<'_>, busy: &LoadSnapshot, capable: &[TrackerView]) -> Option<WaitExplanation> {
+    let mut usable = capable.iter().filter(|t| !t.row.is_draining());
+    let tracker = usable.clone().find(|t| t.executing < t.row.slots() as usize)?;
+    let suspect = busy.suspect_on(tracker.row.session)?;
+    if usable.any(|t| busy.suspect_on(t.row.session).is_none()) {
+        return None;
+    }
+    let until = match rows.meta().limits.extension.quarantine_stall_max {
+        limit if limit.get() == 0 => {
+            "until that run ends, because `quarantine_stall_max` is unlimited".to_owned()
+        }
+        limit => {
+            format!("for {limit} (`quarantine_stall_max`), and no other suspected run until that one ends")
+        }
+    };
+    let sentence = format!(
+        "TaskTracker {} is in quarantine while it executes run {suspect}, which has lost its TaskTracker twice and may \
+         be crashing it; it takes no other run {until}",
+        tracker.identity
+    );
+    Some(WaitExplanation::new(pb::WaitReason::SlotsBusy, sentence).because(WaitDetail::Quarantine(suspect)))
 }
 
 fn slots_busy(busy: &LoadSnapshot, demand: &Demand, capable: &[TrackerView]) -> WaitExplanation {

@@ -534,6 +534,40 @@ fn suspects_occupy_a_quarter_of_the_tasktrackers_and_other_runs_pass_them() {
 }
 
 #[test]
+fn quarantine_stalls_the_only_tasktracker_for_a_limited_time_in_new_clusters() {
+    for (is_upgraded, has_other_worker) in [(false, false), (true, false), (false, true)] {
+        let mut term = Term::begin_at(if is_upgraded { 17 } else { level::NEWEST });
+        term.propose(Command::RaiseLevel(RaiseLevel { to: level::NEWEST }));
+        term.submit_all(["suspect", "second suspect"]);
+        let (mut stream, mut inbox) = term.hello_as("w1", "g", 1, &[]);
+        for start in 2..=3 {
+            term.wait(2);
+            term.send(ToLeader::Detached { stream });
+            (stream, inbox) = term.hello_as("w1", "g", start, &[]);
+        }
+        term.wait(2);
+        assert_eq!(pushed(&mut inbox).len(), 1, "the suspect runs alone");
+        let other = has_other_worker.then(|| term.hello_as("w2", "g", 1, &[]));
+        term.submit_all((0..5).map(|n| format!("ordinary{n}")));
+        let mut pushes_after = |seconds: u64| {
+            for _ in 0..seconds {
+                term.state.on_process_resumed(term.now);
+                term.wait(1);
+            }
+            pushed(&mut inbox).len()
+        };
+        assert_eq!(pushes_after(55), 0);
+        assert_eq!(pushes_after(10), usize::from(!is_upgraded && other.is_none()));
+        let machine = term.machine.read();
+        let indexes = machine.tables().indexes();
+        assert!(
+            indexes.ready(&NodeGroup::new("g").unwrap()).unwrap().has_suspects(),
+            "the second suspect waits"
+        );
+    }
+}
+
+#[test]
 fn a_large_report_of_results_becomes_commands_that_replicas_can_decode() {
     let mut term = Term::begin();
     let (stream, _inbox) = term.hello(&[]);

@@ -18,6 +18,7 @@ use crate::lifecycle::start::shard_deadline;
 use crate::lifecycle::workflow::control;
 use crate::lifecycle::{end, gates, revision};
 use crate::schema::command::{Dispatch, RunClass};
+use crate::schema::level::Rule;
 use crate::schema::limits::CAPACITY_MAX;
 use crate::schema::reply::{Dispatched, Push, Rejection, Reply};
 use crate::schema::row::{ActiveRun, ActiveState, TrackerRow};
@@ -47,7 +48,10 @@ pub(crate) fn apply_round(
     if change.indexes().is_paused(&group) {
         return rejected(Rejection::Paused(group));
     }
-    let is_quarantined = only.is_some() && change.indexes().has_suspect(session);
+    // The leader decides when a quarantined TaskTracker takes ordinary runs.
+    let is_exempt =
+        only == Some(RunClass::Ordinary) && Rule::QuarantinesLeaveAWorker.applies_at(change.feature_level());
+    let is_quarantined = only.is_some() && !is_exempt && change.indexes().has_suspect(session);
     let slots = if is_quarantined { 0 } else { tracker.slots() as usize };
     let free = slots.saturating_sub(change.indexes().executing_on(session));
     let want = free.min(dispatch.runs_max as usize).min(CAPACITY_MAX as usize);

@@ -58,8 +58,8 @@ pub struct Indexes {
     start_by: BTreeSet<(Timestamp, RunId)>,
     executing: IdMap<ExecutionId, (RunId, SessionId)>,
     by_session: BTreeMap<SessionId, IdMap<ExecutionId, ()>>,
-    /// The number of suspected poison jobs that each session is executing.
-    suspects: BTreeMap<SessionId, usize>,
+    /// The suspected poison jobs that each session is executing.
+    suspects: BTreeMap<SessionId, BTreeSet<RunId>>,
     sessions: BTreeMap<SessionId, (NodeGroup, Identity)>,
     /// The effective concurrency of each known TaskTracker.
     slots: BTreeMap<SessionId, u32>,
@@ -237,6 +237,11 @@ impl Indexes {
     /// Whether the session is executing a suspected poison job.
     pub fn has_suspect(&self, session: SessionId) -> bool {
         self.suspects.contains_key(&session)
+    }
+
+    /// The sessions that are executing a suspected poison job, each with one such run.
+    pub fn suspects(&self) -> impl Iterator<Item = (SessionId, RunId)> {
+        self.suspects.iter().filter_map(|(session, runs)| Some((*session, *runs.first()?)))
     }
 
     /// The sessions that have executions, with the number of those executions.
@@ -588,7 +593,7 @@ impl Indexes {
                 self.executing.insert(*execution, (run, *session));
                 self.by_session.entry(*session).or_default().insert(*execution, ());
                 if active.is_suspected_poison() {
-                    *self.suspects.entry(*session).or_default() += 1;
+                    self.suspects.entry(*session).or_default().insert(run);
                 }
             }
         }
@@ -634,10 +639,10 @@ impl Indexes {
                     }
                 }
                 if active.is_suspected_poison()
-                    && let Some(count) = self.suspects.get_mut(session)
+                    && let Some(runs) = self.suspects.get_mut(session)
                 {
-                    *count -= 1;
-                    if *count == 0 {
+                    runs.remove(&run);
+                    if runs.is_empty() {
                         self.suspects.remove(session);
                     }
                 }

@@ -125,7 +125,7 @@ impl ReadyGroup {
     }
 
     /// The plain runs of each kind in the order of dispatch: all of them, or only those of one class.
-    pub(crate) fn ranks(
+    pub fn ranks(
         &self,
         only: Option<RunClass>,
     ) -> impl Iterator<Item = (&Kind, impl Iterator<Item = &ReadyRank>)> {

@@ -345,7 +345,7 @@ pub struct Dispatch {
 /// A [`Dispatch`] in a node group that has suspected poison jobs: runs that lost their TaskTracker twice and
 /// may be the cause of those crashes.
 ///
-/// It starts nothing on a session that is executing a suspected poison job.
+/// It starts no such job on a session that is already executing one. Below feature level 18, it starts nothing there.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DispatchOnly {
     pub dispatch: Dispatch,

@@ -217,6 +217,8 @@ extension! {
         [tag 3, level 11] finished_bytes_max: u64 = 0,
         /// The value that an operator has set. [`Limits::schedule_runs_min`](super::limits::Limits::schedule_runs_min) has the default.
         [tag 75, level 18] schedule_runs_min: Option<u32> = None,
+        /// How long a quarantine may leave ordinary runs without any TaskTracker; 0 means unlimited.
+        [tag 76, level 18] quarantine_stall_max: Millis = Millis::new(0),
     }
 }
 

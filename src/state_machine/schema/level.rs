@@ -170,6 +170,8 @@ pub enum Rule {
     NewClustersKeepLongerLogs,
     /// The `job_failed` alarm of an on-demand job lasts until none of its failures is open, not until any run succeeds.
     OpenTriggersKeepTheirAlarm,
+    /// A quarantined TaskTracker can take the ordinary runs that have no other worker. A new cluster allows that after a minute.
+    QuarantinesLeaveAWorker,
 }
 
 impl Rule {

@@ -400,6 +400,14 @@ pub const FIELDS: &[LimitField] = &[
             limits.extension.schedule_runs_min = Some(u32::try_from(value).unwrap_or(u32::MAX))
         },
     },
+    LimitField {
+        name: "quarantine_stall_max",
+        unit: LimitUnit::Millis,
+        description: "how long the quarantine of a suspected poison job may leave other runs without any \
+         TaskTracker; 0 means unlimited",
+        get: |limits| limits.extension.quarantine_stall_max.get(),
+        set: |limits, value| limits.extension.quarantine_stall_max = Millis::new(value),
+    },
 ];
 
 impl LimitField {
@@ -429,6 +437,9 @@ impl Limits {
         }
         if Rule::NewClustersKeepLongerLogs.applies_at(feature_level) {
             limits.biz_log_bytes_max = 1 << 20;
+        }
+        if Rule::QuarantinesLeaveAWorker.applies_at(feature_level) {
+            limits.extension.quarantine_stall_max = Millis::from_secs(60);
         }
         limits
     }

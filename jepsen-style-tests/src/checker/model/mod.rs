@@ -54,6 +54,8 @@ pub(crate) struct Model {
     is_level_13: bool,
     /// The feature level is 17 or higher: a first time in the past fixes the times of a repeat job.
     is_level_17: bool,
+    /// The feature level is 18 or higher: a quarantined TaskTracker can take ordinary runs.
+    is_level_18: bool,
     ids: IdAllocator,
 }
 
@@ -344,6 +346,7 @@ impl Model {
                 self.is_level_8 |= level >= 8;
                 self.is_level_13 |= level >= 13;
                 self.is_level_17 |= level >= 17;
+                self.is_level_18 |= level >= 18;
                 recorded.cloned().unwrap_or(Reply::Switched(true))
             }
             // No job of these workloads has a gate or a calendar. `jst workflows` checks them.

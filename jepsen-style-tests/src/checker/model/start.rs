@@ -271,7 +271,7 @@ impl Model {
         let class = |at: &RunRef| {
             if self.jobs[&at.job].runs[&at.number].reclaims >= 2 { "suspect" } else { "ordinary" }
         };
-        let is_quarantined = only.is_some()
+        let is_quarantined = only.is_some_and(|only| only == "suspect" || !self.is_level_18)
             && self.executing.values().any(|(at, on)| *on == session && class(at) == "suspect");
         let slots = if is_quarantined { 0 } else { tracker.capacity };
         let free = slots.saturating_sub(self.of_session(session).len());

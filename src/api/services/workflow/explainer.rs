@@ -171,6 +171,7 @@ impl<'a> Explainer<'a> {
                 related_to(wait.runs.first().copied(), cause(wait.cause.code(), sentence, ""))
             }
             WaitDetail::PinnedBusy => cause("pinned_tasktracker_busy", sentence, ""),
+            WaitDetail::Quarantine(suspect) => related_to(Some(suspect), cause("quarantine", sentence, "")),
             WaitDetail::Sticky => {
                 let identity = read_indexes(self.indexes, |indexes| indexes.sticky_owner(active).cloned());
                 let trackers = self.rows.trackers_of(&active.node_group, self.load)?;

@@ -47,6 +47,13 @@ impl Health<'_> {
                 let owner = read_indexes(self.indexes, |indexes| indexes.sticky_owner(live).cloned());
                 Advice::new(add_slots, Action::AddSlots(group, owner))
             }
+            (Some(WaitDetail::Quarantine(_)), _) => {
+                let labels = route.map(|route| route.labels.clone()).unwrap_or_default();
+                Advice::new(
+                    "wait, start another SDK worker, or",
+                    Action::StartTaskTracker(group, live.kind.clone(), labels),
+                )
+            }
             (_, WaitReason::SlotsBusy) => Advice::new(
                 "wait, start more TaskTrackers, or give one more slots with",
                 Action::AddSlots(group, None),

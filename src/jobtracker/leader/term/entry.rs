@@ -14,6 +14,7 @@ use raftsman_state_machine::{BaseError, Command, Indexes, LogEntry, StateMachine
 
 use super::LeaderState;
 use super::proposal::{BuiltEntry, InFlightEntry, Origin};
+use super::quarantine_stalls::QuarantineStalls;
 use crate::leader::IN_FLIGHT_MAX;
 use crate::leader::admission::backlog_pacing::JOBS_PER_ENTRY;
 use crate::leader::admission::controller::AdmissionQueue;
@@ -253,11 +254,9 @@ impl LeaderState {
                 let runs_max = jobs_max.map_or(u32::MAX, |jobs| jobs.saturating_sub(reserved));
                 routed.extend(self.dispatcher.assign_routed(demand.at_most(runs_max)));
                 let quarantining = self.quarantining.get(&group).copied();
-                plain.extend(
-                    self.dispatcher.assign(&group, ready, runs_max, |session| {
-                        Some(load(indexes, session, quarantining))
-                    }),
-                );
+                plain.extend(self.dispatcher.assign(&group, ready, runs_max, |session| {
+                    Some(load(indexes, session, quarantining, &self.stalls))
+                }));
             }
         }
         let dispatch = |intent| match intent {
@@ -283,8 +282,12 @@ impl LeaderState {
     fn count_executing(&mut self, now: Instant, machine: &StateMachine, group: &NodeGroup) {
         let sessions: Vec<SessionId> = self.dispatcher.roster().sessions(group).collect();
         for session in sessions {
-            let Load { executing, slots } =
-                load(machine.tables().indexes(), session, self.quarantining.get(group).copied());
+            let Load { executing, slots } = load(
+                machine.tables().indexes(),
+                session,
+                self.quarantining.get(group).copied(),
+                &self.stalls,
+            );
             self.dispatcher.step(now, Event::Synced { session, executing, slots });
         }
     }
@@ -295,9 +298,15 @@ fn submits_per_entry(jobs_max: Option<u32>) -> usize {
 }
 
 /// Reads a session's load from the tables. `quarantining` is the session of its group to which a suspected poison job is being
-/// dispatched. A TaskTracker that runs such a job receives no other runs.
-fn load(indexes: &Indexes, session: SessionId, quarantining: Option<SessionId>) -> Load {
-    let is_quarantined = indexes.has_suspect(session) || quarantining == Some(session);
+/// dispatched. A TaskTracker that runs such a job receives no other runs, unless that stalls them for too long.
+fn load(
+    indexes: &Indexes,
+    session: SessionId,
+    quarantining: Option<SessionId>,
+    stalls: &QuarantineStalls,
+) -> Load {
+    let is_quarantined =
+        indexes.has_suspect(session) && !stalls.is_lifted(session) || quarantining == Some(session);
     Load {
         executing: indexes.executing_on(session),
         slots: if is_quarantined { 0 } else { indexes.slots(session) },

@@ -12,6 +12,7 @@ mod feedback;
 mod identities;
 mod proposal;
 mod quarantine;
+mod quarantine_stalls;
 mod sessions;
 mod stats_collector;
 
@@ -31,6 +32,7 @@ use raftsman_state_machine::schema::limits::PLAN_JOBS_MAX;
 use raftsman_state_machine::schema::reply::Rejection;
 use raftsman_state_machine::{Applied, BaseError, Command, Effect, Reply, StateMachine};
 
+use self::quarantine_stalls::QuarantineStalls;
 use super::admission::controller::AdmissionQueue;
 use super::admission::isolation::GroupIsolation;
 use super::admission::queues::CommandQueues;
@@ -74,6 +76,7 @@ pub struct LeaderState {
     expected: ExpectedRuns,
     /// For each group, the session to which the dispatch of a suspected poison job is in flight.
     quarantining: BTreeMap<NodeGroup, SessionId>,
+    stalls: QuarantineStalls,
     ticking: bool,
     next_due: Option<Timestamp>,
     /// Whether a periodic job may need its next occurrences planned.
@@ -120,6 +123,7 @@ impl LeaderState {
             dirty: BTreeSet::new(),
             expected: ExpectedRuns::default(),
             quarantining: BTreeMap::new(),
+            stalls: QuarantineStalls::default(),
             ticking: false,
             next_due: None,
             needs_plan: true,
@@ -225,6 +229,7 @@ impl LeaderState {
                 Intent::Offline { .. } | Intent::Dispatch { .. } => {}
             }
         }
+        self.limit_quarantine_stalls(now);
         self.retry_waiting_hellos(now);
         self.fail_timed_out_feedback(now);
         if self.cleanup.is_due(now) && !(self.can_search() && self.cleanup.want_search(now)) {

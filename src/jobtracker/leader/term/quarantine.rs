@@ -3,7 +3,8 @@
 //!
 //! A TaskTracker that executes a suspect receives no further runs, so that another crash does not count
 //! against unrelated runs again. At most a quarter of the TaskTrackers that accept the same kinds, but at
-//! least one, are quarantined at a time. Other suspects wait, and ordinary runs overtake them.
+//! least one, are quarantined at a time. Other suspects wait, and ordinary runs overtake them. `quarantine_stalls` has the
+//! exception for ordinary runs that no other TaskTracker can take.
 //!
 //! Below feature level 7, a dispatch cannot skip a suspect. The leader then dispatches up to the first
 //! suspect, one command at a time, and every TaskTracker may be quarantined.
@@ -57,6 +58,7 @@ impl LeaderState {
         let (session, ..) = roster
             .free_trackers(group)
             .into_iter()
+            .filter(|(session, ..)| !indexes.has_suspect(*session))
             .filter(|(session, _, kinds)| {
                 let plain = *pools.entry(*kinds).or_insert_with(|| first_plain(kinds));
                 plain.is_some_and(|(suspect, ordinary)| {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use raftsman_domain::{Identity, NodeGroup, SessionId};
+use raftsman_domain::{Identity, NodeGroup, RunId, SessionId};
 
 use crate::index::active::GroupCounts;
 use crate::schema::key::Key;
@@ -25,6 +25,7 @@ pub struct LoadSnapshot {
     /// Executing runs per session. Idle sessions are omitted.
     executing: BTreeMap<SessionId, usize>,
     ready: Option<BTreeMap<NodeGroup, usize>>,
+    suspects: BTreeMap<SessionId, RunId>,
 }
 
 /// The numbers of active runs in each node group.
@@ -52,6 +53,7 @@ impl Tables {
         LoadSnapshot {
             executing: self.indexes().executing_by_session().collect(),
             ready: (ready.len() <= READY_GROUPS_MAX).then_some(ready),
+            suspects: self.indexes().suspects().collect(),
         }
     }
 
@@ -70,6 +72,11 @@ impl Tables {
 }
 
 impl LoadSnapshot {
+    /// Returns the suspected poison job for which a session is quarantined.
+    pub fn suspect_on(&self, session: SessionId) -> Option<RunId> {
+        self.suspects.get(&session).copied()
+    }
+
     /// Returns the number of ready runs in a group, if the snapshot contains ready counts.
     pub fn ready(&self, group: &NodeGroup) -> Option<usize> {
         self.ready.as_ref().map(|ready| ready.get(group).copied().unwrap_or_default())

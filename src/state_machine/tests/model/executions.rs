@@ -48,7 +48,9 @@ impl Model {
         let is_quarantined = self.jobs.values().flat_map(|job| job.runs.values()).any(|run| {
             run.execution().is_some_and(|(_, on)| on == session) && class(run) == RunClass::SuspectedPoison
         });
-        let may_start = |run: &Run| only.is_none_or(|only| !is_quarantined && class(run) == only);
+        let is_exempt = only == Some(RunClass::Ordinary) && self.level >= 18;
+        let may_start =
+            |run: &Run| only.is_none_or(|only| (is_exempt || !is_quarantined) && class(run) == only);
         let mut ready: Vec<(i32, Timestamp, RunId)> = Vec::new();
         for (job, it) in &self.jobs {
             for (number, run) in it.runs.iter().filter(|(_, run)| run.state == State::Ready) {

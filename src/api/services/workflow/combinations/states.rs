@@ -171,6 +171,8 @@ fn reason(explanation: WaitExplanation) -> Reason {
         Some(WaitDetail::Parked) => Reason::Parked,
         Some(WaitDetail::Signal(_)) => Reason::Signal,
         Some(WaitDetail::Sticky) => Reason::Sticky,
+        // The run is in the same state as one that waits for a slot, so every operation has the same result.
+        Some(WaitDetail::Quarantine(_)) => Reason::SlotsBusy,
         Some(WaitDetail::Gate(wait)) => match wait.cause {
             GateCause::Missing => Reason::GateMissing,
             GateCause::Halted => Reason::GateHalted,
