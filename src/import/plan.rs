@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use raftsman_domain::{Millis, Timestamp};
+use raftsman_domain::{Millis, Schedule, Timestamp};
 use raftsman_protocol::{parse_job, pb};
 
 use super::details::Details;
@@ -57,6 +57,12 @@ impl ImportedJob {
         })?;
         let request_id = format!("{from}-{:032x}", xxhash_rust::xxh3::xxh3_128(content.as_bytes()));
         Ok(ImportedJob { job, suspended: false, request_id, grid: None, details: Details::default() })
+    }
+
+    /// Returns the first time of a cron job after `now`, in the job's time zone.
+    pub fn next_cron_time(&self, now: Timestamp) -> Option<String> {
+        let Schedule::Cron(cron) = parse_job(self.job.clone(), now).ok()?.schedule else { return None };
+        raftsman_calendar::preview(&cron, now, 1).ok()?.local.pop()
     }
 
     /// Returns the job to submit at `now`. A repeat job starts at the next point of its grid.

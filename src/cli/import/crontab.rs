@@ -45,7 +45,7 @@ pub(super) struct Import {
     /// Layout of the files; required for /etc/crontab and /etc/cron.d, and otherwise user by default
     #[arg(long, value_enum, ignore_case = true)]
     table: Option<Layout>,
-    /// Show the outcome for each line without submitting anything
+    /// Show each line with its outcome and its next time, without submitting anything
     #[arg(long)]
     dry_run: bool,
     /// Time zone of the host that ran cron, for lines without CRON_TZ: an IANA name, or an offset such as
@@ -116,7 +116,7 @@ impl Import {
             json!({ "file": name, "table": name, "rows": rows, "assumed": [] })
         });
         let read_as = read_as.collect();
-        let report = Report::new(CRON, plan, read_as, self.dry_run).with_warnings(warnings);
+        let report = Report::new(CRON, plan, read_as, self.dry_run).with_warnings(warnings).of_crontab();
         let report = report.with_untimed_plan(without_spread, None);
         execute(global, report, &self.files, self.report.as_deref(), &self.shared).await
     }

@@ -3,6 +3,7 @@
 //! An import never changes an active job, so the report must say when a corrected file or option had no effect.
 
 use raftsman_client::{JobClient, JobRef};
+use raftsman_domain::shell_command::{ScriptForm, recover_command};
 use raftsman_import::{Note, Reason};
 use raftsman_protocol::pb;
 use raftsman_protocol::workflow::uses_workflow_fields;
@@ -77,7 +78,7 @@ pub(super) fn difference(stored: &pb::StoredJob, wanted: &pb::Job) -> Option<Not
             stored_cron.zip(wanted_cron).is_some_and(|(stored, wanted)| stored.time_zone != wanted.time_zone),
         ),
         ("kind", spec.kind != *kind),
-        ("payload", spec.payload != *payload),
+        ("payload", !is_same_payload(&spec.payload, payload)),
         ("params", spec.params != *params),
         ("steps", !has_same_steps),
         ("sharding", spec.sharding != *sharding),
@@ -97,6 +98,13 @@ pub(super) fn difference(stored: &pb::StoredJob, wanted: &pb::Job) -> Option<Not
         );
         Note::new(Reason::ImportedOtherwise, message)
     })
+}
+
+/// Earlier releases wrote another script for the same line of a crontab.
+fn is_same_payload(stored: &[u8], wanted: &[u8]) -> bool {
+    let line = |payload| recover_command(payload).filter(|(_, form)| matches!(form, ScriptForm::Crontab));
+    stored == wanted
+        || line(stored).zip(line(wanted)).is_some_and(|((stored, _), (wanted, _))| stored == wanted)
 }
 
 /// Returns whether `note` says that the existing job does not start all children.

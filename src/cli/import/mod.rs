@@ -1,6 +1,7 @@
 //! `raftsman import`: imports jobs from other schedulers.
 
 mod crontab;
+mod crontab_summary;
 mod deleted;
 mod difference;
 mod dkron;

@@ -4,12 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
+use raftsman_domain::{Clock, SystemClock};
 use raftsman_import::{Disposition, Entry, ImportedJob, Note, Plan, Reason, WorkflowPlan};
 use raftsman_protocol::workflow::uses_workflow_fields;
 use serde_json::{Value, json};
 
 use super::super::GlobalOptions;
 use super::super::common::output::{Column, Format, Row, Shape, column, counted, print_stderr, warn, wide};
+use super::crontab_summary::{next_time_and_command, worker_commands};
 use super::difference::lacks_steps;
 
 /// The result of submitting one job.
@@ -57,6 +59,7 @@ pub(super) struct Report {
     warnings: Vec<String>,
     dry_run: bool,
     is_at_most_once: bool,
+    is_crontab: bool,
     /// The outcomes take the cluster's jobs into account. False for a job file, and for a dry run that could not read them.
     cluster_checked: bool,
     outcomes: BTreeMap<usize, JobOutcome>,
@@ -113,6 +116,7 @@ impl Report {
             warnings: Vec::new(),
             dry_run,
             is_at_most_once: false,
+            is_crontab: false,
             cluster_checked: !dry_run,
             outcomes: BTreeMap::new(),
         }
@@ -120,6 +124,11 @@ impl Report {
 
     pub(super) fn with_warnings(self, warnings: Vec<String>) -> Report {
         Report { warnings, ..self }
+    }
+
+    /// Adds what only a crontab has: a command and a next time for each line, and a known kind of worker.
+    pub(super) fn of_crontab(self) -> Report {
+        Report { is_crontab: true, ..self }
     }
 
     /// Prefers `workflows`, a plan for the same rows, to the plan with plain jobs.
@@ -295,12 +304,16 @@ impl Report {
 
     /// Prints the rows that need attention, and the totals on stderr.
     pub(super) fn print(&self, global: &GlobalOptions) -> io::Result<()> {
-        let mut lines: Vec<TableLine> = self.map_rows(table_lines).into_iter().flatten().collect();
         let is_human_readable = matches!(global.output, Format::Table | Format::Wide);
+        let lists_every_line = self.is_crontab && self.dry_run && is_human_readable;
+        let lines = self.map_rows(if lists_every_line { preview_lines } else { table_lines });
+        let mut lines: Vec<TableLine> = lines.into_iter().flatten().collect();
         let more = if is_human_readable { take_repeated(&mut lines) } else { Vec::new() };
         let rows: Vec<Row> = lines.into_iter().map(|line| line.row).collect();
         if !rows.is_empty() {
-            global.output().print(Shape::Many, &COLUMNS, &rows)?;
+            let previewed = [column("NEXT"), column("COMMAND")].into_iter().filter(|_| lists_every_line);
+            let columns: Vec<Column> = COLUMNS.into_iter().chain(previewed).collect();
+            global.output().print(Shape::Many, &columns, &rows)?;
         }
         more.into_iter().for_each(print_stderr);
         let label = |outcome: &str| outcome.to_lowercase().replace('_', " ");
@@ -308,6 +321,9 @@ impl Report {
             self.totals().into_iter().map(|(outcome, count)| format!("{count} {}", label(outcome))).collect();
         print_stderr(format!("{}: {}", counted(self.plan.entries.len(), "row", "rows"), totals.join(", ")));
         self.warnings.iter().for_each(warn);
+        if self.is_crontab {
+            worker_commands(&self.plan).into_iter().for_each(print_stderr);
+        }
         Ok(())
     }
 }
@@ -348,20 +364,38 @@ fn take_repeated(lines: &mut Vec<TableLine>) -> Vec<String> {
     more.map(|(message, count)| format!("{} more: {message}", count - REPEATED_MAX)).collect()
 }
 
+/// Like [`table_lines`], but every row has at least one line, and its first line shows the next time and the command.
+fn preview_lines(entry: &Entry, result: RowOutcome<'_>) -> Vec<TableLine> {
+    let plain =
+        Row { id: entry.task_id.clone(), cells: cells(entry, result.outcome, None), json: Value::Null };
+    let mut lines = table_lines(entry, result);
+    // A note that many rows repeat may be left out, so it cannot stand for its row.
+    if lines.first().is_none_or(|first| first.repeated_note.is_some()) {
+        lines.insert(0, TableLine { repeated_note: None, row: plain });
+    }
+    let mut preview = next_time_and_command(entry, SystemClock.wall());
+    lines.iter_mut().for_each(|line| line.row.cells.extend(std::mem::take(&mut preview)));
+    lines
+}
+
+fn cells(entry: &Entry, outcome: &str, note: Option<&Note>) -> Vec<String> {
+    vec![
+        entry.table.clone(),
+        entry.row.to_string(),
+        entry.node_group.clone(),
+        entry.task_id.clone(),
+        outcome.into(),
+        note.map(|note| note.reason.to_string()).unwrap_or_default(),
+        note.map(|note| note.message.clone()).unwrap_or_default(),
+        entry.file.to_string(),
+    ]
+}
+
 /// Returns one line for the row's skip reason, if any, and one for each note.
 fn table_lines(entry: &Entry, result: RowOutcome<'_>) -> Vec<TableLine> {
     let row = |note: &Note| Row {
         id: entry.task_id.clone(),
-        cells: vec![
-            entry.table.clone(),
-            entry.row.to_string(),
-            entry.node_group.clone(),
-            entry.task_id.clone(),
-            result.outcome.into(),
-            note.reason.to_string(),
-            note.message.clone(),
-            entry.file.to_string(),
-        ],
+        cells: cells(entry, result.outcome, Some(note)),
         json: json!({
             "file": entry.file.as_ref(), "row": entry.row, "table": entry.table,
             "node_group": entry.node_group, "task_id": entry.task_id, "outcome": result.outcome,

@@ -49,13 +49,17 @@ pub(super) fn script(
         Some(input) => format!("printf %s {} | {run}", quoted(input)),
         None => format!("exec {run} </dev/null"),
     };
+    // A script that the line calls may start background work too.
+    lines.push(until_output_ends(&run));
     if starts_background_process(&command, variables) {
-        lines.push(until_output_ends(&run));
         let message = "an & may start a background process, whose failure does not fail the run; remove the & to record \
                        its exit code, and write >FILE 2>&1 instead of &>FILE";
         notes.push(Note::new(Reason::CronAsItRan, message));
-    } else {
-        lines.push(run);
+    }
+    if is_guarded(&command) {
+        let message = "when the condition before && is false, the command exits 1, so the run fails and raises an alarm; \
+                       write `if CONDITION; then COMMAND; fi` instead";
+        notes.push(Note::new(Reason::CronAsItRan, message));
     }
     if input.is_some() {
         let message = "the command ends at its first %, and the rest is its standard input; write \\% for a percent sign";
@@ -92,6 +96,14 @@ fn until_output_ends(run: &str) -> String {
         "exit \"$({ { { run 2>&5 3>&- 4>&- 5>&-; echo $? >&4; } | command -p cat >&3; } 5>&1 | command -p cat >&2; } 4>&1)\"",
     ]
     .join("\n")
+}
+
+/// Recognizes `[ condition ] && command`, whose exit code nobody sees under cron.
+fn is_guarded(command: &str) -> bool {
+    let is_test = |part: &str| matches!(part.split_whitespace().next(), Some("[" | "[[" | "test"));
+    let last_list = command.rsplit(';').find(|list| !list.trim().is_empty()).unwrap_or_default();
+    let conditions = last_list.rsplit_once("&&").map_or("", |(conditions, _)| conditions);
+    !last_list.contains("||") && conditions.split("&&").any(is_test)
 }
 
 /// Looks for the operator `&`, also in quoted text that another shell may run, but not in a quoted URL.

@@ -68,6 +68,22 @@ fn a_repeated_import_reports_the_changes_that_it_does_not_make() {
 }
 
 #[test]
+fn dry_run_shows_each_line_with_its_next_time_and_the_command_of_the_worker() {
+    let lines: String = (1..=5).map(|hour| format!("0 {hour} 1 1 * python manage.py task{hour}\n")).collect();
+    let folder = folder_with("tab", &format!("MAILTO=ops\n{lines}"));
+    let (code, output) =
+        run_in(folder.path(), "import crontab tab --time-zone Europe/Berlin -g web1 --dry-run");
+    assert_eq!(code, 0, "{output}");
+    for hour in 1..=5 {
+        let line = output.lines().find(|line| line.contains(&format!("manage.py task{hour}")));
+        assert!(line.is_some_and(|line| line.contains(&format!("0{hour}:00:00"))), "{output}");
+    }
+    let worker =
+        "raftsman tasktracker run -g web1 --kind sh --runner shell --script-from-payload --concurrency 20";
+    assert!(output.contains(worker), "{output}");
+}
+
+#[test]
 fn standard_input_becomes_a_job_file_that_apply_accepts() {
     let folder = folder_with("stdin", "# New year's greeting\n0 0 1 1 * greet --all\n");
     let line = "import crontab - --time-zone UTC --to-file jobs.yaml --report report.json";

@@ -71,3 +71,34 @@ fn script_ends_after_the_background_processes_that_hold_its_output() {
         assert_eq!(entries(USER, text)[0].notes, [], "{text}");
     }
 }
+
+#[test]
+fn script_waits_for_the_background_work_of_a_script_that_the_line_calls() {
+    let home = tempfile::tempdir().unwrap();
+    std::fs::write(home.path().join("nightly.sh"), "(sleep 0.2; echo done) > log &").unwrap();
+    let entries = entries(USER, "@daily sh nightly.sh");
+    let script = std::str::from_utf8(&job(&entries[0]).payload).unwrap();
+    assert!(
+        Command::new("/bin/sh").args(["-c", script]).env("HOME", home.path()).status().unwrap().success()
+    );
+    assert_eq!(std::fs::read_to_string(home.path().join("log")).unwrap(), "done\n");
+}
+
+#[test]
+fn condition_that_would_fail_the_run_gets_a_note() {
+    for (command, has_note) in [
+        ("[ -x /opt/job ] && /opt/job", true),
+        ("cd /srv && test -f ready && make", true),
+        ("test -x /opt/job && /opt/job || true", false),
+        ("[ -f lock ] && exit; work", false),
+        ("if [ -f a ] && [ -f b ]; then work; fi", false),
+        ("cd /srv && make", false),
+    ] {
+        let entries = entries(USER, &format!("@daily {command}"));
+        assert_eq!(
+            entries[0].notes.iter().any(|note| note.message.contains("condition")),
+            has_note,
+            "{command}"
+        );
+    }
+}
