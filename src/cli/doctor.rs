@@ -47,7 +47,8 @@ const DAMAGE_FIX: &str = "check the disk, then start the node; it repairs itself
 ///
 /// With an admin token, it also tests the single sign-on settings against the provider. With
 /// --data-dir it instead reads all data of a stopped node, and verifies that the log has no gaps and
-/// that the tables are consistent. Exits 8 if any check fails.
+/// that the tables are consistent. Exits 8 if any check fails. Failed runs and pending approvals are
+/// shown as open, which by itself fails no check.
 ///
 /// Examples:
 ///   raftsman doctor
@@ -69,6 +70,8 @@ struct Finding {
     found: String,
     /// The suggested fix. `Some` if and only if the check failed.
     fix: Option<String>,
+    /// Whether the finding needs a person although the check has passed.
+    is_open: bool,
 }
 
 const COLUMNS: [Column; 5] =
@@ -76,7 +79,12 @@ const COLUMNS: [Column; 5] =
 
 impl Finding {
     fn passed(check: &'static str, subject: &str, found: impl Into<String>) -> Finding {
-        Finding { check, subject: subject.into(), found: found.into(), fix: None }
+        Finding { check, subject: subject.into(), found: found.into(), fix: None, is_open: false }
+    }
+
+    /// Returns a finding that needs a person, but does not change the exit status.
+    fn open(check: &'static str, found: impl Into<String>) -> Finding {
+        Finding { is_open: true, ..Finding::passed(check, "", found) }
     }
 
     fn failed(
@@ -118,12 +126,14 @@ impl Doctor {
 
 fn row(finding: &Finding) -> Row {
     let state = if finding.fix.is_some() { "wrong" } else { "ok" };
-    let Finding { check, subject, found, fix } = finding;
+    let Finding { check, subject, found, fix, is_open } = finding;
+    // Scripts know only the two released states.
+    let shown_state = if *is_open { "open" } else { state };
     let fix = fix.clone().unwrap_or_default();
     Row {
         id: format!("{check} {subject}").trim().to_owned(),
         json: json!({ "check": check, "of": subject, "state": state, "found": found, "cure": fix }),
-        cells: vec![(*check).into(), subject.clone(), state.into(), found.clone(), fix],
+        cells: vec![(*check).into(), subject.clone(), shown_state.into(), found.clone(), fix],
     }
 }
 

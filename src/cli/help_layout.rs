@@ -9,7 +9,7 @@ type Sections = [(&'static str, &'static str)];
 
 const COMMANDS: &Sections = &[
     ("Run Raftsman", "dev* jobtracker* tasktracker*"),
-    ("Work with jobs", "job* apply* diff* checkpoint cron calendar gate* group* feedback fail-store import"),
+    ("Work with jobs", "job* apply* diff* checkpoint cron calendar gate* group* feedback fail-store import*"),
     ("Observe", "doctor* alarm* monitor node audit log debug"),
     ("Administer", "cluster* snapshot config auth tls"),
     ("Get help", "help version completions"),
@@ -17,9 +17,9 @@ const COMMANDS: &Sections = &[
 
 const JOB_COMMANDS: &Sections = &[
     ("Start", "submit* trigger* backfill wait"),
-    ("Inspect", "get* list* schedules* logs* runs steps checkpoints history export"),
+    ("Inspect", "get* list* schedules* logs* runs* steps checkpoints history export"),
     ("Resolve", "problems* explain* retry* approvals approve* signal dismiss"),
-    ("Change or stop", "update* cancel* suspend resume terminate rollback delete bulk"),
+    ("Change or stop", "update* cancel* suspend* resume* terminate rollback delete bulk"),
 ];
 
 /// The options of `job submit` and `job update`.
@@ -28,7 +28,7 @@ const JOB_OPTIONS: &Sections = &[
     ("Input", "payload* payload-file content-type param* clear-params secret-param clear-secret-params"),
     (
         "Schedule",
-        "cron* every* in* at on-demand tz dst count first fixed-delay calendar shift start end spread allow-overlap \
+        "cron* every* in* at on-demand tz* dst count first fixed-delay calendar shift start end spread allow-overlap \
          misfire misfire-after no-fixed-delay no-calendar no-start no-end no-spread",
     ),
     (

@@ -436,6 +436,9 @@ impl JobClient {
         let mut page = self
             .read_from(route, request.clone(), async |via, request| jobs(via).list_jobs(request).await)
             .await?;
+        if let Some(error) = request.ignored_input_filter(page.input_searched) {
+            return Err(ClientError::Refused(error));
+        }
         // An older JobTracker ignores these filters.
         if request.filters_by_metadata() {
             page.jobs.retain(|job| job.spec.as_ref().is_some_and(|spec| request.matches_metadata(spec)));

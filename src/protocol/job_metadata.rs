@@ -1,8 +1,8 @@
 //! Inspects the description, owner, tags and notification policy of jobs in their wire form. Older JobTrackers ignore
 //! these fields and the filters on them, so clients need these checks too.
 
-use super::pb;
 use super::workflow::{uses_approvers, uses_signals_or_at_most_once};
+use super::{Reason, RpcError, pb};
 
 impl pb::Job {
     /// The feature level of the fields that [`pb::Job::uses_health_fields`] looks for.
@@ -53,6 +53,15 @@ impl pb::ListJobsRequest {
         !self.search.is_empty() || !self.owner.is_empty() || !self.tags.is_empty()
     }
 
+    /// Returns an error if the response shows that the JobTracker has ignored `input_contains`.
+    #[doc(hidden)]
+    pub fn ignored_input_filter(&self, input_searched: bool) -> Option<RpcError> {
+        let message =
+            "the JobTracker is too old to search the input of jobs; upgrade it, or use another filter";
+        (!self.input_contains.is_empty() && !input_searched)
+            .then(|| RpcError::not_applied(Reason::Unsupported, message))
+    }
+
     /// Returns whether a job passes the filters by search text, owner and tags.
     #[doc(hidden)]
     pub fn matches_metadata(&self, job: &pb::Job) -> bool {
@@ -67,6 +76,14 @@ impl pb::ListJobsRequest {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn input_filter_fails_unless_the_response_confirms_it() {
+        let request = pb::ListJobsRequest { input_contains: "4711".into(), ..Default::default() };
+        assert_eq!(request.ignored_input_filter(false).map(|error| error.reason), Some(Reason::Unsupported));
+        assert!(request.ignored_input_filter(true).is_none());
+        assert!(pb::ListJobsRequest::default().ignored_input_filter(false).is_none());
+    }
 
     #[test]
     fn job_must_pass_every_filter() {

@@ -28,6 +28,7 @@ mod lts_command;
 pub mod payload;
 mod reason;
 mod rpc_error;
+mod run_error;
 mod run_overrides;
 #[cfg(feature = "cli")]
 #[doc(hidden)]

@@ -6,6 +6,7 @@ use std::io::{self, Write};
 
 use clap::ValueEnum;
 use comfy_table::{ContentArrangement, Table, presets};
+use raftsman_domain::presentation::without_colours;
 use raftsman_domain::redact_tokens;
 use serde::Serialize;
 use serde_json::Value;
@@ -33,19 +34,26 @@ pub(crate) struct Output {
     pub(crate) headers: bool,
 }
 
-/// A table column. Wide columns appear only with `-o wide`.
+/// A table column.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Column {
     pub(crate) name: &'static str,
-    pub(crate) wide: bool,
+    /// The only format in which the column appears, unless it appears in both tables.
+    only_in: Option<Format>,
 }
 
 pub(crate) const fn column(name: &'static str) -> Column {
-    Column { name, wide: false }
+    Column { name, only_in: None }
 }
 
+/// A column that appears only with `-o wide`.
 pub(crate) const fn wide(name: &'static str) -> Column {
-    Column { name, wide: true }
+    Column { name, only_in: Some(Format::Wide) }
+}
+
+/// Repeats a wide column at the end of the default table. Scripts rely on the positions of released columns.
+pub(crate) const fn narrow(name: &'static str) -> Column {
+    Column { name, only_in: Some(Format::Table) }
 }
 
 /// One item, in every format in which it can be printed.
@@ -65,6 +73,11 @@ pub(crate) enum Shape {
 }
 
 impl Output {
+    /// Whether the output is a table with headers, which people read. Only such a table has text around its rows.
+    pub(crate) fn is_for_people(&self) -> bool {
+        matches!(self.format, Format::Table | Format::Wide) && self.headers
+    }
+
     /// Prints `rows` in the selected format.
     ///
     /// # Errors
@@ -88,8 +101,7 @@ impl Output {
         rows: &[Row<Json>],
     ) -> String {
         match self.format {
-            Format::Table => self.table(columns, rows, false),
-            Format::Wide => self.table(columns, rows, true),
+            Format::Table | Format::Wide => self.table(columns, rows),
             Format::Json => json(shape, rows),
             Format::Jsonl => {
                 rows.iter().map(|row| serde_json::to_string(&row.json).expect(SERIALIZABLE) + "\n").collect()
@@ -98,8 +110,9 @@ impl Output {
         }
     }
 
-    fn table<Json>(&self, columns: &[Column], rows: &[Row<Json>], all: bool) -> String {
-        let shown: Vec<usize> = (0..columns.len()).filter(|at| all || !columns[*at].wide).collect();
+    fn table<Json>(&self, columns: &[Column], rows: &[Row<Json>]) -> String {
+        let is_shown = |at: &usize| columns[*at].only_in.is_none_or(|format| format == self.format);
+        let shown: Vec<usize> = (0..columns.len()).filter(is_shown).collect();
         let mut table = Table::new();
         table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
         if self.headers {
@@ -112,11 +125,11 @@ impl Output {
     }
 }
 
-/// Makes text safe for one line of a terminal. Line breaks and tabs become spaces. Other control characters, and those
-/// that change the direction of text, are shown as escapes.
+/// Makes text safe for one line of a terminal. Colours are removed, and line breaks and tabs become spaces. Other control
+/// characters, and those that change the direction of text, are shown as escapes.
 pub(crate) fn printable(text: &str) -> String {
     let mut line = String::with_capacity(text.len());
-    for character in text.chars() {
+    for character in without_colours(text).chars() {
         match character {
             '\n' | '\r' | '\t' => line.push(' '),
             '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => line.extend(character.escape_unicode()),
@@ -245,6 +258,6 @@ mod tests {
 
     #[test]
     fn control_characters_do_not_reach_the_terminal() {
-        assert_eq!(printable("é\u{1b}[2J\u{9b}\u{202e}\tx"), r"é\u{1b}[2J\u{9b}\u{202e} x");
+        assert_eq!(printable("\u{1b}[31mé\u{1b}[2J\u{9b}\u{202e}\tx"), r"é\u{1b}[2J\u{9b}\u{202e} x");
     }
 }

@@ -4,6 +4,7 @@ use raftsman_client::ClientError;
 use raftsman_protocol::{Reason, pb};
 
 use super::Finding;
+use crate::job::problems::description;
 
 /// The rules whose problems are reported here, without waiting for their alarms. Other checks cover the rest.
 const RULES: [&str; 5] = ["job_blocked", "step_failed", "job_late", "job_skipped", APPROVAL];
@@ -46,7 +47,7 @@ pub(super) fn findings(response: Result<pb::ListProblemsResponse, ClientError>) 
             String::new()
         };
         let subject = format!("{}/{}", problem.node_group, problem.task_id);
-        Finding::failed("jobs", &subject, format!("{}{count}", problem.description), &problem.remedy)
+        Finding::failed("jobs", &subject, format!("{}{count}", description(problem)), &problem.remedy)
     };
     let mut findings = Vec::from_iter(faults.iter().take(LISTED_MAX).map(finding));
     if faults.len() > LISTED_MAX {
@@ -58,12 +59,12 @@ pub(super) fn findings(response: Result<pb::ListProblemsResponse, ClientError>) 
     }
     if !approvals.is_empty() {
         let found = format!("{} pending; `raftsman job approvals` lists them", approvals.len());
-        findings.push(Finding::passed("approvals", "", found));
+        findings.push(Finding::open("approvals", found));
     }
     // Failures stay open for days, so they do not change the exit status.
     if listed.open_failures > 0 {
         let found = format!("{} open; `raftsman job problems` lists them", listed.open_failures);
-        findings.push(Finding::passed("failures", "", found));
+        findings.push(Finding::open("failures", found));
     }
     findings
 }
@@ -81,7 +82,7 @@ mod tests {
             pb::ListProblemsResponse { problems: vec![problem], open_failures: 3, ..Default::default() };
         assert_eq!(
             shown(&findings(Ok(listed))),
-            "jobs |  | ok | no job is blocked\nfailures |  | ok | 3 open; `raftsman job problems` lists them"
+            "jobs |  | ok | no job is blocked\nfailures |  | open | 3 open; `raftsman job problems` lists them"
         );
     }
 }

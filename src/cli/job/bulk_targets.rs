@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raftsman_client::JobClient;
+use raftsman_client::{ClientError, JobClient};
 use raftsman_protocol::pb;
 
 use super::super::common::connect::{jobs, selections};
@@ -56,15 +56,19 @@ impl Targets {
     }
 }
 
-/// The first few ids with their task ids, for a confirmation.
+/// The first few ids with the names of their jobs, for a confirmation.
 pub(super) async fn sample(client: &JobClient, ids: &[String]) -> Result<String, Failure> {
     let shown = &ids[..ids.len().min(SHOWN_MAX)];
     let job_ids = shown.iter().map(|id| job_of(id).to_owned()).collect();
     let request = pb::ListJobsRequest { job_ids, ..Default::default() };
     let listed = client.read(request, async |via, request| jobs(via).list_jobs(request).await).await?.jobs;
     let name = |id: &String| {
-        let spec = listed.iter().find(|job| job.job_id == job_of(id)).and_then(|job| job.spec.as_ref());
-        spec.map_or_else(|| id.clone(), |spec| format!("{id} ({}/{})", spec.node_group, spec.task_id))
+        let job = listed.iter().find(|job| job.job_id == job_of(id));
+        let Some((job, spec)) = job.and_then(|job| Some((job, job.spec.as_ref()?))) else {
+            return id.clone();
+        };
+        let name = if job.name.is_empty() { &spec.task_id } else { &job.name };
+        format!("{id} ({}/{name})", spec.node_group)
     };
     let names = shown.iter().map(name).collect::<Vec<_>>().join(", ");
     Ok(match ids.len() - shown.len() {
@@ -156,7 +160,9 @@ async fn with_last_runs(
     }
     let filter = pb::ListJobsRequest { states, ..filter };
     let ended_jobs: BTreeSet<String> = select(client, filter.clone()).await?.ids.into_iter().collect();
-    let runs = select(client, pb::ListJobsRequest { queue: pb::Queue::Finished.into(), ..filter }).await?;
+    // A trigger may have replaced the input of the last run.
+    let (queue, input_contains) = (pb::Queue::Finished.into(), String::new());
+    let runs = select(client, pb::ListJobsRequest { queue, input_contains, ..filter }).await?;
     // Runs are listed in ascending order, so the map keeps each job's last run. If the list is truncated,
     // that run may be missing.
     let last: BTreeMap<&str, &String> = runs.ids.iter().map(|run| (job_of(run), run)).collect();
@@ -169,7 +175,11 @@ async fn with_last_runs(
 
 async fn select(client: &JobClient, filter: pb::ListJobsRequest) -> Result<pb::SelectJobsResponse, Failure> {
     let call = async |via, request| selections(via).select_jobs(request).await;
-    Ok(client.read(pb::SelectJobsRequest { filter: Some(filter) }, call).await?)
+    let selected = client.read(pb::SelectJobsRequest { filter: Some(filter.clone()) }, call).await?;
+    match filter.ignored_input_filter(selected.input_searched) {
+        Some(error) => Err(ClientError::Refused(error).into()),
+        None => Ok(selected),
+    }
 }
 
 #[cfg(test)]

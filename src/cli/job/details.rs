@@ -1,12 +1,16 @@
 //! Describes a job for people: whether it is failing, and the lines that `raftsman job get` prints below its table.
 
 use raftsman_client::JobClient;
+use raftsman_domain::shell_command::{EnvValue, ScriptForm, recover_command};
 use raftsman_protocol::{display_message, pb};
 
 use super::super::common::connect::schedules;
 use super::super::common::json;
-use super::super::common::output::{counted, labels_text};
+use super::super::common::output::{counted, labels_text, printable};
 use super::super::common::pagination::page_size;
+use super::failure_report::{error_line, has_failed};
+use super::local_time::JobZone;
+use super::problems::description;
 use super::workflow_flags::TOLERATE_ALL;
 use super::{run_status, shortened};
 use crate::gate::text::limits_text;
@@ -57,18 +61,44 @@ pub(super) async fn fill_in_summaries(client: &JobClient, jobs: &mut [pb::Stored
     }
 }
 
+/// Reads a job without its payload, for a detail of the output that may be left out.
+pub(super) async fn find_job(client: &JobClient, job_id: &str) -> Option<pb::StoredJob> {
+    let target = Some(pb::get_job_request::Target::JobId(job_id.to_owned()));
+    let request = pb::GetJobRequest { target, payload_bytes_max: Some(0), ..Default::default() };
+    client.get_job(request).await.ok()?.job
+}
+
+/// Formats labels and values as two columns after an empty line. The further lines of a value stay in its column.
+pub(super) fn aligned(lines: &[(&str, String)]) -> String {
+    let width = lines.iter().map(|(label, _)| label.len()).max().unwrap_or(0);
+    let mut text = String::from(if lines.is_empty() { "" } else { "\n" });
+    for (label, value) in lines {
+        for (number, line) in value.lines().enumerate() {
+            let label = if number == 0 { *label } else { "" };
+            text.push_str(format!("{label:width$}  {}", printable(line)).trim_end());
+            text.push('\n');
+        }
+    }
+    text
+}
+
 /// Returns the labels and values that the job's table row lacks. Empty values are omitted.
 pub(super) fn lines(job: &pb::StoredJob) -> Vec<(&'static str, String)> {
     let spec = job.spec.clone().unwrap_or_default();
     let summary = job.summary.clone().unwrap_or_default();
+    let zone = JobZone::of(&spec);
     let failure = summary.last_failure.map(|run| {
         let in_a_row = match summary.failures_in_a_row {
             0 | 1 => String::new(),
             count => format!(" ({count} in a row)"),
         };
-        format!("run {} at {}{in_a_row}", run.run_id, json::time(run.end_time))
+        format!("run {} at {}{in_a_row}", run.run_id, zone.both(run.end_time))
     });
-    let error = if summary.last_error.is_empty() { run_error(job) } else { summary.last_error.as_str() };
+    let error = match &job.run {
+        Some(run) if has_failed(run) || summary.last_error.is_empty() => run.latest_error(),
+        Some(_) | None => summary.last_error.as_str(),
+    };
+    let [command, directory, environment, payload] = input_lines(&spec);
     // The time of a parked one-shot job is the end of its wait, and not a further run.
     let is_parked = job.run.as_ref().is_some_and(|run| run.parked.is_some());
     let next_time = job.next_time.filter(|_| !is_parked || is_active_periodic(job));
@@ -92,20 +122,48 @@ pub(super) fn lines(job: &pb::StoredJob) -> Vec<(&'static str, String)> {
         ("Calendar:", calendar_text(&spec)),
         ("Window:", window_text(&spec)),
         ("Spread:", spread_text(&spec)),
-        ("Next run:", json::time(next_time)),
+        ("Next run:", zone.both(next_time)),
         ("Notifies:", spec.notify.map(notify_text).unwrap_or_default()),
-        ("Payload:", preview(&spec.payload, "payload")),
+        command,
+        directory,
+        environment,
+        payload,
+        ("Params:", params_text(&spec)),
         ("Result:", job.run.as_ref().map(|run| preview(&run.result, "result")).unwrap_or_default()),
-        ("Last success:", json::time(summary.last_success_time)),
+        ("Last success:", zone.both(summary.last_success_time)),
         ("Last failure:", failure.unwrap_or_default()),
-        ("Last error:", display_message(error)),
+        ("Last error:", error_line(error)),
         ("Waiting:", display_message(&job.why_waiting)),
     ];
-    let problems = job.problems.iter().flat_map(|problem| {
-        [("Problem:", display_message(&problem.description)), ("Fix:", problem.remedy.clone())]
-    });
+    let problems = job
+        .problems
+        .iter()
+        .flat_map(|problem| [("Problem:", description(problem)), ("Fix:", problem.remedy.clone())]);
     let of_run = job.run.iter().flat_map(run_status::lines);
     lines.into_iter().chain(of_run).chain(problems).filter(|(_, value)| !value.is_empty()).collect()
+}
+
+/// Returns the command as it was written if the payload was compiled from one, and otherwise the payload.
+fn input_lines(spec: &pb::Job) -> [(&'static str, String); 4] {
+    let written = recover_command(&spec.payload).filter(|(_, form)| !matches!(form, ScriptForm::Plain));
+    let payload = if written.is_some() { String::new() } else { preview(&spec.payload, "payload") };
+    let source = written.map(|(source, _)| source).unwrap_or_default();
+    let variable = |(name, value): (&String, &EnvValue)| match value {
+        EnvValue::Text(text) => format!("{name}={text}"),
+        EnvValue::Secret(param) => format!("{name} from the secret param {param}"),
+    };
+    let environment = source.env.iter().map(variable).collect::<Vec<_>>().join("\n");
+    [
+        ("Command:", source.command),
+        ("Directory:", source.dir.unwrap_or_default()),
+        ("Environment:", environment),
+        ("Payload:", payload),
+    ]
+}
+
+fn params_text(spec: &pb::Job) -> String {
+    let param = |(name, value): (&String, &String)| format!("{name}={}", shortened(value.as_bytes()));
+    spec.params.iter().map(param).collect::<Vec<_>>().join("\n")
 }
 
 /// Returns the start of a payload or result. `field` is the value of `--raw` that prints all of it.
@@ -156,13 +214,6 @@ fn sharding_text(spec: &pb::Job) -> String {
 fn spawn_target_text(target: &pb::SpawnTarget) -> String {
     let pb::SpawnTarget { kind, node_group } = target;
     if node_group.is_empty() { kind.clone() } else { format!("{kind}@{node_group}") }
-}
-
-/// Returns the error of the job's newest run or, if it has none, of that run's last failed attempt.
-fn run_error(job: &pb::StoredJob) -> &str {
-    let Some(run) = &job.run else { return "" };
-    let of_attempts = run.attempts.iter().rev().map(|attempt| &attempt.error);
-    std::iter::once(&run.error).chain(of_attempts).find(|error| !error.is_empty()).map_or("", String::as_str)
 }
 
 /// Names the job's type in a table. The protocol reports an on-demand job as a repeat job.

@@ -9,6 +9,8 @@ use super::super::common::connect::workflows;
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::to_json;
 use super::super::common::output::{Format, Row, Shape, printable, write_raw};
+use super::failure_report::{find_run, has_failed, last_output, split_lines};
+use super::problems::description;
 use super::step_tree::step_name;
 use super::steps::find_step;
 use super::target::RunTarget;
@@ -51,7 +53,12 @@ impl Explain {
             // The problems are those of the whole job, so they are left out if they are beside the question.
             let run_id = &response.run_id;
             response.problems.retain(|problem| !is_step && (!is_run || problem.run_id == *run_id));
-            return Ok(write_raw(text(&response).as_bytes())?);
+            write_raw(text(&response).as_bytes())?;
+            let run = if is_step || run_id.is_empty() { None } else { find_run(&client, run_id).await };
+            if let Some(run) = run.filter(has_failed) {
+                write_raw(last_output(&client, &run).await.as_bytes())?;
+            }
+            return Ok(());
         }
         let row = Row { id: explained_id(&response).into(), cells: Vec::new(), json: to_json(&response) };
         Ok(output.print(Shape::One, &[], &[row])?)
@@ -79,23 +86,26 @@ fn explained_id(response: &pb::ExplainResponse) -> &str {
 }
 
 fn text(response: &pb::ExplainResponse) -> String {
-    let mut lines = vec![format!("{}: {}", explained_id(response), response.summary)];
+    let line = |text: String| printable(&text) + "\n";
+    let mut lines = vec![line(format!("{}: {}", explained_id(response), response.summary))];
     for cause in &response.causes {
         let step = if cause.step.is_empty() { String::new() } else { format!("Step {}: ", cause.step) };
-        lines.push(format!("- {step}{}", display_message(&cause.description)));
+        // A description may end with a traceback.
+        let (first, rest) = split_lines(&display_message(&cause.description));
+        lines.extend([line(format!("- {step}{first}")), rest]);
         for (label, value) in [("Fix", &cause.remedy), ("See run", &cause.related_run_id)] {
             if !value.is_empty() {
-                lines.push(format!("  {label}: {value}"));
+                lines.push(line(format!("  {label}: {value}")));
             }
         }
     }
     for problem in response.problems.iter().filter(|problem| !is_explained(problem, response)) {
-        lines.push(format!("- {}", display_message(&problem.description)));
+        lines.push(line(format!("- {}", description(problem))));
         if problem.advice.as_ref().is_none_or(|advice| advice.code != "inspect") {
-            lines.push(format!("  Fix: {}", problem.remedy));
+            lines.push(line(format!("  Fix: {}", problem.remedy)));
         }
     }
-    lines.iter().map(|line| printable(line) + "\n").collect()
+    lines.concat()
 }
 
 /// Whether a cause already gives the problem's advice, or describes the same condition of the same run.
@@ -140,7 +150,8 @@ mod tests {
             - Step settle: No TaskTracker is online.
               Fix: Start one with `raftsman worker run`.
               See run: 43.1/0
-            - It said \u{1b}[2J no.
+            - It said \u{1b}[2J
+                no.
             - An earlier run is dead.
               Fix: run `raftsman job retry 42.0/2`
         "#]]

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use clap::ValueEnum;
 use prost::Message as _;
 use raftsman_client::JobClient;
+use raftsman_domain::presentation::terminal_text;
 use raftsman_protocol::{display_message, pb};
 
 use super::super::GlobalOptions;
@@ -12,10 +13,11 @@ use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::job_log_level::Level;
 use super::super::common::json::{self, JsonObject};
 use super::super::common::output::{
-    Column, Format, Output, Row, Shape, column, counted, print_stderr, warn, wide,
+    Column, Format, Output, Row, Shape, column, counted, print_stderr, warn, wide, write_raw,
 };
 use super::super::common::pagination::{page_size, wants_more};
 use super::super::common::time_args::{TimeBound, time_range};
+use super::failure_report::split_lines;
 use super::step_tree::get_steps;
 use super::target::{TaskSelector, any_id};
 
@@ -23,6 +25,9 @@ use super::target::{TaskSelector, any_id};
 ///
 /// Shows the log of one job or one run, or searches all jobs. Runs are ordered by finish time,
 /// with unfinished runs last. The lines of a run are in chronological order.
+///
+/// In a table, the further lines of an entry, such as a traceback, follow its row. With
+/// --no-headers, each entry is one line.
 ///
 /// --children adds the lines of a run's shards and steps, merged by time. A job then stands for
 /// its newest run.
@@ -32,6 +37,7 @@ use super::target::{TaskSelector, any_id};
 ///
 /// Examples:
 ///   raftsman job logs 42.0 -f
+///   raftsman job logs 42.0 --plain --tail 20
 ///   raftsman job logs 42.0/3 --level warn -o jsonl
 ///   raftsman job logs 42.0 --children --type biz
 ///   raftsman job logs -g trade --failed --since 15m --newest
@@ -82,6 +88,12 @@ pub(super) struct Logs {
     /// Maximum number of lines; 0 shows all
     #[arg(short = 'n', long, default_value_t = 0, value_name = "COUNT")]
     limit: usize,
+    /// Only the last lines, oldest first
+    #[arg(long, value_name = "COUNT", conflicts_with_all = ["limit", "newest"])]
+    tail: Option<usize>,
+    /// Print only the output of job code, as text without columns or colours
+    #[arg(long, conflicts_with = "types")]
+    plain: bool,
     /// Keep streaming new lines
     #[arg(short, long)]
     follow: bool,
@@ -144,15 +156,18 @@ const COLUMNS: [Column; 10] = [
     wide("SUCCESS"),
 ];
 
+const TYPE_COLUMN: usize = 2;
+const TEXT_COLUMN: usize = 5;
+
 impl Logs {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let filter = self.filter(&client).await?;
-        let mut output = global.output();
+        let mut printer = Printer::new(global.output(), &self);
         let is_single_job = !filter.job_id.is_empty() || !filter.run_id.is_empty();
         if !self.follow {
             let (entries, gaps) = self.search(&client, filter.clone()).await?;
-            output.print(Shape::Many, &COLUMNS, &rows(output.format, &entries))?;
+            printer.print(&entries, self.tail)?;
             report_omissions(global, &client, &filter, &gaps).await;
             return Ok(());
         }
@@ -161,12 +176,12 @@ impl Logs {
         // ones. Its first message has the start time.
         let first_message = tail.next().await?;
         let mut shown = BTreeSet::new();
-        if is_single_job || self.since.is_some() {
+        if is_single_job || self.since.is_some() || self.tail.is_some() {
             let (stored, gaps) = self.search(&client, filter.clone()).await?;
             let overlaps_stream =
                 |entry: &&pb::JobLogEntry| json::timestamp(entry.time) >= json::timestamp(first_message.time);
             shown = stored.iter().filter(overlaps_stream).map(dedup_key).collect();
-            show(&mut output, &stored)?;
+            printer.print(&stored, self.tail)?;
             report_omissions(global, &client, &filter, &gaps).await;
         }
         loop {
@@ -181,13 +196,14 @@ impl Logs {
             if message.gap {
                 print_stderr("missed some lines after reconnecting: the new JobTracker no longer has them");
             }
-            show(&mut output, &message.entries)?;
+            printer.print(&message.entries, None)?;
         }
     }
 
     async fn filter(&self, client: &JobClient) -> Result<pb::LogFilter, Failure> {
+        let types: &[LineType] = if self.plain { &[LineType::Biz] } else { &self.types };
         let mut filter = pb::LogFilter {
-            types: self.types.iter().map(|wanted| pb::JobLogType::from(*wanted).into()).collect(),
+            types: types.iter().map(|wanted| pb::JobLogType::from(*wanted).into()).collect(),
             level_min: pb::LogLevel::from(self.level).into(),
             success: (self.failed || self.succeeded).then_some(self.succeeded),
             tasktracker: self.tasktracker.clone().unwrap_or_default(),
@@ -218,11 +234,16 @@ impl Logs {
         client: &JobClient,
         filter: pb::LogFilter,
     ) -> Result<(Vec<pb::JobLogEntry>, pb::ChildLogGaps), Failure> {
+        if self.tail == Some(0) {
+            return Ok(Default::default());
+        }
+        // The last lines are read from the end, so that their cost does not grow with the log.
+        let limit = self.tail.unwrap_or(self.limit);
         let mut request = pb::SearchLogsRequest {
             filter: Some(filter),
             time: time_range(self.since, self.until)?,
-            newest_first: self.newest,
-            page_size: page_size(self.limit, 0),
+            newest_first: self.newest || self.tail.is_some(),
+            page_size: page_size(limit, 0),
             ..Default::default()
         };
         let (mut entries, mut gaps) = (Vec::new(), pb::ChildLogGaps::default());
@@ -243,10 +264,13 @@ impl Logs {
                 None => {}
             }
             entries.extend(page.entries);
-            if !wants_more(self.limit, entries.len(), &page.next_page_token) {
+            if !wants_more(limit, entries.len(), &page.next_page_token) {
+                if self.tail.is_some() {
+                    entries.reverse();
+                }
                 return Ok((entries, gaps));
             }
-            request.page_size = page_size(self.limit, entries.len());
+            request.page_size = page_size(limit, entries.len());
             request.page_token = page.next_page_token;
         }
     }
@@ -291,10 +315,70 @@ fn gap_warnings(run_id: &str, gaps: &pb::ChildLogGaps) -> Vec<String> {
     warnings.into_iter().flatten().collect()
 }
 
-fn rows(format: Format, entries: &[pb::JobLogEntry]) -> Vec<Row<JsonObject>> {
-    let is_table = matches!(format, Format::Table | Format::Wide);
-    let is_shown = |at: &usize| !(is_table && is_redundant_finish(entries, *at));
-    (0..entries.len()).filter(is_shown).map(|at| row(&entries[at])).collect()
+/// Prints batches of entries in the chosen form.
+struct Printer {
+    output: Output,
+    is_plain: bool,
+    is_following: bool,
+    /// Whether the further lines of an entry follow its row.
+    keeps_lines: bool,
+}
+
+impl Printer {
+    fn new(output: Output, logs: &Logs) -> Printer {
+        Printer {
+            output,
+            is_plain: logs.plain,
+            is_following: logs.follow,
+            keeps_lines: output.is_for_people(),
+        }
+    }
+
+    /// Only the first batch has column headers. `tail` limits plain text, in which an entry can have several lines.
+    fn print(&mut self, entries: &[pb::JobLogEntry], tail: Option<usize>) -> CommandResult {
+        if self.is_following && entries.is_empty() {
+            return Ok(());
+        }
+        let text = if self.is_plain { plain_text(entries, tail) } else { self.table(entries) };
+        self.output.headers = false;
+        Ok(write_raw(text.as_bytes())?)
+    }
+
+    fn table(&self, entries: &[pb::JobLogEntry]) -> String {
+        let is_table = matches!(self.output.format, Format::Table | Format::Wide);
+        let is_shown = |at: &usize| !(is_table && is_redundant_finish(entries, *at));
+        let mut rows: Vec<_> = (0..entries.len()).filter(is_shown).map(|at| row(&entries[at])).collect();
+        if !self.keeps_lines {
+            return self.output.render(Shape::Many, &COLUMNS, &rows);
+        }
+        let mut further = vec![String::new(); usize::from(self.output.headers)];
+        let mut previous = (String::new(), String::new());
+        for row in &mut rows {
+            let (first, rest) = split_lines(&row.cells[TEXT_COLUMN]);
+            row.cells[TEXT_COLUMN] = first;
+            // The end of a run repeats the traceback of its last execution.
+            let is_repeated =
+                row.cells[TYPE_COLUMN] != "BIZ" && (&row.id, &rest) == (&previous.0, &previous.1);
+            further.push(if is_repeated { String::new() } else { rest.clone() });
+            previous = (row.id.clone(), rest);
+        }
+        let table = self.output.render(Shape::Many, &COLUMNS, &rows);
+        table.split_inclusive('\n').zip(&further).flat_map(|(row, rest)| [row, rest.as_str()]).collect()
+    }
+}
+
+/// Returns the text that job code wrote. The cluster's notes about dropped lines go to stderr.
+fn plain_text(entries: &[pb::JobLogEntry], tail: Option<usize>) -> String {
+    let mut lines = Vec::new();
+    for entry in entries {
+        if entry.success {
+            let text = terminal_text(entry.text.strip_suffix('\n').unwrap_or(&entry.text));
+            lines.extend(text.split('\n').map(|line| format!("{line}\n")));
+        } else {
+            warn(format_args!("run {}: {}", entry.run_id, entry.text));
+        }
+    }
+    lines[tail.map_or(0, |tail| lines.len().saturating_sub(tail))..].concat()
 }
 
 /// Returns whether a line repeats its neighbor. When a runner's result ends a run, the log has two `Finished`
@@ -308,15 +392,6 @@ fn is_redundant_finish(entries: &[pb::JobLogEntry], at: usize) -> bool {
         is_end(other) && other.execution != 0 && (&other.run_id, other.time) == (&entry.run_id, entry.time)
     };
     is_end(entry) && entry.execution == 0 && neighbors.into_iter().any(is_of_execution)
-}
-
-/// Prints a batch of lines. Only the first batch has column headers.
-fn show(output: &mut Output, entries: &[pb::JobLogEntry]) -> CommandResult {
-    if !entries.is_empty() {
-        output.print(Shape::Many, &COLUMNS, &rows(output.format, entries))?;
-        output.headers = false;
-    }
-    Ok(())
 }
 
 /// Returns a key that identifies a line, to detect lines that are both in the search and in the stream.
@@ -354,6 +429,35 @@ fn row(entry: &pb::JobLogEntry) -> Row<JsonObject> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn traceback_follows_its_row_once() {
+        let entry = |line: pb::JobLogType, text: &str| pb::JobLogEntry {
+            r#type: line.into(),
+            run_id: "42.0/0".into(),
+            text: format!("{text}: KeyError\n  File \"app.py\"\n    send()"),
+            ..Default::default()
+        };
+        let entries =
+            [entry(pb::JobLogType::Finished, "EXECUTE_EXCEPTION"), entry(pb::JobLogType::Dead, "dead")];
+        let output = Output { format: Format::Table, headers: true };
+        let mut printer = Printer { output, is_plain: false, is_following: false, keeps_lines: true };
+        let table = printer.table(&entries);
+        let lines: Vec<&str> = table.lines().collect();
+        assert_eq!(lines[2..4], ["      File \"app.py\"", "        send()"], "{table}");
+        assert!(lines.len() == 5 && lines[4].ends_with("dead: KeyError"), "{table}");
+        printer.keeps_lines = false;
+        assert_eq!(printer.table(&entries).lines().count(), 3);
+    }
+
+    #[test]
+    fn plain_tail_counts_lines_of_output() {
+        let entry =
+            |text: &str, success| pb::JobLogEntry { text: text.into(), success, ..Default::default() };
+        let entries = [entry("a\n  b\n", true), entry("", true), entry("7 lines were dropped", false)];
+        assert_eq!(plain_text(&entries, None), "a\n  b\n\n");
+        assert_eq!(plain_text(&entries, Some(2)), "  b\n\n");
+    }
 
     #[test]
     fn server_messages_are_reworded_and_job_output_is_not() {

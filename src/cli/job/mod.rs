@@ -13,13 +13,15 @@ mod delete;
 mod details;
 mod dismiss;
 mod explain;
+mod failure_report;
 mod gate_flags;
 mod history;
+mod local_time;
 mod logs;
 mod metadata_flags;
 mod outcome;
 pub(crate) mod plan;
-mod problems;
+pub(crate) mod problems;
 mod resume;
 mod retry;
 mod rollback;
@@ -51,6 +53,8 @@ use super::common::failure::CommandResult;
 use super::common::json::{self, JsonObject};
 use super::common::output::{Column, Row, column, wide};
 use super::job_files;
+use failure_report::{error_cell, has_failed};
+use local_time::JobZone;
 
 /// The node group used when a command specifies none. `raftsman dev` runs a TaskTracker for it.
 pub(super) const NODE_GROUP_DEFAULT: &str = "default";
@@ -134,7 +138,7 @@ impl JobCommand {
     }
 }
 
-const JOB_COLUMNS: [Column; 14] = [
+const JOB_COLUMNS: [Column; 16] = [
     column("JOB"),
     column("TASK_ID"),
     column("NODE_GROUP"),
@@ -149,7 +153,12 @@ const JOB_COLUMNS: [Column; 14] = [
     wide("WAIT_REASON"),
     wide("OWNER"),
     wide("TAGS"),
+    column("INPUT"),
+    column("ERROR"),
 ];
+
+/// `job get` prints the input and the error below its table.
+const SINGLE_JOB_COLUMNS: &[Column] = JOB_COLUMNS.split_at(JOB_COLUMNS.len() - 2).0;
 
 fn job_row(job: &pb::StoredJob) -> Row<JsonObject> {
     let spec = job.spec.clone().unwrap_or_default();
@@ -180,9 +189,16 @@ fn job_row(job: &pb::StoredJob) -> Row<JsonObject> {
             display_message(&job.why_waiting),
             spec.owner,
             spec.tags.join(","),
+            job.input_preview.clone(),
+            failure_cell(job.run.as_ref()),
         ],
         json: json::to_json(job),
     }
+}
+
+/// Returns the error line of a run that has failed, and otherwise nothing.
+fn failure_cell(run: Option<&pb::Run>) -> String {
+    run.filter(|run| has_failed(run)).map(error_cell).unwrap_or_default()
 }
 
 /// Returns the TASK_ID cell. A child shares the task id of its workflow, so its step and index are appended.
@@ -193,7 +209,7 @@ fn task_cell(task_id: String, parent: Option<&pb::Parent>) -> String {
     }
 }
 
-const RUN_COLUMNS: [Column; 10] = [
+const RUN_COLUMNS: [Column; 12] = [
     column("RUN"),
     column("PLANNED"),
     column("STATE"),
@@ -204,12 +220,15 @@ const RUN_COLUMNS: [Column; 10] = [
     column("RESULT"),
     wide("OCCURRENCES"),
     column("ERROR"),
+    column("DURATION"),
+    column("PLANNED_LOCAL"),
 ];
 
 /// Results are truncated to this length in tables. `-o json` prints them in full.
 const CELL_CHARS_MAX: usize = 80;
 
-fn run_row(run: &pb::Run) -> Row<JsonObject> {
+/// `now` is the cluster time.
+fn run_row(run: &pb::Run, zone: &JobZone, now: Option<prost_types::Timestamp>) -> Row<JsonObject> {
     let state = json::run_state(run.state());
     let why = match () {
         () if !run.retried_by.is_empty() => format!("retried by {}", run.retried_by),
@@ -217,6 +236,7 @@ fn run_row(run: &pb::Run) -> Row<JsonObject> {
         () => json::enum_name(run.skip_reason().as_str_name(), "SKIP_REASON_").to_owned(),
     };
     let last = run.attempts.last().map(|attempt| attempt.tasktracker.clone()).unwrap_or_default();
+    let (started, ended) = execution_span(run);
     Row {
         id: run.run_id.clone(),
         cells: vec![
@@ -229,10 +249,20 @@ fn run_row(run: &pb::Run) -> Row<JsonObject> {
             json::time(run.end_time),
             shortened(&run.result),
             run.count.to_string(),
-            display_message(&run.error),
+            error_cell(run),
+            step_tree::elapsed(started, ended.or(now)),
+            zone.local(run.planned_time),
         ],
         json: json::to_json(run),
     }
+}
+
+/// Returns the start and the end of the run's last execution or, if it has steps, of the whole run.
+fn execution_span(run: &pb::Run) -> (Option<prost_types::Timestamp>, Option<prost_types::Timestamp>) {
+    if run.has_steps {
+        return (run.start_time, run.end_time);
+    }
+    run.attempts.last().map_or((None, None), |attempt| (attempt.dispatch_time, attempt.end_time))
 }
 
 /// Truncates a result for a table cell and removes its trailing whitespace.

@@ -13,13 +13,15 @@ use super::super::common::output::{
 };
 use super::super::group::warn_if_unknown;
 use super::approval_details;
+use super::failure_report::error_line;
 
 const AWAITING_APPROVAL: &str = "awaiting_approval";
 
 /// List the work that needs a person, with the commands that resolve it
 ///
-/// The most urgent problem comes first, and runs that have one cause share an entry. Deliberate
-/// pauses and ordinary queueing are not problems. `raftsman help alarms` lists the codes.
+/// The most urgent problem comes first, and runs that have one cause share an entry. An entry
+/// of failures has examples, and commands that retry or dismiss exactly the runs that it counts.
+/// Deliberate pauses and ordinary queueing are not problems. `raftsman help alarms` lists the codes.
 ///
 /// Examples:
 ///   raftsman job problems
@@ -50,7 +52,7 @@ pub(super) struct Approvals {
 }
 
 /// The columns of `-o wide` and `--no-headers`. Descriptions and commands are too long for the default table.
-const COLUMNS: [Column; 9] = [
+const COLUMNS: [Column; 13] = [
     column("RUN"),
     column("TASK_ID"),
     column("NODE_GROUP"),
@@ -60,6 +62,10 @@ const COLUMNS: [Column; 9] = [
     column("SINCE"),
     column("DESCRIPTION"),
     column("COMMAND"),
+    column("KIND"),
+    column("LAST"),
+    column("INPUT"),
+    column("ERROR"),
 ];
 
 impl Problems {
@@ -88,7 +94,7 @@ async fn list(global: &GlobalOptions, group: Option<String>, code: String, none:
         client.read(request, async |via, request| schedules(via).list_problems(request).await).await?;
     let (mut entries, mut rows) = (Vec::new(), Vec::new());
     for problem in &response.problems {
-        let (mut entry, mut row) = (entry(problem), row(problem));
+        let (mut entry, mut row) = (entry(global, problem), row(problem));
         if shows_approvals
             && let Some(approval) = approval_details::read(&client, &problem.child_run_id).await?
         {
@@ -124,24 +130,99 @@ fn subject(problem: &pb::Problem) -> &str {
     if problem.run_id.is_empty() { &problem.job_id } else { &problem.run_id }
 }
 
-fn entry(problem: &pb::Problem) -> String {
-    let pb::Problem { task_id, node_group, code, step, .. } = problem;
-    let details = [
-        Some(format!("{task_id} in {node_group} ({}): {code}", subject(problem))),
+/// Returns a problem's description, in which one line stands for the error that it quotes.
+pub(crate) fn description(problem: &pb::Problem) -> String {
+    let error = problem.error.trim();
+    if error.is_empty() {
+        return display_message(&problem.description);
+    }
+    display_message(&problem.description.replacen(error, &line_of(problem), 1))
+}
+
+/// The server's line is preferred, because the problem has only the beginning of the error.
+fn line_of(problem: &pb::Problem) -> String {
+    error_line(if problem.error_line.is_empty() { &problem.error } else { &problem.error_line })
+}
+
+fn entry(global: &GlobalOptions, problem: &pb::Problem) -> String {
+    let lines = [vec![heading(problem)], facts(problem), fixes(global, problem)];
+    lines.concat().iter().map(|line| printable(line) + "\n").collect()
+}
+
+fn heading(problem: &pb::Problem) -> String {
+    let pb::Problem { node_group, code, step, .. } = problem;
+    let is_of_kind = problem.runs > 1 && !problem.failure_group.is_empty() && !problem.periodic;
+    let own_name = if is_of_kind { &problem.kind } else { &problem.name };
+    // An older JobTracker sends neither.
+    let name = if own_name.is_empty() { &problem.task_id } else { own_name };
+    let since = problem.first_time.or(problem.since_time);
+    let parts = [
+        Some(format!("{name} in {node_group} ({}): {code}", subject(problem))),
         (!step.is_empty()).then(|| format!("step {step}")),
         (problem.runs > 1).then(|| format!("{} runs", problem.runs)),
-        problem.since_time.map(|since| format!("since {}", json::time(Some(since)))),
+        since.map(|_| format!("since {}", json::time(since))),
+        (problem.runs > 1 && problem.last_time.is_some())
+            .then(|| format!("last at {}", json::time(problem.last_time))),
     ];
-    let lines = [
-        Some(details.into_iter().flatten().collect::<Vec<_>>().join(", ")),
-        Some(format!("  {}", display_message(&problem.description))),
-        (!problem.remedy.is_empty()).then(|| format!("  Fix: {}", problem.remedy)),
-        (!problem.failure_group.is_empty()).then(|| {
-            let (group, scope) = (&problem.failure_group, quoted(node_group));
-            format!("  Or close without running: `raftsman job bulk dismiss -g {scope} --failure-group {group} --reason <why>`")
-        }),
-    ];
-    lines.into_iter().flatten().map(|line| printable(&line) + "\n").collect()
+    parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
+}
+
+/// Returns the description, the place of the error, and the input or the examples.
+fn facts(problem: &pb::Problem) -> Vec<String> {
+    let description = description(problem);
+    let line = line_of(problem);
+    let mut lines = vec![format!("  {description}")];
+    if !description.contains(&line) {
+        lines.push(format!("  Error: {line}"));
+    }
+    if let Some(origin) = problem.error_origin.as_ref().filter(|origin| !origin.file.is_empty()) {
+        let number = if origin.line == 0 { String::new() } else { format!(":{}", origin.line) };
+        let function =
+            if origin.function.is_empty() { String::new() } else { format!(" in {}", origin.function) };
+        lines.push(format!("  At: {}{number}{function}", origin.file));
+    }
+    if problem.examples.len() > 1 {
+        lines.push("  Examples:".to_owned());
+        lines.extend(problem.examples.iter().map(|example| {
+            let name =
+                if example.name == problem.kind || problem.periodic { "" } else { example.name.as_str() };
+            let parts =
+                [example.run_id.as_str(), name, example.input_preview.as_str(), example.error_line.as_str()];
+            format!(
+                "    {}",
+                parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("  ")
+            )
+        }));
+    } else if !problem.input_preview.is_empty() {
+        lines.push(format!("  Input: {}", problem.input_preview));
+    }
+    lines
+}
+
+/// The server's remedy concerns one run. The selection stands for all runs that the entry counts, and for no later ones.
+fn fixes(global: &GlobalOptions, problem: &pb::Problem) -> Vec<String> {
+    let pb::Problem { failure_selection: selection, runs, remedy, .. } = problem;
+    let group = if selection.is_empty() { &problem.failure_group } else { selection };
+    let bulk = |action: &str, flags: &str| {
+        let scope = quoted(&problem.node_group);
+        global.suggested_command(format_args!("job bulk {action} -g {scope} --failure-group {group}{flags}"))
+    };
+    let retries_all = *runs > 1 && !selection.is_empty();
+    let advises_retry = problem.advice.as_ref().is_some_and(|advice| advice.code == "retry");
+    let mut lines = Vec::new();
+    if retries_all && advises_retry {
+        lines.push(format!("  Fix: fix the cause, and retry these {runs} runs with `{}`", bulk("retry", "")));
+    } else {
+        lines.extend((!remedy.is_empty()).then(|| format!("  Fix: {remedy}")));
+        lines.extend(
+            retries_all
+                .then(|| format!("  Or review a retry of all {runs}: `{}`", bulk("retry", " --dry-run"))),
+        );
+    }
+    if !group.is_empty() {
+        lines.push(format!("  Or close without running: `{}`", bulk("dismiss", " --reason <why>")));
+    }
+    lines
 }
 
 fn row(problem: &pb::Problem) -> Row<JsonObject> {
@@ -155,8 +236,12 @@ fn row(problem: &pb::Problem) -> Row<JsonObject> {
             problem.code.clone(),
             problem.runs.to_string(),
             json::time(problem.since_time),
-            display_message(&problem.description),
+            description(problem),
             problem.command.clone(),
+            problem.kind.clone(),
+            json::time(problem.last_time),
+            problem.input_preview.clone(),
+            line_of(problem),
         ],
         json: json::to_json(problem),
     }

@@ -1,16 +1,18 @@
 //! `raftsman job schedules`: lists periodic jobs with their health and recent results.
 
 use clap::ValueEnum;
-use raftsman_protocol::{display_message, pb};
+use raftsman_protocol::pb;
 
 use super::super::GlobalOptions;
 use super::super::common::connect::schedules;
 use super::super::common::failure::CommandResult;
 use super::super::common::json::{self, JsonObject};
-use super::super::common::output::{Column, Row, Shape, column, wide};
+use super::super::common::output::{Column, Row, Shape, column, narrow, wide};
 use super::super::common::pagination::{Limit, page_size, wants_more};
 use super::super::common::time_args::{TimeBound, time_range};
 use super::details::{calendar_text, schedule_text, spread_text, window_text};
+use super::failure_report::error_line;
+use super::local_time::JobZone;
 use super::metadata_flags::MetadataFilter;
 use super::shortened;
 
@@ -21,7 +23,8 @@ const HEALTH_LEVEL: u32 = 15;
 ///
 /// Failing and overdue jobs come first. RECENT shows up to 20 runs, oldest first: `+` succeeded,
 /// `F` failed, `D` dead and `C` cancelled. PROBLEM is the code of the most urgent problem, which
-/// `raftsman job get` describes.
+/// `raftsman job get` describes. NO_WORKER replaces HEALTHY if no online TaskTracker could take the
+/// next run.
 ///
 /// Examples:
 ///   raftsman job schedules -g reports
@@ -99,7 +102,7 @@ impl From<Sort> for pb::ScheduleOrder {
     }
 }
 
-const COLUMNS: [Column; 18] = [
+const COLUMNS: [Column; 21] = [
     column("JOB"),
     column("TASK_ID"),
     column("NODE_GROUP"),
@@ -118,6 +121,9 @@ const COLUMNS: [Column; 18] = [
     wide("KEY"),
     column("PROBLEM"),
     column("LAST_ERROR"),
+    narrow("SCHEDULE"),
+    column("NEXT_LOCAL"),
+    column("INPUT"),
 ];
 
 impl Schedules {
@@ -162,6 +168,11 @@ fn schedule_row(status: &pb::ScheduleStatus) -> Row<JsonObject> {
     let last = summary.recent_runs.first().cloned().unwrap_or_default();
     let schedule = schedule_text(&spec);
     let (calendar, window, spread) = (calendar_text(&spec), window_text(&spec), spread_text(&spec));
+    let next_local = JobZone::of(&spec).local(job.next_time);
+    let health = match status.health() {
+        pb::ScheduleHealth::Healthy if status.lacks_tasktracker => "NO_WORKER",
+        health => json::enum_name(health.as_str_name(), "SCHEDULE_HEALTH_"),
+    };
     let gate = spec.gate.unwrap_or_default();
     Row {
         id: job.job_id.clone(),
@@ -169,12 +180,12 @@ fn schedule_row(status: &pb::ScheduleStatus) -> Row<JsonObject> {
             job.job_id,
             spec.task_id,
             spec.node_group,
-            json::enum_name(status.health().as_str_name(), "SCHEDULE_HEALTH_").into(),
+            health.into(),
             json::run_state(last.state()).into(),
             strip(&summary.recent_runs),
             json::time(job.next_time),
             json::time(last.end_time),
-            schedule,
+            schedule.clone(),
             spec.owner,
             spec.tags.join(","),
             calendar,
@@ -183,7 +194,10 @@ fn schedule_row(status: &pb::ScheduleStatus) -> Row<JsonObject> {
             gate.name,
             gate.key,
             job.problems.first().map(|problem| problem.code.clone()).unwrap_or_default(),
-            shortened(display_message(&summary.last_error).as_bytes()),
+            shortened(error_line(&summary.last_error).as_bytes()),
+            schedule,
+            next_local,
+            job.input_preview,
         ],
         json: json::to_json(status),
     }

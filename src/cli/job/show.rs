@@ -2,20 +2,22 @@
 
 use clap::ValueEnum;
 use raftsman_client::{JobClient, JobRef};
-use raftsman_protocol::{Reason, display_message, pb};
+use raftsman_protocol::{Reason, pb};
 
 use super::super::GlobalOptions;
 use super::super::common::connect::{cluster, jobs};
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::{self, JsonObject};
-use super::super::common::output::{Column, Format, Output, Row, Shape, column, wide, write_raw};
+use super::super::common::output::{Column, Format, Row, Shape, column, print_stderr, wide, write_raw};
 use super::super::common::pagination::{Limit, page_size, wants_more};
 use super::super::common::time_args::{TimeBound, time_range};
 use super::super::group::warn_if_unknown;
+use super::local_time::JobZone;
 use super::metadata_flags::MetadataFilter;
 use super::target::{RunTarget, Target, job_id, target};
 use super::{
-    JOB_COLUMNS, RUN_COLUMNS, details, job_row, run_counts, run_row, run_status, shortened, task_cell,
+    JOB_COLUMNS, RUN_COLUMNS, SINGLE_JOB_COLUMNS, details, execution_span, failure_cell, failure_report,
+    job_row, run_counts, run_row, run_status, shortened, task_cell,
 };
 
 /// The feature level from which every JobTracker knows the filter `held`.
@@ -26,7 +28,7 @@ const OPEN_FAILURES_LEVEL: u32 = 17;
 /// Show a job with its payload, result, wait reason and problems
 ///
 /// A task id is looked up in all node groups. If several have it, choose one with -g. A run id
-/// shows the job with that run.
+/// shows the job with that run. A failure is shown with its traceback and its last output.
 ///
 /// -o json includes the whole specification and the active or last run. --no-headers prints only
 /// the job's row.
@@ -59,10 +61,12 @@ enum RawField {
 /// waiting by due time, ready in dispatch order, executing by start time, and finished and dead
 /// by finish time, newest first.
 ///
-/// In tables, a child of a workflow appears as `TASK_ID/STEP[INDEX]`.
+/// In tables, a child of a workflow appears as `TASK_ID/STEP[INDEX]`. INPUT is the start of the
+/// job's command or arguments.
 ///
 /// Examples:
 ///   raftsman job list -g trade --state ready --state executing
+///   raftsman job list --input-contains 4711
 ///   raftsman job list --queue executing --tasktracker w3
 ///   raftsman job list --queue dead --ended-since 1h --all -o id
 #[derive(Debug, clap::Args)]
@@ -121,6 +125,9 @@ pub(super) struct Filter {
     task_id_prefix: Option<String>,
     #[command(flatten)]
     metadata: MetadataFilter,
+    /// Only jobs whose command, payload or params contain this text (case-insensitive); secrets never match
+    #[arg(long, value_name = "TEXT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    input_contains: Option<String>,
     /// Only jobs with at least this priority number; lower numbers run first
     #[arg(long, value_name = "NUMBER", allow_negative_numbers = true)]
     priority_min: Option<i32>,
@@ -205,7 +212,8 @@ impl Queue {
 /// Show a job's run history
 ///
 /// Every scheduled occurrence has one recorded final state. If there are more runs than the
-/// limit, the most recent ones are shown.
+/// limit, the most recent ones are shown. DURATION is that of the last execution, and PLANNED_LOCAL
+/// is the scheduled time in the job's time zone.
 ///
 /// Example:
 ///   raftsman job runs --task-id nightly -n 5
@@ -289,24 +297,27 @@ impl Get {
             None => {}
         }
         let output = global.output();
-        output.print(Shape::One, &JOB_COLUMNS, &[job_row(&job)])?;
-        let row = |(label, value): (&str, String)| Row {
-            id: String::new(),
-            cells: vec![label.into(), value],
-            json: (),
-        };
+        output.print(Shape::One, SINGLE_JOB_COLUMNS, &[job_row(&job)])?;
+        if !output.is_for_people() {
+            return Ok(());
+        }
         let named = job.run.iter().filter(|_| self.target.run().is_some()).flat_map(named_run_lines);
-        let lines: Vec<Row<()>> = named.chain(details::lines(&job)).map(row).collect();
-        if matches!(output.format, Format::Table | Format::Wide) && output.headers && !lines.is_empty() {
-            write_raw(b"\n")?;
-            Output { headers: false, ..output }.print(
-                Shape::Many,
-                &[column("LABEL"), column("VALUE")],
-                &lines,
-            )?;
+        let lines: Vec<_> = named.chain(details::lines(&job)).collect();
+        write_raw(details::aligned(&lines).as_bytes())?;
+        if let Some(run) = failed_run(&client, &job).await {
+            write_raw(failure_report::details(&client, &run).await.as_bytes())?;
         }
         Ok(())
     }
+}
+
+/// Returns the run whose error is the job's last one, unless the job has succeeded since.
+async fn failed_run(client: &JobClient, job: &pb::StoredJob) -> Option<pb::Run> {
+    if let Some(run) = job.run.as_ref().filter(|run| failure_report::has_failed(run)) {
+        return Some(run.clone());
+    }
+    let summary = job.summary.as_ref().filter(|summary| summary.failures_in_a_row > 0)?;
+    failure_report::find_run(client, &summary.last_failure.as_ref()?.run_id).await
 }
 
 /// Makes `run` the job's run, and removes what describes other runs.
@@ -344,6 +355,8 @@ impl List {
             matches!(global.output, Format::Table | Format::Wide) && !self.stale && !rows_are_runs;
         // The lookup of node groups needs a leader, which --stale must not wait for.
         let group = self.filter.node_group.clone().filter(|_| !self.stale);
+        let omits_schedules = !rows_are_runs
+            && self.filter.states.iter().any(|state| matches!(state, State::Failed | State::Dead));
         let mut request = self.request(limit)?;
         let mut rows = Vec::new();
         loop {
@@ -369,10 +382,15 @@ impl List {
         }
         shown.truncate(&mut rows);
         let output = global.output();
-        match rows_are_runs {
-            true => Ok(output.print(Shape::Many, &ENTRY_COLUMNS, &rows)?),
-            false => Ok(output.print(Shape::Many, &JOB_COLUMNS, &rows)?),
+        let columns: &[Column] = if rows_are_runs { &ENTRY_COLUMNS } else { &JOB_COLUMNS };
+        output.print(Shape::Many, columns, &rows)?;
+        if omits_schedules && output.is_for_people() {
+            let command = global.suggested_command("job problems");
+            print_stderr(format_args!(
+                "a schedule stays active when its runs fail, so --state omits it; `{command}` lists all open failures"
+            ));
         }
+        Ok(())
     }
 
     fn request(self, limit: usize) -> Result<pb::ListJobsRequest, Failure> {
@@ -451,6 +469,7 @@ impl Filter {
             task_id: self.task_id.unwrap_or_default(),
             task_id_prefix: self.task_id_prefix.unwrap_or_default(),
             search: self.metadata.search.unwrap_or_default(),
+            input_contains: self.input_contains.unwrap_or_default(),
             owner: self.metadata.owner.unwrap_or_default(),
             tags: self.metadata.tags,
             priority_min: self.priority_min,
@@ -465,7 +484,7 @@ impl Filter {
     }
 }
 
-const ENTRY_COLUMNS: [Column; 13] = [
+const ENTRY_COLUMNS: [Column; 15] = [
     column("RUN"),
     column("TASK_ID"),
     column("NODE_GROUP"),
@@ -479,6 +498,8 @@ const ENTRY_COLUMNS: [Column; 13] = [
     wide("TYPE"),
     wide("PRIORITY"),
     wide("RETRIES"),
+    column("INPUT"),
+    column("ERROR"),
 ];
 
 /// Builds a row for a queue of runs. An occurrence that has no run yet uses its job's id. `now` is the
@@ -488,10 +509,7 @@ fn entry_row(job: &pb::StoredJob, now: Option<prost_types::Timestamp>) -> Row<Js
     let run = job.run.clone().unwrap_or_default();
     let attempt = run.attempts.last().cloned().unwrap_or_default();
     let id = if run.run_id.is_empty() { job.job_id.clone() } else { run.run_id.clone() };
-    let (started, until) = match run.has_steps {
-        true => (run.start_time, run.end_time),
-        false => (attempt.dispatch_time, attempt.end_time),
-    };
+    let (started, until) = execution_span(&run);
     let span = json::timestamp(started).zip(json::timestamp(until.or(now)));
     let elapsed = span.map(|(from, until)| until.since(from).to_string());
     Row {
@@ -510,6 +528,8 @@ fn entry_row(job: &pb::StoredJob, now: Option<prost_types::Timestamp>) -> Row<Js
             details::type_text(job),
             spec.priority.unwrap_or(raftsman_domain::PRIORITY_DEFAULT).to_string(),
             run.retries.to_string(),
+            job.input_preview.clone(),
+            failure_cell(job.run.as_ref()),
         ],
         json: json::to_json(job),
     }
@@ -524,23 +544,25 @@ impl Runs {
         let page_size = page_size(0, 0);
         let mut request = pb::ListRunsRequest { target, page_size, ..Default::default() };
         let mut runs = Vec::new();
-        loop {
+        let now = loop {
             let page = client.list_runs(request.clone()).await?;
             runs.extend(page.runs);
             if limit > 0 {
                 runs.drain(..runs.len().saturating_sub(limit));
             }
             if page.next_page_token.is_empty() {
-                break;
+                break page.read.and_then(|read| read.time);
             }
             request.page_token = page.next_page_token;
-        }
-        if global.output == Format::Table {
-            for run in &mut runs {
-                run.error = shortened(display_message(&run.error).as_bytes());
+        };
+        let spec = match runs.first() {
+            Some(run) if matches!(global.output, Format::Table | Format::Wide) => {
+                details::find_job(&client, &run.job_id).await.and_then(|job| job.spec)
             }
-        }
-        let mut rows: Vec<_> = runs.iter().rev().map(run_row).collect();
+            Some(_) | None => None,
+        };
+        let zone = JobZone::of(&spec.unwrap_or_default());
+        let mut rows: Vec<_> = runs.iter().rev().map(|run| run_row(run, &zone, now)).collect();
         self.limit.truncate(&mut rows);
         if !self.newest {
             rows.reverse();

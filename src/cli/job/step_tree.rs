@@ -7,6 +7,7 @@ use raftsman_protocol::{display_message, pb};
 use super::super::common::connect::workflows;
 use super::super::common::json::{self, JsonObject};
 use super::super::common::output::{Column, Output, Row, Shape, column, wide};
+use super::failure_report::error_line;
 use super::{run_status, shortened};
 
 /// The maximum number of requests for nested workflows and children, which keeps a redraw cheap for the leader.
@@ -215,7 +216,7 @@ fn step_lines(response: &pb::GetStepsResponse, workflow: &str, parent: Option<&L
     let now = response.read.and_then(|read| read.time);
     let line = |status: &pb::StepStatus| {
         let name = step_name(status);
-        let detail = if status.why.is_empty() { &status.error } else { &status.why };
+        let detail = if status.why.is_empty() { error_line(&status.error) } else { status.why.clone() };
         let line = Line {
             path: parent.map_or_else(|| name.to_owned(), |parent| format!("{}/{name}", parent.path)),
             name: name.into(),
@@ -226,7 +227,7 @@ fn step_lines(response: &pb::GetStepsResponse, workflow: &str, parent: Option<&L
             run_id: status.child.as_ref().map(child_run_id).unwrap_or_default(),
             workflow: workflow.into(),
             step: name.into(),
-            detail: with_decision(status.decision.as_ref(), detail),
+            detail: with_decision(status.decision.as_ref(), &detail),
             kind: status.step.as_ref().map(|step| step.kind.clone()).unwrap_or_default(),
             after: status.predecessors.join(","),
         };
@@ -265,7 +266,7 @@ fn child_line(child: &pb::Child, step: &Line, now: Option<prost_types::Timestamp
         state: json::run_state(child.state()),
         duration: elapsed(child.create_time, child.end_time.or(now)),
         run_id: child_run_id(child),
-        detail: with_decision(child.decision.as_ref(), &child.error),
+        detail: with_decision(child.decision.as_ref(), &error_line(&child.error)),
         ..Line::default()
     };
     (line, below_child(&step.workflow, &step.step, child))

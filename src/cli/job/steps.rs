@@ -3,7 +3,7 @@
 use clap::builder::NonEmptyStringValueParser;
 use raftsman_client::JobClient;
 use raftsman_domain::Millis;
-use raftsman_protocol::{display_message, pb};
+use raftsman_protocol::pb;
 
 use super::super::GlobalOptions;
 use super::super::common::failure::{CommandResult, Failure};
@@ -12,6 +12,7 @@ use super::super::common::output::{
     Column, Format, Row, Shape, column, print_stderr, printable, wide, write_raw,
 };
 use super::super::common::pagination::{Limit, page_size, wants_more};
+use super::failure_report::error_line;
 use super::shortened;
 use super::step_tree::{
     Selection, StepTree, child_path, child_run_id, elapsed, get_steps, list_children, step_name,
@@ -193,7 +194,7 @@ fn child_row(child: &pb::Child, now: Option<prost_types::Timestamp>) -> Row<Json
             json::run_state(child.state()).into(),
             elapsed(child.create_time, child.end_time.or(now)),
             shortened(&child.result),
-            display_message(&child.error),
+            error_line(&child.error),
             json::time(child.end_time),
             child.decision.as_ref().map(pb::ApprovalDecision::describe).unwrap_or_default(),
         ],

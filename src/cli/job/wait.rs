@@ -10,15 +10,17 @@ use super::super::GlobalOptions;
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::{self, JsonObject};
 use super::super::common::output::{
-    Row, Shape, column, ignore_closed_pipe, print_stderr, printable, wide, write_raw,
+    Format, Row, Shape, column, ignore_closed_pipe, print_stderr, printable, wide, write_raw,
 };
-use super::shortened;
+use super::failure_report::{self, error_line, has_failed};
 use super::step_watch::show_progress;
 use super::target::RunTarget;
+use super::{details, shortened};
 
 /// Wait for a job or run to finish; exits 7 if it does not succeed
 ///
-/// On a terminal, the steps of a workflow are shown while it runs.
+/// On a terminal, the steps of a workflow are shown while it runs. The traceback and the last
+/// output of a failure are written to stderr.
 ///
 /// Examples:
 ///   raftsman job wait 42.0 --timeout 5m
@@ -81,25 +83,40 @@ impl Waiter<'_> {
         let failed_workflow = ended.run.as_ref().filter(|run| run.has_steps && !succeeded);
         let steps_command = failed_workflow
             .map(|run| self.global.suggested_command(format_args!("job steps {}", run.run_id)));
+        let run = ended.run.clone().unwrap_or_default();
         if self.raw {
-            let run = ended.run.unwrap_or_default();
             ignore_closed_pipe(write_raw(&run.result))?;
-            if !succeeded {
-                print_stderr(format_args!(
-                    "{id} finished as {}: {}",
-                    json::run_state(run.state()),
-                    printable(&display_message(&run.error))
-                ));
-            }
         } else {
             let columns =
                 [column("ID"), column("STATE"), column("RESULT"), column("ERROR"), wide("ATTEMPTS")];
             ignore_closed_pipe(self.global.output().print(Shape::One, &columns, &[row(id, &ended)]))?;
         }
+        if !succeeded && (self.raw || matches!(self.global.output, Format::Table | Format::Wide)) {
+            self.print_failure(client, id, &run).await;
+        }
         if let Some(command) = steps_command {
             print_stderr(format_args!("see the outcome of each step with `{command}`"));
         }
         if succeeded { Ok(()) } else { Err(Failure::Unsuccessful) }
+    }
+
+    /// Prints the job's name, the error and its details to stderr, unless the table has said it all.
+    async fn print_failure(&self, client: &JobClient, id: &str, run: &pb::Run) {
+        let details =
+            if has_failed(run) { failure_report::details(client, run).await } else { String::new() };
+        if !details.is_empty()
+            && let Some(mut job) = details::find_job(client, id.split('/').next().unwrap_or(id)).await
+        {
+            // The preview describes the job's own input, which this run's trigger has replaced.
+            if run.overrides.is_some() {
+                job.input_preview.clear();
+            }
+            print_stderr(format_args!("\n{}", printable(&failure_report::title(&job))));
+        }
+        if self.raw || !details.is_empty() {
+            let (state, line) = (json::run_state(run.state()), error_line(run.latest_error()));
+            print_stderr(format!("{id} finished as {state}: {line}\n{details}").trim_end());
+        }
     }
 
     /// Explains that only the wait failed. A user who mistook this for a failed submission would submit the
@@ -165,7 +182,7 @@ fn row(id: &str, ended: &pb::WaitResponse) -> Row<JsonObject> {
             id.into(),
             state.into(),
             shortened(&run.result),
-            display_message(&run.error),
+            failure_report::error_cell(&run),
             run.attempts.len().to_string(),
         ],
         json: json::to_json(ended)

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use super::{shortened, terminal_text};
 use crate::secret_mask::json_escape;
+use crate::shell_command::{EnvValue, ScriptForm, ShellCommand, recover_command};
 use crate::{JobSpec, RunOverrides, SecretMask, redact_tokens};
 
 const PREVIEW_CHARS_MAX: usize = 120;
@@ -15,6 +16,8 @@ const PREVIEW_CHARS_MAX: usize = 120;
 const PREVIEW_SOURCE_BYTES_MAX: usize = 1 << 10;
 /// The most bytes that escaping makes of one byte, as in `\u0026`.
 const ESCAPED_BYTES_MAX: usize = 6;
+/// No system starts a longer script, so none is compiled.
+const SCRIPT_BYTES_MAX: usize = 128 << 10;
 /// The param in which the Celery transport stores the headers of a message.
 const CELERY_HEADERS: &str = "celery.headers";
 /// Masking a text takes about this many times as long as searching it.
@@ -52,7 +55,7 @@ impl InputSearch {
         let input = Input { spec, overrides };
         // Masking is slow, so only a text that matches is masked and searched again.
         let matches = |text: &str| self.is_in(text) && self.is_in(&masked(spec, text));
-        input.payloads().any(|payload| matches(&String::from_utf8_lossy(payload)))
+        input.payloads().any(|payload| matches(&searched_text(payload)))
             || input
                 .params()
                 .chain(input.step_params())
@@ -113,7 +116,9 @@ impl<'a> Input<'a> {
 
     /// Returns the start of the payload, followed by the first params.
     fn preview_source(self, bytes_max: usize) -> String {
-        let payload = text_prefix(self.payload(), bytes_max).filter(|text| !matches!(*text, "null" | "{}"));
+        let written = written_command(self.payload());
+        let payload = written.as_ref().map_or(self.payload(), |source| source.command.as_bytes());
+        let payload = text_prefix(payload, bytes_max).filter(|text| !matches!(*text, "null" | "{}"));
         let mut source = payload.unwrap_or_default().to_owned();
         for (name, value) in self.params() {
             if source.len() >= bytes_max {
@@ -124,6 +129,27 @@ impl<'a> Input<'a> {
         }
         source
     }
+}
+
+/// Returns the command from which a job file or the crontab import has compiled the payload.
+fn written_command(payload: &[u8]) -> Option<ShellCommand> {
+    // Recovery reads the whole payload, which a list must not do for every job.
+    if !payload.starts_with(b"#!") || payload.len() > SCRIPT_BYTES_MAX {
+        return None;
+    }
+    recover_command(payload).filter(|(_, form)| !matches!(form, ScriptForm::Plain)).map(|(source, _)| source)
+}
+
+/// Returns what the user wrote. The rest of a compiled script would make words such as `exit` match every job.
+fn searched_text(payload: &[u8]) -> Cow<'_, str> {
+    let Some(ShellCommand { command, env, dir }) = written_command(payload) else {
+        return String::from_utf8_lossy(payload);
+    };
+    let variables = env.into_iter().filter_map(|(name, value)| match value {
+        EnvValue::Text(text) => Some(format!("{name}={text}")),
+        EnvValue::Secret(_) => None,
+    });
+    Cow::Owned([command].into_iter().chain(dir).chain(variables).collect::<Vec<_>>().join("\n"))
 }
 
 /// Returns the whole characters among the first bytes, or `None` for binary data.
@@ -176,6 +202,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
+    use crate::shell_command::compile_command;
     use crate::{Kind, NodeGroup, SecretParams, TaskId};
 
     fn job(payload: impl Into<Bytes>, params: &[(&str, &str)]) -> JobSpec {
@@ -206,6 +233,16 @@ mod tests {
         ] {
             assert_eq!(input_preview(&job, None), preview);
         }
+    }
+
+    #[test]
+    fn compiled_command_is_shown_and_found_as_it_was_written() {
+        let env = [("MODE".to_owned(), EnvValue::Text("fast".into()))].into();
+        let source = ShellCommand { command: "echo 'a b'\nreport".into(), env, dir: Some("/srv".into()) };
+        let job = job(compile_command(&source).unwrap(), &[]);
+        assert_eq!(input_preview(&job, None), "echo 'a b' report");
+        let found = ["echo 'a b'", "mode=fast", "/srv", "export"].map(|text| finds(text, &job));
+        assert_eq!(found, [true, true, true, false]);
     }
 
     #[test]

@@ -2108,7 +2108,7 @@ pub struct StoredJob {
     #[prost(string, tag = "23")]
     pub name: ::prost::alloc::string::String,
     /// The job's command or arguments in one line of at most 120 characters, without secrets. Empty if the job has no input
-    /// that is text. If `run` has overrides, they replace the job's own input.
+    /// that is text. In a queue of runs, the overrides of `run` replace the job's own input.
     #[prost(string, tag = "24")]
     pub input_preview: ::prost::alloc::string::String,
 }

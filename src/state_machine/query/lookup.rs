@@ -5,7 +5,8 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use raftsman_domain::{
-    Action, BizLogLevel, ExecutionId, Identity, JobId, Labels, NodeGroup, Position, RunId, TaskId, Timestamp,
+    Action, BizLogLevel, ExecutionId, Identity, JobId, Labels, NodeGroup, Position, RunId, RunOverrides,
+    TaskId, Timestamp,
 };
 
 use super::listing::Order;
@@ -369,6 +370,14 @@ fn stored_line(row: (Key, Row)) -> Option<LogView> {
 }
 
 impl RunView {
+    /// Returns the input that the run's trigger replaced.
+    pub fn overrides(&self) -> Option<&RunOverrides> {
+        match &self.state {
+            RunState::Active(active) => active.extension.overrides.as_deref(),
+            RunState::Ended(row) => row.extension.overrides.as_deref(),
+        }
+    }
+
     /// Returns the job log of this run, merged with its stored lines.
     pub(crate) fn log(&self, mut stored: Vec<LogView>) -> Vec<LogView> {
         let mut lines = match &self.state {

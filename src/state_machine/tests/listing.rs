@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use raftsman_domain::presentation::InputSearch;
 use raftsman_domain::{Identity, JobId, NodeGroup, Position, RunId, TaskId, Timestamp};
 
 use super::random::Rng;
@@ -366,6 +367,24 @@ fn filters_narrow_a_list_down() {
     let ended = JobFilter { ended: at(3_000, 3_001), ..any() };
     assert_eq!(labels(&fixture.all_pages(Queue::Finished, &ended)), ["ship-2 2.1/0", "ship-1 2.0/0"]);
     assert_eq!(labels(&fixture.all_pages(Queue::Jobs, &ended)), ["ship-1 2.0/0", "ship-2 2.1/0"]);
+}
+
+#[test]
+fn search_of_large_inputs_takes_several_pages_and_misses_no_job() {
+    let mut fixture = Fixture::for_listings();
+    // Masking makes a job with a secret expensive, so a few of these fill a page.
+    let filler = "x".repeat(60_000);
+    for n in 0..12 {
+        fixture.play(&format!("submit t{n} trade payload={filler}order-{} secret=hunter2", n % 4));
+    }
+    let search = |text| JobFilter { input: Some(InputSearch::new(text)), ..JobFilter::default() };
+    for queue in [Queue::Jobs, Queue::Ready] {
+        let (rows, next) = fixture.page(queue, &search("hunter2"), None, 50);
+        assert!(rows.is_empty() && next.is_some(), "{queue:?}");
+        let found = fixture.all_pages(queue, &search("ORDER-3"));
+        let task_ids: Vec<&str> = found.iter().map(|entry| entry.view.row.spec.task_id.as_str()).collect();
+        assert_eq!(task_ids, ["t3", "t7", "t11"], "{queue:?}");
+    }
 }
 
 #[test]

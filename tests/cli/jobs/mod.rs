@@ -9,6 +9,7 @@ mod first_steps;
 mod metadata;
 mod on_demand;
 mod plans;
+mod presentation;
 
 use crate::support::DevCluster;
 

@@ -1,12 +1,13 @@
 //! `JobService.ListJobs` and `JobService.CountJobs`, and the validation of list filters.
 
 use raftsman_domain::limits::{DESCRIPTION_BYTES_MAX, TAGS_MAX};
+use raftsman_domain::presentation::{InputSearch, input_preview};
 use raftsman_domain::{FieldError, Identity, Kind, NodeGroup, Owner, Tag, TaskId};
 use raftsman_jobtracker::health::wait_reasons::WaitExplainer;
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::{parse_id, pb, read_timestamp};
 use raftsman_state_machine::{
-    GroupView, JobFilter, JobListRequest, ListCursor, ListEntry, Queue, StateMachine, TimeRange,
+    GroupView, JobFilter, JobListRequest, ListCursor, ListEntry, Queue, RunView, StateMachine, TimeRange,
 };
 use tonic::{Request, Response, Status};
 
@@ -70,7 +71,8 @@ async fn one_page(
         .await?;
     jobs.iter_mut().for_each(|job| run_progress::add(tracker, job.run.as_mut()));
     let next_page_token = next.map(|cursor| filters.token(&cursor)).unwrap_or_default();
-    Ok(pb::ListJobsResponse { jobs, next_page_token, read: mark, total, input_searched: false })
+    let input_searched = list.filter.input.is_some();
+    Ok(pb::ListJobsResponse { jobs, next_page_token, read: mark, total, input_searched })
 }
 
 fn job(
@@ -79,6 +81,11 @@ fn job(
 ) -> Result<pb::StoredJob, raftsman_state_machine::BaseError> {
     let mut job = views::job(reasons, &entry.view)?;
     views::omit_payload(&mut job);
+    if entry.is_run
+        && let Some(overrides) = entry.view.run.as_ref().and_then(RunView::overrides)
+    {
+        job.input_preview = input_preview(&entry.view.row.spec, Some(overrides));
+    }
     Ok(job)
 }
 
@@ -97,6 +104,7 @@ pub(crate) fn filter(request: &pb::ListJobsRequest) -> Result<(Queue, JobFilter)
     filter.task_id = errors.name("task_id", &request.task_id, TaskId::new);
     filter.tracker = errors.name("tasktracker", &request.tasktracker, Identity::new);
     filter.search = errors.search(&request.search);
+    filter.input = errors.input(&request.input_contains);
     filter.owner = errors.name("owner", &request.owner, Owner::new);
     filter.tags = errors.tags(&request.tags);
     filter.top_level_only = request.top_level_only;
@@ -265,6 +273,15 @@ impl FilterErrors {
             );
         }
         text.to_lowercase()
+    }
+
+    /// Parses the text to find in the input. An empty string means no filter.
+    fn input(&mut self, text: &str) -> Option<InputSearch> {
+        let (chars, chars_max) = (text.chars().count(), InputSearch::CHARS_MAX);
+        if chars > chars_max {
+            self.add("input_contains", format!("has {chars} characters; at most {chars_max} are allowed"));
+        }
+        (1..=chars_max).contains(&chars).then(|| InputSearch::new(text))
     }
 
     pub(crate) fn tags(&mut self, tags: &[String]) -> Vec<Tag> {

@@ -60,12 +60,12 @@ impl SelectionService for SelectionHandler {
             let ((found, next), _) = read_rows(&self.0, pb::Consistency::Stale.into(), note, read).await?;
             for item in found {
                 if selection.len() == SELECTED_MAX && !selection.contains(&item) {
-                    return Ok(selected(&selection, true));
+                    return Ok(selected(&list, &selection, true));
                 }
                 selection.insert(item);
             }
             if next.is_none() {
-                return Ok(selected(&selection, false));
+                return Ok(selected(&list, &selection, false));
             }
             list.after = next;
         }
@@ -125,7 +125,11 @@ impl SelectedId {
     }
 }
 
-fn selected(selection: &BTreeSet<SelectedId>, more: bool) -> Response<pb::SelectJobsResponse> {
+fn selected(
+    list: &JobListRequest,
+    selection: &BTreeSet<SelectedId>,
+    more: bool,
+) -> Response<pb::SelectJobsResponse> {
     let id = |selection: &SelectedId| match selection {
         SelectedId::Job(job) => job.to_string(),
         SelectedId::Run(run) => run.to_string(),
@@ -133,7 +137,7 @@ fn selected(selection: &BTreeSet<SelectedId>, more: bool) -> Response<pb::Select
     Response::new(pb::SelectJobsResponse {
         ids: selection.iter().map(id).collect(),
         more,
-        input_searched: false,
+        input_searched: list.filter.input.is_some(),
     })
 }
 

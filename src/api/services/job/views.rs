@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use raftsman_domain::presentation::{error_line, input_preview, job_name};
 use raftsman_domain::{ExecutionId, JobId, JobSpec, RunId, Timestamp};
 use raftsman_jobtracker::health::wait_reasons::WaitExplainer;
 use raftsman_jobtracker::health::{Assessment, Health};
@@ -83,6 +84,9 @@ pub(crate) fn run(job: &JobSpec, view: &RunView) -> pb::Run {
         RunState::Active(active) => active_run(view.id, active),
         RunState::Ended(row) => ended_run(view.id, row),
     };
+    if run.state() != pb::RunState::Succeeded {
+        run.error_line = error_line(run.latest_error());
+    }
     run.has_steps = view.workflow().is_some();
     run.has_checkpoints = view.store().is_some();
     // A dead child is stored as dismissed only to keep it out of the dead queue.
@@ -258,7 +262,8 @@ pub(crate) fn job(reasons: &WaitExplainer<'_>, view: &JobView) -> Result<pb::Sto
         summary: None,
         problems: Vec::new(),
         parent: spec.extension.parent.as_deref().map(pb::Parent::from),
-        ..pb::StoredJob::default()
+        name: job_name(spec).to_owned(),
+        input_preview: input_preview(spec, None),
     })
 }
 
@@ -301,7 +306,7 @@ fn run_summary(job: JobId, row: &RunSummaryRow) -> pb::RunSummary {
         last_success_time: row.last_success.map(timestamp),
         last_failure: row.last_failure.as_ref().map(recent_run),
         last_error: row.last_error.clone(),
-        last_error_line: String::new(),
+        last_error_line: error_line(&row.last_error),
     }
 }
 

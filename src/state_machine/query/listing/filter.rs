@@ -1,5 +1,6 @@
 //! The filter of a job listing.
 
+use raftsman_domain::presentation::InputSearch;
 use raftsman_domain::{Identity, JobId, JobType, Kind, NodeGroup, Owner, Tag, TaskId, Timestamp};
 
 use crate::query::failures::FailureSelection;
@@ -38,6 +39,8 @@ pub struct JobFilter {
     pub task_id_prefix: String,
     /// Lower-case text that the task id, description, owner or a tag contains.
     pub search: String,
+    /// Text that the input contains. In a queue of runs, a run's overrides replace the input of its job.
+    pub input: Option<InputSearch>,
     pub owner: Option<Owner>,
     /// A job must have all of these tags.
     pub tags: Vec<Tag>,

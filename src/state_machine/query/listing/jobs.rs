@@ -3,7 +3,8 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
-use raftsman_domain::{JobId, JobType, Position, RunId, Timestamp};
+use raftsman_domain::presentation::InputSearch;
+use raftsman_domain::{JobId, JobSpec, JobType, Position, RunId, Timestamp};
 
 use super::candidates::Candidates;
 use super::cursor::ListCursor;
@@ -78,6 +79,8 @@ const ENTRY_COST: usize = 2 * LOOKUP_COST + VIEW_COST;
 /// The limit on result and error bytes per page. It keeps a response below gRPC's default message limit of 4
 /// MiB.
 const PAGE_BYTES: usize = 2 << 20;
+/// The amount of input after which a page of a search ends. Searching it takes a few milliseconds.
+const SEARCHED_BYTES_MAX: usize = 8 << 20;
 
 impl JobListRequest {
     /// Returns the cursor to continue from and the number of entries to read.
@@ -152,6 +155,7 @@ struct PageReader<'a> {
     limit: usize,
     budget: usize,
     payload_bytes: usize,
+    searched_bytes: usize,
     page: Page<ListEntry, ListCursor>,
 }
 
@@ -161,7 +165,7 @@ impl<'a> PageReader<'a> {
         let page = Page { rows: Vec::new(), next: None };
         // The budget covers a full page of matches, so only candidates that do not match can shorten a page.
         let budget = limit.saturating_mul(ENTRY_COST).saturating_add(SCANNED_MAX);
-        PageReader { rows, list, after, limit, budget, payload_bytes: 0, page }
+        PageReader { rows, list, after, limit, budget, payload_bytes: 0, searched_bytes: 0, page }
     }
 
     fn read(mut self, snapshot: ListSnapshot) -> Result<Page<ListEntry, ListCursor>, BaseError> {
@@ -318,8 +322,8 @@ impl PageReader<'_> {
             self.budget =
                 self.budget.saturating_sub(batch.iter().map(|(_, candidate)| candidate.cost()).sum());
             let (positions, batch): (Vec<ListCursor>, Vec<Candidate>) = batch.into_iter().unzip();
-            let mut entries = positions.into_iter().zip(self.entries(batch)?);
-            for (position, entry) in entries.by_ref() {
+            let mut positions = positions.into_iter();
+            for (entry, position) in self.entries(batch)?.into_iter().zip(positions.by_ref()) {
                 self.page.next = Some(position);
                 if let Some(entry) = entry {
                     self.payload_bytes += payload_bytes(&entry);
@@ -329,8 +333,8 @@ impl PageReader<'_> {
                     break;
                 }
             }
-            if self.is_full() || self.budget == 0 {
-                return Ok(entries.next().is_none() && candidates.peek().is_none());
+            if self.is_full() || self.budget == 0 || self.searched_bytes >= SEARCHED_BYTES_MAX {
+                return Ok(positions.next().is_none() && candidates.peek().is_none());
             }
             batch_size = *BATCH_SIZE.end();
         }
@@ -340,14 +344,22 @@ impl PageReader<'_> {
         self.page.rows.len() >= self.limit || self.payload_bytes >= PAGE_BYTES
     }
 
-    /// Returns the entry for each candidate, or `None` for a candidate that does not match.
+    /// Returns the entry for each candidate, or `None` for a candidate that does not match. The last candidates
+    /// are left out if the page has searched enough input.
     fn entries(&mut self, candidates: Vec<Candidate>) -> Result<Vec<Option<ListEntry>>, BaseError> {
         let (runs, rows) = (self.runs(&candidates)?, self.job_rows(&candidates)?);
         let mut entries: Vec<Option<ListEntry>> = candidates.iter().map(|_| None).collect();
         let (mut run_entries, mut job_entries) = (Vec::new(), Vec::new());
         for (position, ((candidate, run), row)) in candidates.iter().zip(runs).zip(rows).enumerate() {
             let id = candidate.job();
+            if self.searched_bytes >= SEARCHED_BYTES_MAX {
+                entries.truncate(position);
+                break;
+            }
             let Some(row) = row.filter(|row| self.list.filter.matches_job(id, row)) else { continue };
+            if !self.matches_input(&row.spec, run.as_ref()) {
+                continue;
+            }
             match (candidate, run) {
                 (Candidate::Job(_) | Candidate::Stored(..), _) => job_entries.push((position, (id, row))),
                 (Candidate::Occurrence(_, at), _) if self.matches_occurrence(*at) => {
@@ -416,6 +428,13 @@ impl PageReader<'_> {
             }
         };
         Ok(candidates.iter().map(row).collect())
+    }
+
+    fn matches_input(&mut self, spec: &JobSpec, run: Option<&RunView>) -> bool {
+        let Some(search) = &self.list.filter.input else { return true };
+        let overrides = run.and_then(RunView::overrides);
+        self.searched_bytes += InputSearch::cost(spec, overrides);
+        search.matches(spec, overrides)
     }
 
     fn matches_occurrence(&self, at: Timestamp) -> bool {
