@@ -52,7 +52,7 @@ scenario('a parked run is signalled, loses its at-most-once execution, and is re
   const poll = await submit(call, 'poll', { repeat, at_most_once: true })
   await page.goto(`/jobs/new?edit=${poll.id}`)
   for (const label of ['Fixed delay', 'At most once']) assert.ok(await page.getByLabel(label).isChecked())
-  await page.getByLabel('Every').fill('2h')
+  await page.getByLabel('Every', { exact: true }).fill('2h')
   await click('Save')
   await sees('after each run')
   const { spec } = await jobOf(poll.id)
