@@ -28,8 +28,8 @@ async function runUnnamed(call, job) {
 async function failNext(call, node_group, result) {
   const worker = { node_group, identity: 'mailer', start_number: 1 }
   const [{ execution }] = await until('a run is assigned', async () => {
-    const { assignments } = await call('POST', '/v1/poll', worker)
-    return assignments?.length && assignments
+    const { jobs } = await call('POST', '/v1/poll', worker)
+    return jobs?.length && jobs
   })
   await call('POST', '/v1/complete', { ...worker, results: [{ execution, action: 'EXECUTE_EXCEPTION', ...result }] })
 }
