@@ -20,12 +20,13 @@ const OUTPUT_PAGES_MAX = 5
  *   a heading that names it, and `runId` is omitted above the run's log, which ends with the last output
  */
 export function Failure({ failure, job, runId }) {
-  const error = displayMessage(failure.error).trimEnd()
-  const hasMore = error && plainText(error).trim() !== errorLine(failure)
+  const lines = displayMessage(failure.error).trimEnd().split('\n')
+  // An error often begins with the line that is shown above it.
+  const error = lines.slice(plainText(lines[0]).trim() === errorLine(failure) ? 1 : 0).join('\n')
   return html`<div class="failure">
     ${job && html`<p class="failure-name"><b>${jobName(job)}</b> <${InputPreview} of=${job} /></p>`}
     <${ErrorLine} failure=${failure} />
-    ${hasMore && html`<${Terminal} label=${t('failure.traceback')} text=${error} atEnd=${PYTHON_TRACEBACK.test(error)} />`}
+    ${error && html`<${Terminal} label=${t('failure.traceback')} text=${error} atEnd=${PYTHON_TRACEBACK.test(error)} />`}
     ${runId && html`<${LastOutput} key=${runId} runId=${runId} />`}
   </div>`
 }

@@ -237,10 +237,15 @@ const notifyPolicy = (draft, periodic) => ({
   ...(draft.finish_within && { finish_within: draft.finish_within.trim() }),
 })
 
+/** The jitter that job files and `--backoff` give an exponential backoff. */
+const JITTER_PERCENT = 20
+
 /** Parses a backoff as job files write it: `30s` is fixed, and `1s..1h` is exponential. @param {string} text */
 function backoffOf(text) {
   const [initial, max] = text.split('..').map((part) => part.trim())
-  return max === undefined ? { fixed: initial || '30s' } : { exponential: { initial, max } }
+  return max === undefined
+    ? { fixed: initial || '30s' }
+    : { exponential: { initial, max, jitter_percent: JITTER_PERCENT } }
 }
 
 /** @param {Draft} draft */

@@ -229,7 +229,7 @@ export default {
   'failure.examples': 'Examples',
   'failure.first': 'First',
   'failure.last': 'Last',
-  'failure.traceback': 'Full error',
+  'failure.traceback': 'Error details',
   'failure.output': 'Last output',
   'failure.log': 'Open the log',
   'failure.earlier': 'The job has succeeded since, but the failure of run {id} is still open.',

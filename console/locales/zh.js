@@ -231,7 +231,7 @@ export default {
   'failure.examples': '示例',
   'failure.first': '首次',
   'failure.last': '最近',
-  'failure.traceback': '完整错误',
+  'failure.traceback': '错误详情',
   'failure.output': '最后的输出',
   'failure.log': '打开日志',
   'failure.earlier': '任务此后已成功，但实例 {id} 的失败尚未处理。',

@@ -44,7 +44,6 @@ LEFT_OUT = {
         "Job.trace": "a person's submit has no trace",
         "Job.content_type": "the form keeps the stored value",
         "Job.misfire_after": "the form keeps the stored value",
-        "ExponentialBackoff.jitter_percent": "the form keeps the stored value",
     },
 }
 #: Jobs with as few fields as possible. What the cluster adds to them are the defaults.

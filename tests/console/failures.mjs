@@ -78,7 +78,7 @@ for (const [locale, viewport] of [['en', { width: 1360, height: 900 }], ['zh-CN'
     }
     await page.goto(`/?group=${node_group}`)
     await sees('shop/mail.py:12', rowOf(page, 'ValueError: bad address <img'))
-    assert.deepEqual(await namesOf(page), ['mail.send'])
+    assert.deepEqual(await rowOf(page, 'ValueError').locator('a.row').allInnerTexts(), ['mail.send'])
     await page.screenshot({ path: join(SHOTS, `causes ${locale}.png`) })
     assert.deepEqual(await faultsOf(page), [])
     const failure = page.locator('.failure')
