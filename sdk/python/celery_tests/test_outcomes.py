@@ -36,6 +36,14 @@ def test_each_ending_of_a_task(site, pool):
     wait_until(lambda: site.count("executing") == 0)
 
 
+@pytest.mark.quick
+def test_a_failure_names_its_origin(site):
+    site.worker()
+    for task in (early, late):
+        origin = site.ended(task.delay(task.name, "raise").id)["error_origin"]
+        assert (origin["type"], origin["file"], origin["function"]) == ("ValueError", "shop.py", "act")
+
+
 def test_a_lost_or_timed_out_process(site):
     site.worker()
     lost, repeated = early.delay("lost", "crash"), late.delay("repeated", "crash")

@@ -220,3 +220,8 @@ def test_outbox_backend_follows_the_transaction():
     assert add.get_result(committed.id).backend == "outbox"
     with pytest.raises(exceptions.TaskResultDoesNotExist):
         add.get_result(rolled_back.id)
+
+
+def test_failure_names_its_origin_in_the_task():
+    origin = job_of(finished(tasks.fail.enqueue("custom"))).info().run.all["error_origin"]
+    assert (origin["type"], origin["file"], origin["function"]) == ("library.tasks.OutOfStock", "library/tasks.py", "fail")

@@ -154,7 +154,8 @@ fn result((index, mut result): (usize, pb::ExecutionResult)) -> Result<Execution
             .map(|violations| violations.under(&format!("completed.results[{index}]")))
             .collect()
     })?;
-    let has_failed = matches!(outcome.action, Action::ExecuteFailed | Action::ExecuteException);
+    // Celery reports the exception of a task that must not run again as EXECUTE_LATER.
+    let has_failed = outcome.action != Action::ExecuteSuccess;
     let error_origin = if has_failed { origin.and_then(parse_error_origin).map(Box::new) } else { None };
     Ok(ExecutionResult { execution, run, outcome, error_origin, resent, took })
 }
