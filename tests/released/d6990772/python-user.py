@@ -51,7 +51,7 @@ async def book(carrier: str, seconds: float) -> str:
 async def ship(ctx: JobContext) -> str:
     try:
         return await asyncio.wait_for(ctx.once_async("preferred", lambda: book("slow", 5), str), 0.1)
-    except asyncio.TimeoutError:
+    except asyncio.TimeoutError:  # noqa: UP041 (it is another class before Python 3.11)
         return await ctx.once_async("fallback", lambda: book("fast", 0), str)
 
 
