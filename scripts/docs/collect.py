@@ -21,6 +21,12 @@ CONTENTS = DOCS / "README.md"
 # Browsers and other programs read these files as they are.
 ASSET_SUFFIXES = {".json", ".png", ".svg"}
 NOT_SEARCHED = "---\nsearch: {exclude: true}\n---\n"
+# The search ranks user pages first, and pages for contributors last. The first pattern that matches a page's path applies.
+SEARCH_BOOSTS = {
+    r"README\.md|docs/(getting-started|guides|operations)/.*": 3.0,
+    r"docs/reference/.*|sdk/(python|java|go|typescript)/(README\.md|docs/.*)": 1.0,
+    r".*": 0.1,
+}
 
 # Code is matched first, because a call such as Go's `Define[T](name)` looks like a link.
 CODE_OR_LINK = re.compile(r"(?P<ticks>`+).*?(?P=ticks)|\]\((?![a-z]+:)(?P<path>[^)#\s]+)", re.DOTALL)
@@ -63,7 +69,9 @@ def write_pages(output: Path) -> set[Path]:
 def as_markdown(source: Path) -> str:
     """Returns the page for a Markdown file, a source file or a folder."""
     if source.suffix == ".md":
-        return from_github_markdown(source.read_text(encoding="utf-8"))
+        path = source.relative_to(ROOT).as_posix()
+        boost = next(boost for pattern, boost in SEARCH_BOOSTS.items() if re.fullmatch(pattern, path))
+        return f"---\nsearch: {{boost: {boost}}}\n---\n" + from_github_markdown(source.read_text(encoding="utf-8"))
     if source.is_dir():
         names = subprocess.check_output(["git", "ls-files", "--", ":!.*"], cwd=source, text=True).splitlines()
         body = "".join(f"- [`{name}`]({source.name}/{name})\n" for name in names)
@@ -105,7 +113,7 @@ def relocate_links(source: Path, text: str) -> tuple[str, set[Path]]:
 
 def navigation() -> Navigation:
     """Turns the headings of docs/README.md into sections, and the links in their lists and tables into entries."""
-    sections: list[Navigation] = [[{"Home": site_path(CONTENTS)}]]
+    sections: list[Navigation] = [[]]
     for line in CONTENTS.read_text(encoding="utf-8").splitlines():
         if heading := re.fullmatch(r"#(#+) (.+)", line):
             section: Navigation = []
@@ -114,7 +122,7 @@ def navigation() -> Navigation:
             sections.append(section)
         elif line.startswith(("- ", "| ")):
             sections[-1] += [{title: with_subpages(resolve(CONTENTS, link))} for title, link in PAGE_LINK.findall(line)]
-    return sections[0]
+    return [*sections[0], {"All pages": site_path(CONTENTS)}]
 
 
 def with_subpages(page: Path) -> str | Navigation:
@@ -135,7 +143,9 @@ def resolve(source: Path, link: str) -> Path:
 def site_path(source: Path) -> str:
     """Returns a file's path in the site, whose root is docs/. Other files keep their paths from the repository's root."""
     if source == ROOT / "README.md":
-        return "overview.md"
+        return "index.md"
+    if source == CONTENTS:
+        return "contents.md"
     path = os.path.relpath(source, DOCS if source.is_relative_to(DOCS) else ROOT)
     return path if source.suffix in {".md", *ASSET_SUFFIXES} else f"{path}.md"
 

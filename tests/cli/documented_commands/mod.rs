@@ -5,6 +5,7 @@
 //! and print the output that its page shows. Commands and paths in running text only have to exist.
 
 mod examples;
+mod first_screen;
 mod inline;
 mod pages;
 mod rules;
