@@ -19,6 +19,7 @@ mod job;
 mod job_patch;
 mod names;
 mod notify_policy;
+mod plain_text;
 #[doc(hidden)]
 pub mod presentation;
 mod redact;
@@ -56,6 +57,8 @@ pub use names::{
     RequestId, StepName, Tag, TaskId, TokenId,
 };
 pub use notify_policy::NotifyPolicy;
+#[doc(hidden)]
+pub use redact::redact_tokens_in_output;
 pub use redact::{id_of_token, redact_tokens};
 pub use retry::{Backoff, RetryPolicy};
 pub use route::{Labels, Route};

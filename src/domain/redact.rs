@@ -5,6 +5,8 @@
 
 use std::borrow::Cow;
 
+use crate::plain_text::PlainText;
+
 /// How every token begins: `rft_ID_SECRET`.
 const PREFIX: &str = "rft_";
 /// A secret has 64 hex digits. Messages may cut a value short, so a shorter run counts too.
@@ -21,6 +23,18 @@ pub fn redact_tokens(text: &str) -> Cow<'_, str> {
         copied = secret_at + secret.len();
     }
     if copied == 0 { text.into() } else { (redacted + &text[copied..]).into() }
+}
+
+/// Like [`redact_tokens`], for a program's output, in which control sequences can interrupt a token. Output with a token
+/// loses those sequences.
+pub fn redact_tokens_in_output(text: &mut String) {
+    if let Some(plain) = PlainText::of(text.as_bytes())
+        && let Cow::Owned(redacted) = redact_tokens(&String::from_utf8_lossy(&plain.bytes))
+    {
+        *text = redacted;
+    } else if let Cow::Owned(redacted) = redact_tokens(text) {
+        *text = redacted;
+    }
 }
 
 /// The id of a token, if the text begins with one.
@@ -41,6 +55,18 @@ fn split_run(text: &str, belongs: fn(&char) -> bool) -> (&str, &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn token_in_output_is_redacted_across_control_sequences() {
+        for (output, expected) in [
+            ("T=\x1b[31mrft_\x1b[m\x1b[Kk3_01234567\r89abcdef", "T=rft_k3_***"),
+            ("\x1b[31mno token\x1b[m", "\x1b[31mno token\x1b[m"),
+        ] {
+            let mut text = output.to_owned();
+            redact_tokens_in_output(&mut text);
+            assert_eq!(text, expected);
+        }
+    }
 
     #[test]
     fn secrets_are_removed_and_everything_else_is_kept() {

@@ -8,6 +8,7 @@ use std::fmt;
 use std::ops::{Bound, Range};
 
 use crate::SecretParams;
+use crate::plain_text::PlainText;
 
 /// It is shorter than anything that it replaces, so masked text stays within its size limit.
 const MASK: &str = "***";
@@ -29,7 +30,7 @@ pub struct SecretMask {
 impl SecretMask {
     pub fn of(secrets: &SecretParams) -> SecretMask {
         let values = || secrets.reveal().values().map(|value| value.trim());
-        let lines = || values().flat_map(str::lines).map(str::trim);
+        let lines = || values().flat_map(|value| value.split(['\n', '\r'])).map(str::trim);
         let texts = values().chain(lines()).filter(|text| text.len() >= VALUE_BYTES_MIN);
         SecretMask {
             lines: lines().flat_map(|line| [line, "\n"]).collect(),
@@ -39,7 +40,14 @@ impl SecretMask {
 
     /// Values that overlap or touch become one mask, so that no part of either remains.
     pub fn apply(&self, text: &mut String) {
-        let mut found: Vec<_> = self.whole_values(text.as_bytes()).chain(self.cut_values(text)).collect();
+        let find =
+            |text: &str| Vec::from_iter(self.whole_values(text.as_bytes()).chain(self.cut_values(text)));
+        let mut found = find(text);
+        // Colours and carriage returns can interrupt a value, as in the output of `grep --color`.
+        if let Some(plain) = PlainText::of(text.as_bytes()) {
+            let ranges = find(&String::from_utf8_lossy(&plain.bytes));
+            found.extend(ranges.into_iter().map(|range| plain.original_range(range)));
+        }
         if found.is_empty() {
             return;
         }
@@ -58,6 +66,9 @@ impl SecretMask {
     pub fn overwritten(&self, result: &[u8]) -> Vec<u8> {
         let mut masked = result.to_vec();
         self.whole_values(result).for_each(|range| masked[range].fill(b'*'));
+        if let Some(plain) = PlainText::of(result) {
+            self.whole_values(&plain.bytes).for_each(|range| masked[plain.original_range(range)].fill(b'*'));
+        }
         masked
     }
 
@@ -244,6 +255,26 @@ mod tests {
     fn result_keeps_its_length() {
         let mask = SecretMask::of(&SecretParams::new([("key".into(), "plums".into())].into()));
         assert_eq!(mask.overwritten(b"\xff plums"), b"\xff *****");
+    }
+
+    #[test]
+    fn value_is_masked_wherever_a_control_sequence_interrupts_it() {
+        let value = "plüm-tree";
+        let mask = SecretMask::of(&SecretParams::new([("key".into(), value.into())].into()));
+        let link = "\x1b]8;;https://example.com\x1b\\";
+        for control in ["\r", "\x08", "\x1b[01;31m\x1b[K", "\x1b(B\x1b[m", "\x1b[?25l", "\x1b[3\x1b[m", link]
+        {
+            for (at, _) in value.char_indices().skip(1) {
+                let interrupted = format!("{}{control}{}", &value[..at], &value[at..]);
+                let text = format!("\x1b[1m{interrupted}\x1b[0m\rdone");
+                assert_eq!(masked(&[value], &text), "\x1b[1m***\x1b[0m\rdone", "{text:?}");
+                assert!(
+                    mask.overwritten(interrupted.as_bytes()).iter().all(|byte| *byte == b'*'),
+                    "{text:?}"
+                );
+            }
+        }
+        assert_eq!(masked(&["plum\rtree"], "got tree"), "got ***");
     }
 
     #[test]

@@ -3,10 +3,11 @@
 //! The result of a successful execution is data for its consumers, and is not changed here. A success without log lines
 //! therefore reads no row here.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
-use raftsman_domain::{Action, ErrorOrigin, ExecutionId, JobSpec, Outcome, RunId, SecretMask, redact_tokens};
+use raftsman_domain::{
+    Action, ErrorOrigin, ExecutionId, JobSpec, Outcome, RunId, SecretMask, redact_tokens_in_output,
+};
 use raftsman_jobtracker::JobTracker;
 use raftsman_jobtracker::session_messages::{ExecutionResult, LogLines};
 use raftsman_protocol::truncate_utf8;
@@ -63,9 +64,7 @@ fn apply(mask: &MaskLookup, text: &mut String) {
         Err(_) => WITHHELD.clone_into(text),
     }
     // Jobs inherit their TaskTracker's token, and any viewer can read their logs.
-    if let Cow::Owned(redacted) = redact_tokens(text) {
-        *text = redacted;
-    }
+    redact_tokens_in_output(text);
 }
 
 fn mask_of(spec: SpecLookup) -> MaskLookup {

@@ -39,7 +39,7 @@ use super::workflow::parse_json_steps;
 use super::{JobContext, JobError, JobResult, RawRun, RawRunner, StepParser};
 use checkpoints::CheckpointServer;
 use marker::RunMarker;
-use output::{CapturedOutput, OutputReader, Streams};
+use output::{CapturedOutput, OutputReader, Streams, last_error};
 use run::CommandRun;
 use script::Program;
 use spawn::{LaunchOptions, Processes};
@@ -269,8 +269,7 @@ impl ShellRunner {
         };
         let text = || {
             let stderr = output.stderr.into_bytes();
-            let stderr = String::from_utf8_lossy(&stderr);
-            let last = stderr.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or_default();
+            let last = last_error(&String::from_utf8_lossy(&stderr), context.params());
             if last.is_empty() { format!("exit code {code}") } else { format!("exit code {code}: {last}") }
         };
         if self.exit_codes.success.contains(&code) {
@@ -386,6 +385,16 @@ mod tests {
             "seq -f 'debug: row %g was read' 5000 >&2; echo 'FATAL: disk quota exceeded' >&2; exit 3";
         let failed = run(ShellRunner::script_from_payload(), script).await;
         assert_eq!(failed, (Action::ExecuteException, "exit code 3: FATAL: disk quota exceeded".into()));
+    }
+
+    #[tokio::test]
+    async fn error_is_the_text_that_a_terminal_shows_last_and_the_log_keeps_its_colours() {
+        let (context, journal, _) = context();
+        let script = r"printf '1 of 2\r2 of 2\r\033[K\033[31mdisk full\r\n\033[0m' >&2; exit 1";
+        let error = ShellRunner::script_from_payload().run(context, script.into()).await.unwrap_err();
+        assert_eq!(error.to_string(), "exit code 1: disk full");
+        let lines = Journal::fetch(&journal).lines.remove(0).1;
+        assert!(lines[0].text.contains("\x1b[31mdisk full"), "{lines:?}");
     }
 
     #[tokio::test]

@@ -1,10 +1,12 @@
 //! Captures a command's output. Each line goes to the job log, and an excerpt of each stream is kept.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::pin::Pin;
 use std::time::Duration;
 
+use raftsman_domain::presentation::script_error_line;
 use raftsman_domain::{BizLogLevel, limits};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::unix::pipe;
@@ -104,6 +106,21 @@ impl<'a, F: Future<Output = ()>> OutputReader<'a, F> {
     }
 }
 
+/// Returns the line of stderr that explains a failure, without colours or the earlier states of a progress meter.
+///
+/// The cluster can mask a secret param only if it gets the whole value, so a carriage return inside a param's value hides none
+/// of it.
+pub(super) fn last_error(stderr: &str, params: &BTreeMap<String, String>) -> String {
+    let shown = script_error_line(stderr);
+    let whole = script_error_line(&stderr.replace('\r', ""));
+    let Some(hidden) = whole.strip_suffix(shown.as_str()).filter(|hidden| !hidden.is_empty()) else {
+        return shown;
+    };
+    let values = params.values().flat_map(|value| whole.match_indices(value.trim()));
+    let partly_shown = values.filter(|(start, value)| start + value.len() > hidden.len());
+    whole[partly_shown.map(|(start, _)| start).fold(hidden.len(), usize::min)..].to_owned()
+}
+
 async fn capture_stream(
     mut stream: pipe::Receiver,
     logger: &BizLogger,
@@ -146,6 +163,13 @@ fn part_length(line: &[u8]) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn error_never_begins_inside_the_value_of_a_param() {
+        let params = [("key".into(), "plum-tree".into()), ("empty".into(), String::new())].into();
+        assert_eq!(last_error("1%\rkey plu\rm-\r\x1b[1mtree is wrong\n", &params), "plum-tree is wrong");
+        assert_eq!(last_error("sending plum-tree\rdisk full\n", &params), "disk full");
+    }
 
     #[test]
     fn long_line_is_not_split_inside_a_colour_or_a_progress_update() {
