@@ -91,6 +91,15 @@ mod tests {
         assert_eq!((found.r#type.as_str(), found.file.as_str(), found.line), ("panic", file!(), line));
     }
 
+    /// The hook belongs to the process, so this reads the default hook's message from another one.
+    #[test]
+    fn earlier_hook_still_sees_the_panic() {
+        let mut test = std::process::Command::new(std::env::current_exe().unwrap());
+        let output = test.args(["--nocapture", "origin_is_the_line_that_panicked"]).output().unwrap();
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success() && stderr.contains(concat!("panicked at ", file!())), "{output:?}");
+    }
+
     #[test]
     fn resumed_panic_does_not_get_the_origin_of_an_earlier_one() {
         let found = origin_of(|| {
