@@ -126,6 +126,9 @@ impl Node {
             Content::List(_) => "a list",
             Content::Map(_) => "a mapping",
             _ if self.is_null() => "empty",
+            Content::Plain(text) if text.contains(":\u{a0}") => {
+                "a single value, because a no-break space follows its colon"
+            }
             _ => "a single value",
         };
         format!("is {found}; expected {expected}")

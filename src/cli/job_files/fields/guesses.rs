@@ -12,9 +12,11 @@ use super::{JOB, STEP, Section};
 #[rustfmt::skip]
 pub(in crate::job_files) const GUESSES: &[(&str, &str, &str)] = &[
     ("id job job_id job_name task_name title step", "name", ""),
-    ("cmd run script exec shell sh bash commands entrypoint executor_config", "command", ""),
+    ("cmd run script exec sh bash commands entrypoint executor_config", "command", ""),
+    ("shell interpreter", "command", "/bin/sh runs it; for another interpreter, write `kind: sh` and a `payload` with #!"),
     ("args arguments", "command", "Write the arguments after the program, or pass `params` to a `kind`"),
     ("environment env_vars envs vars variables", "env", ""),
+    ("env_file", "env", "Write the variables there, or read the file in the command"),
     ("cwd workdir working_dir working_directory directory chdir", "dir", ""),
     ("schedule crontab cron_expression spec on", "cron", ""),
     ("timezone time_zone zone cron_tz", "tz", ""),

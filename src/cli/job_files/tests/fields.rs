@@ -92,6 +92,7 @@ fn guessed_keys_get_the_right_spelling_and_their_line() {
         ("Command", "did you mean command?"),
         ("working-directory", "did you mean dir?"),
         ("environment", "did you mean env?"),
+        ("env_file", "did you mean env?"),
         ("queue", "did you mean group?"),
         ("allow-overlap", "did you mean allow_overlap?"),
         ("concurrencyPolicy", "did you mean allow_overlap? Write true or false"),

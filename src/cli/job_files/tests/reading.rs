@@ -61,6 +61,7 @@ fn ambiguous_and_misplaced_values_are_rejected() {
         ("priority: 5.5", "without a fraction"),
         ("run_timeout: 90", "has no unit"),
         ("params: {p: null}", "params.p: has no value"),
+        ("params: a:\u{a0}b", "a no-break space follows its colon"),
         ("tags: daily", "expected a list"),
         ("misfire: {skip: null}", "expected {}"),
         ("cron: [daily]", "fields such as expression"),
