@@ -28,7 +28,7 @@ export function JobProblems({ problems, runs }) {
     (problem, at) => html`<${Banner}
       key=${[problem.code, problem.run_id, problem.child_run_id].join()}
       problem=${problem}
-      hasSteps=${runs.some((run) => run.run_id === problem.run_id && run.has_steps)}
+      run=${runs.find((run) => run.run_id === problem.run_id)}
       isFolded=${at >= UNFOLDED_MAX}
       primary=${problem === own[0] && !isAmbiguous} />`,
   )
@@ -45,9 +45,12 @@ const isOfOtherRun = ({ run_id, child_run_id }) => run_id && !['', run_id, child
 /** @param {Api<'Problem'>} problem */
 const isApproval = ({ advice }) => advice?.code === 'approve'
 
-/** @param {{problem: Api<'Problem'>, hasSteps: boolean, isFolded: boolean, primary: boolean}} props */
-function Banner({ problem, hasSteps, isFolded, primary }) {
+/** @param {{problem: Api<'Problem'>, run?: Api<'Run'>, isFolded: boolean, primary: boolean}} props */
+function Banner({ problem, run, isFolded, primary }) {
   const { code, run_id, step, since_time } = problem
+  const hasSteps = Boolean(run?.has_steps)
+  // A problem has only an excerpt of the error, without its colours.
+  const failure = { ...problem, error: (code !== 'step_failed' && run?.error) || problem.error }
   const hasAction = !((isApproval(problem) || problem.failure_group) && isOfOtherRun(problem))
   return html`<div class="banner job-problem ${problemTone(problem)}">
     <div>
@@ -55,7 +58,7 @@ function Banner({ problem, hasSteps, isFolded, primary }) {
       ${code === 'failed_earlier' && isFailure(problem) && html`<p>${t('failure.earlier', { id: run_id })}</p>`}
       ${
         isFailure(problem)
-          ? html`<${Failure} failure=${problem} job=${problem} runId=${!isFolded && (problem.child_run_id || (!hasSteps && run_id))} />`
+          ? html`<${Failure} failure=${failure} job=${problem} runId=${!isFolded && (problem.child_run_id || (!hasSteps && run_id))} />`
           : html`<p>${problemText(problem)}</p>`
       }
       <${AdviceText} advice=${problem.advice} />
