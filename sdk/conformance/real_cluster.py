@@ -18,6 +18,7 @@ from cluster_cases import (
     connections,
     deploys,
     failover,
+    failure_groups,
     frozen_follower,
     headroom,
     released,
@@ -32,7 +33,7 @@ from suite.driver import Sdk
 # These parts have one case for each complete SDK.
 SCENARIOS = {"connections": connections.run, "failover": failover.run, "restarts": restarts.run, "bursts": bursts.run,
              "frozen_follower": frozen_follower.run, "headroom": headroom.run, "slow_download": slow_download.run,
-             "deploys": deploys.run}
+             "deploys": deploys.run, "failure_groups": failure_groups.run}
 PARTS = ("values", "schedules", "checkpoints", *SCENARIOS)
 # Each part takes at most a few minutes on an idle host.
 PART_SECONDS_MAX = 900
