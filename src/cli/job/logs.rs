@@ -345,9 +345,7 @@ impl Printer {
     }
 
     fn table(&self, entries: &[pb::JobLogEntry]) -> String {
-        let is_table = matches!(self.output.format, Format::Table | Format::Wide);
-        let is_shown = |at: &usize| !(is_table && is_redundant_finish(entries, *at));
-        let mut rows: Vec<_> = (0..entries.len()).filter(is_shown).map(|at| row(&entries[at])).collect();
+        let mut rows = rows(self.output.format, entries);
         if !self.keeps_lines {
             return self.output.render(Shape::Many, &COLUMNS, &rows);
         }
@@ -379,6 +377,12 @@ fn plain_text(entries: &[pb::JobLogEntry], tail: Option<usize>) -> String {
         }
     }
     lines[tail.map_or(0, |tail| lines.len().saturating_sub(tail))..].concat()
+}
+
+fn rows(format: Format, entries: &[pb::JobLogEntry]) -> Vec<Row<JsonObject>> {
+    let is_table = matches!(format, Format::Table | Format::Wide);
+    let is_shown = |at: &usize| !(is_table && is_redundant_finish(entries, *at));
+    (0..entries.len()).filter(is_shown).map(|at| row(&entries[at])).collect()
 }
 
 /// Returns whether a line repeats its neighbor. When a runner's result ends a run, the log has two `Finished`
