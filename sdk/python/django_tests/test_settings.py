@@ -29,7 +29,7 @@ def test_project_passes_the_checks_and_needs_no_migration():
         ({"node_group": "a"}, "Did you mean 'NODE_GROUP'?"),
         ({"CONCURRENCY": "4"}, "E002 RAFTSMAN['CONCURRENCY'] has an invalid value of type str. Use an integer"),
         ({"POOL": "prefork"}, "Use 'threads' or 'processes'."),
-        ({"CHECKPOINTS_IN_TRANSACTION": "never"}, "Use 'auto' or 'store' or 'reject'."),
+        ({"CHECKPOINTS_IN_TRANSACTION": "never"}, "has the invalid value 'never'. Use 'auto' or 'store' or 'reject'."),
         ({"MAX_MEMORY_PER_CHILD": "much"}, "512MiB"),
         ({"JOB_MODULES": "library.reports"}, "Use a list of strings."),
         ({"OUTBOX_DATABASES": ["replica"]}, "E003 RAFTSMAN['OUTBOX_DATABASES'] has the unknown database 'replica'."),

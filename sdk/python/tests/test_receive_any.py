@@ -102,3 +102,10 @@ def test_it_joins_with_another_wait_on_a_cluster(raftsman_cluster: DevCluster) -
         for payload, signal in enumerate("bac"):
             handle.signal(signal, payload)
         assert handle.result(TIMEOUT) == [["b", 0], 2]
+
+
+def test_a_single_name_is_reported_as_needing_a_list() -> None:
+    def job(ctx: JobContext) -> None:
+        ctx.receive_any("approved")
+
+    assert "invalid signals 'approved'; receive_any needs a list of names" in run(job).error

@@ -24,7 +24,10 @@ class InvalidSignals(ValueError):
 
 def choice_of(signals: Iterable[str], name: str | None, timeout: Duration | None) -> Wait:
     """Returns the wait for the first of `signals`."""
-    names = tuple(signals) if isinstance(signals, Iterable) and not isinstance(signals, (str, bytes)) else ()
+    if isinstance(signals, (str, bytes)) or not isinstance(signals, Iterable):
+        subject = f" for checkpoint {name!r}" if name else ""
+        raise InvalidSignals(f"invalid signals {signals!r}{subject}; receive_any needs a list of names")
+    names = tuple(signals)
     if not names or not all(isinstance(signal, str) and signal for signal in names) or len(set(names)) < len(names):
         raise InvalidSignals(f"invalid signals {signals!r} for checkpoint {name or _default_name(names)!r}; list each name once")
     return Wait.receive(name or _default_name(names), names[0], timeout)._replace(signals=names)

@@ -1,4 +1,4 @@
-"""Reads and checks the RAFTSMAN setting. Messages never contain a setting's value, because it may be a secret."""
+"""Reads and checks the RAFTSMAN setting. Messages omit a value that may be a secret."""
 
 from __future__ import annotations
 
@@ -26,6 +26,7 @@ _NAME_LENGTH_MAX = 64
 class _Rule(NamedTuple):
     expected: str
     accepts: Callable[[Any], bool]
+    is_choice: bool = False
 
 
 def _is_strings(value: Any) -> bool:
@@ -40,7 +41,7 @@ def _is_size(value: Any) -> bool:
 
 
 def _one_of(*choices: str) -> _Rule:
-    return _Rule(" or ".join(map(repr, choices)), lambda value: value in choices)
+    return _Rule(" or ".join(map(repr, choices)), lambda value: value in choices, is_choice=True)
 
 
 _STRING = _Rule("a string", lambda value: isinstance(value, str))
@@ -137,6 +138,8 @@ def check_settings(**_: Any) -> list[checks.CheckMessage]:
     for key, rule in KEYS.items():
         if values.get(key) is not None and not rule.accepts(values[key]):
             text = f"RAFTSMAN[{key!r}] has an invalid value of type {type(values[key]).__name__}."
+            if rule.is_choice and isinstance(values[key], str):
+                text = f"RAFTSMAN[{key!r}] has the invalid value {values[key]!r}."
             errors.append(checks.Error(text, f"Use {rule.expected}.", id="raftsman.E002"))
     for alias in () if errors else values.get("OUTBOX_DATABASES") or ():
         if alias not in settings.DATABASES:
