@@ -72,6 +72,7 @@ async fn run_call<T: Typed>(context: &JobContext, call: &Value, value: &Value) -
             let payload = received.payload.describe();
             return Ok(format!("{}:{}", received.signal, payload.as_str().unwrap_or_default()).into());
         }
+        "cancelled" => return Ok(context.is_cancelled().to_string().into()),
         "draining" => return Ok(context.is_draining().to_string().into()),
         "cursor_loop" => cursor_loop(context, call).await?,
         "key" => return Ok(context.checkpoint_key(name).into()),

@@ -69,7 +69,7 @@ async fn follow_commands(context: &JobContext, mut lines: UnboundedReceiver<Valu
     let mut stopped = false;
     loop {
         let line = tokio::select! {
-            () = context.cancelled(), if !stopped => {
+            () = context.stopped(), if !stopped => {
                 stopped = true;
                 let reason = context.stop_cause().map(ToString::to_string);
                 emit(&json!({ "event": "asked_to_stop", "execution": context.fencing_token().to_string(), "reason": reason }));

@@ -43,8 +43,8 @@ class Script:
         if call["op"] == "receive_any":
             winner, payload = ctx.receive_any(call["signals"], typed.payload_type, timeout=call.get("timeout"), name=name)
             return f"{winner}:{typed.describe(payload)}"
-        if call["op"] == "draining":
-            return str(ctx.draining).lower()
+        if call["op"] in ("cancelled", "draining"):
+            return str(getattr(ctx, call["op"])).lower()
         operations: dict[str, Callable[[], Any]] = {
             "once": lambda: ctx.once(name, lambda: self._effect(call), typed.payload_type, cleanup=call.get("cleanup", False)),
             "save": lambda: ctx.save(name, typed.build(call.get("value"))),

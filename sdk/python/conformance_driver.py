@@ -210,7 +210,7 @@ def work(ctx: JobContext) -> bytes | None:
     ctx._is_interruptible = True
     stop_reported = False
     while True:
-        if ctx.cancelled and not stop_reported:
+        if ctx._observe_stop() and not stop_reported:  # `ctx.cancelled` would count as the job's own polling.
             stop_reported = True
             emit(event="asked_to_stop", execution=execution, reason=ctx.stop_reason)
         try:

@@ -60,6 +60,8 @@ pub(super) struct StopSignal {
     pub(super) grace: Duration,
     /// The last reported progress and total, which each checkpoint stores.
     pub(super) progress: Mutex<(u64, u64)>,
+    /// Whether the runner has asked if it should stop, whatever the answer was.
+    is_watched: AtomicBool,
 }
 
 impl StopSignal {
@@ -97,6 +99,11 @@ impl StopSignal {
     /// job and not an interruption.
     pub(super) fn is_observed(&self) -> bool {
         self.observed.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether the runner handles a stop itself, because it watches for one or has observed it.
+    pub(super) fn is_handled(&self) -> bool {
+        self.is_watched.load(Ordering::Relaxed) || self.is_observed()
     }
 
     /// Waits for the tasks registered with [`JobContext::add_cleanup_task`].
@@ -229,6 +236,13 @@ impl JobContext {
     /// Waits until the execution is asked to stop. If the runner does not return within a grace period, its
     /// future is dropped.
     pub async fn cancelled(&self) {
+        self.stop.is_watched.store(true, Ordering::Relaxed);
+        self.stopped().await;
+    }
+
+    /// Like [`JobContext::cancelled`], for the SDK and its conformance driver. It does not show that the runner handles a stop.
+    #[doc(hidden)]
+    pub async fn stopped(&self) {
         self.stop.requested().await;
         self.stop.mark_observed();
     }
@@ -240,6 +254,17 @@ impl JobContext {
 
     /// Returns why the execution was asked to stop, or `None` if it was not.
     pub fn stop_cause(&self) -> Option<&StopCause> {
+        self.stop.is_watched.store(true, Ordering::Relaxed);
+        self.observe_stop()
+    }
+
+    /// Like [`JobContext::is_cancelled`], for the SDK's own checks.
+    pub(super) fn is_stopped(&self) -> bool {
+        self.observe_stop().is_some()
+    }
+
+    /// Like [`JobContext::stop_cause`], for the SDK's own checks.
+    pub(super) fn observe_stop(&self) -> Option<&StopCause> {
         self.stop.cause.get().inspect(|_| self.stop.mark_observed())
     }
 

@@ -168,7 +168,7 @@ impl RunnerPool {
             if start_at > now {
                 tokio::select! {
                     () = tokio::time::sleep_until(begin) => {}
-                    () = context.cancelled() => return Err(JobError::Cancelled.into()),
+                    () = context.stopped() => return Err(JobError::Cancelled.into()),
                 }
             }
             let result = catch_panic(runner.run_raw(context.clone(), payload)).await;

@@ -62,7 +62,7 @@ def stop_current_job() -> None:
 
 def test_checkpoints_guide(raftsman_cluster: DevCluster) -> None:
     tracker, client = TaskTracker("checkpoints-guide"), JobClient(node_group="checkpoints-guide")
-    imports = "from dataclasses import dataclass; from raftsman.testing import run_job"
+    imports = "import asyncio; from dataclasses import dataclass; from raftsman.testing import run_job"
     services: dict[str, Any] = {"pay": lambda order_id, key: f"charge {order_id}", "ship": "{} for {}".format}
     stored, released = list[int](), list[str]()
     services.update(read_rows=lambda start, limit: range(250)[start : start + limit], store_rows=stored.extend)
@@ -70,6 +70,8 @@ def test_checkpoints_guide(raftsman_cluster: DevCluster) -> None:
     guide = execute([imports, *blocks("checkpoints.md")], tracker=tracker, client=client, **services)
     guide["test_fulfil"]()
     guide["test_import_continues_after_a_deploy"]()
+    guide["reserve"] = lambda _: guide["asyncio"].wait_for(guide["asyncio"].sleep(TIMEOUT), 0)
+    assert run_job(tracker, guide["reserve_in_time"], 7).checkpoints["reserve"].value() is False
     run_job(tracker, "video.render")
     assert (stored, released) == (list(range(250)), ["m1"])
     assert run_job(tracker, "refund.review", signals=[("rejected", "too late")]).result() == "rejected: too late"

@@ -46,7 +46,7 @@ impl Checkpoints<'_> {
         let result = call.await;
         drop(running);
         if result.is_err() {
-            if self.context.is_cancelled() {
+            if self.context.is_stopped() {
                 self.state.incomplete.lock().insert(super::ENCLOSING_ONCE.try_with(String::clone).ok());
             }
             drop(tokio::time::timeout(limit, lock.write()).await);
@@ -69,7 +69,7 @@ impl Checkpoints<'_> {
 
     /// Pauses after a stop request until no `once` runs, because an interrupted one would repeat.
     pub(crate) async fn delay_stop(self) {
-        let grace = match self.context.stop_cause() {
+        let grace = match self.context.observe_stop() {
             None | Some(StopCause::CutOff) => return,
             Some(StopCause::Draining) => self.context.stop.grace.min(Duration::from(CUT_OFF_GRACE)),
             Some(StopCause::Terminated(_) | StopCause::TimedOut) => self.context.stop.grace,
@@ -84,7 +84,7 @@ impl Checkpoints<'_> {
 
     pub(super) fn check_can_start(self) -> JobResult {
         self.check_job_has_not_failed()?;
-        if self.context.is_cancelled() {
+        if self.context.is_stopped() {
             self.state.has_skipped_work.store(true, SeqCst);
             return Err(JobError::Cancelled.into());
         }

@@ -78,14 +78,16 @@ impl JobContext {
     /// # Errors
     /// After a stop request, the cursor is stored and the error is [`JobError::Cancelled`], which ends a loop. That does not
     /// apply inside a `once`, in an at-most-once run, or if the runner has already seen the stop, so that it can clean up.
+    /// Nor does it apply once the runner has used [`JobContext::is_cancelled`], [`JobContext::stop_cause`] or
+    /// [`JobContext::cancelled`], whatever the answer was.
     /// For other errors, see [`JobContext::once`], but the name may be used repeatedly.
     pub async fn save(&self, name: &str, value: impl Serialize) -> JobResult {
         let value = self.encode_checkpoint(name, &value)?;
         self.checkpoints().save(name, value).await?;
-        let is_exempt = self.stop.is_observed()
+        let is_exempt = self.stop.is_handled()
             || self.checkpoints().is_at_most_once()
             || ENCLOSING_ONCE.try_with(|_| ()).is_ok();
-        if !is_exempt && self.is_cancelled() {
+        if !is_exempt && self.is_stopped() {
             return Err(JobError::Cancelled.into());
         }
         Ok(())

@@ -313,6 +313,9 @@ async fn invalid_list_of_signals_fails_the_run() {
 async fn save_stores_and_then_reports_a_stop_unless_the_job_must_continue() {
     async fn stopped(context: JobContext, case: Case) -> JobResult {
         let save = async {
+            if case.0 == "polled" {
+                assert!(!context.is_cancelled());
+            }
             context.stop.request_stop(StopCause::TimedOut);
             if case.0 == "seen" {
                 context.cancelled().await;
@@ -328,7 +331,8 @@ async fn save_stores_and_then_reports_a_stop_unless_the_job_must_continue() {
             _ => save.await,
         }
     }
-    for (case, error) in [("plain", "cancelled"), ("seen", ""), ("once", ""), ("marked", "")] {
+    for (case, error) in [("plain", "cancelled"), ("seen", ""), ("polled", ""), ("once", ""), ("marked", "")]
+    {
         let run = TestCheckpoints::new();
         assert_eq!(execute(stopped, case, &run).await.error, error, "{case}");
         assert_eq!(run.value("row"), Some("1".into()), "{case}");

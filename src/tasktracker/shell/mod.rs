@@ -263,7 +263,7 @@ impl ShellRunner {
                 None => "the job's supervisor process was killed, so the job's processes were stopped".into(),
             };
             let stopped = context
-                .is_cancelled()
+                .is_stopped()
                 .then(|| anyhow::Error::from(JobError::Cancelled).context(message.clone()));
             return Err(stopped.unwrap_or_else(|| anyhow::anyhow!(message)));
         };

@@ -45,7 +45,7 @@ impl CommandRun {
         let ended = async {
             tokio::select! {
                 ended = processes.wait_for_main() => ended,
-                () = self.context.cancelled() => Ok(None),
+                () = self.context.stopped() => Ok(None),
             }
         };
         let stuck = if let Some(status) = output.during(ended).await? {

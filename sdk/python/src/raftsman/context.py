@@ -85,6 +85,8 @@ class JobContext:
         self._thread = 0
         self._reason = ""
         self._stop_observed = False
+        #: Whether the job's code has asked if it should stop, whatever the answer was.
+        self._polls_for_stop = False
         self._result_bytes_max = 64 << 10
         self._channel: StepChannel | None = None
         #: The job's string parameters.
@@ -234,8 +236,9 @@ class JobContext:
     def save(self, name: str, value: Any) -> None:
         """Replaces the cursor `name`, and returns after the commit. The value is encoded like a result.
 
-        After a stop request, it stores the cursor and then raises `Stopped`. It does not raise if the job has already seen the
-        request, has `interrupt=False` or is at most once, nor inside `once` or a Django transaction.
+        After a stop request, it stores the cursor and then raises `Stopped`. It does not raise if the job has read
+        `cancelled`, has already seen the request, has `interrupt=False` or is at most once, nor inside `once` or a Django
+        transaction.
         """
         checkpoints = self._checkpoints()
         checkpoints.save(name, checkpoints.encode(name, value))
@@ -424,8 +427,13 @@ class JobContext:
         """Whether the job should stop.
 
         This becomes true after a cancellation, a termination or the run timeout, and when the TaskTracker loses contact with
-        the cluster or its drain timeout expires.
+        the cluster or its drain timeout expires. Once a job has read it, `save` leaves the stop to the job.
         """
+        self._polls_for_stop = True
+        return self._observe_stop()
+
+    def _observe_stop(self) -> bool:
+        """Like `cancelled`, for the SDK's own checks, which do not show that the job handles a stop."""
         if self._stop.is_set():
             self._stop_observed = True
         return self._stop_observed

@@ -122,7 +122,7 @@ async fn perform(caller: &mut Connection, context: &JobContext) -> JobResult<Opt
             }
         }
         Request::MayCancel { name } => {
-            (checkpoints.is_preceded(&name) && !context.is_cancelled()).then(Bytes::new)
+            (checkpoints.is_preceded(&name) && !context.is_stopped()).then(Bytes::new)
         }
         Request::Snooze { delay } => context.snooze(delay).await?,
         Request::AtMostOnce => context.at_most_once().await.map(|()| None)?,

@@ -122,7 +122,8 @@ class Checkpoints:
         self._check_transaction(name)
         self._store_cursor(name, value_fields)
         job = self._job
-        if not job._stop.is_set() or job._stop_observed or not job._is_interruptible or self.is_at_most_once:
+        handles_stop = job._polls_for_stop or job._stop_observed or not job._is_interruptible
+        if not job._stop.is_set() or handles_stop or self.is_at_most_once:
             return
         # A thread without the job's context may have been started by any `once` that is running.
         is_inside_once = _enclosing_once.get() in self.onces if current_job() else bool(self.onces)
@@ -264,7 +265,7 @@ class Checkpoints:
         self._check_is_not_stopped()
 
     def _check_is_not_stopped(self) -> None:
-        if self._job.cancelled:
+        if self._job._observe_stop():
             self.has_skipped_work = True
             raise Stopped(self._job._reason)
 
@@ -329,7 +330,7 @@ class Checkpoints:
             self._reject_wait(wait, once)
         # The winner of a race may work for any length of time.
         if wait.name not in self._order.preceded_by:
-            if not (yield from pause_while(lambda: once in self.onces and not self._job.cancelled, _ONCE_PAUSE_MAX)):
+            if not (yield from pause_while(lambda: once in self.onces and not self._job._observe_stop(), _ONCE_PAUSE_MAX)):
                 self._reject_wait(wait, once)
             self._check_can_start()
         self._order.note_activity(HEAD_START)

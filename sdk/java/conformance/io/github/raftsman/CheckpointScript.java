@@ -80,6 +80,8 @@ final class CheckpointScript {
             case "receive_any":
                 ReceivedSignal<T> first = job.receiveAny(Json.strings(call, "signals"), type, duration(call, "timeout"), name);
                 return first.signal() + ':' + kind.describe.apply(first.payload());
+            case "cancelled":
+                return String.valueOf(job.isCancelled());
             case "draining":
                 return String.valueOf(job.isDraining());
             case "cursor_loop":

@@ -216,8 +216,9 @@ final class CheckpointCalls {
     }
 
     private void throwIfStopped() {
-        String reason = job.cancelReason();
+        String reason = job.stopReason();
         if (reason != null) {
+            job.leaveStopToJob();
             skipReason = reason;
             throw new CancellationException("the execution was stopped: " + reason);
         }

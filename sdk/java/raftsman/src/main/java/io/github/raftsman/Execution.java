@@ -37,8 +37,8 @@ final class Execution implements JobContext, BizLogger {
 
     private Thread thread;
     private volatile String cancelReason;
-    /** Whether the SDK has reported the stop request to the job's code, other than by an interrupt. */
-    private volatile boolean hasSeenStop;
+    /** Whether the job's code has asked if it should stop, whatever the answer was, or a call has thrown the stop. */
+    private volatile boolean handlesStop;
     /** Whether the thread was interrupted, and no save has been exempted from reporting the stop for that yet. */
     private boolean hasRecentInterrupt;
     /** Whether the run is at most once, or may be so without an older JobTracker reporting it. */
@@ -261,11 +261,11 @@ final class Execution implements JobContext, BizLogger {
 
     /**
      * Returns whether a save has to report a stop request. An at-most-once run could not continue elsewhere, and a job
-     * that has seen the stop is already ending. A cleared interrupt exempts only one save: a handler of
+     * that handles the stop ends by itself. A cleared interrupt exempts only one save: a handler of
      * InterruptedException needs no more, and a loop that has swallowed the interrupt must still end.
      */
     synchronized boolean takeUnseenStop() {
-        if (stopReason() == null || isAtMostOnce || hasSeenStop) {
+        if (stopReason() == null || isAtMostOnce || handlesStop) {
             return false;
         }
         boolean hasCaughtInterrupt =
@@ -422,11 +422,13 @@ final class Execution implements JobContext, BizLogger {
 
     @Override
     public String cancelReason() {
-        String reason = stopReason();
-        if (reason != null) {
-            hasSeenStop = true;
-        }
-        return reason;
+        leaveStopToJob();
+        return stopReason();
+    }
+
+    /** Keeps later saves from reporting a stop request. */
+    void leaveStopToJob() {
+        handlesStop = true;
     }
 
     @Override

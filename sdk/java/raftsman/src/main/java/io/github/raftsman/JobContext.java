@@ -336,7 +336,7 @@ public interface JobContext {
     /**
      * Replaces a cursor, and returns after the commit. After a stop request, it stores the cursor and then throws. It
      * does not throw in an at-most-once run, inside {@code once} or a Spring transaction, or if the job has already seen
-     * the stop, for example in {@link #isCancelled}.
+     * the stop. Nor does it throw once the job has called {@link #isCancelled} or {@link #cancelReason}.
      *
      * @param name the checkpoint's name
      * @param value the value, which is converted like a result of its class
