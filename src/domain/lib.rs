@@ -19,17 +19,14 @@ mod job;
 mod job_patch;
 mod names;
 mod notify_policy;
-mod plain_text;
 #[doc(hidden)]
 pub mod presentation;
-mod redact;
 mod resubmission;
 mod retry;
 mod route;
 mod run_overrides;
 mod schedule;
-mod secret_mask;
-mod secret_params;
+mod secrets;
 pub mod shell_command;
 mod spelling;
 mod time;
@@ -57,16 +54,16 @@ pub use names::{
     RequestId, StepName, Tag, TaskId, TokenId,
 };
 pub use notify_policy::NotifyPolicy;
-#[doc(hidden)]
-pub use redact::redact_tokens_in_output;
-pub use redact::{id_of_token, redact_tokens};
 pub use retry::{Backoff, RetryPolicy};
 pub use route::{Labels, Route};
 pub use run_overrides::RunOverrides;
 pub use schedule::{CronSchedule, DstRule, MisfirePolicy, RepeatSchedule, Schedule};
 #[doc(hidden)]
-pub use secret_mask::SecretMask;
-pub use secret_params::SecretParams;
+pub use secrets::mask::SecretMask;
+pub use secrets::params::SecretParams;
+#[doc(hidden)]
+pub use secrets::redact::redact_tokens_in_output;
+pub use secrets::redact::{id_of_token, redact_tokens};
 pub use spelling::{edit_distance, nearest_name};
 pub use time::{Clock, Millis, SystemClock, Timestamp};
 pub use warning::{Warning, WarningCode};

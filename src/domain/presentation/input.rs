@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use super::{shortened, terminal_text};
-use crate::secret_mask::json_escape;
+use crate::secrets::mask::json_escape;
 use crate::shell_command::{EnvValue, ScriptForm, ShellCommand, recover_command};
 use crate::{JobSpec, RunOverrides, SecretMask, redact_tokens};
 

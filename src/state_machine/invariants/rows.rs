@@ -14,12 +14,11 @@ use crate::schema::alarm::AlarmRow;
 use crate::schema::calendar::CalendarRow;
 use crate::schema::finished_index;
 use crate::schema::job_set::SetMemberRow;
-use crate::schema::kept_run::KeptRow;
 use crate::schema::key::Key;
 use crate::schema::revision::RevisionRow;
 use crate::schema::row::{
-    ActiveRun, ClientRow, FeedbackGroupRow, FeedbackRow, GroupRow, HistoryRow, Hold, JobRow, LogAgeRow,
-    NodeEventRow, OldSpecRow, PeriodicRow, Row, TrackerRow,
+    ActiveRun, ClientRow, FeedbackGroupRow, FeedbackRow, GroupRow, HistoryRow, Hold, JobRow, KeptRow,
+    LogAgeRow, NodeEventRow, OldSpecRow, PeriodicRow, Row, TrackerRow,
 };
 use crate::schema::run_summary::RunSummaryRow;
 use crate::schema::token::TokenRow;

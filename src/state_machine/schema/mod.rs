@@ -16,7 +16,6 @@ mod flow_control;
 pub mod guard;
 pub mod job_alarm;
 pub mod job_set;
-pub mod kept_run;
 pub mod key;
 pub mod level;
 pub mod limits;

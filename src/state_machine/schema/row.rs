@@ -23,7 +23,6 @@ use super::extension::{
 use super::finished_index::FinishedRow;
 use super::gate::{GateKeyRow, GateRow};
 use super::job_set::{AppliedJob, SetMemberRow};
-use super::kept_run::KeptRow;
 use super::limits::{AddedLimits, Limits};
 use super::reply::{CancelReply, OperationReply, Rejection, SubmitReply, UpdateReply};
 use super::revision::RevisionRow;
@@ -575,6 +574,24 @@ pub struct LogAgeRow {
     pub at: Timestamp,
     /// The position of the last line. The position of the first line is in the key.
     pub last: Position,
+}
+
+/// What `schedule_runs_min` keeps of one run beyond the other retention limits. The row exists while either size is above 0.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct KeptRow {
+    /// The size of the run if it has left the index of finished runs, and otherwise 0.
+    pub run_bytes: u64,
+    /// The size of the log lines that have lost their retention records. It is an upper bound, because purging a run does not
+    /// update this row.
+    pub log_bytes: u64,
+    /// The position after the last of those lines.
+    pub log_end: Position,
+}
+
+impl KeptRow {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.run_bytes == 0 && self.log_bytes == 0
+    }
 }
 
 /// The counters of a node group since the cluster was created.

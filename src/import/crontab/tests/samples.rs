@@ -16,7 +16,7 @@ PATH=/usr/local/sbin:/usr/local/bin:/sbin:/bin:/usr/sbin:/usr/bin
 47 6 * * 7 root test -x /usr/sbin/anacron || { cd / && run-parts --report /etc/cron.weekly; }
 ", &["admin/run-parts 17 * * * * UTC", "admin/run-parts 47 6 * * 7 UTC"]),
     ("certbot", Table::System, r"0 */12 * * * root test -x /usr/bin/certbot -a \! -d /run/systemd/system && certbot -q renew
-", &["admin/certbot 0 */12 * * * UTC"]),
+", &["admin/certbot 0 */12 * * * UTC CRON_AS_IT_RAN"]),
     ("Laravel", USER, "* * * * * cd /srv/shop && php8.3 artisan schedule:run >> /dev/null 2>&1\n",
         &["default/artisan * * * * * UTC"]),
     ("WordPress", USER, "\

@@ -32,14 +32,13 @@ use crate::schema::effect::Effect;
 use crate::schema::extension::MetaExtension;
 use crate::schema::gate::{GateKeyRow, GateRow};
 use crate::schema::job_set::SetMemberRow;
-use crate::schema::kept_run::KeptRow;
 use crate::schema::key::Key;
 use crate::schema::limits::{JOB_LINES_MAX, Limits};
 use crate::schema::revision::RevisionRow;
 use crate::schema::row::{
     ActiveRun, ClientRow, FeedbackGroupRow, FeedbackRow, GroupRow, HistoryRow, Hold, JobLogKind, JobLogRow,
-    JobRow, LoggedOperation, MetaRow, OldSpecRow, PeriodicRow, RequestRow, Requester, Row, SessionReplyRow,
-    TrackerRow,
+    JobRow, KeptRow, LoggedOperation, MetaRow, OldSpecRow, PeriodicRow, RequestRow, Requester, Row,
+    SessionReplyRow, TrackerRow,
 };
 use crate::schema::run_summary::RunSummaryRow;
 use crate::schema::stats::GroupStats;

@@ -11,10 +11,9 @@ use raftsman_domain::{JobId, RunId};
 
 use crate::lifecycle::history_size;
 use crate::schema::effect::Effect;
-use crate::schema::kept_run::KeptRow;
 use crate::schema::key::Key;
 use crate::schema::level::Rule;
-use crate::schema::row::{PeriodicRow, Row};
+use crate::schema::row::{KeptRow, PeriodicRow, Row};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 

@@ -10,10 +10,9 @@ use super::random::Rng;
 use crate::fixture::Fixture;
 use crate::schema::codec::{decode_row, encode_row};
 use crate::schema::command::{BizLog, Dismiss, ExecutionLines, RequestKey, RunRef, SetLimits};
-use crate::schema::kept_run::KeptRow;
 use crate::schema::level::NEWEST;
 use crate::schema::limits::{KEPT_LOG_BYTES_MAX, Limits};
-use crate::schema::row::{JobLogKind, Row};
+use crate::schema::row::{JobLogKind, KeptRow, Row};
 use crate::{Command, Effect, Key, LogEntry};
 
 const DAY: u64 = 24 * 3600;

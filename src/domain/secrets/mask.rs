@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::{Bound, Range};
 
+use super::plain_text::PlainText;
 use crate::SecretParams;
-use crate::plain_text::PlainText;
 
 /// It is shorter than anything that it replaces, so masked text stays within its size limit.
 const MASK: &str = "***";

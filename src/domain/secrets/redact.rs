@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use crate::plain_text::PlainText;
+use super::plain_text::PlainText;
 
 /// How every token begins: `rft_ID_SECRET`.
 const PREFIX: &str = "rft_";

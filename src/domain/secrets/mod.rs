@@ -1,0 +1,6 @@
+//! The secret params of a job, and the removal of secrets and tokens from text that people read.
+
+pub(crate) mod mask;
+pub(crate) mod params;
+mod plain_text;
+pub(crate) mod redact;
