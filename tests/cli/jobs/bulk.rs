@@ -43,6 +43,7 @@ fn open_failures_are_dismissed_by_their_cause() {
     assert!(problems.contains("2 runs"), "{problems}");
     assert!(problems.contains("dismiss -g default "), "a scoped token must name its group: {problems}");
     let group = problems.split_whitespace().skip_while(|word| *word != "--failure-group").nth(1).unwrap();
+    let group = group.trim_end_matches('`');
     dev.ok(&format!("job bulk dismiss -g default --failure-group {group} --reason obsolete --yes"));
     assert_eq!(dev.ok("job list --open-failures -o id"), format!("{}/0", jobs[2]));
     assert!(dev.ok(&format!("job logs {}", jobs[0])).contains("obsolete"));

@@ -188,7 +188,8 @@ fn withdrawing_a_retry_that_has_begun_leaves_the_failure_open() {
 
 #[test]
 fn last_failure_of_a_schedule_can_be_dismissed_after_its_retention() {
-    let (mut harness, later) = (Harness::new(), 10 * 86_400);
+    // From level 18 on, retention keeps the latest runs of a schedule by default.
+    let (mut harness, later) = (Harness::at_level(17), 10 * 86_400);
     harness.submit(repeating("monthly", 30 * 86_400, None));
     harness.execute(0, Action::ExecuteFailed, "");
     harness.apply(later, Command::Expire);
