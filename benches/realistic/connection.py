@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import urllib.parse
 from typing import Any
 
 from python_kit import HOST
@@ -21,11 +22,17 @@ class Connection:
         self._port = port
         self._streams: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
 
+    async def get(self, path: str, **parameters: str | int) -> Json:
+        return await self._call("GET", f"{path}?{urllib.parse.urlencode(parameters)}")
+
     async def post(self, path: str, body: Json, idempotency_key: str | None = None) -> Json:
+        return await self._call("POST", path, json.dumps(body).encode(), idempotency_key)
+
+    async def _call(self, method: str, path: str, body: bytes = b"", idempotency_key: str | None = None) -> Json:
         """Retries until the request succeeds or is rejected. The workload's time limit bounds the retries."""
         while True:
             try:
-                status, data = await self.request("POST", path, json.dumps(body).encode(), idempotency_key)
+                status, data = await self.request(method, path, body, idempotency_key)
             except (OSError, asyncio.IncompleteReadError):
                 self.close()
                 status, data = 503, b""

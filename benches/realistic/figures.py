@@ -7,8 +7,9 @@ from .tasktracker import Fleet
 Figures = dict[str, float]
 
 
-def costs_per_job(fleet: Fleet, before: Usage, after: Usage) -> Figures:
-    jobs = len(fleet.succeeded)
+def costs_per_job(fleet: Fleet, before: Usage, after: Usage, runs: int | None = None) -> Figures:
+    """If jobs run repeatedly, `runs` is the number of runs between the readings."""
+    jobs = len(fleet.succeeded) if runs is None else runs
     leader_us = (after.leader_cpu_seconds - before.leader_cpu_seconds) / jobs * 1e6
     follower_us = (after.follower_cpu_seconds - before.follower_cpu_seconds) / jobs * 1e6
     return {

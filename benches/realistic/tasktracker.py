@@ -36,6 +36,8 @@ class Fleet:
         self.connected = 0
         #: Task ids, so that a job that ran twice cannot hide one that was lost.
         self.succeeded: set[str] = set()
+        #: Unlike `succeeded`, it counts every run of a cron job.
+        self.completions = 0
         self.last_start_epoch_seconds = 0.0
         self.last_completion_epoch_seconds = 0.0
         #: For each execution, the time from its due time to its arrival, and the log entry that dispatched it.
@@ -98,6 +100,7 @@ class TaskTracker:
             await connection.post("/v1/complete", {**self._session, "results": [self._result(job) for job in jobs]})
             self._running.difference_update(job["execution"] for job in jobs)
             self._fleet.succeeded.update(job["task_id"] for job in jobs)
+            self._fleet.completions += len(jobs)
             self._fleet.last_completion_epoch_seconds = time.time()
 
     def _start(self, job: Json, now: float) -> None:

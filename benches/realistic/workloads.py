@@ -5,10 +5,12 @@ from dataclasses import dataclass, replace
 from .scenarios.availability import HangingDisk, KilledLeader, StoppedMember
 from .scenarios.base import Scenario
 from .scenarios.cron_burst import CronBurst
+from .scenarios.cron_retention import CronRetention
 from .scenarios.fleet import FleetRatio
 from .scenarios.flow import Flow, SteadyRate, WriteAmplification
 from .scenarios.frozen_leader import FrozenLeader
 from .scenarios.overload import Overload
+from .scenarios.search import SearchDelay
 from .submitter import Jobs, Submitter
 from .tasktracker import Behaviour
 
@@ -64,6 +66,12 @@ MAIN = {
 
 JOB_VARIANTS = {"uuids": Workload("As batched, with UUIDs", Flow(40_000, UUIDS))}
 
+HISTORY = {
+    "cron-retention": Workload("1,000 cron runs per second, with retention of 30 runs per schedule", CronRetention(1000, 30)),
+    "cron-kept": Workload("As cron-retention, with 5 runs per schedule, so that schedule_runs_min keeps more", CronRetention(1000, 5)),
+    "search": Workload("Single jobs beside a search of 100,000 runs, against none", SearchDelay(100_000), "start_p50_ratio"),
+}
+
 NETWORKS = {
     "rtt-30": Workload("Batches, with a 30 ms round trip between nodes", Flow(20_000, round_trip_ms=30), "jobs_per_second"),
     "rtt-150-frozen": Workload("As frozen-leader, with a 150 ms round trip", FrozenLeader(round_trip_ms=150), "job_start_ms"),
@@ -82,4 +90,4 @@ FAULTS = {
 
 LONG = {"overload": Workload("Small, typical and large jobs at full load for 30 minutes", Overload(1800), "elections")}
 
-WORKLOADS = MAIN | JOB_VARIANTS | NETWORKS | FAULTS | LONG
+WORKLOADS = MAIN | JOB_VARIANTS | HISTORY | NETWORKS | FAULTS | LONG

@@ -37,8 +37,7 @@ class Scenario(ABC):
         try:
             await driver.find_leader()
             if self.limits:
-                changes = [{"name": name, "value": value} for name, value in self.limits.items()]
-                await driver.connect().post("/v1/limits", {"changes": changes})
+                await driver.set_limits(self.limits)
             return await self.run(driver)
         finally:
             await driver.close()
