@@ -47,11 +47,15 @@ main() {
     done
     if selected protocol; then start protocol; fi
     if needs_java; then start compile_java; finish compile_java; fi
-    if selected fixtures; then
-        for release in "${RELEASES[@]}"; do [[ $release == d6990772 ]] || start "fixtures_$release"; done
-    fi
     if selected java; then start sdk_java; fi
-    finish "${RELEASES[@]/#/fixtures_}" sdk_{rust,python,java,go,typescript} protocol
+    finish fixtures_d6990772 sdk_{rust,python,java,go,typescript} protocol
+
+    # Each of these runs a cluster with short timeouts, which a busy machine would leave without a leader.
+    if selected fixtures; then
+        for release in "${RELEASES[@]}"; do
+            if [[ $release != d6990772 ]]; then start "fixtures_$release"; finish "fixtures_$release"; fi
+        done
+    fi
 
     # A cluster under load shares the machine only with the builds of the released Rust SDKs, which take the longest.
     if selected rolling; then
@@ -67,17 +71,17 @@ main() {
 
 fixtures_e74a56c() {
     "$here/e74a56c/check.sh" "$raftsman"
-    "$here/e74a56c/cli-user.sh" "$raftsman"
+    if selected older; then "$here/e74a56c/cli-user.sh" "$raftsman"; fi
 }
 
 fixtures_6ee1266() {
     "$here/6ee1266/check.py" "$raftsman" --python-sdk "$root/sdk/python/src" --java-sdk "$work/java"
-    "$here/6ee1266/surface.py" "$raftsman"
+    if selected older; then "$here/6ee1266/surface.py" "$raftsman"; fi
 }
 
 fixtures_11ab109() {
     "$here/11ab109/check.py" "$raftsman"
-    "$here/11ab109/surface.py" "$raftsman"
+    if selected older; then "$here/11ab109/surface.py" "$raftsman"; fi
 }
 
 # The two parts use the same ports, so they run one after the other.
