@@ -78,7 +78,8 @@ async fn cluster_limits_replaces_only_the_named_limits() {
         cli.succeed(&format!("{command} --set finished_retention=3d"));
         results.push(limits());
     }
-    assert_eq!(changed(&before, &results[0]), names(&["finished_kept"]));
+    // Until it is set, the default of `schedule_runs_min` follows the retention limits.
+    assert_eq!(changed(&before, &results[0]), names(&["finished_kept", "schedule_runs_min"]));
     cli.fail(&format!("{command} --set reclaims_max=3 --set unknown=1"));
     assert_eq!((&results[1], &limits()), (&results[0], &results[0]));
     assert_eq!(changed(&objects, &fixture.snapshot().await), names(&[]));

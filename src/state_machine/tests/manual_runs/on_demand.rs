@@ -10,7 +10,7 @@ use raftsman_domain::{
 use super::every_minute;
 use crate::fixture::Fixture;
 use crate::restore::{MissedPolicy, Restore};
-use crate::schema::command::TriggerWith;
+use crate::schema::command::{SetLimits, TriggerWith};
 use crate::schema::reply::{OperationReply, Push, Rejection};
 use crate::schema::row::{FinalState, SkipReason};
 use crate::schema::workflow::StepChoices;
@@ -60,6 +60,9 @@ fn runs_and_retries_overlap_and_keep_their_own_params() {
 #[test]
 fn job_outlives_its_runs_until_it_is_cancelled() {
     let (mut it, job) = stored(deploy());
+    let mut limits = it.machine.tables().meta().limits;
+    limits.extension.schedule_runs_min = Some(0);
+    it.run(Command::SetLimits(SetLimits { limits, expected: None }));
     for number in 0..2 {
         let run = trigger(&mut it, job, "a");
         assert_eq!((run.number, it.finish(run).len()), (number, 1));

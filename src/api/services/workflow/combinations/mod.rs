@@ -28,7 +28,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use raftsman_state_machine::Command;
-use raftsman_state_machine::schema::command::{JobRef, RaiseLevel};
+use raftsman_state_machine::schema::command::{JobRef, RaiseLevel, SetLimits};
 use raftsman_state_machine::schema::level::{CHECKPOINTS, COMPOSITION, HEALTH, HISTORY_BYTES, NEWEST};
 
 use super::subject::Target;
@@ -188,7 +188,10 @@ fn a_job_whose_runs_were_purged_names_retention() {
     };
     let mut cluster = Cluster::new(case);
     cluster.reach_state();
-    cluster.now = cluster.now + cluster.machine.tables().meta().limits.finished_kept + cluster::HOUR;
+    let mut limits = cluster.machine.tables().meta().limits;
+    limits.extension.schedule_runs_min = Some(0);
+    cluster.apply(Command::SetLimits(SetLimits { limits, expected: None }));
+    cluster.now = cluster.now + limits.finished_kept + cluster::HOUR;
     cluster.apply(Command::Expire);
     let job = JobRef::Id(*cluster.jobs.first().unwrap());
     assert_eq!(cluster.causes_of(&Target::Newest(job)), ["runs_expired"]);
