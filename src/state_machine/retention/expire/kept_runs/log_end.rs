@@ -1,6 +1,7 @@
 //! Spares the end of a log whose lines have exceeded the limits of the job log.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::ops::Range;
 
 use raftsman_domain::{Position, RunId};
@@ -35,12 +36,15 @@ impl LogEnds {
         budget: usize,
     ) -> Result<usize, BaseError> {
         let mut read = 0;
-        if !self.0.contains_key(&run) {
-            let end = if is_kept(change, run)? { Some(read_end(change, run)?) } else { None };
-            read = end.as_ref().map_or(0, Vec::len);
-            self.0.insert(run, end);
-        }
-        let Some(end) = &self.0[&run] else {
+        let end: &Option<Lines> = match self.0.entry(run) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(unknown) => {
+                let end = if is_kept(change, run)? { Some(read_end(change, run)?) } else { None };
+                read = end.as_ref().map_or(0, Vec::len);
+                unknown.insert(end)
+            }
+        };
+        let Some(end) = end else {
             return job_log::purge(change, run, expired.start, expired.end, budget);
         };
         // Lines that were the end of the log earlier may have been displaced since.
