@@ -308,9 +308,10 @@ install_tools() {
 }
 
 # Starts a check in the background. Job control gives it a process group, so that stopping it also stops its servers.
+# It leaves its status in a file, because Bash forgets the status of a child once a later child gets the same process id.
 start() {
     set -m
-    (set +m; "$1") < /dev/null > "$work/$1.log" 2>&1 &
+    (set +em; (set -e; "$1"); echo $? > "$work/$1.status") < /dev/null > "$work/$1.log" 2>&1 &
     running[$1]=$!
     set +m
 }
@@ -321,8 +322,12 @@ finish() {
     for check in "$@"; do
         pid=${running[$check]:-}
         [[ -n $pid ]] || continue
-        while kill -0 "$pid" 2> /dev/null && ((SECONDS < deadline)); do sleep 0.2; done
-        if kill -0 "$pid" 2> /dev/null; then result="TIMED OUT"; elif wait "$pid"; then result=passed; else result=FAILED; fi
+        while [[ ! -s $work/$check.status ]] && ((SECONDS < deadline)); do sleep 0.2; done
+        case $(cat "$work/$check.status" 2> /dev/null) in
+            0) result=passed ;;
+            "") result="TIMED OUT" ;;
+            *) result=FAILED ;;
+        esac
         kill -KILL -- "-$pid" 2> /dev/null || true
         unset "running[$check]"
         [[ $result == passed ]] || failed+=("$check")
