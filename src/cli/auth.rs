@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 use raftsman_client::{ClientError, JobClient};
-use raftsman_domain::{Millis, Role, TokenId};
+use raftsman_domain::{Millis, Role, TokenId, level};
 use raftsman_jobtracker::ADMIN_TOKEN_FILE;
 use raftsman_protocol::pb::access_service_client::AccessServiceClient;
 use raftsman_protocol::{duration, pb};
@@ -115,9 +115,6 @@ enum Subcommands {
     },
 }
 
-/// The feature level of tokens with several roles.
-const SEVERAL_ROLES_LEVEL: u32 = 14;
-
 const COLUMNS: [Column; 9] = [
     column("TOKEN"),
     column("NAME"),
@@ -167,7 +164,7 @@ impl AuthCommand {
                 if let [role] = request.roles[..] {
                     (request.role, request.roles) = (role, Vec::new());
                 } else {
-                    client.require_feature_level(SEVERAL_ROLES_LEVEL, "tokens with several roles").await?;
+                    client.require_feature_level(level::TOKEN_ROLES, "tokens with several roles").await?;
                 }
                 let call = async |via, request| access_service(via).create_token(request).await;
                 print_created(global, client.call(request, call).await?)

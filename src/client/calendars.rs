@@ -2,6 +2,7 @@
 
 use pb::calendar_service_client::CalendarServiceClient;
 use raftsman_connection::MESSAGE_BYTES_MAX;
+use raftsman_domain::level;
 use raftsman_protocol::pb;
 
 use super::feature_level::GATES;
@@ -10,9 +11,6 @@ use super::{CallChannel, ClientError, JobClient};
 fn calendars(via: CallChannel) -> CalendarServiceClient<CallChannel> {
     CalendarServiceClient::new(via).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
-
-/// The feature level from which a job set can own a calendar.
-const JOB_SET_LEVEL: u32 = 13;
 
 impl JobClient {
     /// Lists the calendars, without their days.
@@ -58,7 +56,7 @@ impl JobClient {
     pub async fn set_calendar(&self, request: pb::SetCalendarRequest) -> Result<bool, ClientError> {
         self.require_feature_level(GATES, "calendars").await?;
         if !request.job_set.is_empty() {
-            self.require_feature_level(JOB_SET_LEVEL, "calendars of job sets").await?;
+            self.require_feature_level(level::COMPOSITION, "calendars of job sets").await?;
         }
         let call = |via, idempotency| {
             let request = pb::SetCalendarRequest { idempotency, ..request.clone() };

@@ -5,7 +5,6 @@
 
 mod access;
 mod action;
-mod actor;
 mod alarm;
 mod biz_log;
 mod build_commit;
@@ -17,6 +16,8 @@ mod flow_control;
 mod ids;
 mod job;
 mod job_patch;
+#[doc(hidden)]
+pub mod level;
 mod names;
 mod notify_policy;
 #[doc(hidden)]
@@ -37,8 +38,8 @@ pub use access::{Right, Role, Scope};
 pub use action::{Action, Outcome};
 // The name in earlier releases; see `compat.rs`.
 #[doc(hidden)]
-pub use actor::Principal as Who;
-pub use actor::{Actor, Principal};
+pub use access::actor::Principal as Who;
+pub use access::actor::{Actor, Principal};
 pub use alarm::{AlarmRule, AlarmSeverity};
 pub use biz_log::{BizLogLevel, BizLogLine};
 pub use build_commit::{CommitSources, build_commit};

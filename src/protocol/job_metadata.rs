@@ -7,13 +7,13 @@ use super::{Reason, RpcError, pb};
 impl pb::Job {
     /// The feature level of the fields that [`pb::Job::uses_health_fields`] looks for.
     #[doc(hidden)]
-    pub const HEALTH_LEVEL: u32 = 15;
+    pub const HEALTH_LEVEL: u32 = raftsman_domain::level::HEALTH;
     /// Names those fields in error messages.
     #[doc(hidden)]
     pub const HEALTH_FIELDS: &'static str = "notify.finish_within and steps with approvers";
     /// The feature level of the fields that [`pb::Job::uses_checkpoint_fields`] looks for.
     #[doc(hidden)]
-    pub const CHECKPOINTS_LEVEL: u32 = 16;
+    pub const CHECKPOINTS_LEVEL: u32 = raftsman_domain::level::CHECKPOINTS;
     /// Names those fields in error messages.
     #[doc(hidden)]
     pub const CHECKPOINT_FIELDS: &'static str = "at_most_once, fixed_delay and steps with a signal";

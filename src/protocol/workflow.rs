@@ -37,7 +37,7 @@ pub fn uses_workflow_fields(job: &pb::Job) -> bool {
 }
 
 /// The feature level of the fields that [`uses_step_options`] looks for.
-pub const STEP_OPTIONS_LEVEL: u32 = 13;
+pub const STEP_OPTIONS_LEVEL: u32 = raftsman_domain::level::COMPOSITION;
 /// Names the fields that [`uses_step_options`] looks for, in error messages.
 pub const STEP_OPTIONS: &str = "steps with only_if, optional or secrets";
 

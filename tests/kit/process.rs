@@ -112,12 +112,6 @@ impl Process {
         wait::until(&format!("{} to print {needle:?}", self.name), || self.poll_line(needle))
     }
 
-    /// Like [`Process::wait_for_line`], without blocking the runtime.
-    pub async fn wait_for_line_async(&mut self, needle: &str) -> String {
-        wait::until_async(&format!("{} to print {needle:?}", self.name), async || self.poll_line(needle))
-            .await
-    }
-
     /// Returns the exit status, or `None` while the process is running.
     pub fn exit_status(&mut self) -> Option<ExitStatus> {
         self.child.try_wait().expect("the status of a child process can be read")

@@ -6,6 +6,7 @@ mod weekend;
 use clap::Subcommand;
 use jiff::civil::Date;
 use raftsman_client::{CallChannel, ClientError, JobClient};
+use raftsman_domain::level;
 use raftsman_protocol::pb;
 use raftsman_protocol::pb::calendar_service_client::CalendarServiceClient;
 use serde_json::{Value, json};
@@ -16,9 +17,6 @@ use super::common::connect::new_idempotency;
 use super::common::failure::{CommandResult, Failure};
 use super::common::json;
 use super::common::output::{Column, Format, Row, Shape, column, counted, print_stderr, warn, wide};
-
-/// The feature level of calendars.
-const CALENDARS_LEVEL: u32 = 10;
 
 /// Manage calendars of holidays and working days
 #[derive(Debug, clap::Args)]
@@ -101,7 +99,7 @@ impl CalendarArgs {
 /// Connects to a cluster that supports calendars. An older JobTracker would ignore the calendar of a request.
 pub(super) async fn connect(global: &GlobalOptions) -> Result<JobClient, Failure> {
     let client = global.connect.client().await?;
-    client.require_feature_level(CALENDARS_LEVEL, "calendars").await?;
+    client.require_feature_level(level::GATES, "calendars").await?;
     Ok(client)
 }
 

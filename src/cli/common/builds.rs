@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
-use raftsman_domain::Millis;
+use raftsman_domain::{Millis, level};
 use raftsman_protocol::pb;
 
 use super::connect::ConnectOptions;
@@ -13,15 +13,13 @@ use super::connect::ConnectOptions;
 /// The timeout is short because an advertised address may be unreachable from this host, and the build is
 /// only informational.
 const MEMBER_TIMEOUT: Millis = Millis::from_secs(1);
-/// The feature level of the first release, which does not report one.
-const FIRST_FEATURE_LEVEL: u32 = 1;
 
 /// Describes each build with the names of the members that run it. Members that are down are omitted.
 pub(crate) fn describe(nodes: &[pb::ClusterNode]) -> Vec<String> {
     let mut builds: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for node in nodes.iter().filter(|node| !node.version.is_empty()) {
         let commit = if node.build_commit.is_empty() { "not reported" } else { &node.build_commit };
-        let level = node.feature_level_max.max(FIRST_FEATURE_LEVEL);
+        let level = node.feature_level_max.max(level::FIRST);
         let build = format!("{} (commit {commit}, feature level {level})", node.version);
         builds.entry(build).or_default().push(&node.name);
     }

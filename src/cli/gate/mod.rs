@@ -20,7 +20,7 @@ use super::job::NODE_GROUP_DEFAULT;
 pub(super) use set::rate;
 
 /// The feature level of gates, debounce, calendars, start times, end times and spread.
-pub(super) const GATES_LEVEL: u32 = 10;
+pub(super) const GATES_LEVEL: u32 = raftsman_domain::level::GATES;
 /// How errors name the job fields of [`GATES_LEVEL`].
 pub(super) const JOB_FIELDS: &str = "a job's gate, debounce, calendar, start time, end time and spread";
 
@@ -96,7 +96,7 @@ pub(super) async fn require_job_support(client: &JobClient, job: &pb::Job) -> Co
 }
 
 /// The feature level of on-demand jobs.
-pub(crate) const ON_DEMAND_LEVEL: u32 = 13;
+pub(crate) const ON_DEMAND_LEVEL: u32 = raftsman_domain::level::COMPOSITION;
 
 impl GateCommand {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {

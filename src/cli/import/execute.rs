@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use futures_util::StreamExt as _;
 use indicatif::{ProgressBar, ProgressStyle};
 use raftsman_client::{ClientError, JobClient, JobRef};
-use raftsman_domain::{Clock, SystemClock, Timestamp};
+use raftsman_domain::{Clock, SystemClock, Timestamp, level};
 use raftsman_import::{ImportedJob, Note, Reason};
 use raftsman_protocol::pb;
 
@@ -27,8 +27,6 @@ const IN_FLIGHT_MAX: usize = 64;
 const PLACEHOLDER_DUE_MS: u64 = 253_370_764_800_000;
 /// How many times one job can be deleted and imported again within the 24 hours for which the cluster remembers a request.
 const REIMPORTS_MAX: u32 = 100;
-/// The feature level from which jobs have a description.
-const DESCRIPTION_LEVEL: u32 = 8;
 
 // The flags that all importers share. A doc comment would replace the help of the commands.
 #[derive(Debug, clap::Args)]
@@ -154,7 +152,7 @@ async fn drop_unsupported_descriptions(
     if planned.iter().all(|(_, planned)| planned.job.description.is_empty()) {
         return Ok(());
     }
-    match client.require_feature_level(DESCRIPTION_LEVEL, "descriptions").await {
+    match client.require_feature_level(level::JOB_SETS, "descriptions").await {
         Err(error) if error.reason() == Some(raftsman_protocol::Reason::NodeBehind) => {
             warn(
                 "the cluster's feature level is too low for descriptions, so the jobs are imported without them",

@@ -1,14 +1,10 @@
 //! Adapts an import to a cluster whose feature level is too low for some of the planned jobs.
 
 use raftsman_client::{ClientError, JobClient};
+use raftsman_domain::level;
 use raftsman_protocol::{Reason, pb};
 
 use super::report::Report;
-
-/// The feature level of steps, shards, labels and sticky keys.
-const WORKFLOWS_LEVEL: u32 = 9;
-/// The feature level of start times, end times and spread.
-const TIMING_LEVEL: u32 = 10;
 
 /// Switches to a plan that the cluster can store. An older JobTracker would silently drop the newer fields, so this
 /// must succeed before anything is submitted.
@@ -16,10 +12,10 @@ pub(super) async fn fit_to_cluster(client: &JobClient, report: &mut Report) -> R
     if report.is_at_most_once() {
         client.require_feature_level(pb::Job::CHECKPOINTS_LEVEL, "--at-most-once").await?;
     }
-    if report.needs_timing() && !supports(client, TIMING_LEVEL, "start times, end times and spread").await? {
+    if report.needs_timing() && !supports(client, level::GATES, "start times, end times and spread").await? {
         report.use_untimed_jobs();
     }
-    if report.needs_workflows() && !supports(client, WORKFLOWS_LEVEL, "workflows").await? {
+    if report.needs_workflows() && !supports(client, level::WORKFLOWS, "workflows").await? {
         report.use_plain_jobs();
     }
     Ok(())

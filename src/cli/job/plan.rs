@@ -9,7 +9,7 @@ use crate::common::json::{enum_name, time, to_json};
 use crate::common::output::{Format, Row, Shape, column, counted, print_stderr, printable, warn};
 
 /// The feature level from which every JobTracker knows `dry_run`. An older one would ignore it and act.
-pub(super) const PLANS_LEVEL: u32 = 17;
+pub(super) const PLANS_LEVEL: u32 = raftsman_domain::level::PLANS;
 
 #[derive(Clone, Copy, Debug, clap::Args)]
 #[group(skip)]

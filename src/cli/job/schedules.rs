@@ -1,6 +1,7 @@
 //! `raftsman job schedules`: lists periodic jobs with their health and recent results.
 
 use clap::ValueEnum;
+use raftsman_domain::level;
 use raftsman_protocol::pb;
 
 use super::super::GlobalOptions;
@@ -15,9 +16,6 @@ use super::failure_report::error_line;
 use super::local_time::JobZone;
 use super::metadata_flags::MetadataFilter;
 use super::shortened;
-
-/// The feature level from which every JobTracker filters by health and problems, and sorts.
-const HEALTH_LEVEL: u32 = 15;
 
 /// List cron and repeat jobs with their health and recent results
 ///
@@ -131,7 +129,7 @@ impl Schedules {
         let client = global.connect.client().await?;
         if !self.health.is_empty() || self.problems || self.sort != Sort::Health {
             // An older JobTracker would ignore these fields.
-            client.require_feature_level(HEALTH_LEVEL, "--health, --problems and --sort").await?;
+            client.require_feature_level(level::HEALTH, "--health, --problems and --sort").await?;
         }
         let limit = self.limit.rows_to_request();
         let mut request = pb::ListSchedulesRequest {

@@ -21,9 +21,9 @@ use super::{
 };
 
 /// The feature level from which every JobTracker knows the filter `held`.
-const HELD_FILTER_LEVEL: u32 = 12;
+const HELD_FILTER_LEVEL: u32 = raftsman_domain::level::BACKUPS;
 /// The feature level from which every JobTracker knows the filters of open failures.
-const OPEN_FAILURES_LEVEL: u32 = 17;
+const OPEN_FAILURES_LEVEL: u32 = raftsman_domain::level::PLANS;
 
 /// Show a job with its payload, result, wait reason and problems
 ///

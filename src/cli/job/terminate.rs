@@ -1,6 +1,7 @@
 //! `raftsman job terminate`. It prints the exact outcome and maps it to an exit code.
 
 use raftsman_client::JobClient;
+use raftsman_domain::level;
 use raftsman_protocol::pb;
 
 use super::super::GlobalOptions;
@@ -10,9 +11,6 @@ use super::super::common::json::enum_name;
 use super::outcome::print;
 use super::run_choice;
 use super::target::RunTarget;
-
-/// The feature level from which JobTrackers know `--cleanup`. Older ones would ignore it.
-const CLEANUP_LEVEL: u32 = 13;
 
 /// Stop a running execution without retrying it
 ///
@@ -64,7 +62,7 @@ impl Terminate {
         let client = global.connect.client().await?;
         let run_id = run_id(&client, &self.target.id(&client).await?).await?;
         if self.cleanup {
-            client.require_feature_level(CLEANUP_LEVEL, "--cleanup").await?;
+            client.require_feature_level(level::COMPOSITION, "--cleanup").await?;
         }
         let request = pb::TerminateRequest {
             run_id: run_id.clone(),

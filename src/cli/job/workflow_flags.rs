@@ -1,6 +1,7 @@
 //! The flags that split a job into shards, route it to TaskTrackers and let it return steps.
 
 use raftsman_client::JobClient;
+use raftsman_domain::level;
 use raftsman_protocol::pb;
 use raftsman_protocol::pb::job::Sharding;
 use raftsman_protocol::workflow::uses_workflow_fields;
@@ -8,11 +9,9 @@ use raftsman_protocol::workflow::uses_workflow_fields;
 use super::super::common::failure::CommandResult;
 use super::submit::name_and_value;
 
-/// The feature level of steps, shards, labels, sticky keys and backfills.
-const WORKFLOWS_LEVEL: u32 = 9;
 /// The value of `tolerate` that accepts any number of failures.
 pub(super) const TOLERATE_ALL: i32 = -1;
-/// How errors name the job fields of [`WORKFLOWS_LEVEL`].
+/// How errors name the job fields of [`level::WORKFLOWS`].
 const JOB_FIELDS: &str = "a job's steps, shards, labels, sticky key and may_spawn";
 
 /// The flags that `job submit` and `job update` share.
@@ -73,7 +72,7 @@ impl WorkflowFlags {
 
 /// Fails unless the cluster supports `feature`. An older JobTracker would ignore the fields that it does not know.
 pub(super) async fn require_workflows(client: &JobClient, feature: &str) -> CommandResult {
-    Ok(client.require_feature_level(WORKFLOWS_LEVEL, feature).await?)
+    Ok(client.require_feature_level(level::WORKFLOWS, feature).await?)
 }
 
 /// Fails if the cluster would drop the steps, sharding, route, gate or timing of `job`.

@@ -23,11 +23,11 @@ use crate::common::pagination::page_size;
 pub(super) const BATCH_JOBS_MAX: usize = 500;
 const BATCH_BYTES_MAX: usize = 2 << 20;
 /// The feature level that introduced job sets.
-const JOB_SETS_LEVEL: u32 = 8;
+const JOB_SETS_LEVEL: u32 = raftsman_domain::level::JOB_SETS;
 /// The feature level that introduced steps, sharding and routes.
-const WORKFLOWS_LEVEL: u32 = 9;
+const WORKFLOWS_LEVEL: u32 = raftsman_domain::level::WORKFLOWS;
 /// The feature level that introduced renames, declared suspensions, and gates and calendars of job sets.
-pub(super) const COMPOSITION_LEVEL: u32 = 13;
+pub(super) const COMPOSITION_LEVEL: u32 = raftsman_domain::level::COMPOSITION;
 /// The days of assumed calendars and the fallback gates in one call. The API accepts 16,384 of each.
 const BATCH_ENTRIES_MAX: usize = 10_000;
 

@@ -1,18 +1,10 @@
 //! Validates the job fields that control when runs start: gate, debounce, calendar, start, end, spread and fixed delay.
 
 use crate::extension::Extension as _;
+use crate::level;
 use crate::limits::SPAN_MS_MAX;
 use crate::work_calendar::limits::{SHIFT_MAX, SPREAD_MS_MAX};
 use crate::{Children, FieldError, GateHold, JobGate, JobSpec, JobType, OnConflict, Step, Workflow};
-
-/// The feature level of gates, which a step needs although the field that holds it is older.
-const GATES_LEVEL: u32 = 10;
-/// The same for `only_if`, `optional` and `secrets`.
-const STEP_OPTIONS_LEVEL: u32 = 13;
-/// The same for `approvers`.
-const APPROVERS_LEVEL: u32 = 15;
-/// The same for `signal` and `at_most_once`.
-const SIGNALS_LEVEL: u32 = 16;
 
 impl JobSpec {
     /// The lowest feature level that knows all extension fields of the job and of its steps; 0 if it uses none.
@@ -128,15 +120,15 @@ impl Workflow {
     /// The feature level that the fields of the steps need; 0 if they are all as old as workflows.
     pub fn level(&self) -> u32 {
         if self.uses_signals_or_at_most_once() {
-            return SIGNALS_LEVEL;
+            return level::CHECKPOINTS;
         }
         if self.uses_approvers() {
-            return APPROVERS_LEVEL;
+            return level::HEALTH;
         }
         if self.uses_step_options() {
-            return STEP_OPTIONS_LEVEL;
+            return level::COMPOSITION;
         }
-        if self.uses_gates() { GATES_LEVEL } else { 0 }
+        if self.uses_gates() { level::GATES } else { 0 }
     }
 }
 

@@ -379,10 +379,6 @@ impl Indexes {
         self.dead_runs.ended_since(group, since)
     }
 
-    pub fn groups_with_dead_runs(&self) -> impl Iterator<Item = &NodeGroup> {
-        self.dead_runs.groups()
-    }
-
     pub(crate) fn dead_runs(&self) -> &DeadRuns {
         &self.dead_runs
     }

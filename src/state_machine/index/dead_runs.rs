@@ -24,10 +24,6 @@ impl DeadRuns {
         }
     }
 
-    pub(crate) fn groups(&self) -> impl Iterator<Item = &NodeGroup> {
-        self.0.keys()
-    }
-
     pub(crate) fn count(&self, group: &NodeGroup) -> u64 {
         self.0.get(group).map_or(0, |runs| runs.len() as u64)
     }

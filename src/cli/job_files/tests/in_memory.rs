@@ -16,7 +16,7 @@ use super::super::{ExportArgs, FileFormat};
 use crate::common::failure::Failure;
 
 /// The last released level without renames, declared suspensions and hashes of a job's work.
-pub(super) const RELEASED_LEVEL: u32 = 11;
+pub(super) const RELEASED_LEVEL: u32 = raftsman_domain::level::HISTORY_BYTES;
 pub(super) const NEWEST_LEVEL: u32 = InMemoryCluster::NEWEST_LEVEL;
 pub(super) const DAY: Millis = Millis::from_secs(86_400);
 /// Longer than retention keeps an ended job.

@@ -1,6 +1,8 @@
 //! Authorization: roles, the rights that they grant, and the scope of node groups and kinds to which a token
 //! is limited.
 
+pub(crate) mod actor;
+
 use std::fmt;
 use std::str::FromStr;
 
