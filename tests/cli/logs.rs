@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use raftsman_test_kit::wait::Wait;
-use raftsman_test_kit::{Log, Process, Signal};
+use raftsman_test_kit::{Log, Process, Signal, node};
 use serde_json::Value;
 
-use crate::support::{capture, offline, raftsman, words};
+use crate::support::{RAFTSMAN, capture, offline, raftsman, words};
 
 /// A JobTracker that logs JSON and belongs to no cluster.
 struct Node {
@@ -29,10 +29,9 @@ impl Node {
     /// Starts the process without waiting until it is ready.
     fn spawn(environment: &[(&str, &str)]) -> Node {
         let data = tempfile::tempdir().expect("a temporary directory");
-        let line = "jobtracker --node-name n1 --listen-client 127.0.0.1:0 --listen-peer 127.0.0.1:0 --log-format json";
         let stderr = Log::temporary("n1");
-        let mut command = raftsman(&words(line));
-        command.envs(environment.iter().copied()).arg("--data-dir").arg(data.path()).stderr(stderr.writer());
+        let mut command = node::Node::new("n1").command(RAFTSMAN, data.path());
+        command.args(["--log-format", "json"]).envs(environment.iter().copied()).stderr(stderr.writer());
         let process = Process::spawn_with_stdio("n1", &mut command);
         Node { process, stderr, lines_read: 0, address: String::new(), _data: data }
     }

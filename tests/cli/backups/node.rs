@@ -4,32 +4,30 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use raftsman_test_kit::{Process, wait};
+use raftsman_test_kit::{Process, node, wait};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::support::{capture, raftsman, unused_address, words};
+use crate::support::{RAFTSMAN, capture, raftsman, words};
 
 /// The addresses and the working directory of a node. Its data directory is `data`.
 pub(super) struct Node {
     pub(super) client: String,
     pub(super) peer: String,
-    /// The flags for `jobtracker` and `snapshot restore`.
+    /// The flags for `snapshot restore`.
     pub(super) flags: String,
+    launcher: node::Node,
     home: TempDir,
 }
 
 impl Node {
     pub(super) fn new(name: &str) -> Node {
         let home = tempfile::tempdir().expect("a temporary directory");
-        fs::write(home.path().join("raftsman.toml"), "limits.disk_free_min_percent = 0\n")
-            .expect("the directory is writable");
-        let (client, peer) = (unused_address(), unused_address());
-        let flags = format!(
-            "--config raftsman.toml --data-dir data --node-name {name} --listen-client {client} \
-             --listen-peer {peer} --join {peer}"
-        );
-        Node { client, peer, flags, home }
+        node::write_config(home.path());
+        let mut launcher = node::Node { data: "data".into(), ..node::Node::new(name) };
+        launcher.flags = format!("--join {}", launcher.peer);
+        let (client, peer, flags) = (launcher.client.clone(), launcher.peer.clone(), launcher.settings());
+        Node { client, peer, flags, launcher, home }
     }
 
     pub(super) fn path(&self, name: &str) -> PathBuf {
@@ -38,8 +36,14 @@ impl Node {
 
     /// Starts the JobTracker with these values of `--set`. Dropping the result kills it.
     pub(super) fn start(&self, settings: &[&str]) -> Process {
-        let mut command = self.command(&format!("jobtracker {}", self.flags));
-        Process::spawn("jobtracker", command.args(settings.iter().flat_map(|setting| ["--set", setting])))
+        Process::spawn("jobtracker", &mut self.jobtracker(settings))
+    }
+
+    /// Returns the command that [`Node::start`] runs.
+    pub(super) fn jobtracker(&self, settings: &[&str]) -> Command {
+        let mut command = self.launcher.command(RAFTSMAN, self.home.path());
+        command.args(settings.iter().flat_map(|setting| ["--set", setting]));
+        command
     }
 
     pub(super) fn start_cluster(&self, settings: &[&str]) -> Process {

@@ -82,8 +82,7 @@ fn hanging_directory_raises_an_alarm_and_delays_neither_jobs_nor_the_shutdown() 
     std::os::unix::fs::symlink(node.path("tables"), node.path("data/state")).unwrap();
     let disk = SyncDelay::new(&node.path("."), "backups").unwrap();
     disk.set(std::time::Duration::ZERO, HANGS).unwrap();
-    let settings = "--set backup.dir=state --set backup.every=1s --set alarms.evaluate_every=50ms";
-    let mut command = node.command(&format!("jobtracker {} {settings}", node.flags));
+    let mut command = node.jobtracker(&["backup.dir=state", "backup.every=1s", "alarms.evaluate_every=50ms"]);
     let mut process = Process::spawn("jobtracker", command.envs(disk.environment()));
 
     wait::until("the backup to begin", || !node.files("state").is_empty());

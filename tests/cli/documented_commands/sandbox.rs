@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use raftsman_test_kit::process::{self, isolated_command};
 use raftsman_test_kit::wait::{self, Wait};
-use raftsman_test_kit::{Process, Signal};
+use raftsman_test_kit::{Node, Process, Signal};
 use tempfile::TempDir;
 
 use super::rules;
@@ -282,12 +282,12 @@ impl Sandbox {
         if let Some((_, address)) = &self.fourth {
             return address.clone();
         }
-        let (peer, data) = (unused_address(), self.home.path().join("n4").display().to_string());
-        let line = ["jobtracker", "--node-name", "n4", "--data-dir", &data, "--listen-client", "127.0.0.1:0"];
-        let mut process = Process::spawn("n4", raftsman(&line).args(["--listen-peer", &peer]));
-        process.wait_for_line(" started ");
-        self.fourth = Some((process, peer.clone()));
-        peer
+        let node = Node::new("n4");
+        // The node has a directory of its own, because the manual's commands write a configuration file too.
+        let home = self.home.path().join("n4");
+        fs::create_dir_all(&home).expect("the directory is writable");
+        self.fourth = Some((node.start(RAFTSMAN, &home), node.peer.clone()));
+        node.peer
     }
 }
 

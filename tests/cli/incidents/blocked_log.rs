@@ -4,9 +4,9 @@ use std::io::Write as _;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 
-use raftsman_test_kit::{Process, Signal, process, wait};
+use raftsman_test_kit::{Node, Process, Signal, process, wait};
 
-use crate::support::{RAFTSMAN, capture, raftsman, unused_address, words};
+use crate::support::{RAFTSMAN, capture, raftsman, words};
 
 #[test]
 fn node_with_a_blocked_log_leads_accepts_jobs_and_stops() {
@@ -14,13 +14,11 @@ fn node_with_a_blocked_log_leads_accepts_jobs_and_stops() {
     log.set_nonblocking(true).unwrap();
     while log.write(b".").is_ok() {}
     log.set_nonblocking(false).unwrap();
-    let (directory, client, peer) = (tempfile::tempdir().unwrap(), unused_address(), unused_address());
-    let line = format!(
-        "jobtracker --data-dir data --listen-client {client} --listen-peer {peer} --set limits.disk_free_min_percent=0"
-    );
+    let (directory, launcher) = (tempfile::tempdir().unwrap(), Node::new("n0"));
+    let client = launcher.client.clone();
     let node = Process::spawn_with_stdio(
         "n0",
-        raftsman(&words(&line)).current_dir(&directory).stderr(OwnedFd::from(log.try_clone().unwrap())),
+        launcher.command(RAFTSMAN, directory.path()).stderr(OwnedFd::from(log.try_clone().unwrap())),
     );
     for line in ["cluster init", "job submit report"] {
         wait::until(line, || capture(raftsman(&["--addr", &client]).args(words(line))).0 == 0);

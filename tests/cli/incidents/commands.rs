@@ -87,7 +87,7 @@ fn without_leader(fault: Fault) -> Vec<Case> {
         ("node info n2", 0, "n2"),
         ("auth whoami", 0, "admin"),
         (
-            "debug bundle bundle.tgz --config node.toml --log node.toml --request-timeout 5s -o json",
+            "debug bundle bundle.tgz --config raftsman.toml --log raftsman.toml --request-timeout 5s -o json",
             0,
             "\"nodes/n2/metrics.txt\"",
         ),

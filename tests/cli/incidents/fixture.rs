@@ -3,15 +3,14 @@
 use std::fs;
 use std::process::Command;
 
-use raftsman_test_kit::{Process, wait};
+use raftsman_test_kit::{Process, node, wait};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::support::{capture, raftsman, unused_address, words};
+use crate::support::{RAFTSMAN, capture, raftsman, unused_address, words};
 
 /// The timers are long enough that a busy machine causes no elections.
-const CONFIG: &str = "raft.election_timeout_min = '1500ms'\nraft.election_timeout_max = '2s'\n\
-                      limits.disk_free_min_percent = 0\n";
+const TIMERS: &str = "raft.election_timeout_min = '1500ms'\nraft.election_timeout_max = '2s'\n";
 
 pub(super) struct Cluster {
     pub(super) nodes: Vec<Node>,
@@ -30,7 +29,7 @@ impl Cluster {
     pub(super) fn of(voters: usize) -> Cluster {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let mut cluster = Cluster { nodes: Vec::new(), directory };
-        cluster.write("node.toml", CONFIG);
+        cluster.write(node::CONFIG_FILE, &format!("{TIMERS}{}", node::CONFIG));
         for number in 0..voters {
             cluster.start_new(&format!("n{number}"));
         }
@@ -57,14 +56,10 @@ impl Cluster {
 
     pub(super) fn start(&mut self, number: usize) {
         let Node { name, client, peer, .. } = &self.nodes[number];
-        let line = format!(
-            "jobtracker --config node.toml --node-name {name} --data-dir data-{number} --listen-client {client} \
-             --listen-peer {peer} --join {}",
-            self.peers()
-        );
-        let mut process = Process::spawn(name, raftsman(&words(&line)).current_dir(&self.directory));
-        process.wait_for_line(" started ");
-        self.nodes[number].process = Some(process);
+        let (data, flags) = (format!("data-{number}"), format!("--join {}", self.peers()));
+        let launcher =
+            node::Node { name: name.clone(), data, client: client.clone(), peer: peer.clone(), flags };
+        self.nodes[number].process = Some(launcher.start(RAFTSMAN, self.directory.path()));
     }
 
     pub(super) fn kill(&mut self, number: usize) {

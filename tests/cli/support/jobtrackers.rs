@@ -3,16 +3,15 @@
 //! A failed test prints the last failed command and the end of every process's log.
 
 use std::cell::RefCell;
-use std::fs;
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 
-use raftsman_test_kit::{Process, Signal, ports, wait};
+use raftsman_test_kit::{Process, Signal, node, wait};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{capture, http, raftsman};
+use super::{RAFTSMAN, capture, http, raftsman};
 
 const COUNT: usize = 3;
 
@@ -39,19 +38,13 @@ impl JobTrackers {
     /// Like [`JobTrackers::start`], but first passes each node's number and command to `prepare`.
     pub(crate) fn start_with(settings: &[&str], prepare: impl Fn(usize, &mut Command)) -> JobTrackers {
         let directory = tempfile::tempdir().expect("a temporary directory");
-        let reserve = || [(); COUNT].map(|()| ports::reserve("127.0.0.1").to_string());
-        let (clients, peers) = (reserve(), reserve());
-        // An explicit file keeps the nodes from reading this host's configuration.
-        let config = directory.path().join("raftsman.toml");
-        fs::write(&config, "limits.disk_free_min_percent = 0\n").expect("the directory is writable");
-        let (addresses, last_failure) = (clients.join(","), RefCell::default());
+        let members: [_; COUNT] = std::array::from_fn(|number| node::Node::new(&format!("n{number}")));
+        let (addresses, last_failure) = (node::addresses(&members), RefCell::default());
         let mut cluster = JobTrackers { nodes: Vec::new(), addresses, last_failure, directory };
-        for (number, (client, peer)) in clients.iter().zip(&peers).enumerate() {
-            let name = format!("n{number}");
-            let mut command = cluster.with_tmpdir(raftsman(&[]));
-            command.args(["jobtracker", "--node-name", &name, "--join", &peers.join(",")]);
-            command.args(["--listen-client", client, "--listen-peer", peer]);
-            command.arg("--config").arg(&config).arg("--data-dir").arg(cluster.directory().join(&name));
+        for (number, member) in members.iter().enumerate() {
+            let name = member.name.clone();
+            let mut command = cluster.with_tmpdir(member.command(RAFTSMAN, cluster.directory()));
+            command.args(["--join", &node::peers(&members)]);
             command.args(settings.iter().flat_map(|setting| ["--set", setting]));
             prepare(number, &mut command);
             let process = Process::spawn(&name, &mut command);

@@ -9,7 +9,7 @@ use raftsman::client::JobClient;
 use raftsman::net::tls::Mode;
 use raftsman::tasktracker::TaskTracker;
 use raftsman::{Access, JobContext, JobResult};
-use raftsman_test_kit::{Log, Process, Signal, ports, process, wait};
+use raftsman_test_kit::{Log, Node, Process, Signal, node, process, wait};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{AlertDescription, ClientConfig, RootCertStore};
@@ -28,25 +28,23 @@ use crate::support::sdk::Double;
 /// Three JobTracker processes, each with a certificate for its own address.
 struct TlsCluster {
     home: TempDir,
-    /// The client port and the peer port of each node.
-    ports: [[u16; 2]; 3],
+    nodes: [Node; 3],
     processes: [Option<Process>; 3],
 }
 
 impl TlsCluster {
     fn new() -> TlsCluster {
         let home = tempfile::tempdir().expect("a temporary directory");
-        let port = || ports::reserve("127.0.0.1").port();
-        let ports = [(); 3].map(|()| [port(), port()]);
+        let nodes = ["n1", "n2", "n3"].map(Node::new);
         for arguments in [vec!["ca", "create"], vec!["cert", "create", "n1.example", "127.0.0.1"]] {
             let created = process::output(raftsman().arg("tls").args(arguments).current_dir(home.path()));
             assert!(created.status.success(), "{}", String::from_utf8_lossy(&created.stderr));
         }
-        TlsCluster { home, ports, processes: [None, None, None] }
+        TlsCluster { home, nodes, processes: [None, None, None] }
     }
 
-    fn addresses(&self, port: usize) -> String {
-        self.ports.map(|ports| format!("127.0.0.1:{}", ports[port])).join(",")
+    fn addresses(&self) -> String {
+        node::addresses(&self.nodes)
     }
 
     /// Starts a node with these TLS and authentication modes. A running node first gets SIGTERM, as in a
@@ -56,12 +54,8 @@ impl TlsCluster {
             old.signal(Signal::TERM);
             assert!(old.wait().success());
         }
-        let [client, peer] = self.ports[n].map(|port| format!("127.0.0.1:{port}"));
-        let mut command = raftsman();
-        command.args(["jobtracker", "--node-name", &format!("n{}", n + 1)]);
-        command.args(["--data-dir", &format!("n{}", n + 1), "--join", &self.addresses(1)]);
-        command.args(["--listen-client", &client, "--listen-peer", &peer]);
-        command.args(["--set", "limits.disk_free_min_percent=0"]);
+        let mut command = self.nodes[n].command(env!("CARGO_BIN_EXE_raftsman"), self.home.path());
+        command.args(["--join", &node::peers(&self.nodes)]);
         for (key, value) in [
             ("client_mode", mode),
             ("peer_mode", mode),
@@ -72,7 +66,7 @@ impl TlsCluster {
             command.args(["--set", &format!("tls.{key}={value}")]);
         }
         command.args(["--set", &format!("auth.mode={auth}")]);
-        let process = Process::try_spawn(Log::at(self.log(n)), command.current_dir(self.home.path()));
+        let process = Process::try_spawn(Log::at(self.log(n)), &mut command);
         self.processes[n] = Some(process.expect("the binary is built"));
     }
 
@@ -83,7 +77,7 @@ impl TlsCluster {
     /// Runs a command against the cluster, and returns whether it succeeded and its output.
     fn run_cli(&self, arguments: &str) -> (bool, String) {
         let mut command = raftsman();
-        command.args(arguments.split(' ')).args(["--addr", &self.addresses(0)]);
+        command.args(arguments.split(' ')).args(["--addr", &self.addresses()]);
         if !arguments.contains("--request-timeout") {
             command.args(["--request-timeout", "60s"]);
         }
@@ -139,13 +133,13 @@ async fn tls_and_tokens_are_turned_on_by_rolling_restarts_and_no_job_fails() {
     }
     let stop = CancellationToken::new();
     let tracker = TaskTracker::builder("trade")
-        .addresses(nodes.addresses(0))
+        .addresses(nodes.addresses())
         .access(prefer(nodes.home.path()).token_file(nodes.home.path().join("tracker")))
         .register(double)
         .run_until(stop.clone().cancelled_owned());
     let tracker = tokio::spawn(tracker);
     let client = JobClient::builder()
-        .addresses(nodes.addresses(0))
+        .addresses(nodes.addresses())
         .access(prefer(nodes.home.path()).token_file(nodes.home.path().join("client")));
     let client = client.node_group("trade").connect().await.expect("the client connects");
     let (is_stopping, (done, mut seen)) = (Arc::new(AtomicBool::new(false)), watch::channel(0));
@@ -193,7 +187,7 @@ async fn tls_and_tokens_are_turned_on_by_rolling_restarts_and_no_job_fails() {
     let (_, output) = nodes.run_cli("cluster status --request-timeout 5s");
     assert!(output.contains("TLS"), "{output}");
     let plain = crate::support::http_client::http()
-        .get(format!("http://127.0.0.1:{}/livez", nodes.ports[0][0]))
+        .get(format!("http://{}/livez", nodes.nodes[0].client))
         .send()
         .await
         .expect("the node responds");
@@ -204,9 +198,9 @@ async fn tls_and_tokens_are_turned_on_by_rolling_restarts_and_no_job_fails() {
 }
 
 /// Sends bytes without TLS and waits until the node closes the connection.
-async fn plain(port: u16, bytes: &[u8]) {
+async fn plain(address: &str, bytes: &[u8]) {
     let exchange = async {
-        let mut socket = TcpStream::connect(("127.0.0.1", port)).await.expect("the node accepts connections");
+        let mut socket = TcpStream::connect(address).await.expect("the node accepts connections");
         // The node may close the connection before it has read everything.
         let _ = socket.write_all(bytes).await;
         let _ = socket.read_to_end(&mut Vec::new()).await;
@@ -238,7 +232,7 @@ async fn peer_port_alert(nodes: &TlsCluster, identity: Option<&TlsCluster>) -> A
         }
     };
     let exchange = async {
-        let socket = TcpStream::connect(("127.0.0.1", nodes.ports[0][1])).await?;
+        let socket = TcpStream::connect(&nodes.nodes[0].peer).await?;
         let name = ServerName::try_from("127.0.0.1").expect("the address is valid");
         let mut stream = TlsConnector::from(Arc::new(config)).connect(name, socket).await?;
         stream.read_u8().await
@@ -257,8 +251,7 @@ async fn rejected_requests_change_nothing_and_do_not_flood_the_log() {
     let mut nodes = TlsCluster::new();
     nodes.restart(0, "require", "token");
     let tls = "-o json --tls require --ca-file ca.pem";
-    let (created, output) =
-        nodes.run_cli(&format!("cluster init --join 127.0.0.1:{} {tls}", nodes.ports[0][1]));
+    let (created, output) = nodes.run_cli(&format!("cluster init --join {} {tls}", nodes.nodes[0].peer));
     assert!(created, "{output}\n{}", nodes.logs());
     // Human-readable notes follow the JSON.
     let created = serde_json::Deserializer::from_str(&output).into_iter::<Value>().next();
@@ -270,7 +263,7 @@ async fn rejected_requests_change_nothing_and_do_not_flood_the_log() {
     let client = http_builder().tls_certs_only([ca]).build().expect("the client settings are valid");
     // These certificates have the same names but another CA.
     let other_ca = TlsCluster::new();
-    let url = format!("https://127.0.0.1:{}", nodes.ports[0][0]);
+    let url = format!("https://{}", nodes.nodes[0].client);
     let send = async |token: &str, path: &str, body: String| {
         let request = client.post(format!("{url}{path}")).header("content-type", "application/json");
         let request = if token.is_empty() { request } else { request.bearer_auth(token) };
@@ -320,8 +313,8 @@ async fn rejected_requests_change_nothing_and_do_not_flood_the_log() {
             let (actual, output) = send(token, "/v1/jobs", body).await;
             assert_eq!(actual, status, "{output}");
         }
-        plain(nodes.ports[0][0], b"POST /v1/jobs HTTP/1.1\r\nhost: x\r\n\r\n").await;
-        plain(nodes.ports[0][1], b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await;
+        plain(&nodes.nodes[0].client, b"POST /v1/jobs HTTP/1.1\r\nhost: x\r\n\r\n").await;
+        plain(&nodes.nodes[0].peer, b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await;
         // Next come a client that does not trust the CA, and a client without a certificate on the peer port.
         let without_ca = http_builder().tls_certs_only([]).build().expect("the client settings are valid");
         let untrusted = without_ca.get(&url).send().await.expect_err("the client trusts no CA");

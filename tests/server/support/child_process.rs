@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 use std::process::{Command, Output, Stdio};
 
-use raftsman_test_kit::{Process, Signal, process, wait};
+use raftsman_test_kit::{Node, Process, Signal, process, wait};
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -36,13 +36,10 @@ impl Server {
     /// Starts a JobTracker that waits for `cluster init`.
     pub(crate) fn without_cluster(environment: &[(&str, &str)]) -> Server {
         let data = tempfile::tempdir().expect("a temporary directory");
-        let mut command = raftsman();
-        command.args(["jobtracker", "--listen-client", "127.0.0.1:0", "--listen-peer", "127.0.0.1:0"]);
-        command.args(["--set", "limits.disk_free_min_percent=0", "--data-dir"]).arg(data.path());
-        let mut process = Process::spawn("the JobTracker", command.envs(environment.iter().copied()));
-        let started = process.wait_for_line(" started ");
-        let address = started.split(' ').find_map(|word| word.strip_prefix("client=")?.parse().ok());
-        let address = address.unwrap_or_else(|| panic!("no address in {started}"));
+        let node = Node::new("n1");
+        let mut command = node.command(env!("CARGO_BIN_EXE_raftsman"), data.path());
+        let process = node.start_command(command.envs(environment.iter().copied()));
+        let address = node.client.parse().expect("the address is valid");
         Server { process, address, token: String::new(), _data: data }
     }
 

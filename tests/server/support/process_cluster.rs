@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 
-use raftsman_test_kit::{Process, ports, process, wait};
+pub(crate) use raftsman_test_kit::Node;
+use raftsman_test_kit::{Process, node, process, wait};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -14,31 +15,11 @@ pub(crate) struct Processes {
     running: BTreeMap<String, Process>,
 }
 
-/// A JobTracker's name, addresses and additional flags.
-#[derive(Clone)]
-pub(crate) struct Node {
-    pub(crate) name: String,
-    pub(crate) client: String,
-    pub(crate) peer: String,
-    pub(crate) flags: String,
-}
-
-impl Node {
-    /// Reserves a node's ports on a loopback address.
-    pub(crate) fn on(name: &str, ip: &str) -> Node {
-        let [client, peer] = [(); 2].map(|()| ports::reserve(ip).to_string());
-        Node { name: name.into(), client, peer, flags: String::new() }
-    }
-
-    pub(crate) fn settings(&self) -> String {
-        let Node { name, client, peer, flags } = self;
-        format!("--node-name {name} --data-dir {name} --listen-client {client} --listen-peer {peer} {flags}")
-    }
-}
-
 impl Processes {
     pub(crate) fn new() -> Processes {
-        Processes { home: tempfile::tempdir().expect("a temporary directory"), running: BTreeMap::new() }
+        let home = tempfile::tempdir().expect("a temporary directory");
+        node::write_config(home.path());
+        Processes { home, running: BTreeMap::new() }
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
@@ -46,7 +27,7 @@ impl Processes {
     }
 
     pub(crate) async fn start(&mut self, node: &Node) {
-        let mut command = self.command(&format!("jobtracker {}", node.settings()));
+        let mut command = node.command(env!("CARGO_BIN_EXE_raftsman"), self.home.path());
         self.running.insert(node.name.clone(), Process::spawn(&node.name, &mut command));
         wait::until_async("the node to start or exit", async || {
             self.log(node).contains(" started ") || self.has_exited(node)
