@@ -13,6 +13,7 @@ mod error_origin;
 pub mod extension;
 mod field_error;
 mod flow_control;
+pub mod http_request;
 mod ids;
 mod job;
 mod job_patch;
