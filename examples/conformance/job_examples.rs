@@ -66,7 +66,7 @@ pub(crate) fn all(client: &JobClient, node_group: &str) -> Vec<Submit> {
         job().auto_shards(),
         job().broadcast(),
         job().on_demand(),
-        job().repeat(HOUR, None).fixed_delay().at_most_once(),
+        job().repeat(HOUR, None).fixed_delay().count_runs().at_most_once(),
         job().task_id("debounced").debounce(HOUR).debounce_at_most(2 * HOUR),
         job().gate("a").gate_key("acme").gate_limits(limits.total_rate("50/s").total_burst(7).hold_per_run()),
         job().gate("b").gate_limits(GateLimits::new().ordered().halt_on_failure()),

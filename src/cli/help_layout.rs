@@ -28,8 +28,8 @@ const JOB_OPTIONS: &Sections = &[
     ("Input", "payload* payload-file content-type param* clear-params secret-param clear-secret-params"),
     (
         "Schedule",
-        "cron* every* in* at on-demand tz* dst count first fixed-delay calendar shift start end spread allow-overlap \
-         misfire misfire-after no-fixed-delay no-calendar no-start no-end no-spread",
+        "cron* every* in* at on-demand tz* dst count count-runs first fixed-delay calendar shift start end spread allow-overlap \
+         misfire misfire-after no-count-runs no-fixed-delay no-calendar no-start no-end no-spread",
     ),
     (
         "Retries and time limits",

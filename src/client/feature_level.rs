@@ -38,6 +38,9 @@ pub(super) struct KnownLevel {
 
 /// Returns the level that the job needs, if it is [`WORKFLOWS`] or a later one. A client session reports those levels.
 pub(super) fn level_of_job(job: &pb::Job) -> Option<u32> {
+    if job.uses_level_18_fields() {
+        return Some(pb::Job::LEVEL_18);
+    }
     if job.uses_checkpoint_fields() {
         return Some(CHECKPOINTS);
     }
@@ -58,6 +61,7 @@ pub(super) fn level_of_jobs(jobs: &[pb::Job]) -> Option<u32> {
 /// Returns the error for a request that needs a level that [`level_of_job`] returned.
 pub(super) fn unsupported(needed: u32) -> RpcError {
     match needed {
+        pb::Job::LEVEL_18.. => level_too_low(pb::Job::LEVEL_18_FIELDS),
         CHECKPOINTS.. => level_too_low(pb::Job::CHECKPOINT_FIELDS),
         pb::Job::HEALTH_LEVEL => level_too_low(pb::Job::HEALTH_FIELDS),
         COMPOSITION.. => level_too_low(&format!("on-demand jobs and {STEP_OPTIONS}")),
@@ -96,6 +100,9 @@ impl JobClient {
     /// An older JobTracker rejects the paths that it does not know, but it would drop a calendar under the path `cron`
     /// and a gate or a condition under the path `steps`.
     pub(super) async fn require_update_support(&self, values: &pb::Job) -> Result<(), ClientError> {
+        if values.uses_level_18_fields() {
+            return self.require_feature_level(pb::Job::LEVEL_18, pb::Job::LEVEL_18_FIELDS).await;
+        }
         if values.uses_checkpoint_fields() {
             return self.require_feature_level(CHECKPOINTS, pb::Job::CHECKPOINT_FIELDS).await;
         }

@@ -198,15 +198,13 @@ impl Submit {
     }
 
     /// With [`Submit::repeat`], counts each interval from the end of the previous run. It requires feature level 16.
-    pub fn fixed_delay(mut self) -> Submit {
-        let unfinished = || pb::job::Schedule::Repeat(pb::RepeatSchedule::default());
-        if let pb::job::Schedule::Repeat(repeat) = self.job.schedule.get_or_insert_with(unfinished) {
-            repeat.fixed_delay = Some(true);
-        } else {
-            let problem = "applies only to repeat jobs; remove it from this job";
-            self.invalid = Some(FieldError::new("repeat.fixed_delay", problem));
-        }
-        self
+    pub fn fixed_delay(self) -> Submit {
+        self.with_repeat("repeat.fixed_delay", |repeat| repeat.fixed_delay = Some(true))
+    }
+
+    /// With [`Submit::repeat`], does not let skipped occurrences use up the count. It requires feature level 18.
+    pub fn count_runs(self) -> Submit {
+        self.with_repeat("repeat.count_runs", |repeat| repeat.count_runs = Some(true))
     }
 
     /// Sets the schedule, replacing any earlier one. Default: the job runs once, immediately.
@@ -447,9 +445,23 @@ impl Submit {
         match self.job.schedule.replace(schedule) {
             Some(pb::job::Schedule::Cron(old)) if !old.calendar.is_empty() || old.shift.is_some() => self
                 .with_cron("cron.calendar", |cron| (cron.calendar, cron.shift) = (old.calendar, old.shift)),
-            Some(pb::job::Schedule::Repeat(old)) if old.fixed_delay() => self.fixed_delay(),
+            Some(pb::job::Schedule::Repeat(old)) => {
+                let submit = if old.fixed_delay() { self.fixed_delay() } else { self };
+                if old.count_runs() { submit.count_runs() } else { submit }
+            }
             Some(_) | None => self,
         }
+    }
+
+    fn with_repeat(mut self, field: &'static str, change: impl FnOnce(&mut pb::RepeatSchedule)) -> Submit {
+        let unfinished = || pb::job::Schedule::Repeat(pb::RepeatSchedule::default());
+        if let pb::job::Schedule::Repeat(repeat) = self.job.schedule.get_or_insert_with(unfinished) {
+            change(repeat);
+        } else {
+            let problem = "applies only to repeat jobs; remove it from this job";
+            self.invalid = Some(FieldError::new(field, problem));
+        }
+        self
     }
 
     fn with_cron(mut self, field: &'static str, change: impl FnOnce(&mut pb::CronSchedule)) -> Submit {

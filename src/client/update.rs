@@ -181,6 +181,12 @@ impl JobUpdate {
         self.repeat_field("repeat.fixed_delay", |repeat| repeat.fixed_delay = Some(enabled))
     }
 
+    /// Sets whether the count of a repeat job leaves out skipped occurrences.
+    #[must_use]
+    pub fn count_runs(self, enabled: bool) -> JobUpdate {
+        self.repeat_field("repeat.count_runs", |repeat| repeat.count_runs = Some(enabled))
+    }
+
     /// Sets whether each run gets at most one execution.
     #[must_use]
     pub fn at_most_once(self, enabled: bool) -> JobUpdate {

@@ -58,6 +58,7 @@ pub fn executions_of(
             reclaims: live.reclaims,
             has_checkpoints: live.extension.has_checkpoints,
             checkpoint_scope: live.checkpoint_scope(run),
+            repeated_count: live.extension.repeated_count,
         };
         found.push((push, live.stop.is_some() || live.extension.wait.is_some() || is_at_most_once));
     }

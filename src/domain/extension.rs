@@ -467,4 +467,8 @@ job_fields! {
     /// Whether the interval of a repeat job counts from the end of the previous run. The API shows it in the schedule.
     [tag 33, level 16, patch 18, inherit None, metadata false]
     fixed_delay: bool = false,
+
+    /// Whether the count of a repeat job leaves out skipped occurrences. The API shows it in the schedule.
+    [tag 100, level 18, patch 100, inherit None, metadata false]
+    count_runs: bool = false,
 }

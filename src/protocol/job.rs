@@ -41,6 +41,7 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
     }
     let has_level_8_fields = uses_level_8_fields(&job);
     let has_fixed_delay = job.has_fixed_delay();
+    let counts_runs = job.counts_runs();
     let pb::Job {
         task_id,
         node_group,
@@ -148,6 +149,9 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
     }
     if has_fixed_delay {
         spec.extension.fixed_delay = true;
+    }
+    if counts_runs {
+        spec.extension.count_runs = true;
     }
     violations.0.extend(spec.check().err().unwrap_or_default().into_iter().map(with_protocol_path));
     if violations.0.is_empty() { Ok(spec) } else { Err(violations.0) }
@@ -357,6 +361,7 @@ impl From<JobSpec> for pb::Job {
             on_demand,
             at_most_once,
             fixed_delay,
+            count_runs,
             // `extension_to_pb` and `gate::write_fields` convert these fields.
             workflow: _,
             sharding: _,
@@ -405,6 +410,7 @@ impl From<JobSpec> for pb::Job {
         };
         if let Some(pb::job::Schedule::Repeat(repeat)) = &mut job.schedule {
             repeat.fixed_delay = fixed_delay.then_some(true);
+            repeat.count_runs = count_runs.then_some(true);
         }
         if let Some(extension) = spec.extension.allocated() {
             gate::write_fields(extension, &mut job);
@@ -452,6 +458,7 @@ impl From<Schedule> for pb::job::Schedule {
                 count: repeat.count.map(|count| i64::try_from(count).unwrap_or(i64::MAX)),
                 first_time: repeat.first.map(timestamp),
                 fixed_delay: None,
+                count_runs: None,
             }),
         }
     }

@@ -17,6 +17,24 @@ impl pb::Job {
     /// Names those fields in error messages.
     #[doc(hidden)]
     pub const CHECKPOINT_FIELDS: &'static str = "at_most_once, fixed_delay and steps with a signal";
+    /// Names the fields that [`pb::Job::uses_level_18_fields`] looks for in error messages.
+    #[doc(hidden)]
+    pub const LEVEL_18_FIELDS: &'static str = "repeat.count_runs";
+    /// The feature level of those fields.
+    #[doc(hidden)]
+    pub const LEVEL_18: u32 = raftsman_domain::level::URL_JOBS;
+
+    /// Returns whether the job sets a field that needs feature level 18.
+    #[doc(hidden)]
+    pub fn uses_level_18_fields(&self) -> bool {
+        self.counts_runs()
+    }
+
+    /// Returns whether the job repeats with a count that leaves out skipped occurrences.
+    #[doc(hidden)]
+    pub fn counts_runs(&self) -> bool {
+        matches!(&self.schedule, Some(pb::job::Schedule::Repeat(repeat)) if repeat.count_runs())
+    }
 
     /// Returns whether the job or a step sets `at_most_once`, `fixed_delay` or `signal`.
     #[doc(hidden)]

@@ -121,7 +121,7 @@ fn repeat(rng: &mut Rng, task_id: String) -> pb::Job {
     let interval = Some(duration_ms(rng.u64(250..2_000)));
     let first_time = rng.bool().then(|| in_ms(rng.u64(200..2_000)));
     one.schedule =
-        Some(Schedule::Repeat(pb::RepeatSchedule { interval, count, first_time, fixed_delay: None }));
+        Some(Schedule::Repeat(pb::RepeatSchedule { interval, count, first_time, ..Default::default() }));
     recurring(rng, one)
 }
 

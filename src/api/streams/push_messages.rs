@@ -56,6 +56,7 @@ fn job_push(push: Push, term: u64) -> pb::JobPush {
         parent: spec.extension.parent.as_deref().map(pb::Parent::from),
         has_checkpoints: push.has_checkpoints.then_some(true),
         checkpoint_scope: push.checkpoint_scope,
+        repeated_count: push.repeated_count,
         at_most_once: Some(spec.extension.at_most_once),
     }
 }
@@ -86,6 +87,7 @@ mod tests {
             reclaims: 0,
             has_checkpoints: false,
             checkpoint_scope: None,
+            repeated_count: None,
         }
     }
 

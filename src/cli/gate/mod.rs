@@ -77,6 +77,9 @@ struct GateRef {
 
 /// Fails if the cluster would drop a field of `job` that needs [`GATES_LEVEL`] or a later one.
 pub(super) async fn require_job_support(client: &JobClient, job: &pb::Job) -> CommandResult {
+    if job.uses_level_18_fields() {
+        client.require_feature_level(pb::Job::LEVEL_18, pb::Job::LEVEL_18_FIELDS).await?;
+    }
     if job.uses_checkpoint_fields() {
         client.require_feature_level(pb::Job::CHECKPOINTS_LEVEL, pb::Job::CHECKPOINT_FIELDS).await?;
     }

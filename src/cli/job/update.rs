@@ -116,6 +116,12 @@ pub(super) struct Update {
     /// Repeat jobs: the total number of runs, or -1 for unlimited
     #[arg(long, value_name = "COUNT", allow_negative_numbers = true, conflicts_with_all = ["at", "delay"])]
     count: Option<i64>,
+    /// Repeat jobs: do not let skipped occurrences use up the count
+    #[arg(long, conflicts_with_all = NOT_REPEAT)]
+    count_runs: bool,
+    /// Repeat jobs: let skipped occurrences use up the count again
+    #[arg(long, conflicts_with = "count_runs", conflicts_with_all = NOT_REPEAT)]
+    no_count_runs: bool,
     /// Repeat jobs: the time of the next run
     #[arg(long, value_name = "TIME", conflicts_with_all = ["at", "delay"])]
     first: Option<TypedTime>,
@@ -322,7 +328,9 @@ impl Update {
             ));
         }
         let fixed_delay = (self.fixed_delay || self.no_fixed_delay).then_some(self.fixed_delay);
-        if cron_zone.is_some() && (self.every.is_some() || self.count.is_some() || fixed_delay.is_some()) {
+        let count_runs = (self.count_runs || self.no_count_runs).then_some(self.count_runs);
+        let has_repeat_flag = fixed_delay.or(count_runs).is_some();
+        if cron_zone.is_some() && (self.every.is_some() || self.count.is_some() || has_repeat_flag) {
             return Err(Failure::usage("--tz", "needs --first on a repeat job: an interval has no zone"));
         }
         let mut changes = Changes {
@@ -378,6 +386,7 @@ impl Update {
         changes.repeat("repeat.count", self.count, |it, count| it.count = Some(count));
         changes.repeat("repeat.first_time", first, |it, at| it.first_time = Some(timestamp(at)));
         changes.repeat("repeat.fixed_delay", fixed_delay, |it, is_set| it.fixed_delay = Some(is_set));
+        changes.repeat("repeat.count_runs", count_runs, |it, is_set| it.count_runs = Some(is_set));
         changes.set("trigger_time", at, |job, at| {
             job.schedule = Some(pb::job::Schedule::TriggerTime(timestamp(at)));
         });

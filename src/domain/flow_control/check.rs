@@ -22,6 +22,10 @@ impl JobSpec {
         errors.extend(self.debounce_error());
         errors.extend(self.calendar_error());
         errors.extend(self.fixed_delay_error());
+        if self.extension.count_runs && (self.job_type() != JobType::Repeat || self.is_on_demand()) {
+            let problem = "applies only to repeat jobs; remove it from this job";
+            errors.push(FieldError::new("repeat.count_runs", problem));
+        }
         let periodic_fields = [
             ("start_time", fields.start.is_some()),
             ("end_time", fields.end.is_some()),

@@ -650,6 +650,10 @@ pub struct RepeatSchedule {
     /// If true, each further occurrence is due `interval` after the end of the previous run. Requires feature level 16.
     #[prost(bool, optional, tag = "4")]
     pub fixed_delay: ::core::option::Option<bool>,
+    /// If true, `count` is a number of runs: an occurrence that gets no run, because of an overlap, a misfire or a
+    /// suspension, does not use it up. Requires feature level 18.
+    #[prost(bool, optional, tag = "5")]
+    pub count_runs: ::core::option::Option<bool>,
 }
 /// The handling of missed occurrences, which are those that become due more than `misfire_after` late.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -18052,6 +18056,10 @@ pub struct JobPush {
     /// The job's `at_most_once` option. Older JobTrackers leave it unset.
     #[prost(bool, optional, tag = "24")]
     pub at_most_once: ::core::option::Option<bool>,
+    /// For a scheduled run of a job with `repeat.count_runs`: how many runs the schedule created before this one. It starts
+    /// at 0 again when a submit replaces the schedule.
+    #[prost(uint64, optional, tag = "30")]
+    pub repeated_count: ::core::option::Option<u64>,
 }
 /// Reports the results of executions.
 #[derive(Clone, PartialEq, ::prost::Message)]

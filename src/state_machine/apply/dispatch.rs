@@ -178,6 +178,7 @@ fn start_execution(
         reclaims: live.reclaims,
         has_checkpoints: live.extension.has_checkpoints,
         checkpoint_scope: live.checkpoint_scope(run),
+        repeated_count: live.extension.repeated_count,
     };
     change.put_active(run, live)?;
     Ok(Some(push))

@@ -300,6 +300,9 @@ fn revised_periodic_row(
         return row;
     }
     row.extension = start::periodic_extension(change, id, new);
+    if old_row.extension.repeated_count > 0 {
+        row.extension.repeated_count = old_row.extension.repeated_count;
+    }
     let starts = (old.extension.start, new.extension.start);
     let anchored = first_time::next_occurrence(change, new, Some(old));
     match (&new.schedule, &old.schedule) {

@@ -86,11 +86,11 @@ pub(crate) fn skip_suspended(
     until: Timestamp,
 ) -> Result<(), BaseError> {
     let Recurrence::Grid { next: first, .. } = row.recurrence else { return Ok(()) };
-    let count = count_intervals(row, until + Millis::new(1));
+    let count = count_intervals(spec, row, until + Millis::new(1));
     if count == 0 {
         return Ok(());
     }
-    let last = advance(row, count);
+    let last = advance_skipping(spec, row, count);
     skip(change, id, spec, row, SkippedRange { first, last, count }, SkipReason::Suspended)
 }
 
@@ -239,7 +239,7 @@ impl Settler {
                 MissedCount { count: count as u64, may_have_more: count == ahead.len() && !is_complete }
             }
             Recurrence::Grid { .. } => {
-                MissedCount { count: count_intervals(&self.row, limit), may_have_more: false }
+                MissedCount { count: count_intervals(&self.spec, &self.row, limit), may_have_more: false }
             }
             Recurrence::Stopped { .. } => MissedCount { count: 0, may_have_more: false },
         }
@@ -249,13 +249,13 @@ impl Settler {
     fn count_due(&self, now: Timestamp) -> u64 {
         match &self.row.recurrence {
             Recurrence::Planned { .. } | Recurrence::Stopped { .. } => 1,
-            Recurrence::Grid { .. } => count_intervals(&self.row, now + Millis::new(1)).max(1),
+            Recurrence::Grid { .. } => count_intervals(&self.spec, &self.row, now + Millis::new(1)).max(1),
         }
     }
 
     fn create_run(&mut self, change: &mut Change<'_>, scheduled: Timestamp) {
         let run = RunId { job: self.id, number: self.row.next_number };
-        advance(&mut self.row, 1);
+        advance(&mut self.row, 1, 1);
         self.row.settled = scheduled;
         self.row.next_number += 1;
         self.row.active_runs += 1;
@@ -266,6 +266,10 @@ impl Settler {
         let mut live = start::new_run(now, &self.spec, (self.revision, self.row.revision), scheduled, state);
         if !delay.is_zero() {
             (live.extension.delay, live.start_by) = (delay, live.start_by.map(|start_by| start_by + delay));
+        }
+        if self.spec.extension.count_runs {
+            live.extension.repeated_count = Some(self.row.extension.repeated_count);
+            self.row.extension.repeated_count += 1;
         }
         change.put_new_active(run, live);
         if is_ready {
@@ -289,7 +293,7 @@ impl Settler {
         count: u64,
         reason: SkipReason,
     ) -> Result<(), BaseError> {
-        let last = advance(&mut self.row, count);
+        let last = advance_skipping(&self.spec, &mut self.row, count);
         skip(change, self.id, &self.spec, &mut self.row, SkippedRange { first, last, count }, reason)
     }
 
@@ -318,15 +322,20 @@ impl Settler {
     }
 }
 
-/// Advances past the next `count` occurrences and returns the last of them.
-fn advance(row: &mut PeriodicRow, count: u64) -> Timestamp {
+/// Advances past `count` occurrences that get no run, and returns the last of them.
+fn advance_skipping(spec: &JobSpec, row: &mut PeriodicRow, count: u64) -> Timestamp {
+    advance(row, count, if spec.extension.count_runs { 0 } else { count })
+}
+
+/// Advances past the next `count` occurrences, of which `used` reduce the job's count, and returns the last of them.
+fn advance(row: &mut PeriodicRow, count: u64, used: u64) -> Timestamp {
     match &mut row.recurrence {
         Recurrence::Planned { ahead, .. } => advance_planned(ahead, count),
         Recurrence::Grid { next, interval, remaining } => {
             let last = *next + Millis::new(interval.get().saturating_mul(count - 1));
             *next = last + *interval;
             *remaining = if last.can_add(*interval) {
-                remaining.map(|left| left.saturating_sub(count))
+                remaining.map(|left| left.saturating_sub(used))
             } else {
                 // The next occurrence would exceed the largest timestamp. Saturating would repeat that
                 // timestamp forever.
@@ -349,7 +358,7 @@ struct MissedCount {
 }
 
 /// Counts the occurrences of a fixed-interval schedule before `limit`. A fixed delay has at most one.
-fn count_intervals(row: &PeriodicRow, limit: Timestamp) -> u64 {
+fn count_intervals(spec: &JobSpec, row: &PeriodicRow, limit: Timestamp) -> u64 {
     let Recurrence::Grid { next, interval, remaining } = row.recurrence else { return 0 };
     let duration = row.extension.end.map_or(limit, |end| end.min(limit)).since(next).get();
     let count = if row.extension.fixed_delay {
@@ -357,7 +366,11 @@ fn count_intervals(row: &PeriodicRow, limit: Timestamp) -> u64 {
     } else {
         duration.div_ceil(interval.get().max(1))
     };
-    remaining.map_or(count, |left| left.min(count))
+    match remaining {
+        // A job that counts runs can skip any number of occurrences before its last run.
+        Some(left) if left == 0 || !spec.extension.count_runs => left.min(count),
+        Some(_) | None => count,
+    }
 }
 
 /// Returns how many of the misfired occurrences the policy runs late.

@@ -76,6 +76,8 @@ extension! {
         [tag 50, level 17] concurrent_waits: Vec<WaitName> = Vec::new(),
         /// For a child: the secret params of its current or last execution, if a rotation has replaced those of its job.
         [tag 51, level 17] rotated_secrets: Option<SecretParams> = None,
+        /// If the job counts runs: how many its schedule created before this one.
+        [tag 100, level 18] repeated_count: Option<u64> = None,
     }
 }
 
@@ -111,6 +113,8 @@ extension! {
         [tag 8, level 13] unshifted_until: Option<Timestamp> = None,
         /// Whether the interval of a repeat job counts from the end of its previous run.
         [tag 21, level 16] fixed_delay: bool = false,
+        /// If the job counts runs: how many the schedule has created.
+        [tag 100, level 18] repeated_count: u64 = 0,
     }
 }
 

@@ -180,6 +180,8 @@ pub struct Push {
     pub has_checkpoints: bool,
     /// See [`ActiveRun::checkpoint_scope`](super::row::ActiveRun::checkpoint_scope).
     pub checkpoint_scope: Option<String>,
+    /// If the job counts runs: how many its schedule created before this one.
+    pub repeated_count: Option<u64>,
 }
 
 /// The error text that follows the id of a job that is missing or outside a token's scope. The API and the state

@@ -55,7 +55,8 @@ fn at_most_once_and_fixed_delay_are_set_by_flags_and_job_files() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let file = directory.path().join("jobs.yaml").display().to_string();
     dev.ok(
-        "job submit echo --task-id poll --every 1h --first 2100-01-01T00:00:00Z --fixed-delay --at-most-once",
+        "job submit echo --task-id poll --every 1h --first 2100-01-01T00:00:00Z --fixed-delay --at-most-once \
+         --count-runs",
     );
     check(&dev, "job get poll", 0, "1h after each run");
     check(&dev, "job get poll", 0, "At most once:");
@@ -67,7 +68,11 @@ fn at_most_once_and_fixed_delay_are_set_by_flags_and_job_files() {
     std::fs::write(&file, dev.ok("job export")).expect("the file is written");
     let (apply, diff) = (format!("apply -f {file}"), format!("diff -f {file}"));
     dev.ok(&apply);
-    for (flag, field) in [("at-most-once", "at_most_once"), ("fixed-delay", "repeat.fixed_delay")] {
+    for (flag, field) in [
+        ("at-most-once", "at_most_once"),
+        ("fixed-delay", "repeat.fixed_delay"),
+        ("count-runs", "repeat.count_runs"),
+    ] {
         for undo in [&apply, &format!("job update poll --{flag}")] {
             dev.ok(&format!("job update poll --no-{flag}"));
             check(&dev, &diff, 1, field);

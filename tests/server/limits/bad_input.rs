@@ -37,6 +37,7 @@ async fn invalid_job_is_rejected_with_the_field_and_the_fix() {
         count: None,
         first_time: None,
         fixed_delay: None,
+        count_runs: None,
     };
     let retry = pb::RetryPolicy { retries_max: -1, backoff: None };
     let all = [

@@ -56,6 +56,7 @@ mask_paths! {
         "repeat.count",
         "repeat.first_time",
         "repeat.fixed_delay",
+        "repeat.count_runs",
         retry,
         "retry.retries_max",
         "retry.fixed",
@@ -179,6 +180,7 @@ pub(super) fn patch(
     patch.extension.finish_within.take_if(|new| new.or(current.extension.finish_within).is_none());
     // The same holds for the path `repeat`, and for a client that names every field.
     patch.extension.fixed_delay.take_if(|new| !*new && !current.extension.fixed_delay);
+    patch.extension.count_runs.take_if(|new| !*new && !current.extension.count_runs);
     patch.extension.at_most_once.take_if(|new| !*new && !current.extension.at_most_once);
     let Some(workflow) = &current.extension.workflow else { return Ok(patch) };
     if workflow.steps.is_empty() {
@@ -288,6 +290,7 @@ fn overlay_schedule(job: &mut pb::Job, values: &pb::Job, path: &str) -> Option<(
         ("repeat.count", S::Repeat(new), S::Repeat(old)) => old.count = new.count,
         ("repeat.first_time", S::Repeat(new), S::Repeat(old)) => old.first_time = new.first_time,
         ("repeat.fixed_delay", S::Repeat(new), S::Repeat(old)) => old.fixed_delay = new.fixed_delay,
+        ("repeat.count_runs", S::Repeat(new), S::Repeat(old)) => old.count_runs = new.count_runs,
         _ => return None,
     }
     Some(())
@@ -355,6 +358,7 @@ fn patch_of_paths(spec: &JobSpec, paths: &BTreeSet<String>) -> JobPatch {
             finish_within: part("notify", "finish_within").then_some(spec.extension.finish_within),
             at_most_once: has("at_most_once").then_some(spec.extension.at_most_once),
             fixed_delay: part("repeat", "fixed_delay").then_some(spec.extension.fixed_delay),
+            count_runs: part("repeat", "count_runs").then_some(spec.extension.count_runs),
         },
     }
 }
@@ -506,8 +510,8 @@ mod tests {
             paths(vec![path.to_owned()]).expect_err("the path is not updatable").message().to_owned()
         });
         expect_test::expect![[r#"
-            update_mask.nonsense: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, repeat.fixed_delay, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, notify.finish_within, at_most_once, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread
-            update_mask.: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, repeat.fixed_delay, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, notify.finish_within, at_most_once, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread"#]].assert_eq(&messages.join("\n"));
+            update_mask.nonsense: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, repeat.fixed_delay, repeat.count_runs, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, notify.finish_within, at_most_once, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread
+            update_mask.: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, repeat.fixed_delay, repeat.count_runs, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, notify.finish_within, at_most_once, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread"#]].assert_eq(&messages.join("\n"));
     }
 
     #[test]

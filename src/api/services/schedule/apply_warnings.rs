@@ -26,6 +26,7 @@ pub(super) fn ignored_parts(
         );
     }
     if plan.suspends == Some(true)
+        && !definition.spec.extension.count_runs
         && matches!(&definition.spec.schedule, Schedule::Repeat(repeat) if repeat.count.is_some())
     {
         warnings.push(

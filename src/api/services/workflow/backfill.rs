@@ -55,7 +55,8 @@ impl Source {
             _ => None,
         };
         let position = match periodic.as_ref().map(|row| &row.recurrence) {
-            _ if job.revision == 1 && late_start.is_none() || job.spec.job_type() != JobType::Repeat => None,
+            _ if job.spec.job_type() != JobType::Repeat => None,
+            _ if job.revision == 1 && late_start.is_none() && !job.spec.extension.count_runs => None,
             Some(Recurrence::Grid { next, remaining, .. }) => Some((*next, remaining.unwrap_or(0))),
             Some(_) | None => rows.last_scheduled_time(id)?.map(|last| (last, 1)).or(late_start),
         };

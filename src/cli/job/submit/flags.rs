@@ -19,7 +19,7 @@ use crate::job::workflow_flags::WorkflowFlags;
 pub(crate) const JITTER_PERCENT_DEFAULT: i32 = 20;
 
 /// The arguments and groups of arguments that cannot be combined with `--file`.
-const SET_BY_FILE: [&str; 24] = [
+const SET_BY_FILE: [&str; 25] = [
     "kind",
     "node_group",
     "priority",
@@ -27,6 +27,7 @@ const SET_BY_FILE: [&str; 24] = [
     "tz",
     "dst",
     "count",
+    "count_runs",
     "first",
     "fixed_delay",
     "allow_overlap",
@@ -127,6 +128,9 @@ pub(in crate::job) struct Submit {
     /// Total number of runs with --every. Default: unlimited
     #[arg(long, value_name = "COUNT", requires = "every", allow_negative_numbers = true)]
     pub(super) count: Option<i64>,
+    /// Do not let skipped occurrences use up --count
+    #[arg(long, requires = "every", conflicts_with_all = ["cron", "at", "delay", "on_demand", "debounce"])]
+    pub(super) count_runs: bool,
     /// Time of the first run with --every. Default: now
     #[arg(long, value_name = "TIME", requires = "every")]
     pub(super) first: Option<TypedTime>,

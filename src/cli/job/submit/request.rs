@@ -114,7 +114,8 @@ impl Submit {
         if let Some(every) = self.every {
             let (interval, first_time) = (Some(duration(every)), resolve(self.first, "--first")?);
             let fixed_delay = self.fixed_delay.then_some(true);
-            let repeat = pb::RepeatSchedule { interval, count: self.count, first_time, fixed_delay };
+            let (count, count_runs) = (self.count, self.count_runs.then_some(true));
+            let repeat = pb::RepeatSchedule { interval, count, first_time, fixed_delay, count_runs };
             return Ok(Some(pb::job::Schedule::Repeat(repeat)));
         }
         let at = resolve(self.at, "--at")?.map(pb::job::Schedule::TriggerTime);

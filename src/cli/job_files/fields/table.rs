@@ -53,6 +53,7 @@ pub(in crate::job_files) const JOB: Section = Section { message: "Job", fields: 
     field("repeat.count", "every: 1h, repeat: {count: 24}"),
     field("repeat.first_time", r#"every: 1d, repeat: {first_time: "2040-01-01T06:00:00Z"}"#),
     field("repeat.fixed_delay", "every: 5m, repeat: {fixed_delay: true}"),
+    field("repeat.count_runs", "every: 1h, repeat: {count: 24, count_runs: true}"),
     field("trigger_time", r#"trigger_time: "2040-01-01T06:00:00Z""#),
     field("real_time", "real_time: {}"),
     field("on_demand", "on_demand: true"),

@@ -52,6 +52,7 @@ fn work_of_extension(fields: JobExtension) -> JobExtension {
         end: fields.end,
         on_demand: fields.on_demand,
         fixed_delay: fields.fixed_delay,
+        count_runs: fields.count_runs,
 
         actor: plain.actor,
         description: plain.description,

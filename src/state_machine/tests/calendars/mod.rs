@@ -1,6 +1,7 @@
 //! Tests of calendars, start, end, spread and fixed delays. The fixture starts at second 1000, and checks the invariants after every
 //! entry.
 
+mod count_runs;
 mod first_time;
 mod fixed_delay;
 

@@ -91,6 +91,7 @@ impl Model {
             reclaims: run.reclaims,
             has_checkpoints: false,
             checkpoint_scope: run.retry.scope.map(|first| first.to_string()),
+            repeated_count: None,
         })
     }
 

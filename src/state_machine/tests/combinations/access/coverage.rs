@@ -98,6 +98,7 @@ pub(super) fn describe(job: &JobSpec) -> String {
         finish_within: _,
         at_most_once: _,
         fixed_delay: _,
+        count_runs: _,
     } = &**extension;
     format!("{schedule:?}, on demand: {on_demand}{}", describe_steps(workflow.as_deref(), "\n  "))
 }

@@ -282,6 +282,7 @@ impl Cluster {
             reclaims,
             has_checkpoints,
             checkpoint_scope: _,
+            repeated_count: _,
         } = *push;
         let route = spec.extension.route.as_deref().cloned().unwrap_or_default();
         Ok(Execution {

@@ -273,6 +273,7 @@ fn random_job(dice: &mut Dice) -> JobSpec {
         end: None,
         spread: None,
         fixed_delay: false,
+        count_runs: false,
     };
     // Jitter depends on the run id, so it would differ between the shapes.
     let exponential =
