@@ -13,23 +13,35 @@ const HEADER = '#!/bin/sh\n# Compiled by Raftsman from command, env and dir.\n'
 const DIR_START = "CDPATH='' cd -- "
 const DIR_END = ' || exit\n'
 const HOME = `"\${HOME?}"`
-const LINES_START = 'raftsman_command='
-const LINES_END = `
-# Stop at the first line that fails. \`set -e\` alone would continue after a failed \`a && b\`.
-set -e
-raftsman_check() { return "$?"; }
-raftsman_command=$(statement=; printf '%s\\n' "$raftsman_command" | while IFS= read -r line; do
-  [ -n "$statement" ] || printf 'raftsman_check; '
-  printf '%s\\n' "$line"
-  statement="$statement$line
-"
-  if /bin/sh -n -c "{ :
-$statement}" 2>/dev/null; then statement=; fi
-done)
-eval "$raftsman_command"
+const HOME_OR_ROOT = `"\${HOME:-/}"`
+const COMMAND_START = 'raftsman_command='
+const ADD_CHECKS = `# Stop at the first line that fails. The shell's parser decides where a check can follow: not in text, where a lone < is valid.
+"$raftsman_shell" -n -c -- "$raftsman_command" || exit
+raftsman_command=$(
+  newline='
+' before='' after=$raftsman_command$newline
+  parses() { "$raftsman_shell" -n -c -- "$before$code$1\${line#"$code"}$newline$after" 2>/dev/null; }
+  # This function returns instead of exiting wherever set -e is ignored, such as in a condition.
+  printf %s 'raftsman_stop() { (set -e; (exit "$1"); :); case $? in (0) return "$1"; esac; exit "$1"; }; '
+  while [ -n "$after" ]; do
+    line=\${after%%"$newline"*} after=\${after#*"$newline"}
+    code=$line check=' case $? in (0) ;; (*) raftsman_stop "$?"; esac'
+    while [ -n "$code" ] && parses '<'; do
+      case $code in (*[[:blank:]\\;]\\#*) code=\${code%[[:blank:]\\;]\\#*} ;; (*) code=''; esac
+    done
+    words=\${code%"\${code##*[![:blank:]]}"} words=\${words#"\${words%%[![:blank:]]*}"}
+    [ "$words" != 'set +e' ] || check=' raftsman_stop() { return "$1"; }'
+    if [ -n "$words" ] && parses ' ; :'; then check=" ;$check"
+    elif [ "$words" = "\${words%\\;}" ] || ! parses ' :'; then check=''; fi
+    printf '%s\\n' "$code$check\${line#"$code"}"
+    before=$before$line$newline
+  done
+) || exit
 `
-/** How the crontab import ends a script that waits for background processes. */
-const CRONTAB_WAIT = `)
+const CHECK_BYTES_MAX = 50
+const RUN = 'exec "$raftsman_shell" -c "$raftsman_command"'
+const WAIT_START = "trap '' TERM\nrun() (trap - TERM; "
+const WAIT_END = `)
 # Like cron, read both outputs until all background processes have closed them.
 exec 3>&1
 exit "$({ { { run 2>&5 3>&- 4>&- 5>&-; echo $? >&4; } | command -p cat >&3; } 5>&1 | command -p cat >&2; } 4>&1)"
@@ -51,9 +63,13 @@ export function compileCommand({ command, env = {}, dir }) {
     const value = env[name]
     script += `export ${name}=${typeof value === 'string' ? quoted(value) : `${secretValue(value.secret)} # ${value.secret}`}\n`
   }
-  if (dir !== undefined)
-    script += DIR_START + (/^~(\/|$)/.test(dir) ? HOME + quoted(dir.slice(1)) : quoted(dir)) + DIR_END
-  return script + (isOneLine(command) ? `\n${command}` : LINES_START + quoted(command) + LINES_END)
+  if (dir === '~') script += DIR_START + HOME_OR_ROOT + DIR_END
+  else if (dir !== undefined)
+    script += DIR_START + (dir.startsWith('~/') ? HOME + quoted(dir.slice(1)) : quoted(dir)) + DIR_END
+  const hasShell = names.includes('SHELL')
+  script += `raftsman_shell=${hasShell ? '"$SHELL"' : '/bin/sh'}\n${COMMAND_START}${quoted(command)}\n`
+  if (!isOneLine(command)) script += ADD_CHECKS
+  return script + (hasShell ? `${WAIT_START}${RUN} </dev/null${WAIT_END}` : `${RUN}\n`)
 }
 
 /**
@@ -76,7 +92,9 @@ export function commandProblem(source) {
   }
   if (dir === '') return { field: 'dir', reason: 'empty' }
   if (dir && isUnusable(dir)) return { field: 'dir', reason: 'characters' }
-  if (new TextEncoder().encode(script).length > SCRIPT_BYTES_MAX) return { field: 'command', reason: 'size' }
+  const checkBytes = isOneLine(command) ? 0 : command.split('\n').length * CHECK_BYTES_MAX
+  if (new TextEncoder().encode(script).length + checkBytes > SCRIPT_BYTES_MAX)
+    return { field: 'command', reason: 'size' }
 }
 
 /**
@@ -105,8 +123,12 @@ function readCompiled(cursor) {
     const isSecret = cursor.skip('"') && Boolean(cursor.until(' # '))
     variables.push([name, isSecret ? { secret: cursor.until('\n') } : cursor.quotedBefore('\n')])
   }
-  const dir = cursor.skip(DIR_START) ? (cursor.skip(HOME) ? '~' : '') + cursor.quotedBefore(DIR_END) : undefined
-  const command = cursor.skip(LINES_START) ? cursor.quotedBefore(LINES_END) : cursor.rest.slice(1)
+  let dir
+  if (cursor.skip(DIR_START + HOME_OR_ROOT + DIR_END)) dir = '~'
+  else if (cursor.skip(DIR_START)) dir = (cursor.skip(HOME) ? '~' : '') + cursor.quotedBefore(DIR_END)
+  // The caller checks the remaining lines, by compiling the command again.
+  cursor.until(COMMAND_START)
+  const command = cursor.quotedBefore('\n')
   return { command, env: Object.fromEntries(variables), dir }
 }
 
@@ -122,7 +144,7 @@ function readCrontab(cursor) {
     variables.push([name, cursor.skip(`${secretValue(name)}\n`) ? { secret: name } : cursor.quotedBefore('\n')])
   }
   cursor.expect(`cd "\${HOME:-/}" || exit 1\n`)
-  const end = cursor.skip('run() (') ? CRONTAB_WAIT : '\n'
+  const end = cursor.skip(WAIT_START) || cursor.skip('run() (') ? WAIT_END : '\n'
   const escaped = (/** @type {string} */ text) => text.replaceAll('%', '\\%')
   let command
   if (cursor.skip('printf %s ')) {

@@ -10,25 +10,47 @@ pub(super) const HEADER: &str = "#!/bin/sh\n# Compiled by Raftsman from command,
 pub(super) const DIR_START: &str = "CDPATH='' cd -- ";
 pub(super) const DIR_END: &str = " || exit\n";
 pub(super) const HOME: &str = "\"${HOME?}\"";
-pub(super) const LINES_START: &str = "raftsman_command=";
-/// Runs a command with several lines. Only the shell knows where a statement ends, so `sh -n` is asked after each line.
-/// The check is put in front of the next statement, which preserves the line numbers and `$?`.
-pub(super) const LINES_END: &str = r#"
-# Stop at the first line that fails. `set -e` alone would continue after a failed `a && b`.
-set -e
-raftsman_check() { return "$?"; }
-raftsman_command=$(statement=; printf '%s\n' "$raftsman_command" | while IFS= read -r line; do
-  [ -n "$statement" ] || printf 'raftsman_check; '
-  printf '%s\n' "$line"
-  statement="$statement$line
-"
-  if /bin/sh -n -c "{ :
-$statement}" 2>/dev/null; then statement=; fi
-done)
-eval "$raftsman_command"
+/// The home directory as the whole of `dir`. As for cron, it is the root directory if the TaskTracker has none.
+pub(super) const HOME_OR_ROOT: &str = "\"${HOME:-/}\"";
+pub(super) const COMMAND_START: &str = "raftsman_command=";
+/// Adds a check of the exit code to the end of each line of a command, also inside compound commands. It asks `sh -n`
+/// where a command ends, because only the shell knows. No line is added, so errors keep the command's line numbers.
+const ADD_CHECKS: &str = r##"# Stop at the first line that fails. The shell's parser decides where a check can follow: not in text, where a lone < is valid.
+"$raftsman_shell" -n -c -- "$raftsman_command" || exit
+raftsman_command=$(
+  newline='
+' before='' after=$raftsman_command$newline
+  parses() { "$raftsman_shell" -n -c -- "$before$code$1${line#"$code"}$newline$after" 2>/dev/null; }
+  # This function returns instead of exiting wherever set -e is ignored, such as in a condition.
+  printf %s 'raftsman_stop() { (set -e; (exit "$1"); :); case $? in (0) return "$1"; esac; exit "$1"; }; '
+  while [ -n "$after" ]; do
+    line=${after%%"$newline"*} after=${after#*"$newline"}
+    code=$line check=' case $? in (0) ;; (*) raftsman_stop "$?"; esac'
+    while [ -n "$code" ] && parses '<'; do
+      case $code in (*[[:blank:]\;]\#*) code=${code%[[:blank:]\;]\#*} ;; (*) code=''; esac
+    done
+    words=${code%"${code##*[![:blank:]]}"} words=${words#"${words%%[![:blank:]]*}"}
+    [ "$words" != 'set +e' ] || check=' raftsman_stop() { return "$1"; }'
+    if [ -n "$words" ] && parses ' ; :'; then check=" ;$check"
+    elif [ "$words" = "${words%\;}" ] || ! parses ' :'; then check=''; fi
+    printf '%s\n' "$code$check${line#"$code"}"
+    before=$before$line$newline
+  done
+) || exit
+"##;
+/// The most bytes that [`ADD_CHECKS`] adds to a line. The result must still fit into one argument.
+const CHECK_BYTES_MAX: usize = 50;
+const RUN: &str = r#"exec "$raftsman_shell" -c "$raftsman_command""#;
+/// Only the command reacts to SIGTERM, so that it can still print while it stops.
+pub(super) const WAIT_START: &str = "trap '' TERM\nrun() (trap - TERM; ";
+pub(super) const WAIT_END: &str = r#")
+# Like cron, read both outputs until all background processes have closed them.
+exec 3>&1
+exit "$({ { { run 2>&5 3>&- 4>&- 5>&-; echo $? >&4; } | command -p cat >&3; } 5>&1 | command -p cat >&2; } 4>&1)"
 "#;
 
-/// Returns the payload that runs a command. A single line without `env` and `dir` is its own payload.
+/// Returns the payload that runs a command. A single line without `env` and `dir` is its own payload. If `env` sets
+/// `SHELL`, the command runs as in a crontab: that shell runs it, and the script waits for its background processes.
 ///
 /// # Errors
 /// The first problem, for the field `command`, `env.NAME` or `dir`. It contains no value.
@@ -45,19 +67,35 @@ pub fn compile_command(source: &ShellCommand) -> Result<String, FieldError> {
         let problem = "starts with #!, but /bin/sh runs every command; for another interpreter, write the script as \
                        `payload` with `kind: sh`";
         return Err(FieldError::new("command", problem));
-    } else if is_one_line {
-        format!("{}\n{command}", preamble(source)?)
     } else {
-        format!("{}{LINES_START}{}{LINES_END}", preamble(source)?, quoted(command))
+        let (shell, run) = if env.contains_key("SHELL") {
+            ("\"$SHELL\"", until_output_ends(&format!("{RUN} </dev/null")))
+        } else {
+            ("/bin/sh", format!("{RUN}\n"))
+        };
+        let checks = if is_one_line { "" } else { ADD_CHECKS };
+        format!(
+            "{}raftsman_shell={shell}\n{COMMAND_START}{}\n{checks}{run}",
+            preamble(source)?,
+            quoted(command)
+        )
     };
-    if script.len() > SCRIPT_BYTES_MAX {
+    let checked_lines = if is_one_line { 0 } else { command.split('\n').count() };
+    let bytes = script.len() + checked_lines * CHECK_BYTES_MAX;
+    if bytes > SCRIPT_BYTES_MAX {
         let problem = format!(
-            "makes a script of {} bytes, and the limit is {SCRIPT_BYTES_MAX}; move it to a file on the worker's host",
-            script.len()
+            "makes a script of {bytes} bytes, and the limit is {SCRIPT_BYTES_MAX}; move it to a file on the worker's host"
         );
         return Err(FieldError::new("command", problem));
     }
     Ok(script)
+}
+
+/// Returns the end of a script that executes `run`, and lasts until its output is closed. The shell runner kills a process
+/// that still has the output open after the script. `wait` would miss the children of subshells, and would never end for a
+/// detached daemon.
+pub fn until_output_ends(run: &str) -> String {
+    format!("{WAIT_START}{run}{WAIT_END}")
 }
 
 /// Quotes `text` as one shell argument.
@@ -77,6 +115,7 @@ fn preamble(source: &ShellCommand) -> Result<String, FieldError> {
         }
         check_text("dir", dir)?;
         let path = match dir.strip_prefix('~').filter(|rest| rest.is_empty() || rest.starts_with('/')) {
+            Some("") => HOME_OR_ROOT.to_owned(),
             Some(rest) => format!("{HOME}{}", quoted(rest)),
             None => quoted(dir),
         };

@@ -11,7 +11,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-pub use compile::{compile_command, quoted};
+pub use compile::{compile_command, quoted, until_output_ends};
 pub use recover::recover_command;
 
 /// The kind of the jobs whose payload is a script.
@@ -44,6 +44,7 @@ pub enum ScriptForm {
     Plain,
     /// [`compile_command`] wrapped the command.
     Compiled,
-    /// The crontab import wrote the script. The command has the crontab's spelling of `%`, and is only for display.
+    /// The crontab import wrote the script, for a line with standard input or in an earlier release. The command
+    /// has the crontab's spelling of `%`, and is only for display.
     Crontab,
 }

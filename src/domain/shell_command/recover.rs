@@ -1,15 +1,10 @@
 //! Recovers the command from a script. Only a whole script of a known form is accepted, so that a page never hides a
 //! line that someone has added.
 
-use super::compile::{DIR_END, DIR_START, HEADER, HOME, LINES_END, LINES_START, PARAM_PREFIX};
+use super::compile::{
+    COMMAND_START, DIR_END, DIR_START, HEADER, HOME, HOME_OR_ROOT, PARAM_PREFIX, WAIT_END, WAIT_START,
+};
 use super::{EnvValue, ScriptForm, ShellCommand, compile_command};
-
-/// How the crontab import ends a script that waits for background processes.
-const CRONTAB_WAIT: &str = r#")
-# Like cron, read both outputs until all background processes have closed them.
-exec 3>&1
-exit "$({ { { run 2>&5 3>&- 4>&- 5>&-; echo $? >&4; } | command -p cat >&3; } 5>&1 | command -p cat >&2; } 4>&1)"
-"#;
 
 /// Returns the command of a whole payload as it was written, or `None` for any other script. Unless the form is
 /// [`ScriptForm::Crontab`], compiling the command gives the same payload again.
@@ -41,15 +36,15 @@ impl<'a> Cursor<'a> {
             };
             source.env.insert(name.to_owned(), value);
         }
-        if self.skip(DIR_START) {
+        if self.skip(&format!("{DIR_START}{HOME_OR_ROOT}{DIR_END}")) {
+            source.dir = Some("~".into());
+        } else if self.skip(DIR_START) {
             let home = if self.skip(HOME) { "~" } else { "" };
             source.dir = Some(format!("{home}{}", self.quoted_before(DIR_END)?));
         }
-        source.command = if self.skip(LINES_START) {
-            self.quoted_before(LINES_END)?
-        } else {
-            self.0.strip_prefix('\n')?.to_owned()
-        };
+        // The caller checks the remaining lines, by compiling the command again.
+        self.until(COMMAND_START)?;
+        source.command = self.quoted_before("\n")?;
         Some(source)
     }
 
@@ -70,7 +65,7 @@ impl<'a> Cursor<'a> {
             source.env.insert(name.to_owned(), value);
         }
         self.0 = self.0.strip_prefix("cd \"${HOME:-/}\" || exit 1\n")?;
-        let end = if self.skip("run() (") { CRONTAB_WAIT } else { "\n" };
+        let end = if self.skip(WAIT_START) || self.skip("run() (") { WAIT_END } else { "\n" };
         let escaped = |text: &str| text.replace('%', r"\%");
         source.command = if self.skip("printf %s ") {
             let input = self.quoted_before(" | \"$SHELL\" -c ")?;

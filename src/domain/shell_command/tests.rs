@@ -49,6 +49,7 @@ fn invalid_commands_are_rejected_with_their_field() {
     }
     assert!(compile_command(&alone(&"x".repeat(120_000))).is_ok());
     assert!(compile_command(&alone(&"x".repeat(120_001))).is_err());
+    assert!(compile_command(&alone(&"x\n".repeat(2_500))).is_err(), "the checks of the lines count");
 }
 
 #[test]
@@ -85,9 +86,23 @@ fn several_lines_stop_at_the_first_that_fails() {
         ("echo a\nfalse && echo b\necho c", 1, "a\n"),
         ("echo a\nfalse && echo b", 1, "a\n"),
         ("for n in 1 2; do\n  echo $n\n  false\ndone\necho c", 1, "1\n"),
+        ("for n in 1 2; do\n  [ $n = 2 ] && echo $n # it's # a\n  echo b\ndone\necho c", 1, ""),
+        ("if true; then\n  (exit 3) && echo a;\n  echo b\nfi", 3, ""),
+        (
+            "if false\nthen :\nelse\n  case a in\n  a) # c\n    echo b\n    false && :\n    echo c;;\n  esac\nfi",
+            1,
+            "b\n",
+        ),
+        ("printf 'a\\nb\\n' | while read -r x\ndo\n  echo $x\n  false && :\ndone\necho c", 1, "a\n"),
+        ("for n in 1 2; do\ncat <<E && false\n$n;\nE\ndone", 1, "1;\n"),
+        ("f() {\n  false\n}\nif f; then echo a; fi\nf || echo b\nf\necho c", 1, "b\n"),
+        ("x=\"$(\n  false && :\n  echo a\n)\"\necho b", 1, ""),
+        ("trap 'echo $?' EXIT\n(exit 75)\necho a", 75, "75\n"),
+        ("false; echo a\necho b", 0, "a\nb\n"),
+        ("set -e\n(exit 4); echo a\necho b", 4, ""),
         ("false || echo a\n\n# It's a comment.\necho b", 0, "a\nb\n"),
-        ("set +e\n(exit 3)\n\necho $?", 0, "3\n"),
-        ("echo a\nif true; then\necho b", 2, "a\n"),
+        ("set +e\n(exit 3)\n\necho $?\nset -e\nfalse && :\necho b", 1, "3\n"),
+        ("echo a\nif true; then\necho b", 2, ""),
     ] {
         assert_eq!(run(&alone(command)), (code, output.to_owned()), "{command}");
     }
@@ -102,10 +117,41 @@ fn statements_that_span_lines_are_unchanged() {
         ("echo a \\\n  b\necho 'c\nd' |\n  cat &&\n  echo e", "a b\nc\nd\ne\n"),
         ("f()\n{\n  echo \"$1\"\n}\ncase a in\n  a) f b ;;\nesac", "b\n"),
         ("x=$(\n  echo a\n)\ncd /\necho \"$x $PWD $#\"", "a / 0\n"),
+        ("echo $# ' #' \\\n  \\;\necho 'a # b\nc' $((1 +\n2))", "0  # ;\na # b\nc 3\n"),
+        ("n=0\nuntil [ $n = 2 ]\ndo\n  n=$((n + 1))\ndone\nfor x in a b;\ndo\n  echo $x$n\ndone", "a2\nb2\n"),
         ("(exit 4) &\nwait $! || echo $?", "4\n"),
     ] {
         assert_eq!(run(&alone(command)), (0, output.to_owned()), "{command}");
     }
+}
+
+#[cfg(unix)]
+#[test]
+fn errors_have_the_line_numbers_of_the_command() {
+    for (command, line) in [("no-such-program 2>&1", 1), ("true\n\nno-such-program 2>&1", 3)] {
+        let (code, output) = run(&ShellCommand { dir: Some("/".into()), ..alone(command) });
+        assert!(code == 127 && output.contains(&format!(" {line}: no-such-program")), "{code}: {output}");
+    }
+}
+
+#[cfg(unix)]
+#[test]
+fn shell_of_the_variables_runs_the_command() {
+    let env = [("SHELL".to_owned(), EnvValue::Text("/bin/bash".into()))].into();
+    let command = "a=(\n  x\n  y\n)\nfalse | true\necho ${a[1]} ${PIPESTATUS[0]}\n(exit 5) && :\necho b";
+    assert_eq!(run(&ShellCommand { env, ..alone(command) }), (5, "y 1\n".into()));
+}
+
+#[cfg(unix)]
+#[test]
+fn command_that_runs_as_in_a_crontab_can_print_while_it_stops() {
+    use std::os::unix::process::CommandExt as _;
+
+    let env = [("SHELL".to_owned(), EnvValue::Text("/bin/sh".into()))].into();
+    let source = ShellCommand { env, ..alone("trap 'echo stopping; exit 9' TERM; kill 0") };
+    let mut shell = std::process::Command::new("/bin/sh");
+    let output = shell.arg("-c").arg(compile_command(&source).unwrap()).process_group(0).output().unwrap();
+    assert_eq!((output.status.code(), &output.stdout[..]), (Some(9), &b"stopping\n"[..]));
 }
 
 #[cfg(unix)]
