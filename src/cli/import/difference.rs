@@ -3,7 +3,7 @@
 //! An import never changes an active job, so the report must say when a corrected file or option had no effect.
 
 use raftsman_client::{JobClient, JobRef};
-use raftsman_domain::shell_command::{ScriptForm, recover_command};
+use raftsman_domain::shell_command::{EnvValue, ScriptForm, ShellCommand, recover_command};
 use raftsman_import::{Note, Reason};
 use raftsman_protocol::pb;
 use raftsman_protocol::workflow::uses_workflow_fields;
@@ -102,9 +102,21 @@ pub(super) fn difference(stored: &pb::StoredJob, wanted: &pb::Job) -> Option<Not
 
 /// Earlier releases wrote another script for the same line of a crontab.
 fn is_same_payload(stored: &[u8], wanted: &[u8]) -> bool {
-    let line = |payload| recover_command(payload).filter(|(_, form)| matches!(form, ScriptForm::Crontab));
-    stored == wanted
-        || line(stored).zip(line(wanted)).is_some_and(|((stored, _), (wanted, _))| stored == wanted)
+    stored == wanted || crontab_line(stored).is_some_and(|line| Some(line) == crontab_line(wanted))
+}
+
+/// Returns the command and the variables of an imported line as its crontab spells them, without cron's defaults.
+fn crontab_line(payload: &[u8]) -> Option<ShellCommand> {
+    let (mut line, form) = recover_command(payload)?;
+    match form {
+        ScriptForm::Crontab => {}
+        ScriptForm::Compiled if line.dir.as_deref() == Some("~") && line.env.contains_key("SHELL") => {
+            (line.command, line.dir) = (line.command.replace('%', r"\%"), None);
+        }
+        ScriptForm::Compiled | ScriptForm::Plain => return None,
+    }
+    line.env.retain(|name, value| name != "SHELL" || *value != EnvValue::Text("/bin/sh".into()));
+    Some(line)
 }
 
 /// Returns whether `note` says that the existing job does not start all children.
@@ -141,7 +153,23 @@ fn cron(job: &pb::Job) -> Option<&pb::CronSchedule> {
 
 #[cfg(test)]
 mod tests {
-    use super::{difference, pb};
+    use raftsman_domain::shell_command::compile_command;
+
+    use super::{EnvValue, ShellCommand, difference, is_same_payload, pb};
+
+    #[test]
+    fn script_of_an_earlier_release_is_the_same_line() {
+        let released = b"#!/bin/sh\nexport SHELL='/bin/sh'\ncd \"${HOME:-/}\" || exit 1\nexec \"$SHELL\" -c 'date +%F' </dev/null\n";
+        for (command, shell, is_same) in
+            [("date +%F", "/bin/sh", true), ("date", "/bin/sh", false), ("date +%F", "/bin/bash", false)]
+        {
+            let env = [("SHELL".to_owned(), EnvValue::Text(shell.into()))].into();
+            let script =
+                compile_command(&ShellCommand { command: command.into(), env, dir: Some("~".into()) })
+                    .unwrap();
+            assert_eq!(is_same_payload(released, script.as_bytes()), is_same, "{shell}: {command}");
+        }
+    }
 
     #[test]
     fn changed_routing_of_a_child_is_reported() {

@@ -1,7 +1,10 @@
 //! Builds the script that runs a command as cron does: with the table's variables, in the home directory, through
-//! `SHELL`, and with the text after `%` as standard input.
+//! `SHELL`, and with the text after `%` as standard input. Where it can, it compiles the line as a job file's `command`,
+//! so that the job can be written in the short form.
 
 use std::collections::{BTreeMap, BTreeSet};
+
+use raftsman_domain::shell_command::{EnvValue, ShellCommand, compile_command, until_output_ends};
 
 use crate::{Note, Reason, quoted};
 
@@ -10,6 +13,7 @@ pub(super) type Variables<'a> = BTreeMap<&'a str, &'a str>;
 
 /// The longest script. Cron itself limits a command to about 1,000 bytes.
 const SCRIPT_BYTES_MAX: usize = 16 << 10;
+const SHELL_DEFAULT: &str = "/bin/sh";
 
 /// A payload, and the secret params that it reads.
 pub(super) struct Script {
@@ -23,34 +27,26 @@ pub(super) fn script(
     variables: &Variables<'_>,
     notes: &mut Vec<Note>,
 ) -> Result<Script, Note> {
-    let mut lines = vec!["#!/bin/sh".to_owned()];
     let (mut secrets, mut params) = (BTreeMap::new(), BTreeSet::new());
-    if !variables.contains_key("SHELL") {
-        lines.push("export SHELL='/bin/sh'".into());
-    }
+    let mut env = BTreeMap::from([("SHELL".to_owned(), EnvValue::Text(SHELL_DEFAULT.into()))]);
     for (name, value) in variables {
         if !is_credential(name, value) {
-            lines.push(format!("export {name}={}", quoted(value)));
+            env.insert((*name).to_owned(), EnvValue::Text((*value).to_owned()));
             continue;
         }
-        let param = format!("RAFTSMAN_PARAM_{}", name.to_ascii_uppercase());
-        // The `?` stops the script if the param is missing.
-        lines.push(format!("export {name}=\"${{{param}?}}\""));
+        env.insert((*name).to_owned(), EnvValue::Secret((*name).to_owned()));
         secrets.insert((*name).to_owned(), (*value).to_owned());
-        if !params.insert(param) {
+        if !params.insert(name.to_ascii_uppercase()) {
             let message = format!("{name} and another credential differ only in letter case; rename one");
             return Err(Note::new(Reason::FieldInvalid, message));
         }
     }
-    lines.push("cd \"${HOME:-/}\" || exit 1".into());
     let (command, input) = split_input(written);
-    let run = format!("\"$SHELL\" -c {}", quoted(&command));
-    let run = match &input {
-        Some(input) => format!("printf %s {} | {run}", quoted(input)),
-        None => format!("exec {run} </dev/null"),
+    let source = ShellCommand { command: command.clone(), env, dir: Some("~".into()) };
+    let text = match (&input, compile_command(&source)) {
+        (None, Ok(text)) => text,
+        _ => uncompiled_script(&command, input.as_deref(), variables),
     };
-    // A script that the line calls may start background work too.
-    lines.push(until_output_ends(&run));
     if starts_background_process(&command, variables) {
         let message = "an & may start a background process, whose failure does not fail the run; remove the & to record \
                        its exit code, and write >FILE 2>&1 instead of &>FILE";
@@ -75,7 +71,6 @@ pub(super) fn script(
                        to a variable on its own line";
         notes.push(Note::new(Reason::NotCarried, message));
     }
-    let text = lines.join("\n") + "\n";
     if text.len() > SCRIPT_BYTES_MAX {
         let message = format!(
             "the command and its variables take {} bytes, and the limit is {SCRIPT_BYTES_MAX}; move them to a script file",
@@ -86,16 +81,27 @@ pub(super) fn script(
     Ok(Script { text, secrets })
 }
 
-/// Wraps a command so that the script ends when its output is closed. The shell runner kills a process that still has
-/// the output open after that. `wait` would miss the children of subshells, and would never end for a detached daemon.
-fn until_output_ends(run: &str) -> String {
-    [
-        &format!("run() ({run})"),
-        "# Like cron, read both outputs until all background processes have closed them.",
-        "exec 3>&1",
-        "exit \"$({ { { run 2>&5 3>&- 4>&- 5>&-; echo $? >&4; } | command -p cat >&3; } 5>&1 | command -p cat >&2; } 4>&1)\"",
-    ]
-    .join("\n")
+/// Returns the script of a line that `command`, `env` and `dir` cannot express, such as one with standard input.
+fn uncompiled_script(command: &str, input: Option<&str>, variables: &Variables<'_>) -> String {
+    let mut lines = vec!["#!/bin/sh".to_owned()];
+    if !variables.contains_key("SHELL") {
+        lines.push(format!("export SHELL={}", quoted(SHELL_DEFAULT)));
+    }
+    for (name, value) in variables {
+        lines.push(if is_credential(name, value) {
+            // The `?` stops the script if the param is missing.
+            format!("export {name}=\"${{RAFTSMAN_PARAM_{}?}}\"", name.to_ascii_uppercase())
+        } else {
+            format!("export {name}={}", quoted(value))
+        });
+    }
+    lines.push("cd \"${HOME:-/}\" || exit 1".into());
+    let run = format!("\"$SHELL\" -c {}", quoted(command));
+    lines.push(until_output_ends(&match input {
+        Some(input) => format!("printf %s {} | {run}", quoted(input)),
+        None => format!("exec {run} </dev/null"),
+    }));
+    lines.join("\n")
 }
 
 /// Recognizes `[ condition ] && command`, whose exit code nobody sees under cron.

@@ -105,6 +105,32 @@ fn standard_input_becomes_a_job_file_that_apply_accepts() {
 }
 
 #[test]
+fn a_short_job_file_has_commands_and_the_same_jobs() {
+    let folder = folder_with("tab", "STAGE=live\n0 0 1 1 * date +\\%F > 'new year'\n0 0 2 1 * cat%input\n");
+    for flags in ["long.yaml", "short.json --short"] {
+        let (code, output) =
+            run_in(folder.path(), &format!("import crontab tab --time-zone UTC --to-file {flags}"));
+        assert_eq!(code, 0, "{output}");
+    }
+    let file = std::fs::read(folder.path().join("short.json")).expect("the file exists");
+    let file: Value = serde_json::from_slice(&file).expect("the file is JSON");
+    let jobs = file["jobs"].as_array().expect("a list of jobs");
+    let commands: Vec<Value> = jobs
+        .iter()
+        .filter(|job| job.get("payload").is_none())
+        .map(|job| json!([job["command"], job["env"], job["dir"]]))
+        .collect();
+    assert_eq!(commands, [json!(["date +%F > 'new year'", { "SHELL": "/bin/sh", "STAGE": "live" }, "~"])]);
+
+    let dev = DevCluster::start();
+    for (verb, name) in [("apply", "long.yaml"), ("diff", "short.json")] {
+        let path = folder.path().join(name);
+        let (code, stdout, stderr) = dev.run(&[verb, "-f", path.to_str().expect("the path is UTF-8")]);
+        assert_eq!(code, 0, "{stdout}{stderr}");
+    }
+}
+
+#[test]
 fn outputs_replace_neither_an_input_nor_each_other() {
     let folder = folder_with("tab", CRONTAB);
     for (flags, cause) in [

@@ -47,7 +47,8 @@ fn home_is_the_working_directory_and_shell_runs_the_command() {
     std::fs::write(folder.path().join("note"), "found").expect("the file is written");
     let home = folder.path().display();
     assert_eq!(run(&format!("HOME={home}\n@daily cat note")).1, "found");
-    assert_eq!(run(&format!("HOME={home}/gone\n@daily echo ran")), (Some(1), String::new()));
+    let (code, output) = run(&format!("HOME={home}/gone\n@daily echo ran"));
+    assert!(code != Some(0) && output.is_empty(), "{code:?}: {output}");
     assert_eq!(run("SHELL=/bin/echo\n@daily a  'b'").1, "-c a  'b'\n");
 }
 
