@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use prost_reflect::DynamicMessage;
+use raftsman_domain::shell_command::{EnvValue, ScriptForm, recover_command};
 use raftsman_domain::{JobSpec, Workflow};
 use raftsman_protocol::json::{self, Json, PROTOCOL};
 use raftsman_protocol::{pb, truncate_utf8};
@@ -31,7 +32,7 @@ pub(super) fn field_changes(
             .extend(step_changes(before.extension.workflow.as_deref(), after.extension.workflow.as_deref()));
     }
     if before.payload != after.payload {
-        changes.push(change("payload".into(), payload_text(&before.payload), payload_text(&after.payload)));
+        changes.extend(payload_changes("", payload_text(&before.payload), payload_text(&after.payload)));
     }
     changes
         .extend(changed_secrets.iter().map(|name| change(secret_path(name), SECRET.into(), SECRET.into())));
@@ -52,7 +53,45 @@ fn differences(old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) -
     let paths: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
     let text = |values: &BTreeMap<String, String>, path: &str| values.get(path).cloned().unwrap_or_default();
     let differing = paths.into_iter().filter(|path| old.get(*path) != new.get(*path));
-    differing.map(|path| change(path.clone(), text(old, path), text(new, path))).collect()
+    let changes = |path: &String| match path.strip_suffix("payload").filter(|step| step.ends_with("].")) {
+        Some(step) => payload_changes(step, text(old, path), text(new, path)),
+        None => vec![change(path.clone(), text(old, path), text(new, path))],
+    };
+    differing.flat_map(changes).collect()
+}
+
+/// Compares two payloads that differ. A compiled script is shown as the `command`, `env` and `dir` that were written.
+fn payload_changes(prefix: &str, before: String, after: String) -> Vec<pb::FieldChange> {
+    let written = [&before, &after].map(|text| recover_command(text.as_bytes()));
+    if !written.iter().flatten().any(|(_, form)| *form == ScriptForm::Compiled) {
+        return vec![change(format!("{prefix}payload"), before, after)];
+    }
+    let [old_written, new_written] = written;
+    let [old, new] = [(old_written, before), (new_written, after)].map(|(written, text)| {
+        let mut fields = BTreeMap::new();
+        match written {
+            Some((source, ScriptForm::Compiled | ScriptForm::Plain)) => {
+                fields.insert("command".to_owned(), source.command);
+                fields.extend(source.dir.map(|dir| ("dir".to_owned(), dir)));
+                fields.extend(
+                    source.env.into_iter().map(|(name, value)| (format!("env.{name}"), variable_text(value))),
+                );
+            }
+            _ if text.is_empty() => {}
+            _ => drop(fields.insert("payload".to_owned(), text)),
+        }
+        fields
+    });
+    let with_prefix = |it: pb::FieldChange| change(format!("{prefix}{}", it.field), it.before, it.after);
+    differences(&old, &new).into_iter().map(with_prefix).collect()
+}
+
+fn variable_text(value: EnvValue) -> String {
+    match value {
+        EnvValue::Text(text) if text.is_empty() => EMPTY.to_owned(),
+        EnvValue::Text(text) => text,
+        EnvValue::Secret(name) => format!("{{secret: {name}}}"),
+    }
 }
 
 /// Compares steps by name, so that inserting a step does not report all later ones as changed.
@@ -234,6 +273,32 @@ mod tests {
             secret_params.new: "" -> "(secret)""#]]
         .assert_eq(&lines.join("\n"));
         assert!(field_changes(&after, &after, &[]).is_empty());
+    }
+
+    #[test]
+    fn compiled_commands_are_compared_as_they_were_written() {
+        use raftsman_domain::shell_command::{ShellCommand, compile_command};
+
+        let env = [("KEY".to_owned(), EnvValue::Secret("key".into()))].into();
+        let source = ShellCommand { command: "echo 'a'\nmake".into(), env, dir: Some("/srv".into()) };
+        let script = compile_command(&source).unwrap();
+        let moved = compile_command(&ShellCommand { dir: Some("/opt".into()), ..source }).unwrap();
+        let steps = |payload: &str| BTreeMap::from([("steps[a].payload".to_owned(), payload.to_owned())]);
+        let changes = [
+            payload_changes("", "make".into(), script.clone()),
+            differences(&steps(&script), &steps(&moved)),
+        ];
+        let lines: Vec<String> = changes
+            .iter()
+            .flatten()
+            .map(|it| format!("{}: {:?} -> {:?}", it.field, it.before, it.after))
+            .collect();
+        expect_test::expect![[r#"
+            command: "make" -> "echo 'a'\nmake"
+            dir: "" -> "/srv"
+            env.KEY: "" -> "{secret: key}"
+            steps[a].dir: "/srv" -> "/opt""#]]
+        .assert_eq(&lines.join("\n"));
     }
 
     #[test]
