@@ -119,6 +119,12 @@ mod tests {
     }
 
     #[test]
+    fn requests_are_assigned_only_to_trackers_that_name_their_kind() {
+        let http = raftsman_domain::http_request::HTTP_KIND;
+        check(&mut roster(&[(1, 64, &[]), (2, 64, &[http])]), &[(http, 4)], &[(2, 4)]);
+    }
+
+    #[test]
     fn burst_is_spread_over_all_trackers() {
         check(
             &mut roster(&[(1, 64, &[]), (2, 64, &[]), (3, 64, &[])]),

@@ -197,9 +197,9 @@ impl Dispatcher {
     }
 }
 
-/// Whether a TaskTracker with these kinds accepts `kind`. An empty set accepts all kinds.
+/// Whether a TaskTracker with these kinds accepts `kind`. An empty set accepts all kinds except that of requests.
 pub fn accepts_kind(kinds: &BTreeSet<Kind>, kind: &Kind) -> bool {
-    kinds.is_empty() || kinds.contains(kind)
+    kind.is_accepted_by(kinds)
 }
 
 #[cfg(test)]

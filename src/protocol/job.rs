@@ -154,6 +154,7 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
         spec.extension.count_runs = true;
     }
     violations.0.extend(spec.check().err().unwrap_or_default().into_iter().map(with_protocol_path));
+    violations.0.extend(spec.request_errors());
     if violations.0.is_empty() { Ok(spec) } else { Err(violations.0) }
 }
 

@@ -1,6 +1,8 @@
 //! Inspects the description, owner, tags and notification policy of jobs in their wire form. Older JobTrackers ignore
 //! these fields and the filters on them, so clients need these checks too.
 
+use raftsman_domain::http_request::HTTP_KIND;
+
 use super::workflow::{uses_approvers, uses_signals_or_at_most_once};
 use super::{Reason, RpcError, pb};
 
@@ -19,7 +21,7 @@ impl pb::Job {
     pub const CHECKPOINT_FIELDS: &'static str = "at_most_once, fixed_delay and steps with a signal";
     /// Names the fields that [`pb::Job::uses_level_18_fields`] looks for in error messages.
     #[doc(hidden)]
-    pub const LEVEL_18_FIELDS: &'static str = "repeat.count_runs";
+    pub const LEVEL_18_FIELDS: &'static str = "jobs that call a URL and repeat.count_runs";
     /// The feature level of those fields.
     #[doc(hidden)]
     pub const LEVEL_18: u32 = raftsman_domain::level::URL_JOBS;
@@ -27,7 +29,13 @@ impl pb::Job {
     /// Returns whether the job sets a field that needs feature level 18.
     #[doc(hidden)]
     pub fn uses_level_18_fields(&self) -> bool {
-        self.counts_runs()
+        self.counts_runs() || self.calls_url()
+    }
+
+    /// Returns whether the job or a step calls a URL.
+    #[doc(hidden)]
+    pub fn calls_url(&self) -> bool {
+        self.kind == HTTP_KIND || self.steps.iter().any(pb::Step::calls_url)
     }
 
     /// Returns whether the job repeats with a count that leaves out skipped occurrences.
@@ -61,6 +69,14 @@ impl pb::Job {
             || !self.owner.is_empty()
             || !self.tags.is_empty()
             || self.notify.is_some_and(|notify| notify != pb::NotifyPolicy::default())
+    }
+}
+
+impl pb::Step {
+    /// Returns whether the step or a nested one calls a URL.
+    #[doc(hidden)]
+    pub fn calls_url(&self) -> bool {
+        self.kind == HTTP_KIND || self.steps.iter().any(pb::Step::calls_url)
     }
 }
 

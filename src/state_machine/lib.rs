@@ -265,7 +265,7 @@ impl StateMachine {
         }
         if let Some(meta) = meta {
             digest.add(&Key::Meta, Some(&Row::Meta(Box::new(meta))));
-            self.tables.rows.meta = meta;
+            self.tables.set_meta(meta);
         }
     }
 

@@ -5,6 +5,7 @@
 //! or a header may hold a credential.
 
 mod canonical;
+mod jobs;
 mod parse;
 #[cfg(test)]
 mod tests;
@@ -16,6 +17,9 @@ use crate::{FieldError, limits};
 
 /// The kind of the jobs whose payload is a request. Only TaskTrackers that name it receive such jobs.
 pub const HTTP_KIND: &str = "raftsman.http";
+
+/// Names such jobs in the error of a cluster whose feature level is too low.
+pub const HTTP_JOBS: &str = "jobs that call a URL";
 
 /// The fields of the payload, in the order of the compiled form.
 pub const REQUEST_FIELDS: [&str; 10] = [
@@ -178,6 +182,19 @@ impl StatusPattern {
             _ => None,
         }
     }
+}
+
+/// Returns the [summary](HttpRequest::summary) of a payload at a cost that does not grow with its body. It is `None` if the
+/// payload is invalid, or if it is long and not in the compiled form.
+pub fn summary_of(payload: &[u8]) -> Option<String> {
+    const READ_BYTES_MAX: usize = 16 << 10;
+    if payload.len() <= READ_BYTES_MAX {
+        return HttpRequest::parse(payload).ok().map(|request| request.summary());
+    }
+    // The compiled form starts with the method and the URL.
+    let start = String::from_utf8_lossy(&payload[..READ_BYTES_MAX]);
+    let end = start.match_indices("\",\"").nth(1).filter(|_| start.starts_with("{\"method\":"))?.0;
+    HttpRequest::parse(format!("{}\"}}", &start[..end]).as_bytes()).ok().map(|request| request.summary())
 }
 
 /// Returns the request of a job with this kind and payload, if it has a valid one.

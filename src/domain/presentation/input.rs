@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use super::{shortened, terminal_text};
+use crate::http_request::summary_of;
 use crate::secrets::mask::json_escape;
 use crate::shell_command::{EnvValue, ScriptForm, ShellCommand, recover_command};
 use crate::{JobSpec, RunOverrides, SecretMask, redact_tokens};
@@ -116,8 +117,13 @@ impl<'a> Input<'a> {
 
     /// Returns the start of the payload, followed by the first params.
     fn preview_source(self, bytes_max: usize) -> String {
-        let written = written_command(self.payload());
-        let payload = written.as_ref().map_or(self.payload(), |source| source.command.as_bytes());
+        let written = if self.spec.kind.is_http() {
+            // The query, the headers and the body may hold credentials, so even an invalid request is not shown.
+            Some(summary_of(self.payload()).unwrap_or_default())
+        } else {
+            written_command(self.payload()).map(|source| source.command)
+        };
+        let payload = written.as_ref().map_or(self.payload(), String::as_bytes);
         let payload = text_prefix(payload, bytes_max).filter(|text| !matches!(*text, "null" | "{}"));
         let mut source = payload.unwrap_or_default().to_owned();
         for (name, value) in self.params() {
@@ -243,6 +249,19 @@ mod tests {
         assert_eq!(input_preview(&job, None), "echo 'a b' report");
         let found = ["echo 'a b'", "mode=fast", "/srv", "export"].map(|text| finds(text, &job));
         assert_eq!(found, [true, true, true, false]);
+    }
+
+    #[test]
+    fn request_is_shown_without_its_query_headers_and_body() {
+        let preview = |payload: String| {
+            let kind = Kind::new(crate::http_request::HTTP_KIND).unwrap();
+            input_preview(&JobSpec { kind, ..job(payload, &[]) }, None)
+        };
+        for body in ["a".to_owned(), "a".repeat(100_000)] {
+            let payload = format!(r#"{{"method":"PUT","url":"https://a.example/b?key=c","body":"{body}"}}"#);
+            assert_eq!(preview(payload), "PUT https://a.example/b");
+        }
+        assert_eq!(preview(r#"{"url":"https://ann:password@a.example/"}"#.into()), "");
     }
 
     #[test]

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use raftsman_domain::{Identity, JobSpec, Kind, Labels, NodeGroup, RunId, Timestamp};
 use raftsman_protocol::{pb, timestamp};
 use raftsman_state_machine::schema::checkpoint::RunWait;
+use raftsman_state_machine::schema::level::NEWEST;
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState, Hold};
 use raftsman_state_machine::{
     BaseError, GateCause, GateWait, JobView, LoadSnapshot, Rows, RunState, RunView, TrackerView,
@@ -389,7 +390,7 @@ fn why_ready(rows: &Rows<'_>, busy: &LoadSnapshot, demand: &Demand) -> Result<Wa
         return Ok(explanation);
     }
     let mut trackers = rows.trackers_of(&demand.group, busy)?;
-    trackers.retain(|t| t.row.kinds.is_empty() || t.row.kinds.contains(&demand.kind));
+    trackers.retain(|t| t.row.accepts(&demand.kind, NEWEST));
     let drained_at = trackers.iter().filter_map(|t| t.row.drained.as_ref()).map(|it| it.hold.since).max();
     let lost = trackers
         .iter()
@@ -436,7 +437,8 @@ fn why_not_taken(
         Some(pin) => format!("it can run only on TaskTracker {pin}, which no longer"),
         None => format!("no TaskTracker of node group {group}"),
     };
-    capable.retain(|t| t.row.kinds.is_empty() || t.row.kinds.contains(kind));
+    // The leader assigns runs by the newest rule at every feature level.
+    capable.retain(|t| t.row.accepts(kind, NEWEST));
     if capable.is_empty() {
         return Ok(WaitExplanation::new(pb::WaitReason::KindNotTaken, format!("{none} accepts kind {kind}")));
     }

@@ -89,7 +89,7 @@ fn next_ready_runs(
     only: Option<RunClass>,
 ) -> Vec<ReadyRank> {
     let want = want.min(ready.len());
-    let accepts = |kind| tracker.kinds.is_empty() || tracker.kinds.contains(kind);
+    let accepts = |kind| tracker.accepts(kind, indexes.feature_level());
     let plain = ready.ranks(only).filter(|(kind, _)| accepts(kind)).map(|(_, ranks)| ranks);
     let mut ranks = merge(plain.collect(), want, limit);
     if ready.has_routes() && want > 0 {

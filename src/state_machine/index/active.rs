@@ -561,6 +561,20 @@ impl Indexes {
         }
     }
 
+    /// The feature level by which TaskTrackers are matched with runs.
+    pub(crate) fn feature_level(&self) -> u32 {
+        self.trackers.feature_level
+    }
+
+    pub(crate) fn set_feature_level(&mut self, feature_level: u32) {
+        if feature_level == self.feature_level() {
+            return;
+        }
+        for (group, identity) in self.trackers.set_feature_level(feature_level) {
+            self.pins.refresh(&group, &identity, &self.trackers);
+        }
+    }
+
     fn update_tracker(&mut self, group: &NodeGroup, identity: &Identity, change: impl FnOnce(&mut Member)) {
         self.trackers.update(group, identity, change);
         self.pins.refresh(group, identity, &self.trackers);

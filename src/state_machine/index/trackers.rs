@@ -24,25 +24,43 @@ impl Bucket {
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct TrackerIndex(BTreeMap<NodeGroup, BTreeMap<Identity, Member>>);
+pub(super) struct TrackerIndex {
+    groups: BTreeMap<NodeGroup, BTreeMap<Identity, Member>>,
+    pub(super) feature_level: u32,
+}
 
 /// A TaskTracker of a node group. Its row and its labels are stored separately and arrive in either order.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Member {
     /// The hash of the identity.
     seed: u64,
+    /// The feature level of the cluster, which decides what "all kinds" includes.
+    feature_level: u32,
     pub(super) row: Option<Arc<TrackerRow>>,
     pub(super) labels: Option<Arc<Labels>>,
 }
 
 impl TrackerIndex {
     pub(super) fn get(&self, group: &NodeGroup, identity: &Identity) -> Option<&Member> {
-        self.0.get(group)?.get(identity)
+        self.groups.get(group)?.get(identity)
     }
 
     /// The TaskTrackers of a node group that are online and undrained, sorted by identity.
     pub(super) fn available(&self, group: &NodeGroup) -> Vec<(&Identity, &Member)> {
-        self.0.get(group).into_iter().flatten().filter(|(_, member)| member.is_available()).collect()
+        self.groups.get(group).into_iter().flatten().filter(|(_, member)| member.is_available()).collect()
+    }
+
+    /// Returns the TaskTrackers, all of which may now accept other kinds.
+    pub(super) fn set_feature_level(&mut self, feature_level: u32) -> Vec<(NodeGroup, Identity)> {
+        self.feature_level = feature_level;
+        let mut changed = Vec::new();
+        for (group, members) in &mut self.groups {
+            for (identity, member) in members {
+                member.feature_level = feature_level;
+                changed.push((group.clone(), identity.clone()));
+            }
+        }
+        changed
     }
 
     pub(super) fn update(
@@ -51,21 +69,22 @@ impl TrackerIndex {
         identity: &Identity,
         change: impl FnOnce(&mut Member),
     ) {
-        let members = self.0.entry(group.clone()).or_default();
-        let member = members.entry(identity.clone()).or_insert_with(|| Member::new(identity));
+        let feature_level = self.feature_level;
+        let members = self.groups.entry(group.clone()).or_default();
+        let member = members.entry(identity.clone()).or_insert_with(|| Member::new(identity, feature_level));
         change(member);
         if member.row.is_none() && member.labels.is_none() {
             members.remove(identity);
         }
         if members.is_empty() {
-            self.0.remove(group);
+            self.groups.remove(group);
         }
     }
 }
 
 impl Member {
-    fn new(identity: &Identity) -> Member {
-        Member { seed: xxh3_64(identity.as_str().as_bytes()), row: None, labels: None }
+    fn new(identity: &Identity, feature_level: u32) -> Member {
+        Member { seed: xxh3_64(identity.as_str().as_bytes()), feature_level, row: None, labels: None }
     }
 
     pub(super) fn session(&self) -> Option<SessionId> {
@@ -81,7 +100,7 @@ impl Member {
     }
 
     pub(super) fn accepts(&self, kind: &Kind) -> bool {
-        self.row.as_ref().is_some_and(|row| row.kinds.is_empty() || row.kinds.contains(kind))
+        self.row.as_ref().is_some_and(|row| row.accepts(kind, self.feature_level))
     }
 
     pub(super) fn offers(&self, required: &Labels) -> bool {
@@ -115,6 +134,6 @@ mod tests {
     fn hashes_are_stable() {
         let bucket = Bucket::of("customer-42");
         assert_eq!(bucket, Bucket(609));
-        assert_eq!(Member::new(&Identity::new("w1").unwrap()).weight(bucket).0, 0xaf53_77d0_73e5_a1fd);
+        assert_eq!(Member::new(&Identity::new("w1").unwrap(), 0).weight(bucket).0, 0xaf53_77d0_73e5_a1fd);
     }
 }

@@ -12,6 +12,7 @@ use crate::tables::state::Tables;
 
 pub(super) fn indexes_mirror_rows(tables: &Tables, rows: &AllRows, violations: &mut Vec<Violation>) {
     let mut rebuilt = Indexes::default();
+    rebuilt.set_feature_level(tables.meta().feature_level);
     for (run, row) in &rows.active {
         rebuilt.update(&Key::Active(*run), None, Some(&Row::Active(Arc::clone(row))));
     }

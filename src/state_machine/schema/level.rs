@@ -104,6 +104,8 @@ pub enum Rule {
     OpenTriggersKeepTheirAlarm,
     /// A quarantined TaskTracker can take the ordinary runs that have no other worker. A new cluster allows that after a minute.
     QuarantinesLeaveAWorker,
+    /// A job that calls a URL goes only to a TaskTracker that names its kind.
+    RequestsNeedTheirOwnWorker,
 }
 
 impl Rule {

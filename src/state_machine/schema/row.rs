@@ -856,6 +856,13 @@ impl ActiveRun {
 }
 
 impl TrackerRow {
+    /// Whether the TaskTracker accepts jobs of this kind at this feature level.
+    pub fn accepts(&self, kind: &Kind, feature_level: u32) -> bool {
+        let must_be_named =
+            kind.is_http() && super::level::Rule::RequestsNeedTheirOwnWorker.applies_at(feature_level);
+        self.kinds.contains(kind) || (self.kinds.is_empty() && !must_be_named)
+    }
+
     pub fn is_online(&self) -> bool {
         matches!(self.state, TrackerState::Online | TrackerState::Stopping)
     }

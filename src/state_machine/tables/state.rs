@@ -21,7 +21,7 @@ use crate::index::retained_runs::RetainedRuns;
 use crate::schema::codec::{self, CodecError};
 use crate::schema::key::Key;
 use crate::schema::level::NEWEST;
-use crate::schema::row::Row;
+use crate::schema::row::{MetaRow, Row};
 
 /// The maximum number of rows of the active write buffer that are copied for a snapshot. A larger buffer must
 /// be sealed first.
@@ -69,6 +69,7 @@ impl Tables {
             Some(_) | None => tables.secondary_index = Arc::new(SecondaryIndex::empty()),
         }
         tables.indexes = rebuild::indexes(tables.base.as_ref(), tables.meta.id_base + tables.meta.applied)?;
+        tables.set_meta(tables.rows.meta);
         tables.retained_runs = tables.read_retained_runs()?;
         Ok(tables)
     }
@@ -166,6 +167,12 @@ impl Tables {
             self.retained_runs.update(group, write.new.as_ref(), self.meta.now);
         }
         self.rows.active.put(index, key, write.new, write.is_new);
+    }
+
+    /// Commits the meta row of a command.
+    pub(crate) fn set_meta(&mut self, meta: MetaRow) {
+        self.indexes.set_feature_level(meta.feature_level);
+        self.rows.meta = meta;
     }
 
     /// Deletes all rows in the range `from..to`.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use raftsman_domain::http_request::HTTP_KIND;
 use raftsman_domain::workflow::{SHARD_INDEX_PARAM, SHARD_TOTAL_PARAM};
 use raftsman_domain::{
     Action, Children, FanOut, Identity, JobSpec, Kind, Labels, Millis, Outcome, Route, RunId, TaskId,
@@ -14,6 +15,7 @@ use crate::schema::command::{
     Complete, Completion, DeleteGroup, Dispatch, Drain, OfflineReason, RequestKey, Submit, TrackerOffline,
     TrackerOnline, TrackerOnlineWith,
 };
+use crate::schema::level::{PLANS, URL_JOBS};
 use crate::schema::reply::{Push, SubmitReply};
 use crate::schema::row::{FinalState, HistoryRow, Row};
 use crate::tests::helpers::group;
@@ -28,12 +30,16 @@ impl Fixture {
 
     /// Starts a new process with this identity.
     fn start_tracker(&mut self, name: &str, labels: Labels) {
+        self.start_tracker_for(name, labels, Vec::new());
+    }
+
+    fn start_tracker_for(&mut self, name: &str, labels: Labels, kinds: Vec<Kind>) {
         let online = TrackerOnline {
             node_group: group(),
             identity: identity(name),
             incarnation: self.machine.applied_index(),
             capacity: 256,
-            kinds: Vec::new(),
+            kinds,
             held_executions: Vec::new(),
         };
         let reply = self.run(if labels.is_empty() {
@@ -166,6 +172,31 @@ fn routed_and_plain_runs_share_one_order_and_labels_must_be_equal() {
     assert_eq!(tasks(&it.dispatch_to("a100", 2)), ["first", "second"]);
     assert_eq!(tasks(&it.dispatch_to("h100", 1)), ["fourth"]);
     assert_eq!(tasks(&it.dispatch_to("a100", 9)), ["third", "fifth"]);
+}
+
+/// Older replicas give a request to a TaskTracker that takes all kinds, so that must not change before the level does.
+#[test]
+fn requests_go_only_to_tasktrackers_that_name_their_kind_once_the_level_is_raised() {
+    let http = Kind::new(HTTP_KIND).unwrap();
+    let jobs = || {
+        let broadcast = fanned_out(FanOut::of(Children::Broadcast));
+        [job("plain"), routed("labelled", None), routed("sticky", Some("key".into())), broadcast]
+            .map(|spec| JobSpec { kind: http.clone(), ..spec })
+    };
+    let mut it = Fixture::at_level(PLANS);
+    it.start_tracker("all", gpu("a100"));
+    it.submit_batch(jobs());
+    assert_eq!(it.work("all").len(), 4);
+
+    it.raise_level(URL_JOBS);
+    it.start_tracker_for("calls", gpu("a100"), vec![http.clone()]);
+    for is_restarted in [false, true] {
+        it.submit_batch(jobs());
+        if is_restarted {
+            it.reopen();
+        }
+        assert_eq!((it.work("all").len(), it.work("calls").len()), (0, 4));
+    }
 }
 
 #[test]

@@ -104,6 +104,11 @@ impl WorkflowLink {
                     .feature_level;
                 // An older JobTracker ignores these options. Failing the execution discards the steps.
                 let features = [
+                    (
+                        request.steps.iter().any(pb::Step::calls_url),
+                        "steps that call a URL",
+                        raftsman_domain::level::URL_JOBS,
+                    ),
                     (uses_step_options(&request.steps), STEP_OPTIONS, STEP_OPTIONS_LEVEL),
                     (uses_approvers(&request.steps), "steps with approvers", pb::Job::HEALTH_LEVEL),
                     (

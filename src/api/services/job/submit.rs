@@ -54,11 +54,20 @@ pub(crate) async fn submit(
         require_level(tracker, level::GATES, GATE_FIELDS)?;
     }
     let (now, by) = (tracker.now(), submitter(tracker));
+    // Released SDKs do not know that this kind needs a level, and send it in one batch with other jobs. Those must not fail.
+    let http_rejection = if request.jobs.iter().any(pb::Job::calls_url) && !tracker.is_being_created() {
+        require_level(tracker, level::URL_JOBS, raftsman_domain::http_request::HTTP_JOBS).err()
+    } else {
+        None
+    };
     let parsed: Vec<Result<Arc<JobSpec>, Vec<FieldError>>> = request
         .jobs
         .into_iter()
         .map(|job| {
             let spec = parse(existing_cron(tracker, &job).as_ref(), job, now)?;
+            if let Some(rejection) = http_rejection.as_ref().filter(|_| spec.calls_url()) {
+                return Err(vec![FieldError::new("kind", rejection.message())]);
+            }
             schedule_check::check(tracker, &spec, now)?;
             Ok(Arc::new(with_actor(tracker, JobSpec { submitted_by: by.clone(), ..spec })))
         })

@@ -116,6 +116,7 @@ pub(super) fn parse_emit(request: pb::EmitRequest) -> Result<Emit, Vec<FieldErro
         Ok(steps) => (steps, Vec::new()),
         Err(errors) => (None, errors),
     };
+    errors.extend(steps.iter().flat_map(|steps| steps.request_errors()));
     let mut at_most = |field: &str, value: usize, max: usize, unit: &str| {
         if value > max {
             errors.push(FieldError::new(

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::{Either, ready, select};
 use raftsman_client::{ClientError, JobClient};
+use raftsman_domain::http_request::HTTP_KIND;
 use raftsman_protocol::pb;
 
 use crate::common::connect::nodes;
@@ -81,7 +82,9 @@ impl WorkerCheck {
 }
 
 fn warning(group: &str, kind: &str, labels: &Labels, online: &[pb::Node]) -> Option<String> {
-    let accepts = |node: &&pb::Node| node.kinds.is_empty() || node.kinds.iter().any(|own| own == kind);
+    let accepts = |node: &&pb::Node| {
+        (node.kinds.is_empty() && kind != HTTP_KIND) || node.kinds.iter().any(|own| own == kind)
+    };
     let offers = |node: &&pb::Node| labels.iter().all(|(key, value)| node.labels.get(key) == Some(value));
     let eligible: Vec<&pb::Node> = online.iter().filter(accepts).filter(offers).collect();
     if eligible.iter().any(|node| !node.draining) {
@@ -103,7 +106,9 @@ fn warning(group: &str, kind: &str, labels: &Labels, online: &[pb::Node]) -> Opt
     }
     let usable = online.iter().filter(|node| !node.draining);
     let accepted: BTreeSet<&str> = usable.flat_map(|node| &node.kinds).map(String::as_str).collect();
-    let detail = if accepted.is_empty() {
+    let detail = if kind == HTTP_KIND {
+        "; start one with --allow-url, as `raftsman job explain` shows for the job".to_owned()
+    } else if accepted.is_empty() {
         "; see `raftsman help tasktracker`".to_owned()
     } else {
         format!("; the accepted kinds are {}", Vec::from_iter(accepted).join(", "))
@@ -138,6 +143,7 @@ mod tests {
         let node = |draining| [pb::Node { draining, ..Default::default() }];
         assert_eq!(warning("ci", "build", &Labels::new(), &node(false)), None);
         assert!(warning("ci", "build", &Labels::new(), &node(true)).unwrap().contains("are drained"));
+        assert!(warning("ci", HTTP_KIND, &Labels::new(), &node(false)).unwrap().contains("--allow-url"));
     }
 
     #[test]

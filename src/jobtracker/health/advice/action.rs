@@ -42,6 +42,8 @@ pub enum Action {
     ResumeHeld(JobId),
     Cancel(JobId),
     StartTaskTracker(NodeGroup, Kind, Labels),
+    /// Starts a TaskTracker that calls URLs. It has the prefix to allow, unless the job's request is invalid.
+    StartHttpWorker(NodeGroup, Option<String>, Labels),
     Undrain(NodeGroup, Option<Identity>),
     AddSlots(NodeGroup, Option<Identity>),
     ResumeGroup(NodeGroup),
@@ -82,7 +84,7 @@ impl Action {
             Action::Backfill(..) => "backfill",
             Action::Resume(_) | Action::ResumeHeld(_) => "resume",
             Action::Cancel(_) => "cancel",
-            Action::StartTaskTracker(..) => "start_tasktracker",
+            Action::StartTaskTracker(..) | Action::StartHttpWorker(..) => "start_tasktracker",
             Action::Undrain(..) => "undrain",
             Action::AddSlots(..) => "add_slots",
             Action::ResumeGroup(_) => "resume_group",
@@ -102,6 +104,9 @@ impl Action {
     pub(super) fn command(&self, guard: &str) -> String {
         let in_group = |group: &NodeGroup| option("-g", group.as_str());
         let reruns = |names: &[StepName]| options("--rerun", names);
+        let offered = |labels: &Labels| {
+            options("--label", labels.iter().map(|(name, value)| format!("{name}={value}")))
+        };
         let worker = |identity: Option<&Identity>| {
             identity.map_or_else(|| "<its identity>".to_owned(), |identity| operand(identity.as_str()))
         };
@@ -139,7 +144,13 @@ impl Action {
                 "tasktracker run {} {}{} --runner shell --command <your program>",
                 in_group(group),
                 option("--kind", kind.as_str()),
-                options("--label", labels.iter().map(|(name, value)| format!("{name}={value}"))),
+                offered(labels),
+            ),
+            Action::StartHttpWorker(group, prefix, labels) => format!(
+                "tasktracker run {}{} --allow-url {}",
+                in_group(group),
+                offered(labels),
+                prefix.as_deref().map_or_else(|| "<URL prefix>".to_owned(), shell_word),
             ),
             Action::Undrain(group, identity) => {
                 format!("tasktracker undrain {} {}", in_group(group), worker(identity.as_ref()))
@@ -217,7 +228,9 @@ impl Action {
             | Action::ExplainJob(job)
             | Action::Runs(job)
             | Action::History(job) => pb::Advice { job_id: job.to_string(), ..plain },
-            Action::StartTaskTracker(group, ..) | Action::ResumeGroup(group) => of_group(group, ""),
+            Action::StartTaskTracker(group, ..)
+            | Action::StartHttpWorker(group, ..)
+            | Action::ResumeGroup(group) => of_group(group, ""),
             Action::Undrain(group, identity) | Action::AddSlots(group, identity) => {
                 of_group(group, identity.as_ref().map_or("", Identity::as_str))
             }
@@ -280,6 +293,8 @@ mod tests {
             (Action::CheckOutcome { run, steps: vec!["pay".into()] }, true),
             (Action::ResumeHeld(run.job), true),
             (Action::CreateGate(group(), "orders".into()), true),
+            (Action::StartHttpWorker(group(), Some("https://a.example/".into()), Labels::default()), false),
+            (Action::StartHttpWorker(group(), None, Labels::default()), true),
             (Action::StartTaskTracker(group(), Kind::new("k").unwrap(), Labels::default()), true),
             (Action::ReleaseKey { group: group(), gate: "orders".into(), key: "<a b>".into() }, false),
         ] {

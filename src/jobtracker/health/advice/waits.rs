@@ -1,5 +1,6 @@
 //! Advice for work that waits.
 
+use raftsman_domain::http_request::HttpRequest;
 use raftsman_domain::{JobId, NodeGroup, RunId};
 use raftsman_protocol::pb::WaitReason;
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState};
@@ -30,6 +31,16 @@ impl Health<'_> {
         let (job, group, spec) = (run.job, live.node_group.clone(), self.rows.spec_of(run, live)?);
         let route = spec.as_ref().and_then(|spec| spec.extension.route.as_deref());
         let pin = route.and_then(|route| route.pin.clone());
+        let start_worker = || {
+            let labels = route.map(|route| route.labels.clone()).unwrap_or_default();
+            if !live.kind.is_http() {
+                return Action::StartTaskTracker(live.node_group.clone(), live.kind.clone(), labels);
+            }
+            // Notifications repeat the advice, and a path can be a credential, so the prefix ends with the host.
+            let request = spec.as_ref().and_then(|spec| HttpRequest::parse(&spec.payload).ok());
+            let prefix = request.map(|request| format!("{}/", request.origin()));
+            Action::StartHttpWorker(live.node_group.clone(), prefix, labels)
+        };
         let add_slots = "wait, or give that TaskTracker more slots with";
         Ok(Some(match (&why.detail, why.details.reason()) {
             (Some(WaitDetail::Approval), _) => self.approval_advice(run, live)?,
@@ -47,23 +58,21 @@ impl Health<'_> {
                 let owner = read_indexes(self.indexes, |indexes| indexes.sticky_owner(live).cloned());
                 Advice::new(add_slots, Action::AddSlots(group, owner))
             }
+            (Some(WaitDetail::Quarantine(_)), _) if live.kind.is_http() => {
+                Advice::new("wait, or start another worker with", start_worker())
+            }
             (Some(WaitDetail::Quarantine(_)), _) => {
-                let labels = route.map(|route| route.labels.clone()).unwrap_or_default();
-                Advice::new(
-                    "wait, start another SDK worker, or",
-                    Action::StartTaskTracker(group, live.kind.clone(), labels),
-                )
+                Advice::new("wait, start another SDK worker, or", start_worker())
             }
             (_, WaitReason::SlotsBusy) => Advice::new(
                 "wait, start more TaskTrackers, or give one more slots with",
                 Action::AddSlots(group, None),
             ),
+            (_, WaitReason::NoTasktracker | WaitReason::KindNotTaken) if live.kind.is_http() => {
+                Advice::new("start a worker that may call the URL with", start_worker())
+            }
             (_, WaitReason::NoTasktracker | WaitReason::KindNotTaken) => {
-                let labels = route.map(|route| route.labels.clone()).unwrap_or_default();
-                Advice::new(
-                    "start your SDK worker, or",
-                    Action::StartTaskTracker(group, live.kind.clone(), labels),
-                )
+                Advice::new("start your SDK worker, or", start_worker())
             }
             (_, WaitReason::Drained) => {
                 Advice::new("undrain a TaskTracker with", Action::Undrain(group, pin))

@@ -54,7 +54,9 @@ impl Model {
         let mut ready: Vec<(i32, Timestamp, RunId)> = Vec::new();
         for (job, it) in &self.jobs {
             for (number, run) in it.runs.iter().filter(|(_, run)| run.state == State::Ready) {
-                let accepts = tracker.kinds.is_empty() || tracker.kinds.contains(&run.spec.kind);
+                let must_be_named = self.level >= 18 && run.spec.kind.as_str() == "raftsman.http";
+                let accepts =
+                    (tracker.kinds.is_empty() && !must_be_named) || tracker.kinds.contains(&run.spec.kind);
                 if accepts && run.group == group && may_start(run) {
                     ready.push((run.spec.priority, run.due, RunId { job: *job, number: *number }));
                 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::http_request::HTTP_KIND;
 use raftsman_domain::{
     Backoff, CronSchedule, DstRule, JobId, JobPatch, JobSpec, Kind, Millis, MisfirePolicy, OnConflict,
     RepeatSchedule, RetryPolicy, RunId, Schedule, SchedulePatch, TaskId, Timestamp,
@@ -22,7 +23,11 @@ impl Simulation {
     pub(super) fn spec(&mut self) -> JobSpec {
         let rng = &mut self.rng;
         let task = TaskId::new(format!("t{}", rng.below(12))).unwrap();
-        let mut spec = JobSpec::new(group(rng), task, Kind::new(rng.choose(&["a", "b"])).unwrap());
+        let mut spec = JobSpec::new(
+            group(rng),
+            task,
+            Kind::new(rng.choose(&["a", "a", "a", "b", "b", HTTP_KIND])).unwrap(),
+        );
         let at = Timestamp::from_millis(self.at);
         spec.schedule = match rng.below(10) {
             0..=3 => Schedule::RealTime,

@@ -1,6 +1,7 @@
 //! Generates the commands for TaskTrackers and their executions: sessions, flow control, dispatch,
 //! completion, reclaims and business logs.
 
+use raftsman_domain::http_request::HTTP_KIND;
 use raftsman_domain::{
     Action, Actor, BizLogLevel, BizLogLine, ErrorOrigin, ExecutionId, Identity, Kind, Millis, NodeGroup,
     Outcome, Principal, RequestId, RunId, SessionId, Timestamp,
@@ -120,12 +121,13 @@ impl Simulation {
         let held_executions = self.some_executions();
         let rng = &mut self.rng;
         let idle = || NodeGroup::new("idle").unwrap();
+        let kinds = &["a", HTTP_KIND, "b"][..rng.choose(&[0, 0, 0, 1, 2, 3])];
         Command::TrackerOnline(TrackerOnline {
             node_group: if rng.one_in(15) { idle() } else { group(rng) },
             identity: Identity::new(rng.choose(&["w1", "w2", "w3"])).unwrap(),
             incarnation: rng.below(3),
             capacity: rng.choose(&[0, 1, 3, 9, 9]),
-            kinds: if rng.one_in(3) { vec![Kind::new("a").unwrap()] } else { Vec::new() },
+            kinds: kinds.iter().map(|kind| Kind::new(kind).unwrap()).collect(),
             held_executions,
         })
     }

@@ -1,0 +1,81 @@
+//! Finds and validates the requests of a job and its steps, and decides which TaskTrackers accept them.
+
+use std::collections::BTreeSet;
+
+use super::{HTTP_KIND, HttpRequest};
+use crate::{Children, FieldError, JobPatch, JobSpec, Kind, Workflow};
+
+impl Kind {
+    /// Whether this is [`HTTP_KIND`].
+    pub fn is_http(&self) -> bool {
+        self.as_str() == HTTP_KIND
+    }
+
+    /// Whether a TaskTracker that names these kinds accepts this one. One that names none accepts all except
+    /// [`HTTP_KIND`], because it would take the request for a script or for its own data.
+    pub fn is_accepted_by(&self, kinds: &BTreeSet<Kind>) -> bool {
+        kinds.contains(self) || (kinds.is_empty() && !self.is_http())
+    }
+}
+
+impl JobSpec {
+    /// Whether the job or one of its steps calls a URL.
+    pub fn calls_url(&self) -> bool {
+        self.kind.is_http() || self.extension.workflow.as_ref().is_some_and(|steps| steps.calls_url())
+    }
+
+    /// Validates the requests of the job and its steps. [`JobSpec::check`] does not, because the state machine calls it
+    /// and must not depend on the rules of one release.
+    #[doc(hidden)]
+    pub fn request_errors(&self) -> Vec<FieldError> {
+        match &self.extension.workflow {
+            Some(steps) => steps.request_errors(),
+            // Each trigger of an on-demand job can bring its own request.
+            None if !self.kind.is_http() || (self.extension.on_demand && self.payload.is_empty()) => {
+                Vec::new()
+            }
+            None => payload_error(&self.payload).into_iter().collect(),
+        }
+    }
+}
+
+impl JobPatch {
+    /// Whether the patch sets a kind or a step that calls a URL.
+    pub fn calls_url(&self) -> bool {
+        self.kind.as_ref().is_some_and(Kind::is_http)
+            || self.extension.workflow.iter().flatten().any(|steps| steps.calls_url())
+    }
+}
+
+impl Workflow {
+    /// Whether any step, including a nested one, calls a URL.
+    pub fn calls_url(&self) -> bool {
+        self.all_steps().iter().any(|step| step.kind.as_ref().is_some_and(Kind::is_http))
+    }
+
+    /// Validates the requests that the steps have as their own payload. The worker validates those that come from
+    /// elsewhere, such as an item.
+    #[doc(hidden)]
+    pub fn request_errors(&self) -> Vec<FieldError> {
+        let mut errors = Vec::new();
+        for (index, step) in self.steps.iter().enumerate() {
+            let has_items = matches!(step.fan_out.children, Children::ItemsFrom(_) | Children::EachItem);
+            let found: Vec<FieldError> = match (&step.workflow, &step.kind, &step.payload) {
+                (Some(nested), ..) => nested.request_errors(),
+                (None, Some(kind), Some(payload)) if kind.is_http() && !has_items => {
+                    payload_error(payload).into_iter().collect()
+                }
+                (None, ..) => Vec::new(),
+            };
+            errors.extend(found.into_iter().map(|error| error.under(&format!("steps[{index}]"))));
+        }
+        errors
+    }
+}
+
+fn payload_error(payload: &[u8]) -> Option<FieldError> {
+    let error = HttpRequest::parse(payload).err()?;
+    let problem =
+        if error.field.is_empty() { error.problem } else { format!("is an invalid request: {error}") };
+    Some(FieldError::new("payload", problem))
+}
