@@ -38,6 +38,7 @@ enum Subcommands {
     ///
     /// QUEUED notifications wait for the target. MERGED counts the earlier occasions of alarms that they
     /// report only as a number, because the queue was full.
+    /// REPORTS counts the waiting reports of runs, if the target asks for reports.
     ///
     /// Example:
     ///   raftsman alarm targets
@@ -149,7 +150,7 @@ const COLUMNS: [Column; 14] = [
     wide("OWNER"),
     wide("RUN"),
 ];
-const TARGETS: [Column; 11] = [
+const TARGETS: [Column; 12] = [
     column("TARGET"),
     column("KIND"),
     column("SENT"),
@@ -161,6 +162,7 @@ const TARGETS: [Column; 11] = [
     wide("SOURCE"),
     column("QUEUED"),
     column("MERGED"),
+    column("REPORTS"),
 ];
 const SILENCES: [Column; 4] = [column("RULE"), column("SUBJECT"), column("UNTIL"), column("BY")];
 
@@ -376,6 +378,11 @@ fn target(target: &pb::AlarmTarget) -> Row<JsonObject> {
             if target.configured { "configuration" } else { "stored" }.to_owned(),
             target.queued.to_string(),
             target.merged.to_string(),
+            if target.route.as_ref().is_some_and(|route| route.reports) {
+                target.queued_reports.to_string()
+            } else {
+                String::new()
+            },
         ],
         json: json::to_json(target),
     }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use raftsman_connection::current_trace;
 use raftsman_domain::{
     Backoff, CronSchedule, DstRule, FieldError, Millis, MisfirePolicy, NotifyPolicy, OnConflict, OnFailure,
-    RepeatSchedule, RetryPolicy, Schedule, Timestamp,
+    RepeatSchedule, ReportOn, RetryPolicy, Schedule, Timestamp,
 };
 use raftsman_protocol::payload::{StableOrder, encode};
 use raftsman_protocol::workflow::{TOLERATE_ALL, on_failure_to_pb};
@@ -350,8 +350,14 @@ impl Submit {
 
     /// Sets the conditions that raise an alarm for the job. Default: a failed run and the recovery from it notify.
     pub fn notify(mut self, policy: NotifyPolicy) -> Submit {
-        let finish_within = self.job.notify.and_then(|notify| notify.finish_within);
-        self.job.notify = Some(pb::NotifyPolicy { finish_within, ..policy.into() });
+        let pb::NotifyPolicy { finish_within, report_on, .. } = self.job.notify.unwrap_or_default();
+        self.job.notify = Some(pb::NotifyPolicy { finish_within, report_on, ..policy.into() });
+        self
+    }
+
+    /// Makes these runs send the end of their log to the targets that ask for reports. It requires feature level 18.
+    pub fn report_on(mut self, runs: ReportOn) -> Submit {
+        self.job.notify.get_or_insert_default().set_report_on(runs.into());
         self
     }
 

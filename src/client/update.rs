@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raftsman_domain::{Millis, NotifyPolicy, Timestamp};
+use raftsman_domain::{Millis, NotifyPolicy, ReportOn, Timestamp};
 use raftsman_protocol::{duration, pb, timestamp};
 
 use super::GateLimits;
@@ -232,12 +232,21 @@ impl JobUpdate {
         self.field("tags", |job| job.tags = tags.into_iter().map(Into::into).collect())
     }
 
-    /// Replaces the notification policy. It removes [`JobUpdate::finish_within`], unless this update sets that too.
+    /// Replaces the notification policy. It removes [`JobUpdate::finish_within`] and [`JobUpdate::report_on`], unless
+    /// this update sets them too.
     #[must_use]
     pub fn notify(self, policy: NotifyPolicy) -> JobUpdate {
         self.field("notify", |job| {
-            let finish_within = job.notify.and_then(|notify| notify.finish_within);
-            job.notify = Some(pb::NotifyPolicy { finish_within, ..policy.into() });
+            let pb::NotifyPolicy { finish_within, report_on, .. } = job.notify.unwrap_or_default();
+            job.notify = Some(pb::NotifyPolicy { finish_within, report_on, ..policy.into() });
+        })
+    }
+
+    /// Sets which runs send a report. `None` turns reports off.
+    #[must_use]
+    pub fn report_on(self, runs: Option<ReportOn>) -> JobUpdate {
+        self.field("notify.report_on", |job| {
+            job.notify.get_or_insert_default().report_on = runs.map(|runs| pb::ReportOn::from(runs).into());
         })
     }
 

@@ -16,8 +16,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{
-    CalendarName, Debounce, FanOut, JobGate, Labels, Millis, NotifyPolicy, Owner, Parent, Route, SpawnTarget,
-    Tag, Timestamp, Workflow,
+    CalendarName, Debounce, FanOut, JobGate, Labels, Millis, NotifyPolicy, Owner, Parent, ReportOn, Route,
+    SpawnTarget, Tag, Timestamp, Workflow,
 };
 
 /// A set of tagged fields. Declare one with [`extension!`].
@@ -471,4 +471,8 @@ job_fields! {
     /// Whether the count of a repeat job leaves out skipped occurrences. The API shows it in the schedule.
     [tag 100, level 18, patch 100, inherit None, metadata false]
     count_runs: bool = false,
+
+    /// The runs that send a report. The API shows it in the notification policy.
+    [tag 80, level 18, patch 80, inherit None, metadata true]
+    report_on: Option<ReportOn> = None,
 }

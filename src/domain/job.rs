@@ -259,6 +259,13 @@ impl JobSpec {
             let problem = "cannot be combined with retries; remove it, or set retry.retries_max to 0";
             errors.push(FieldError::new("at_most_once", problem));
         }
+        if self.extension.report_on == Some(super::ReportOn::Output)
+            && (self.extension.workflow.is_some() || self.extension.sharding.is_some())
+        {
+            let problem =
+                "is output, but a job with steps or shards has no output of its own; use success or never";
+            errors.push(FieldError::new("notify.report_on", problem));
+        }
         if !self.extension.tags.is_sorted_by(|one, next| one < next) {
             errors.push(FieldError::new("tags", "are repeated or out of order; list each tag once, sorted"));
         }

@@ -55,7 +55,7 @@ pub use names::{
     AlarmSubject, AlarmTarget, CalendarName, ContentType, GateName, Identity, JobSet, Kind, NodeGroup, Owner,
     RequestId, StepName, Tag, TaskId, TokenId,
 };
-pub use notify_policy::NotifyPolicy;
+pub use notify_policy::{NotifyPolicy, ReportOn};
 pub use retry::{Backoff, RetryPolicy};
 pub use route::{Labels, Route};
 pub use run_overrides::RunOverrides;

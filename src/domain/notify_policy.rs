@@ -1,4 +1,4 @@
-//! The conditions that raise an alarm for a job.
+//! The conditions that raise an alarm for a job, and the runs that send a report.
 
 use serde::{Deserialize, Serialize};
 
@@ -33,4 +33,15 @@ impl Default for NotifyPolicy {
     fn default() -> NotifyPolicy {
         NotifyPolicy::DEFAULT
     }
+}
+
+/// The runs of a job that send a report: a plain message with the end of their log.
+// Variants are stored by position, so only append new ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ReportOn {
+    /// Each run that succeeds.
+    Success,
+    /// Each run that has written to its log, whether or not it succeeds.
+    Output,
 }

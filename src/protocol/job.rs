@@ -10,8 +10,8 @@ use raftsman_domain::extension::{JobExtension, Sparse};
 use raftsman_domain::workflow::WORKFLOW_KIND;
 use raftsman_domain::{
     Backoff, ContentType, CronSchedule, DstRule, FieldError, JobSpec, Kind, Millis, MisfirePolicy, NodeGroup,
-    NotifyPolicy, OnConflict, Owner, PRIORITY_DEFAULT, RepeatSchedule, RetryPolicy, Schedule, SecretParams,
-    Tag, TaskId, Timestamp, TraceContext, limits,
+    NotifyPolicy, OnConflict, Owner, PRIORITY_DEFAULT, RepeatSchedule, ReportOn, RetryPolicy, Schedule,
+    SecretParams, Tag, TaskId, Timestamp, TraceContext, limits,
 };
 
 use super::convert::{octet_stream, read_enum};
@@ -119,6 +119,7 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
                     notify.map(|notify| notify_policy(notify, &mut violations)).unwrap_or_default();
                 let finish_within = notify.and_then(|notify| notify.finish_within);
                 extension.finish_within = violations.parse_duration("notify.finish_within", finish_within);
+                extension.report_on = report_on(notify.and_then(|notify| notify.report_on), &mut violations);
             }
             extension
         },
@@ -330,6 +331,15 @@ fn tags(names: &[String], violations: &mut Violations) -> Vec<Tag> {
     violations.unwrap_or_record(parsed, BTreeSet::new).into_iter().collect()
 }
 
+fn report_on(number: Option<i32>, violations: &mut Violations) -> Option<ReportOn> {
+    let read = read_enum::<pb::ReportOn>("notify.report_on", number?);
+    match violations.unwrap_or_record(read, || pb::ReportOn::Never) {
+        pb::ReportOn::Unspecified | pb::ReportOn::Never => None,
+        pb::ReportOn::Success => Some(ReportOn::Success),
+        pb::ReportOn::Output => Some(ReportOn::Output),
+    }
+}
+
 fn notify_policy(notify: pb::NotifyPolicy, violations: &mut Violations) -> NotifyPolicy {
     let default = NotifyPolicy::default();
     let failures_in_a_row = notify.failures_in_a_row.map_or(default.failures_in_a_row, |count| {
@@ -359,6 +369,7 @@ impl From<JobSpec> for pb::Job {
             tags,
             notify,
             finish_within,
+            report_on,
             on_demand,
             at_most_once,
             fixed_delay,
@@ -379,7 +390,11 @@ impl From<JobSpec> for pb::Job {
             actor: _,
             parent: _,
         } = &*spec.extension;
-        let notify = pb::NotifyPolicy { finish_within: finish_within.map(duration), ..(*notify).into() };
+        let notify = pb::NotifyPolicy {
+            finish_within: finish_within.map(duration),
+            report_on: report_on.map(|runs| pb::ReportOn::from(runs).into()),
+            ..(*notify).into()
+        };
         let workflow_fields = extension_to_pb(&spec.extension);
         let mut job = pb::Job {
             task_id: spec.task_id.as_str().into(),
@@ -433,6 +448,16 @@ impl From<NotifyPolicy> for pb::NotifyPolicy {
             running_longer_than: notify.running_longer_than.map(duration),
             no_success_for: notify.no_success_for.map(duration),
             finish_within: None,
+            report_on: None,
+        }
+    }
+}
+
+impl From<ReportOn> for pb::ReportOn {
+    fn from(runs: ReportOn) -> pb::ReportOn {
+        match runs {
+            ReportOn::Success => pb::ReportOn::Success,
+            ReportOn::Output => pb::ReportOn::Output,
         }
     }
 }
@@ -634,6 +659,7 @@ mod tests {
             running_longer_than: seconds_duration(60),
             no_success_for: seconds_duration(3600),
             finish_within: seconds_duration(7200),
+            report_on: Some(pb::ReportOn::Output.into()),
         };
         let cron = pb::CronSchedule { expression: "@daily".into(), ..Default::default() };
         let job = pb::Job {

@@ -21,7 +21,7 @@ impl pb::Job {
     pub const CHECKPOINT_FIELDS: &'static str = "at_most_once, fixed_delay and steps with a signal";
     /// Names the fields that [`pb::Job::uses_level_18_fields`] looks for in error messages.
     #[doc(hidden)]
-    pub const LEVEL_18_FIELDS: &'static str = "jobs that call a URL and repeat.count_runs";
+    pub const LEVEL_18_FIELDS: &'static str = "jobs that call a URL, repeat.count_runs and notify.report_on";
     /// The feature level of those fields.
     #[doc(hidden)]
     pub const LEVEL_18: u32 = raftsman_domain::level::URL_JOBS;
@@ -29,7 +29,7 @@ impl pb::Job {
     /// Returns whether the job sets a field that needs feature level 18.
     #[doc(hidden)]
     pub fn uses_level_18_fields(&self) -> bool {
-        self.counts_runs() || self.calls_url()
+        self.counts_runs() || self.calls_url() || self.sends_reports()
     }
 
     /// Returns whether the job or a step calls a URL.
@@ -42,6 +42,13 @@ impl pb::Job {
     #[doc(hidden)]
     pub fn counts_runs(&self) -> bool {
         matches!(&self.schedule, Some(pb::job::Schedule::Repeat(repeat)) if repeat.count_runs())
+    }
+
+    /// Returns whether some runs of the job send a report.
+    #[doc(hidden)]
+    pub fn sends_reports(&self) -> bool {
+        self.notify
+            .is_some_and(|notify| matches!(notify.report_on(), pb::ReportOn::Success | pb::ReportOn::Output))
     }
 
     /// Returns whether the job or a step sets `at_most_once`, `fixed_delay` or `signal`.

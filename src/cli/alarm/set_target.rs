@@ -42,6 +42,9 @@ pub(super) struct SetTarget {
     /// Send a webhook one notification per incident instead of one per alarm. The other types always get incidents
     #[arg(long)]
     incidents: bool,
+    /// Also send the reports of jobs that set notify.report_on, within the route. PagerDuty cannot get them
+    #[arg(long)]
+    reports: bool,
     /// Recipient of an email target
     #[arg(long = "to", value_name = "ADDRESS")]
     recipients: Vec<String>,
@@ -68,6 +71,9 @@ enum TargetType {
     DingTalk,
     Feishu,
     WeCom,
+    Teams,
+    Discord,
+    Telegram,
     Mail,
 }
 
@@ -91,6 +97,9 @@ impl SetTarget {
             TargetType::DingTalk => pb::TargetFormat::Dingtalk,
             TargetType::Feishu => pb::TargetFormat::Feishu,
             TargetType::WeCom => pb::TargetFormat::Wecom,
+            TargetType::Teams => pb::TargetFormat::Teams,
+            TargetType::Discord => pb::TargetFormat::Discord,
+            TargetType::Telegram => pb::TargetFormat::Telegram,
             TargetType::Mail => pb::TargetFormat::Mail,
         };
         let route = pb::TargetRoute {
@@ -98,6 +107,7 @@ impl SetTarget {
             owners: self.owners,
             tags: self.tags,
             rules: self.rules,
+            reports: self.reports,
         };
         let request = pb::SetTargetRequest {
             target: self.target.clone(),
@@ -110,6 +120,13 @@ impl SetTarget {
             idempotency: new_idempotency(),
         };
         let client = global.connect.client().await?;
+        // An older JobTracker would ignore `reports`, and would take a new type for a missing one.
+        if self.reports
+            || matches!(self.target_type, TargetType::Teams | TargetType::Discord | TargetType::Telegram)
+        {
+            let feature = if self.reports { "--reports" } else { "Teams, Discord and Telegram targets" };
+            client.require_feature_level(raftsman_domain::level::URL_JOBS, feature).await?;
+        }
         let call = async |via, request| AlarmServiceClient::new(via).set_target(request).await;
         let response = client.call(request, call).await?;
         print_result(global, &response, &self.target, if response.created { "created" } else { "updated" })

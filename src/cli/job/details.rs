@@ -295,13 +295,15 @@ fn notify_text(notify: pb::NotifyPolicy) -> String {
         notify.finish_within.map(|limit| format!("unless finished within {}", duration_text(limit))),
     ];
     let mut conditions: Vec<String> = conditions.into_iter().flatten().collect();
-    if conditions.is_empty() {
-        return "never".into();
-    }
-    if notify.on_recovery.unwrap_or(true) {
+    if !conditions.is_empty() && notify.on_recovery.unwrap_or(true) {
         conditions.push("on recovery".into());
     }
-    conditions.join(", ")
+    match notify.report_on() {
+        pb::ReportOn::Success => conditions.push("reports each success".into()),
+        pb::ReportOn::Output => conditions.push("reports any output".into()),
+        pb::ReportOn::Unspecified | pb::ReportOn::Never => {}
+    }
+    if conditions.is_empty() { "never".into() } else { conditions.join(", ") }
 }
 
 #[cfg(test)]

@@ -35,6 +35,26 @@ pub(super) struct MetadataFlags {
     /// Notify when a run has not finished this long after its scheduled time; `none` turns this off
     #[arg(long, value_name = "DURATION|none", value_parser = duration_or_none)]
     notify_finish_within: Option<OptionalDuration>,
+    /// Which runs send the end of their log to the targets that ask for reports; never for a new job
+    #[arg(long, value_enum, ignore_case = true, value_name = "RUNS")]
+    notify_report_on: Option<ReportOn>,
+}
+
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum ReportOn {
+    Output,
+    Success,
+    Never,
+}
+
+impl ReportOn {
+    fn to_wire(self) -> Option<i32> {
+        match self {
+            ReportOn::Output => Some(pb::ReportOn::Output.into()),
+            ReportOn::Success => Some(pb::ReportOn::Success.into()),
+            ReportOn::Never => None,
+        }
+    }
 }
 
 impl MetadataFlags {
@@ -47,6 +67,7 @@ impl MetadataFlags {
             running_longer_than: self.notify_running_longer_than.and_then(OptionalDuration::to_wire),
             no_success_for: self.notify_no_success_for.and_then(OptionalDuration::to_wire),
             finish_within: self.notify_finish_within.and_then(OptionalDuration::to_wire),
+            report_on: self.notify_report_on.and_then(ReportOn::to_wire),
         };
         pb::Job {
             description: self.description.clone().unwrap_or_default(),
@@ -69,6 +90,7 @@ impl MetadataFlags {
             ("notify.running_longer_than", self.notify_running_longer_than.is_some()),
             ("notify.no_success_for", self.notify_no_success_for.is_some()),
             ("notify.finish_within", self.notify_finish_within.is_some()),
+            ("notify.report_on", self.notify_report_on.is_some()),
         ];
         paths.into_iter().filter(|(_, is_given)| *is_given).map(|(path, _)| path.to_owned()).collect()
     }

@@ -53,7 +53,7 @@ pub use super::node_state::alarm_options::{
 #[cfg(feature = "server")]
 pub use delivery::TestError;
 #[cfg(feature = "server")]
-pub(super) use delivery::is_address;
+pub(super) use delivery::{is_address, telegram_url_problem};
 pub use view::{AlarmView, SilenceView, SubjectForm, TargetView};
 
 /// How long the leader waits for alarm changes to commit. After a timeout, the next evaluation produces them

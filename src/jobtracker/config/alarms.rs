@@ -12,6 +12,7 @@ use super::constraints::Constraint;
 use super::{AlarmSettings, Config, SmtpSecurity};
 use crate::alarm::{
     AlarmOptions, ChatBot, MAIL_TARGET, MailOptions, MailSecurity, ProxyOptions, Thresholds, WebhookOptions,
+    telegram_url_problem,
 };
 
 /// The maximum number of webhooks in a cluster.
@@ -127,6 +128,13 @@ pub(super) fn check_list_entries(config: &Config) -> Vec<Constraint> {
         let known = |(name, _)| check_target(&name, &targets);
         report("alarms.webhook_chats", bot(text).and_then(known).err());
     }
+    for webhook in webhooks(settings).iter().filter(|webhook| webhook.bot == Some(ChatBot::Telegram)) {
+        let problem = Url::parse(&webhook.url).ok().and_then(|url| telegram_url_problem(&url));
+        report(
+            "alarms.webhooks",
+            problem.map(|problem| format!("the URL of webhook {} {problem}", webhook.name)),
+        );
+    }
     if !config.smtp.host.is_empty() && !config.smtp.to.is_empty() {
         targets.extend(AlarmTarget::new(MAIL_TARGET));
     }
@@ -184,8 +192,11 @@ fn parse_named(text: &str) -> Result<(AlarmTarget, &str), String> {
     Ok((name, value.trim()))
 }
 
+/// No error quotes the entry, because its URL may contain a token. Without a name, the start of the URL would pass for one.
 fn webhook(text: &str, targets: &mut BTreeSet<AlarmTarget>) -> Result<(), String> {
-    let (name, url) = parse_named(text)?;
+    let named =
+        parse_named(text).ok().filter(|(name, url)| !name.as_str().contains("://") || url.contains("://"));
+    let (name, url) = named.ok_or("has an entry without a valid name; expected NAME=URL")?;
     let is_valid =
         Url::parse(url).is_ok_and(|url| ["http", "https"].contains(&url.scheme()) && url.has_host());
     if !is_valid {

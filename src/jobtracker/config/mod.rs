@@ -259,7 +259,7 @@ settings! {
         /// entry of `alarms.webhooks`.
         webhook_secrets: Vec<String> = Vec::new(),
         /// The entries of `alarms.webhooks` that need the format of a chat or paging service, each as
-        /// `NAME=dingtalk`, `NAME=feishu`, `NAME=wecom`, `NAME=slack` or `NAME=pagerduty`.
+        /// `NAME=SERVICE`. The services are slack, teams, discord, telegram, dingtalk, feishu, wecom and pagerduty.
         webhook_chats: Vec<String> = Vec::new(),
         /// The URL at which the recipients of notifications reach the console, such as
         /// `https://raftsman.example/`. Links to runs start with it.

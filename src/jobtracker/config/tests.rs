@@ -186,7 +186,7 @@ fn invalid_alarm_settings_are_rejected() {
         alarms.webhooks: webhook ops has an invalid URL; expected a URL such as https://ops.example/hook (raftsman.toml:4)
         alarms.webhooks: invalid webhook name mail; a name must not be `mail` or contain `+` (raftsman.toml:4)
         alarms.webhooks: duplicate webhook name a; each name must be unique (raftsman.toml:4)
-        alarms.webhooks: has "http://h/"; expected NAME=VALUE (raftsman.toml:4)
+        alarms.webhooks: has an entry without a valid name; expected NAME=URL (raftsman.toml:4)
         alarms.webhook_secrets: unknown target b; configured targets: a (raftsman.toml:5)
         alarms.routes: unknown target mail; configured targets: a (raftsman.toml:6)
         alarms.routes: unknown rule "dead"; the rules are no_tasktracker, backlog_age, backlog_count, failure_ratio, dead_run, cron_lateness, tasktracker_offline, jobtracker_down, clock_skew, no_leader, disk_low, open_files, memory, feedback_backlog, open_ports, token_expiry, job_failed, run_failures, job_slow, job_stale, calendar_expiry, slow_disk, backup_stale, job_blocked, approval_pending, step_failed, job_late, job_skipped, signal_unread, target_failing (raftsman.toml:6)
@@ -199,7 +199,7 @@ fn invalid_alarm_settings_are_rejected() {
         smtp.to: is "ops"; expected an email address such as ops@example.com (raftsman.toml:11)"#]].assert_eq(&errors_of(file));
     let chats = "[alarms]\nwebhooks = [\"a=http://h/\"]\nwebhook_chats = [\"a=icq\", \"b=wecom\"]\n";
     expect_test::expect![[r#"
-        alarms.webhook_chats: unknown chat service "icq"; expected dingtalk, feishu, wecom, slack or pagerduty (raftsman.toml:3)
+        alarms.webhook_chats: unknown chat service "icq"; expected dingtalk, feishu, wecom, slack, teams, discord, telegram or pagerduty (raftsman.toml:3)
         alarms.webhook_chats: unknown target b; configured targets: a (raftsman.toml:3)"#]]
     .assert_eq(&errors_of(chats));
     let mail = "[smtp]\nhost = \"mail.example\"\nsecurity = \"ssl\"\n";

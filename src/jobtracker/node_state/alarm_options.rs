@@ -92,6 +92,9 @@ pub enum ChatBot {
     WeCom,
     Slack,
     PagerDuty,
+    Teams,
+    Discord,
+    Telegram,
 }
 
 impl FromStr for ChatBot {
@@ -104,8 +107,11 @@ impl FromStr for ChatBot {
             "wecom" => Ok(ChatBot::WeCom),
             "slack" => Ok(ChatBot::Slack),
             "pagerduty" => Ok(ChatBot::PagerDuty),
+            "teams" => Ok(ChatBot::Teams),
+            "discord" => Ok(ChatBot::Discord),
+            "telegram" => Ok(ChatBot::Telegram),
             _ => Err(format!(
-                "unknown chat service {text:?}; expected dingtalk, feishu, wecom, slack or pagerduty"
+                "unknown chat service {text:?}; expected dingtalk, feishu, wecom, slack, teams, discord, telegram or pagerduty"
             )),
         }
     }

@@ -67,6 +67,9 @@ fn webhook(options: &WebhookOptions) -> Target {
         Some(ChatBot::WeCom) => TargetFormat::WeCom,
         Some(ChatBot::Slack) => TargetFormat::Slack,
         Some(ChatBot::PagerDuty) => TargetFormat::PagerDuty,
+        Some(ChatBot::Teams) => TargetFormat::Teams,
+        Some(ChatBot::Discord) => TargetFormat::Discord,
+        Some(ChatBot::Telegram) => TargetFormat::Telegram,
     };
     let settings = TargetRow {
         format,

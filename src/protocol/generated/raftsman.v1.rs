@@ -592,6 +592,10 @@ pub struct NotifyPolicy {
     /// level 15.
     #[prost(message, optional, tag = "6")]
     pub finish_within: ::core::option::Option<::prost_types::Duration>,
+    /// Which runs send a report with the end of their log. A report is a plain message, not an alarm, and reaches only the
+    /// targets that ask for reports. Requires feature level 18.
+    #[prost(enumeration = "ReportOn", optional, tag = "7")]
+    pub report_on: ::core::option::Option<i32>,
 }
 /// Input that replaces the job's own for one run. At most 64 KiB in total.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -856,6 +860,43 @@ impl OnFailure {
             "ON_FAILURE_UNSPECIFIED" => Some(Self::Unspecified),
             "ON_FAILURE_CONTINUE" => Some(Self::Continue),
             "ON_FAILURE_STOP" => Some(Self::Stop),
+            _ => None,
+        }
+    }
+}
+/// The runs of a job that send a report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ReportOn {
+    /// Unspecified. Treated as NEVER.
+    Unspecified = 0,
+    /// No run.
+    Never = 1,
+    /// Each run that succeeds.
+    Success = 2,
+    /// Each run that has written to its log, whether or not it succeeds. A job with steps or shards has no log of its own.
+    Output = 3,
+}
+impl ReportOn {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "REPORT_ON_UNSPECIFIED",
+            Self::Never => "REPORT_ON_NEVER",
+            Self::Success => "REPORT_ON_SUCCESS",
+            Self::Output => "REPORT_ON_OUTPUT",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "REPORT_ON_UNSPECIFIED" => Some(Self::Unspecified),
+            "REPORT_ON_NEVER" => Some(Self::Never),
+            "REPORT_ON_SUCCESS" => Some(Self::Success),
+            "REPORT_ON_OUTPUT" => Some(Self::Output),
             _ => None,
         }
     }
@@ -6787,6 +6828,9 @@ pub struct AlarmTarget {
     /// True if the target is a webhook that receives incidents instead of single alarms.
     #[prost(bool, tag = "14")]
     pub incidents: bool,
+    /// The number of reports of runs that wait for the target.
+    #[prost(uint64, tag = "15")]
+    pub queued_reports: u64,
 }
 /// Request message for AlarmService.SilenceAlarm.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6879,6 +6923,10 @@ pub struct TargetRoute {
     /// Matches alarms of these rules, such as `job_failed`.
     #[prost(string, repeated, tag = "4")]
     pub rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// If true, the target also receives the reports of the jobs that match the node groups, owners and tags. A PagerDuty
+    /// target cannot. Requires feature level 18.
+    #[prost(bool, tag = "5")]
+    pub reports: bool,
 }
 /// Request message for AlarmService.SetTarget.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6995,6 +7043,12 @@ pub enum TargetFormat {
     Wecom = 6,
     /// An email, sent through the SMTP server in the JobTracker's configuration.
     Mail = 7,
+    /// A Microsoft Teams Workflows webhook. Requires feature level 18, like the following formats.
+    Teams = 8,
+    /// A Discord webhook.
+    Discord = 9,
+    /// A Telegram bot. The URL is that of its `sendMessage` method, with `chat_id` in the query.
+    Telegram = 10,
 }
 impl TargetFormat {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -7011,6 +7065,9 @@ impl TargetFormat {
             Self::Feishu => "TARGET_FORMAT_FEISHU",
             Self::Wecom => "TARGET_FORMAT_WECOM",
             Self::Mail => "TARGET_FORMAT_MAIL",
+            Self::Teams => "TARGET_FORMAT_TEAMS",
+            Self::Discord => "TARGET_FORMAT_DISCORD",
+            Self::Telegram => "TARGET_FORMAT_TELEGRAM",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -7024,6 +7081,9 @@ impl TargetFormat {
             "TARGET_FORMAT_FEISHU" => Some(Self::Feishu),
             "TARGET_FORMAT_WECOM" => Some(Self::Wecom),
             "TARGET_FORMAT_MAIL" => Some(Self::Mail),
+            "TARGET_FORMAT_TEAMS" => Some(Self::Teams),
+            "TARGET_FORMAT_DISCORD" => Some(Self::Discord),
+            "TARGET_FORMAT_TELEGRAM" => Some(Self::Telegram),
             _ => None,
         }
     }

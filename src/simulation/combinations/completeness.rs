@@ -79,7 +79,7 @@ pub(super) fn has_same_work(old: &JobSpec, new: &JobSpec) -> bool {
         workflow: _, sharding: _, parent: _, gate: _, debounce: _, shift: _, start: _, spread: _, on_demand: _,
         fixed_delay: _, at_most_once: _,
         // These have no state that an edit could lose.
-        actor: _, route: _, may_spawn: _, finish_within: _, count_runs: _,
+        actor: _, route: _, may_spawn: _, finish_within: _, count_runs: _, report_on: _,
     } = &**extension;
     (calendar, end) == (&old.extension.calendar, &old.extension.end)
 }

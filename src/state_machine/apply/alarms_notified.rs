@@ -2,6 +2,7 @@
 //! next leader resends every notification that is not recorded here.
 
 use crate::lifecycle::alarm_queue;
+use crate::lifecycle::job_alarms::run_reports;
 use crate::schema::alarm_delivery::AlarmOccasion;
 use crate::schema::command::{AlarmDelivery, AlarmsNotified};
 use crate::schema::level::{HEALTH, JOB_SETS, Rule};
@@ -34,6 +35,9 @@ pub(super) fn apply(change: &mut Change<'_>, command: &AlarmsNotified) -> Result
     }
     if change.feature_level() >= HEALTH {
         command.extension.finished.iter().try_for_each(|occasion| alarm_queue::finish(change, occasion))?;
+    }
+    if let Some((target, runs)) = &command.extension.reported {
+        run_reports::remove(change, target, |report| runs.contains(&report.run))?;
     }
     Ok(Reply::Done)
 }

@@ -1,5 +1,6 @@
 //! Creates, replaces or deletes a notification target.
 
+use crate::lifecycle::job_alarms::run_reports;
 use crate::schema::key::Key;
 use crate::schema::reply::{Rejection, Reply};
 use crate::schema::target::{SetTarget, TARGETS_MAX, TargetRow};
@@ -16,6 +17,9 @@ pub(super) fn apply(change: &mut Change<'_>, command: &SetTarget) -> Result<Repl
         Some(target) => change.put_target(&command.name, TargetRow::clone(target))?,
         None if existed => change.delete(Key::Target(command.name.clone()))?,
         None => {}
+    }
+    if !command.target.as_ref().is_some_and(|target| target.route.extension.reports) {
+        run_reports::remove(change, &command.name, |_| true)?;
     }
     Ok(Reply::Changed(existed))
 }

@@ -547,6 +547,7 @@ impl Indexes {
             | Key::RunSummary(_)
             | Key::LogAge(..)
             | Key::Kept(_)
+            | Key::Reports(_)
             | Key::GroupStats(..)
             | Key::TrackerStats(..)
             | Key::JobTrackerStats(..)

@@ -21,6 +21,7 @@ use crate::schema::row::{
     LogAgeRow, NodeEventRow, OldSpecRow, PeriodicRow, Row, TrackerRow,
 };
 use crate::schema::run_summary::RunSummaryRow;
+use crate::schema::target::REPORTS_MAX;
 use crate::schema::token::TokenRow;
 use crate::tables::base_store::BaseError;
 use crate::tables::job_log;
@@ -63,6 +64,8 @@ pub(super) struct AllRows {
     pub(super) revisions: BTreeMap<(JobId, u32), Arc<RevisionRow>>,
     pub(super) summaries: BTreeMap<JobId, Arc<RunSummaryRow>>,
     pub(super) targets: usize,
+    /// The targets that ask for reports.
+    report_targets: BTreeSet<raftsman_domain::AlarmTarget>,
     pub(super) labels: BTreeMap<(NodeGroup, Identity), Arc<Labels>>,
     pub(super) calendars: BTreeMap<CalendarName, Arc<CalendarRow>>,
     /// The rows of gates and of their keys.
@@ -157,7 +160,13 @@ impl AllRows {
                 drop(self.revisions.insert((job, revision), row))
             }
             (Key::RunSummary(job), Row::RunSummary(row)) => drop(self.summaries.insert(job, row)),
-            (Key::Target(_), Row::Target(_)) => self.targets += 1,
+            (Key::Target(name), Row::Target(row)) => {
+                self.targets += 1;
+                self.report_targets.extend(row.route.extension.reports.then_some(name));
+            }
+            // The targets precede their queues. An unbounded, empty or orphaned queue is not a valid row.
+            (Key::Reports(name), Row::Reports(row))
+                if self.report_targets.contains(&name) && (1..=REPORTS_MAX).contains(&row.reports.len()) => {}
             (Key::Silence(..), Row::Silence(_)) => {}
             (Key::TrackerLabels(group, identity), Row::TrackerLabels(labels)) => {
                 self.labels.insert((group, identity), labels);

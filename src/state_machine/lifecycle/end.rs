@@ -115,6 +115,7 @@ pub(crate) fn end_run(
     // The alarm of the root names the step that failed.
     if let Some(job) = newest.as_ref().filter(|_| change.feature_level() >= JOB_SETS && !is_child) {
         job_alarms::on_run_ended(change, run, &job.spec, &history, (live.stop, intent))?;
+        job_alarms::run_reports::on_run_ended(change, (run, &job.spec), &history)?;
     }
     let bytes = history_size::of_run(change, run, &history, newest.as_deref())?;
     change.put_history(run, history)?;

@@ -9,6 +9,7 @@ mod failure_group;
 mod further_causes;
 mod intent;
 pub(crate) mod rows;
+pub(crate) mod run_reports;
 
 use std::sync::Arc;
 

@@ -19,7 +19,6 @@ use super::level::{
     AUDIT, BACKUPS, CHECKPOINTS, COMPOSITION, DEDUP, EXTENSIONS, FIRST, GATES, HEALTH, JOB_SETS, PURGE,
     SCHEDULE_SETS, TOKENS, WORKFLOWS,
 };
-use super::target::TargetFormat;
 use super::token::SetToken;
 use super::workflow::RetrySteps;
 use crate::Command;
@@ -240,10 +239,9 @@ impl Command {
             }
             Command::SetTarget(set) => {
                 let rules = set.target.iter().flat_map(|target| &target.route.rules);
-                let opted_in =
-                    set.target.iter().filter(|target| target.format == TargetFormat::IncidentWebhook);
-                let of_format = opted_in.map(|_| super::level::Rule::AlarmsFormIncidents.level());
-                rules.copied().map(level_of_rule).chain(of_format).max().unwrap_or(FIRST)
+                let of_settings =
+                    set.target.iter().map(|it| it.format.level().max(it.route.extension.level()));
+                rules.copied().map(level_of_rule).chain(of_settings).max().unwrap_or(FIRST)
             }
             Command::Plan(plan) => plan.jobs.iter().map(|job| job.extension.level()).max().unwrap_or(FIRST),
             Command::Complete(complete) => {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use raftsman_domain::extension::extension;
 use raftsman_domain::{
-    CalendarName, ErrorOrigin, Millis, Position, Route, RunId, RunOverrides, SecretParams, ShiftProgress,
-    Timestamp,
+    AlarmTarget, CalendarName, ErrorOrigin, Millis, Position, Route, RunId, RunOverrides, SecretParams,
+    ShiftProgress, Timestamp,
 };
 
 use super::alarm_delivery::{AlarmOccasion, DeliveryState, Incident, MergedOccasions};
@@ -206,6 +206,16 @@ extension! {
         [tag 1, level 15] finished: Vec<AlarmOccasion> = Vec::new(),
         /// The incidents of occasions that have none yet; at most [`super::limits::ALARM_CHANGES_MAX`].
         [tag 2, level 17] grouped: Vec<(AlarmOccasion, Incident)> = Vec::new(),
+        /// The runs whose reports leave the queue of a target.
+        [tag 80, level 18] reported: Option<(AlarmTarget, Vec<RunId>)> = None,
+    }
+}
+
+extension! {
+    /// Further fields of a [`TargetRoute`](super::target::TargetRoute).
+    pub struct RouteExtension {
+        /// Whether the target receives the reports of the jobs within its route.
+        [tag 80, level 18] reports: bool = false,
     }
 }
 

@@ -87,6 +87,8 @@ pub enum Key {
     QueuedAlarm(AlarmRule, AlarmSubject, u64),
     /// What is kept of a run beyond the limits on age and count. If that includes the run itself, it is not in [`Key::Finished`].
     Kept(RunId),
+    /// The reports of runs that wait for a notification target.
+    Reports(AlarmTarget),
 }
 
 /// The stored tag of each table.
@@ -135,6 +137,7 @@ pub(crate) mod tag {
     pub(crate) const CALENDAR: u8 = 51;
     pub(crate) const QUEUED_ALARM: u8 = 52;
     pub(crate) const KEPT: u8 = 53;
+    pub(crate) const REPORTS: u8 = 54;
 }
 
 /// The stored tag of each variant of [`TreePart`].
@@ -197,6 +200,7 @@ impl Key {
             Key::Calendar(_) => tag::CALENDAR,
             Key::QueuedAlarm(..) => tag::QUEUED_ALARM,
             Key::Kept(_) => tag::KEPT,
+            Key::Reports(_) => tag::REPORTS,
         }
     }
 
@@ -282,7 +286,7 @@ impl Key {
             }
             Key::Token(id) => name(out, id.as_str()),
             Key::Audit(count) => number(out, *count),
-            Key::Target(target) => name(out, target.as_str()),
+            Key::Target(target) | Key::Reports(target) => name(out, target.as_str()),
             Key::UnusedTree(tree) => number(out, tree.0.as_u64()),
             Key::Tree(tree, part) => {
                 number(out, tree.0.as_u64());
@@ -422,7 +426,7 @@ impl Key {
 
     /// An upper bound for all keys that this version knows.
     pub fn end() -> Key {
-        Key::kept_runs().1
+        Key::Reports(AlarmTarget::new("\u{10ffff}".repeat(64)).expect("the name is printable"))
     }
 
     /// Returns the half-open key range of all kept runs.
@@ -589,6 +593,7 @@ impl Key {
             }
             tag::TREE_OWNER => Key::TreeOwner(rest.run_id()?),
             tag::KEPT => Key::Kept(rest.run_id()?),
+            tag::REPORTS => Key::Reports(AlarmTarget::new(rest.name()?).ok()?),
             tag::UNUSED_TREE => Key::UnusedTree(TreeId(rest.position()?)),
             tag::TREE => Key::Tree(TreeId(rest.position()?), rest.tree_part()?),
             tag::GATE => Key::Gate(NodeGroup::new(rest.name()?).ok()?, GateName::new(rest.name()?).ok()?),
@@ -825,6 +830,7 @@ mod tests {
                 .prop_map(|(g, i)| Key::TrackerLabels(NodeGroup::new(g).unwrap(), Identity::new(i).unwrap())),
             any_run().prop_map(Key::TreeOwner),
             any_run().prop_map(Key::Kept),
+            any_name().prop_map(|name| Key::Reports(AlarmTarget::new(name).unwrap())),
             any::<u64>().prop_map(|id| Key::UnusedTree(TreeId(Position::from_u64(id)))),
             any_tree_key(),
             (any_rule(), "[ab]{1,2}", 255..257u64).prop_map(|(rule, s, n)| Key::QueuedAlarm(

@@ -106,6 +106,8 @@ pub enum Rule {
     QuarantinesLeaveAWorker,
     /// A job that calls a URL goes only to a TaskTracker that names its kind.
     RequestsNeedTheirOwnWorker,
+    /// Jobs can send reports of their runs, and targets can be Teams, Discord or Telegram.
+    RunsCanBeReported,
 }
 
 impl Rule {

@@ -28,7 +28,7 @@ use super::reply::{CancelReply, OperationReply, Rejection, SubmitReply, UpdateRe
 use super::revision::RevisionRow;
 use super::run_summary::RunSummaryRow;
 use super::stats::{GroupStats, JobTrackerStats, TrackerStats};
-use super::target::TargetRow;
+use super::target::{ReportsRow, TargetRow};
 use super::token::TokenRow;
 use super::workflow::{ChildRow, ParentState, WorkflowId, WorkflowRow};
 
@@ -103,6 +103,7 @@ pub enum Row {
     Signal(Arc<SignalRow>),
     Receiver,
     Kept(KeptRow),
+    Reports(Arc<ReportsRow>),
 }
 
 const _: () = assert!(size_of::<Row>() <= 40, "a row must stay small because it is moved often");

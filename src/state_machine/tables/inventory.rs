@@ -158,6 +158,7 @@ fn table_name(table: u8) -> String {
         tag::CALENDAR => "calendars",
         tag::QUEUED_ALARM => "queued_alarms",
         tag::KEPT => "kept_runs",
+        tag::REPORTS => "queued_reports",
         other => return format!("table_{other}"),
     }
     .to_owned()

@@ -14,7 +14,7 @@ use crate::schema::key::Key;
 use crate::schema::revision::RevisionRow;
 use crate::schema::row::Row;
 use crate::schema::run_summary::RunSummaryRow;
-use crate::schema::target::TargetRow;
+use crate::schema::target::{ReportsRow, TargetRow};
 
 impl Rows<'_> {
     /// Returns what a job set last applied under this task key.
@@ -56,6 +56,14 @@ impl Rows<'_> {
         self.typed(
             &Key::Target(name.clone()),
             |row| if let Row::Target(row) = row { Some(row) } else { None },
+        )
+    }
+
+    /// Returns the reports that wait for a target.
+    pub fn reports(&self, name: &AlarmTarget) -> Result<Option<Arc<ReportsRow>>, BaseError> {
+        self.typed(
+            &Key::Reports(name.clone()),
+            |row| if let Row::Reports(row) = row { Some(row) } else { None },
         )
     }
 

@@ -317,6 +317,7 @@ fn payload_bytes(row: &Row) -> usize {
         Row::Child(child) => {
             child.key.len() + child.end.as_ref().map_or(0, |end| end.result.len() + end.error.len())
         }
+        Row::Reports(row) => row.reports.iter().map(|report| size_of_val(report.as_ref())).sum(),
         Row::Item(item) => item.bytes(),
         Row::Checkpoint(row) => row.bytes() as usize,
         Row::Signal(row) => row.bytes() as usize,

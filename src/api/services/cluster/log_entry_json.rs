@@ -191,6 +191,9 @@ fn command(command: &Command) -> Value {
                     .map(|(it, incident)| json!({"id": text(it.id), "incident": text(incident.id)}))
                     .collect();
             }
+            if let Some((target, runs)) = &report.extension.reported {
+                fields["reported"] = json!({"target": target, "runs": Vec::from_iter(runs.iter().map(text))});
+            }
             json!({"alarms_told": fields})
         }
         Command::SilenceAlarm(silence) => json!({"silence_alarm": {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use raftsman_domain::extension::FieldVisitor;
 use raftsman_domain::{
     Actor, CalendarName, Debounce, FanOut, JobGate, JobPatch, JobSpec, Labels, Millis, NotifyPolicy, Owner,
-    Parent, Route, SpawnTarget, Tag, Timestamp, Workflow,
+    Parent, ReportOn, Route, SpawnTarget, Tag, Timestamp, Workflow,
 };
 use serde_json::{Map, Value, json};
 
@@ -75,7 +75,7 @@ macro_rules! export_formats {
 }
 
 export_formats! {
-    bool, i32, i64, u32, u64, String, CalendarName, Labels, Owner, Vec<Tag> => |value| Some(json!(value));
+    bool, i32, i64, u32, u64, String, CalendarName, Labels, Owner, ReportOn, Vec<Tag> => |value| Some(json!(value));
     Timestamp => |at| Some(json!(text(at)));
     NotifyPolicy => |policy| Some(log_job_set_json::notify_policy(*policy));
     Arc<Workflow> => |workflow| Some(log_workflow_json::workflow(workflow));
@@ -103,7 +103,7 @@ mod tests {
             "description": "", "owner": null, "tags": [], "notify": notify, "workflow": null, "sharding": null,
             "labels": {}, "sticky_key": null, "may_spawn": [], "gate": null, "calendar": null, "shift": 0,
             "start": null, "end": null, "spread_ms": 2000, "finish_within_ms": null,
-            "at_most_once": false, "fixed_delay": false, "count_runs": false,
+            "at_most_once": false, "fixed_delay": false, "count_runs": false, "report_on": null,
         });
         assert_eq!(Value::Object(patch_fields(&JobPatch::restoring(&spec))), expected);
     }

@@ -120,13 +120,20 @@ fn target(target: &TargetRow) -> Value {
         TargetFormat::Feishu => "feishu",
         TargetFormat::WeCom => "wecom",
         TargetFormat::Mail => "mail",
+        TargetFormat::Teams => "teams",
+        TargetFormat::Discord => "discord",
+        TargetFormat::Telegram => "telegram",
     };
     let route = &target.route;
     let rules: Vec<String> = route.rules.iter().map(text).collect();
-    json!({
+    let mut fields = json!({
         "format": format, "node_groups": route.node_groups, "owners": route.owners, "tags": route.tags,
         "rules": rules,
-    })
+    });
+    if route.extension.reports {
+        fields["reports"] = true.into();
+    }
+    fields
 }
 
 pub(super) fn set_job_alarms(set: &SetJobAlarms) -> Value {

@@ -78,6 +78,7 @@ mask_paths! {
         "notify.running_longer_than",
         "notify.no_success_for",
         "notify.finish_within",
+        "notify.report_on",
         at_most_once,
     ];
 
@@ -178,6 +179,7 @@ pub(super) fn patch(
     };
     // Even clearing the field needs its feature level, and the path `notify` of any client covers it.
     patch.extension.finish_within.take_if(|new| new.or(current.extension.finish_within).is_none());
+    patch.extension.report_on.take_if(|new| new.or(current.extension.report_on).is_none());
     // The same holds for the path `repeat`, and for a client that names every field.
     patch.extension.fixed_delay.take_if(|new| !*new && !current.extension.fixed_delay);
     patch.extension.count_runs.take_if(|new| !*new && !current.extension.count_runs);
@@ -237,6 +239,7 @@ fn overlay(job: &mut pb::Job, values: &pb::Job, path: &str, current: &JobSpec) -
         }
         "notify.no_success_for" => job.notify.get_or_insert_default().no_success_for = notify.no_success_for,
         "notify.finish_within" => job.notify.get_or_insert_default().finish_within = notify.finish_within,
+        "notify.report_on" => job.notify.get_or_insert_default().report_on = notify.report_on,
         "shards" | "auto_shards" | "broadcast" => job.sharding = values.sharding,
         "gate.name" => job.gate.get_or_insert_default().name = gate.name,
         "gate.key" => job.gate.get_or_insert_default().key = gate.key,
@@ -356,6 +359,7 @@ fn patch_of_paths(spec: &JobSpec, paths: &BTreeSet<String>) -> JobPatch {
             end: has("end_time").then_some(spec.extension.end),
             spread: has("spread").then_some(spec.extension.spread),
             finish_within: part("notify", "finish_within").then_some(spec.extension.finish_within),
+            report_on: part("notify", "report_on").then_some(spec.extension.report_on),
             at_most_once: has("at_most_once").then_some(spec.extension.at_most_once),
             fixed_delay: part("repeat", "fixed_delay").then_some(spec.extension.fixed_delay),
             count_runs: part("repeat", "count_runs").then_some(spec.extension.count_runs),
@@ -510,8 +514,8 @@ mod tests {
             paths(vec![path.to_owned()]).expect_err("the path is not updatable").message().to_owned()
         });
         expect_test::expect![[r#"
-            update_mask.nonsense: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, repeat.fixed_delay, repeat.count_runs, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, notify.finish_within, at_most_once, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread
-            update_mask.: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, repeat.fixed_delay, repeat.count_runs, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, notify.finish_within, at_most_once, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread"#]].assert_eq(&messages.join("\n"));
+            update_mask.nonsense: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, repeat.fixed_delay, repeat.count_runs, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, notify.finish_within, notify.report_on, at_most_once, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread
+            update_mask.: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, repeat.fixed_delay, repeat.count_runs, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, notify.finish_within, notify.report_on, at_most_once, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread"#]].assert_eq(&messages.join("\n"));
     }
 
     #[test]

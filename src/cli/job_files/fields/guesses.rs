@@ -55,7 +55,8 @@ pub(in crate::job_files) const GUESSES: &[(&str, &str, &str)] = &[
     ("label node_selector", "labels", ""),
     ("comment desc summary display_name", "description", ""),
     ("owner_email team", "owner", ""),
-    ("mailto email notifications alerts", "notify.on_failure", "`raftsman help notifications` describes the recipients"),
+    ("mailto on_success on_output notify_on_success notify_on_output", "notify.report_on", "Write `output` or `success`; `raftsman help notifications` describes the recipients"),
+    ("email notifications alerts", "notify.on_failure", "`raftsman help notifications` describes the recipients"),
     ("feedback", "need_feedback", "Name the receiving node group in `submit_node_group`"),
     ("gate_concurrency gate_total_concurrency gate_rate gate_total_rate gate_ordered rate_limit", "gate.limits", ""),
 ];

@@ -1,6 +1,10 @@
-//! Formats messages for Slack and for the group chat bots of DingTalk, Feishu and WeCom. DingTalk and Feishu
-//! support signatures. The three bots report a rejection with HTTP status 200 and an error code in the response
-//! body.
+//! Formats messages for Slack, Teams, Discord and Telegram, and for the group chat bots of DingTalk, Feishu and WeCom.
+//! DingTalk and Feishu support signatures. The three bots report a rejection with HTTP status 200 and an error code in the
+//! response body.
+
+mod discord;
+mod teams;
+pub(super) mod telegram;
 
 use std::time::Duration;
 
@@ -19,6 +23,17 @@ use super::webhook::hmac;
 
 /// The maximum number of alarms in one message. Few services fit more.
 pub(super) const ALARMS_MAX: usize = 50;
+/// The room that the limits of the text leave for a link. A longer link appears only within the text.
+const LINK_BYTES_MAX: usize = 200;
+
+/// The content of one message.
+#[derive(Debug)]
+pub(super) struct Post {
+    /// Escaped text, which may exceed the size limit.
+    pub(super) text: String,
+    /// The page of the first job. The services that show the text verbatim add it as a link that can be clicked.
+    pub(super) link: Option<String>,
+}
 
 /// A service that shows messages in a group chat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,6 +42,9 @@ pub(super) enum Chat {
     DingTalk,
     Feishu,
     WeCom,
+    Teams,
+    Discord,
+    Telegram,
 }
 
 impl Chat {
@@ -37,7 +55,18 @@ impl Chat {
             // Both accept a request body of 20,000 bytes, and JSON escapes can double the text.
             Chat::DingTalk | Chat::Feishu => 8000,
             Chat::WeCom => 2048,
+            // Teams accepts 28 KB, which includes the card's markup and the escapes that a workflow adds.
+            Chat::Teams => 4000,
+            // Discord accepts 2,000 characters and Telegram 4,096, including the link.
+            Chat::Discord => 1750,
+            Chat::Telegram => 3850,
         }
+    }
+
+    /// Whether one message has room for the escaped text.
+    pub(super) fn fits(self, text: &str) -> bool {
+        text.len() <= self.text_bytes_max()
+            && (self != Chat::Teams || text.lines().count() <= teams::LINES_MAX)
     }
 
     /// Returns the minimum time between two messages.
@@ -45,19 +74,26 @@ impl Chat {
         match self {
             // Slack allows one message per second, and Feishu 100 per minute.
             Chat::Slack | Chat::Feishu => Duration::from_secs(1),
-            // Both allow 20 per minute. The other five are left for tests and for other nodes' local alarms.
-            Chat::DingTalk | Chat::WeCom => Duration::from_secs(4),
+            // These allow 20 per minute in a group. The other five are left for reports, tests and other nodes' local alarms.
+            Chat::DingTalk | Chat::WeCom | Chat::Telegram => Duration::from_secs(4),
+            // Discord allows the webhooks of a channel about 30 per minute.
+            Chat::Discord => Duration::from_secs(3),
+            // A workflow may post 25 cards in five minutes. It accepts more, but then fails without telling the sender.
+            Chat::Teams => Duration::from_secs(15),
         }
     }
 
     /// Disables the markup for mentions and for links with a hidden destination.
-    fn escape(self, text: &str) -> String {
+    pub(super) fn escape(self, text: &str) -> String {
         match self {
             Chat::Slack => text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;"),
             // The bots have no escapes, so similar characters take the place of the markup.
             Chat::DingTalk | Chat::Feishu | Chat::WeCom => {
                 text.replace('<', "‹").replace("](", "] (").replace("@all", "＠all")
             }
+            Chat::Teams => teams::escape(text),
+            Chat::Discord => discord::escape(text),
+            Chat::Telegram => text.to_owned(),
         }
     }
 
@@ -75,21 +111,22 @@ impl Chat {
     ) -> (usize, String) {
         let text =
             |count: usize, log_lines: usize| self.escape(&source.chat(&notifications[..count], log_lines));
-        let fits = |count: usize, log_lines: usize| text(count, log_lines).len() <= self.text_bytes_max();
+        let fits = |count: usize, log_lines: usize| self.fits(&text(count, log_lines));
         let count = (2..=notifications.len()).take_while(|count| fits(*count, 0)).last().unwrap_or(1);
         let log_lines = (1..=LOG_LINES_MAX).rev().find(|lines| fits(count, *lines)).unwrap_or(0);
         (count, text(count, log_lines))
     }
 }
 
-/// Returns the URL and the JSON body that post the escaped `text` to the chat.
+/// Returns the URL and the JSON body that send a post to the chat.
 pub(super) fn message(
     chat: Chat,
     mut url: Url,
     secret: Option<&[u8]>,
     now: Timestamp,
-    text: String,
+    Post { text, link }: Post,
 ) -> (Url, Value) {
+    let link = link.as_deref().filter(|link| link.len() <= LINK_BYTES_MAX);
     let text = truncate_utf8(text, chat.text_bytes_max());
     let signed_at = |time: u64, secret: &[u8]| [format!("{time}\n").as_bytes(), secret].concat();
     match chat {
@@ -104,6 +141,9 @@ pub(super) fn message(
             }
             (url, json!({ "msgtype": "text", "text": { "content": text } }))
         }
+        Chat::Teams => (url, teams::body(&text, link)),
+        Chat::Discord => (discord::confirming(url), discord::body(&text, link)),
+        Chat::Telegram => telegram::request(url, &text, link),
         Chat::WeCom => (url, json!({ "msgtype": "text", "text": { "content": text } })),
         Chat::Feishu => {
             let mut body = json!({ "msg_type": "text", "content": { "text": text } });
@@ -115,6 +155,25 @@ pub(super) fn message(
             (url, body)
         }
     }
+}
+
+/// Returns the pause that Discord or Telegram asks for in the body of an error.
+pub(super) fn retry_after(response: &[u8]) -> Option<Duration> {
+    let response: Value = serde_json::from_slice(response).ok()?;
+    let seconds = response["retry_after"].as_f64().or(response["parameters"]["retry_after"].as_f64())?;
+    Duration::try_from_secs_f64(seconds).ok()
+}
+
+/// Puts a zero-width space between adjacent occurrences of a character, so that they form no markup.
+fn separate(text: &str, mark: char) -> String {
+    let mut separated = String::with_capacity(text.len());
+    for character in text.chars() {
+        if character == mark && separated.ends_with(mark) {
+            separated.push('\u{200b}');
+        }
+        separated.push(character);
+    }
+    separated
 }
 
 /// Returns the error that the bot's response body reports, if any. `redact` removes credentials from the bot's
@@ -147,7 +206,12 @@ mod tests {
     use super::super::notification::tests::{job_failure, source};
     use super::*;
 
-    const CHATS: [Chat; 4] = [Chat::Slack, Chat::DingTalk, Chat::Feishu, Chat::WeCom];
+    const CHATS: [Chat; 7] =
+        [Chat::Slack, Chat::DingTalk, Chat::Feishu, Chat::WeCom, Chat::Teams, Chat::Discord, Chat::Telegram];
+
+    fn post(text: &str) -> Post {
+        Post { text: text.into(), link: Some(format!("https://{}", "a".repeat(LINK_BYTES_MAX - 8))) }
+    }
 
     #[test]
     fn each_bot_gets_its_own_shape_and_signature() {
@@ -155,7 +219,7 @@ mod tests {
         let bots = [Chat::DingTalk, Chat::Feishu, Chat::WeCom];
         let messages = bots.map(|bot| {
             let url = Url::parse("https://chat.example/send?key=k").expect("the URL is valid");
-            let (url, body) = message(bot, url, Some(b"SECs3cret"), now, "ops: 坏了".into());
+            let (url, body) = message(bot, url, Some(b"SECs3cret"), now, post("ops: 坏了"));
             format!("{url}\n{body}\n")
         });
         // The expected signatures were computed with a separate program, following each bot's signing
@@ -209,13 +273,27 @@ mod tests {
     fn oversized_text_is_cut_to_each_limit() {
         let body = |chat, text: &str| {
             let url = Url::parse("https://chat.example/send").unwrap();
-            message(chat, url, Some(b"secret"), Timestamp::ZERO, text.repeat(30_000)).1
+            message(chat, url, Some(b"secret"), Timestamp::ZERO, post(&text.repeat(30_000))).1
         };
         assert_eq!(body(Chat::Slack, "a")["text"].as_str().unwrap().len(), 4000);
         assert_eq!(body(Chat::WeCom, "坏")["text"]["content"].as_str().unwrap().len(), 2046);
         for chat in [Chat::DingTalk, Chat::Feishu] {
             assert!(body(chat, "\"").to_string().len() <= 20_000);
         }
+        for text in ["a", "\"", "😀", "a\n", " "] {
+            let units = |body: &Value| body.as_str().unwrap().encode_utf16().count();
+            assert!(units(&body(Chat::Discord, text)["content"]) <= 2000, "{text}");
+            assert!(units(&body(Chat::Telegram, text)["text"]) <= 4096, "{text}");
+            assert!(body(Chat::Teams, text).to_string().len() <= 20_000, "{text}");
+        }
+    }
+
+    #[test]
+    fn pause_is_read_from_the_body_of_an_error() {
+        let pause = |body: &str| retry_after(body.as_bytes()).map(|pause| pause.as_millis());
+        assert_eq!(pause(r#"{"retry_after":64.5,"global":false}"#), Some(64_500));
+        assert_eq!(pause(r#"{"ok":false,"parameters":{"retry_after":7}}"#), Some(7_000));
+        assert_eq!([r#"{"retry_after":-1}"#, r#"{"retry_after":1e300}"#, "[]", "busy"].map(pause), [None; 4]);
     }
 
     #[test]

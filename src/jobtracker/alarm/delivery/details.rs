@@ -11,7 +11,7 @@ use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use super::incident::cause;
 use super::notification::{IncidentReport, Notification, RunDetails};
 use super::snapshot::{self, Snapshot};
-use super::{AlarmView, ending, route, run_log};
+use super::{AlarmView, ending, run_log};
 use crate::JobTracker;
 use crate::health::read_indexes;
 use crate::node_state::alarm_targets::Target;
@@ -100,9 +100,7 @@ fn add_waiting_jobs(
     for id in roots? {
         let Some(row) = snapshot.rows.job_row(id)? else { continue };
         let job = AlarmJob::new(id, &row.spec, None);
-        if route::has_job(&target.settings.route, &job)
-            && cause::of_job(snapshot, id)?.contains(&incident.cause)
-        {
+        if target.settings.route.has_job(&job) && cause::of_job(snapshot, id)?.contains(&incident.cause) {
             report.jobs.push(job);
         }
     }

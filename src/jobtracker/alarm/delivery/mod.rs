@@ -5,6 +5,8 @@
 //! target's `schedule` what is due.
 //! It then starts one task per target (`round`), which sends the messages and records their delivery. A slow or
 //! failing target therefore does not delay the others. `progress` removes what no target needs any more.
+//!
+//! The `reports` of runs have a queue of their own, and are sent only while no alarm is due.
 
 mod chat;
 mod details;
@@ -16,6 +18,7 @@ mod notification;
 mod pagerduty;
 mod progress;
 mod queue;
+mod reports;
 mod response;
 mod round;
 mod route;
@@ -32,6 +35,7 @@ use std::time::Duration;
 
 use super::{AlarmOptions, AlarmView, MailOptions, MailSecurity, ProxyOptions, TargetView};
 
+pub(crate) use chat::telegram::url_problem as telegram_url_problem;
 pub(crate) use mail::is_address;
 pub use send::TestError;
 pub(super) use targets::start;

@@ -17,8 +17,8 @@ use super::SendError;
 use super::chat::{self, Chat};
 use super::run_log::one_line;
 
-/// Reading a response stops after this many bytes. A service's response is a short line.
-const RESPONSE_BYTES_MAX: usize = 16 * 1024;
+/// Reading a response stops after this many bytes. The longest is Telegram's, which repeats the message with JSON escapes.
+const RESPONSE_BYTES_MAX: usize = 64 * 1024;
 /// The maximum length of a service's explanation in an error.
 const REASON_BYTES_MAX: usize = 300;
 /// Shorter parts of a URL's path and query, such as `send` or `v2`, are not credentials.
@@ -33,14 +33,15 @@ pub(super) async fn check(
     let status = response.status();
     if status.is_success() {
         return match chat {
-            None | Some(Chat::Slack) => Ok(()),
+            None | Some(Chat::Slack | Chat::Teams | Chat::Discord) => Ok(()),
+            Some(Chat::Telegram) => chat::telegram::check(&read_body(response).await?),
             Some(Chat::DingTalk | Chat::Feishu | Chat::WeCom) => {
                 let body = read_body(response).await?;
                 chat::rejection(&body, redact).map_or(Ok(()), Err)
             }
         };
     }
-    let retry_after = retry_after(response.headers(), SystemClock.wall()).unwrap_or_default();
+    let mut retry_after = retry_after(response.headers(), SystemClock.wall()).unwrap_or_default();
     // The start of an error page is only markup.
     let is_page = header(response.headers(), CONTENT_TYPE).is_some_and(|kind| kind.starts_with("text/html"));
     let detail = if status.is_redirection() {
@@ -49,11 +50,18 @@ pub(super) async fn check(
         String::new()
     } else {
         let body = read_body(response).await.unwrap_or_default();
+        if matches!(chat, Some(Chat::Discord | Chat::Telegram)) {
+            retry_after = retry_after.max(chat::retry_after(&body).unwrap_or_default());
+        }
         let reason = redact(String::from_utf8_lossy(&body).trim());
         if reason.is_empty() { reason } else { format!(": {reason}") }
     };
     let error = anyhow!("the webhook responded with {status}{detail}");
     Err(match status {
+        // Telegram has this status for an unknown chat, so the notifications must wait until the target is corrected.
+        StatusCode::BAD_REQUEST if chat == Some(Chat::Telegram) => {
+            SendError::Unavailable { error, retry_after }
+        }
         StatusCode::BAD_REQUEST
         | StatusCode::CONFLICT
         | StatusCode::PAYLOAD_TOO_LARGE
@@ -67,7 +75,9 @@ pub(super) fn redact(reason: &str, urls: &[&Url], secret: Option<&[u8]>) -> Stri
     let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
     let mut credentials = Vec::from_iter(secret.map(|secret| String::from_utf8_lossy(secret).into_owned()));
     for url in urls {
-        let parts = url.path().split('/').chain(url.query().unwrap_or_default().split(['&', '=']));
+        // A Telegram token is `ID:KEY`, and follows `bot` without a separator.
+        let path = url.path().split('/').chain(url.path().split(['/', ':']));
+        let parts = path.chain(url.query().unwrap_or_default().split(['&', '=']));
         let values = url.query_pairs().map(|(_, value)| value.into_owned());
         let parts = parts.flat_map(|part| [part.to_owned(), decoded(part)]).chain(values);
         credentials.extend(parts.filter(|part| part.len() >= CREDENTIAL_BYTES_MIN));

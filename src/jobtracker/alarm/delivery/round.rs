@@ -8,7 +8,7 @@ use super::notification::Notification;
 use super::schedule::Schedule;
 use super::send::{self, Sent};
 use super::snapshot::{self, Snapshot};
-use super::{SendError, progress, stored_state};
+use super::{SendError, progress, reports, stored_state};
 use crate::JobTracker;
 use crate::node_state::alarm_targets::Target;
 
@@ -27,6 +27,9 @@ impl Round {
     pub(super) async fn run(mut self, outbox: Outbox) -> Schedule {
         let outbox = self.without_needless_ends(outbox).await;
         let mut due = outbox.messages;
+        if due.is_empty() {
+            self.send_reports().await;
+        }
         let ends = self.now() + DURATION_MAX;
         loop {
             if self.tracker.leader().is_none() {
@@ -85,6 +88,43 @@ impl Round {
                 target_name = %self.target.name, %error, notifications = given_up,
                 "gave up notifications that an alarm target keeps rejecting"
             );
+        }
+    }
+
+    /// Sends one message with the oldest reports, if they are due. Its failure neither pauses the alarms nor raises one,
+    /// unless the receiver asks for a pause.
+    async fn send_reports(&mut self) {
+        if !self.target.settings.route.extension.reports
+            || !self.schedule.reports.is_due(self.now())
+            || self.tracker.leader().is_none()
+        {
+            return;
+        }
+        let due = reports::read(&self.tracker, &self.target.name, self.schedule.reports.batch_size()).await;
+        if due.is_empty() || stored_state::has_changed(&self.tracker, &self.target).await {
+            return;
+        }
+        let (count, sent) = send::reports(&self.tracker, &self.target, &due).await;
+        let (interval, now) = (send::interval(&self.target), self.now());
+        self.schedule.pace(now + reports::alarm_delay(interval, sent.as_ref().err()));
+        let is_done = self.schedule.reports.record(count, sent.as_ref().err(), interval, now);
+        match sent {
+            Ok(mut sent) => {
+                sent.deferred.take_if(|_| !self.schedule.has_spare_room_for_email());
+                self.count_sent(count, sent, 1);
+            }
+            Err(error) => {
+                self.count_failure(&error.to_string());
+                if is_done {
+                    raftsman_log::error!(
+                        target_name = %self.target.name, %error, "gave up a report that an alarm target keeps rejecting"
+                    );
+                }
+            }
+        }
+        if is_done {
+            // If this fails, the reports are sent again.
+            let _ = progress::commit(&self.tracker, reports::removal(&self.target.name, &due[..count])).await;
         }
     }
 

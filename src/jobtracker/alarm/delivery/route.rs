@@ -1,7 +1,6 @@
 //! Decides which alarms a target receives.
 
 use raftsman_domain::{AlarmRule, Timestamp};
-use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use raftsman_state_machine::schema::target::TargetRoute;
 
 use super::{AlarmOptions, AlarmView};
@@ -32,7 +31,7 @@ pub(super) fn is_routed(
 
 fn is_selected(route: &TargetRoute, alarm: &AlarmView, options: &AlarmOptions) -> bool {
     let has_subject = match alarm.row.extension.job.as_deref() {
-        Some(job) => has_job(route, job),
+        Some(job) => route.has_job(job),
         None => {
             let has_group = || alarm.node_group().is_some_and(|group| route.node_groups.contains(&group));
             (route.node_groups.is_empty() || has_group()) && route.owners.is_empty() && route.tags.is_empty()
@@ -43,13 +42,6 @@ fn is_selected(route: &TargetRoute, alarm: &AlarmView, options: &AlarmOptions) -
         && options.is_enabled(AlarmRule::JobFailed)
         && options.is_enabled(AlarmRule::RunFailures);
     ((route.rules.is_empty() && !is_redundant) || route.rules.contains(&alarm.rule)) && has_subject
-}
-
-/// Whether a target with this route may see the job.
-pub(super) fn has_job(route: &TargetRoute, job: &AlarmJob) -> bool {
-    (route.node_groups.is_empty() || route.node_groups.contains(&job.node_group))
-        && (route.owners.is_empty() || job.owner.as_ref().is_some_and(|owner| route.owners.contains(owner)))
-        && (route.tags.is_empty() || job.tags.iter().any(|tag| route.tags.contains(tag)))
 }
 
 #[cfg(test)]
@@ -67,6 +59,7 @@ mod tests {
             owners: owner.split_whitespace().map(|name| name.parse().unwrap()).collect(),
             tags: tag.split_whitespace().map(|name| name.parse().unwrap()).collect(),
             rules: rule.split_whitespace().map(|name| name.parse().unwrap()).collect(),
+            ..TargetRoute::default()
         }
     }
 

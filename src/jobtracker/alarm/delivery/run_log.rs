@@ -8,25 +8,44 @@ use raftsman_state_machine::{BaseError, Key, Rows};
 /// Enough lines for the end of a stack trace, and few enough for a chat message.
 pub(super) const LOG_LINES_MAX: usize = 10;
 pub(super) const LINE_BYTES_MAX: usize = 256;
-/// The maximum number of rows to read per run. Not every row holds output.
-const ROWS_MAX: usize = 4 * LOG_LINES_MAX;
+/// The maximum number of rows to read for each line. Not every row holds output.
+const ROWS_PER_LINE_MAX: usize = 4;
+
+/// The end of a run's output.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Tail {
+    /// Oldest first.
+    pub(super) lines: Vec<String>,
+    /// Whether the run has printed further lines.
+    pub(super) is_partial: bool,
+}
 
 /// Returns the last lines of the run's output, oldest first.
 pub(super) fn last_lines(rows: &Rows<'_>, run: RunId) -> Result<Vec<String>, BaseError> {
     // A workflow has no output of its own.
     let run = rows.failed_descendant(run)?.unwrap_or(run);
+    Ok(tail(rows, run, LOG_LINES_MAX)?.lines)
+}
+
+/// Reads the stored log, in which secrets are already masked.
+pub(super) fn tail(rows: &Rows<'_>, run: RunId, lines_max: usize) -> Result<Tail, BaseError> {
     let (from, to) = (Key::JobLog(run, Position::MIN), Key::JobLog(run, Position::MAX));
-    let mut lines = Vec::new();
-    for row in rows.scan_back(&from, &to).take(ROWS_MAX) {
-        if let (_, Row::JobLog(row)) = row?
-            && let JobLogKind::Biz { text, .. } = &row.kind
-        {
-            let newest_first = text.lines().rev().take(LOG_LINES_MAX - lines.len());
-            lines.extend(newest_first.map(|line| truncate_utf8(one_line(last_redraw(line)), LINE_BYTES_MAX)));
+    let mut tail = Tail::default();
+    for row in rows.scan_back(&from, &to).take(ROWS_PER_LINE_MAX * lines_max) {
+        let (_, Row::JobLog(row)) = row? else { continue };
+        tail.is_partial |= matches!(row.kind, JobLogKind::BizDropped { .. });
+        if let JobLogKind::Biz { text, .. } = &row.kind {
+            let mut newest_first = text.lines().rev();
+            let shown = newest_first.by_ref().take(lines_max - tail.lines.len());
+            tail.lines.extend(shown.map(|line| truncate_utf8(one_line(last_redraw(line)), LINE_BYTES_MAX)));
+            if newest_first.next().is_some() {
+                tail.is_partial = true;
+                break;
+            }
         }
     }
-    lines.reverse();
-    Ok(lines)
+    tail.lines.reverse();
+    Ok(tail)
 }
 
 /// A progress bar redraws its line after each carriage return, and an error often follows the last one.

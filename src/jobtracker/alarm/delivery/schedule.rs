@@ -15,12 +15,13 @@ use raftsman_state_machine::schema::limits::ALARM_CHANGES_MAX;
 use super::SendError;
 use super::mail::Email;
 use super::notification::Notification;
+use super::reports;
 
 /// The first and the maximum retry delay after a failure.
 const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(300);
 /// The longest pause that a receiver can ask for.
-const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
+pub(super) const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 /// A message is given up after this many rejections, which take about an hour.
 const REJECTIONS_MAX: u32 = 20;
 /// The size of the batches in which a rejected batch is retried. After that, notifications are sent one by one.
@@ -46,6 +47,7 @@ pub(super) struct Schedule {
     batch_ends: Option<Instant>,
     retries: BTreeMap<NotificationKey, Retry>,
     deferred: VecDeque<DeferredEmail>,
+    pub(super) reports: reports::Pace,
 }
 
 /// The failed attempts to send one notification.
@@ -193,6 +195,11 @@ impl Schedule {
         self.deferred.push_back(DeferredEmail { email, attempts, due: now + retry_delay(attempts) });
     }
 
+    /// Whether a report may be deferred without taking the place of an alarm.
+    pub(super) fn has_spare_room_for_email(&self) -> bool {
+        self.deferred.len() < DEFERRED_EMAILS_MAX / 2
+    }
+
     pub(super) fn has_due_email(&self, now: Instant) -> bool {
         self.deferred.iter().any(|email| email.due <= now)
     }
@@ -212,7 +219,7 @@ fn key(notification: &Notification) -> NotificationKey {
     (alarm.rule, alarm.subject.clone(), alarm.row.id.as_u64(), notification.pending.transition)
 }
 
-fn retry_delay(failures: u32) -> Duration {
+pub(super) fn retry_delay(failures: u32) -> Duration {
     RETRY_DELAY_MAX.min(RETRY_DELAY_MIN.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1))))
 }
 

@@ -1,4 +1,4 @@
-//! Sends one message in a target's format: either about alarms, or as a test.
+//! Sends one message in a target's format: about alarms, about the reports of runs, or as a test.
 
 use std::time::Duration;
 
@@ -6,9 +6,10 @@ use anyhow::{Context as _, anyhow};
 use raftsman_net::tls;
 use raftsman_state_machine::schema::target::TargetFormat;
 
-use super::chat::{self, Chat};
+use super::chat::{self, Chat, Post};
 use super::mail::{self, Email, RejectedRecipients};
 use super::notification::{MAIL_LINES_MAX, Notification, NotificationSource};
+use super::reports::{self, Report};
 use super::webhook::{self, Message};
 use super::{SendError, details, pagerduty};
 use crate::JobTracker;
@@ -52,6 +53,9 @@ fn transport(target: &Target) -> Transport {
         TargetFormat::DingTalk => Transport::Chat(Chat::DingTalk),
         TargetFormat::Feishu => Transport::Chat(Chat::Feishu),
         TargetFormat::WeCom => Transport::Chat(Chat::WeCom),
+        TargetFormat::Teams => Transport::Chat(Chat::Teams),
+        TargetFormat::Discord => Transport::Chat(Chat::Discord),
+        TargetFormat::Telegram => Transport::Chat(Chat::Telegram),
         TargetFormat::Mail => Transport::Mail,
     }
 }
@@ -84,9 +88,33 @@ pub(super) async fn notifications(
         Transport::PagerDuty => (1, Message::PagerDuty(source.body(&due[0]))),
         Transport::Chat(chat) => {
             let (count, text) = chat.batch(&source, &due[..described]);
-            (count, Message::Chat(chat, text))
+            let link = due[0].alarm.row.extension.job.as_deref().map(|job| source.link(job));
+            (count, Message::Chat(chat, Post { text, link }))
         }
         Transport::Mail => return (due.len(), email(tracker, addressed(target, source.mail(due))).await),
+    };
+    (count, post(tracker, target, message).await)
+}
+
+/// Sends one message with as many of the first reports as the format allows, and returns their number. `due` must not be empty.
+pub(super) async fn reports(
+    tracker: &JobTracker,
+    target: &Target,
+    due: &[Report],
+) -> (usize, Result<Sent, SendError>) {
+    let source = source(tracker);
+    let (count, message) = match transport(target) {
+        Transport::Webhook => (due.len(), Message::Reports(reports::text::webhook(&source, due))),
+        Transport::PagerDuty => {
+            return (due.len(), Err(SendError::Rejected(anyhow!("a PagerDuty target gets no reports"))));
+        }
+        Transport::Chat(chat) => {
+            let (count, post) = reports::text::chat(chat, &source, due);
+            (count, Message::Chat(chat, post))
+        }
+        Transport::Mail => {
+            return (due.len(), email(tracker, addressed(target, reports::text::mail(&source, due))).await);
+        }
     };
     (count, post(tracker, target, message).await)
 }
@@ -135,7 +163,12 @@ impl JobTracker {
             Transport::Webhook => post(self, &target, Message::Webhook(source.test_body())).await,
             Transport::PagerDuty => post(self, &target, Message::PagerDuty(source.test_body())).await,
             Transport::Chat(chat) => {
-                post(self, &target, Message::Chat(chat, chat.text(source.test_mail()))).await
+                post(
+                    self,
+                    &target,
+                    Message::Chat(chat, Post { text: chat.text(source.test_mail()), link: None }),
+                )
+                .await
             }
             Transport::Mail => email(self, addressed(&target, source.test_mail())).await,
         };

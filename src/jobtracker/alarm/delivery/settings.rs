@@ -5,12 +5,13 @@ use std::str::FromStr;
 
 use raftsman_domain::{AlarmRule, AlarmTarget, FieldError, Timestamp};
 use raftsman_protocol::pb;
+use raftsman_state_machine::schema::extension::RouteExtension;
 use raftsman_state_machine::schema::target::{TargetFormat, TargetRoute, TargetRow, WriteOnly};
 use raftsman_state_machine::{BaseError, Rows};
 use reqwest::Url;
 
 use super::queue::{Queue, Recipient};
-use super::{TargetView, is_address, pagerduty, send};
+use super::{TargetView, is_address, pagerduty, send, telegram_url_problem};
 use crate::JobTracker;
 use crate::node_state::alarm_targets::{self, Origin, Target};
 
@@ -21,7 +22,7 @@ const ENTRIES_MAX: usize = 64;
 /// Room for the 254 bytes that SMTP allows, and a name.
 const ADDRESS_BYTES_MAX: usize = 320;
 
-const FORMATS: [(TargetFormat, pb::TargetFormat); 7] = [
+const FORMATS: [(TargetFormat, pb::TargetFormat); 10] = [
     (TargetFormat::Webhook, pb::TargetFormat::Webhook),
     (TargetFormat::Slack, pb::TargetFormat::Slack),
     (TargetFormat::PagerDuty, pb::TargetFormat::Pagerduty),
@@ -29,6 +30,9 @@ const FORMATS: [(TargetFormat, pb::TargetFormat); 7] = [
     (TargetFormat::Feishu, pb::TargetFormat::Feishu),
     (TargetFormat::WeCom, pb::TargetFormat::Wecom),
     (TargetFormat::Mail, pb::TargetFormat::Mail),
+    (TargetFormat::Teams, pb::TargetFormat::Teams),
+    (TargetFormat::Discord, pb::TargetFormat::Discord),
+    (TargetFormat::Telegram, pb::TargetFormat::Telegram),
 ];
 
 impl JobTracker {
@@ -59,10 +63,14 @@ impl JobTracker {
         let targets = alarm_targets::all(options, rows.targets()?);
         let mut queue = if targets.is_empty() { Queue::default() } else { Queue::read(rows, options, now)? };
         queue.add_local(&self.alarms().local.borrow(), &[]);
-        Ok(targets
-            .iter()
-            .map(|target| self.describe_target(target, self.target_view(target, &queue, now)))
-            .collect())
+        let describe = |target: &Target| -> Result<pb::AlarmTarget, BaseError> {
+            let queued_reports = rows.reports(&target.name)?.map_or(0, |row| row.reports.len() as u64);
+            Ok(pb::AlarmTarget {
+                queued_reports,
+                ..self.describe_target(target, self.target_view(target, &queue, now))
+            })
+        };
+        targets.iter().map(describe).collect()
     }
 
     /// Returns the statistics of each target. They cover only deliveries that this node attempted.
@@ -124,6 +132,7 @@ impl JobTracker {
                 owners: texts(&settings.route.owners),
                 tags: texts(&settings.route.tags),
                 rules: texts(&rules),
+                reports: settings.route.extension.reports,
             }),
             host: url.as_ref().and_then(Url::host_str).unwrap_or_default().to_owned(),
             has_secret,
@@ -131,6 +140,7 @@ impl JobTracker {
             queued: view.queued,
             merged: view.merged,
             incidents: settings.format == TargetFormat::IncidentWebhook,
+            queued_reports: 0,
         }
     }
 
@@ -148,7 +158,7 @@ fn texts<T: ToString>(values: &[T]) -> Vec<String> {
 
 fn parse(request: pb::SetTargetRequest, stored: Option<&TargetRow>) -> Result<TargetRow, Vec<FieldError>> {
     let Some(&(format, _)) = FORMATS.iter().find(|(_, wire)| *wire == request.format()) else {
-        let problem = "is missing; give webhook, slack, pagerduty, dingtalk, feishu, wecom or mail";
+        let problem = "is missing; give webhook, slack, teams, discord, telegram, pagerduty, dingtalk, feishu, wecom or mail";
         return Err(vec![FieldError::new("format", problem)]);
     };
     let stored = stored.filter(|stored| stored.format.service() == format);
@@ -174,7 +184,12 @@ fn parse(request: pb::SetTargetRequest, stored: Option<&TargetRow>) -> Result<Ta
         owners: parse_list("route.owners", &route.owners, &mut errors),
         tags: parse_list("route.tags", &route.tags, &mut errors),
         rules: parse_list("route.rules", &route.rules, &mut errors),
+        extension: RouteExtension { reports: route.reports },
     };
+    if route.extension.reports && format == TargetFormat::PagerDuty {
+        let problem = "is set, but a report must not page anybody; send reports to a chat, an email target or a webhook";
+        errors.push(FieldError::new("route.reports", problem));
+    }
     if !errors.is_empty() {
         return Err(errors);
     }
@@ -196,8 +211,11 @@ fn url_problem(format: TargetFormat, url: &str) -> Option<String> {
     if url.len() > URL_BYTES_MAX {
         return Some(format!("has {} bytes; at most {URL_BYTES_MAX} are allowed", url.len()));
     }
-    let is_valid = Url::parse(url).is_ok_and(|url| matches!(url.scheme(), "http" | "https"));
-    (!is_valid).then(|| "is not a valid URL; give one that starts with https:// or http://".into())
+    match Url::parse(url).ok().filter(|url| matches!(url.scheme(), "http" | "https")) {
+        None => Some("is not a valid URL; give one that starts with https:// or http://".into()),
+        Some(url) if format == TargetFormat::Telegram => telegram_url_problem(&url).map(str::to_owned),
+        Some(_) => None,
+    }
 }
 
 fn secret_problem(format: TargetFormat, secret: &str) -> Option<String> {
@@ -205,7 +223,14 @@ fn secret_problem(format: TargetFormat, secret: &str) -> Option<String> {
         TargetFormat::PagerDuty if secret.is_empty() => {
             Some("is missing; give the integration key of the PagerDuty service".into())
         }
-        TargetFormat::Slack | TargetFormat::WeCom | TargetFormat::Mail if !secret.is_empty() => {
+        TargetFormat::Slack
+        | TargetFormat::WeCom
+        | TargetFormat::Teams
+        | TargetFormat::Discord
+        | TargetFormat::Telegram
+        | TargetFormat::Mail
+            if !secret.is_empty() =>
+        {
             Some("is set, but this format does not use a secret; remove it".into())
         }
         _ => (secret.len() > SECRET_BYTES_MAX)
@@ -284,6 +309,17 @@ mod tests {
         let row = parse(request(pb::TargetFormat::Pagerduty, "", Some("key")), None).unwrap();
         assert_eq!(row.url.reveal(), "https://events.pagerduty.com/v2/enqueue");
         assert_eq!(invalid_fields(request(pb::TargetFormat::Pagerduty, "", None)), ["secret"]);
+    }
+
+    #[test]
+    fn pagerduty_gets_no_reports_and_telegram_needs_a_chat() {
+        let mut pager = request(pb::TargetFormat::Pagerduty, "", Some("key"));
+        pager.route = Some(pb::TargetRoute { reports: true, ..Default::default() });
+        assert_eq!(invalid_fields(pager), ["route.reports"]);
+        for url in ["bothidden/sendMessage", "bothidden/sendMessage?chat_id=", "bothidden?chat_id=1"] {
+            let url = format!("https://chat.example/{url}");
+            assert_eq!(invalid_fields(request(pb::TargetFormat::Telegram, &url, None)), ["url"]);
+        }
     }
 
     #[test]

@@ -16,6 +16,8 @@ use crate::node_state::alarm_targets::{Origin, Target};
 pub(super) struct StoredSettings {
     pub(super) targets: Vec<(AlarmTarget, TargetRow)>,
     pub(super) silences: Vec<SilenceView>,
+    /// The targets for which reports of runs are waiting.
+    pub(super) with_reports: Vec<AlarmTarget>,
     /// The cluster time of the tables at that read.
     pub(super) time: Timestamp,
     /// Whether the feature level allows the queue of notifications.
@@ -26,8 +28,13 @@ impl StoredSettings {
     pub(super) async fn refresh(&mut self, tracker: &JobTracker, now: Timestamp) -> Result<(), BaseError> {
         let read = move |machine: &StateMachine| -> Result<StoredSettings, BaseError> {
             let tables = machine.tables();
+            let (targets, mut with_reports) = (tables.targets()?, Vec::new());
+            for (name, _) in targets.iter().filter(|(_, target)| target.route.extension.reports) {
+                with_reports.extend(tables.reports(name)?.map(|_| name.clone()));
+            }
             Ok(StoredSettings {
-                targets: tables.targets()?,
+                targets,
+                with_reports,
                 silences: view::silences(tables, now)?,
                 time: machine.now(),
                 has_queue: machine.feature_level() >= HEALTH,

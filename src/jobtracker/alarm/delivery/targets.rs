@@ -181,7 +181,14 @@ impl Targets {
             let mail = options.mail.as_ref().filter(|_| state.target.settings.format == TargetFormat::Mail);
             let due =
                 state.schedule.select(pending, mail.map_or(Duration::ZERO, |mail| mail.batch), scan.now);
-            if !due.is_empty() || !absorbed.is_empty() || state.schedule.has_due_email(scan.now) {
+            let has_reports = scan.is_leader
+                && self.stored.with_reports.contains(name)
+                && state.schedule.reports.is_due(scan.now);
+            if !due.is_empty()
+                || !absorbed.is_empty()
+                || has_reports
+                || state.schedule.has_due_email(scan.now)
+            {
                 all_due.push((name.clone(), Outbox { messages: due, absorbed }));
             }
         }

@@ -11,7 +11,7 @@ use reqwest::header::CONTENT_TYPE;
 use reqwest::{Client, NoProxy, Proxy, Url};
 use sha2::Sha256;
 
-use super::chat::{self, Chat};
+use super::chat::{self, Chat, Post};
 use super::notification::WebhookBody;
 use super::{AlarmOptions, ProxyOptions, SendError, pagerduty, response};
 use crate::node_state::alarm_targets::{Origin, Target};
@@ -24,8 +24,9 @@ const SIGNATURE_HEADER: &str = "x-raftsman-signature";
 pub(super) enum Message {
     Webhook(WebhookBody),
     PagerDuty(WebhookBody),
-    /// Escaped text.
-    Chat(Chat, String),
+    /// The body for a webhook about the reports of runs.
+    Reports(serde_json::Value),
+    Chat(Chat, Post),
 }
 
 /// Posts one message. The timeout covers the connection, the request and the response.
@@ -38,15 +39,18 @@ pub(super) async fn post(target: &Target, options: &AlarmOptions, message: Messa
     let proxy = proxy.transpose().context("invalid proxy URL")?;
     let client = client_for(&url, proxy.as_ref().zip(options.proxy.as_ref()), options.webhook_timeout)?;
     let secret = secret_of(target)?;
+    let signed = |body: Vec<u8>| {
+        let mut request = client.post(url.clone());
+        if let Some(secret) = &secret {
+            request = request.header(SIGNATURE_HEADER, signature(secret, &body));
+        }
+        request.body(body)
+    };
     let (request, chat) = match message {
         Message::Webhook(body) => {
-            let body = serde_json::to_vec(&body).context("cannot serialize the webhook body")?;
-            let mut request = client.post(url.clone());
-            if let Some(secret) = &secret {
-                request = request.header(SIGNATURE_HEADER, signature(secret, &body));
-            }
-            (request.body(body), None)
+            (signed(serde_json::to_vec(&body).context("cannot serialize the webhook body")?), None)
         }
+        Message::Reports(body) => (signed(body.to_string().into_bytes()), None),
         Message::PagerDuty(body) => {
             let key = secret
                 .as_deref()
@@ -54,8 +58,8 @@ pub(super) async fn post(target: &Target, options: &AlarmOptions, message: Messa
             let event = pagerduty::event(&String::from_utf8_lossy(key), &body);
             (client.post(url.clone()).body(event.to_string()), None)
         }
-        Message::Chat(chat, text) => {
-            let (url, body) = chat::message(chat, url.clone(), secret.as_deref(), SystemClock.wall(), text);
+        Message::Chat(chat, post) => {
+            let (url, body) = chat::message(chat, url.clone(), secret.as_deref(), SystemClock.wall(), post);
             (client.post(url).body(body.to_string()), Some(chat))
         }
     };

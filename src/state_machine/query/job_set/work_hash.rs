@@ -66,6 +66,7 @@ fn work_of_extension(fields: JobExtension) -> JobExtension {
         debounce: plain.debounce,
         spread: plain.spread,
         finish_within: plain.finish_within,
+        report_on: plain.report_on,
         at_most_once: plain.at_most_once,
     }
 }

@@ -22,6 +22,7 @@ use crate::schema::gate::GateRow;
 use crate::schema::job_set::{ApplyJobs, SetMemberRow};
 use crate::schema::row::{ActiveRun, GroupRow, HistoryRow, MetaRow, PeriodicRow};
 use crate::schema::run_summary::RunSummaryRow;
+use crate::schema::target::{SetTarget, TargetRow};
 use crate::schema::token::{SetToken, TokenRow};
 
 /// No command, reply or row has this tag.
@@ -275,6 +276,26 @@ impl Extended for TreeRow {
             | TreeRow::Signal(_)
             | TreeRow::Receiver => Ok(()),
         }
+    }
+}
+
+impl Extended for TargetRow {
+    fn visit(&self, visitor: &mut impl Visitor) {
+        visitor.section(&self.route.extension);
+    }
+
+    fn fill(&mut self, block: &mut BlockReader<'_>) -> Result<(), CodecError> {
+        block.section(&mut self.route.extension)
+    }
+}
+
+impl Extended for SetTarget {
+    fn visit(&self, visitor: &mut impl Visitor) {
+        self.target.iter().for_each(|target| target.visit(visitor));
+    }
+
+    fn fill(&mut self, block: &mut BlockReader<'_>) -> Result<(), CodecError> {
+        self.target.iter_mut().try_for_each(|target| target.fill(block))
     }
 }
 

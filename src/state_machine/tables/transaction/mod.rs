@@ -42,7 +42,7 @@ use crate::schema::row::{
 };
 use crate::schema::run_summary::RunSummaryRow;
 use crate::schema::stats::GroupStats;
-use crate::schema::target::TargetRow;
+use crate::schema::target::{ReportsRow, TargetRow};
 use crate::schema::token::TokenRow;
 
 /// Generates the ids of one log entry from its index plus the id base, and an ordinal that counts the ids
@@ -382,6 +382,7 @@ impl Change<'_> {
 
     table!(Box<SetMemberRow> as SetMember, get set_member(group: &NodeGroup, task: &TaskId) by Key::SetMember(group.clone(), task.clone()));
     table!(Box<TargetRow> as Target, get target(name: &AlarmTarget) by Key::Target(name.clone()));
+    table!(Arc<ReportsRow> as Reports, get reports(name: &AlarmTarget) by Key::Reports(name.clone()));
     table!(Arc<RevisionRow> as Revision, get revision(job: JobId, revision: u32) by Key::Revision(job, revision));
     table!(Arc<RunSummaryRow> as RunSummary, get run_summary(job: JobId) by Key::RunSummary(job));
     table!(Arc<GateRow> as Gate, get gate(group: &NodeGroup, name: &GateName) by Key::Gate(group.clone(), name.clone()));

@@ -90,8 +90,15 @@ fn alarm_job() -> BoxedStrategy<AlarmJob> {
 fn target_row() -> BoxedStrategy<Box<TargetRow>> {
     use TargetFormat::{DingTalk, Feishu, Mail, PagerDuty, Slack, WeCom, Webhook};
     let format = prop::sample::select(vec![Webhook, Slack, PagerDuty, DingTalk, Feishu, WeCom, Mail]);
-    let route = (vec(group(), 0..2), vec(owner(), 0..2), tags(), vec(rule(), 0..3))
-        .prop_map(|(node_groups, owners, tags, rules)| TargetRoute { node_groups, owners, tags, rules });
+    let route = (vec(group(), 0..2), vec(owner(), 0..2), tags(), vec(rule(), 0..3)).prop_map(
+        |(node_groups, owners, tags, rules)| TargetRoute {
+            node_groups,
+            owners,
+            tags,
+            rules,
+            ..TargetRoute::default()
+        },
+    );
     (format, text().prop_map(WriteOnly::new), text().prop_map(WriteOnly::new), vec(text(), 0..2), route)
         .prop_map(|(format, url, secret, recipients, route)| {
             Box::new(TargetRow { format, url, secret, recipients, route })

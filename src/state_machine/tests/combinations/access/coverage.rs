@@ -96,6 +96,7 @@ pub(super) fn describe(job: &JobSpec) -> String {
         end: _,
         spread: _,
         finish_within: _,
+        report_on: _,
         at_most_once: _,
         fixed_delay: _,
         count_runs: _,
