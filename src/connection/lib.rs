@@ -179,6 +179,8 @@ struct Shared {
     view: watch::Sender<ClusterView>,
     /// The most recent error with which a JobTracker rejected a connection.
     rejection: watch::Sender<Option<RpcError>>,
+    /// The cluster id that the most recent target has reported. Empty until one has.
+    cluster_id: watch::Sender<String>,
     closed: CancellationToken,
     config: ConnectConfig,
     /// Seeds the backoff, and spreads clients that cannot reach the leader over the other JobTrackers.
@@ -189,6 +191,8 @@ struct Shared {
 struct State {
     roster: Roster,
     clusters: ClusterCheck,
+    /// The cluster id that each address has last reported.
+    cluster_ids: BTreeMap<Address, String>,
     /// Advertised addresses that lead to another cluster; each is logged once.
     foreign: BTreeSet<Address>,
     connections: BTreeMap<Address, (GrpcChannel, Arc<Connection>)>,
@@ -222,6 +226,7 @@ impl ClusterConnection {
         let state = State {
             roster: Roster::new(config.addresses.clone()),
             clusters: ClusterCheck::new(&config.addresses),
+            cluster_ids: BTreeMap::new(),
             foreign: BTreeSet::new(),
             connections: BTreeMap::new(),
             followed: BTreeSet::new(),
@@ -235,6 +240,7 @@ impl ClusterConnection {
             state: Mutex::new(state),
             view,
             rejection: watch::Sender::default(),
+            cluster_id: watch::Sender::default(),
             closed: closed.clone(),
             config,
             seed,
@@ -247,6 +253,14 @@ impl ClusterConnection {
     #[doc(hidden)]
     pub fn token(&self) -> &Token {
         &self.shared.config.token
+    }
+
+    /// Returns the id of the cluster, and waits until a JobTracker has reported one. It stays known during an outage.
+    #[doc(hidden)]
+    pub async fn cluster_id(&self) -> String {
+        let mut ids = self.shared.cluster_id.subscribe();
+        let id = ids.wait_for(|id| !id.is_empty()).await.expect("this connection holds the sender");
+        String::clone(&id)
     }
 
     /// Opens another connection, for calls that must not wait behind the data on the shared one.
@@ -375,6 +389,9 @@ impl Shared {
         let mut state = self.state.lock();
         change(&mut state);
         let view = self.current_view(&state);
+        if let Some(id) = view.target.as_ref().and_then(|target| state.cluster_ids.get(&target.address)) {
+            self.cluster_id.send_modify(|known| known.clone_from(id));
+        }
         self.view.send_if_modified(|old| {
             let same_target = match (&old.target, &view.target) {
                 (Some(old), Some(new)) => old.is_same(new) && old.leads == new.leads,
@@ -587,6 +604,9 @@ impl Shared {
                 for outdated in state.clusters.take_outdated() {
                     state.close(&outdated);
                 }
+            }
+            if !update.cluster_id.is_empty() {
+                state.cluster_ids.insert(from.clone(), update.cluster_id.clone());
             }
             state.roster.apply_update(from, update);
         });

@@ -1,6 +1,6 @@
 //! The outgoing HTTP client, shared by the HTTP runner, alarm webhooks, single sign-on and the trace exporter.
 //!
-//! Each request uses its own connection. A server may close a pooled connection while the next request is
+//! With [`client`], each request uses its own connection. A server may close a pooled connection while the next request is
 //! being written to it, which leaves the outcome of that request unknown. The cost is one connect per
 //! request, plus a TLS handshake that is resumed after the first.
 //!
@@ -39,6 +39,17 @@ pub enum ProxyPolicy {
 /// # Errors
 /// Fails if the root certificates cannot be read or there are none.
 pub fn client(url: &Url, trust: &Trust, proxies: ProxyPolicy) -> anyhow::Result<ClientBuilder> {
+    // `Connection: close` makes the server close first. Otherwise the local ports would stay in TIME_WAIT for
+    // a minute and run out at a few hundred requests per second.
+    let headers = HeaderMap::from_iter([(CONNECTION, HeaderValue::from_static("close"))]);
+    Ok(pooling_client(url, trust, proxies)?.pool_max_idle_per_host(0).default_headers(headers))
+}
+
+/// Like [`client`], but reuses connections. The caller must handle a request that fails on a stale one.
+///
+/// # Errors
+/// Fails if the root certificates cannot be read or there are none.
+pub fn pooling_client(url: &Url, trust: &Trust, proxies: ProxyPolicy) -> anyhow::Result<ClientBuilder> {
     // Plain HTTP needs no root certificates, and must also work on a system that has none.
     let roots = Arc::new(if url.scheme() == "https" { roots(trust)? } else { RootCertStore::empty() });
     let mut tls = ClientConfig::builder_with_provider(provider())
@@ -50,14 +61,7 @@ pub fn client(url: &Url, trust: &Trust, proxies: ProxyPolicy) -> anyhow::Result<
     {
         tls.dangerous().set_certificate_verifier(Arc::new(self_signed::Verifier::new(roots, file)?));
     }
-    // `Connection: close` makes the server close first. Otherwise the local ports would stay in TIME_WAIT for
-    // a minute and run out at a few hundred requests per second.
-    let headers = HeaderMap::from_iter([(CONNECTION, HeaderValue::from_static("close"))]);
-    let client = ClientBuilder::new()
-        .tls_backend_preconfigured(tls)
-        .redirect(Policy::none())
-        .pool_max_idle_per_host(0)
-        .default_headers(headers);
+    let client = ClientBuilder::new().tls_backend_preconfigured(tls).redirect(Policy::none());
     Ok(if proxies == ProxyPolicy::Never || is_localhost(url) { client.no_proxy() } else { client })
 }
 
@@ -73,7 +77,8 @@ pub async fn read_limited(response: &mut reqwest::Response, bytes_max: usize) ->
     Ok(body)
 }
 
-pub(crate) fn is_localhost(url: &Url) -> bool {
+/// Whether the URL has a loopback address, or a name that is reserved for the local host.
+pub fn is_localhost(url: &Url) -> bool {
     let host = url.host_str().unwrap_or_default();
     match host.trim_matches(['[', ']']).parse::<IpAddr>() {
         Ok(address) => address.to_canonical().is_loopback(),
