@@ -1,7 +1,11 @@
 //! Converts dispatched executions into `Push` messages that stay within the default size limit of gRPC
 //! clients.
 
+use std::collections::BTreeMap;
+
 use prost::encoding::message::encoded_len;
+use raftsman_domain::JobSpec;
+use raftsman_domain::http_request::request_of;
 use raftsman_protocol::{duration, pb, timestamp};
 use raftsman_state_machine::schema::reply::Push;
 
@@ -29,9 +33,7 @@ fn job_push(push: Push, term: u64) -> pb::JobPush {
     let spec = &push.spec;
     // This is the only place where secret params are sent out.
     let mut params = spec.params.clone();
-    for (name, value) in spec.secret_params.reveal() {
-        params.insert(name.clone(), value.clone());
-    }
+    params.extend(secrets_to_send(spec));
     pb::JobPush {
         execution: push.execution.as_u64(),
         execution_id: push.execution.to_string(),
@@ -59,6 +61,18 @@ fn job_push(push: Push, term: u64) -> pb::JobPush {
         repeated_count: push.repeated_count,
         at_most_once: Some(spec.extension.at_most_once),
     }
+}
+
+/// A request gets only the secrets that it names. Its TaskTracker cannot tell secret params from others, and must leave
+/// them out when it sends the params to the URL.
+fn secrets_to_send(spec: &JobSpec) -> BTreeMap<String, String> {
+    let mut secrets = spec.secret_params.reveal().clone();
+    if !secrets.is_empty()
+        && let Some(request) = request_of(spec.kind.as_str(), &spec.payload)
+    {
+        secrets.retain(|name, _| request.secret_names().any(|named| named == name));
+    }
+    secrets
 }
 
 #[cfg(test)]
@@ -99,6 +113,22 @@ mod tests {
         let pushed = messages.iter().flat_map(|message| &message.jobs).map(|job| job.execution);
         assert!(pushed.eq(1..=count), "every job is pushed once, in order");
         messages.iter().map(|message| message.jobs.len()).collect()
+    }
+
+    #[test]
+    fn request_gets_only_the_secrets_that_it_names() {
+        let sent = |kind: &str| {
+            let secrets = ["token", "other"].map(|name| (name.to_owned(), "value".to_owned()));
+            let spec = JobSpec {
+                kind: Kind::new(kind).unwrap(),
+                payload: r#"{"url":"http://localhost/","bearer_token":{"secret":"token"}}"#.into(),
+                secret_params: raftsman_domain::SecretParams::new(secrets.into()),
+                ..JobSpec::clone(&push(1, 0).spec)
+            };
+            secrets_to_send(&spec).into_keys().collect::<Vec<_>>()
+        };
+        assert_eq!(sent("raftsman.http"), ["token"]);
+        assert_eq!(sent("k"), ["other", "token"]);
     }
 
     #[test]
