@@ -13,10 +13,11 @@ use futures_util::future::join_all;
 use raftsman_api::services::cluster::init;
 use raftsman_client::JobClient;
 use raftsman_connection::Access;
+use raftsman_domain::http_request::HTTP_KIND;
 use raftsman_jobtracker::{ClientPort, JobTracker, NodeOptions};
-use raftsman_net::tls::Mode;
+use raftsman_net::tls::{Mode, Trust};
 use raftsman_protocol::pb;
-use raftsman_tasktracker::{ShellRunner, TaskTracker, TaskTrackerError};
+use raftsman_tasktracker::{RequestOptions, RequestRunner, ShellRunner, TaskTracker, TaskTrackerError};
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -25,6 +26,7 @@ use super::common::failure::{CommandResult, Failure};
 use super::common::logging::{self, LogStyle};
 use super::common::output::print_stdout;
 use super::common::shutdown::register_shutdown_signal;
+use super::common::url_flags::UrlFlags;
 use super::job::NODE_GROUP_DEFAULT;
 use super::job_files::parse_steps;
 use super::jobtracker::RunningNode;
@@ -43,8 +45,8 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Run a local development cluster with no configuration or authentication
 ///
 /// Data is deleted on exit unless you pass --data-dir. A built-in TaskTracker in node group
-/// `default` runs two kinds of job: `echo` returns the payload, and `sh` runs it as a shell
-/// script.
+/// `default` runs three kinds of job: `echo` returns the payload, `sh` runs it as a shell
+/// script, and `raftsman.http` calls a URL on loopback or under an --allow-url prefix.
 ///
 /// Examples:
 ///   raftsman dev
@@ -72,6 +74,8 @@ pub(super) struct Dev {
     /// If params such as `n` and `N` would share a variable of a script, leave it unset instead of failing the job
     #[arg(long)]
     unset_ambiguous_params: bool,
+    #[command(flatten)]
+    urls: UrlFlags,
     /// Log filter; RAFTSMAN_LOG takes precedence
     // openraft also returns every error that it logs, and it logs errors after a Ctrl-C, which is not a
     // failure.
@@ -128,6 +132,10 @@ impl Dev {
     }
 
     async fn start(&self) -> Result<DevCluster, Failure> {
+        let requests = RequestRunner::new(&RequestOptions {
+            allows_loopback: true,
+            ..self.urls.options(Trust::System)
+        })?;
         let data = match &self.data_dir {
             Some(path) => DataDir::Persistent(path.clone()),
             None => DataDir::Temporary(
@@ -155,6 +163,7 @@ impl Dev {
             .drain_timeout(DRAIN_TIMEOUT)
             .register_raw("echo", configure(ShellRunner::command("cat")))
             .register_raw("sh", configure(ShellRunner::script_from_payload()).step_parser(parse_steps))
+            .register_raw(HTTP_KIND, requests)
             .run_until(stop_tasktracker.clone().cancelled_owned());
         let tasktracker = tokio::spawn(tasktracker);
         Ok(DevCluster { tasktracker, stop_tasktracker, nodes, data })
@@ -272,7 +281,7 @@ fn banner(dev_cluster: &DevCluster) -> String {
         "raftsman {} dev: no authentication, loopback only; not for production\n  \
          Console      http://{}/\n  \
          JobTrackers  {}\n  \
-         TaskTracker  dev, node group {NODE_GROUP_DEFAULT}, kinds echo and sh\n  \
+         TaskTracker  dev, node group {NODE_GROUP_DEFAULT}, kinds echo, sh and {HTTP_KIND}\n  \
          Metrics      http://{}/metrics\n  \
          Data         {} ({retention})",
         env!("CARGO_PKG_VERSION"),
@@ -305,6 +314,7 @@ mod tests {
             demo: false,
             once: false,
             unset_ambiguous_params: false,
+            urls: UrlFlags::default(),
             log: String::new(),
         };
         let started = dev.start().await.unwrap_or_else(|failure| panic!("{}", failure.message()));

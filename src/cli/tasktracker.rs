@@ -1,15 +1,17 @@
-//! `raftsman tasktracker`: runs the built-in TaskTracker with its shell or HTTP runner, and manages
+//! `raftsman tasktracker`: runs the built-in TaskTracker with its shell, HTTP and request runners, and manages
 //! TaskTrackers.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use clap::{Subcommand, ValueEnum};
+use raftsman_domain::http_request::HTTP_KIND;
 use raftsman_domain::{FieldError, Millis};
-use raftsman_net::tls::Mode;
+use raftsman_net::tls::{Mode, Trust};
 use raftsman_platform::log_queue;
 use raftsman_tasktracker::{
-    ExitCodes, HttpRunner, RawRunner, ShellRunner, TaskTracker, TaskTrackerBuilder, Thresholds,
+    ExitCodes, HttpRunner, RawRunner, RequestRunner, ShellRunner, TaskTracker, TaskTrackerBuilder, Thresholds,
 };
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
@@ -18,6 +20,7 @@ use super::common::failure::{CommandResult, Failure};
 use super::common::job_log_level::Level;
 use super::common::logging::{self, LogStyle};
 use super::common::shutdown::{ignore_reload_signal, register_shutdown_signal};
+use super::common::url_flags::UrlFlags;
 use super::job_files::parse_steps;
 use super::{GlobalOptions, dispatch_control, node};
 
@@ -60,18 +63,22 @@ enum Subcommands {
 ///   other 4xx            EXECUTE_FAILED
 ///   anything else        EXECUTE_EXCEPTION, including redirects
 ///
+/// With --allow-url, the TaskTracker makes the calls of jobs that carry their own request (the kind
+/// raftsman.http). That needs no --runner. Add one, with --kind, to run commands as well.
+///
 /// Examples:
 ///   raftsman tasktracker run -g trade --runner shell --command 'jq .order_id' --concurrency 8
 ///   raftsman tasktracker run -g hooks --runner http --url http://127.0.0.1:8080/jobs --kind order.ship
+///   raftsman tasktracker run -g hooks --allow-url http://127.0.0.1:8080/api/ --concurrency 100
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 struct Run {
     /// Node group whose jobs to run
     #[arg(short = 'g', long = "node-group", visible_alias = "group", value_name = "GROUP")]
     node_group: String,
-    /// How to execute jobs
+    /// How to execute jobs; required unless --allow-url is given
     #[arg(long, value_enum, ignore_case = true)]
-    runner: Runner,
+    runner: Option<Runner>,
     /// shell: command to run with /bin/sh -c
     #[arg(long, value_name = "COMMAND", conflicts_with = "script_from_payload")]
     command: Option<String>,
@@ -81,12 +88,14 @@ struct Run {
     /// http: URL to POST jobs to
     #[arg(long, value_name = "URL")]
     url: Option<String>,
-    /// http: trust only the CAs in this PEM file for an https --url. Default: the system's CAs and those of --ca-file
+    /// Trust only the CAs in this PEM file for an https --url or --allow-url. Default: the system's CAs and those of --ca-file
     #[arg(long, env = "RAFTSMAN_URL_CA_FILE", hide_env_values = true, value_name = "FILE")]
     url_ca_file: Option<PathBuf>,
     /// http: for a job that is a step of a workflow, POST its inputs as JSON lines in place of its payload
     #[arg(long)]
     send_inputs: bool,
+    #[command(flatten)]
+    urls: UrlFlags,
     /// Label that this TaskTracker offers to jobs that require it; repeatable
     #[arg(long = "label", value_name = "NAME=VALUE", value_parser = parse_label)]
     labels: Vec<(String, String)>,
@@ -232,10 +241,15 @@ impl Run {
             builder = builder.data_dir(data_dir);
         }
         let stop = register_shutdown_signal().await;
-        let builder = match self.runner {
-            Runner::Shell => self.register(builder, self.shell()?.supervised()),
-            Runner::Http => self.register(builder, self.http(global.connect.ca_file.as_deref())?),
-        }?;
+        let ca_file = global.connect.ca_file.as_deref();
+        if let Some(requests) = self.requests(ca_file)? {
+            builder = builder.register_raw(HTTP_KIND, requests);
+        }
+        let builder = match self.runner() {
+            Some(Runner::Shell) => self.register(builder, self.shell()?.supervised())?,
+            Some(Runner::Http) => self.register(builder, self.http(ca_file)?)?,
+            None => builder,
+        };
         builder.run_until(stop).await.context("the TaskTracker stopped").map_err(Failure::from)
     }
 
@@ -256,6 +270,64 @@ impl Run {
         Thresholds { cpu_percent: self.cpu_max, memory_percent: self.memory_max, load_per_cpu: self.load_max }
     }
 
+    /// Returns the runner for the kinds other than `raftsman.http`. People also write `--runner http` for requests.
+    fn runner(&self) -> Option<Runner> {
+        let is_for_requests =
+            self.urls.allows_any() && self.runner == Some(Runner::Http) && self.url.is_none();
+        if is_for_requests { None } else { self.runner }
+    }
+
+    /// Returns the sorted kinds of [`Run::runner`].
+    fn runner_kinds(&self) -> BTreeSet<&str> {
+        self.kinds
+            .iter()
+            .map(String::as_str)
+            .filter(|kind| *kind != HTTP_KIND || !self.urls.allows_any())
+            .collect()
+    }
+
+    fn requests(&self, ca_file: Option<&Path>) -> Result<Option<RequestRunner>, Failure> {
+        if !self.urls.allows_any() {
+            if self.runner.is_none() {
+                return Err(Failure::usage("--runner", "is required unless --allow-url is given"));
+            }
+            if self.urls.has_secrets() {
+                return Err(Failure::usage(
+                    "--allow-url",
+                    "is required with --url-credentials and --url-signing-keys",
+                ));
+            }
+            return Ok(None);
+        }
+        let has_work =
+            self.command.is_some() || self.script_from_payload || self.url.is_some() || self.send_inputs;
+        match (self.runner(), self.runner_kinds().is_empty()) {
+            (Some(_), true) => {
+                let problem = "is required for the jobs of --runner, because a TaskTracker with --allow-url must name \
+                               all its kinds; add one such as `--kind sh`";
+                return Err(Failure::usage("--kind", problem));
+            }
+            (None, names_no_kind) if has_work || !names_no_kind => {
+                let problem =
+                    format!("must be `shell`, or `http` with --url, to run kinds other than {HTTP_KIND}");
+                return Err(Failure::usage("--runner", problem));
+            }
+            _ => {}
+        }
+        if self.script_from_payload && self.urls.has_secrets() {
+            raftsman_log::warn!(
+                "jobs that run as scripts can read the files of --url-credentials and --url-signing-keys; to keep those \
+                 from submitters, make the calls on a TaskTracker that runs as another user"
+            );
+        }
+        let trust = match (&self.url_ca_file, ca_file) {
+            (Some(own), _) => Trust::File(own.clone()),
+            (None, Some(shared)) => Trust::SystemAndFile(shared.to_owned()),
+            (None, None) => Trust::System,
+        };
+        Ok(Some(RequestRunner::new(&self.urls.options(trust))?))
+    }
+
     fn register(
         &self,
         builder: TaskTrackerBuilder,
@@ -270,9 +342,7 @@ impl Run {
             }
             return Ok(builder.register_any(runner));
         }
-        let mut kinds = self.kinds.clone();
-        kinds.sort();
-        kinds.dedup();
+        let kinds = self.runner_kinds();
         for kind in &kinds {
             raftsman_domain::Kind::new(kind)?;
         }
@@ -414,6 +484,34 @@ mod tests {
               url: "ftp://x" is not a URL such as http://127.0.0.1:8080/jobs
         "#]]
         .assert_eq(&actual.concat());
+    }
+
+    #[test]
+    fn requests_need_an_allow_list_and_a_runner_beside_them_needs_kinds() {
+        let problem = |flags: &str| {
+            run(flags).requests(None).err().map(|failure| failure.message()).unwrap_or_default()
+        };
+        let allow = "--allow-url http://127.0.0.1:1/";
+        for flags in
+            ["", " --kind raftsman.http", " --runner http", " --runner shell --command cat --kind sh"]
+        {
+            assert!(matches!(run(&format!("{allow}{flags}")).requests(None), Ok(Some(_))), "{flags}");
+        }
+        assert!(matches!(run("--runner shell --command cat").requests(None), Ok(None)));
+        for (flags, expected) in [
+            (format!("{allow} --runner shell --command cat"), "--kind: is required"),
+            (format!("{allow} --runner shell --command cat --kind raftsman.http"), "--kind: is required"),
+            (format!("{allow} --command cat"), "--runner: must be"),
+            (format!("{allow} --kind sh"), "--runner: must be"),
+            ("--kind raftsman.http".into(), "--runner: is required unless --allow-url"),
+            (
+                "--runner http --url http://x/ --url-signing-keys http://x/=keys".into(),
+                "--allow-url: is required",
+            ),
+            ("--allow-url shop.example".into(), "--allow-url: \"shop.example\" must be a URL"),
+        ] {
+            assert!(problem(&flags).contains(expected), "{flags}: {}", problem(&flags));
+        }
     }
 
     #[test]

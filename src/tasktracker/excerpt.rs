@@ -37,6 +37,21 @@ impl Excerpt {
         }
     }
 
+    /// Applies `overwrite`, which must keep the length, and then a lower limit. In this order, `overwrite` also sees the
+    /// bytes on both sides of the final cut.
+    #[cfg(feature = "cli")]
+    pub(super) fn narrowed(self, bytes_max: usize, overwrite: impl Fn(Vec<u8>) -> Vec<u8>) -> Excerpt {
+        let Excerpt { mut beginning, mut end, dropped, .. } = self;
+        if dropped == 0 {
+            beginning.append(&mut end);
+        }
+        let mut narrowed = Excerpt::with_limit(bytes_max);
+        narrowed.add(&overwrite(beginning));
+        narrowed.dropped += dropped;
+        narrowed.add(&overwrite(end));
+        narrowed
+    }
+
     /// Returns the whole input if it fits, and otherwise both ends with `[... 1234 bytes cut ...]` between
     /// them.
     pub(super) fn into_bytes(self) -> Vec<u8> {

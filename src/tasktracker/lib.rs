@@ -40,6 +40,8 @@ mod metadata;
 mod middleware;
 mod panics;
 mod pool;
+#[cfg(feature = "cli")]
+mod requests;
 mod resource_gate;
 mod run;
 mod runner;
@@ -94,6 +96,9 @@ pub use health::Health;
 pub use http::HttpRunner;
 pub use journal::BizLogger;
 pub use middleware::NextRun;
+#[cfg(feature = "cli")]
+#[doc(hidden)]
+pub use requests::{RequestOptions, RequestRunner};
 pub use resource_gate::Thresholds;
 pub use runner::{JobError, JobResult, JobRunner, RawRun, RawRunner};
 #[cfg(feature = "cli")]

@@ -63,8 +63,8 @@ fn job_push(push: Push, term: u64) -> pb::JobPush {
     }
 }
 
-/// A request gets only the secrets that it names. Its TaskTracker cannot tell secret params from others, and must leave
-/// them out when it sends the params to the URL.
+/// A request gets only the secrets that it names as such. Its TaskTracker cannot tell secret params from others, so it
+/// would not mask one that a header names as a plain param.
 fn secrets_to_send(spec: &JobSpec) -> BTreeMap<String, String> {
     let mut secrets = spec.secret_params.reveal().clone();
     if !secrets.is_empty()

@@ -19,3 +19,4 @@ pub(crate) mod pagination;
 pub(crate) mod shutdown;
 pub(crate) mod time_args;
 pub(crate) mod unused_flags;
+pub(crate) mod url_flags;

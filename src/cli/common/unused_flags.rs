@@ -124,9 +124,11 @@ impl Warnings<'_> {
 
     fn tasktracker(&mut self) {
         self.ignored(&["request_timeout"], "on `tasktracker run`, which reconnects without a time limit");
+        let shell_flags = ["grace", "background", "exit_success", "exit_later", "exit_failed"];
         if self.line.value("runner") == "http" {
-            let shell_flags = ["grace", "background", "exit_success", "exit_later", "exit_failed"];
             self.ignored(&shell_flags, "with --runner http");
+        } else if !self.line.has("runner") {
+            self.ignored(&shell_flags, "without --runner shell");
         }
         if !self.line.has("http_cert_file") {
             self.ignored(&["http_tls"], "without --http-cert-file");

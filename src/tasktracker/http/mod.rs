@@ -4,8 +4,8 @@
 //! The response determines the outcome (see [`response`]). Each request uses its own connection, and redirects
 //! are not followed (see `http_client`). Stopping the execution aborts the request.
 
-mod request;
-mod response;
+pub(crate) mod request;
+pub(crate) mod response;
 #[cfg(test)]
 mod tests;
 mod workflow;

@@ -18,16 +18,23 @@ const PARAMS: HeaderName = HeaderName::from_static("x-raftsman-params");
 const ENCODED: HeaderName = HeaderName::from_static("x-raftsman-encoded");
 
 pub(super) fn headers(context: &JobContext) -> HeaderMap {
-    let facts = METADATA_FIELDS
-        .iter()
-        .filter_map(|fact| Some((HeaderName::from_static(fact.header), fact.value_for(context)?)));
     let content_type = (CONTENT_TYPE, context.content_type().to_owned());
-    let mut headers = encode_headers(std::iter::once(content_type).chain(facts));
+    let mut headers = encode_headers(std::iter::once(content_type).chain(metadata(context)));
     if !context.params().is_empty() {
         let params = serde_json::to_string(context.params()).expect("a map of strings serializes to JSON");
         headers.insert(PARAMS, value(escaped(&params)));
     }
     headers
+}
+
+pub(crate) fn metadata_headers(context: &JobContext) -> HeaderMap {
+    encode_headers(metadata(context))
+}
+
+fn metadata(context: &JobContext) -> impl Iterator<Item = (HeaderName, String)> {
+    METADATA_FIELDS
+        .iter()
+        .filter_map(|field| Some((HeaderName::from_static(field.header), field.value_for(context)?)))
 }
 
 fn encode_headers(values: impl Iterator<Item = (HeaderName, String)>) -> HeaderMap {

@@ -31,7 +31,7 @@ pub(super) async fn result(response: Response) -> JobResult<Bytes> {
     let detail = [describe_redirect(status, &headers), String::from_utf8_lossy(&body).trim().to_owned()];
     let detail: Vec<String> = detail.into_iter().filter(|part| !part.is_empty()).collect();
     let detail = if detail.is_empty() { String::new() } else { format!(": {}", detail.join("; ")) };
-    Err(failure(status, retry_after(&headers), format!("status {status}{detail}")))
+    Err(failure(status, retry_after(&headers, None), format!("status {status}{detail}")))
 }
 
 fn failure(status: StatusCode, after: Option<Duration>, why: String) -> anyhow::Error {
@@ -52,15 +52,15 @@ fn describe_redirect(status: StatusCode, headers: &HeaderMap) -> String {
 }
 
 /// Parses `Retry-After`, which is either seconds or a date. A date is compared with the response's own `Date`
-/// header.
-fn retry_after(headers: &HeaderMap) -> Option<Duration> {
+/// header, or with `now` if there is none.
+pub(crate) fn retry_after(headers: &HeaderMap, now: Option<jiff::Timestamp>) -> Option<Duration> {
     let text = |name: HeaderName| headers.get(name)?.to_str().ok().map(str::trim);
     let value = text(RETRY_AFTER)?;
     if let Ok(seconds) = value.parse() {
         return Some(Duration::from_secs(seconds));
     }
     let parse_date = |date: &str| rfc2822::parse(date).ok().map(|date| date.timestamp());
-    let wait = parse_date(value)?.duration_since(text(DATE).and_then(parse_date)?);
+    let wait = parse_date(value)?.duration_since(text(DATE).and_then(parse_date).or(now)?);
     // A date in the past means no delay.
     Some(wait.try_into().unwrap_or_default())
 }

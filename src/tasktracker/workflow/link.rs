@@ -92,6 +92,15 @@ impl WorkflowLink {
         })
     }
 
+    /// Returns the id of the cluster, once a JobTracker has reported it.
+    #[cfg(feature = "cli")]
+    pub(crate) async fn cluster_id(&self) -> String {
+        match &self.destination {
+            Destination::Cluster(connection) => connection.cluster_id().await,
+            Destination::Memory(_) => "in-memory".to_owned(),
+        }
+    }
+
     pub(super) async fn emit(&self, context: &JobContext, request: pb::EmitRequest) -> Result<(), LinkError> {
         match &self.destination {
             Destination::Cluster(connection) => {
