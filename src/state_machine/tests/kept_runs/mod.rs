@@ -2,7 +2,8 @@
 
 use expect_test::expect;
 use raftsman_domain::{
-    Action, BizLogLevel, BizLogLine, JobId, JobSpec, Millis, Position, RepeatSchedule, RunId, Schedule,
+    Action, BizLogLevel, BizLogLine, JobId, JobSpec, Millis, Position, RepeatSchedule, RunId, Schedule, Step,
+    Workflow,
 };
 
 use super::helpers::{cancel, operation, plain_job};
@@ -32,6 +33,31 @@ fn schedule_keeps_its_latest_runs_and_their_logs_however_old_they_are() {
     it.clean_up_after(1);
     assert_eq!(it.retained(monthly), [&runs[6..], &[newest]].concat());
     assert!(it.output(runs[5]).is_empty());
+}
+
+#[test]
+fn scheduled_workflow_keeps_the_logs_of_the_steps_of_its_latest_runs() {
+    let mut it = cluster(NEWEST, |limits| limits.extension.schedule_runs_min = Some(2));
+    let (mut spec, interval) = (plain_job("monthly"), Millis::from_secs(3000 * DAY));
+    let step = Step { kind: Some(spec.kind.clone()), ..Step::new("load".parse().unwrap()) };
+    spec.extension.workflow = Some(Workflow { steps: vec![step], ..Workflow::default() }.into());
+    spec.schedule =
+        Schedule::Repeat(RepeatSchedule { interval, count: None, first: Some(it.now + interval) });
+    let (monthly, lines) = (it.submit(spec).job, long_log(30));
+    let steps = [(); 3].map(|()| it.trigger(monthly, &lines));
+    let one_shot = it.one_shot("one-shot", &["gone".into()], Action::ExecuteSuccess);
+    it.clean_up_after(400 * DAY);
+    assert_eq!(steps.map(|step| it.retained(step.job).len()), [0, 1, 1]);
+    assert_eq!(it.output(steps[1]), lines[15..]);
+    assert!(it.output(steps[0]).is_empty() && it.retained(one_shot.job).is_empty());
+
+    it.trigger(monthly, &[]);
+    it.clean_up_after(1);
+    assert_eq!(steps.map(|step| it.output(step).len()), [0, 0, 15]);
+    it.entry(vec![cancel(monthly), Command::Delete(operation(monthly))]);
+    it.clean_up_after(8 * DAY);
+    let is_left = |(key, _): &(Key, Row)| matches!(key, Key::Kept(_) | Key::Job(_) | Key::JobLog(..));
+    assert_eq!(it.rows().into_iter().find(is_left), None);
 }
 
 #[test]

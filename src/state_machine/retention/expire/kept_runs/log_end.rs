@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use raftsman_domain::{Position, RunId};
 
-use super::{first_latest_of, runs_to_keep, update};
+use super::{first_latest_of, runs_to_keep, steps, update};
 use crate::query::failures::{self, FailureState};
 use crate::schema::key::Key;
 use crate::schema::limits::KEPT_LOG_BYTES_MAX;
@@ -65,6 +65,7 @@ fn is_kept(change: &Change<'_>, run: RunId) -> Result<bool, BaseError> {
         return Ok(false);
     }
     Ok(first_latest_of(change, run.job)?.is_some_and(|first| run.number >= first)
+        || steps::may_exist(change) && steps::is_of_latest_run(change, run)?
         || is_kept_failure(change, run)?)
 }
 

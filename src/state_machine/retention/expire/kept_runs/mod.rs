@@ -5,6 +5,7 @@
 //! table of kept runs instead. The `sweep` purges it from there once it no longer qualifies.
 
 pub(super) mod log_end;
+mod steps;
 pub(super) mod sweep;
 
 use raftsman_domain::{JobId, RunId};
@@ -17,7 +18,7 @@ use crate::schema::row::{KeptRow, PeriodicRow, Row};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
-/// Removes the latest runs of active schedules from the sorted `runs`, and returns them. It changes no row.
+/// Removes the latest runs of active schedules and their steps from the sorted `runs`, and returns them. It changes no row.
 pub(super) fn take_latest(change: &Change<'_>, runs: &mut Vec<RunId>) -> Result<Vec<RunId>, BaseError> {
     let (count, mut latest) = (runs_to_keep(change), Vec::new());
     let Some(end) = runs.last().filter(|_| count > 0).map(|last| Key::Periodic(last.job.next())) else {
@@ -40,6 +41,8 @@ pub(super) fn take_latest(change: &Change<'_>, runs: &mut Vec<RunId>) -> Result<
             latest.extend(of_job.iter().filter(|run| run.number >= first && !run.is_whole()));
         }
     }
+    latest.extend(steps::of_latest_runs(change, runs)?);
+    latest.sort_unstable();
     runs.retain(|run| latest.binary_search(run).is_err());
     Ok(latest)
 }

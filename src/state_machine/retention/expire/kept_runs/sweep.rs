@@ -4,7 +4,7 @@
 use raftsman_domain::{JobId, Position, RunId};
 
 use super::super::RunPurge;
-use super::{first_latest_of, log_end, update};
+use super::{first_latest_of, log_end, steps, update};
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;
 use crate::schema::row::{KeptRow, Row};
@@ -65,7 +65,10 @@ fn evaluate(change: &Change<'_>, rows: &[(RunId, KeptRow)]) -> Result<Vec<Verdic
     for of_job in rows.chunk_by(|(one, _), (other, _)| one.job == other.job) {
         let first_latest = first_latest_of(change, of_job[0].0.job)?;
         for &(run, row) in of_job {
-            let is_displaced = first_latest.is_none_or(|first| run.number < first);
+            let is_displaced = match first_latest {
+                Some(first) => run.number < first,
+                None => !steps::is_of_latest_run(change, run)?,
+            };
             let purges_run = is_displaced && row.run_bytes > 0;
             let purges_log = purges_run || is_displaced && !log_end::is_kept_failure(change, run)?;
             verdicts.push(Verdict { run, row, purges_run, purges_log });
