@@ -57,12 +57,26 @@ fn is_indented(line: &str) -> bool {
 /// Adds the innermost cause. An SDK names it before the stack, and otherwise it is the last one.
 fn with_cause(headline: &str, rest: &[String]) -> String {
     let mut causes = rest.iter().filter_map(|line| line.strip_prefix(CAUSE)).map(str::trim);
+    let unwrapped =
+        causes.clone().filter_map(|cause| without_wrappers(headline, cause)).min_by_key(String::len);
     let before_stack = rest.iter().take_while(|line| !is_indented(line) && !line.starts_with(headline));
     let summarised = before_stack.filter_map(|line| line.strip_prefix(CAUSE)).last();
+    let shown = unwrapped.as_deref().unwrap_or(headline);
     match summarised.or_else(|| causes.next_back()) {
-        Some(cause) if !headline.contains(cause) => format!("{headline} (caused by {cause})"),
-        Some(_) | None => headline.to_owned(),
+        Some(cause) if !shown.contains(cause) => format!("{shown} (caused by {cause})"),
+        Some(_) | None => shown.to_owned(),
     }
+}
+
+/// A Java exception that only wraps another, such as `CompletionException`, has that one as its message.
+fn without_wrappers(headline: &str, cause: &str) -> Option<String> {
+    let mut prefix = headline.strip_suffix(cause)?;
+    while let Some(name) = prefix.strip_suffix("Exception: ").and_then(|rest| rest.rsplit(' ').next())
+        && name.contains('.')
+    {
+        prefix = &prefix[..prefix.len() - name.len() - "Exception: ".len()];
+    }
+    Some(format!("{prefix}{cause}"))
 }
 
 /// Returns the position of the exception that follows the last frame of a traceback.
@@ -150,6 +164,14 @@ mod tests {
             ),
             (JAVA, JAVA_LINE),
             ("a.Wrapper: a.Inner: x\nCaused by: a.Inner: x", "a.Wrapper: a.Inner: x"),
+            (
+                "step a failed: a.CompletionException: a.Inner: x\nCaused by: a.Inner: x",
+                "step a failed: a.Inner: x",
+            ),
+            (
+                "a.ExecutionException: a.Own: x\n\tat a.B.c\nCaused by: a.Own: x\nCaused by: a.Inner: y",
+                "a.Own: x (caused by a.Inner: y)",
+            ),
             ("TypeError: x is undefined\n    at send (app.js:3:9)", "TypeError: x is undefined"),
             ("panic: boom\n\ngoroutine 1 [running]:\nmain.main()\n\t/a.go:5", "panic: boom"),
             (RUST, "no order 7"),

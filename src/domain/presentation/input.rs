@@ -30,11 +30,20 @@ pub fn input_preview(spec: &JobSpec, overrides: Option<&RunOverrides>) -> String
     // A secret that begins in the visible part must be read completely to be recognised.
     let secret_bytes = spec.secret_params.reveal().values().map(String::len).max().unwrap_or(0);
     let bytes_max = PREVIEW_SOURCE_BYTES_MAX + ESCAPED_BYTES_MAX * secret_bytes;
-    let source = input.celery_arguments().unwrap_or_else(|| input.preview_source(bytes_max));
-    let masked = masked(spec, &source);
-    let text = if is_json(input.payload()) { without_json_escapes(&masked) } else { masked };
-    let words: Vec<&str> = text.split_whitespace().collect();
-    shortened(&terminal_text(&words.join(" ")), PREVIEW_CHARS_MAX)
+    let sources = match input.celery_arguments() {
+        Some(arguments) => [arguments, String::new()],
+        None => [input.payload_source(bytes_max), input.params_source(bytes_max)],
+    };
+    let [payload, params] = sources.map(|source| {
+        let masked = masked(spec, &source);
+        let text = if is_json(input.payload()) { without_json_escapes(&masked) } else { masked };
+        terminal_text(&Vec::from_iter(text.split_whitespace()).join(" "))
+    });
+    // Jobs that run one script differ only in their params, so a long payload leaves them up to half of the line.
+    let for_params =
+        if params.is_empty() { 0 } else { (params.chars().count() + 1).min(PREVIEW_CHARS_MAX / 2) };
+    let payload = shortened(&payload, PREVIEW_CHARS_MAX - for_params);
+    shortened(format!("{payload} {params}").trim(), PREVIEW_CHARS_MAX)
 }
 
 /// Finds a text in the input of jobs and of their steps, ignoring case.
@@ -115,8 +124,8 @@ impl<'a> Input<'a> {
         Some(parts.filter(|part| !matches!(*part, "()" | "[]" | "{}")).collect::<Vec<_>>().join(" "))
     }
 
-    /// Returns the start of the payload, followed by the first params.
-    fn preview_source(self, bytes_max: usize) -> String {
+    /// Returns the start of the payload.
+    fn payload_source(self, bytes_max: usize) -> String {
         let written = if self.spec.kind.is_http() {
             // The query, the headers and the body may hold credentials, so even an invalid request is not shown.
             Some(summary_of(self.payload()).unwrap_or_default())
@@ -125,7 +134,12 @@ impl<'a> Input<'a> {
         };
         let payload = written.as_ref().map_or(self.payload(), String::as_bytes);
         let payload = text_prefix(payload, bytes_max).filter(|text| !matches!(*text, "null" | "{}"));
-        let mut source = payload.unwrap_or_default().to_owned();
+        payload.unwrap_or_default().to_owned()
+    }
+
+    /// Returns the first params.
+    fn params_source(self, bytes_max: usize) -> String {
+        let mut source = String::new();
         for (name, value) in self.params() {
             if source.len() >= bytes_max {
                 break;
@@ -235,6 +249,7 @@ mod tests {
             (job(r#"{"to":"J\u00fcrgen \u0026 Co"}"#, &[]), r#"{"to":"Jürgen & Co"}"#),
             (job(&b"\x80\x04pickle"[..], &[]), ""),
             (job(r#"[["4111", 7], {}, {}]"#, &celery), "('<card>', 7)"),
+            (job("x".repeat(5_000), &[("order", "7")]), &("x".repeat(111) + "… order=7")),
             (job("订".repeat(100_000), &[]), &("订".repeat(119) + "…")),
         ] {
             assert_eq!(input_preview(&job, None), preview);
