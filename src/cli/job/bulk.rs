@@ -129,7 +129,7 @@ impl Bulk {
         }
         if ids.is_empty() {
             print_stderr("nothing matches");
-            return Ok(global.output().print::<serde_json::Value>(Shape::Many, &REJECTED_COLUMNS, &[])?);
+            return print_rejected(global, &[]);
         }
         if !self.yes {
             if matches!(action, BulkAction::Retry | BulkAction::Trigger) {
@@ -139,8 +139,7 @@ impl Bulk {
             confirm(&format!("{} all {} matches: {sample}", action.name(), ids.len()), false)?;
         }
         let rejected = apply_in_batches(&client, action, &ids, &self.reason).await?;
-        let rows: Vec<Row> = rejected.iter().map(rejected_row).collect();
-        ignore_closed_pipe(global.output().print(Shape::Many, &REJECTED_COLUMNS, &rows))?;
+        print_rejected(global, &rejected)?;
         match rejected.iter().filter(|one| !SKIPPED.contains(&one.outcome.as_str())).count() {
             0 => Ok(()),
             count => Err(Failure::Conflict(format!("{count} of {} were rejected", ids.len()))),
@@ -271,6 +270,15 @@ async fn apply_in_batches(
 }
 
 const REJECTED_COLUMNS: [super::Column; 3] = [column("ID"), column("OUTCOME"), column("MESSAGE")];
+
+/// Programs get an empty list too, but a table without rows would only puzzle people.
+fn print_rejected(global: &GlobalOptions, rejected: &[pb::RefusedAct]) -> CommandResult {
+    let (output, rows) = (global.output(), Vec::from_iter(rejected.iter().map(rejected_row)));
+    if !rows.is_empty() || !output.is_for_people() {
+        ignore_closed_pipe(output.print(Shape::Many, &REJECTED_COLUMNS, &rows))?;
+    }
+    Ok(())
+}
 
 fn rejected_row(rejected: &pb::RefusedAct) -> Row {
     let pb::RefusedAct { id, outcome, message } = rejected;

@@ -8,7 +8,7 @@ use super::super::common::connect::schedules;
 use super::super::common::json;
 use super::super::common::output::{counted, labels_text, printable};
 use super::super::common::pagination::page_size;
-use super::failure_report::{error_line, has_failed};
+use super::failure_report::{error_line, has_failed, place};
 use super::local_time::JobZone;
 use super::problems::description;
 use super::workflow_flags::TOLERATE_ALL;
@@ -98,6 +98,11 @@ pub(super) fn lines(job: &pb::StoredJob) -> Vec<(&'static str, String)> {
         Some(run) if has_failed(run) || summary.last_error.is_empty() => run.latest_error(),
         Some(_) | None => summary.last_error.as_str(),
     };
+    let origin = job.run.as_ref().filter(|run| has_failed(run)).and_then(|run| run.error_origin.as_ref());
+    let origin = origin.or_else(|| {
+        let mut of_error = job.problems.iter().filter(|problem| problem.error == error);
+        of_error.find_map(|problem| problem.error_origin.as_ref())
+    });
     let [command, directory, environment, payload] = input_lines(&spec);
     // The time of a parked one-shot job is the end of its wait, and not a further run.
     let is_parked = job.run.as_ref().is_some_and(|run| run.parked.is_some());
@@ -133,12 +138,17 @@ pub(super) fn lines(job: &pb::StoredJob) -> Vec<(&'static str, String)> {
         ("Last success:", zone.both(summary.last_success_time)),
         ("Last failure:", failure.unwrap_or_default()),
         ("Last error:", error_line(error)),
+        ("At:", origin.map(place).unwrap_or_default()),
         ("Waiting:", display_message(&job.why_waiting)),
     ];
-    let problems = job
-        .problems
-        .iter()
-        .flat_map(|problem| [("Problem:", description(problem)), ("Fix:", problem.remedy.clone())]);
+    let repeated = format!(": {}", error_line(error));
+    let problems = job.problems.iter().flat_map(|problem| {
+        let text = description(problem);
+        [
+            ("Problem:", text.strip_suffix(&repeated).unwrap_or(&text).to_owned()),
+            ("Fix:", problem.remedy.clone()),
+        ]
+    });
     let of_run = job.run.iter().flat_map(run_status::lines);
     lines.into_iter().chain(of_run).chain(problems).filter(|(_, value)| !value.is_empty()).collect()
 }
@@ -336,6 +346,23 @@ mod tests {
         assert_eq!(preview(b"done\n", "result"), "done");
         assert!(preview(&[b'x'; 500], "payload").ends_with("x… (500 bytes; see --raw payload)"));
         assert_eq!(preview(&[0xff, 0], "result"), "2 bytes of binary data; see --raw result");
+    }
+
+    #[test]
+    fn error_is_shown_once_with_its_place() {
+        let error = "KeyError: 7\nTraceback".to_owned();
+        let (file, function) = ("app.py".into(), "send".into());
+        let error_origin = Some(pb::ErrorOrigin { r#type: "KeyError".into(), file, function, line: 7 });
+        let description = format!("run 4.0/0 failed: {error}");
+        let problems = vec![pb::Problem { description, error: error.clone(), ..Default::default() }];
+        let run =
+            Some(pb::Run { state: pb::RunState::Dead.into(), error, error_origin, ..Default::default() });
+        let shown = lines(&pb::StoredJob { run, problems, ..Default::default() });
+        for (label, text) in
+            [("Last error:", "KeyError: 7"), ("At:", "app.py:7 in send"), ("Problem:", "run 4.0/0 failed")]
+        {
+            assert!(shown.contains(&(label, text.to_owned())), "{shown:?}");
+        }
     }
 
     #[test]

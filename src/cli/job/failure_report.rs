@@ -4,7 +4,7 @@
 
 use raftsman_client::JobClient;
 use raftsman_domain::presentation::{self, terminal_text};
-use raftsman_protocol::{display_message, pb};
+use raftsman_protocol::{display_message, parse_error_origin, pb};
 
 use super::super::common::connect::jobs;
 
@@ -16,6 +16,11 @@ const INDENT: &str = "    ";
 /// Returns the line of an error that says what went wrong.
 pub(super) fn error_line(error: &str) -> String {
     presentation::error_line(&display_message(error))
+}
+
+/// Returns the place of an error, such as `app.py:7 in send`. It is empty if only the type is known.
+pub(super) fn place(origin: &pb::ErrorOrigin) -> String {
+    parse_error_origin(origin.clone()).map(|origin| origin.place()).unwrap_or_default()
 }
 
 /// Returns the ERROR cell of a run. A cancelled or skipped run shows its reason.

@@ -13,7 +13,7 @@ use super::super::common::output::{
 };
 use super::super::group::warn_if_unknown;
 use super::approval_details;
-use super::failure_report::error_line;
+use super::failure_report::{error_line, place};
 
 const AWAITING_APPROVAL: &str = "awaiting_approval";
 
@@ -175,12 +175,8 @@ fn facts(problem: &pb::Problem) -> Vec<String> {
     if !description.contains(&line) {
         lines.push(format!("  Error: {line}"));
     }
-    if let Some(origin) = problem.error_origin.as_ref().filter(|origin| !origin.file.is_empty()) {
-        let number = if origin.line == 0 { String::new() } else { format!(":{}", origin.line) };
-        let function =
-            if origin.function.is_empty() { String::new() } else { format!(" in {}", origin.function) };
-        lines.push(format!("  At: {}{number}{function}", origin.file));
-    }
+    let at = problem.error_origin.as_ref().map(place).filter(|at| !at.is_empty());
+    lines.extend(at.map(|at| format!("  At: {at}")));
     if problem.examples.len() > 1 {
         lines.push("  Examples:".to_owned());
         lines.extend(problem.examples.iter().map(|example| {

@@ -355,6 +355,7 @@ impl List {
             matches!(global.output, Format::Table | Format::Wide) && !self.stale && !rows_are_runs;
         // The lookup of node groups needs a leader, which --stale must not wait for.
         let group = self.filter.node_group.clone().filter(|_| !self.stale);
+        let has_search = self.filter.metadata.search.is_some() && self.filter.input_contains.is_none();
         let omits_schedules = !rows_are_runs
             && self.filter.states.iter().any(|state| matches!(state, State::Failed | State::Dead));
         let mut request = self.request(limit)?;
@@ -384,6 +385,11 @@ impl List {
         let output = global.output();
         let columns: &[Column] = if rows_are_runs { &ENTRY_COLUMNS } else { &JOB_COLUMNS };
         output.print(Shape::Many, columns, &rows)?;
+        if has_search && rows.is_empty() && output.is_for_people() {
+            print_stderr(
+                "--search does not read commands, payloads or params; use --input-contains for those",
+            );
+        }
         if omits_schedules && output.is_for_people() {
             let command = global.suggested_command("job problems");
             print_stderr(format_args!(
