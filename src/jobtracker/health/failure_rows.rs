@@ -20,19 +20,26 @@ pub(super) struct CountedFailures {
     last: EndOfRun,
     /// Whether a limit may have kept older failures from being counted.
     is_incomplete: bool,
-    /// Newest first.
+    /// The run that the problem names, and then the newest.
     examples: Vec<OpenFailure>,
 }
 
 impl CountedFailures {
     /// `failures` must be sorted by their end. Returns `None` if there are none.
-    pub(super) fn of(failures: &[&OpenFailure], is_incomplete: bool) -> Option<CountedFailures> {
+    pub(super) fn of(
+        failures: &[&OpenFailure],
+        named: Option<RunId>,
+        is_incomplete: bool,
+    ) -> Option<CountedFailures> {
         let (first, last) = (failures.first()?, failures.last()?);
+        let is_named = |failure: &&OpenFailure| Some(failure.run) == named;
+        let others = failures.iter().rev().copied().filter(|failure| !is_named(failure));
+        let examples = failures.iter().copied().find(is_named).into_iter().chain(others);
         Some(CountedFailures {
             first: (first.ended, first.run),
             last: (last.ended, last.run),
             is_incomplete,
-            examples: failures.iter().rev().take(EXAMPLES_MAX).copied().cloned().collect(),
+            examples: examples.take(EXAMPLES_MAX).cloned().collect(),
         })
     }
 }

@@ -117,7 +117,7 @@ impl<'a> Search<'a> {
             }
             if let Some(cause) = self.causes.get_mut(&key) {
                 (cause.indexed, cause.found) = (failures.len() as u64, 0);
-                cause.counted = CountedFailures::of(&failures, open.is_incomplete);
+                cause.counted = CountedFailures::of(&failures, cause.first.run, open.is_incomplete);
             }
         }
         Ok(())

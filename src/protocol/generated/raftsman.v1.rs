@@ -2240,7 +2240,7 @@ pub struct Problem {
     /// The time at which the last of the counted failures ended. It is set together with `first_time`.
     #[prost(message, optional, tag = "26")]
     pub last_time: ::core::option::Option<::prost_types::Timestamp>,
-    /// Up to three of the counted failures, newest first. Only ListProblems returns them.
+    /// Up to three of the counted failures: the one in `run_id`, and then the newest. Only ListProblems returns them.
     #[prost(message, repeated, tag = "27")]
     pub examples: ::prost::alloc::vec::Vec<FailureExample>,
     /// A value for the filter `failure_group` that selects only the counted runs, as far as their failures are still open.
