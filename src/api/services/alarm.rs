@@ -2,6 +2,7 @@
 
 use raftsman_domain::{AlarmRule, AlarmSeverity, AlarmSubject, AlarmTarget, FieldError, Identity, Timestamp};
 use raftsman_jobtracker::alarm::{AlarmView, SilenceView, TestError};
+use raftsman_jobtracker::health::OpenFailures;
 use raftsman_jobtracker::{CallerContext, Committed, JobTracker};
 use raftsman_protocol::pb::alarm_service_server::AlarmService;
 use raftsman_protocol::{pb, read_duration, timestamp};
@@ -58,8 +59,18 @@ impl AlarmService for AlarmHandler {
                 |alarm: &&mut AlarmView| matches!(alarm.rule, AlarmRule::JobFailed | AlarmRule::RunFailures);
             let mut failures: Vec<_> = alarms.iter_mut().filter(is_failure).collect();
             failures.sort_by_key(|alarm| (alarm.row.is_raised(), alarm.row.seen));
-            for alarm in failures.into_iter().rev().take(ADVISED_ALARMS_MAX) {
-                alarm.add_advice(rows, &health)?;
+            failures.drain(..failures.len().saturating_sub(ADVISED_ALARMS_MAX));
+            let is_counted =
+                |alarm: &AlarmView| alarm.rule == AlarmRule::RunFailures && alarm.row.is_raised();
+            // Counting reads many rows, so a cluster without such an alarm is spared it.
+            let has_counts = failures.iter().any(|alarm| is_counted(alarm));
+            let open = if has_counts { health.open_failures(&scope)? } else { OpenFailures::default() };
+            for alarm in failures {
+                if is_counted(alarm) {
+                    alarm.add_open_failures(rows, &health, &open);
+                } else {
+                    alarm.add_advice(rows, &health)?;
+                }
             }
             Ok((alarms, visible, self.0.describe_targets(rows, now)?))
         };

@@ -8,6 +8,7 @@
 //! engineers. The options and the in-memory state are in `node_state`, because the node owns them.
 
 mod calendar_expiry;
+mod counted_failures;
 #[cfg(feature = "server")]
 mod delivery;
 mod evaluate;

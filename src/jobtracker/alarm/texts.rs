@@ -1,7 +1,8 @@
 //! Adapts the stored text of an alarm for its readers. One row serves both the notification of a problem and that of its
 //! end, so these texts are built when the row is read.
 
-use raftsman_domain::AlarmRule;
+use raftsman_domain::presentation::error_line;
+use raftsman_domain::{AlarmRule, RunId};
 use raftsman_state_machine::query::failures::FailureState;
 use raftsman_state_machine::schema::alarm::AlarmTransition;
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
@@ -9,18 +10,23 @@ use raftsman_state_machine::schema::level::Rule;
 use raftsman_state_machine::{BaseError, Rows};
 
 use super::AlarmView;
-use crate::health::Health;
+use crate::health::{Health, OpenFailures};
 
 impl AlarmView {
     /// Returns the text for a list of alarms. A failed run can still be retried after its alarm has recovered.
     pub fn text(&self) -> String {
-        self.resolution().filter(|_| !self.row.is_raised()).unwrap_or_else(|| self.problem())
+        self.resolution().filter(|_| !self.row.is_raised()).unwrap_or_else(|| {
+            let error = self.row.extension.job.as_ref().map_or("", |job| job.error.as_str());
+            self.with_advice(with_error_line(&self.row.reading.text, error))
+        })
     }
 
     /// Returns the text of a notification.
     pub fn text_of(&self, transition: AlarmTransition) -> String {
         match transition {
-            AlarmTransition::Raised if self.row.is_raised() => self.problem(),
+            AlarmTransition::Raised if self.row.is_raised() => {
+                self.with_advice(self.row.reading.text.clone())
+            }
             // The notification was delayed until after the recovery, so it does not ask for a retry.
             AlarmTransition::Raised => self.row.reading.text.clone(),
             AlarmTransition::Recovered => self.resolution().unwrap_or_else(|| self.row.reading.text.clone()),
@@ -38,17 +44,34 @@ impl AlarmView {
             && let Some(run) = self.row.extension.job.as_ref().and_then(|job| job.run)
             && rows.failure_state(run)? != FailureState::Closed
         {
-            let halt = health
-                .key_halted_by(run)
-                .map(|key| format!("it has halted key \"{}\" of gate {}; ", key.wait.key, key.wait.name));
-            self.advice = Some(halt.unwrap_or_default() + &health.advice_for_failure(run).remedy());
+            self.advice = Some(advice_for(health, run));
         }
         Ok(())
     }
 
-    fn problem(&self) -> String {
-        let text = &self.row.reading.text;
-        self.advice.as_ref().map_or_else(|| text.clone(), |advice| format!("{text}; {advice}"))
+    /// Like [`AlarmView::add_advice`] for a `run_failures` alarm in a list. The alarm has counted every failure since it was
+    /// raised, so this adds how many are open, if that differs, and gives advice only for one of those.
+    pub fn add_open_failures(&mut self, rows: &Rows<'_>, health: &Health<'_>, open: &OpenFailures) {
+        let counted = Vec::from_iter(open.runs.iter().filter(|it| !it.is_retrying && self.counts(rows, it)));
+        let bound = if open.is_incomplete { "at least " } else { "" };
+        let count = match counted.len() {
+            count if i64::try_from(count) == Ok(self.row.reading.value) => None,
+            0 if open.is_incomplete => None,
+            0 => Some("no failure is still open".to_owned()),
+            1 => Some(format!("{bound}1 failure is still open")),
+            count => Some(format!("{bound}{count} failures are still open")),
+        };
+        let named = self.row.extension.job.as_ref().and_then(|job| job.run);
+        let newest = counted.iter().max_by_key(|it| (Some(it.run) == named, it.ended, it.run));
+        let parts = Vec::from_iter(count.into_iter().chain(newest.map(|it| advice_for(health, it.run))));
+        self.advice = (!parts.is_empty()).then(|| parts.join("; "));
+    }
+
+    fn with_advice(&self, text: String) -> String {
+        match &self.advice {
+            Some(advice) => format!("{text}; {advice}"),
+            None => text,
+        }
     }
 
     /// Says that the condition is over, for the rules whose text would only give outdated advice.
@@ -73,5 +96,37 @@ impl AlarmView {
             }
             Some(_) | None => "the condition is no longer observed".to_owned(),
         })
+    }
+}
+
+fn advice_for(health: &Health<'_>, run: RunId) -> String {
+    let halt = health
+        .key_halted_by(run)
+        .map(|key| format!("it has halted key \"{}\" of gate {}; ", key.wait.key, key.wait.name));
+    halt.unwrap_or_default() + &health.advice_for_failure(run).remedy()
+}
+
+/// A stored text ends with as much of the error as fits, in one line. This replaces a traceback with its error line.
+fn with_error_line(text: &str, error: &str) -> String {
+    let flattened = error.trim().replace(char::is_control, " ");
+    let mut starts = text.match_indices(": ").map(|(at, colon)| at + colon.len());
+    match starts.find(|start| flattened.starts_with(&text[*start..])) {
+        Some(start) if error.trim().contains('\n') => format!("{}{}", &text[..start], error_line(error)),
+        Some(_) | None => text.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn list_shows_one_line_of_a_traceback_even_if_the_text_cuts_it() {
+        let error = "KeyError: 7\nTraceback (most recent call last):\n  File \"app.py\", line 3";
+        let text = format!("job a: b failed: {}", error.replace('\n', " "));
+        for stored in [&text[..], &text[..40]] {
+            assert_eq!(with_error_line(stored, error), "job a: b failed: KeyError: 7");
+        }
+        assert_eq!(with_error_line("job a is late: see why", error), "job a is late: see why");
     }
 }

@@ -42,9 +42,8 @@ impl AlarmView {
 
     /// Whether the alarm collects the jobs or errors for which its rule has no more room.
     pub fn has_mixed_causes(&self) -> bool {
-        let subject = self.subject.as_str();
-        subject == AlarmJob::OVERFLOW_SUBJECT
-            || subject.ends_with("-other") && (self.rule == AlarmRule::RunFailures || self.is_further_cause())
+        self.subject.as_str() == AlarmJob::OVERFLOW_SUBJECT
+            || self.row.extension.job.as_ref().is_some_and(|job| job.is_in_summary(self.rule, &self.subject))
     }
 
     /// Whether the alarm reports another error of an on-demand job that was already failing.

@@ -4,6 +4,7 @@
 //! Each periodic job has its own `job_failed` alarm. The failures of one-shot jobs share `run_failures`
 //! alarms. `docs/decisions/job-alarms.md` explains the design.
 
+mod causes;
 mod failed_triggers;
 mod failure_group;
 mod further_causes;
@@ -13,7 +14,9 @@ pub(crate) mod run_reports;
 
 use std::sync::Arc;
 
-use raftsman_domain::{AlarmRule, AlarmSeverity, AlarmSubject, ErrorOrigin, JobId, JobSpec, JobType, RunId};
+use raftsman_domain::{
+    AlarmRule, AlarmSeverity, AlarmSubject, ErrorOrigin, JobId, JobSpec, JobType, RunId, Timestamp,
+};
 
 pub(crate) use self::intent::Intent;
 use super::run_summary::{self, RunResult};
@@ -35,6 +38,10 @@ struct Failure {
     job: AlarmJob,
     /// `None` if the outcome is unknown, because each such run needs a check of its own.
     origin: Option<Arc<ErrorOrigin>>,
+    /// See [`failures::script_programs`].
+    programs: Option<u64>,
+    /// For a manual retry, when it was requested.
+    retried_at: Option<Timestamp>,
 }
 
 impl Failure {
@@ -80,6 +87,12 @@ pub(crate) fn on_run_ended(
             ..AlarmJob::new(run.job, spec, Some(run))
         },
         origin: if history.extension.outcome_unknown { None } else { history.extension.error_origin.clone() },
+        programs: if Rule::NewFailuresAreAnnounced.applies_at(level) {
+            failures::script_programs(spec, history)
+        } else {
+            None
+        },
+        retried_at: (history.manual && history.extension.planned.is_some()).then_some(history.due),
     };
     if !matches!(spec.job_type(), JobType::Cron | JobType::Repeat) {
         return match result {
@@ -338,6 +351,12 @@ impl AlarmJob {
             error: String::new(),
             notify_recovery: spec.extension.notify.on_recovery,
         }
+    }
+
+    /// Whether this alarm about the job is the summary of the errors that have no alarm of their own.
+    pub fn is_in_summary(&self, rule: AlarmRule, subject: &AlarmSubject) -> bool {
+        rows::is_shared(subject)
+            && (rule == AlarmRule::RunFailures || rule == AlarmRule::JobFailed && *subject != self.subject())
     }
 
     /// Returns the subject of the job's own alarms, which is `node_group/task_id`.

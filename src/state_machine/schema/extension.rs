@@ -12,7 +12,7 @@ use raftsman_domain::{
 use super::alarm_delivery::{AlarmOccasion, DeliveryState, Incident, MergedOccasions};
 use super::checkpoint::{RunWait, StoreId, WaitName};
 use super::gate::RunGate;
-use super::job_alarm::AlarmJob;
+use super::job_alarm::{AlarmCause, AlarmJob};
 use super::workflow::{ChildLink, Decision, Resumption, StagedOutput, WorkflowId};
 
 extension! {
@@ -188,6 +188,8 @@ extension! {
         [tag 4, level 17] incident: Option<Box<Incident>> = None,
         /// The origin of the failures that the alarm reports, unless their outcome is unknown.
         [tag 60, level 18] error_origin: Option<Arc<ErrorOrigin>> = None,
+        /// The causes of the failures that the alarm reports. The one that was seen last comes last.
+        [tag 61, level 18] causes: Vec<AlarmCause> = Vec::new(),
     }
 }
 

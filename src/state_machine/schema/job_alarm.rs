@@ -1,6 +1,6 @@
 //! The details of alarms that are about a job.
 
-use raftsman_domain::{JobId, Kind, NodeGroup, Owner, RunId, Tag, TaskId};
+use raftsman_domain::{JobId, Kind, NodeGroup, Owner, RunId, Tag, TaskId, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::command::AlarmChange;
@@ -19,6 +19,22 @@ pub struct AlarmJob {
     pub error: String,
     /// Whether the alarm's recovery notifies.
     pub notify_recovery: bool,
+}
+
+/// One cause of the failures that an alarm reports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct AlarmCause {
+    /// See [`cause_key`](crate::query::failures::cause_key).
+    pub key: u64,
+    /// The last run that failed with this cause.
+    pub run: RunId,
+    /// When the cause appeared, or returned after a dismissal or a retry.
+    pub since: Timestamp,
+}
+
+impl AlarmCause {
+    /// The row of an alarm is rewritten with every failure, so it lists only this many.
+    pub const PER_ALARM_MAX: usize = 32;
 }
 
 /// Like [`SetAlarms`](super::command::SetAlarms), and also stores the job of each raised alarm.

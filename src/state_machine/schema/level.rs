@@ -108,6 +108,8 @@ pub enum Rule {
     RequestsNeedTheirOwnWorker,
     /// Jobs can send reports of their runs, and targets can be Teams, Discord or Telegram.
     RunsCanBeReported,
+    /// Alarms about failures record their causes, a settled one makes room for another, and scripts differ by their programs.
+    NewFailuresAreAnnounced,
 }
 
 impl Rule {

@@ -1,6 +1,7 @@
 //! Tests through the API that failures with one origin are one problem, and that its selection retries only those.
 
 use raftsman::protocol::pb;
+use raftsman::protocol::pb::alarm_service_client::AlarmServiceClient;
 use raftsman::protocol::pb::schedule_service_client::ScheduleServiceClient;
 use raftsman::protocol::pb::selection_service_client::SelectionServiceClient;
 use raftsman::protocol::pb::session_request::Message;
@@ -49,9 +50,9 @@ async fn failures_with_one_origin_are_one_problem_whose_selection_omits_later_on
     assert_eq!((row.error_line.as_str(), row.input_preview.as_str()), ("ValueError: bad address ann", "ann"));
     assert_eq!(
         Vec::from_iter(row.examples.iter().map(|it| it.input_preview.as_str())),
-        ["dora", "cem", "bob"]
+        ["ann", "dora", "cem"]
     );
-    assert_eq!((row.first_time, row.last_time), (row.since_time, row.examples[0].end_time));
+    assert_eq!((row.first_time, row.last_time), (row.since_time, row.examples[1].end_time));
     let origin = row.error_origin.as_ref().expect("the problem has an origin");
     assert!(origin.file.starts_with("app é") && origin.file.len() == 256, "{origin:?}");
     assert!(origin.function.starts_with("send_") && !origin.function.contains("hunter2"), "{origin:?}");
@@ -70,6 +71,19 @@ async fn failures_with_one_origin_are_one_problem_whose_selection_omits_later_on
     let rest =
         selections.select_jobs(select(&row.failure_group)).await.expect("it is valid").into_inner().ids;
     assert_eq!(rest.len(), 1);
+
+    let mut alarms = AlarmServiceClient::new(cluster.channel(0).await);
+    let mut text = async || {
+        let listed = alarms.list_alarms(pb::ListAlarmsRequest::default()).await.expect("the call succeeds");
+        let mut all = listed.into_inner().alarms.into_iter();
+        all.find(|alarm| alarm.rule == "run_failures" && alarm.value == 5).expect("it is raised").text
+    };
+    let open = text().await;
+    assert!(open.contains("bad address finn; 1 failure is still open; ") && open.contains("retry"), "{open}");
+    let dismiss = pb::ActOnJobsRequest { act: pb::JobAct::Dismiss.into(), ids: rest, ..Default::default() };
+    assert_eq!(selections.act_on_jobs(dismiss).await.expect("the call succeeds").into_inner().done, 1);
+    let closed = text().await;
+    assert!(closed.ends_with("bad address finn; no failure is still open"), "{closed}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use raftsman_domain::AlarmRule;
+use raftsman_domain::presentation::{error_line, terminal_text};
+use raftsman_domain::{AlarmRule, RunId};
 use raftsman_state_machine::BaseError;
+use raftsman_state_machine::query::failures::failure_group;
 use raftsman_state_machine::schema::alarm::AlarmTransition;
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
 
@@ -48,15 +50,28 @@ pub(super) fn add(
         }
         if let Some(job) = notification.alarm.row.extension.job.as_deref() {
             notification.run = run_details(snapshot, job)?;
+            for cause in notification.alarm.new_causes(&target.name) {
+                if Some(cause.run) != job.run {
+                    notification.run.new_causes.extend(described_failure(snapshot, cause.run)?);
+                }
+            }
         }
         if notification.pending.transition == AlarmTransition::Recovered {
             // Counting failures is too expensive to repeat for the event of every job.
-            if target.takes_incidents() || ending::is_rate(&notification.alarm) {
+            if target.takes_incidents() || notification.alarm.is_rate() {
                 notification.ending = ending::of(snapshot, notification.alarms())?;
             }
         } else if let Some(run) = notification.alarm.row.extension.job.as_ref().and_then(|job| job.run) {
             notification.log = run_log::last_lines(snapshot.rows, run)?;
             Arc::make_mut(&mut notification.alarm).add_advice(snapshot.rows, snapshot.health)?;
+            // The alarm's own count includes the failures that were closed since its first message.
+            if notification.alarm.rule == AlarmRule::RunFailures
+                && notification.pending.times > 0
+                && target.takes_incidents()
+            {
+                let counted = ending::of(snapshot, notification.alarms())?;
+                notification.ending = ending::Ending { is_unresolved: false, ..counted };
+            }
         }
     }
     Ok(())
@@ -65,12 +80,24 @@ pub(super) fn add(
 fn run_details(snapshot: &Snapshot<'_>, job: &AlarmJob) -> Result<RunDetails, BaseError> {
     let row = job.run.map(|run| snapshot.rows.finished_run(run)).transpose()?.flatten();
     let failed = row.filter(|row| row.has_failed() && row.failure_text() == job.error);
-    let description = snapshot.rows.job_row(job.job)?.map(|row| row.spec.extension.description.clone());
+    let spec = snapshot.rows.job_row(job.job)?.map(|row| Arc::clone(&row.spec));
     Ok(RunDetails {
-        description: description.unwrap_or_default(),
+        description: spec.as_ref().map(|spec| spec.extension.description.clone()).unwrap_or_default(),
+        failure_group: spec.zip(failed.as_ref()).map(|(spec, row)| failure_group((job.job, &spec), row)),
+        new_causes: Vec::new(),
         error: failed.as_ref().map(|row| row.whole_error().to_owned()),
         origin: failed.and_then(|row| row.extension.error_origin.clone()),
     })
+}
+
+fn described_failure(snapshot: &Snapshot<'_>, run: RunId) -> Result<Option<AlarmJob>, BaseError> {
+    let Some((row, job)) = snapshot.rows.finished_run(run)?.zip(snapshot.rows.job_row(run.job)?) else {
+        return Ok(None);
+    };
+    let place = row.extension.error_origin.as_ref().map(|origin| origin.place()).unwrap_or_default();
+    let at = if place.is_empty() { "" } else { " at " };
+    let error = format!("{}{at}{}", error_line(row.whole_error()), terminal_text(&place));
+    Ok(Some(AlarmJob { error, ..AlarmJob::new(run.job, &job.spec, Some(run)) }))
 }
 
 /// An alarm about waiting runs names at most one job, so the others are looked up.

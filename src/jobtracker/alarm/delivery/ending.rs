@@ -4,14 +4,13 @@
 use std::sync::Arc;
 
 use raftsman_domain::{AlarmRule, RunId, Scope};
-use raftsman_state_machine::query::failures::{FailureState, error_cause};
+use raftsman_state_machine::query::failures::FailureState;
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use raftsman_state_machine::schema::row::FinalState;
 use raftsman_state_machine::{BaseError, Order, RunState};
 
 use super::AlarmView;
 use super::snapshot::Snapshot;
-use crate::health::OpenFailure;
 
 /// What remains after alarms have ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -31,20 +30,20 @@ pub(super) fn of(snapshot: &Snapshot<'_>, alarms: &[Arc<AlarmView>]) -> Result<E
         alarms.iter().map(Arc::as_ref).filter(|it| is_all_context || !it.is_context()).collect();
     let mut ending = Ending::default();
     let counting: Vec<&AlarmView> =
-        alarms.iter().copied().filter(|it| is_rate(it) || it.rule == AlarmRule::JobFailed).collect();
+        alarms.iter().copied().filter(|it| it.is_rate() || it.rule == AlarmRule::JobFailed).collect();
     if !counting.is_empty() {
         let scope = Scope {
             groups: counting.iter().filter_map(|alarm| alarm.node_group()).collect(),
             ..Scope::default()
         };
         let mut open = snapshot.health.open_failures(&scope)?;
-        open.runs.retain(|failure| counting.iter().any(|alarm| counts(snapshot, alarm, failure)));
+        open.runs.retain(|failure| counting.iter().any(|alarm| alarm.counts(snapshot.rows, failure)));
         ending = Ending {
             // The success of one request to an on-demand job does not make up for another.
             is_unresolved: open.runs.iter().any(|run| run.spec.is_on_demand())
                 || counting.iter().any(|it| {
-                    is_rate(it)
-                        && (open.is_incomplete || open.runs.iter().any(|run| counts(snapshot, it, run)))
+                    it.is_rate()
+                        && (open.is_incomplete || open.runs.iter().any(|run| it.counts(snapshot.rows, run)))
                 }),
             open_failures: Some(open.runs.len()),
             is_lower_bound: open.is_incomplete,
@@ -52,43 +51,10 @@ pub(super) fn of(snapshot: &Snapshot<'_>, alarms: &[Arc<AlarmView>]) -> Result<E
     }
     for alarm in alarms {
         let is_over =
-            if is_rate(alarm) { is_made_up_for(snapshot, alarm)? } else { is_resolved(snapshot, alarm)? };
+            if alarm.is_rate() { is_made_up_for(snapshot, alarm)? } else { is_resolved(snapshot, alarm)? };
         ending.is_unresolved |= !is_over;
     }
     Ok(ending)
-}
-
-/// Whether the alarm ends as soon as no further run has failed for a while.
-pub(super) fn is_rate(alarm: &AlarmView) -> bool {
-    matches!(alarm.rule, AlarmRule::RunFailures | AlarmRule::DeadRun | AlarmRule::FailureRatio)
-        || alarm.subject.as_str().contains(AlarmJob::SKIPPED_ONE_SHOTS)
-}
-
-/// Whether the failure is among those that the alarm reported.
-fn counts(snapshot: &Snapshot<'_>, alarm: &AlarmView, failure: &OpenFailure) -> bool {
-    let spec = &failure.spec;
-    let Some(job) = alarm.row.extension.job.as_deref() else {
-        return alarm.subject.as_str() == spec.node_group.as_str();
-    };
-    let has_same_cause = || match alarm.rule {
-        AlarmRule::JobSkipped => {
-            let state = snapshot.rows.run(failure.run).ok().flatten().map(|run| run.state);
-            !matches!(state, Some(RunState::Ended(row)) if row.has_failed())
-        }
-        _ => {
-            let shares_origin =
-                failure.origin.is_some() && failure.origin == alarm.row.extension.error_origin;
-            spec.kind == job.kind
-                && (alarm.has_mixed_causes() || shares_origin || failure.cause == error_cause(&job.error))
-        }
-    };
-    let is_similar = || {
-        (&spec.node_group, &spec.extension.owner) == (&job.node_group, &job.owner)
-            && (!spec.is_periodic() || alarm.rule == AlarmRule::JobSkipped)
-            && has_same_cause()
-    };
-    failure.run.job == job.job && (!alarm.is_further_cause() || has_same_cause())
-        || is_rate(alarm) && is_similar()
 }
 
 /// Whether the one-shot job that the alarm names has succeeded since. A dismissal, a deletion or retention also leaves no

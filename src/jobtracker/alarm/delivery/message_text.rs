@@ -17,6 +17,8 @@ use crate::health::option;
 
 /// The room for the names of affected jobs, which is a third of the smallest chat message.
 const JOBS_BYTES_MAX: usize = 700;
+/// How many further causes a message names. More would not fit in the smallest chat message.
+const NEW_CAUSES_MAX: usize = 4;
 /// How much of a job's description is shown.
 const DESCRIPTION_BYTES_MAX: usize = 300;
 /// A shorter text may be part of another one by chance, so it counts as a repetition only if it is the whole of it.
@@ -71,6 +73,7 @@ impl NotificationSource {
             lines.extend((!description.is_empty()).then(|| format!("description: {description}")));
             lines.push(self.link(job));
             lines.extend(notification.advice());
+            lines.extend(self.cause_lines(notification));
         }
         let (raised, recovered) = notification.period();
         let verb = if notification.ending.is_unresolved { "ended" } else { "recovered" };
@@ -81,6 +84,20 @@ impl NotificationSource {
             lines.extend(quoted("traceback:", &traceback(notification, log_lines_max)));
             let output = output(notification);
             lines.extend(quoted("last output:", &output[output.len().saturating_sub(log_lines_max)..]));
+        }
+        lines
+    }
+
+    /// Names the failure group of the run, and the other causes that are new to the target.
+    fn cause_lines(&self, notification: &Notification) -> Vec<String> {
+        let (causes, group) = (&notification.run.new_causes, notification.run.failure_group.as_ref());
+        let group = group.filter(|_| notification.pending.transition == AlarmTransition::Raised);
+        let mut lines = Vec::from_iter(group.map(|group| format!("failure group {group}")));
+        for job in causes.iter().take(NEW_CAUSES_MAX) {
+            lines.push(format!("also failed: {}: {} {}", name(job), job.error, self.link(job)));
+        }
+        if causes.len() > NEW_CAUSES_MAX {
+            lines.push(format!("and {} more causes: raftsman job problems", causes.len() - NEW_CAUSES_MAX));
         }
         lines
     }

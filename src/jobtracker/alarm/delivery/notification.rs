@@ -40,6 +40,10 @@ pub(super) struct RunDetails {
     /// The whole error, if the run has failed and is still retained.
     pub(super) error: Option<String>,
     pub(super) origin: Option<Arc<ErrorOrigin>>,
+    /// The id that selects the open failures with the run's cause.
+    pub(super) failure_group: Option<String>,
+    /// The last failure of each other cause that is new to the target. Its error is one line, with its place.
+    pub(super) new_causes: Vec<AlarmJob>,
 }
 
 /// An incident, as far as one target may see it.

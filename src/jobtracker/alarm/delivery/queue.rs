@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use raftsman_domain::Timestamp;
+use raftsman_domain::{Millis, Timestamp};
 use raftsman_state_machine::schema::alarm::{AlarmRow, AlarmTransition, PendingNotification};
 use raftsman_state_machine::schema::alarm_delivery::DeliveryState;
 use raftsman_state_machine::schema::level::Rule;
@@ -148,7 +148,10 @@ fn pending_of(
     });
     current.flat_map(move |(position, alarm)| {
         let is_routed = || route::is_routed(to.target, to.since, alarm, options);
-        let pending = alarm.row.pending_notifications(name, is_routed, now, options.repeat_every);
+        // An update is a reminder that is due at once. Plain webhooks get one event for each transition.
+        let is_update_due = to.target.takes_incidents() && alarm.is_update_due(name, now);
+        let repeat = if is_update_due { Millis::new(1) } else { options.repeat_every };
+        let pending = alarm.row.pending_notifications(name, is_routed, now, repeat);
         pending.into_iter().map(move |pending| (position, pending))
     })
 }

@@ -4,7 +4,8 @@
 //! The subject is `node_group/kind#AUDIENCE-ERROR`. `AUDIENCE` is a hash of everything that routes select by,
 //! so that a failure never joins an alarm that is sent elsewhere. Tags that no route names are left out,
 //! because a tag such as an order number would give each job its own alarm. `ERROR` is a hash of the normalised
-//! error. Both hashes are stored in keys, so a change to them needs a feature level.
+//! error and, if that says nothing about a script's failure, of the script's programs. Both hashes are stored in keys, so a
+//! change to them needs a feature level.
 //!
 //! The origin of an error is not part of the subject, so that raised alarms and silences keep their subjects when workers
 //! begin to report it. A failure instead joins the alarm that an earlier message with the same origin has created.
@@ -12,8 +13,8 @@
 use raftsman_domain::{AlarmRule, AlarmSubject, Tag};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::Failure;
 use super::rows::{self, OTHER_ERRORS};
+use super::{Failure, causes};
 use crate::query::failures::{error_cause, without_numbers};
 use crate::schema::alarm::AlarmRow;
 use crate::schema::job_alarm::AlarmJob;
@@ -28,7 +29,7 @@ const ERRORS_MAX: usize = 5;
 /// How much of the kind or task id fits in a subject beside the node group and the hashes.
 const KIND_CHARS_MAX: usize = 40;
 
-/// Returns the subject for the failure. It may delete a recovered alarm of the audience to make room.
+/// Returns the subject for the failure. It may delete a recovered or settled alarm of the audience to make room.
 pub(super) fn choose(change: &mut Change<'_>, failure: &Failure) -> Result<AlarmSubject, BaseError> {
     let audience = audience(&failure.job, &routed_tags(change, &failure.job)?);
     choose_by_error(change, AlarmRule::RunFailures, &audience, failure)
@@ -62,7 +63,14 @@ fn choose_by_error(
     let subject = |suffix: &str| joined(prefix, suffix);
     let keeps_codes = Rule::CodesTellErrorsApart.applies_at(change.feature_level());
     let cause = if keeps_codes { error_cause(&job.error) } else { without_numbers(&job.error) };
-    let own = subject(&format!("-{}", hash(&cause)));
+    let mut own = subject(&format!("-{}", hash(&cause)));
+    // An alarm or a silence from before the upgrade keeps covering all scripts with the message.
+    if let Some(programs) = failure.programs
+        && !change.alarm(rule, &own)?.is_some_and(|row| row.is_raised())
+        && change.silence(rule, Some(&own))?.is_none_or(|silence| silence.until <= change.now())
+    {
+        own = subject(&format!("-{}", hash(&format!("{programs}\n{cause}"))));
+    }
     let of_message = change.alarm(rule, &own)?;
     if of_message.as_ref().is_some_and(|row| row.is_raised() || failure.origin.is_none()) {
         return Ok(own);
@@ -83,12 +91,32 @@ fn choose_by_error(
     if of_message.is_some() || known.len() < ERRORS_MAX {
         return Ok(own);
     }
-    let recovered = known.into_iter().filter_map(|(key, row)| match row {
-        Row::Alarm(row) => row.recovered.map(|at| (at, key)),
+    let recovered = known.iter().filter_map(|(key, row)| match row {
+        Row::Alarm(row) => row.recovered.map(|at| (at, key.clone())),
         _ => None,
     });
-    let Some((_, oldest)) = recovered.min() else { return Ok(subject(OTHER_ERRORS)) };
-    Ok(if rows::evict(change, rule, oldest)? { own } else { subject(OTHER_ERRORS) })
+    let unneeded = match recovered.min() {
+        Some((_, oldest)) => Some(oldest),
+        None => end_one_settled(change, known)?,
+    };
+    let Some(unneeded) = unneeded else { return Ok(subject(OTHER_ERRORS)) };
+    Ok(if rows::evict(change, rule, unneeded)? { own } else { subject(OTHER_ERRORS) })
+}
+
+/// Ends the first of the raised alarms whose last failure is closed, and returns its key.
+fn end_one_settled(change: &mut Change<'_>, raised: Vec<(Key, Row)>) -> Result<Option<Key>, BaseError> {
+    if !Rule::NewFailuresAreAnnounced.applies_at(change.feature_level()) {
+        return Ok(None);
+    }
+    for (key, row) in raised {
+        if let (Key::Alarm(rule, subject), Row::Alarm(row)) = (&key, row)
+            && causes::is_settled(change, &row)?
+        {
+            rows::recover(change, *rule, subject, &row)?;
+            return Ok(Some(key));
+        }
+    }
+    Ok(None)
 }
 
 /// Returns the subject of the alarm that counts the dropped one-shot jobs with this node group, owner and routed tags.

@@ -6,7 +6,7 @@
 
 use raftsman_domain::{AlarmId, AlarmRule, AlarmSubject, Millis, Position};
 
-use super::Failure;
+use super::{Failure, causes};
 use crate::lifecycle::alarm_queue;
 use crate::lifecycle::run_summary::excerpt;
 use crate::query::failures::described_cause;
@@ -86,27 +86,29 @@ pub(crate) fn raise(
     change.put_untyped(Key::Alarm(rule, subject), Row::Alarm(Box::new(row)))
 }
 
-/// Like [`raise`], and records the origin of the error. A `run_failures` alarm keeps the first origin of its occasion,
-/// because a failure from another place joins it if the message is the same.
+/// Like [`raise`], and records the cause and origin of the error. A `run_failures` alarm keeps the first origin of its
+/// occasion, because a failure from another place joins it if the message is the same.
 pub(super) fn raise_for_failure(
     change: &mut Change<'_>,
     (rule, subject): (AlarmRule, &AlarmSubject),
     reading: AlarmReading,
-    Failure { job, origin }: Failure,
+    failure: Failure,
 ) -> Result<(), BaseError> {
-    raise(change, rule, subject, reading, Some(job))?;
+    let before = change.alarm(rule, subject)?;
+    raise(change, rule, subject, reading, Some(failure.job.clone()))?;
     if !Rule::FailuresGroupByOrigin.applies_at(change.feature_level()) {
         return Ok(());
     }
     // There is no row if the overflow alarm has taken the failure.
     let Some(mut row) = change.alarm(rule, subject)? else { return Ok(()) };
     let keeps_first = rule == AlarmRule::RunFailures && row.extension.error_origin.is_some();
-    let has_mixed_causes =
-        is_shared(subject) && (rule == AlarmRule::RunFailures || row.main_subject(rule, subject).is_some());
-    if keeps_first || has_mixed_causes || row.extension.error_origin == origin {
-        return Ok(());
+    if Rule::NewFailuresAreAnnounced.applies_at(change.feature_level()) {
+        let before = before.as_deref().filter(|before| before.id == row.id);
+        row.extension.causes = causes::after_failure(change, before, &failure, (rule, subject))?;
     }
-    row.extension.error_origin = origin;
+    if !keeps_first && !failure.job.is_in_summary(rule, subject) {
+        row.extension.error_origin = failure.origin;
+    }
     change.put_untyped(Key::Alarm(rule, subject.clone()), Row::Alarm(row))
 }
 

@@ -6,6 +6,7 @@
 use raftsman_domain::{ErrorOrigin, JobId, JobSpec};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::programs::script_programs;
 use crate::schema::row::HistoryRow;
 
 /// How much of a normalised error is compared. It is well below the length of an excerpt, whose end depends
@@ -28,11 +29,17 @@ const GENERIC_ERRORS: [&str; 6] = [
 
 /// Returns an id that the failures of one job with one cause share. One-shot jobs without steps often fail by the
 /// thousand, so those of one kind and owner count as one job. The cause is the origin of the error, if it is known.
+/// The programs of a script are part of the cause if its error describes none.
 pub fn failure_group(job: (JobId, &JobSpec), row: &HistoryRow) -> String {
     let Some(ErrorOrigin { type_name, file, function, line }) = row.extension.error_origin.as_deref() else {
-        return message_group(job, row);
+        return match script_programs(job.1, row) {
+            Some(programs) => {
+                group_id(job, row, &format!("2\n{programs}\n{}", error_cause(&row.failure_text())))
+            }
+            None => message_group(job, row),
+        };
     };
-    // A normalised message never begins with a number, so the two kinds of causes never coincide.
+    // A normalised message never begins with a number, so the kinds of causes never coincide.
     let outcome = u8::from(row.extension.outcome_unknown);
     group_id(job, row, &format!("{outcome}\n{type_name}\n{file}\n{function}\n{line}"))
 }
@@ -50,6 +57,16 @@ fn group_id((job, spec): (JobId, &JobSpec), row: &HistoryRow, cause: &str) -> St
         format!("{}\n{}\n{owner}", spec.node_group, spec.kind)
     };
     format!("{:016x}", xxh3_64(format!("{work}\n{cause}").as_bytes()))
+}
+
+/// Tells apart the causes within one alarm. Only a summary has several origins or normalised messages, which it passes.
+pub fn cause_key(programs: Option<u64>, summarised: Option<(Option<&ErrorOrigin>, &str)>) -> u64 {
+    let of_error = match summarised {
+        Some((Some(origin), _)) => xxh3_64(format!("{}\n{}", origin.type_name, origin.place()).as_bytes()),
+        Some((None, cause)) => xxh3_64(cause.as_bytes()),
+        None => 0,
+    };
+    of_error ^ programs.unwrap_or(0)
 }
 
 /// Replaces numbers, ids and UUIDs with `#`, but keeps exit codes, HTTP statuses and names such as `db2`.

@@ -5,6 +5,7 @@
 
 mod cause;
 mod decisions;
+mod programs;
 mod selection;
 
 use std::sync::Arc;
@@ -12,8 +13,9 @@ use std::sync::Arc;
 use raftsman_domain::{JobId, JobSpec, RunId};
 
 pub(crate) use self::cause::without_numbers;
-pub use self::cause::{described_cause, error_cause, failure_group};
+pub use self::cause::{cause_key, described_cause, error_cause, failure_group};
 pub(crate) use self::decisions::has_failed_by_decision;
+pub use self::programs::script_programs;
 pub use self::selection::{EndOfRun, FailureSelection};
 use crate::schema::key::Key;
 use crate::schema::row::{FinalState, HistoryRow, Row, SKIPPED_BY_RESTORE, SkipReason};

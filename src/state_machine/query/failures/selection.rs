@@ -17,8 +17,8 @@ pub type EndOfRun = (Timestamp, RunId);
 /// A filter for open failures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FailureSelection {
-    /// All failures with this [`failure_group`]. The id that a failure would have without its origin selects it too,
-    /// because releases returned that id.
+    /// All failures with this [`failure_group`]. The id that a failure would have without its origin or programs selects it
+    /// too, because releases returned that id.
     Group(String),
     /// The failures of a group that ended within these inclusive bounds, without those whose outcome is unknown. `first`
     /// is set if a limit kept older failures from being counted.
@@ -29,8 +29,7 @@ impl FailureSelection {
     pub(crate) fn matches(&self, (run, spec): (RunId, &JobSpec), row: &HistoryRow) -> bool {
         match self {
             FailureSelection::Group(group) => {
-                *group == failure_group((run.job, spec), row)
-                    || row.extension.error_origin.is_some() && *group == message_group((run.job, spec), row)
+                *group == failure_group((run.job, spec), row) || *group == message_group((run.job, spec), row)
             }
             FailureSelection::Counted { group, first, last } => {
                 let end = (row.ended, run);

@@ -6,7 +6,7 @@ use raftsman_domain::{ErrorOrigin, JobSpec, NodeGroup, RunId, Scope, Timestamp};
 
 use super::filter::JobFilter;
 use super::finished_runs::EndCursor;
-use crate::query::failures::{FailureState, error_cause, failure_group};
+use crate::query::failures::{FailureState, error_cause, failure_group, script_programs};
 use crate::query::lookup::{RunState, RunView};
 use crate::schema::key::Key;
 use crate::schema::level::Rule;
@@ -32,6 +32,8 @@ pub struct OpenFailure {
     /// See [`error_cause`].
     pub cause: String,
     pub origin: Option<Arc<ErrorOrigin>>,
+    /// See [`script_programs`].
+    pub programs: Option<u64>,
     pub outcome_unknown: bool,
     /// See [`failure_group`].
     pub group: String,
@@ -111,6 +113,7 @@ impl Rows<'_> {
             cause: error_cause(&error),
             error,
             origin: row.extension.error_origin.clone(),
+            programs: script_programs(&job.spec, row),
             outcome_unknown: row.extension.outcome_unknown,
             group: failure_group((run.job, &job.spec), row),
             is_retrying: state == FailureState::Retrying,

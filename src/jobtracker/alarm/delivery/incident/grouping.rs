@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use raftsman_domain::{AlarmRule, Millis};
+use raftsman_domain::{AlarmId, AlarmRule, Millis};
+use raftsman_state_machine::query::failures::FailureState;
 use raftsman_state_machine::schema::alarm_delivery::{AlarmOccasion, Incident};
 use raftsman_state_machine::schema::command::AlarmsNotified;
 use raftsman_state_machine::schema::limits::ALARM_CHANGES_MAX;
@@ -23,6 +24,7 @@ pub(in crate::alarm::delivery) fn command(
         .collect();
     let mut substantial: BTreeSet<_> =
         members.iter().filter(|(alarm, _)| !alarm.is_context()).map(|(_, incident)| incident.id).collect();
+    let handled = handled_failures(&members, snapshot)?;
     let mut new: Vec<&AlarmView> = queue.ungrouped().collect();
     new.sort_by_key(|alarm| (Role::of(alarm.rule), alarm.row.raised));
     let window = Millis::from(snapshot.options.thresholds.dead_run_window);
@@ -31,6 +33,7 @@ pub(in crate::alarm::delivery) fn command(
         let mut causes = cause::candidates(snapshot, alarm)?;
         let active = members.iter().filter(|(member, incident)| {
             !(member.is_context() && substantial.contains(&incident.id))
+                && !(Role::of(alarm.rule) == Role::Failure && handled.contains(&member.row.id))
                 && shows_cause_persists(member, alarm, window)
         });
         let joined = if matches!(alarm.rule, AlarmRule::FailureRatio | AlarmRule::DeadRun) {
@@ -60,6 +63,24 @@ pub(in crate::alarm::delivery) fn command(
         members.push((alarm, incident));
     }
     Ok(Command::AlarmsNotified(command))
+}
+
+/// Returns the raised alarms about one-shot jobs whose last failure was dismissed or retried. They last until their timer
+/// ends, and must not hide a new failure until then.
+fn handled_failures(
+    members: &[(&AlarmView, Incident)],
+    snapshot: &Snapshot<'_>,
+) -> Result<BTreeSet<AlarmId>, BaseError> {
+    let mut handled = BTreeSet::new();
+    for (alarm, _) in members.iter().filter(|(it, _)| it.rule == AlarmRule::RunFailures && it.row.is_raised())
+    {
+        if let Some(run) = alarm.row.extension.job.as_ref().and_then(|job| job.run)
+            && snapshot.rows.failure_state(run)? != FailureState::Open
+        {
+            handled.insert(alarm.row.id);
+        }
+    }
+    Ok(handled)
 }
 
 /// Whether a member shows that its cause still existed when the new alarm was raised. The alarm of a daily job lasts until

@@ -14,13 +14,9 @@ use super::super::notification::{IncidentReport, Notification};
 use super::super::queue::{Queue, Recipient};
 use super::super::snapshot::Snapshot;
 use super::super::{AlarmOptions, ending};
+use super::new_causes::{UPDATE_DELAY_MAX, UPDATE_DELAY_MIN};
 use super::{AlarmView, Role};
 use crate::node_state::alarm_targets::Target;
-
-/// How long schedules that join a known incident wait for others. Between these limits, the wait is the age of the incident,
-/// so that a long outage sends few updates.
-const UPDATE_DELAY_MIN: Millis = Millis::from_secs(30);
-const UPDATE_DELAY_MAX: Millis = Millis::from_secs(300);
 
 /// What a target's next round has to do.
 #[derive(Clone, Debug, Default)]
@@ -111,7 +107,9 @@ fn is_timed_end(message: &Notification, target: &Target) -> bool {
     let notified = |alarm: &&Arc<AlarmView>| Some(alarm.row.last_notification(&target.name)?.at);
     // An alarm that joined after the last message was recorded as delivered, but only the end names it.
     let Some(last_message) = alarms.iter().map(notified).min().flatten() else { return false };
-    alarms.iter().all(|alarm| ending::is_rate(alarm) && alarm.row.raised <= last_message)
+    alarms.iter().all(|alarm| {
+        alarm.is_rate() && alarm.row.raised <= last_message && alarm.new_causes(&target.name).is_empty()
+    })
 }
 
 /// Returns how long an alarm of the rule waits for others with its cause.
@@ -193,8 +191,10 @@ impl<'a> TargetIncident<'a> {
             outbox.absorbed.extend_from_slice(&self.recovered);
         }
         if is_announced && is_reminder_due {
-            let audible: Vec<_> =
+            let mut audible: Vec<_> =
                 ongoing.into_iter().filter(|alarm| alarm.silenced_until.is_none()).collect();
+            // The message describes its first alarm.
+            audible.sort_by_key(|alarm| !alarm.is_update_due(&self.target.name, now));
             let covered = audible.iter().map(|alarm| cover(alarm, AlarmTransition::Raised)).collect();
             outbox.messages.extend(message(&audible, covered));
         }

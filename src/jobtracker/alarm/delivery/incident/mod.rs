@@ -7,6 +7,7 @@
 pub(super) mod cause;
 pub(super) mod grouping;
 pub(super) mod messages;
+mod new_causes;
 #[cfg(test)]
 mod tests;
 

@@ -81,3 +81,26 @@ fn unknown_outcomes_have_their_own_problem_and_no_selection() {
         assert_eq!((known.runs, harness.selected(&selection(known))), (1, vec!["plain".to_owned()]));
     }
 }
+
+#[test]
+fn programs_separate_scripts_with_a_bare_exit_code_and_their_old_id_selects_all() {
+    let (mut harness, kind) = (Harness::new(), raftsman_domain::shell_command::SHELL_KIND);
+    for (second, task, command, error) in [
+        (1, "ann", "./sync.sh ann", "exit code 1"),
+        (2, "bob", "./sync.sh bob", "exit code 1"),
+        (3, "backup", "./backup.sh", "exit code 1"),
+        (4, "load", "./load.sh", "exit code 1: disk full"),
+        (5, "store", "./store.sh", "exit code 1: disk full"),
+    ] {
+        harness.throw(
+            second,
+            JobSpec { kind: kind.parse().unwrap(), payload: command.into(), ..one_shot(task) },
+            error,
+            0,
+        );
+    }
+    let selected = Vec::from_iter(harness.problems(5).iter().map(|it| harness.selected(&selection(it))));
+    assert_eq!(selected, [&["ann", "bob"][..], &["backup"], &["load", "store"]]);
+    // Release 0.1.1 returns this id.
+    assert_eq!(harness.selected("4392f5df9c7e7ca4"), ["ann", "backup", "bob"]);
+}

@@ -2,6 +2,7 @@
 
 mod bad_day;
 mod causes;
+mod new_failures;
 mod unreported;
 mod world;
 
