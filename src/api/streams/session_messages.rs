@@ -113,6 +113,9 @@ pub(crate) fn from_tracker(message: Request) -> Result<Option<FromTracker>, Vec<
     }))
 }
 
+/// The maximum number of samples in one poll.
+pub(crate) const SAMPLES_PER_POLL_MAX: u32 = 100;
+
 fn sample(reported: pb::Sample) -> Result<Sample, Vec<FieldError>> {
     let minute = reported
         .minute
@@ -179,6 +182,8 @@ pub(crate) struct SessionParams {
     pub(crate) leader: String,
     pub(crate) accepts_heartbeat_polls: bool,
     pub(crate) accepts_error_origins: bool,
+    /// Whether every JobTracker knows the samples of a poll. An older one would reject the whole poll.
+    pub(crate) accepts_samples_in_polls: bool,
 }
 
 /// Converts a message to its wire form. The result is a single message, except for a push of large jobs.
@@ -203,6 +208,7 @@ pub(crate) fn to_tracker(message: ToTracker, params: &SessionParams) -> Vec<pb::
                 } else {
                     0
                 },
+                samples_per_poll_max: if params.accepts_samples_in_polls { SAMPLES_PER_POLL_MAX } else { 0 },
             }),
             leader: params.leader.clone(),
             accepts_heartbeat_polls: params.accepts_heartbeat_polls,

@@ -83,6 +83,8 @@ pub(crate) fn open(
             .with_state(|machine| Rule::HeartbeatPollsAreForwarded.applies_at(machine.feature_level())),
         accepts_error_origins: tracker
             .with_state(|machine| Rule::FailuresGroupByOrigin.applies_at(machine.feature_level())),
+        accepts_samples_in_polls: tracker
+            .with_state(|machine| machine.feature_level() >= raftsman_domain::level::URL_JOBS),
     };
     let responses = ReceiverStream::new(inbox).flat_map(move |message| {
         let _ = &responses_live;

@@ -18002,6 +18002,9 @@ pub struct SessionLimits {
     /// level 18, where a result must have no origin.
     #[prost(uint32, tag = "5")]
     pub error_origin_bytes_max: u32,
+    /// The maximum number of samples in one poll. It is 0 below feature level 18, where a poll must have no samples.
+    #[prost(uint32, tag = "6")]
+    pub samples_per_poll_max: u32,
 }
 /// Rejects a Hello. The session is not attached.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -18391,7 +18394,7 @@ pub struct Sample {
     /// The concurrency: the maximum number of simultaneous executions.
     #[prost(uint64, tag = "10")]
     pub slots: u64,
-    /// The memory usage of the process in bytes.
+    /// The memory usage of the process in bytes. For Java, it is the used heap.
     #[prost(uint64, tag = "11")]
     pub memory_bytes: u64,
     /// The CPU time that the process used in this minute.
@@ -18485,6 +18488,10 @@ pub struct PollRequest {
     /// poll on another connection. Its response has only the session id and the lease.
     #[prost(string, tag = "14")]
     pub session_id: ::prost::alloc::string::String,
+    /// The oldest samples that no response has acknowledged, in chronological order. Send them only while
+    /// `SessionLimits.samples_per_poll_max` is above 0, because the HTTP API of an older JobTracker rejects them.
+    #[prost(message, repeated, tag = "15")]
+    pub samples: ::prost::alloc::vec::Vec<Sample>,
 }
 /// The jobs and instructions for a TaskTracker. The response also acknowledges the poll as a heartbeat: a quorum
 /// confirmed the leader at most 100 ms before the poll arrived.
@@ -18514,6 +18521,9 @@ pub struct PollResponse {
     /// The effective concurrency: the value that an operator has set, or otherwise the TaskTracker's `capacity`.
     #[prost(uint32, tag = "7")]
     pub slots: u32,
+    /// The highest number of a sample that this session has stored, or 0. Later polls leave out the samples up to it.
+    #[prost(uint64, tag = "8")]
+    pub samples_acknowledged: u64,
 }
 /// Reports log lines and progress of running executions.
 #[derive(Clone, PartialEq, ::prost::Message)]

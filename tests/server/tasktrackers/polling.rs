@@ -5,6 +5,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use raftsman::jobtracker::SessionTimes;
+use raftsman::protocol::pb::monitor_service_client::MonitorServiceClient;
 use raftsman::protocol::pb::node_service_client::NodeServiceClient;
 use raftsman::protocol::pb::task_tracker_service_client::TaskTrackerServiceClient;
 use raftsman::protocol::{Reason, RpcError, pb};
@@ -401,5 +402,39 @@ async fn invalid_request_names_fields_by_their_paths_in_that_request() {
     let report = pb::ReportRequest { node_group, identity, start_number: 7, logs, ..Default::default() };
     let report = client.report(report).await;
     assert_eq!(fields(report.expect_err("the request is rejected")), ["logs.lines.number"]);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn samples_of_polls_feed_the_series_once_although_they_are_resent() {
+    let cluster = Cluster::with(1, long_sessions).await;
+    submit(&cluster, 0, "t1").await;
+    let mut poller = Poller::of(&cluster, "w1", 7).await;
+    assert_eq!(poller.poll().await.limits.expect("a response has limits").samples_per_poll_max, 100);
+    let minute = Some((std::time::SystemTime::now() - Duration::from_secs(60)).into());
+    let sample = pb::Sample { number: 1, minute, exe_success: 3, ..pb::Sample::default() };
+
+    let invalid = [
+        vec![sample; 101],
+        vec![pb::Sample { number: 0, ..sample }],
+        vec![pb::Sample { minute: None, ..sample }],
+    ];
+    for (samples, field) in invalid.into_iter().zip(["samples", "samples.number", "samples.minute"]) {
+        let rejected = poller.clients[0].poll(pb::PollRequest { samples, ..poller.request.clone() }).await;
+        assert_eq!(RpcError::from(rejected.expect_err("the poll is rejected")).violations[0].field, field);
+    }
+
+    // The job is never listed as running, so each poll returns at once.
+    poller.request.samples = vec![sample];
+    wait::until_async("the acknowledgement", async || poller.poll().await.samples_acknowledged == 1).await;
+    let request = pb::QuerySeriesRequest {
+        scope: pb::SeriesScope::Tasktracker.into(),
+        identity: "w1".into(),
+        names: vec!["exeSuccessNum".into()],
+        ..Default::default()
+    };
+    let mut monitor = MonitorServiceClient::new(cluster.channel(0).await);
+    let series = monitor.query_series(request).await.expect("the call succeeds").into_inner().series;
+    assert_eq!(series[0].points.iter().map(|point| point.value).sum::<u64>(), 3);
     cluster.stop().await;
 }

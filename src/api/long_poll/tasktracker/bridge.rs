@@ -25,7 +25,7 @@ use crate::streams::session_stream::{self, HEARTBEATS_MISSED, PollBuffer, Respon
 /// The capacity of the channel to the session.
 const QUEUED_MESSAGES_MAX: usize = 64;
 /// The maximum number of session messages that one poll produces.
-const MESSAGES_PER_POLL_MAX: usize = 7;
+const MESSAGES_PER_POLL_MAX: usize = 8;
 /// On a slow link, a response of this size can still be in transit when the next heartbeat is due.
 const LARGE_RESPONSE_BYTES: usize = 64 << 10;
 

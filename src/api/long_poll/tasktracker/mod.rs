@@ -27,7 +27,7 @@ use self::bridge::SessionBridge;
 use self::state::{EXECUTIONS_PER_CALL_MAX, SessionEnd};
 use crate::auth::tasktracker_scope::TrackerScope;
 use crate::common::handler_support::{invalid_argument, with_commit_timeout};
-use crate::streams::session_messages::from_tracker;
+use crate::streams::session_messages::{SAMPLES_PER_POLL_MAX, from_tracker};
 
 /// The maximum number of polling TaskTrackers. It matches the number that may be connected, because most poll
 /// continuously.
@@ -83,6 +83,7 @@ impl TaskTrackerPolls {
             };
             return bridge.poll(&self.tracker, &poll).await.map_err(Status::from);
         }
+        check_samples(&poll.samples)?;
         poll.capacity = poll.capacity.max(1);
         for _ in 0..SESSIONS_PER_POLL_MAX {
             let bridge = self.bridge(leader, &key, &poll)?;
@@ -232,6 +233,27 @@ impl TaskTrackerPolls {
             }
         });
     }
+}
+
+/// Rejects invalid samples before they reach the session, which would end because of them.
+fn check_samples(samples: &[pb::Sample]) -> Result<(), Status> {
+    let invalid = |field, problem: String| Err(invalid_argument(vec![FieldError::new(field, problem)]));
+    if samples.is_empty() {
+        return Ok(());
+    }
+    if samples.len() > SAMPLES_PER_POLL_MAX as usize {
+        let count = samples.len();
+        return invalid(
+            "samples",
+            format!("has {count} samples; at most {SAMPLES_PER_POLL_MAX} are allowed in one poll"),
+        );
+    }
+    if samples.iter().any(|sample| sample.number == 0) {
+        return invalid("samples.number", "is 0; number the samples of a process from 1".into());
+    }
+    from_tracker(Message::Samples(pb::Samples { samples: samples.to_vec() }))
+        .map(drop)
+        .map_err(invalid_argument)
 }
 
 fn check_count(field: &'static str, count: usize) -> Result<(), Status> {

@@ -91,6 +91,9 @@ pub(super) struct PollState {
     completed: Acks<pb::CompletedAnswer>,
     /// The number of the last committed or dropped log line of each execution.
     lines: Acks<u64>,
+    /// The number of the last sample that the session has received. Polls repeat a sample until it is acknowledged.
+    samples_forwarded: u64,
+    samples_acknowledged: u64,
 }
 
 /// The newest acknowledgements, by execution.
@@ -167,7 +170,7 @@ impl PollState {
             return (self.sequence, vec![self.heartbeat(named)]);
         }
         (self.newest, self.newest_sequence) = (poll.poll_number, self.sequence);
-        let mut messages = Vec::new();
+        let mut messages = Vec::from_iter(self.new_samples(poll));
         self.jobs.retain(|execution, _| !named.contains(execution));
         // An at-most-once job that was sent may have started, so a stop order does not return it as unstarted.
         let is_in_doubt = |execution: u64| execution <= self.sent_up_to && is_at_most_once(execution);
@@ -220,6 +223,14 @@ impl PollState {
         (self.sequence, messages)
     }
 
+    /// Returns the poll's samples that the session has not received, so that each one is written to the log once.
+    fn new_samples(&mut self, poll: &pb::PollRequest) -> Option<ToSession> {
+        let new = poll.samples.iter().filter(|sample| sample.number > self.samples_forwarded);
+        let samples: Vec<pb::Sample> = new.cloned().collect();
+        self.samples_forwarded = samples.iter().map(|sample| sample.number).max()?;
+        Some(ToSession::Samples(pb::Samples { samples }))
+    }
+
     fn heartbeat(&self, named: BTreeSet<u64>) -> ToSession {
         let running = named.into_iter().collect();
         ToSession::Heartbeat(pb::Heartbeat { sequence: self.sequence, running, ..pb::Heartbeat::default() })
@@ -269,6 +280,7 @@ impl PollState {
             stop: self.stops.values().map(|stop| stop.order.clone()).collect(),
             drain: self.drain.clone(),
             slots: self.slots.unwrap_or(self.capacity),
+            samples_acknowledged: self.samples_acknowledged,
         }
     }
 
@@ -313,7 +325,9 @@ impl PollState {
                 ack.executions.into_iter().for_each(|one| self.lines.add(one.execution, one.up_to));
             }
             FromSession::Resize(resize) => self.slots = Some(resize.slots),
-            FromSession::SamplesAck(_) => {}
+            FromSession::SamplesAck(ack) => {
+                self.samples_acknowledged = self.samples_acknowledged.max(ack.up_to)
+            }
         }
     }
 }

@@ -256,3 +256,23 @@ fn leaving_poll_returns_the_jobs_that_no_response_has_included() {
     state.receive(push(&[8]));
     assert_eq!(jobs(&state.response(sequence)), [0; 0]);
 }
+
+#[test]
+fn repeated_samples_reach_the_session_once_and_before_it_leaves() {
+    let samples = |numbers: &[u64]| {
+        Vec::from_iter(numbers.iter().map(|&number| pb::Sample { number, ..pb::Sample::default() }))
+    };
+    let message = |numbers: &[u64]| ToSession::Samples(pb::Samples { samples: samples(numbers) });
+    let mut state = PollState::new(&poll(1, &[]));
+    let (sequence, messages) =
+        send_poll(&mut state, &pb::PollRequest { samples: samples(&[1, 2]), ..poll(1, &[]) });
+    assert_eq!(messages, [message(&[1, 2])]);
+    assert_eq!(state.response(sequence).samples_acknowledged, 0, "they are not stored yet");
+    let (sequence, messages) =
+        send_poll(&mut state, &pb::PollRequest { samples: samples(&[1, 2]), ..poll(2, &[]) });
+    assert_eq!(messages, []);
+    state.receive(FromSession::SamplesAck(pb::SamplesAck { up_to: 2 }));
+    assert_eq!(state.response(sequence).samples_acknowledged, 2);
+    let last = pb::PollRequest { samples: samples(&[2, 3]), leave: true, ..poll(3, &[]) };
+    assert_eq!(send_poll(&mut state, &last).1[0], message(&[3]));
+}
