@@ -12,6 +12,7 @@ mod fail_store;
 mod gates;
 #[cfg(target_os = "linux")]
 mod hanging_disk;
+mod http_requests;
 mod http_tasktracker;
 mod imports;
 mod incidents;
