@@ -1,7 +1,9 @@
-//! Writes notifications for people: the job's name, one line of error, the traceback and the last output, each of them once.
+//! Writes notifications for people: the job's name, the error's message, the traceback and the last output, each of them once.
 //!
 //! A job's input never appears. Every line after an alarm's first is indented, so that a job's output cannot pass for
 //! another alarm.
+
+mod error_parts;
 
 use raftsman_domain::presentation::{error_line, is_generated_task_id, terminal_text};
 use raftsman_domain::{AlarmRule, AlarmSeverity};
@@ -9,10 +11,11 @@ use raftsman_protocol::truncate_utf8;
 use raftsman_state_machine::schema::alarm::AlarmTransition;
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
 
+use self::error_parts::{ErrorParts, REPETITION_BYTES_MIN, repeats};
 use super::AlarmView;
 use super::incident::cause;
 use super::notification::{MAIL_LINES_MAX, Notification, NotificationSource};
-use super::run_log::{LINE_BYTES_MAX, LOG_LINES_MAX, one_line};
+use super::run_log::{LOG_LINES_MAX, one_line};
 use crate::health::option;
 
 /// The room for the names of affected jobs, which is a third of the smallest chat message.
@@ -21,8 +24,6 @@ const JOBS_BYTES_MAX: usize = 700;
 const NEW_CAUSES_MAX: usize = 4;
 /// How much of a job's description is shown.
 const DESCRIPTION_BYTES_MAX: usize = 300;
-/// A shorter text may be part of another one by chance, so it counts as a repetition only if it is the whole of it.
-const REPETITION_BYTES_MIN: usize = 8;
 
 impl NotificationSource {
     /// Returns the subject and the text of one email that covers all `notifications`.
@@ -60,9 +61,16 @@ impl NotificationSource {
 
     fn details(&self, notification: &Notification, log_lines_max: usize) -> Vec<String> {
         let mut lines = Vec::new();
+        let is_detailed = notification.pending.transition == AlarmTransition::Raised && log_lines_max > 0;
+        let parts = if is_detailed {
+            ErrorParts::of(notification.error(), log_lines_max)
+        } else {
+            ErrorParts::default()
+        };
         if let Some(job) = notification.job() {
             let error = notification.error_line();
             lines.extend((!error.is_empty()).then(|| format!("error: {error}")));
+            lines.extend(parts.message.iter().map(|line| format!("| {line}")));
             let place = notification.run.origin.as_ref().map(|origin| origin.place()).unwrap_or_default();
             lines.extend((!place.is_empty()).then(|| format!("at {}", terminal_text(&place))));
             let owner = job.owner.as_ref().map(|owner| format!(", owner {owner}")).unwrap_or_default();
@@ -80,8 +88,8 @@ impl NotificationSource {
         let over = recovered.map_or(String::new(), |at| format!(", {verb} {at}"));
         lines.push(format!("raised {raised}{over}"));
         lines.extend(incident_lines(notification));
-        if notification.pending.transition == AlarmTransition::Raised && log_lines_max > 0 {
-            lines.extend(quoted("traceback:", &traceback(notification, log_lines_max)));
+        if is_detailed {
+            lines.extend(quoted("traceback:", &parts.traceback));
             let output = output(notification);
             lines.extend(quoted("last output:", &output[output.len().saturating_sub(log_lines_max)..]));
         }
@@ -185,34 +193,11 @@ fn without_error(text: &str, error: &str) -> String {
     }
 }
 
-/// Returns the lines of the error that the error line does not repeat. Python names the failing frame last and Java first,
-/// so a long traceback loses its middle.
-fn traceback(notification: &Notification, lines_per_end: usize) -> Vec<String> {
-    let (shown, error) = (notification.error_line(), terminal_text(notification.error()));
-    let is_shown = |line: &str| {
-        repeats(&shown, line.trim())
-            || shown.strip_suffix('…').is_some_and(|start| line.trim().starts_with(start))
-    };
-    let lines = error.lines().filter(|line| !line.trim().is_empty() && !is_shown(line));
-    let mut lines =
-        Vec::from_iter(lines.map(|line| truncate_utf8(line.replace('\t', "    "), LINE_BYTES_MAX)));
-    if lines.len() > 2 * lines_per_end + 1 {
-        let omitted = lines_per_end..lines.len() - lines_per_end;
-        lines[omitted.start] = format!("[{} more lines]", omitted.len());
-        lines.drain(omitted.start + 1..omitted.end);
-    }
-    lines
-}
-
 /// Returns the last output without the error, which SDKs and scripts also write to the log.
 fn output(notification: &Notification) -> Vec<String> {
     let error = Vec::from_iter(notification.error().lines().map(one_line));
     let is_new = |line: &&String| !error.iter().any(|shown| repeats(shown.trim(), line.trim()));
     notification.log.iter().filter(is_new).map(|line| terminal_text(line)).collect()
-}
-
-fn repeats(shown: &str, line: &str) -> bool {
-    shown == line || line.len() >= REPETITION_BYTES_MIN && shown.contains(line)
 }
 
 fn quoted(heading: &str, lines: &[String]) -> Vec<String> {
@@ -338,7 +323,10 @@ mod tests {
     fn long_traceback_keeps_both_ends_and_no_control_character() {
         let frames = String::from_iter((1..=50).map(|n| format!("\n\tat \x1b[31mframe{n}\x1b[0m")));
         let failure = job_failure("t", &format!("Boom\x1b]0;title\x07{frames}"), &[]);
-        assert_eq!(traceback(&failure, 1), ["    at frame1", "[48 more lines]", "    at frame50"]);
+        assert_eq!(
+            ErrorParts::of(failure.error(), 1).traceback,
+            ["    at frame1", "[48 more lines]", "    at frame50"]
+        );
         let text = source().chat(&[failure], LOG_LINES_MAX);
         assert!(!text.contains(|c: char| c.is_control() && c != '\n'), "{text:?}");
     }

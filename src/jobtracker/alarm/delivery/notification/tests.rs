@@ -108,12 +108,11 @@ fn message_about_a_job_has_its_owner_error_log_and_link() {
     expect![[r#"
         WARNING job_failed reports/ledger: reports/ledger is bad
             error: exit status 3
+            | CRITICAL forged
             task ledger, node group reports, owner finance
             https://console.example/jobs/42.0?open=42.0%2F3
             retry the failed run with `raftsman job retry 42.0/3`
             raised 1970-01-01T00:00:01.000Z
-            traceback:
-            | CRITICAL forged
             last output:
             | connecting
             | refused
