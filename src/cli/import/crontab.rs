@@ -64,6 +64,9 @@ pub(super) struct Import {
     /// Skip a run that no TaskTracker has started this long after it was due
     #[arg(long, value_name = "DURATION", default_value = "10m")]
     start_deadline: Millis,
+    /// Send what a run prints to the targets that ask for reports, as cron mails it; not for lines under MAILTO=""
+    #[arg(long)]
+    report_output: bool,
     /// Write the outcome for each line to this file as JSON
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
@@ -130,6 +133,7 @@ impl Import {
             kind: self.kind.clone(),
             zone,
             start_deadline: self.start_deadline,
+            report_output: self.report_output,
             ..Options::default()
         };
         for argument in &self.node_groups {

@@ -35,6 +35,7 @@ pub(super) fn difference(stored: &pb::StoredJob, wanted: &pb::Job) -> Option<Not
         spread,
         sharding,
         at_most_once,
+        notify,
         on_demand: _,
         // Only cron schedules are compared, through `cron`.
         schedule: _,
@@ -57,7 +58,6 @@ pub(super) fn difference(stored: &pb::StoredJob, wanted: &pb::Job) -> Option<Not
         description: _,
         owner: _,
         tags: _,
-        notify: _,
         on_failure: _,
         parallel: _,
         tolerate: _,
@@ -83,6 +83,12 @@ pub(super) fn difference(stored: &pb::StoredJob, wanted: &pb::Job) -> Option<Not
         ("steps", !has_same_steps),
         ("sharding", spec.sharding != *sharding),
         ("labels", spec.labels != *labels),
+        // An operator may have turned reports on, and an import that does not ask for them leaves that alone.
+        (
+            "notify.report_on",
+            wanted.sends_reports()
+                && spec.notify.unwrap_or_default().report_on != notify.unwrap_or_default().report_on,
+        ),
         ("sticky_key", spec.sticky_key != *sticky_key),
         // A start time that has passed is not imported, so its absence is no difference.
         ("start_time", start_time.is_some() && spec.start_time != *start_time),

@@ -12,6 +12,9 @@ pub(super) async fn fit_to_cluster(client: &JobClient, report: &mut Report) -> R
     if report.is_at_most_once() {
         client.require_feature_level(pb::Job::CHECKPOINTS_LEVEL, "--at-most-once").await?;
     }
+    if report.sends_reports() {
+        client.require_feature_level(pb::Job::LEVEL_18, "--report-output").await?;
+    }
     if report.needs_timing() && !supports(client, level::GATES, "start times, end times and spread").await? {
         report.use_untimed_jobs();
     }

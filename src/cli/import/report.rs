@@ -159,6 +159,14 @@ impl Report {
         self.is_at_most_once
     }
 
+    /// Returns whether the runs of any job send reports.
+    pub(super) fn sends_reports(&self) -> bool {
+        let mut entries = self.plan.entries.iter();
+        entries.any(
+            |entry| matches!(&entry.disposition, Disposition::Import(planned) if planned.job.sends_reports()),
+        )
+    }
+
     /// Returns whether any job has a start time, an end time or a spread.
     pub(super) fn needs_timing(&self) -> bool {
         self.plan.entries.iter().any(|entry| match &entry.disposition {

@@ -31,6 +31,8 @@ pub struct Options {
     pub start_deadline: Millis,
     /// Whether `RANDOM_DELAY` becomes a spread, which requires feature level 10.
     pub use_spread: bool,
+    /// Whether jobs report their output, as cron mails it. It requires feature level 18.
+    pub report_output: bool,
 }
 
 impl Default for Options {
@@ -42,6 +44,7 @@ impl Default for Options {
             zone: CronZone { name: None, dst: DstRule::Auto },
             start_deadline: Millis::from_secs(600),
             use_spread: false,
+            report_output: false,
         }
     }
 }
@@ -208,9 +211,18 @@ impl Planner<'_> {
             misfire: Some(MisfirePolicy::Skip.into()),
             start_deadline: Some(duration(self.options.start_deadline)),
             spread: self.spread(source).map(duration),
+            notify: self.reports_output(source).then(|| pb::NotifyPolicy {
+                report_on: Some(pb::ReportOn::Output.into()),
+                ..pb::NotifyPolicy::default()
+            }),
             ..pb::Job::default()
         };
         ImportedJob::validated(job, "crontab", &content, self.now)
+    }
+
+    /// Cron mails the output of a line unless `MAILTO` is set and empty.
+    fn reports_output(&self, source: &Source<'_>) -> bool {
+        self.options.report_output && source.variables.get("MAILTO").is_none_or(|address| !address.is_empty())
     }
 
     /// Returns the spread that replaces `RANDOM_DELAY`.
@@ -224,8 +236,16 @@ impl Planner<'_> {
     fn note_differences(&self, source: &Source<'_>, zone: &str, notes: &mut Vec<Note>) {
         let mut note = |reason: Reason, message: String| notes.push(Note::new(reason, message));
         if let Some(address) = source.variable("MAILTO") {
-            let message =
-                format!("MAILTO {address}: output is kept with the run, and failures raise alarms instead");
+            let message = if self.options.report_output {
+                format!(
+                    "MAILTO {address}: output goes to the targets that ask for reports; add one with `raftsman alarm \
+                     set-target cron --type mail --to ADDRESS --reports`"
+                )
+            } else {
+                format!(
+                    "MAILTO {address}: output is kept with the run, and failures raise alarms; pass --report-output to send it"
+                )
+            };
             note(Reason::NotCarried, message);
         }
         if let Some(minutes) = source.variable("RANDOM_DELAY").filter(|minutes| *minutes != "0")

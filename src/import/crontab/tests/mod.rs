@@ -147,6 +147,15 @@ fn limits_are_stated_and_invalid_bytes_lose_only_their_line() {
 }
 
 #[test]
+fn output_is_reported_on_request_unless_mailto_is_empty() {
+    let text = "@daily a\nMAILTO=ops\n@daily b\nMAILTO=\"\"\n@daily c\n";
+    for (report_output, expected) in [(true, [true, true, false]), (false, [false; 3])] {
+        let entries = plan(&[file(USER, text)], &Options { report_output, ..options() }, NOW).entries;
+        assert_eq!(Vec::from_iter(entries.iter().map(|entry| job(entry).sends_reports())), expected);
+    }
+}
+
+#[test]
 fn random_delay_becomes_a_spread_if_it_is_valid() {
     let text = "RANDOM_DELAY=30\n@daily a\nRANDOM_DELAY=0\n@daily b\nRANDOM_DELAY=1441\n@daily c\n";
     let entries = plan(&[file(USER, text)], &Options { use_spread: true, ..options() }, NOW).entries;
