@@ -5,7 +5,7 @@ use std::time::Duration;
 use raftsman::client::{Condition, GateLimits, Step, Submit};
 use raftsman::domain::{
     Backoff, CronSchedule, DstRule, Millis, MisfirePolicy, NotifyPolicy, OnConflict, OnFailure,
-    RepeatSchedule, RetryPolicy, Schedule, Timestamp, When,
+    RepeatSchedule, ReportOn, RetryPolicy, Schedule, Timestamp, When,
 };
 use raftsman::{JobClient, Retry};
 
@@ -61,7 +61,12 @@ pub(crate) fn all(client: &JobClient, node_group: &str) -> Vec<Submit> {
             .schedule(Schedule::Repeat(repeat))
             .rely_on_previous_cycle(false)
             .misfire(MisfirePolicy::CatchUp(2)),
-        job().cron("@daily", "UTC").misfire_after(HOUR).notify(notify).finish_within(HOUR),
+        job()
+            .cron("@daily", "UTC")
+            .misfire_after(HOUR)
+            .notify(notify)
+            .finish_within(HOUR)
+            .report_on(ReportOn::Output),
         job().shards(2).parallel(1).tolerate(1),
         job().auto_shards(),
         job().broadcast(),

@@ -50,6 +50,19 @@ fn metadata_is_submitted_updated_and_cleared() {
 }
 
 #[test]
+fn reports_are_turned_on_and_off_and_need_a_log() {
+    let dev = DevCluster::start();
+    let job = dev.ok("job submit sh --cron @yearly --notify-report-on output -o id");
+    dev.ok(&format!("job update {job} --notify-failures-in-a-row 2"));
+    assert!(dev.ok(&format!("job get {job}")).contains("reports any output"));
+    assert!(dev.ok("job export").contains("report_on: OUTPUT"));
+    dev.ok(&format!("job update {job} --notify-report-on never"));
+    assert!(spec(&dev, &job)["notify"]["report_on"].is_null());
+    let (code, _, stderr) = dev.run_line("job submit sh --shards 2 --notify-report-on output");
+    assert!(code == 2 && stderr.contains("no output of its own"), "{code}: {stderr}");
+}
+
+#[test]
 fn lists_and_bulk_actions_select_by_search_text_owner_and_tags() {
     let dev = DevCluster::start();
     let submit = |flags: &str| dev.ok(&format!("job submit sh --cron @yearly -o id {flags}"));

@@ -33,8 +33,12 @@ impl Cluster {
 
     /// Starts a cluster at feature level 1, which JobTrackers of the first release can join.
     pub(crate) async fn at_first_feature_level(count: usize) -> Cluster {
+        Cluster::at_feature_level(count, 1).await
+    }
+
+    pub(crate) async fn at_feature_level(count: usize, feature_level: u32) -> Cluster {
         let cluster = Cluster::uninitialised(count).await;
-        let request = pb::InitRequest { feature_level: 1, ..cluster.init_request() };
+        let request = pb::InitRequest { feature_level, ..cluster.init_request() };
         assert!(!cluster.send_init(0, request).await.already);
         cluster
     }

@@ -8,6 +8,7 @@ mod later_edits;
 mod overrides;
 mod pruning;
 mod revisions;
+mod run_reports;
 mod schedule_sets;
 mod targets;
 
