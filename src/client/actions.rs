@@ -145,7 +145,7 @@ impl JobClient {
                 reason,
                 idempotency,
                 overrides,
-                dry_run: false,
+                ..Default::default()
             };
             async move { jobs(via).trigger(request).await }
         };

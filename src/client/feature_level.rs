@@ -148,12 +148,19 @@ impl JobClient {
     /// Fails with NODE_BEHIND if the cluster has not reached the level that `feature` needs.
     #[doc(hidden)]
     pub async fn require_feature_level(&self, needed: u32, feature: &str) -> Result<(), ClientError> {
+        if self.has_feature_level(needed).await? {
+            Ok(())
+        } else {
+            Err(ClientError::Refused(level_too_low(feature)))
+        }
+    }
+
+    #[doc(hidden)]
+    pub async fn has_feature_level(&self, needed: u32) -> Result<bool, ClientError> {
         match self.supports(needed).await {
-            Ok(true) => Ok(()),
-            Ok(false) => Err(ClientError::Refused(level_too_low(feature))),
             // Only reads were sent, so nothing can have been applied.
             Err(ClientError::Unknown(rpc_error)) => Err(ClientError::NotDone(rpc_error)),
-            Err(error) => Err(error),
+            result => result,
         }
     }
 

@@ -211,7 +211,8 @@ impl JobClient {
         self.require_gate_support().await?;
         let call = |via, idempotency| {
             let (node_group, name, key) = (node_group.into(), name.into(), key.into());
-            let request = pb::ReleaseGateKeyRequest { node_group, name, key, idempotency };
+            let request =
+                pb::ReleaseGateKeyRequest { node_group, name, key, idempotency, ..Default::default() };
             async move { gates(via).release_gate_key(request).await }
         };
         Ok(self.mutate(call).await?.changed)

@@ -103,6 +103,12 @@ impl Submit {
         self.request_id.is_some()
     }
 
+    /// Replaces a stored repeat job without restarting its schedule.
+    pub(super) fn continuing(mut self) -> Submit {
+        self.job.set_on_conflict(pb::OnConflict::Continue);
+        self
+    }
+
     /// Returns the job to send, with a generated task id if none was set.
     pub(super) fn into_job(mut self) -> Result<Box<pb::Job>, ClientError> {
         if let Some(invalid) = self.invalid {

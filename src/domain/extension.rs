@@ -475,4 +475,12 @@ job_fields! {
     /// The runs that send a report. The API shows it in the notification policy.
     [tag 80, level 18, patch 80, inherit None, metadata true]
     report_on: Option<ReportOn> = None,
+
+    /// Set for a backfill. Only the JobTracker sets it.
+    [tag 90, level 18, patch none, inherit None, metadata false]
+    backfill: Option<super::BackfillOrigin> = None,
+
+    /// Whether a submit continues the schedule of the repeat job that it replaces. It is not stored with the job.
+    [tag 91, level 18, patch none, inherit None, metadata true]
+    keeps_position: bool = false,
 }

@@ -59,7 +59,7 @@ pub use notify_policy::{NotifyPolicy, ReportOn};
 pub use retry::{Backoff, RetryPolicy};
 pub use route::{Labels, Route};
 pub use run_overrides::RunOverrides;
-pub use schedule::{CronSchedule, DstRule, MisfirePolicy, RepeatSchedule, Schedule};
+pub use schedule::{BackfillOrigin, CronSchedule, DstRule, MisfirePolicy, RepeatSchedule, Schedule};
 #[doc(hidden)]
 pub use secrets::mask::SecretMask;
 pub use secrets::params::SecretParams;

@@ -8,11 +8,11 @@ impl JobSpec {
         matches!(self.job_type(), JobType::Cron | JobType::Repeat)
     }
 
-    /// The specification as it is stored: the caller travels only with the submit.
+    /// The specification as it is stored: the caller and `keeps_position` travel only with the submit.
     pub fn without_actor(&self) -> JobSpec {
         let mut spec = self.clone();
         if let Some(extension) = spec.extension.allocated_mut() {
-            extension.actor = None;
+            (extension.actor, extension.keeps_position) = (None, false);
         }
         spec
     }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{JobType, Millis, Timestamp};
+use super::{JobId, JobType, Millis, Timestamp};
 
 /// The schedule of a job, with one variant for each of LTS's job types. Variants are stored by position, so
 /// only append new ones.
@@ -77,4 +77,12 @@ pub enum MisfirePolicy {
     Skip,
     /// Runs the last `n` missed occurrences and skips the earlier ones. `n` is between 1 and 1,000.
     CatchUp(u32),
+}
+
+/// Connects a backfill with the periodic job whose scheduled times it runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct BackfillOrigin {
+    pub job: JobId,
+    /// Whether the backfill must not repeat a time that another run or backfill has taken.
+    pub missing_only: bool,
 }

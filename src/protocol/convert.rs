@@ -19,7 +19,7 @@ pub fn parse_id<Id: FromStr<Err: Display>>(field: &'static str, text: &str) -> R
 }
 
 macro_rules! enum_conversions {
-    ($domain:ty, $wire:ident { $($theirs:ident <=> $ours:path),* $(,)? }) => {
+    ($domain:ty, $wire:ident { $($theirs:ident <=> $ours:path),* $(,)? } $(; $alias:ident => $meaning:path)?) => {
         impl From<$domain> for pb::$wire {
             fn from(word: $domain) -> pb::$wire {
                 match word { $($ours => pb::$wire::$theirs),* }
@@ -28,7 +28,11 @@ macro_rules! enum_conversions {
         impl pb::$wire {
             /// Returns the domain value, or `None` if the value is unspecified.
             pub fn to_domain(self) -> Option<$domain> {
-                match self { pb::$wire::Unspecified => None, $(pb::$wire::$theirs => Some($ours)),* }
+                match self {
+                    pb::$wire::Unspecified => None,
+                    $(pb::$wire::$theirs => Some($ours),)*
+                    $(pb::$wire::$alias => Some($meaning),)?
+                }
             }
         }
     };
@@ -70,7 +74,7 @@ enum_conversions!(OnConflict, OnConflict {
     Ignore <=> OnConflict::Ignore,
     Replace <=> OnConflict::Replace,
     Reject <=> OnConflict::Reject,
-});
+}; Continue => OnConflict::Replace);
 enum_conversions!(DstRule, DstRule {
     Auto <=> DstRule::Auto,
     SkipSecond <=> DstRule::SkipSecond,
@@ -184,7 +188,8 @@ pub fn truncate_utf8(mut text: String, bytes_max: usize) -> String {
 
 impl From<raftsman_domain::Warning> for pb::Warning {
     fn from(warning: raftsman_domain::Warning) -> pb::Warning {
-        pb::Warning { code: warning.code.as_str().into(), message: warning.message, field: warning.field }
+        let raftsman_domain::Warning { code, message, field, is_expected } = warning;
+        pb::Warning { code: code.as_str().into(), message, field, expected: is_expected }
     }
 }
 

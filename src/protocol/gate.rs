@@ -187,7 +187,7 @@ fn debounce(wire: pb::Debounce, violations: &mut Violations) -> Option<Debounce>
 
 fn imply_replace(job: &mut pb::Job, violations: &mut Violations) {
     let contradiction = match pb::OnConflict::try_from(job.on_conflict) {
-        Ok(pb::OnConflict::Unspecified | pb::OnConflict::Replace) => None,
+        Ok(pb::OnConflict::Unspecified | pb::OnConflict::Replace | pb::OnConflict::Continue) => None,
         Ok(pb::OnConflict::Ignore) => Some("IGNORE"),
         Ok(pb::OnConflict::Reject) => Some("REJECT"),
         // The caller reports an unknown number.

@@ -41,6 +41,7 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
     }
     let has_level_8_fields = uses_level_8_fields(&job);
     let has_fixed_delay = job.has_fixed_delay();
+    let continues = job.on_conflict() == pb::OnConflict::Continue;
     let counts_runs = job.counts_runs();
     let pb::Job {
         task_id,
@@ -147,6 +148,9 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
     }
     if at_most_once == Some(true) {
         spec.extension.at_most_once = true;
+    }
+    if continues && matches!(spec.schedule, Schedule::Repeat(_)) && !spec.is_on_demand() {
+        spec.extension.keeps_position = true;
     }
     if has_fixed_delay {
         spec.extension.fixed_delay = true;
@@ -388,6 +392,8 @@ impl From<JobSpec> for pb::Job {
             spread: _,
             // These fields are not part of the `Job` message.
             actor: _,
+            backfill: _,
+            keeps_position: _,
             parent: _,
         } = &*spec.extension;
         let notify = pb::NotifyPolicy {

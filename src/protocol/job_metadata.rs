@@ -6,6 +6,22 @@ use raftsman_domain::http_request::HTTP_KIND;
 use super::workflow::{uses_approvers, uses_signals_or_at_most_once};
 use super::{Reason, RpcError, pb};
 
+impl pb::StoredJob {
+    /// Returns why `if_safe` refuses a trigger whatever its plan says. `next_number` is the number of the job's next run.
+    #[doc(hidden)]
+    pub fn obstacle_to_safe_trigger(&self, next_number: u64) -> Option<String> {
+        if matches!(self.state(), pb::JobState::Cancelled | pb::JobState::Suspended) {
+            return Some(format!("job {} is cancelled or suspended; nothing changed", self.job_id));
+        }
+        // Every trigger of a periodic job is new work, so its plan cannot tell whether the run is still needed.
+        let is_periodic = matches!(self.job_type(), pb::JobType::Cron | pb::JobType::Repeat);
+        let is_advised =
+            self.problems.iter().filter_map(|it| it.advice.as_ref()).any(|it| it.code == "trigger");
+        (is_periodic && !is_advised && next_number > 0)
+            .then(|| format!("job {} is running or is not overdue; nothing changed", self.job_id))
+    }
+}
+
 impl pb::Job {
     /// The feature level of the fields that [`pb::Job::uses_health_fields`] looks for.
     #[doc(hidden)]

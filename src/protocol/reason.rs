@@ -248,6 +248,10 @@ reasons! {
     CheckpointNotFound "CHECKPOINT_NOT_FOUND" NotFound 404 Never exit 3:
         "The run has no checkpoint with this name."
         fix "Check the name with `raftsman job checkpoints`."
+    PreconditionFailed "PRECONDITION_FAILED" FailedPrecondition 409 Never exit 6:
+        "A condition of the request, such as `if_safe`, does not hold, so nothing changed. The work may have \
+         been done since the request was planned or advised."
+        fix "Follow the current advice of `raftsman job problems`, or check the plan with `--dry-run`."
 }
 
 impl Reason {

@@ -134,7 +134,7 @@ pub(crate) fn to_json(job: &pb::Job) -> Value {
         "on_conflict",
         json!(match job.on_conflict() {
             pb::OnConflict::Unspecified | pb::OnConflict::Ignore => "ignore",
-            pb::OnConflict::Replace => "replace",
+            pb::OnConflict::Replace | pb::OnConflict::Continue => "replace",
             pb::OnConflict::Reject => "reject",
         }),
     );

@@ -121,6 +121,7 @@ pub(crate) fn rejection_error(rejection: &Rejection) -> RpcError {
         Rejection::CalendarConflict(_) => Reason::CalendarConflict,
         Rejection::Checkpoint(_) => Reason::CheckpointRejected,
         Rejection::Signal(_) => Reason::SignalRejected,
+        Rejection::Precondition(_) => Reason::PreconditionFailed,
         Rejection::UnknownGate(..) => {
             let text = format!(
                 "{rejection}; check the name, create it with `raftsman gate set`, or declare its limits in a job"

@@ -32,6 +32,11 @@ impl<'a> Planning<'a> {
         Planning { backend, is_dry_run, plans: Mutex::default() }
     }
 
+    /// Returns a dry run on the same backend.
+    pub(crate) fn dry_run(&self) -> Planning<'a> {
+        Planning::new(self.backend, true)
+    }
+
     /// Returns the plan for the job at this position of the reply, if the command was planned.
     pub(crate) fn plan_at(&self, position: usize) -> Option<Plan> {
         self.plans.lock().get(position).cloned()
@@ -82,7 +87,7 @@ impl<'a> Planning<'a> {
             });
             row.is_some_and(|row| row.spec.is_periodic())
         };
-        match command {
+        match command.innermost() {
             Command::Submit(submit) => submit.jobs.iter().any(|job| job.is_periodic() || may_replace(job)),
             Command::Trigger(operation) | Command::TriggerWith(TriggerWith { operation, .. }) => {
                 let summary = self.backend.with_state(|machine| {

@@ -146,6 +146,7 @@ fn outcome(event: &AuditEvent) -> String {
             GateChange::Set { limits, .. } => describe_gate_limits(limits),
             GateChange::SetKey { key, limits } => format!("key {key:?}: {}", describe_key_limits(limits)),
             GateChange::Release { key } => format!("key {key:?}"),
+            GateChange::ReleaseHalt { key, halted_by } => format!("key {key:?}, halted by run {halted_by}"),
             GateChange::Delete => String::new(),
             GateChange::Apply { set, limits, .. } => {
                 format!("applied from job set {set}: {}", describe_gate_limits(limits))

@@ -5,7 +5,7 @@ use raftsman_domain::{FieldError, GateKey, GateName, NodeGroup, RunId};
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::gate::{gate_limits_from_pb, gate_limits_to_pb, key_limits_from_pb, key_limits_to_pb};
 use raftsman_protocol::pb::gate_service_server::GateService;
-use raftsman_protocol::{Reason, RpcError, pb, timestamp};
+use raftsman_protocol::{Reason, RpcError, parse_id, pb, timestamp};
 use raftsman_state_machine::schema::gate::{ChangeGate, GateChange};
 use raftsman_state_machine::schema::level;
 use raftsman_state_machine::{Command, GateState, KeyStatus, StateMachine, TopKeysSearch};
@@ -121,7 +121,14 @@ impl GateService for GateHandler {
         let retry = IdempotencyKey::of(request.idempotency.take(), "release_gate_key", &request)?;
         let gate = parse_gate(&request.node_group, &request.name)?;
         let key = GateKey::new(&request.key).map_err(invalid_field)?;
-        let (changed, committed) = self.change(&retry, gate, GateChange::Release { key }).await?;
+        let change = if request.halted_by_run_id.is_empty() {
+            GateChange::Release { key }
+        } else {
+            let halted_by = parse_id("halted_by_run_id", &request.halted_by_run_id).map_err(invalid_field)?;
+            require_level(&self.0, level::URL_JOBS, "halted_by_run_id")?;
+            GateChange::ReleaseHalt { key, halted_by }
+        };
+        let (changed, committed) = self.change(&retry, gate, change).await?;
         Ok(Response::new(pb::ReleaseGateKeyResponse { changed, committed }))
     }
 

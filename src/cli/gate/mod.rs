@@ -52,6 +52,9 @@ enum Subcommands {
         /// Key to reopen
         #[arg(long, value_name = "KEY", allow_negative_numbers = true)]
         key: String,
+        /// Change nothing and exit 6 if another run than this one has halted the key
+        #[arg(long, value_name = "RUN_ID")]
+        halted_by: Option<raftsman_domain::RunId>,
     },
     /// Delete a gate that has no active runs and no halted keys
     ///
@@ -107,18 +110,28 @@ impl GateCommand {
             Subcommands::Set(set) => set.run(global).await,
             Subcommands::List(list) => list.run(global).await,
             Subcommands::Show(show) => show.run(global).await,
-            Subcommands::Release { gate, key } => release(global, &gate, &key).await,
+            Subcommands::Release { gate, key, halted_by } => release(global, &gate, &key, halted_by).await,
             Subcommands::Delete { gate } => delete(global, &gate).await,
         }
     }
 }
 
-async fn release(global: &GlobalOptions, gate: &GateRef, key: &str) -> CommandResult {
+async fn release(
+    global: &GlobalOptions,
+    gate: &GateRef,
+    key: &str,
+    halted_by: Option<raftsman_domain::RunId>,
+) -> CommandResult {
     let client = connect(global).await?;
+    if halted_by.is_some() {
+        // An older JobTracker would ignore the condition and release the key.
+        client.require_feature_level(raftsman_domain::level::URL_JOBS, "--halted-by").await?;
+    }
     let request = pb::ReleaseGateKeyRequest {
         node_group: gate.node_group.clone(),
         name: gate.name.clone(),
         key: key.into(),
+        halted_by_run_id: halted_by.map(|run| run.to_string()).unwrap_or_default(),
         idempotency: new_idempotency(),
     };
     let response =

@@ -13,7 +13,7 @@ use super::super::common::json::{self, JsonObject};
 use super::super::common::output::{Column, Format, Row, Shape, column, print_stderr, wide};
 use super::super::common::time_args::TypedTime;
 use super::super::cron::ZONE_DEFAULT;
-use super::plan::{item_lines, print_warnings};
+use super::plan::{item_lines, print_plan_warnings, print_warnings};
 use super::target::Target;
 use super::workflow_flags::require_workflows;
 
@@ -107,8 +107,10 @@ impl Backfill {
         }
         if self.dry_run {
             item_lines(response.plan.as_ref()).for_each(print_stderr);
+            print_plan_warnings(response.plan.as_ref());
+        } else {
+            print_warnings(response.plan.as_ref());
         }
-        print_warnings(response.plan.as_ref());
         if response.in_progress > 0 {
             print_stderr(format_args!(
                 "scheduled times left out because a pending or active run or backfill covers them: {}",

@@ -16,7 +16,7 @@ use super::super::common::output::{
 };
 use super::bulk_preview::retriable;
 use super::bulk_targets::{Targets, jobs_of, sample};
-use super::plan::{PLANS_LEVEL, item_lines, print_warnings};
+use super::plan::{PLANS_LEVEL, item_lines, print_plan_warnings, print_warnings};
 use super::show::Filter;
 
 /// The number of ids per request. Progress is printed after each request.
@@ -176,7 +176,7 @@ impl Bulk {
             if self.dry_run {
                 item_lines(response.plan.as_ref()).for_each(print_stderr);
             }
-            print_warnings(response.plan.as_ref());
+            print_plan_warnings(response.plan.as_ref());
             refused.extend(response.refused);
         }
         Ok(Some(refused))

@@ -1,10 +1,12 @@
 //! Prints the plans and warnings of responses.
 
+pub(super) mod if_safe;
+
 use raftsman_client::JobClient;
 use raftsman_protocol::pb;
 
 use crate::GlobalOptions;
-use crate::common::failure::{CommandResult, Failure};
+use crate::common::failure::CommandResult;
 use crate::common::json::{enum_name, time, to_json};
 use crate::common::output::{Format, Row, Shape, column, counted, print_stderr, printable, warn};
 
@@ -28,24 +30,6 @@ impl DryRunFlag {
     }
 }
 
-/// Fails if the plan for a command with `--if-safe` has a warning.
-pub(super) fn require_safe(plan: Option<&pb::Plan>) -> CommandResult {
-    if plan.is_none_or(|plan| plan.warnings.is_empty()) {
-        return Ok(());
-    }
-    print_warnings(plan);
-    Err(Failure::Conflict(
-        "the command may repeat work, so nothing changed; `raftsman job problems` has the current advice"
-            .into(),
-    ))
-}
-
-/// Returns a key with which the cluster rejects the request if another run has taken on the work since the dry run.
-pub(super) fn conditional_key(predicted_run: &str) -> pb::Idempotency {
-    let request_id = format!("if-safe:{predicted_run}:{:016x}", fastrand::u64(..));
-    pb::Idempotency { request_id, ..pb::Idempotency::default() }
-}
-
 /// Prints the result of a dry run.
 pub(super) fn print_plan(global: &GlobalOptions, plan: Option<&pb::Plan>) -> CommandResult {
     let plan = plan.cloned().unwrap_or_default();
@@ -64,13 +48,26 @@ pub(super) fn print_plan(global: &GlobalOptions, plan: Option<&pb::Plan>) -> Com
         let columns = [column("EFFECT"), column("WORK"), column("SCHEDULED"), column("OF_RUN")];
         global.output().print(Shape::Many, &columns, &Vec::from_iter(plan.items.iter().map(row)))?;
     }
-    print_warnings(Some(&plan));
+    print_plan_warnings(Some(&plan));
     print_stderr("dry run, nothing changed");
     Ok(())
 }
 
+/// Prints the warnings of a request that has taken effect.
 pub(super) fn print_warnings(plan: Option<&pb::Plan>) {
+    warning_lines(unexpected(plan).as_ref()).for_each(warn);
+}
+
+/// Prints all warnings of a dry run.
+pub(super) fn print_plan_warnings(plan: Option<&pb::Plan>) {
     warning_lines(plan).for_each(warn);
+}
+
+/// Leaves out the warnings that are usual for the request, which only a dry run shows.
+pub(crate) fn unexpected(plan: Option<&pb::Plan>) -> Option<pb::Plan> {
+    let mut plan = plan?.clone();
+    plan.warnings.retain(|warning| !warning.expected);
+    Some(plan).filter(|plan| !plan.warnings.is_empty() || plan.omitted > 0)
 }
 
 /// Leaves out the warnings about steps, which the command line finds by itself when it reads them.

@@ -11,7 +11,8 @@ use super::super::common::json::{enum_name, run_state};
 use super::super::common::output::{printable, warn};
 use super::explain::find_cause;
 use super::outcome::print;
-use super::plan::{DryRunFlag, PLANS_LEVEL, conditional_key, print_plan, print_warnings, require_safe};
+use super::plan::if_safe::{conditional_key, is_checked_by_cluster, require_safe};
+use super::plan::{DryRunFlag, print_plan, print_warnings};
 use super::target::RunTarget;
 use super::workflow_flags::require_workflows;
 
@@ -46,7 +47,7 @@ pub(super) struct Retry {
     /// Discard the run's checkpoints, signals and finished steps, and do all of its work again
     #[arg(long, conflicts_with_all = ["rerun", "skip"])]
     from_start: bool,
-    /// Change nothing and exit 6 if the plan has a warning, such as that the work was done since
+    /// Change nothing and exit 6 if the retry may repeat or drop work, as when it was done since
     #[arg(long)]
     if_safe: bool,
     /// Reason to record in the job log
@@ -81,8 +82,8 @@ impl Retry {
         } else {
             request.last_dead_of = Some(pb::retry_request::LastDeadOf::JobId(id.clone()));
         }
-        if self.if_safe {
-            client.require_feature_level(PLANS_LEVEL, "--if-safe").await?;
+        request.if_safe = self.if_safe && is_checked_by_cluster(&client).await?;
+        if self.if_safe && !request.if_safe {
             let trial = dry_run(&client, &request).await?;
             retry_result(trial.outcome(), &id)?;
             require_safe(trial.plan.as_ref())?;

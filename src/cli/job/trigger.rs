@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use raftsman_client::{JobClient, JobRef};
-use raftsman_domain::Millis;
+use raftsman_domain::{Millis, RunId};
 use raftsman_protocol::pb;
 
 use super::super::GlobalOptions;
@@ -13,7 +13,8 @@ use super::super::common::json::{enum_name, to_json};
 use super::super::common::output::{Format, print_stderr};
 use super::common_flags::CommonFlags;
 use super::outcome::{OutcomeRow, job_not_found, print};
-use super::plan::{DryRunFlag, PLANS_LEVEL, conditional_key, print_plan, print_warnings, require_safe};
+use super::plan::if_safe::{conditional_key, is_checked_by_cluster, require_safe};
+use super::plan::{DryRunFlag, print_plan, print_warnings};
 use super::submit::{name_and_value, read_payload};
 use super::target::{Target, target};
 use super::wait::Waiter;
@@ -55,7 +56,7 @@ pub(super) struct Trigger {
     /// Idempotency key: for 24 hours, a request with the same key returns the original run
     #[arg(long, value_name = "NAME")]
     request_id: Option<String>,
-    /// Change nothing and exit 6 if the plan warns, the job is stopped, or a periodic job has run and is not overdue
+    /// Change nothing and exit 6 if work may repeat, the job is stopped, or a periodic job has run and is not overdue
     #[arg(long, conflicts_with = "request_id")]
     if_safe: bool,
     /// Wait for this run to finish; exits 7 if it does not succeed
@@ -98,8 +99,10 @@ impl Trigger {
             reason,
             idempotency: named.or_else(new_idempotency),
             overrides,
+            ..pb::TriggerRequest::default()
         };
-        if self.if_safe {
+        request.if_safe = self.if_safe && is_checked_by_cluster(&client).await?;
+        if self.if_safe && !request.if_safe {
             guard(&client, &mut request).await?;
         }
         let response = client.call(request, async |via, request| jobs(via).trigger(request).await).await?;
@@ -127,33 +130,16 @@ impl Trigger {
     }
 }
 
-/// Implements `--if-safe`.
+/// Implements `--if-safe` at feature level 17.
 async fn guard(client: &JobClient, request: &mut pb::TriggerRequest) -> CommandResult {
-    client.require_feature_level(PLANS_LEVEL, "--if-safe").await?;
     let dry_run = pb::TriggerRequest { dry_run: true, idempotency: None, ..request.clone() };
     let trial = client.call(dry_run, async |via, request| jobs(via).trigger(request).await).await?;
     trigger_result(trial.outcome(), &trial.run_id)?;
     require_safe(trial.plan.as_ref())?;
     request.idempotency = Some(conditional_key(&trial.run_id));
     let job = client.get(JobRef::Id(trial.job_id)).await?;
-    if matches!(job.state(), pb::JobState::Cancelled | pb::JobState::Suspended) {
-        return Err(Failure::Conflict(format!(
-            "job {} is cancelled or suspended; nothing changed",
-            job.job_id
-        )));
-    }
-    if !matches!(job.job_type(), pb::JobType::Cron | pb::JobType::Repeat) {
-        return Ok(());
-    }
-    // Every trigger of a periodic job is new work, so its plan cannot tell whether the run is still needed.
-    let is_advised = job.problems.iter().filter_map(|it| it.advice.as_ref()).any(|it| it.code == "trigger");
-    if !is_advised && !trial.run_id.ends_with("/0") {
-        return Err(Failure::Conflict(format!(
-            "job {} is running or is not overdue; nothing changed",
-            job.job_id
-        )));
-    }
-    Ok(())
+    let next_number = trial.run_id.parse::<RunId>().map_or(u64::MAX, |run| run.number);
+    job.obstacle_to_safe_trigger(next_number).map_or(Ok(()), |problem| Err(Failure::Conflict(problem)))
 }
 
 fn trigger_result(outcome: pb::TriggerOutcome, run_id: &str) -> CommandResult {

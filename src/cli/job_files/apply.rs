@@ -76,7 +76,8 @@ impl Apply {
         plan::require_feature_level(&client, &files, &self.flags).await?;
         let mut changes = Changes::plan(&client, &files, steps, &self.flags).await?;
         changes.check_refusals()?;
-        changes.warnings().iter().for_each(warn);
+        let warnings = if self.dry_run { changes.warnings() } else { changes.unexpected_warnings() };
+        warnings.iter().for_each(warn);
         if !self.dry_run {
             changes.check_rights()?;
             let incomplete =

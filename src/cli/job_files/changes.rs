@@ -13,7 +13,7 @@ use super::read::JobFiles;
 use super::resource_plan::{self, ResourceStep, Stored};
 use super::resources::{Resource, ResourceId, contradictions};
 use crate::common::failure::{CommandResult, Failure};
-use crate::job::plan::warning_lines;
+use crate::job::plan::{unexpected, warning_lines};
 
 /// The number of sets that a warning names.
 const NAMED_SETS_MAX: usize = 10;
@@ -284,7 +284,17 @@ impl<'a> Changes<'a> {
         plan::check_refusals(&self.steps, &self.conflicts)
     }
 
+    /// Returns the warnings of a dry run.
     pub(super) fn warnings(&self) -> Vec<String> {
+        self.warnings_with(|plan| warning_lines(Some(plan)).collect())
+    }
+
+    /// Returns the warnings of an apply, without those that are usual for one.
+    pub(super) fn unexpected_warnings(&self) -> Vec<String> {
+        self.warnings_with(|plan| warning_lines(unexpected(Some(plan)).as_ref()).collect())
+    }
+
+    fn warnings_with(&self, lines_of: impl Fn(&pb::Plan) -> Vec<String>) -> Vec<String> {
         let mut lines = self.notes.clone();
         for job in self.pruned.iter().filter(|job| job.is_active && job.is_declared_suspended) {
             lines.push(format!(
@@ -298,9 +308,7 @@ impl<'a> Changes<'a> {
         }
         for step in &self.steps {
             // Older JobTrackers return only the messages.
-            let plan = step.result.plan.as_ref();
-            let warnings =
-                if plan.is_some() { warning_lines(plan).collect() } else { step.result.warnings.clone() };
+            let warnings = step.result.plan.as_ref().map_or_else(|| step.result.warnings.clone(), &lines_of);
             lines.extend(warnings.iter().map(|text| format!("{}: {text}", step.definition.place_of(""))));
         }
         if !self.other_sets.is_empty() {

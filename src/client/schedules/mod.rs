@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use futures_util::{StreamExt as _, stream};
 use raftsman_connection::{Backoff, LogThrottle};
-use raftsman_domain::{FieldError, OnConflict};
+use raftsman_domain::{FieldError, OnConflict, level};
 use raftsman_protocol::{Reason, RpcError, pb};
 
 use super::{ClientError, JobClient, JobHandle, JobRef, Submit};
@@ -19,7 +19,8 @@ const REGISTRATIONS_MAX: usize = 16;
 
 impl JobClient {
     /// Creates or replaces cron and repeat jobs, each named by its task id. An identical schedule is left alone and a
-    /// suspended one stays suspended, so every replica of an application can call this at every start. It keeps trying
+    /// suspended one stays suspended, so every replica of an application can call this at every start. A changed repeat
+    /// job keeps its next time and the used part of its count, from feature level 18 on. The call keeps trying
     /// while the cluster is unavailable. A schedule that has no occurrence left is logged and skipped, and has no handle.
     ///
     /// # Errors
@@ -90,7 +91,7 @@ async fn register_once(mut schedule: Submit) -> Result<Option<JobHandle>, Client
                 Some(Reason::JobNotFound | Reason::InvalidArgument | Reason::PermissionDenied)
             ) =>
         {
-            return submit(schedule).await;
+            return submit(schedule.on_conflict(OnConflict::Replace)).await;
         }
         Err(error) => return Err(error),
     };
@@ -108,14 +109,18 @@ async fn register_once(mut schedule: Submit) -> Result<Option<JobHandle>, Client
         raftsman_log::info!(task_id = schedule.job().task_id, "skipping a schedule that has finished");
         return Ok(None);
     }
-    submit(schedule).await
+    let is_repeat = matches!(schedule.job().schedule, Some(pb::job::Schedule::Repeat(_)));
+    if is_repeat && schedule.client().has_feature_level(level::URL_JOBS).await? {
+        return submit(schedule.continuing()).await;
+    }
+    submit(schedule.on_conflict(OnConflict::Replace)).await
 }
 
 async fn submit(schedule: Submit) -> Result<Option<JobHandle>, ClientError> {
     let task_id = schedule.job().task_id.clone();
     // A request id bypasses the FailStore, from which an old definition could later replace a newer one.
     let request_id = format!("schedule-{:032x}", fastrand::u128(..));
-    match schedule.on_conflict(OnConflict::Replace).request_id(request_id).await {
+    match schedule.request_id(request_id).await {
         Err(ClientError::Refused(error)) if ended::has_no_occurrence(&error) => {
             raftsman_log::warn!(
                 %error,

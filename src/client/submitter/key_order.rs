@@ -17,7 +17,8 @@ pub(super) type CallNumber = u64;
 /// Running jobs have their own keys, so that they never wait behind a submit that a full queue rejects.
 pub(crate) fn order_keys(job: &pb::Job) -> impl Iterator<Item = OrderKey> {
     let gate = job.gate.as_ref().map(|gate| (Some(&gate.name), &gate.key));
-    let replaces = job.debounce.is_some() || job.on_conflict() == pb::OnConflict::Replace;
+    let replaces = job.debounce.is_some()
+        || matches!(job.on_conflict(), pb::OnConflict::Replace | pb::OnConflict::Continue);
     let keys = gate.into_iter().chain(replaces.then_some((None, &job.task_id)));
     keys.map(move |key| {
         BuildHasherDefault::<DefaultHasher>::new().hash_one((

@@ -11,6 +11,8 @@ pub struct Warning {
     pub message: String,
     /// The path of the job's field that causes the warning, or empty.
     pub field: String,
+    /// Whether the consequence is usual for such a request, so that only a plan needs to show it.
+    pub is_expected: bool,
 }
 
 macro_rules! codes {
@@ -25,6 +27,8 @@ macro_rules! codes {
         impl WarningCode {
             /// The name and meaning of every code.
             pub const ALL: &[(&str, &str)] = &[$(($name, $meaning)),*];
+
+            const CODES: &[WarningCode] = &[$(WarningCode::$variant),*];
 
             pub const fn as_str(self) -> &'static str {
                 match self {
@@ -62,9 +66,47 @@ codes! {
     GateLimitsSteps "GATE_LIMITS_STEPS" "A gate limits a workflow's steps instead of its runs."
 }
 
+impl WarningCode {
+    /// Returns the code with this name, unless a later release has added it.
+    pub fn from_name(name: &str) -> Option<WarningCode> {
+        WarningCode::CODES.iter().copied().find(|code| code.as_str() == name)
+    }
+
+    /// Whether the warning says that work may be repeated or dropped. `--if-safe` refuses such a request.
+    pub const fn risks_work(self) -> bool {
+        use WarningCode as C;
+        match self {
+            C::RepeatsSuccess
+            | C::RepeatsUnknownOutcome
+            | C::RepeatsStartedWork
+            | C::RepeatsTrigger
+            | C::RepeatsNewerJob
+            | C::RepeatsSettledRun
+            | C::RepeatsFinishedSchedule
+            | C::CheckpointsOfOtherInput
+            | C::RunDropped
+            | C::ScheduleRemoved
+            | C::HistoryIncomplete => true,
+            C::OtherRunsMatch
+            | C::RunKeepsOldDefinition
+            | C::StateNotMoved
+            | C::DeclarationIgnored
+            | C::BackfillOverlaps
+            | C::BackfillSendsNoFeedback
+            | C::BackfillContinues
+            | C::StepExecutesNothing
+            | C::StepWillFail
+            | C::PayloadIgnored
+            | C::CleanupRunsFirst
+            | C::GateKeyIsText
+            | C::GateLimitsSteps => false,
+        }
+    }
+}
+
 impl Warning {
     pub fn new(code: WarningCode, message: impl Into<String>) -> Warning {
-        Warning { code, message: message.into(), field: String::new() }
+        Warning { code, message: message.into(), field: String::new(), is_expected: false }
     }
 
     /// Says which run a job stood for, if there were `others`.
@@ -77,7 +119,7 @@ impl Warning {
     }
 
     fn of_field(code: WarningCode, field: String, problem: &str) -> Warning {
-        Warning { code, message: format!("{field}: {problem}"), field }
+        Warning { code, message: format!("{field}: {problem}"), field, is_expected: false }
     }
 }
 

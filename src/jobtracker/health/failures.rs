@@ -9,7 +9,7 @@ use raftsman_state_machine::schema::row::{HistoryRow, JobRow};
 use raftsman_state_machine::schema::run_summary::RunSummaryRow;
 use raftsman_state_machine::{BaseError, RunState, SKIPPED_BY_RESTORE};
 
-use super::{Cause, Condition, Health, OpenFailure, OpenFailures, Problem};
+use super::{Cause, Condition, Health, OpenFailure, OpenFailures, Problem, ProblemCode};
 
 /// Completes "... was skipped, because".
 pub(super) const BECAUSE_OF_RESTORE: &str = "the cluster was restored, and the old one may have run it";
@@ -53,7 +53,12 @@ impl Health<'_> {
             && !spec.is_on_demand()
             && self.rows.run_summary(run.job)?.is_some_and(|summary| summary.last_success >= Some(row.ended));
         Ok(Some(if has_recovered {
-            Problem { condition: Condition::FailedEarlier, code: "failed_earlier", rule: None, ..problem }
+            Problem {
+                condition: Condition::FailedEarlier,
+                code: ProblemCode::FailedEarlier,
+                rule: None,
+                ..problem
+            }
         } else {
             problem
         }))
@@ -106,7 +111,8 @@ impl Problem {
             if in_a_row > 1 { format!(", the last of {in_a_row} failures in a row") } else { String::new() };
         let detail = if error.is_empty() { String::new() } else { format!(": {error}") };
         let description = format!("run {run} failed{times}{detail}");
-        let problem = Problem::new((Condition::Failed, "failed"), (run.job, spec), at, description);
+        let problem =
+            Problem::new((Condition::Failed, ProblemCode::Failed), (run.job, spec), at, description);
         Problem { run: Some(run), ..problem }.with_error(error)
     }
 
@@ -116,9 +122,9 @@ impl Problem {
             return Problem::failure((run, spec), row.ended, 1, row.failure_text());
         }
         let (code, why, cause) = if row.error == SKIPPED_BY_RESTORE {
-            ("skipped_by_restore", BECAUSE_OF_RESTORE, Cause::Restore)
+            (ProblemCode::SkippedByRestore, BECAUSE_OF_RESTORE, Cause::Restore)
         } else {
-            ("skipped_start_deadline", BECAUSE_OF_DEADLINE, Cause::Workers(spec.node_group.clone()))
+            (ProblemCode::SkippedStartDeadline, BECAUSE_OF_DEADLINE, Cause::Workers(spec.node_group.clone()))
         };
         let description = format!("run {run} was skipped, because {why}");
         let problem = Problem::new((Condition::Skipped, code), (run.job, spec), row.ended, description);

@@ -9,6 +9,7 @@ mod failure_rows;
 mod failures;
 mod outcomes;
 mod problem;
+mod problem_code;
 mod runs;
 mod schedules;
 mod search;
@@ -30,6 +31,7 @@ use wait_reasons::WaitExplainer;
 pub use advice::{Action, Advice, option, shell_word};
 pub(crate) use problem::format_duration;
 pub use problem::{Cause, Condition, Problem};
+pub use problem_code::ProblemCode;
 pub use raftsman_state_machine::query::listing::open_failures::{OpenFailure, OpenFailures};
 pub use search::{Found, Search};
 

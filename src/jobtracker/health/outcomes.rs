@@ -9,7 +9,7 @@ use raftsman_state_machine::schema::row::{
     ActiveRun, ActiveState, FinalState, PeriodicRow, Recurrence, SkipReason,
 };
 
-use super::{Assessment, Cause, Condition, Health};
+use super::{Assessment, Cause, Condition, Health, ProblemCode};
 
 /// A run that causes no skips may take this many times as long as the slowest recent success.
 const USUAL_DURATION_FACTOR: u64 = 2;
@@ -26,10 +26,10 @@ pub(super) enum Overdue {
 }
 
 impl Overdue {
-    pub(super) fn code(self) -> &'static str {
+    pub(super) fn code(self) -> ProblemCode {
         match self {
-            Overdue::BlocksSchedule => "blocks_schedule",
-            Overdue::NoSuccess => "no_success",
+            Overdue::BlocksSchedule => ProblemCode::BlocksSchedule,
+            Overdue::NoSuccess => ProblemCode::NoSuccess,
         }
     }
 }

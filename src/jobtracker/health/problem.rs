@@ -10,7 +10,7 @@ use raftsman_state_machine::schema::limits::ALARM_TEXT_BYTES_MAX;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::failure_rows::CountedFailures;
-use super::{Advice, Assessment, Health, option};
+use super::{Advice, Assessment, Health, ProblemCode, option};
 
 /// How much of a long subject is kept before its hash. It exceeds the length of a node group.
 const SUBJECT_CHARS_KEPT: usize = 120;
@@ -60,8 +60,7 @@ pub enum Cause {
 #[derive(Clone, Debug)]
 pub struct Problem {
     pub condition: Condition,
-    /// The stable name in the API. The code of a wait is that of its cause in `Explain`.
-    pub code: &'static str,
+    pub code: ProblemCode,
     /// The rule that reports the problem, or `None` if it stays quiet.
     pub rule: Option<AlarmRule>,
     /// The job at the top of the tree.
@@ -101,7 +100,7 @@ pub struct Problem {
 
 impl Problem {
     pub(super) fn new(
-        (condition, code): (Condition, &'static str),
+        (condition, code): (Condition, ProblemCode),
         (job, spec): (JobId, &Arc<JobSpec>),
         since: Timestamp,
         description: String,
@@ -186,15 +185,21 @@ impl Problem {
     /// Returns the key of the gate if the command concerns only that key. Otherwise it is empty.
     pub(super) fn gate_key(&self) -> &str {
         let gate = self.waiting.as_ref().and_then(|waiting| waiting.gate.as_ref());
-        let is_about_a_key =
-            ["gate_halted", "gate_order", "gate_concurrency", "gate_rate"].contains(&self.code);
+        let is_about_a_key = [
+            ProblemCode::GateHalted,
+            ProblemCode::GateOrder,
+            ProblemCode::GateConcurrency,
+            ProblemCode::GateRate,
+        ]
+        .contains(&self.code);
         gate.filter(|_| is_about_a_key).map_or("", |gate| &gate.key)
     }
 
     fn of_cause(&self, names: &[&str]) -> AlarmSubject {
-        let path = Vec::from_iter([self.code].iter().chain(names).copied().filter(|name| !name.is_empty()))
-            .join("/")
-            + self.routed_tags.as_str();
+        let path =
+            Vec::from_iter([self.code.as_str()].iter().chain(names).copied().filter(|name| !name.is_empty()))
+                .join("/")
+                + self.routed_tags.as_str();
         match &self.spec.extension.owner {
             Some(owner) => self.in_group(&format!("{path}@{owner}")),
             None => self.in_group(&path),
@@ -254,7 +259,7 @@ impl Health<'_> {
         let advice = self.advice(problem);
         let id = |run: Option<RunId>| run.map(|run| run.to_string()).unwrap_or_default();
         pb::Problem {
-            code: problem.code.to_owned(),
+            code: problem.code.to_string(),
             node_group: problem.spec.node_group.to_string(),
             task_id: problem.spec.task_id.to_string(),
             job_id: problem.job.to_string(),
@@ -295,7 +300,8 @@ mod tests {
 
     fn problem(group: &str, description: &str) -> Problem {
         let spec = JobSpec::new(group.parse().unwrap(), "t".parse().unwrap(), "k".parse().unwrap());
-        let (kind, job) = ((Condition::Blocked, "gate_halted"), (JobId::from_u64(1), &Arc::new(spec)));
+        let (kind, job) =
+            ((Condition::Blocked, ProblemCode::GateHalted), (JobId::from_u64(1), &Arc::new(spec)));
         Problem::new(kind, job, Timestamp::ZERO, description.to_owned())
     }
 

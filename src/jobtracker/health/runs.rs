@@ -15,7 +15,7 @@ use raftsman_state_machine::schema::workflow::{Halt, StepRow, StepState, Workflo
 use super::outcomes::{Overdue, has_restarted, running_since};
 use super::wait_reasons::WaitExplanation;
 use super::waits::Wait;
-use super::{Condition, Health, Problem, format_duration, read_indexes};
+use super::{Condition, Health, Problem, ProblemCode, format_duration, read_indexes};
 
 /// How many descendants of one run are examined.
 const DESCENDANTS_MAX: usize = 1_000;
@@ -36,7 +36,7 @@ pub(super) struct Root {
 impl Root {
     pub(super) fn problem(
         &self,
-        kind: (Condition, &'static str),
+        kind: (Condition, ProblemCode),
         since: Timestamp,
         description: String,
     ) -> Problem {
@@ -283,8 +283,11 @@ impl Health<'_> {
         let since = row.ended.or(child.as_ref().and_then(|child| Some(child.row.end.as_ref()?.at)));
         let (run, error) = (root.run, truncate_utf8(row.error.clone(), ERROR_EXCERPT_BYTES_MAX));
         let description = format!("step {step} has failed, so run {run} cannot succeed: {error}");
-        let problem =
-            root.problem((Condition::StepFailed, "step_failed"), since.unwrap_or(self.now), description);
+        let problem = root.problem(
+            (Condition::StepFailed, ProblemCode::StepFailed),
+            since.unwrap_or(self.now),
+            description,
+        );
         // A run that ends soon reports its failure itself.
         let child = child.map(|child| child.run());
         Ok(Problem { step, child, threshold: self.late_after, ..problem }.with_error(error))
@@ -324,7 +327,7 @@ impl Health<'_> {
         let Some(since) = running.or(overdue.map(|_| live.created)) else { return Ok(None) };
         let (age, own_limit) = (self.now.since(since), root.job.spec.extension.notify.running_longer_than);
         let code = match (own_limit, overdue) {
-            (Some(limit), _) if age > limit => "running_too_long",
+            (Some(limit), _) if age > limit => ProblemCode::RunningTooLong,
             (None, Some(overdue)) if root.blocks_schedule() || age > self.late_after => overdue.code(),
             _ => return Ok(None),
         };
@@ -366,7 +369,7 @@ impl Health<'_> {
         if !root.blocks_schedule() && self.now.since(since) <= self.late_after {
             return Ok(None);
         }
-        let kind = (Condition::Late, "late");
+        let kind = (Condition::Late, ProblemCode::Late);
         let Some((_, why, _)) = &tree.waiting else {
             let problem = root.problem(kind, since, format!("run {} is late", root.run));
             return Ok(Some(tree.explain(Problem { is_consequence: !tree.problems.is_empty(), ..problem })));
@@ -393,7 +396,8 @@ impl Health<'_> {
             format_duration(limit),
             self.position(tree)?
         );
-        let problem = root.problem((Condition::DeadlineMissed, "deadline_missed"), due, description);
+        let problem =
+            root.problem((Condition::DeadlineMissed, ProblemCode::DeadlineMissed), due, description);
         let rule = problem.rule.filter(|_| !tree.is_held_back() || !tree.problems.is_empty());
         let mut problem = tree.explain(Problem { threshold: limit, rule, ..problem });
         if let Some(cause) = tree.problems.first() {
@@ -421,7 +425,7 @@ impl Health<'_> {
             format_duration(limit)
         );
         let problem = Problem::new(
-            (Condition::DeadlineMissed, "deadline_missed"),
+            (Condition::DeadlineMissed, ProblemCode::DeadlineMissed),
             (run.job, &job.spec),
             row.due,
             description,

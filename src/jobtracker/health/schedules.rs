@@ -8,7 +8,7 @@ use raftsman_state_machine::schema::run_summary::RunSummaryRow;
 use raftsman_state_machine::{BaseError, Order, RunState};
 
 use super::failures::{BECAUSE_OF_DEADLINE, BECAUSE_OF_RESTORE};
-use super::{Cause, Condition, Health, Problem, format_duration, read_indexes};
+use super::{Cause, Condition, Health, Problem, ProblemCode, format_duration, read_indexes};
 
 /// How many of a job's newest runs are searched for its last outcome.
 const NEWEST_RUNS_MAX: usize = 4;
@@ -45,7 +45,7 @@ impl Health<'_> {
         job.is_held().then(|| {
             let description =
                 "a restore holds it for review, because the old cluster may already have run it";
-            let kind = (Condition::Blocked, "held_by_restore");
+            let kind = (Condition::Blocked, ProblemCode::HeldByRestore);
             let problem =
                 Problem::new(kind, (id, &job.spec), job.updated.min(self.now), description.to_owned());
             Problem { cause: Cause::Restore, ..problem }.shared("")
@@ -79,7 +79,7 @@ impl Health<'_> {
             }
             let (code, why, cause) = match reason {
                 SkipReason::Misfired => (
-                    "skipped_misfire",
+                    ProblemCode::SkippedMisfire,
                     format!("it was more than {} overdue", job.spec.misfire_after),
                     Cause::Cluster,
                 ),
@@ -93,10 +93,10 @@ impl Health<'_> {
                             )
                         },
                     );
-                    ("skipped_start_deadline", why, Cause::Workers(job.spec.node_group.clone()))
+                    (ProblemCode::SkippedStartDeadline, why, Cause::Workers(job.spec.node_group.clone()))
                 }
                 SkipReason::Suspended if self.rows.is_skipped_by_restore(id, row)? => {
-                    ("skipped_by_restore", BECAUSE_OF_RESTORE.to_owned(), Cause::Restore)
+                    (ProblemCode::SkippedByRestore, BECAUSE_OF_RESTORE.to_owned(), Cause::Restore)
                 }
                 // The run that was active then may itself have been dropped.
                 SkipReason::PreviousStillActive | SkipReason::TooManyActive => continue,
@@ -135,7 +135,8 @@ impl Health<'_> {
             format_duration(elapsed),
             format_duration(limit)
         );
-        let mut problem = Problem::new((Condition::Stale, "stale"), (id, &job.spec), since, description);
+        let mut problem =
+            Problem::new((Condition::Stale, ProblemCode::Stale), (id, &job.spec), since, description);
         if let Some(run) = summary.failing_run(id) {
             problem.run = Some(run);
             problem.error.clone_from(&summary.last_error);
@@ -160,8 +161,9 @@ impl Health<'_> {
     fn stalled_plan(&self, (id, job): (JobId, &JobRow), periodic: &PeriodicRow) -> Option<Problem> {
         if let Some(due) = periodic.next_delayed_time() {
             let description = format!("no run has been created for the time {due}");
-            let problem = (self.now.since(due) > self.late_after)
-                .then(|| Problem::new((Condition::Late, "not_planned"), (id, &job.spec), due, description))?;
+            let problem = (self.now.since(due) > self.late_after).then(|| {
+                Problem::new((Condition::Late, ProblemCode::NotPlanned), (id, &job.spec), due, description)
+            })?;
             // A cluster that applies no entries at all has its own alarms.
             let rule = (self.rows.meta().now.since(due) > self.late_after).then_some(AlarmRule::JobLate);
             return Some(Problem { rule, cause: Cause::Cluster, ..problem }.shared(""));
@@ -171,8 +173,12 @@ impl Health<'_> {
         let calendar = job.spec.extension.calendar.as_ref().filter(|_| is_idle)?;
         let description = format!("its calendar {calendar} has no working day that fits its schedule");
         let since = periodic.settled.min(self.now);
-        let problem =
-            Problem::new((Condition::Blocked, "no_working_day"), (id, &job.spec), since, description);
+        let problem = Problem::new(
+            (Condition::Blocked, ProblemCode::NoWorkingDay),
+            (id, &job.spec),
+            since,
+            description,
+        );
         Some(Problem { cause: Cause::Calendar(calendar.to_string()), ..problem }.shared(calendar))
     }
 }

@@ -9,7 +9,7 @@ use raftsman_state_machine::{BaseError, GateCause, HaltedKey, RunState};
 
 use super::runs::Root;
 use super::wait_reasons::{WaitDetail, WaitExplanation, label_list, parked};
-use super::{Cause, Condition, Health, Problem, read_indexes};
+use super::{Cause, Condition, Health, Problem, ProblemCode, read_indexes};
 
 /// How many halted keys are searched for a run, under the lock of the state machine.
 const HALTED_KEYS_MAX: usize = 1000;
@@ -43,7 +43,7 @@ impl Health<'_> {
         };
         let found = match (&why.detail, why.details.reason()) {
             (Some(WaitDetail::Approval), _) if self.rows.suspended_ancestor(live)?.is_none() => {
-                self.approval(problem(Condition::Approval, "awaiting_approval")?, run, live)?
+                self.approval(problem(Condition::Approval, ProblemCode::AwaitingApproval)?, run, live)?
             }
             (Some(WaitDetail::Gate(gate)), _) => {
                 let threshold = match gate.cause {
@@ -59,24 +59,24 @@ impl Health<'_> {
                     | GateCause::Rate(_)
                     | GateCause::TotalRate(_) => return Ok(Some(Wait::Ordinary(why))),
                 };
-                Problem { threshold, ..problem(Condition::Blocked, gate.cause.code())? }
+                Problem { threshold, ..problem(Condition::Blocked, ProblemCode::of_gate(&gate.cause))? }
                     .shared(root.qualify(group, gate.name.as_str()))
             }
             (Some(WaitDetail::LabelsNotOffered(labels)), _) => {
-                lacks_worker(Condition::Blocked, "labels_not_offered", &label_list(labels, ","))?
+                lacks_worker(Condition::Blocked, ProblemCode::LabelsNotOffered, &label_list(labels, ","))?
             }
             (Some(WaitDetail::PinnedUnavailable(identity)), _) => {
-                lacks_worker(Condition::Blocked, "pinned_tasktracker_offline", identity.as_str())?
+                lacks_worker(Condition::Blocked, ProblemCode::PinnedTaskTrackerOffline, identity.as_str())?
             }
             (_, WaitReason::KindNotTaken) => {
-                lacks_worker(Condition::Blocked, "kind_not_accepted", kind.as_str())?
+                lacks_worker(Condition::Blocked, ProblemCode::KindNotAccepted, kind.as_str())?
             }
             (detail, WaitReason::NoTasktracker) => {
                 // The rule `no_tasktracker` counts a TaskTracker that is shutting down as online. It reaches neither the
                 // job's owner nor the team of a workflow in another node group.
                 let is_covered = detail.is_none() && root.is_routed_like(group, self);
                 let condition = if is_covered { Condition::NoTaskTracker } else { Condition::Blocked };
-                lacks_worker(condition, "no_tasktracker", "")?
+                lacks_worker(condition, ProblemCode::NoTaskTracker, "")?
             }
             // Who paused another team's node group, and why, is not for everyone who may read the root.
             (_, WaitReason::GroupPaused) if group != root.node_group() => {
@@ -104,7 +104,7 @@ impl Health<'_> {
         &self,
         root: &Root,
         (run, live, since): (RunId, &ActiveRun, Timestamp),
-        kind: (Condition, &'static str),
+        kind: (Condition, ProblemCode),
         why: &WaitExplanation,
     ) -> Result<Problem, BaseError> {
         let (step, child_path) = (self.step_path(run)?, self.child_path(run)?);
@@ -175,8 +175,12 @@ impl Health<'_> {
             Some(RunState::Active(_)) | None => self.now,
         };
         let WaitExplanation { sentence, details, .. } = WaitExplanation::of_gate(wait.clone());
-        let problem =
-            Problem::new((Condition::Blocked, wait.cause.code()), (failed.job, &spec), since, sentence);
+        let problem = Problem::new(
+            (Condition::Blocked, ProblemCode::of_gate(&wait.cause)),
+            (failed.job, &spec),
+            since,
+            sentence,
+        );
         let cause = Cause::Gate(node_group.clone(), wait.name.to_string());
         Ok(Problem { run: Some(failed), waiting: Some(details), cause, ..problem }.shared(&wait.name))
     }

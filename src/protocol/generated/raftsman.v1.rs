@@ -959,6 +959,9 @@ pub enum OnConflict {
     Replace = 2,
     /// Rejects the submission.
     Reject = 3,
+    /// Like REPLACE, but a repeat job keeps its next time and the used part of its count, as it does in an update. Workers
+    /// declare their schedules with it. Reads return REPLACE. Requires feature level 18.
+    Continue = 4,
 }
 impl OnConflict {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -971,6 +974,7 @@ impl OnConflict {
             Self::Ignore => "ON_CONFLICT_IGNORE",
             Self::Replace => "ON_CONFLICT_REPLACE",
             Self::Reject => "ON_CONFLICT_REJECT",
+            Self::Continue => "ON_CONFLICT_CONTINUE",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -980,6 +984,7 @@ impl OnConflict {
             "ON_CONFLICT_IGNORE" => Some(Self::Ignore),
             "ON_CONFLICT_REPLACE" => Some(Self::Replace),
             "ON_CONFLICT_REJECT" => Some(Self::Reject),
+            "ON_CONFLICT_CONTINUE" => Some(Self::Continue),
             _ => None,
         }
     }
@@ -1327,6 +1332,9 @@ pub struct Warning {
     /// The field of the job that causes the warning, such as `steps\[1\].payload`. It may be empty.
     #[prost(string, tag = "3")]
     pub field: ::prost::alloc::string::String,
+    /// True if the consequence is usual for such a request. The command line and the console then show it only in plans.
+    #[prost(bool, tag = "4")]
+    pub expected: bool,
 }
 /// What a person should do next. A command that starts work is advised only if its plan repeats nothing.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1350,7 +1358,7 @@ pub struct Advice {
     /// The job to act on, if any. For `approve`, it is the waiting child.
     #[prost(string, tag = "4")]
     pub job_id: ::prost::alloc::string::String,
-    /// The run to act on, if any. It can differ from the run that has the problem.
+    /// The run to act on, if any. It can differ from the run that has the problem. For `release_key`, it has halted the key.
     #[prost(string, tag = "5")]
     pub run_id: ::prost::alloc::string::String,
     /// The node group to act on, if any.
@@ -1692,6 +1700,14 @@ pub struct RetryRequest {
     /// JobTracker may ignore the field and act.
     #[prost(bool, tag = "9")]
     pub dry_run: bool,
+    /// If true, the call fails with PRECONDITION_FAILED and changes nothing if it may repeat or drop work. Send it only at
+    /// feature level 18 or later, because an older JobTracker may ignore the field in a gRPC request and act.
+    #[prost(bool, tag = "10")]
+    pub if_safe: bool,
+    /// The `run_id` that a dry run of this request returned. The call fails with PRECONDITION_FAILED if another run may have
+    /// taken on the work since. Like `if_safe`, it needs feature level 18.
+    #[prost(string, tag = "11")]
+    pub planned_run_id: ::prost::alloc::string::String,
     /// Selects the most recent dead run of a job, as an alternative to `run_id`.
     #[prost(oneof = "retry_request::LastDeadOf", tags = "4, 5")]
     pub last_dead_of: ::core::option::Option<retry_request::LastDeadOf>,
@@ -1886,6 +1902,15 @@ pub struct TriggerRequest {
     /// JobTracker may ignore the field and act.
     #[prost(bool, tag = "7")]
     pub dry_run: bool,
+    /// If true, the call fails with PRECONDITION_FAILED and changes nothing if it may repeat or drop work. It also fails if the job
+    /// is cancelled or suspended, or is periodic, has run before and is not overdue. Send it only at
+    /// feature level 18 or later, because an older JobTracker may ignore the field in a gRPC request and act.
+    #[prost(bool, tag = "8")]
+    pub if_safe: bool,
+    /// The `run_id` that a dry run of this request returned. The call fails with PRECONDITION_FAILED if another run may have
+    /// taken on the work since. Like `if_safe`, it needs feature level 18.
+    #[prost(string, tag = "9")]
+    pub planned_run_id: ::prost::alloc::string::String,
     /// The job, identified by its id or its task key.
     #[prost(oneof = "trigger_request::Target", tags = "1, 2")]
     pub target: ::core::option::Option<trigger_request::Target>,
@@ -11383,6 +11408,10 @@ pub struct ReleaseGateKeyRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "4")]
     pub idempotency: ::core::option::Option<Idempotency>,
+    /// If set, the call fails with PRECONDITION_FAILED if another run than this one has halted the key. Send it only at feature
+    /// level 18 or later, because an older JobTracker may ignore the field in a gRPC request and act.
+    #[prost(string, tag = "5")]
+    pub halted_by_run_id: ::prost::alloc::string::String,
 }
 /// Response message for GateService.ReleaseGateKey.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -20273,6 +20302,9 @@ pub struct BackfillResponse {
     /// The affected work and the warnings. Set in a dry run, or if there are warnings.
     #[prost(message, optional, tag = "8")]
     pub plan: ::core::option::Option<Plan>,
+    /// The scheduled times that `missing` left out because the job may have done their work under an earlier schedule.
+    #[prost(message, optional, tag = "9")]
+    pub doubtful_times: ::core::option::Option<PlannedTimes>,
 }
 /// Request message for WorkflowService.Signal.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

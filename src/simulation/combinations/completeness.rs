@@ -79,7 +79,7 @@ pub(super) fn has_same_work(old: &JobSpec, new: &JobSpec) -> bool {
         workflow: _, sharding: _, parent: _, gate: _, debounce: _, shift: _, start: _, spread: _, on_demand: _,
         fixed_delay: _, at_most_once: _,
         // These have no state that an edit could lose.
-        actor: _, route: _, may_spawn: _, finish_within: _, count_runs: _, report_on: _,
+        actor: _, backfill: _, keeps_position: _, route: _, may_spawn: _, finish_within: _, count_runs: _, report_on: _,
     } = &**extension;
     (calendar, end) == (&old.extension.calendar, &old.extension.end)
 }
@@ -113,6 +113,6 @@ pub(super) fn may_edit(command: &Command) -> bool {
         | C::PruneJobs(_) | C::TriggerWith(_) | C::SetTarget(_) | C::SetJobAlarms(_) | C::Emit(_)
         | C::RetrySteps(_) | C::TrackerOnlineWith(_) | C::ChangeGate(_) | C::SetCalendar(_)
         | C::StopWorkflow(_) | C::TrackerStopping(_) | C::ChangeScheduleSet(_) | C::Checkpoint(_) | C::Signal(_)
-        | C::RetryFromStart(_) => false,
+        | C::RetryFromStart(_) | C::Conditional(_) => false,
     }
 }

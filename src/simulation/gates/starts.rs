@@ -183,7 +183,7 @@ impl StartChecker {
                 let state = gate.keys.entry(key.clone()).or_default();
                 (state.limits, state.bucket) = (*limits, Bucket::default());
             }
-            GateChange::Release { key } => {
+            GateChange::Release { key } | GateChange::ReleaseHalt { key, .. } => {
                 history.count_event(RareEvent::KeysReleased);
                 gate.keys.entry(key.clone()).or_default().halted_by = None;
             }

@@ -80,7 +80,7 @@ fn execute(
     definition: &JobDefinition,
     decision: Decision,
 ) -> Result<AppliedJob, BaseError> {
-    let Decision { mut plan, step, hash, recorded } = decision;
+    let Decision { mut plan, step, hash, mut recorded } = decision;
     let spec = &plan.desired;
     // An unchanged job also restores its gate, if that was deleted.
     if plan.result.outcome != ApplyOutcome::Ended {
@@ -168,6 +168,9 @@ fn execute(
     }
     let job = change.job(id)?;
     let revision = job.as_ref().map_or(0, |job| job.revision);
+    // The job may have ended just now.
+    let final_position = change.run_summary(id)?.and_then(|summary| summary.extension.final_position);
+    recorded.final_position = final_position.or(recorded.final_position).filter(|it| it.job == id);
     let member = SetMemberRow {
         set: Some(command.set.clone()),
         job: id,
@@ -196,6 +199,18 @@ fn create_job(
     if let Some(previous) = previous {
         run_summary::inherit_times(change, (id, spec.as_ref()), previous)?;
     }
+    let member = plan.member.as_deref();
+    let summary = member.map(|member| change.run_summary(member.job)).transpose()?.flatten();
+    match member.and_then(|member| start::position::inherited(member, summary.as_deref(), spec)) {
+        Some(position) => start::position::resume_new_job(change, (id, spec), position)?,
+        None => resume_without_position(change, id, plan)?,
+    }
+    Ok(id)
+}
+
+/// Continues a job that has left no position, such as one that ended below feature level 18.
+fn resume_without_position(change: &mut Change<'_>, id: JobId, plan: &JobPlan) -> Result<(), BaseError> {
+    let spec = &plan.desired;
     let is_extended = Rule::NewBoundsKeepInterval.applies_at(change.feature_level())
         && plan.stored.as_ref().is_some_and(|earlier| moves_end(&earlier.spec, spec));
     if let (Some(used), Schedule::Repeat(repeat)) =
@@ -213,9 +228,12 @@ fn create_job(
                 false => (*next).max(ended + repeat.interval),
             };
         }
+        if let Some(position) = row.extension.allocated_mut().and_then(|it| it.position.as_mut()) {
+            position.used = used;
+        }
         end::store_or_end_recurrence(change, id, row)?;
     }
-    Ok(id)
+    Ok(())
 }
 
 /// Gives an active or ended job another task id. That is a revision of its own, which changes nothing else.

@@ -2,7 +2,7 @@
 //! index applies the new limits to the runs that wait.
 
 use raftsman_domain::gate::limits::OVERRIDES_MAX;
-use raftsman_domain::{FieldError, GateKey, GateLimits, JobGate, JobSet, JobSpec, KeyLimits};
+use raftsman_domain::{FieldError, GateKey, GateLimits, JobGate, JobSet, JobSpec, KeyLimits, RunId};
 
 use crate::index::gates::GateState;
 use crate::lifecycle::gates;
@@ -44,12 +44,9 @@ pub(super) fn apply(change: &mut Change<'_>, command: &ChangeGate) -> Result<Rep
         (GateChange::Prune { .. }, _) => Ok(Reply::Changed(false)),
         (_, None) => Ok(Reply::Rejected(Rejection::UnknownGate(group.clone(), name.clone()))),
         (GateChange::SetKey { key, limits }, Some(gate)) => set_key(change, command, gate, (key, *limits)),
-        (GateChange::Release { key }, Some((state, _))) => {
-            let is_halted = state.key_row(key).is_some_and(|row| row.halted_by.is_some());
-            if is_halted {
-                gates::edit_key(change, (group, name, key), |row| row.halted_by = None)?;
-            }
-            Ok(Reply::Changed(is_halted))
+        (GateChange::Release { key }, Some((state, _))) => release(change, command, state, (key, None)),
+        (GateChange::ReleaseHalt { key, halted_by }, Some((state, _))) => {
+            release(change, command, state, (key, Some(*halted_by)))
         }
         (GateChange::Delete, Some((state, _))) => delete(change, command, state),
     }
@@ -153,6 +150,24 @@ fn set_key(
         )));
     }
     gates::edit_key(change, (&command.node_group, name, key), |row| row.limits = limits)?;
+    Ok(Reply::Changed(true))
+}
+
+fn release(
+    change: &mut Change<'_>,
+    command: &ChangeGate,
+    state: &GateState,
+    (key, expected): (&GateKey, Option<RunId>),
+) -> Result<Reply, BaseError> {
+    let Some(halted_by) = state.key_row(key).and_then(|row| row.halted_by) else {
+        return Ok(Reply::Changed(false));
+    };
+    if let Some(expected) = expected.filter(|expected| *expected != halted_by) {
+        return Ok(Reply::Rejected(Rejection::Precondition(format!(
+            "the key is now halted by run {halted_by}, not by run {expected}, so it stays halted; see `raftsman job explain {halted_by}`"
+        ))));
+    }
+    gates::edit_key(change, (&command.node_group, &command.name, key), |row| row.halted_by = None)?;
     Ok(Reply::Changed(true))
 }
 

@@ -54,6 +54,7 @@ fn change_member(
         work: Some(work_hash(&job.spec)),
         declared_suspended: false,
         count: None,
+        final_position: None,
         pruned_while_suspended: declared_by.is_none() && job.suspended.is_some(),
         declared_by,
     };

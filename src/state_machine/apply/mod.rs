@@ -14,6 +14,7 @@ mod checkpoint;
 mod client_open;
 mod common;
 mod complete;
+mod conditional;
 mod deduplicated;
 mod delete;
 mod delete_group;
@@ -119,6 +120,7 @@ fn route(change: &mut Change<'_>, command: &Command) -> Result<Reply, BaseError>
         Command::Deduplicated(once) => deduplicated::apply(change, once),
         Command::SetToken(set) => set_token::apply(change, set),
         Command::Guarded(guarded) => guarded::apply(change, guarded),
+        Command::Conditional(conditional) => conditional::apply(change, conditional),
         Command::Audited(audited) => audited::apply(change, audited),
         // The leader proposes no command above the feature level. Its rows would never be cleaned up.
         Command::ApplyJobs(_) | Command::PruneJobs(_) | Command::TriggerWith(_) | Command::SetTarget(_)

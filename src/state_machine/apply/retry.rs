@@ -70,7 +70,9 @@ fn retry_run(change: &mut Change<'_>, run: RunId, (retry, steps): Request<'_>) -
         return Ok(Err(Rejection::UnknownRun(run)));
     };
     let work = (original.extension.overrides.as_ref(), Some(original.planned()));
-    if let Some(rejection) = planned_run::rejection(change, &retry.request, (run.job, &job.spec), work)? {
+    if let Some(rejection) =
+        planned_run::rejection_by_request_id(change, &retry.request, (run.job, &job.spec), work)?
+    {
         return Ok(Err(rejection));
     }
     if let Some(problem) =

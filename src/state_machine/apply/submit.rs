@@ -7,8 +7,11 @@ use raftsman_domain::{Debounce, JobId, JobSpec, OnConflict, RunId};
 use super::update;
 use crate::apply::common::{audit_records, idempotency};
 use crate::lifecycle::end::{self, RunEnd};
+use crate::lifecycle::start::position;
 use crate::lifecycle::workflow::replacement;
-use crate::lifecycle::{active, backfill, gates, occurrences, revision, revision_history, start, suspension};
+use crate::lifecycle::{
+    active, backfill, gates, occurrences, revision, revision_history, run_summary, start, suspension,
+};
 use crate::query::job_set::continuing;
 use crate::query::work_changes::keeps_started_runs;
 use crate::schema::command::{RequestKey, Submit};
@@ -25,6 +28,14 @@ use crate::tables::transaction::Change;
 
 /// The reason that the job log and the revision history give for a replacement.
 const REPLACED: &str = "replaced by a submit";
+
+/// Where the schedule of a submitted repeat job starts if an earlier job has its task key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ScheduleStart {
+    Now,
+    /// At the position of that job.
+    Position,
+}
 
 pub(super) fn apply(change: &mut Change<'_>, submit: &Submit) -> Result<Reply, BaseError> {
     idempotency::deduplicate(change, &submit.request, |change| {
@@ -62,12 +73,14 @@ fn submit_and_log(
     // Merging is the normal case for a debounced job, and its records would push all others out of the logs.
     let is_merged = sent.extension.debounce.is_some() && is_held_by_debounced_job(change, sent)?;
     let actor = sent.extension.actor.as_deref();
-    let result = match actor {
-        Some(actor) => {
-            change.set_caller(audit_records::caller_name(actor));
-            submit_job(change, &Arc::new(sent.without_actor()))?
-        }
-        None => submit_job(change, sent)?,
+    let start = if sent.extension.keeps_position { ScheduleStart::Position } else { ScheduleStart::Now };
+    if let Some(actor) = actor {
+        change.set_caller(audit_records::caller_name(actor));
+    }
+    let result = if actor.is_some() || start == ScheduleStart::Position {
+        submit_job(change, &Arc::new(sent.without_actor()), start)?
+    } else {
+        submit_job(change, sent, start)?
     };
     if has_references && !matches!(result, SubmitReply::Exists(_) | SubmitReply::Conflict(_)) {
         for declaration in gates::declare(change, sent)? {
@@ -86,19 +99,23 @@ fn submit_and_log(
     Ok(result)
 }
 
-fn submit_job(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result<SubmitReply, BaseError> {
+fn submit_job(
+    change: &mut Change<'_>,
+    spec: &Arc<JobSpec>,
+    start: ScheduleStart,
+) -> Result<SubmitReply, BaseError> {
     match active::task_key_holder(change, &spec.node_group, &spec.task_id)? {
         Some(job) => match spec.on_conflict {
             OnConflict::Ignore => Ok(SubmitReply::Exists(job)),
             OnConflict::Reject => Ok(SubmitReply::Conflict(job)),
             OnConflict::Replace => match unchanged_revision(change, job, spec)? {
                 Some(revision) => Ok(SubmitReply::Unchanged(job, revision)),
-                None => replace_or_accept(change, job, spec),
+                None => replace_or_accept(change, job, spec, start),
             },
         },
         None => match backfill::submit_conflict(change, spec)? {
             Some(problem) => Ok(SubmitReply::Refused(Box::new(Rejection::Workflow(problem)))),
-            None => accept(change, spec),
+            None => accept(change, spec, start),
         },
     }
 }
@@ -114,12 +131,34 @@ fn unchanged_revision(change: &Change<'_>, id: JobId, spec: &JobSpec) -> Result<
     Ok((is_scheduled && spec.is_equivalent_to(&job.spec, change.now())).then_some(job.revision))
 }
 
-fn accept(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result<SubmitReply, BaseError> {
-    if spec.on_conflict == OnConflict::Replace && restores_suspended_schedule(change, spec)? {
-        let requester = Requester::of(&RequestKey::None, "it was suspended when it was pruned");
-        return create_suspended(change, spec, requester).map(SubmitReply::Accepted);
+fn accept(
+    change: &mut Change<'_>,
+    spec: &Arc<JobSpec>,
+    start: ScheduleStart,
+) -> Result<SubmitReply, BaseError> {
+    let inherits =
+        spec.is_periodic() && Rule::SubmitsInheritSuccessfulTimes.applies_at(change.feature_level());
+    let previous = if inherits { change.task_key(&spec.node_group, &spec.task_id)? } else { None };
+    let id = if spec.on_conflict == OnConflict::Replace && restores_suspended_schedule(change, spec)? {
+        create_suspended(
+            change,
+            spec,
+            Requester::of(&RequestKey::None, "it was suspended when it was pruned"),
+        )?
+    } else {
+        create_job(change, spec)?
+    };
+    if let Some(previous) = previous {
+        run_summary::inherit_times(change, (id, spec), previous)?;
+        let ended = change.run_summary(previous)?.and_then(|summary| summary.extension.final_position);
+        // A declared schedule that was cancelled or pruned starts again.
+        if start == ScheduleStart::Position
+            && let Some(position) = ended.filter(|it| !it.is_stopped).and_then(|it| it.for_successor(spec))
+        {
+            position::resume_new_job(change, (id, spec), position)?;
+        }
     }
-    create_job(change, spec).map(SubmitReply::Accepted)
+    Ok(SubmitReply::Accepted(id))
 }
 
 /// Whether the last job with this task key was pruned while it was suspended. Rolling a deploy back must not resume it.
@@ -168,14 +207,22 @@ fn replace_or_accept(
     change: &mut Change<'_>,
     job: JobId,
     spec: &Arc<JobSpec>,
+    start: ScheduleStart,
 ) -> Result<SubmitReply, BaseError> {
+    if start == ScheduleStart::Position
+        && let (Some(old), Some(row)) = (change.job(job)?, change.periodic(job)?)
+        && matches!(row.recurrence, Recurrence::Grid { .. })
+        && !old.spec.is_on_demand()
+    {
+        return continue_or_accept(change, (job, &old), spec);
+    }
     let is_tuning = only_tunes_schedule(change, job, spec)?;
     if !is_tuning {
         occurrences::settle_before_new_schedule(change, job, spec)?;
     }
     let holder = active::task_key_holder(change, &spec.node_group, &spec.task_id)?;
-    let Some(job) = holder else { return accept(change, spec) };
-    let Some(old) = change.job(job)? else { return accept(change, spec) };
+    let Some(job) = holder else { return accept(change, spec, start) };
+    let Some(old) = change.job(job)? else { return accept(change, spec, start) };
     revision_history::record(change, (job, old.as_ref()), spec, REPLACED, None)?;
     match spec.extension.debounce.zip(mergeable_run(change, (job, &old), spec)?) {
         Some((debounce, run)) => {
@@ -195,6 +242,24 @@ fn replace_or_accept(
         None => replace(change, job, &old, spec)?,
     }
     Ok(SubmitReply::Replaced(job, old.revision + 1))
+}
+
+/// Gives a repeat job the submitted specification in the way that an update does, so it keeps its position and its runs.
+fn continue_or_accept(
+    change: &mut Change<'_>,
+    (id, old): (JobId, &JobRow),
+    sent: &Arc<JobSpec>,
+) -> Result<SubmitReply, BaseError> {
+    // The submit may omit a first time that has passed.
+    let schedule = continuing(sent, &old.spec, change.now()).schedule;
+    let spec = Arc::new(JobSpec { schedule, ..JobSpec::clone(sent) });
+    update::settle_due_occurrences(change, id, old, &spec)?;
+    if !active::is_active(change, id)? {
+        return accept(change, sent, ScheduleStart::Position);
+    }
+    revision_history::record(change, (id, old), &spec, REPLACED, None)?;
+    update::revise(change, id, old, &spec)?;
+    Ok(SubmitReply::Replaced(id, old.revision + 1))
 }
 
 /// Whether a periodic job would keep its work and its times. Such a replacement acts as an update, so that it neither

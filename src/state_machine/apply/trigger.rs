@@ -40,9 +40,12 @@ pub(super) fn apply(
         if let Some(rejection) = approval::rejection(change, RunId { job: id, number: 0 })? {
             return Ok(StoredReply::Rejected(rejection));
         }
-        if let Some(rejection) =
-            planned_run::rejection(change, &command.request, (id, &job.spec), (overrides, None))?
-            && (!has_one_run(change, id)? || change.active_runs(id)?.is_empty())
+        if let Some(rejection) = planned_run::rejection_by_request_id(
+            change,
+            &command.request,
+            (id, &job.spec),
+            (overrides, None),
+        )? && adds_run(change, id)?
         {
             return Ok(StoredReply::Rejected(rejection));
         }
@@ -143,6 +146,11 @@ fn overrides_problem(change: &Change<'_>, job: &JobSpec, overrides: &RunOverride
     let errors = overrides.applied_to(job).check().err()?;
     let problems: Vec<String> = errors.iter().map(ToString::to_string).collect();
     Some(problems.join("; "))
+}
+
+/// Whether a trigger of the job would create a run.
+pub(super) fn adds_run(change: &Change<'_>, id: JobId) -> Result<bool, BaseError> {
+    Ok(!has_one_run(change, id)? || change.active_runs(id)?.is_empty())
 }
 
 /// Whether a trigger starts the job's active run, if it has one, instead of adding another.

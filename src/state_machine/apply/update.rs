@@ -18,9 +18,11 @@ use raftsman_domain::{
 
 use crate::apply::common::{idempotency, job_lookup};
 use crate::lifecycle::active::{self, is_active};
-use crate::lifecycle::start::first_time;
+use crate::lifecycle::start::{first_time, position};
 use crate::lifecycle::workflow::correction;
-use crate::lifecycle::{end, fixed_delay, gates, occurrences, revision, revision_history, start, suspension};
+use crate::lifecycle::{
+    backfill, end, fixed_delay, gates, occurrences, revision, revision_history, start, suspension,
+};
 use crate::schema::command::Update;
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;
@@ -58,7 +60,7 @@ fn update_job(
         return Ok(UpdateReply::RevisionConflict(id, old.revision));
     }
     let spec = match patch.applied_to(&old.spec) {
-        Ok(spec) => Arc::new(spec),
+        Ok(spec) => Arc::new(backfill::keeping_origin(change, &old.spec, spec)),
         Err(PatchError::TypeDiffers) => return Ok(UpdateReply::TypeDiffers(id)),
         Err(PatchError::Wrong(errors)) => {
             let problems: Vec<String> = errors.iter().map(ToString::to_string).collect();
@@ -320,6 +322,9 @@ fn revised_periodic_row(
             row.keep_delayed(old_row, now);
         }
     }
+    if let Some(position) = position::of(change, old_row, old) {
+        position::resume(&mut row, new, position);
+    }
     row
 }
 
@@ -362,6 +367,7 @@ fn revised_interval(
         _ => row.settled + new.interval,
     };
     let next = start.map_or(next, |start| new.advance_to(next, start));
+    // From feature level 18 on, the stored position replaces this count.
     let remaining = match (new.count, old.count, left) {
         (Some(new), Some(old), Some(left)) => Some(new.saturating_sub(old.saturating_sub(left))),
         (new, ..) => new,

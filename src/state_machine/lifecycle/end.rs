@@ -232,6 +232,7 @@ pub(crate) fn store_or_end_recurrence(
         Recurrence::Stopped { restart: true } => start_pending_revision(change, id, &newest, row.next_number),
         Recurrence::Stopped { restart: false } | Recurrence::Planned { .. } | Recurrence::Grid { .. } => {
             job_alarms::on_schedule_ended(change, (id, &newest.spec), &row)?;
+            start::position::store_final(change, (id, &newest.spec), &row)?;
             mark_end(change, id)?;
             let newest = change.job(id)?;
             end_job(change, id, newest.as_deref())

@@ -341,6 +341,10 @@ fn advance(row: &mut PeriodicRow, count: u64, used: u64) -> Timestamp {
                 // timestamp forever.
                 Some(0)
             };
+            if let Some(position) = row.extension.allocated_mut().and_then(|it| it.position.as_mut()) {
+                position.used += if remaining.is_some() { used } else { 0 };
+                position.last = Some(last);
+            }
             last
         }
         Recurrence::Stopped { .. } => row.settled,

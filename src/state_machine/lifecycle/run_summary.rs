@@ -99,7 +99,8 @@ pub(crate) fn inherit_times(
         && change.job(earlier)?.is_some_and(|old| changed_work(&old.spec, spec).is_empty())
         && let Some(old) = change.run_summary(earlier)?
     {
-        let mut summary = RunSummaryRow::default();
+        // A job that has ended at once already has a summary.
+        let mut summary = change.run_summary(job)?.map(|row| RunSummaryRow::clone(&row)).unwrap_or_default();
         *summary.successful_times_mut() = old.successful_times();
         change.put_run_summary(job, summary)?;
     }

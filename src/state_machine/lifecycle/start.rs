@@ -1,6 +1,7 @@
 //! Starts a job's schedule by creating the run of a one-shot job or the recurrence of a periodic job.
 
 pub(crate) mod first_time;
+pub(crate) mod position;
 pub(crate) mod shard_deadline;
 
 use std::collections::VecDeque;
@@ -13,6 +14,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::lifecycle::{end, gates, suspension};
 use crate::schema::effect::Effect;
 use crate::schema::extension::{ActiveRunExtension, PeriodicExtension};
+use crate::schema::position::SchedulePosition;
 use crate::schema::row::{ActiveRun, ActiveState, JobRow, PeriodicRow, Recurrence};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
@@ -85,11 +87,14 @@ pub(crate) fn start_schedule_after(
             Recurrence::Grid { next, interval: repeat.interval, remaining: repeat.count }
         }
     };
-    let row = PeriodicRow {
+    let mut row = PeriodicRow {
         settled: anchored.map_or(now, |next| next.min(now)),
         extension: periodic_extension(change, id, spec),
         ..new_periodic_row(now, spec, recurrence, from)
     };
+    if position::is_stored(change, spec) {
+        row.extension.position = Some(SchedulePosition::default());
+    }
     // The end may have passed since the job was validated.
     if row.extension.end.is_some() {
         end::store_or_end_recurrence(change, id, row)

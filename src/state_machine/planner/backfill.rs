@@ -1,6 +1,6 @@
 //! Plans a backfill. Its scheduled times come from the caller, because the state machine does not evaluate schedules.
 
-use raftsman_domain::{GateHold, GateLimits, JobId, RunId, Timestamp, WarningCode};
+use raftsman_domain::{GateHold, GateLimits, JobId, RunId, Timestamp, Warning, WarningCode};
 
 use super::{Plan, PlanEffect, Work, some_of};
 use crate::query::backfills::{CoveredTimes, named_source, shares_scope};
@@ -28,6 +28,18 @@ pub struct BackfillPlan {
     pub already_succeeded: u32,
     pub in_progress: u32,
     pub plan: Plan,
+}
+
+impl BackfillPlan {
+    /// Names the times that were left out because they may have succeeded under an earlier schedule.
+    pub fn warn_of_doubtful(&mut self, job: JobId, times: &[Timestamp]) {
+        let message = format!(
+            "these scheduled times are left out, because the job may have done their work under its earlier schedule: {}; check \
+             `raftsman job runs {job}`, and backfill those that are still needed without `--missing`",
+            some_of(times)
+        );
+        self.plan.warn(WarningCode::HistoryIncomplete, message);
+    }
 }
 
 impl BackfillSource<'_> {
@@ -86,7 +98,11 @@ impl BackfillSource<'_> {
             ),
         ] {
             if !times.is_empty() {
-                result.plan.warn(code, format!("these scheduled times {problem}: {}", some_of(&times)));
+                // No job has a record of the times before its creation.
+                let is_expected = code == WarningCode::HistoryIncomplete
+                    && !times.iter().any(|time| covered.is_unrecorded(*time));
+                let message = format!("these scheduled times {problem}: {}", some_of(&times));
+                result.plan.warnings.push(Warning { is_expected, ..Warning::new(code, message) });
             }
         }
         if !result.times.is_empty() {
@@ -106,7 +122,8 @@ impl BackfillSource<'_> {
         if spec.rely_on_previous_cycle && !is_exclusive && !is_idle {
             let message = "the job forbids overlap, but a backfill can execute beside its own runs; to prevent that, \
                            give the job an ordered gate";
-            plan.warn(WarningCode::BackfillOverlaps, message.into());
+            plan.warnings
+                .push(Warning { is_expected: true, ..Warning::new(WarningCode::BackfillOverlaps, message) });
         }
         if let Some(group) = spec.feedback_group() {
             plan.warn(

@@ -1,6 +1,6 @@
 //! Plans a new or changed definition, whether it comes from a submit, an update, a rollback or a job file.
 
-use raftsman_domain::{JobId, JobSpec, RunId, Schedule, WarningCode, Workflow};
+use raftsman_domain::{JobId, JobSpec, RunId, Schedule, Warning, WarningCode, Workflow};
 
 use super::manual_run::{add_new_work, add_run};
 use super::steps::CHILDREN_MAX;
@@ -89,7 +89,10 @@ fn has_run_out(rows: &Rows<'_>, id: JobId, job: &JobRow) -> Result<bool, BaseErr
     let (Schedule::Repeat(repeat), Some((_, ended))) = (&job.spec.schedule, &job.end_marker) else {
         return Ok(false);
     };
-    if job.spec.extension.end.is_some_and(|end| end <= *ended + repeat.interval) {
+    let position = rows.run_summary(id)?.and_then(|summary| summary.extension.final_position);
+    if position.is_some_and(|it| !it.is_stopped)
+        || job.spec.extension.end.is_some_and(|end| end <= *ended + repeat.interval)
+    {
         return Ok(true);
     }
     let Some(count) = repeat.count else { return Ok(false) };
@@ -195,7 +198,10 @@ fn revised(
         };
         let message =
             format!("run {} has already started with the old definition; {consequence}", some_of(&outdated));
-        plan.warn(WarningCode::RunKeepsOldDefinition, message);
+        // A deploy usually meets a run of a schedule. A backfill, which is another job, can go on for days.
+        let is_expected = new.is_periodic() && outdated.iter().all(|run| run.job == id);
+        plan.warnings
+            .push(Warning { is_expected, ..Warning::new(WarningCode::RunKeepsOldDefinition, message) });
     }
     Ok(())
 }

@@ -1,23 +1,21 @@
 //! Plans a run that does the work of an earlier one: a retry, a trigger, or the run of a job that is created again.
 
-use raftsman_domain::{JobSpec, RunId, Timestamp, WarningCode};
+use raftsman_domain::{JobSpec, RunId, Timestamp, Warning, WarningCode};
 
 use super::steps::{Earlier, StepPlanner};
-use super::{Plan, PlanEffect, Work, some_of, substitutes};
+use super::{Plan, PlanEffect, Work, some_of};
 use crate::lifecycle::checkpoints::{changed_input, store};
+use crate::lifecycle::revision;
 use crate::lifecycle::workflow::graph_edits::cleanup::Preceding;
 use crate::lifecycle::workflow::reapproval;
-use crate::lifecycle::{backfill, revision};
-use crate::query::backfills::CoveredTimes;
 use crate::query::resolution::Purpose;
+use crate::query::same_work::{SameWork, substitute};
 use crate::schema::command::RetryTarget;
 use crate::schema::row::{ActiveRun, FinalState, HistoryRow, Row, SKIPPED_BY_RESTORE};
 use crate::schema::workflow::StepChoices;
 use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
 use crate::tables::transaction::Change;
-
-/// The other runs that are searched for the same work.
-const RUNS_MAX: usize = 64;
 
 pub(super) fn retry(
     change: &mut Change<'_>,
@@ -31,6 +29,13 @@ pub(super) fn retry(
         RetryTarget::LastDead(_) => rows.resolve_run(new.job, Purpose::ResolveFailure)?,
     };
     add_run(change, &mut plan, new, original)?;
+    // The discarded checkpoints are no surprise if the request has named every one of them.
+    if plan.items.iter().any(|(effect, work)| {
+        *effect == PlanEffect::Repeat && work.checkpoints && work.count as usize <= choices.rerun.len()
+    }) && let Some(discarded) = plan.warnings.iter_mut().rfind(|it| it.code == WarningCode::RepeatsSuccess)
+    {
+        discarded.is_expected = true;
+    }
     if let (Some(original), Some(live), Some(job)) = (original, change.active_run(new)?, change.job(new.job)?)
         && (live.extension.has_checkpoints || live.extension.resumption.is_some())
         && let Some(problem) = changed_input::describe(rows, original, &job.spec, choices)?
@@ -39,7 +44,7 @@ pub(super) fn retry(
         plan.warn(WarningCode::CheckpointsOfOtherInput, message);
     }
     if let Some(original) = original {
-        substitutes::warn(rows, &mut plan, original)?;
+        warn_of_substitute(rows, &mut plan, original)?;
     }
     Ok(plan)
 }
@@ -63,7 +68,7 @@ pub(super) fn trigger(change: &mut Change<'_>, run: RunId) -> Result<Plan, BaseE
     }
     add_run(change, &mut plan, run, original)?;
     if let Some(original) = original {
-        substitutes::warn(rows, &mut plan, original)?;
+        warn_of_substitute(rows, &mut plan, original)?;
     } else if let Some(live) = change.active_run(run)? {
         warn_of_open_run(change, &mut plan, run, &live)?;
     }
@@ -178,12 +183,17 @@ pub(super) fn add_run(
         );
         plan.warn(WarningCode::RepeatsStartedWork, message);
     }
-    if !repeated.is_empty() {
+    let rerun = live.extension.resumption.as_ref().map_or(&[][..], |it| &it.steps.rerun[..]);
+    let is_named = |path: &String| rerun.iter().any(|name| path.split('/').next() == Some(name.as_str()));
+    let (named, others): (Vec<String>, Vec<String>) = repeated.into_iter().partition(is_named);
+    for (steps, is_expected) in
+        [(named, true), (others, false)].into_iter().filter(|(steps, _)| !steps.is_empty())
+    {
         let message = format!(
             "these steps run again, although they did their work in run {owner}: {}",
-            some_of(&repeated)
+            some_of(&steps)
         );
-        plan.warn(WarningCode::RepeatsSuccess, message);
+        plan.warnings.push(Warning { is_expected, ..Warning::new(WarningCode::RepeatsSuccess, message) });
     }
     if !in_doubt.is_empty() && resumed.is_some() {
         warn_of_unknown_outcome(plan, &format!("step {} of run {owner}", some_of(&in_doubt)));
@@ -255,80 +265,56 @@ fn other_runs(
     if original.final_state == FinalState::Succeeded {
         return Ok(PlanEffect::Run);
     }
-    let (rows, planned) = (change.rows_before(), original.planned());
-    if let Some(time) = backfill::remaining_time_begun_elsewhere(change, run.job, original)? {
-        let message = format!(
-            "another run or backfill may have done some or all of the work of the scheduled time {time}"
-        );
-        plan.warn(WarningCode::RepeatsStartedWork, message);
-        return Ok(PlanEffect::MayRepeat);
-    }
-    let member = rows.set_member(&spec.node_group, &spec.task_id)?;
-    if time.is_none() && member.is_some_and(|row| row.set.is_some() && row.job > run.job) {
-        let message =
-            format!("a job file has replaced the job of run {run}, and the newer job may have done its work");
-        plan.warn(WarningCode::RepeatsStartedWork, message);
-        return Ok(PlanEffect::MayRepeat);
-    }
-    let mut covered = CoveredTimes::default();
-    if time.is_some() && original.extension.overrides.is_none() {
-        covered = backfill::coverage_of(change, (run.job, spec), planned)?;
-    }
-    let is_same_work = |other: Timestamp, overrides| {
-        (time.is_none() || other == planned) && overrides == original.extension.overrides
+    let Some(found) = change.rows_before().same_work((run, original), spec, time)? else {
+        return Ok(PlanEffect::Run);
     };
-    for (_, live) in rows.active_rows(run.job)? {
-        if live.extension.planned.is_some() && is_same_work(live.planned(), live.extension.overrides.clone())
-        {
-            covered.in_progress.insert(planned);
+    let (subject, started) = (format!("the work of run {run}"), WarningCode::RepeatsStartedWork);
+    match found {
+        SameWork::Succeeded => {
+            let message = format!("{subject} runs again, although another run or a backfill has done it");
+            plan.warn(WarningCode::RepeatsSuccess, message);
+            return Ok(PlanEffect::Repeat);
         }
-    }
-    let retry = original.extension.retried_by.map(|number| RunId { number, ..run });
-    let retry = retry.map(|retry| rows.finished_run(retry)).transpose()?.flatten();
-    for row in rows.newest_finished_runs(run.job, RUNS_MAX)?.into_iter().chain(retry) {
-        let (fields, own) = (&row.extension, &original.extension);
-        let shares_progress = fields.workflow.is_some() && fields.workflow == own.workflow
-            || fields.store.is_some() && fields.store == own.store;
-        // Earlier revisions of a one-shot job, and simultaneous triggers of an on-demand job, were other work.
-        let is_related = if time.is_none() {
-            row.revision >= original.revision
-        } else {
-            !row.manual || fields.planned.is_some()
-        };
-        if *row != *original
-            && is_related
-            && is_same_work(row.planned(), fields.overrides.clone())
-            && (!shares_progress || row.final_state == FinalState::Succeeded)
-        {
-            covered.add_run(rows, planned, &row)?;
+        SameWork::InDoubt => warn_of_unknown_outcome(plan, &format!("another attempt at {subject}")),
+        SameWork::InProgress | SameWork::PartlyDone => {
+            plan.warn(
+                started,
+                format!("another run or a backfill is doing {subject}, or has done part of it"),
+            );
         }
-    }
-    let subject = format!("the work of run {run}");
-    if covered.has_succeeded(planned) {
-        plan.warn(
-            WarningCode::RepeatsSuccess,
-            format!("{subject} runs again, although another run or a backfill has done it"),
-        );
-        return Ok(PlanEffect::Repeat);
-    }
-    if !covered.in_doubt.is_empty() {
-        warn_of_unknown_outcome(plan, &format!("another attempt at {subject}"));
-    } else if !covered.in_progress.is_empty() || !covered.partly_done.is_empty() {
-        plan.warn(
-            WarningCode::RepeatsStartedWork,
-            format!("another run or a backfill is doing {subject}, or has done part of it"),
-        );
-    } else if let Some(job) =
-        rows.job_row(run.job)?.filter(|_| time.is_none() && !original.extension.retry_withdrawn)
-        && rows.run(RunId { number: job.next_number.saturating_sub(1), ..run })?.is_none()
-    {
-        // Dead runs are retained for longer than successful ones.
-        plan.warn(
+        SameWork::TimeTaken(time) => plan.warn(
+            started,
+            format!(
+                "another run or backfill may have done some or all of the work of the scheduled time {time}"
+            ),
+        ),
+        SameWork::JobReplaced => plan.warn(
+            started,
+            format!("a job file has replaced the job of run {run}, and the newer job may have done its work"),
+        ),
+        SameWork::NotRetained => plan.warn(
             WarningCode::HistoryIncomplete,
             format!("a later run is no longer retained, and may have done {subject}"),
-        );
-    } else {
-        return Ok(PlanEffect::Run);
+        ),
     }
     Ok(PlanEffect::MayRepeat)
+}
+
+/// Completes the plan of a run that does the work of `original`.
+fn warn_of_substitute(rows: &Rows<'_>, plan: &mut Plan, original: RunId) -> Result<(), BaseError> {
+    let row = rows.finished_run(original)?.filter(|row| row.final_state != FinalState::Succeeded);
+    let Some((row, job)) = row.zip(rows.job_row(original.job)?) else { return Ok(()) };
+    if let Some(warning) = substitute(rows, (original, &row), &job)? {
+        plan.warnings.push(warning);
+        plan.doubt_from(0);
+    } else if plan.warnings.is_empty() && row.resolution().is_some() {
+        let message = match row.extension.retried_by {
+            Some(number) => {
+                format!("run {original} was already retried as run {}", RunId { number, ..original })
+            }
+            None => format!("run {original} was dismissed, so its work may be done or no longer wanted"),
+        };
+        plan.warn(WarningCode::RepeatsSettledRun, message);
+    }
+    Ok(())
 }

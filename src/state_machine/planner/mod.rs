@@ -7,7 +7,6 @@ mod backfill;
 mod definition;
 mod manual_run;
 mod steps;
-mod substitutes;
 
 use std::collections::BTreeMap;
 

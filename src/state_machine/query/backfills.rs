@@ -1,17 +1,18 @@
 //! Finds the backfills of a periodic job, and the scheduled times that they have completed or are working on.
 //!
-//! A backfill is an ordinary job, so only its names connect it with the periodic job. Its task id is
+//! A backfill is an ordinary job whose [`BackfillOrigin`] names the periodic job. Its task id serves as the index: it is
 //! `TASK-backfill-HASHNUMBER`, where the hash covers the job and the range. Each backfill of a range has its own number,
-//! because a task key leads only to its last holder. Its description starts with the id of the periodic job.
+//! because a task key leads only to its last holder.
 
 mod definition;
+mod description;
 mod partial_work;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Range};
 use std::sync::Arc;
 
-use raftsman_domain::{Children, JobId, JobSpec, Millis, RunId, TaskId, Timestamp};
+use raftsman_domain::{BackfillOrigin, Children, JobId, JobSpec, Millis, RunId, TaskId, Timestamp};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::listing::Order;
@@ -24,18 +25,20 @@ use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
 
 pub use definition::backfill_job;
+pub use description::description;
 
 /// Separates the job's task id from the suffix.
 const TASK_INFIX: &str = "-backfill-";
-const DESCRIPTION_START: &str = "Backfill of job ";
-/// Ends the description of a backfill that must not repeat a time.
-pub const MISSING_SUFFIX: &str = ", missing times only";
 /// The part of the job's task id that fits into 64 characters together with the suffix.
 const TASK_PREFIX_CHARS: usize = 38;
 /// The maximum work of the search for completed times, counted in rows of children.
 const WORK_MAX: usize = 500_000;
 /// The work of reading one backfill, which limits a search to 10,000 of them.
 const WORK_PER_BACKFILL: usize = 50;
+/// The backfills of a job that one retry or plan examines.
+const VISITED_BACKFILLS_MAX: usize = 1024;
+/// It examines no further backfill once it has read this many rows.
+const VISITED_ROWS_MAX: usize = 100_000;
 /// Decoding this many scheduled times of a definition counts as one row.
 const TIMES_PER_ROW: usize = 16;
 /// The number of most recent runs of a backfill that are searched for one that started.
@@ -79,8 +82,8 @@ impl CoveredTimes {
         schedule: &[Timestamp],
         range: &Range<Timestamp>,
     ) -> Option<Timestamp> {
-        // Only an edit of the job, or of the calendar of a shifted job, moves a time.
-        let is_edited = job.revision > 1 && time < job.updated;
+        // Only an edit of the job or of a shifted job's calendar moves a time. A predecessor may have had other times too.
+        let is_edited = time < job.updated;
         if !is_edited && job.spec.extension.shift == 0 {
             return None;
         }
@@ -141,19 +144,24 @@ fn planned_times(spec: &JobSpec) -> Option<&Arc<Vec<Timestamp>>> {
     if let Children::PlannedTimes(times) = &step.fan_out.children { Some(times) } else { None }
 }
 
+/// Returns the origin of a backfill, or `None` for any other job.
+pub(crate) fn origin(backfill: &JobSpec) -> Option<BackfillOrigin> {
+    planned_times(backfill)?;
+    backfill.extension.backfill.or_else(|| description::parse_origin(&backfill.extension.description))
+}
+
 /// Returns the scheduled times of a backfill that was asked to run only missing ones.
 pub(crate) fn missing_times(spec: &JobSpec) -> Option<&Arc<Vec<Timestamp>>> {
-    planned_times(spec).filter(|_| spec.extension.description.ends_with(MISSING_SUFFIX))
+    planned_times(spec).filter(|_| origin(spec).is_some_and(|origin| origin.missing_only))
 }
 
-/// Returns the periodic job that a backfill names in its description.
+/// Returns the periodic job of a backfill.
 pub(crate) fn named_source(backfill: &JobSpec) -> Option<JobId> {
-    planned_times(backfill)?;
-    backfill.extension.description.strip_prefix(DESCRIPTION_START)?.split(' ').next()?.parse().ok()
+    origin(backfill).map(|origin| origin.job)
 }
 
-/// Whether every token that reaches the backfill also reaches the job. A description can be updated, so it must not lead to
-/// any other job.
+/// Whether every token that reaches the backfill also reaches the job. Either of them can be moved, and the description of an
+/// old backfill can name any job.
 pub(crate) fn shares_scope(backfill: &JobSpec, job: &JobSpec) -> bool {
     (&backfill.node_group, &backfill.kind) == (&job.node_group, &job.kind)
 }
@@ -165,11 +173,6 @@ pub fn unsettled_from(row: &PeriodicRow, now: Timestamp) -> Option<Timestamp> {
         return Some(now - row.extension.delay + Millis::new(1));
     }
     row.next_scheduled_time()
-}
-
-/// Returns the description of a backfill of `job`.
-pub fn description(job: JobId, range: &Range<Timestamp>) -> String {
-    format!("{}{} to {}", description_prefix(job), range.start, range.end)
 }
 
 impl Rows<'_> {
@@ -287,6 +290,34 @@ impl Rows<'_> {
         Ok(found)
     }
 
+    /// Reports what each backfill of the job covers in `range`. `apply` uses it, so its limits need a feature level to change.
+    pub(crate) fn visit_backfills(
+        &self,
+        (id, spec): (JobId, &JobSpec),
+        range: &Range<Timestamp>,
+        mut visit: impl FnMut(JobId, &JobRow, CoveredTimes),
+    ) -> Result<(), BaseError> {
+        let mut read = 0;
+        // A backfill continues after its job has got another node group or kind.
+        let revisions =
+            self.job_row(id)?.map(|job| self.revisions_since(id, &job, 1)).transpose()?.unwrap_or_default();
+        for backfill in self.backfill_candidates((id, spec), VISITED_BACKFILLS_MAX)? {
+            let Some(job) = self.job_row(backfill)? else { continue };
+            if named_source(&job.spec) != Some(id)
+                || !revisions.iter().any(|old| shares_scope(&job.spec, &old.spec))
+            {
+                continue;
+            }
+            let mut times = CoveredTimes::default();
+            read += self.read_coverage((backfill, &job), range, &mut times)?;
+            visit(backfill, &job, times);
+            if read > VISITED_ROWS_MAX {
+                break;
+            }
+        }
+        Ok(())
+    }
+
     /// Reads the times in `range` that one backfill covers. Returns the work that it took.
     pub(crate) fn read_coverage(
         &self,
@@ -358,10 +389,6 @@ impl BackfillChildren {
         let index = u32::try_from(index).unwrap_or(u32::MAX);
         Key::Tree(self.workflow.tree, TreePart::Child(self.workflow.node, self.slot, index))
     }
-}
-
-fn description_prefix(job: JobId) -> String {
-    format!("{DESCRIPTION_START}{job} from ")
 }
 
 /// Returns the half-open range of the task keys whose suffix starts with `stem` and continues in hexadecimal digits.

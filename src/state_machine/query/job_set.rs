@@ -447,6 +447,7 @@ impl Situation {
             declared_suspended: definition.extension.suspended && !is_suspended_by_hand,
             pruned_while_suspended: false,
             declared_by: None,
+            final_position: before.final_position,
         };
         let mut work = member
             .as_deref()
@@ -454,7 +455,8 @@ impl Situation {
         let recounted =
             member.as_deref().filter(|_| count.is_some() && work == Work::Changed && !is_released);
         let used_count =
-            recounted.and_then(|member| used_count::used_count(member, stored.as_ref(), &created));
+            recounted.map(|member| used_count::used_count(rows, member, stored.as_ref(), &created));
+        let used_count = used_count.transpose()?.flatten();
         if let Some(used) = used_count.filter(|used| Some(*used) >= count)
             && !stored.as_ref().is_some_and(StoredJob::is_scheduled)
         {

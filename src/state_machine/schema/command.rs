@@ -102,6 +102,7 @@ pub enum Command {
     Signal(Box<Signal>),
     /// Like `Retry`, but the new run keeps no checkpoints, signals or steps.
     RetryFromStart(Retry),
+    Conditional(Conditional),
 }
 
 /// The idempotency key by which a retry of a mutating request is recognised.
@@ -577,12 +578,21 @@ pub struct Guarded {
     pub inner: Box<Command>,
 }
 
+/// Makes a retry or a trigger conditional on its dry run. All other wrappers go around this one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Conditional {
+    /// The run that the dry run predicted. The plan has seen no run from that number on.
+    pub planned_run: RunId,
+    pub inner: Box<Command>,
+}
+
 impl Command {
     /// The command inside all wrappers.
     pub fn innermost(&self) -> &Command {
         match self {
             Command::Deduplicated(Deduplicated { inner, .. })
             | Command::Audited(Audited { inner, .. })
+            | Command::Conditional(Conditional { inner, .. })
             | Command::Guarded(Guarded { inner, .. }) => inner.innermost(),
             plain => plain,
         }

@@ -17,7 +17,7 @@ use super::command::{JobRef, RequestKey, RetryTarget, RunRef, SetAlarms, Update}
 use super::job_set::JobDefinition;
 use super::level::{
     AUDIT, BACKUPS, CHECKPOINTS, COMPOSITION, DEDUP, EXTENSIONS, FIRST, GATES, HEALTH, JOB_SETS, PURGE,
-    SCHEDULE_SETS, TOKENS, WORKFLOWS,
+    SCHEDULE_SETS, TOKENS, URL_JOBS, WORKFLOWS,
 };
 use super::token::SetToken;
 use super::workflow::RetrySteps;
@@ -164,6 +164,8 @@ command_table! {
     Checkpoint         82   CHECKPOINTS Yes           Request     Unneeded       No     No;
     Signal             83   CHECKPOINTS No            Request     OwnKey         No     Custom;
     RetryFromStart     84   CHECKPOINTS No            Request     OwnKey         Yes    Target;
+    // `Conditional` is audited if the command that it wraps is.
+    Conditional        90   URL_JOBS    No            Request     OwnKey         No     No;
 }
 
 /// The leader's admission queues, the most urgent first.
@@ -283,6 +285,7 @@ impl Command {
             }
             Command::Audited(audited) => return audited.inner.request_key(),
             Command::Guarded(guarded) => return guarded.inner.request_key(),
+            Command::Conditional(conditional) => return conditional.inner.request_key(),
             _ => {
                 let deduplication = self.kind().properties().deduplication;
                 debug_assert!(!matches!(deduplication, Deduplication::OwnKey), "{:?} has a key", self.kind());
@@ -336,6 +339,7 @@ impl Command {
         match self {
             Command::Deduplicated(deduplicated) => deduplicated.inner.is_auditable(),
             Command::Guarded(guarded) => guarded.inner.is_auditable(),
+            Command::Conditional(conditional) => conditional.inner.is_auditable(),
             // The JobTracker records a token's last use by itself.
             Command::SetToken(SetToken::Used(_)) => false,
             _ => matches!(self.kind().properties().audit, Audit::Yes),

@@ -115,6 +115,8 @@ extension! {
         [tag 21, level 16] fixed_delay: bool = false,
         /// If the job counts runs: how many the schedule has created.
         [tag 100, level 18] repeated_count: u64 = 0,
+        /// The progress of a repeat job. A row from before feature level 18 gets it when its schedule is edited.
+        [tag 90, level 18] position: Option<super::position::SchedulePosition> = None,
     }
 }
 

@@ -140,6 +140,8 @@ extension! {
         [tag 4, level 14] declared_by: Option<Declarer> = None,
         /// The count of the repeat schedule that `work` describes.
         [tag 10, level 17] count: Option<u64> = None,
+        /// A copy from the job's run summary, which retention removes with the job.
+        [tag 90, level 18] final_position: Option<super::position::FinalPosition> = None,
     }
 }
 

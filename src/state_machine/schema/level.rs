@@ -110,6 +110,14 @@ pub enum Rule {
     RunsCanBeReported,
     /// Alarms about failures record their causes, a settled one makes room for another, and scripts differ by their programs.
     NewFailuresAreAnnounced,
+    /// A repeat job stores its position, from which an update, a job file and a declared schedule continue.
+    PositionsAreStored,
+    /// A backfill has its job and mode as fields, so an edit of its description keeps the connection.
+    BackfillsHaveAnOrigin,
+    /// A submitted job inherits the successful times of the ended job with the same task key and work.
+    SubmitsInheritSuccessfulTimes,
+    /// A dead backfill is dismissed once retries and other backfills have completed its remaining times.
+    RepairedBackfillsAreClosed,
 }
 
 impl Rule {

@@ -269,6 +269,8 @@ pub enum Rejection {
     Checkpoint(String),
     /// No run can take the signal; the text explains why.
     Signal(String),
+    /// A condition of the request does not hold; the text explains why.
+    Precondition(String),
 }
 
 impl fmt::Display for Rejection {
@@ -313,6 +315,7 @@ impl fmt::Display for Rejection {
             | Rejection::Workflow(problem)
             | Rejection::Checkpoint(problem)
             | Rejection::Signal(problem)
+            | Rejection::Precondition(problem)
             | Rejection::GateConflict(problem)
             | Rejection::CalendarConflict(problem) => f.write_str(problem),
             Rejection::UnknownGate(group, gate) => write!(f, "node group {group} has no gate {gate}"),

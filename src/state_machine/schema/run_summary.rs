@@ -38,6 +38,8 @@ extension! {
         [tag 1, level 17] successful_times: Option<SuccessfulTimes> = None,
         /// For an on-demand job: the runs whose failure may be open, oldest first, each with a hash of its input.
         [tag 2, level 17] failed_triggers: Vec<(u64, u64)> = Vec::new(),
+        /// Where the schedule of a repeat job has ended.
+        [tag 90, level 18] final_position: Option<super::position::FinalPosition> = None,
     }
 }
 

@@ -470,6 +470,9 @@ impl Model {
                 self.deduplicate(&key, |model| model.command(&once.inner))
             }
             Command::Guarded(_) => unreachable!("the model has no tokens; `guard` tests these"),
+            Command::Conditional(_) => {
+                unreachable!("the model has no plans; the API's combinations test these")
+            }
             Command::Audited(audited) => self.command(&audited.inner),
             Command::Note(_) => Reply::Done,
             Command::ApplyJobs(it) => self.deduplicate(&it.request, |model| model.apply_jobs(it)),

@@ -147,7 +147,8 @@ impl WorkflowClient {
                 call!(self, GateServiceClient.set_gate_key(request)).committed
             }
             Change::Release { key } => {
-                let request = pb::ReleaseGateKeyRequest { node_group, name, key, idempotency };
+                let request =
+                    pb::ReleaseGateKeyRequest { node_group, name, key, idempotency, ..Default::default() };
                 call!(self, GateServiceClient.release_gate_key(request)).committed
             }
             Change::Submit { key, ms, failures, is_doomed } => {

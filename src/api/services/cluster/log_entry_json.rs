@@ -235,6 +235,14 @@ fn command(command: &Command) -> Value {
             fields.map(|fields| fields.insert("guard".into(), guard));
             operation
         }
+        Command::Conditional(conditional) => {
+            let mut operation = self::command(&conditional.inner);
+            let fields = operation
+                .as_object_mut()
+                .and_then(|operation| operation.values_mut().next()?.as_object_mut());
+            fields.map(|fields| fields.insert("planned_run".into(), json!(text(&conditional.planned_run))));
+            operation
+        }
         Command::Audited(by) => {
             let mut operation = self::command(&by.inner);
             let fields = operation

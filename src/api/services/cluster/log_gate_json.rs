@@ -26,6 +26,9 @@ pub(super) fn change_gate(command: &ChangeGate) -> Value {
             ("set_gate_key", json!({"key": key, "limits": limits}))
         }
         GateChange::Release { key } => ("release_gate_key", json!({"key": key})),
+        GateChange::ReleaseHalt { key, halted_by } => {
+            ("release_gate_key", json!({"key": key, "halted_by": text(halted_by)}))
+        }
         GateChange::Delete => ("delete_gate", json!({})),
         GateChange::Apply { set, limits, take_over } => {
             ("apply_gate", json!({"set": set, "limits": gate_limits(limits), "take_over": take_over}))

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use raftsman_domain::extension::FieldVisitor;
 use raftsman_domain::{
-    Actor, CalendarName, Debounce, FanOut, JobGate, JobPatch, JobSpec, Labels, Millis, NotifyPolicy, Owner,
-    Parent, ReportOn, Route, SpawnTarget, Tag, Timestamp, Workflow,
+    Actor, BackfillOrigin, CalendarName, Debounce, FanOut, JobGate, JobPatch, JobSpec, Labels, Millis,
+    NotifyPolicy, Owner, Parent, ReportOn, Route, SpawnTarget, Tag, Timestamp, Workflow,
 };
 use serde_json::{Map, Value, json};
 
@@ -84,6 +84,7 @@ export_formats! {
     Vec<SpawnTarget> => |targets| Some(log_workflow_json::spawn_targets(targets));
     Box<JobGate> => |gate| Some(log_gate_json::job_gate(gate));
     Debounce => |debounce| Some(log_gate_json::debounce(*debounce));
+    BackfillOrigin => |origin| Some(json!({"job": text(&origin.job), "missing_only": origin.missing_only}));
     // The JobTracker sets these fields, so they are not part of the submitted job.
     Box<Actor>, Box<Parent> => |_| None;
 }

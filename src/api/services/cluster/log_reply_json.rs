@@ -164,6 +164,7 @@ fn rejection(rejected: &Rejection) -> Value {
         Rejection::InvalidOverrides(problem) => json!({"reason": "invalid_overrides", "problem": problem}),
         Rejection::TooManyTargets => json!({"reason": "too_many_targets"}),
         Rejection::Checkpoint(problem) => json!({"reason": "checkpoint", "problem": problem}),
+        Rejection::Precondition(problem) => json!({"reason": "precondition", "problem": problem}),
         Rejection::Signal(problem) => json!({"reason": "signal", "problem": problem}),
         Rejection::Workflow(problem) => json!({"reason": "workflow", "problem": problem}),
         Rejection::UnknownExecution(id) => {

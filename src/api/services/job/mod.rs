@@ -9,6 +9,7 @@ pub(crate) mod logs_newest_first;
 mod logs_with_children;
 pub(crate) mod not_found;
 pub(crate) mod operations;
+mod precondition;
 pub(crate) mod run_progress;
 pub(crate) mod schedule_check;
 pub(crate) mod selection_service;

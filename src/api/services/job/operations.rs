@@ -17,6 +17,7 @@ use raftsman_state_machine::schema::workflow::{RetrySteps, StepChoices};
 use raftsman_state_machine::{BaseError, Command, Reply, RunState, RunView, StateMachine};
 use tonic::Status;
 
+use super::precondition::Precondition;
 use super::service::{parse_reason, reply_error};
 use super::{views, workflow_retry};
 use crate::common::backend::Backend;
@@ -116,6 +117,7 @@ pub(crate) async fn retry(
     if from_start {
         require_level(tracker, level::CHECKPOINTS, "a retry from the start")?;
     }
+    let precondition = Precondition::parse(request.if_safe, &request.planned_run_id)?;
     let mut retry = retry_command(request)?;
     if names_steps {
         require_level(tracker, level::WORKFLOWS, "rerunning or skipping steps")?;
@@ -131,7 +133,7 @@ pub(crate) async fn retry(
     } else {
         Command::Retry(retry)
     };
-    let done = propose_command(tracker, command).await?;
+    let done = precondition.propose(planning, command).await?;
     let (outcome, committed) = (retry_outcome(&done)?.into(), commit_info(&done));
     let Reply::Retried(run) = done.reply else {
         return Ok(pb::RetryResponse {
@@ -382,6 +384,15 @@ pub(crate) async fn trigger(
     planning: &Planning<'_>,
     request: pb::TriggerRequest,
 ) -> Result<pb::TriggerResponse, Status> {
+    let precondition = Precondition::parse(request.if_safe, &request.planned_run_id)?;
+    trigger_if(planning, request, precondition).await
+}
+
+pub(super) async fn trigger_if(
+    planning: &Planning<'_>,
+    request: pb::TriggerRequest,
+    precondition: Precondition,
+) -> Result<pb::TriggerResponse, Status> {
     let tracker: &dyn Backend = planning;
     use pb::TriggerOutcome as Outcome;
     let overrides = request.overrides.clone().filter(|overrides| *overrides != pb::RunOverrides::default());
@@ -394,7 +405,7 @@ pub(crate) async fn trigger(
         }
         None => Command::Trigger(operation),
     };
-    let done = propose_command(tracker, command).await?;
+    let done = precondition.propose(planning, command).await?;
     let (outcome, run) = match operation_result(&done)? {
         OperationReply::Triggered(run) => (Outcome::Triggered, Some(run)),
         OperationReply::AlreadyReady(run) => (Outcome::AlreadyReady, Some(run)),

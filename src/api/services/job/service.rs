@@ -22,6 +22,7 @@ use raftsman_state_machine::{
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
+use super::precondition::Precondition;
 use super::views;
 use super::{listing, logs, not_found, operations, run_progress, submit, update};
 use crate::common::backend::Backend;
@@ -129,9 +130,13 @@ impl JobService for JobHandler {
         &self,
         request: Request<pb::TriggerRequest>,
     ) -> Result<Response<pb::TriggerResponse>, Status> {
-        operations::trigger(&Planning::new(&self.0, request.get_ref().dry_run), request.into_inner())
-            .await
-            .map(Response::new)
+        let request = request.into_inner();
+        let planning = Planning::new(&self.0, request.dry_run);
+        if !request.if_safe {
+            return operations::trigger(&planning, request).await.map(Response::new);
+        }
+        let precondition = self.check_trigger_is_needed(&request).await?;
+        operations::trigger_if(&planning, request, precondition).await.map(Response::new)
     }
 
     async fn delete(
@@ -253,6 +258,28 @@ impl JobService for JobHandler {
 }
 
 impl JobHandler {
+    /// Makes the checks of `if_safe` that a plan cannot make. A missing job is left for the trigger to report.
+    async fn check_trigger_is_needed(&self, request: &pb::TriggerRequest) -> Result<Precondition, Status> {
+        let precondition = Precondition::parse(request.if_safe, &request.planned_run_id)?;
+        let (operation, scope) = (operations::trigger_of(request.clone())?, CallerContext::scope());
+        let find = |machine: &StateMachine| {
+            let rows = machine.tables();
+            let is_resent = rows.first_reply(&operation.request)?.is_some();
+            let Some(id) = rows.resolve_job(&operation.job)?.filter(|_| !is_resent) else { return Ok(None) };
+            let view = rows.job_view(id)?.filter(|view| scope.has_job(&view.row.spec));
+            Ok(view.map(|view| RunId { job: id, number: view.runs_created() }))
+        };
+        let (Some(next), _) = read(&self.0, pb::Consistency::Linearizable.into(), find).await? else {
+            return Ok(precondition);
+        };
+        let target = Some(pb::get_job_request::Target::JobId(next.job.to_string()));
+        let job = self.job(&pb::GetJobRequest { target, ..Default::default() }).await?.job;
+        match job.and_then(|job| job.obstacle_to_safe_trigger(next.number)) {
+            Some(problem) => Err(super::precondition::failure(problem)),
+            None => Ok(precondition.planned_before(next)),
+        }
+    }
+
     async fn job(&self, request: &pb::GetJobRequest) -> Result<pb::GetJobResponse, Status> {
         let (id, task) = match request.target.clone() {
             Some(pb::get_job_request::Target::JobId(id)) => (Some(id), None),

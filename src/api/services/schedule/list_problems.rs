@@ -28,8 +28,9 @@ pub(super) async fn list_problems(
         let indexes = tracker.index_reader();
         let health = tracker.health(rows, &load, &indexes);
         let found = Search::new(&health, &scope).complete()?;
-        let is_listed =
-            |problem: &&Problem| !problem.is_consequence && (code.is_empty() || problem.code == code);
+        let is_listed = |problem: &&Problem| {
+            !problem.is_consequence && (code.is_empty() || problem.code.as_str() == code)
+        };
         let mut listed = found.problems.iter().filter(is_listed);
         let problems = listed.by_ref().take(PROBLEMS_MAX).map(|problem| health.to_wire(problem)).collect();
         let incomplete = found.is_incomplete || listed.next().is_some();

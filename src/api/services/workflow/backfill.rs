@@ -6,18 +6,18 @@ use std::sync::Arc;
 
 use raftsman_domain::workflow::limits::{BACKFILL_TIMES_MAX, PARALLEL_MAX};
 use raftsman_domain::{
-    Children, FanOut, FieldError, GateLimits, JobId, JobType, Millis, RepeatSchedule, RunId, Schedule,
-    Timestamp, WorkCalendar,
+    BackfillOrigin, Children, FanOut, FieldError, GateLimits, JobId, JobType, Millis, RepeatSchedule, RunId,
+    Schedule, Timestamp, WorkCalendar,
 };
 use raftsman_jobtracker::CallerContext;
 use raftsman_protocol::{Reason, RpcError, pb, read_timestamp};
 use raftsman_state_machine::planner::{BackfillPlan, BackfillSource, Plan};
 use raftsman_state_machine::query::backfills::{self, CoveredTimes, backfill_job};
 use raftsman_state_machine::schema::command::Submit;
-use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::level::{self, Rule};
 use raftsman_state_machine::schema::reply::{Rejection, SubmitReply};
 use raftsman_state_machine::schema::row::{JobRow, PeriodicRow, Recurrence};
-use raftsman_state_machine::{BaseError, Command, Reply, Rows};
+use raftsman_state_machine::{BaseError, Command, Reply, Rows, StateMachine};
 use tonic::Status;
 
 use super::backfill_times::{Origin, scheduled_times};
@@ -54,8 +54,13 @@ impl Source {
             }
             _ => None,
         };
+        let has_position = periodic.as_ref().is_some_and(|row| row.extension.position.is_some());
         let position = match periodic.as_ref().map(|row| &row.recurrence) {
             _ if job.spec.job_type() != JobType::Repeat => None,
+            // A job that continues an earlier one did not start its grid when it was created.
+            Some(Recurrence::Grid { next, remaining, .. }) if has_position => {
+                Some((*next, remaining.unwrap_or(0)))
+            }
             _ if job.revision == 1 && late_start.is_none() && !job.spec.extension.count_runs => None,
             Some(Recurrence::Grid { next, remaining, .. }) => Some((*next, remaining.unwrap_or(0))),
             Some(_) | None => rows.last_scheduled_time(id)?.map(|last| (last, 1)).or(late_start),
@@ -124,18 +129,25 @@ pub(crate) async fn backfill(
     let past = range.start..range.end.min(tracker.now() - delay + Millis::new(1));
     let schedule = past_times(Arc::clone(&job), calendar, origin, past.clone()).await?;
     let unsettled = periodic.and_then(|row| backfills::unsettled_from(&row, tracker.now()));
-    let BackfillPlan { times, already_succeeded, in_progress, mut plan } =
-        BackfillSource { job: &job, gate, covered: &covered, unsettled }.plan(&schedule, missing);
-    if missing && !is_retry && active.is_none() {
-        let moved = |time: &Timestamp| Some((*time, covered.moved_success(&job, *time, &schedule, &past)?));
-        if let Some((time, success)) = times.iter().rev().find_map(moved) {
+    let source = BackfillSource { job: &job, gate, covered: &covered, unsettled };
+    let mut planned = source.plan(&schedule, missing);
+    let moved = |time: &Timestamp| Some((*time, covered.moved_success(&job, *time, &schedule, &past)?));
+    let doubtful = if missing { Vec::from_iter(planned.times.iter().filter_map(moved)) } else { Vec::new() };
+    let doubtful_times = Vec::from_iter(doubtful.iter().map(|(time, _)| *time));
+    if let Some((time, success)) = doubtful.last() {
+        // A backfill that leaves out every missing time must not look like a success.
+        if doubtful.len() == planned.times.len() && !is_retry && active.is_none() {
             let problem = format!(
                 "cannot be used, because the schedule has changed: the job succeeded for {success}, and {time} may repeat \
                  that work; start after both times, or omit it and name only the failures that `raftsman job runs {id}` lists"
             );
             return Err(invalid_argument(vec![FieldError::new("missing", problem)]));
         }
+        let certain = schedule.iter().copied().filter(|time| doubtful_times.binary_search(time).is_err());
+        planned = source.plan(&Vec::from_iter(certain), missing);
+        planned.warn_of_doubtful(id, &doubtful_times);
     }
+    let BackfillPlan { times, already_succeeded, in_progress, mut plan } = planned;
     if let Some(job) = active {
         // A backfill of the same range is active, so nothing is submitted.
         plan = Plan::keeping(RunId { job, number: 0 });
@@ -143,6 +155,8 @@ pub(crate) async fn backfill(
     let mut response = pb::BackfillResponse {
         task_id: task_id.to_string(),
         planned_times: Some(pb::PlannedTimes::from(times.as_slice())),
+        doubtful_times: (!doubtful_times.is_empty())
+            .then(|| pb::PlannedTimes::from(doubtful_times.as_slice())),
         already_succeeded,
         in_progress,
         plan: plan_field(plan, request.dry_run, 1).filter(|_| !is_retry),
@@ -158,9 +172,10 @@ pub(crate) async fn backfill(
         let mut spec = backfill_job(&job.spec, task_id, fan_out);
         spec.priority = request.priority.unwrap_or(spec.priority);
         spec.submitted_by = submitter(tracker);
-        spec.extension.description = backfills::description(id, &range);
-        if missing {
-            spec.extension.description.push_str(backfills::MISSING_SUFFIX);
+        let origin = BackfillOrigin { job: id, missing_only: missing };
+        spec.extension.description = backfills::description(origin, &range);
+        if Rule::BackfillsHaveAnOrigin.applies_at(tracker.with_state(StateMachine::feature_level)) {
+            spec.extension.backfill = Some(origin);
         }
         spec.check().map_err(invalid_argument)?;
         jobs.push(Arc::new(spec));

@@ -437,7 +437,8 @@ fn successful_times_of_all_earlier_backfills_of_a_range_are_found() {
         let task = task_id(&it);
         let mut spec =
             backfills::backfill_job(&original, task.clone(), FanOut { children, parallel: 1, tolerate: 0 });
-        spec.extension.description = backfills::description(id, &range);
+        spec.extension.description =
+            backfills::description(raftsman_domain::BackfillOrigin { job: id, missing_only: false }, &range);
         it.submit(spec);
         it.execute(Action::ExecuteSuccess);
         assert_eq!(task_id(&it), task, "the backfill is still active");

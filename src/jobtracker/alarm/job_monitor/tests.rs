@@ -107,7 +107,7 @@ impl Harness {
 
     /// Returns the code of each problem, with its number of runs.
     fn codes(&self, second: u64) -> Vec<(&'static str, u64)> {
-        self.problems(second).iter().map(|problem| (problem.code, problem.runs)).collect()
+        self.problems(second).iter().map(|problem| (problem.code.as_str(), problem.runs)).collect()
     }
 
     fn raised_rules(&self) -> Vec<String> {

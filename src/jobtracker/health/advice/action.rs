@@ -55,10 +55,12 @@ pub enum Action {
         key: Option<String>,
         limit: &'static str,
     },
+    /// `halted_by` keeps the command from releasing a later halt. It is `None` below feature level 18.
     ReleaseKey {
         group: NodeGroup,
         gate: String,
         key: String,
+        halted_by: Option<RunId>,
     },
     Explain(RunId),
     ExplainJob(JobId),
@@ -174,8 +176,9 @@ impl Action {
                     options("--key", key)
                 )
             }
-            Action::ReleaseKey { group, gate, key } => {
-                format!("gate release {} {} {}", shell_word(gate), in_group(group), option("--key", key))
+            Action::ReleaseKey { group, gate, key, halted_by } => {
+                let (key, halted_by) = (option("--key", key), options("--halted-by", halted_by));
+                format!("gate release {} {} {key}{halted_by}", shell_word(gate), in_group(group))
             }
             Action::Explain(run) => format!("job explain {run}"),
             Action::ExplainJob(job) => format!("job explain {job}"),
@@ -238,8 +241,9 @@ impl Action {
             Action::SetGate { group, gate, key, .. } => {
                 pb::Advice { key: key.clone(), ..of_group(group, gate) }
             }
-            Action::ReleaseKey { group, gate, key } => {
-                pb::Advice { key: Some(key.clone()), ..of_group(group, gate) }
+            Action::ReleaseKey { group, gate, key, halted_by } => {
+                let run_id = halted_by.map(|run| run.to_string()).unwrap_or_default();
+                pb::Advice { key: Some(key.clone()), run_id, ..of_group(group, gate) }
             }
             Action::ShowCalendar(name) => pb::Advice { name: name.clone(), ..plain },
             Action::CheckCluster => plain,
@@ -296,7 +300,15 @@ mod tests {
             (Action::StartHttpWorker(group(), Some("https://a.example/".into()), Labels::default()), false),
             (Action::StartHttpWorker(group(), None, Labels::default()), true),
             (Action::StartTaskTracker(group(), Kind::new("k").unwrap(), Labels::default()), true),
-            (Action::ReleaseKey { group: group(), gate: "orders".into(), key: "<a b>".into() }, false),
+            (
+                Action::ReleaseKey {
+                    group: group(),
+                    gate: "orders".into(),
+                    key: "<a b>".into(),
+                    halted_by: Some(run),
+                },
+                false,
+            ),
         ] {
             let advice = action.to_wire("");
             let parsed = std::process::Command::new("sh").args(["-nc", &advice.command]).output().unwrap();

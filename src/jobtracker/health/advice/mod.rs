@@ -12,7 +12,7 @@ use raftsman_domain::{JobId, RunId};
 use raftsman_protocol::pb;
 use raftsman_state_machine::BaseError;
 
-use super::{Condition, Health, Problem};
+use super::{Condition, Health, Problem, ProblemCode};
 
 pub use action::{Action, option, shell_word};
 
@@ -78,10 +78,11 @@ impl Health<'_> {
     fn specific_advice(&self, problem: &Problem) -> Result<Option<Advice>, BaseError> {
         let Some(run) = problem.run else { return self.schedule_advice(problem) };
         let live = self.rows.active_run(run)?;
-        if live.is_none() || problem.code == "gate_halted" && problem.child.is_none() {
+        if live.is_none() || problem.code == ProblemCode::GateHalted && problem.child.is_none() {
             return Ok(match problem.waiting.as_ref().and_then(|waiting| waiting.gate.as_ref()) {
-                Some(gate) if problem.code == "gate_halted" => {
-                    Some(waits::release_key(&problem.spec.node_group, &gate.name, &gate.key))
+                Some(gate) if problem.code == ProblemCode::GateHalted => {
+                    let halted_by = gate.run_ids.first().and_then(|id| id.parse().ok());
+                    Some(self.release_key(&problem.spec.node_group, (&gate.name, &gate.key), halted_by))
                 }
                 _ if problem.condition == Condition::DeadlineMissed => None,
                 _ => Some(self.finished_run_advice(run)?),
@@ -107,12 +108,12 @@ impl Health<'_> {
     fn schedule_advice(&self, problem: &Problem) -> Result<Option<Advice>, BaseError> {
         let job = problem.job;
         Ok(match problem.code {
-            "held_by_restore" => Some(self.advice_for_suspension(job)?),
-            "not_planned" => Some(Advice::new("check the cluster with", Action::CheckCluster)),
-            "no_working_day" => {
+            ProblemCode::HeldByRestore => Some(self.advice_for_suspension(job)?),
+            ProblemCode::NotPlanned => Some(Advice::new("check the cluster with", Action::CheckCluster)),
+            ProblemCode::NoWorkingDay => {
                 problem.spec.extension.calendar.as_ref().map(|name| Advice::for_calendar(name.as_str()))
             }
-            "stale" if self.rows.periodic_row(job)?.is_some_and(|row| row.active_runs == 0) => {
+            ProblemCode::Stale if self.rows.periodic_row(job)?.is_some_and(|row| row.active_runs == 0) => {
                 self.advice_to_trigger(job, "start a run now with")?
             }
             _ => None,

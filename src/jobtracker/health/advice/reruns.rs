@@ -4,6 +4,7 @@
 use raftsman_domain::{Action as Reported, JobId, Millis, RunId, StepName, Timestamp, WarningCode};
 use raftsman_state_machine::planner::{BackfillSource, Plan, PlanEffect};
 use raftsman_state_machine::query::failures::FailureState;
+use raftsman_state_machine::query::same_work::SameWork;
 use raftsman_state_machine::schema::command::{JobOperation, JobRef, RequestKey, Retry, RetryTarget};
 use raftsman_state_machine::schema::level::CHECKPOINTS;
 use raftsman_state_machine::schema::reply::OperationReply;
@@ -154,9 +155,8 @@ impl Health<'_> {
         if !job.spec.is_periodic() {
             return Ok(!self.rows.active_runs_of(run.job, 1)?.is_empty());
         }
-        let time = row.planned();
-        let times = self.rows.covered_times((run.job, &job.spec), &(time..time + Millis::new(1)))?;
-        Ok(times.is_some_and(|times| times.has_succeeded(time) || times.in_progress.contains(&time)))
+        let found = self.rows.same_work((run, row), &job.spec, Some(row.planned()))?;
+        Ok(matches!(found, Some(SameWork::Succeeded | SameWork::InProgress)))
     }
 
     fn backfill_advice(

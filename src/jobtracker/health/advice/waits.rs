@@ -3,6 +3,7 @@
 use raftsman_domain::http_request::HttpRequest;
 use raftsman_domain::{JobId, NodeGroup, RunId};
 use raftsman_protocol::pb::WaitReason;
+use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState};
 use raftsman_state_machine::{BaseError, GateCause, GateWait};
 
@@ -153,7 +154,9 @@ impl Health<'_> {
                 let introduction = "create it again, with the limits and the order that it had:";
                 return Ok(Advice::new(introduction, Action::CreateGate(group.clone(), gate)));
             }
-            GateCause::Halted => return Ok(release_key(group, &gate, wait.key.as_str())),
+            GateCause::Halted => {
+                return Ok(self.release_key(group, (&gate, wait.key.as_str()), wait.runs.first().copied()));
+            }
             GateCause::Order => {
                 return self.advice_for_run_ahead(wait.runs.first().copied().unwrap_or_default());
             }
@@ -165,6 +168,23 @@ impl Health<'_> {
             GateCause::TotalRate(_) => (raise, None, "total-rate"),
         };
         Ok(Advice::new(introduction, Action::SetGate { group: group.clone(), gate, key, limit }))
+    }
+
+    /// Whether the failed run can be retried is left to the advice for that run.
+    pub(super) fn release_key(
+        &self,
+        group: &NodeGroup,
+        (gate, key): (&str, &str),
+        halted_by: Option<RunId>,
+    ) -> Advice {
+        let halted_by = halted_by.filter(|_| self.rows.meta().feature_level >= level::URL_JOBS);
+        let action = Action::ReleaseKey {
+            group: group.clone(),
+            gate: gate.to_owned(),
+            key: key.to_owned(),
+            halted_by,
+        };
+        Advice::new("follow the advice for the failed run, or continue without it with", action)
     }
 
     fn advice_for_run_ahead(&self, run: RunId) -> Result<Advice, BaseError> {
@@ -182,10 +202,4 @@ impl Health<'_> {
             Some(_) | None => Advice::new("see what that run waits for with", Action::Explain(run)),
         })
     }
-}
-
-/// Whether the failed run can be retried is left to the advice for that run.
-pub(super) fn release_key(group: &NodeGroup, gate: &str, key: &str) -> Advice {
-    let action = Action::ReleaseKey { group: group.clone(), gate: gate.to_owned(), key: key.to_owned() };
-    Advice::new("follow the advice for the failed run, or continue without it with", action)
 }

@@ -1,7 +1,7 @@
 //! Makes a retry or a trigger conditional on its dry run (optimistic concurrency control).
 //!
-//! The request id `if-safe:RUN:RANDOM` names the run that the dry run predicted, so the plan has seen no run from that
-//! number on. The request is rejected if one of those may do its work. An older JobTracker sees an ordinary id.
+//! The request names the run that the dry run predicted, so the plan has seen no run from that number on. The request is
+//! rejected if one of those may do its work.
 
 use std::sync::Arc;
 
@@ -17,14 +17,12 @@ use crate::{BaseError, Order, RunState, RunView};
 const UNSEEN_RUNS_MAX: usize = 256;
 
 /// Checks a request that would create a run with these overrides. Only a retry has a scheduled `time`.
-pub(in crate::apply) fn rejection(
+pub(in crate::apply) fn problem(
     change: &Change<'_>,
-    request: &RequestKey,
+    predicted: RunId,
     (job, spec): (JobId, &JobSpec),
     (overrides, time): (Option<&Arc<RunOverrides>>, Option<Timestamp>),
-) -> Result<Option<Rejection>, BaseError> {
-    let applies = Rule::OutdatedPlansAreRejected.applies_at(change.feature_level());
-    let Some(predicted) = predicted_run(request).filter(|_| applies) else { return Ok(None) };
+) -> Result<Option<String>, BaseError> {
     let may_do_the_work = |run: &RunView| {
         let (is_manual, input, planned) = match &run.state {
             RunState::Active(it) => (it.manual, it.extension.overrides.as_ref(), it.extension.planned),
@@ -38,10 +36,22 @@ pub(in crate::apply) fn rejection(
     let is_outdated =
         predicted.job != job || unseen.next.is_some() || unseen.rows.iter().any(may_do_the_work);
     Ok(is_outdated.then(|| {
-        Rejection::Workflow(format!(
+        format!(
             "another run of job {job} may have taken on the work since the plan was made, so nothing changed; check the job's runs"
-        ))
+        )
     }))
+}
+
+/// Clients of feature level 17 name the predicted run in the request id `if-safe:RUN:RANDOM`, and expect this rejection.
+pub(in crate::apply) fn rejection_by_request_id(
+    change: &Change<'_>,
+    request: &RequestKey,
+    job: (JobId, &JobSpec),
+    work: (Option<&Arc<RunOverrides>>, Option<Timestamp>),
+) -> Result<Option<Rejection>, BaseError> {
+    let applies = Rule::OutdatedPlansAreRejected.applies_at(change.feature_level());
+    let Some(predicted) = predicted_run(request).filter(|_| applies) else { return Ok(None) };
+    Ok(problem(change, predicted, job, work)?.map(Rejection::Workflow))
 }
 
 fn predicted_run(request: &RequestKey) -> Option<RunId> {

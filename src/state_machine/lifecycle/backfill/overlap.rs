@@ -5,19 +5,15 @@ use std::ops::Range;
 use raftsman_domain::{JobId, JobSpec, Millis, RunId, Timestamp};
 
 use super::repair::source_of;
-use crate::query::backfills::{CoveredTimes, missing_times, named_source, shares_scope};
+use crate::query::backfills::{missing_times, named_source, shares_scope};
 use crate::schema::key::Key;
 use crate::schema::level::Rule;
 use crate::schema::row::{FinalState, HistoryRow, JobRow, Row};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
-/// The backfills of a job that one retry examines.
-const BACKFILLS_MAX: usize = 1024;
 /// The newest finished runs of a job that the retry of its backfill examines.
 const RUNS_MAX: usize = 4096;
-/// No further backfill is examined once this many rows have been read.
-const ROWS_MAX: usize = 100_000;
 
 /// Returns the reason why the unsuccessful run of a periodic job or of a backfill must not be retried. A request that `names_run`
 /// may repeat a time that a backfill has completed.
@@ -80,55 +76,6 @@ pub(crate) fn submit_conflict(change: &Change<'_>, backfill: &JobSpec) -> Result
     }))
 }
 
-/// Returns what the job's record and its backfills say about one scheduled time.
-pub(crate) fn coverage_of(
-    change: &Change<'_>,
-    (id, spec): (JobId, &JobSpec),
-    time: Timestamp,
-) -> Result<CoveredTimes, BaseError> {
-    let mut all =
-        CoveredTimes { record: change.rows_before().successful_times(id)?, ..CoveredTimes::default() };
-    visit_backfills(change, (id, spec), &(time..time + Millis::new(1)), |_, _, times| all.add(times))?;
-    Ok(all)
-}
-
-/// For the run of a backfill: returns a time that it has not completed, and that has succeeded or was begun elsewhere since.
-pub(crate) fn remaining_time_begun_elsewhere(
-    change: &Change<'_>,
-    id: JobId,
-    original: &HistoryRow,
-) -> Result<Option<Timestamp>, BaseError> {
-    let rows = change.rows_before();
-    let (Some((source, job)), Some(backfill), Some(steps)) =
-        (source_of(change, id)?, change.job(id)?, original.extension.workflow)
-    else {
-        return Ok(None);
-    };
-    let Some(children) = rows.backfill_children(steps)? else { return Ok(None) };
-    let mut covered = CoveredTimes { record: rows.successful_times(source)?, ..CoveredTimes::default() };
-    let Some((first, last)) = children.times.first().zip(children.times.last()) else { return Ok(None) };
-    let range = *first..*last + Millis::new(1);
-    visit_backfills(change, (source, &job.spec), &range, |other, _, times| {
-        if other > id {
-            covered.add(times);
-        }
-    })?;
-    for row in rows.newest_finished_runs(source, RUNS_MAX)? {
-        if row.ended > backfill.created && range.contains(&row.planned()) {
-            covered.add_run(rows, row.planned(), &row)?;
-        }
-    }
-    for &time in children.times.iter() {
-        let is_begun = covered.has_succeeded(time)
-            || covered.partly_done.contains(&time)
-            || covered.in_doubt.contains(&time);
-        if is_begun && !children.has_completed(rows, time)? {
-            return Ok(Some(time));
-        }
-    }
-    Ok(None)
-}
-
 fn backfill_conflict(
     change: &Change<'_>,
     (id, backfill): (JobId, &JobRow),
@@ -165,38 +112,11 @@ fn covered_by_backfills(
     since: Timestamp,
 ) -> Result<Vec<(Timestamp, JobId)>, BaseError> {
     let mut found = Vec::new();
-    visit_backfills(change, (id, spec), range, |backfill, job, times| {
+    change.rows_before().visit_backfills((id, spec), range, |backfill, job, times| {
         let succeeded = times.succeeded.into_iter().filter(|_| job.created > since);
         found.extend(times.in_progress.into_iter().chain(succeeded).map(|time| (time, backfill)));
     })?;
     Ok(found)
-}
-
-fn visit_backfills(
-    change: &Change<'_>,
-    (id, spec): (JobId, &JobSpec),
-    range: &Range<Timestamp>,
-    mut visit: impl FnMut(JobId, &JobRow, CoveredTimes),
-) -> Result<(), BaseError> {
-    let (rows, mut read) = (change.rows_before(), 0);
-    // A backfill continues after its job has got another node group or kind.
-    let revisions =
-        rows.job_row(id)?.map(|job| rows.revisions_since(id, &job, 1)).transpose()?.unwrap_or_default();
-    for backfill in rows.backfill_candidates((id, spec), BACKFILLS_MAX)? {
-        let Some(job) = change.job(backfill)? else { continue };
-        if named_source(&job.spec) != Some(id)
-            || !revisions.iter().any(|old| shares_scope(&job.spec, &old.spec))
-        {
-            continue;
-        }
-        let mut times = CoveredTimes::default();
-        read += rows.read_coverage((backfill, &job), range, &mut times)?;
-        visit(backfill, &job, times);
-        if read > ROWS_MAX {
-            break;
-        }
-    }
-    Ok(())
 }
 
 /// Returns the times of the job's own runs that are active, or have succeeded after `since`.

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use raftsman_domain::{JobId, JobSpec};
 
 use crate::lifecycle::revision_history;
-use crate::query::backfills::{backfill_job, named_source, shares_scope};
-use crate::schema::level::COMPOSITION;
+use crate::query::backfills::{backfill_job, named_source, origin, shares_scope};
+use crate::schema::level::{COMPOSITION, Rule};
 use crate::schema::reply::Rejection;
 use crate::schema::row::{JobRow, LoggedOperation, Requester};
 use crate::tables::base_store::BaseError;
@@ -36,6 +36,7 @@ pub(crate) fn adopt_newest_revision(
     };
     spec.extension.description.clone_from(&old.extension.description);
     spec.extension.notify = old.extension.notify;
+    spec.extension.backfill = old.extension.backfill;
     if spec == *old {
         return Ok(Ok(None));
     }
@@ -68,4 +69,14 @@ pub(crate) fn adopt_newest_revision(
     let row = JobRow { revision, updated: change.now(), spec: Arc::new(spec), ..backfill.clone() };
     change.put_job(id, row.clone())?;
     Ok(Ok(Some(row)))
+}
+
+/// Gives an old backfill its origin as a field, before an update can replace the description that holds it.
+pub(crate) fn keeping_origin(change: &Change<'_>, old: &JobSpec, mut new: JobSpec) -> JobSpec {
+    if Rule::BackfillsHaveAnOrigin.applies_at(change.feature_level())
+        && let Some(origin) = origin(old)
+    {
+        new.extension.backfill = Some(origin);
+    }
+    new
 }

@@ -4,7 +4,10 @@
 use raftsman_domain::{JobSpec, Schedule};
 
 use super::{StoredJob, work_hash};
+use crate::lifecycle::start::position;
 use crate::schema::job_set::SetMemberRow;
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
 
 pub(super) fn count_of(spec: &JobSpec) -> Option<u64> {
     if let Schedule::Repeat(repeat) = &spec.schedule { repeat.count } else { None }
@@ -18,9 +21,24 @@ pub(super) fn work_with_count(spec: &JobSpec, count: u64) -> u64 {
     work_hash(&spec)
 }
 
-/// Returns the count of the member's job, if it has the same work as `spec` in all other respects. The job takes precedence,
-/// because an update may have changed its count, and the members of earlier releases store none.
-pub(super) fn used_count(member: &SetMemberRow, stored: Option<&StoredJob>, spec: &JobSpec) -> Option<u64> {
+/// Returns the occurrences that the member's job has used, if it has the same work as `spec` in all other respects.
+pub(super) fn used_count(
+    rows: &Rows<'_>,
+    member: &SetMemberRow,
+    stored: Option<&StoredJob>,
+    spec: &JobSpec,
+) -> Result<Option<u64>, BaseError> {
+    Ok(match position::inherited(member, rows.run_summary(member.job)?.as_deref(), spec) {
+        Some(position) => Some(position.used),
+        None => estimated_count(member, stored, spec),
+    })
+}
+
+// The rest of this file serves jobs without a stored position, such as those that ended below feature level 18.
+
+/// Takes the count of the member's job for the occurrences that it has used. The job takes precedence, because an update may
+/// have changed its count, and the members of earlier releases store none.
+fn estimated_count(member: &SetMemberRow, stored: Option<&StoredJob>, spec: &JobSpec) -> Option<u64> {
     member.set.as_ref().and(member.definition).and(count_of(spec))?;
     let job = stored.filter(|job| job.id == member.job).map(|job| &job.row.spec);
     let of_job = job.and_then(|job| Some((count_of(job)?, work_hash(job))));

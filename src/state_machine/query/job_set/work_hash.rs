@@ -55,6 +55,8 @@ fn work_of_extension(fields: JobExtension) -> JobExtension {
         count_runs: fields.count_runs,
 
         actor: plain.actor,
+        backfill: plain.backfill,
+        keeps_position: plain.keeps_position,
         description: plain.description,
         owner: plain.owner,
         tags: plain.tags,

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use raftsman_domain::{Actor, RequestId, SecretParams};
+use raftsman_domain::{Actor, RequestId, RunId, SecretParams};
 
 use super::extension_block::{frame_tag, put_extended};
 use super::frame::{Frame, Sink, put_frame, put_frame_v2};
 use super::{CodecError, decode_command, encode_command};
 use crate::schema::command::{
-    Audited, Command, Complete, Deduplicated, Fingerprint, Guarded, Plan, SetLimits, Update,
+    Audited, Command, Complete, Conditional, Deduplicated, Fingerprint, Guarded, Plan, SetLimits, Update,
 };
 use crate::schema::command_table::CommandKind as Kind;
 use crate::schema::guard::Guard;
@@ -80,6 +80,9 @@ pub(super) fn put_command(out: &mut impl Sink, command: &Command) {
         }
         Command::Guarded(Guarded { guard, inner }) => {
             put_frame(out, tag, &(guard, encode_command(inner)), &[])
+        }
+        Command::Conditional(Conditional { planned_run, inner }) => {
+            put_frame(out, tag, &(planned_run, encode_command(inner)), &[])
         }
         Command::Note(c) => put_frame(out, tag, c, &[]),
         Command::Purge(c) => put_frame(out, tag, c, &[]),
@@ -194,6 +197,19 @@ pub(super) fn take_command<'a>(rest: &mut &'a [u8], source: &'a Bytes) -> Result
                 return Err(CodecError::Body { tag, problem: "a guard around another wrapper".into() });
             }
             Command::Guarded(Guarded { guard, inner: Box::new(decode_command(act)?) })
+        }
+        Kind::Conditional => {
+            let (planned_run, act): (RunId, Bytes) = frame.body()?;
+            let starts_a_run =
+                [Kind::Retry, Kind::RetrySteps, Kind::RetryFromStart, Kind::Trigger, Kind::TriggerWith];
+            // Checked before decoding, which bounds the depth of the recursion.
+            if !frame_tag(&act)?.and_then(Kind::from_tag).is_some_and(|inner| starts_a_run.contains(&inner)) {
+                return Err(CodecError::Body {
+                    tag,
+                    problem: "a condition around neither a retry nor a trigger".into(),
+                });
+            }
+            Command::Conditional(Conditional { planned_run, inner: Box::new(decode_command(act)?) })
         }
         Kind::Note => Command::Note(frame.body()?),
         Kind::ApplyJobs => Command::ApplyJobs(frame.apply_jobs(source)?),

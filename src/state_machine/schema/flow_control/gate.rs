@@ -9,7 +9,7 @@ use raftsman_domain::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::schema::level::{COMPOSITION, GATES};
+use crate::schema::level::{COMPOSITION, GATES, URL_JOBS};
 
 /// The parts of one token in a [`TokenBucket`].
 const TOKEN: u64 = 1_000_000_000;
@@ -119,6 +119,11 @@ pub enum GateChange {
         /// Whether an active job names the gate. The API searches for one, because no index has the answer.
         is_named: bool,
     },
+    /// Reopens a halted key, unless another run than this one has halted it.
+    ReleaseHalt {
+        key: GateKey,
+        halted_by: RunId,
+    },
 }
 
 impl GateRow {
@@ -202,7 +207,7 @@ impl GateChange {
     pub fn action_name(&self) -> &'static str {
         match self {
             GateChange::Set { .. } | GateChange::SetKey { .. } | GateChange::Apply { .. } => "gate set",
-            GateChange::Release { .. } => "gate release",
+            GateChange::Release { .. } | GateChange::ReleaseHalt { .. } => "gate release",
             GateChange::Delete | GateChange::Prune { .. } => "gate delete",
         }
     }
@@ -215,6 +220,7 @@ impl GateChange {
             | GateChange::Release { .. }
             | GateChange::Delete => GATES,
             GateChange::Apply { .. } | GateChange::Prune { .. } => COMPOSITION,
+            GateChange::ReleaseHalt { .. } => URL_JOBS,
         }
     }
 }

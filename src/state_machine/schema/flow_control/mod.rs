@@ -3,3 +3,4 @@
 pub mod calendar;
 pub mod gate;
 mod periodic;
+pub mod position;

@@ -109,7 +109,10 @@ fn backfill_cannot_be_pointed_at_a_job_with_a_foreign_approval() {
         let source = fixture.submit(workflow(Step { approval: true, ..step("", group) })).job;
         let times = FanOut::of(Children::PlannedTimes(Arc::new(vec![Timestamp::ZERO])));
         let mut backfill = backfills::backfill_job(&job("own"), TaskId::new("copy").unwrap(), times);
-        backfill.extension.description = backfills::description(source, &(Timestamp::ZERO..Timestamp::ZERO));
+        backfill.extension.description = backfills::description(
+            raftsman_domain::BackfillOrigin { job: source, missing_only: false },
+            &(Timestamp::ZERO..Timestamp::ZERO),
+        );
         let backfill = fixture.submit(backfill).job;
         assert_eq!(fixture.denies(&Command::Trigger(operation(backfill))), expected);
     }

@@ -57,6 +57,7 @@ async fn release(scenario: &Scenario<'_>, gate: &pb::JobGate) {
         key: gate.key.clone(),
         // Without it, a retry after a fault could also release the next halt.
         idempotency: Some(pb::Idempotency { request_id: "release".into(), ..Default::default() }),
+        ..Default::default()
     };
     let call = async |via, request| GateServiceClient::new(via).release_gate_key(request).await;
     assert!(scenario.client.call(request, call).await.expect("the key is released").changed);

@@ -132,7 +132,7 @@ impl Cluster {
         let mut left = monitor.raised(&self.machine);
         left.retain(|(rule, _)| expected.contains(rule));
         self.require(left.is_empty(), "the alarm recovers", left);
-        vec![problem.code]
+        vec![problem.code.as_str()]
     }
 
     pub(super) fn evaluate_for_two_minutes(&mut self, monitor: &mut OfflineMonitor) {
@@ -163,7 +163,9 @@ impl Cluster {
             .replace("rate <new limit>", "rate 100/s")
             .replace("<new limit>", "100");
         match command.split(' ').skip(1).collect::<Vec<_>>()[..] {
-            ["gate", "release", "--key", "''"] => self.change_gate(GateChange::Release { key }),
+            ["gate", "release", "--key", "''", "--halted-by", run] => {
+                self.change_gate(GateChange::ReleaseHalt { key, halted_by: run.parse().unwrap() })
+            }
             ["gate", "set", "--key", "''", option, value] => {
                 let (concurrency, rate) = (value.parse().ok(), value.parse().ok());
                 assert_eq!(option, if rate.is_some() { "--rate" } else { "--concurrency" });

@@ -157,7 +157,7 @@ fn short_snoozes_do_not_hide_a_blocked_schedule() {
     cluster.dispatch();
     let problem = OfflineMonitor::default().problems(&cluster.machine, cluster.now).remove(0);
     assert!(
-        problem.code == "blocks_schedule" && cluster.now.since(problem.since) > problem.threshold,
+        problem.code.as_str() == "blocks_schedule" && cluster.now.since(problem.since) > problem.threshold,
         "{problem:?}"
     );
 }

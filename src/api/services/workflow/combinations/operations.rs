@@ -282,6 +282,7 @@ fn aborted_job(command: &Command) -> Option<JobId> {
         | C::SetToken(_)
         | C::Audited(_)
         | C::Guarded(_)
+        | C::Conditional(_)
         | C::Note(_)
         | C::SetTarget(_)
         | C::SetJobAlarms(_)

@@ -11,7 +11,7 @@ use raftsman_state_machine::{BaseError, RunState};
 
 use super::super::snapshot::Snapshot;
 use super::{AlarmView, Role};
-use crate::health::{Cause, Condition, Problem, read_indexes};
+use crate::health::{Cause, Condition, Problem, ProblemCode, read_indexes};
 
 const ERROR_PREFIX: &str = "the error ";
 
@@ -49,7 +49,9 @@ pub(super) fn candidates(snapshot: &Snapshot<'_>, alarm: &AlarmView) -> Result<V
                         format!("late starts in node group {group}"),
                     ]);
                 }
-                Some(problem) if problem.code == "gate_halted" && problem.subject() == alarm.subject => {
+                Some(problem)
+                    if problem.code == ProblemCode::GateHalted && problem.subject() == alarm.subject =>
+                {
                     let gate = problem.waiting.as_ref().and_then(|waiting| waiting.gate.as_ref());
                     return of_halt(snapshot, gate.and_then(|gate| gate.run_ids.first()?.parse().ok()), own);
                 }
@@ -139,7 +141,9 @@ fn of_problem(snapshot: &Snapshot<'_>, problem: &Problem, all: &[Problem]) -> Re
     Ok(match cause {
         Cause::Workers(group) => of_workers(snapshot, &group, Some(origin))?,
         // Each halted key and each approval has its own command.
-        Cause::Gate(..) if origin.code == "gate_halted" => of_alarm(AlarmRule::JobBlocked, &origin.subject()),
+        Cause::Gate(..) if origin.code == ProblemCode::GateHalted => {
+            of_alarm(AlarmRule::JobBlocked, &origin.subject())
+        }
         Cause::Approval(_) => of_alarm(AlarmRule::ApprovalPending, &origin.subject()),
         Cause::Gate(group, gate) => format!("gate {gate} of node group {group} ({})", origin.code),
         Cause::Error(error) => {

@@ -20,7 +20,8 @@ impl Harness {
         let task = self.fixture.machine.tables().backfill_task_id((job, source), &range).unwrap();
         let mut spec =
             backfill_job(source, task, FanOut::of(Children::PlannedTimes(Arc::new(vec![range.start]))));
-        spec.extension.description = description(job, &range);
+        spec.extension.description =
+            description(raftsman_domain::BackfillOrigin { job, missing_only: false }, &range);
         self.submit(spec);
     }
 

@@ -102,7 +102,7 @@ impl Guard {
         Ok(rejection.or_else(|| check(old, renamed)))
     }
 
-    /// A new run of a backfill copies the job that its description names, and whoever may update the backfill can choose that.
+    /// A new run of a backfill copies its periodic job. Whoever may update an old backfill's description can choose that job.
     fn check_backfilled_job(&self, rows: &Rows<'_>, backfill: &JobSpec) -> Verdict {
         let source = named_source(backfill).filter(|_| rows.meta().feature_level >= COMPOSITION);
         let Some(source) = source.map(|id| rows.job_row(id)).transpose()?.flatten() else { return Ok(None) };

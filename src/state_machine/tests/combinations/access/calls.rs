@@ -134,8 +134,10 @@ impl World {
         };
         let fan_out = FanOut::of(Children::PlannedTimes(Arc::new(vec![Timestamp::ZERO])));
         let mut backfill = backfill_job(&source, TaskId::new("other").unwrap(), fan_out);
-        backfill.extension.description =
-            backfills::description(root, &(Timestamp::ZERO..self.fixture.machine.now()));
+        backfill.extension.description = backfills::description(
+            raftsman_domain::BackfillOrigin { job: root, missing_only: false },
+            &(Timestamp::ZERO..self.fixture.machine.now()),
+        );
         Some(backfill)
     }
 

@@ -30,7 +30,7 @@ classify_commands! {
         SetLimits AckFeedback FeedbackFailed FeedbackRetry FeedbackDrop DeleteGroup Stats PauseQueue
         ResumeQueue Drain Undrain SetSlots SetAlarms AlarmsNotified SilenceAlarm RaiseLevel Deduplicated
         SetToken Audited Note Purge Guarded DispatchOnly SetTarget SetJobAlarms Emit TrackerOnlineWith
-        ChangeGate SetCalendar TrackerStopping Checkpoint;
+        ChangeGate SetCalendar TrackerStopping Conditional Checkpoint;
 }
 
 const _: fn(DefinitionExtension) =
@@ -77,12 +77,14 @@ pub(super) fn describe(job: &JobSpec) -> String {
     let JobExtension {
         workflow,
         on_demand,
-        // The token's calls vary these. The description links a backfill to its job.
+        // The token's calls vary these. The description links an old backfill to its job.
         may_spawn: _,
         parent: _,
         description: _,
         // These give no access to other work.
         actor: _,
+        backfill: _,
+        keeps_position: _,
         owner: _,
         tags: _,
         notify: _,

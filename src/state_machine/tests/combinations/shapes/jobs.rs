@@ -267,6 +267,8 @@ fn random_job(dice: &mut Dice) -> JobSpec {
         on_demand: false,
         parent: None,
         actor: None,
+        backfill: None,
+        keeps_position: false,
         // These decide when a run is created, which is before its shape has any effect.
         debounce: None,
         calendar: None,

@@ -440,7 +440,8 @@ fn repair_by_a_backfill_is_a_recovery() {
     let (job, range) = (world.run_with("failed").job, Timestamp::ZERO..Timestamp::from_millis(1));
     let task = world.fixture.machine.tables().backfill_task_id((job, &source), &range).unwrap();
     let mut spec = backfill_job(&source, task, FanOut::of(Children::PlannedTimes(vec![range.start].into())));
-    spec.extension.description = description(job, &range);
+    spec.extension.description =
+        description(raftsman_domain::BackfillOrigin { job, missing_only: false }, &range);
     world.submit([spec]);
     world.run_until(90);
     assert_eq!(labels(&world), ["WARNING", "RECOVERED"]);

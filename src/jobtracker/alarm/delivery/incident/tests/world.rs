@@ -155,7 +155,7 @@ impl World {
     /// Returns the run, or its child, that has a problem with this code.
     pub(super) fn run_with(&self, code: &str) -> RunId {
         let problems = self.jobs.problems(&self.fixture.machine, self.now);
-        let problem = problems.iter().find(|problem| problem.code == code).unwrap();
+        let problem = problems.iter().find(|problem| problem.code.as_str() == code).unwrap();
         problem.child.or(problem.run).unwrap()
     }
 

@@ -1,20 +1,16 @@
-//! Warns if something else may have made up for an unsuccessful run: a trigger, a resubmission or a person's own repair.
+//! Finds out whether something else may have made up for an unsuccessful run: a trigger, a resubmission or a person's own repair.
 //!
 //! `apply` counts these as other work, and only a person knows whether they are.
 
 use raftsman_domain::{Action, JobId, JobSpec, RunId, Timestamp, Warning, WarningCode};
 
-use super::Plan;
+use super::RUNS_MAX;
 use crate::query::backfills::{named_source, shares_scope};
 use crate::schema::row::{FinalState, HistoryRow, JobRow};
 use crate::{BaseError, LogEvent, Order, Rows, RunState, RunView};
 
 /// How many runs are read first. They usually include the neighbouring occurrence.
 const NEARBY_RUNS_MIN: usize = 16;
-/// How many runs may lie between a failed occurrence and a trigger that makes up for it.
-const NEARBY_RUNS_MAX: usize = 256;
-/// How many of a periodic job's newest runs are searched for a trigger that makes up for its backfill.
-const SOURCE_RUNS_MAX: usize = 256;
 
 #[expect(clippy::missing_errors_doc, reason = "every method fails only if the disk cannot be read")]
 impl Rows<'_> {
@@ -33,26 +29,8 @@ impl Rows<'_> {
     }
 }
 
-/// Completes the plan of a run that does the work of `original`.
-pub(super) fn warn(rows: &Rows<'_>, plan: &mut Plan, original: RunId) -> Result<(), BaseError> {
-    let row = rows.finished_run(original)?.filter(|row| row.final_state != FinalState::Succeeded);
-    let Some((row, job)) = row.zip(rows.job_row(original.job)?) else { return Ok(()) };
-    if let Some(warning) = substitute(rows, (original, &row), &job)? {
-        plan.warnings.push(warning);
-        plan.doubt_from(0);
-    } else if plan.warnings.is_empty() && row.resolution().is_some() {
-        let message = match row.extension.retried_by {
-            Some(number) => {
-                format!("run {original} was already retried as run {}", RunId { number, ..original })
-            }
-            None => format!("run {original} was dismissed, so its work may be done or no longer wanted"),
-        };
-        plan.warn(WarningCode::RepeatsSettledRun, message);
-    }
-    Ok(())
-}
-
-fn substitute(
+/// Returns a warning about whatever may have made up for the run.
+pub(crate) fn substitute(
     rows: &Rows<'_>,
     (run, row): (RunId, &HistoryRow),
     job: &JobRow,
@@ -133,7 +111,7 @@ fn nearby_runs(rows: &Rows<'_>, run: RunId, order: Order) -> Result<Vec<RunView>
     if page.next.is_none() || page.rows.iter().filter_map(OtherRun::of).any(|it| !it.is_manual) {
         return Ok(page.rows);
     }
-    Ok(rows.runs(run.job, order, Some(run.number), NEARBY_RUNS_MAX)?.rows)
+    Ok(rows.runs(run.job, order, Some(run.number), RUNS_MAX)?.rows)
 }
 
 /// Returns a run of a backfill's periodic job that was triggered after the backfill was created, and may have had an effect.
@@ -142,8 +120,7 @@ fn trigger_beside_backfill(rows: &Rows<'_>, backfill: &JobRow) -> Result<Option<
     if !rows.job_row(source)?.is_some_and(|job| shares_scope(&backfill.spec, &job.spec)) {
         return Ok(None);
     }
-    for other in rows.runs(source, Order::Newest, None, SOURCE_RUNS_MAX)?.rows.iter().filter_map(OtherRun::of)
-    {
+    for other in rows.runs(source, Order::Newest, None, RUNS_MAX)?.rows.iter().filter_map(OtherRun::of) {
         if other.is_manual
             && other.time() >= backfill.created
             && other.may_have_effect_since(rows, backfill.created)?
