@@ -292,6 +292,7 @@ impl AlarmHandler {
             told: row.notified.iter().map(notification_to_wire).collect(),
             id: row.id.to_string(),
             job: row.extension.job.as_deref().map(job),
+            open_failures: view.open_failures,
         }
     }
 }

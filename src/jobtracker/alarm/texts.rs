@@ -61,6 +61,7 @@ impl AlarmView {
             1 => Some(format!("{bound}1 failure is still open")),
             count => Some(format!("{bound}{count} failures are still open")),
         };
+        self.open_failures = if open.is_incomplete { None } else { i64::try_from(counted.len()).ok() };
         let named = self.row.extension.job.as_ref().and_then(|job| job.run);
         let newest = counted.iter().max_by_key(|it| (Some(it.run) == named, it.ended, it.run));
         let parts = Vec::from_iter(count.into_iter().chain(newest.map(|it| advice_for(health, it.run))));

@@ -25,6 +25,8 @@ pub struct AlarmView {
     pub silenced_until: Option<Timestamp>,
     /// What to do about the failed run. It is not stored, because it changes when somebody acts.
     pub advice: Option<String>,
+    /// How many of the alarm's failures are open, if they were counted completely.
+    pub open_failures: Option<i64>,
 }
 
 impl AlarmView {
@@ -224,7 +226,7 @@ pub(super) fn views(
         let as_job = row.main_subject(rule, &subject).and_then(|main| silenced_until(silences, rule, &main));
         let silenced_until =
             silenced_until(silences, rule, &subject).max(as_job).max(as_group).max(as_dead_run);
-        AlarmView { rule, subject, local, row, silenced_until, advice: None }
+        AlarmView { rule, subject, local, row, silenced_until, advice: None, open_failures: None }
     })
 }
 

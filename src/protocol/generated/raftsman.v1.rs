@@ -6742,6 +6742,10 @@ pub struct Alarm {
     /// The job that the alarm is about. For grouped failures, the most recent job. Unset for other rules.
     #[prost(message, optional, tag = "16")]
     pub job: ::core::option::Option<AlarmJob>,
+    /// For a raised `run_failures` alarm, how many failures with its cause are open. `value` also counts those that were
+    /// dismissed or retried. Unset for other alarms, and if there are too many failures to count.
+    #[prost(int64, optional, tag = "17")]
+    pub open_failures: ::core::option::Option<i64>,
 }
 /// The job and run that caused an alarm.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -25,6 +25,7 @@ pub(in crate::alarm::delivery) fn notification(
         row,
         silenced_until: None,
         advice: None,
+        open_failures: None,
     };
     Notification::new(Arc::new(alarm), PendingNotification { transition: event, times: 0 })
 }
