@@ -22,8 +22,8 @@ const DKRON: Origin = Origin { name: "Dkron", id_key: "dkron_job" };
 /// Pass the saved responses of GET /v1/jobs or GET /v1/jobs/NAME:
 ///   curl http://DKRON:8080/v1/jobs > jobs.json
 /// Each job keeps its name. Jobs of the shell and http executors become scripts, for TaskTrackers that
-/// run with --script-from-payload. For any other executor, its name becomes the job kind and its
-/// settings become the payload.
+/// run with --script-from-payload. With --http-jobs, the latter call their URL without a script. For any
+/// other executor, its name becomes the job kind and its settings become the payload.
 ///
 /// Dkron runs a job on all nodes that match its tags, unless a tag has a count, as in "role": "web:1".
 /// Such a job becomes a broadcast that requires its tags as labels, unless you pass --one-node. A job
@@ -62,6 +62,9 @@ pub(super) struct Import {
     /// Job kind for scripts
     #[arg(long, value_name = "KIND", default_value = "sh")]
     kind: String,
+    /// Import jobs of the http executor as jobs that call a URL, for TaskTrackers that run with --allow-url
+    #[arg(long)]
+    http_jobs: bool,
     /// Execute each run on one TaskTracker, even if the job ran on several nodes at once
     #[arg(long)]
     one_node: bool,
@@ -99,6 +102,7 @@ impl Import {
             zone,
             retry_delay: self.retry_delay,
             use_start_and_end: !self.without_workflows,
+            use_http_jobs: self.http_jobs,
         };
         let now = SystemClock.wall();
         let plans = |options: &Options| {

@@ -15,6 +15,9 @@ pub(super) async fn fit_to_cluster(client: &JobClient, report: &mut Report) -> R
     if report.sends_reports() {
         client.require_feature_level(pb::Job::LEVEL_18, "--report-output").await?;
     }
+    if report.calls_urls() {
+        client.require_feature_level(level::URL_JOBS, "--http-jobs").await?;
+    }
     if report.needs_timing() && !supports(client, level::GATES, "start times, end times and spread").await? {
         report.use_untimed_jobs();
     }

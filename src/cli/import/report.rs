@@ -167,6 +167,12 @@ impl Report {
         )
     }
 
+    pub(super) fn calls_urls(&self) -> bool {
+        self.plan.entries.iter().any(
+            |entry| matches!(&entry.disposition, Disposition::Import(planned) if planned.job.calls_url()),
+        )
+    }
+
     /// Returns whether any job has a start time, an end time or a spread.
     pub(super) fn needs_timing(&self) -> bool {
         self.plan.entries.iter().any(|entry| match &entry.disposition {

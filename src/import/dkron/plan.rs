@@ -6,10 +6,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use raftsman_domain::http_request::HTTP_KIND;
 use raftsman_domain::{Backoff, DstRule, Millis, RepeatSchedule, RetryPolicy, Schedule, Timestamp, limits};
 use raftsman_protocol::{JSON, duration, pb, timestamp};
 
 use super::job::{FileJobs, Job};
+use super::request::request;
 use super::schedule::{self, DkronSchedule};
 use super::script::{self, Script};
 use super::window::Window;
@@ -33,6 +35,8 @@ pub struct Options {
     pub retry_delay: Millis,
     /// Whether jobs may have a start and an end time, which requires feature level 10.
     pub use_start_and_end: bool,
+    /// Whether jobs of the `http` executor call their URL without a script, which requires feature level 18.
+    pub use_http_jobs: bool,
 }
 
 impl Default for Options {
@@ -45,6 +49,7 @@ impl Default for Options {
             zone: CronZone { name: None, dst: DstRule::SkipFirst },
             retry_delay: Millis::from_secs(1),
             use_start_and_end: false,
+            use_http_jobs: false,
         }
     }
 }
@@ -371,6 +376,22 @@ struct Workload {
 
 fn workload(job: &Job, options: &Options, notes: &mut Vec<Note>) -> Result<Workload, Note> {
     let unsupported = |problem| Note::new(Reason::NoCounterpart, problem);
+    if options.use_http_jobs && job.executor.eq_ignore_ascii_case("http") {
+        match request(&job.executor_config) {
+            Ok((payload, timeout)) => {
+                return Ok(Workload {
+                    kind: HTTP_KIND.into(),
+                    payload,
+                    content_type: JSON,
+                    timeout: Some(timeout),
+                });
+            }
+            Err(problem) => {
+                let message = format!("the job stays a script that runs curl: {problem}");
+                notes.push(Note::new(Reason::NotCarried, message));
+            }
+        }
+    }
     let script = match job.executor.to_ascii_lowercase().as_str() {
         "shell" => script::shell(&job.executor_config, &job.name).map_err(unsupported)?,
         "http" => script::http(&job.executor_config).map_err(unsupported)?,

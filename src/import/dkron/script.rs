@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::quoted;
 
-type Config = BTreeMap<String, String>;
+pub(super) type Config = BTreeMap<String, String>;
 
 /// The script that replaces an executor.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -81,7 +81,7 @@ fn timeout(text: &str) -> Result<Option<Millis>, String> {
 }
 
 /// Accepts the same values as Go's `ParseBool`.
-fn is_true(text: &str) -> bool {
+pub(super) fn is_true(text: &str) -> bool {
     ["1", "t", "T", "true", "TRUE", "True"].contains(&text)
 }
 

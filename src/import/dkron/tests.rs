@@ -181,3 +181,37 @@ fn start_and_expiry_are_carried_unless_the_job_would_never_run() {
         );
     }
 }
+
+#[test]
+fn http_executor_becomes_a_request_only_with_the_option_and_if_nothing_is_lost() {
+    let entries = |settings: &str, use_http_jobs: bool| {
+        let config = format!(r#"{{"method": "POST", "url": "https://a.example/b"{settings}}}"#);
+        let text = format!(
+            r#"{{"name": "a", "schedule": "@every 1h", "executor": "http", "executor_config": {config}}}"#
+        );
+        plan(&files(&text), &Options { check_single_node: true, use_http_jobs, ..options() }, NOW).entries
+    };
+    assert_eq!(job(&entries("", false), "a").kind, "sh");
+    assert_eq!(
+        job(&entries("", true), "a").payload,
+        r#"{"method":"POST","url":"https://a.example/b","success":["2xx","3xx","4xx","5xx"],"follow_redirects":true}"#
+    );
+    let settings =
+        r#", "headers": "[\"Accept: a:b\"]", "body": "x", "expectCode": "200, 206", "timeout": "90""#;
+    let call = job(&entries(settings, true), "a");
+    assert_eq!(
+        (call.kind.as_str(), call.run_timeout.map(|timeout| timeout.seconds)),
+        ("raftsman.http", Some(90))
+    );
+    assert_eq!(
+        call.payload,
+        r#"{"method":"POST","url":"https://a.example/b","headers":{"accept":"a:b"},"body":"x","success":[200,206],"follow_redirects":true}"#
+    );
+    for settings in
+        [r#", "expectBody": "ok""#, r#", "tlsNoVerifyPeer": "true""#, r#", "headers": "[\"Host: b\"]""#]
+    {
+        let planned = entries(settings, true);
+        assert_eq!(job(&planned, "a"), job(&entries(settings, false), "a"));
+        assert!(planned[0].notes.iter().any(|note| note.message.contains("stays a script")), "{settings}");
+    }
+}
