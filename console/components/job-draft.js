@@ -4,15 +4,17 @@ import { newIdempotencyKey } from '../app/api.js'
 import { jobtrackers } from '../app/live.js'
 import { currentUrl } from '../app/route.js'
 import { parseDuration, toLocalInput, toTimestamp, zone } from '../app/format.js'
+import { HTTP_KIND } from '../app/http-request.js'
 import { SHELL_KIND } from '../app/shell-command.js'
 import { editableAmount } from '../app/units.js'
 import { commandDraftOf, scriptOf } from './command-draft.js'
 import { modeOf, parseGateLimits } from './gate.js'
 import { parseParamLines } from './job-payload.js'
+import { EMPTY_REQUEST, requestDraftOf, requestPayloadOf } from './request-draft.js'
 
 /** @typedef {{spec: Api<'Job'>, payload: string | undefined}} Stored an existing job's spec, and its payload if that is text */
 /**
- * @typedef {{work: 'command' | 'function', command: string, env: string, dir: string,
+ * @typedef {import('./request-draft.js').RequestDraft & {work: 'command' | 'http' | 'function', command: string, env: string, dir: string,
  *   task_id: string, node_group: string, kind: string, payload: string, params: string, content_type: string,
  *   when: 'now' | 'at' | 'delay' | 'cron' | 'repeat' | 'on_demand', at: string, delay: string,
  *   expression: string, time_zone: string, dst: string, interval: string, count: string, first: string, fixed_delay: boolean,
@@ -37,6 +39,7 @@ export const emptyDraft = () => ({
   command: '',
   env: '',
   dir: '',
+  ...EMPTY_REQUEST,
   task_id: '',
   node_group: 'default',
   kind: '',
@@ -132,16 +135,18 @@ export function draftOf(stored) {
   /** @type {Pick<ApiInput<'Job'>, 'retry' | 'notify'>} */
   const { retry = {}, notify = {} } = spec
   const command = spec.steps?.length ? undefined : commandDraftOf(spec.kind, payload)
+  const request = spec.steps?.length ? undefined : requestDraftOf(spec.kind, payload)
   return {
     ...emptyDraft(),
     task_id: spec.task_id,
     node_group: spec.node_group,
     kind: spec.kind,
     payload: payload ?? '',
-    work: command ? 'command' : 'function',
+    work: command ? 'command' : request ? 'http' : 'function',
     ...command,
+    ...request,
     params: formatParams(spec),
-    content_type: spec.content_type ?? '',
+    content_type: request ? '' : (spec.content_type ?? ''),
     when: spec.on_demand
       ? 'on_demand'
       : spec.cron
@@ -261,7 +266,9 @@ const gateOf = (draft) => ({
 export const workOf = (draft) =>
   draft.work === 'command'
     ? { kind: SHELL_KIND, payload: scriptOf(draft) }
-    : { kind: draft.kind.trim(), payload: draft.payload }
+    : draft.work === 'http'
+      ? { kind: HTTP_KIND, payload: requestPayloadOf(draft) }
+      : { kind: draft.kind.trim(), payload: draft.payload }
 
 /** Converts the form's fields to an API job. Empty fields are omitted. @param {Draft} draft */
 function formFields(draft) {
@@ -270,7 +277,8 @@ function formFields(draft) {
   /** @type {ApiInput<'Job'>} */
   const job = { task_id: draft.task_id.trim(), node_group: draft.node_group.trim(), kind }
   if (payload) job.payload = payload
-  if (draft.content_type) job.content_type = draft.content_type
+  if (draft.work === 'http') job.content_type = 'application/json'
+  else if (draft.content_type) job.content_type = draft.content_type
   if (draft.params.trim()) job.params = parseParams(draft)
   if (draft.when === 'at' && draft.at) job.trigger_time = toTimestamp(draft.at)
   if (draft.when === 'on_demand') job.on_demand = true

@@ -1,6 +1,7 @@
 // The part of the job form that is always visible: what to run, the job's name, and its schedule with the next times.
 import { read } from '../app/api.js'
 import { html } from '../app/html.js'
+import { HTTP_KIND } from '../app/http-request.js'
 import { usePolling } from '../app/live.js'
 import { allowedGroups, isRestricted } from '../app/route.js'
 import { zoneNames } from '../app/format.js'
@@ -9,12 +10,14 @@ import { Card, LoadError } from './common.js'
 import { CronBuilder } from './cron-builder.js'
 import { hasBinaryPayload } from './job-draft.js'
 import { DURATION_PATTERN } from './job-form-controls.js'
+import { takesBody } from './request-draft.js'
 import { Occurrences, previewCron } from './schedule.js'
 
 /** @typedef {{controls: import('./job-form-controls.js').Controls, job: ApiInput<'Job'>, editing: boolean}} SectionProps */
 
-const WORK_TYPES = /** @type {const} */ (['command', 'function'])
+const WORK_TYPES = /** @type {const} */ (['command', 'http', 'function'])
 const SCHEDULE_TYPES = /** @type {const} */ (['now', 'cron', 'repeat', 'at', 'delay', 'on_demand'])
+const METHODS = ['GET', 'POST', 'PUT', 'PATCH', 'DELETE', 'HEAD']
 const ZONES = zoneNames()
 const NEXT_TIMES = 5
 
@@ -49,7 +52,9 @@ export function WorkCard({ controls, job, editing }) {
             </textarea>`,
             t('command.hint'),
           )
-        : html`<${FunctionFields} controls=${controls} kinds=${kinds} editing=${editing} />`
+        : draft.work === 'http'
+          ? html`<${RequestFields} controls=${controls} />`
+          : html`<${FunctionFields} controls=${controls} kinds=${kinds} editing=${editing} />`
     }
     <div class="fields">
       ${field(
@@ -96,16 +101,17 @@ function useWorkers({ node_group: group = '', kind = '', steps = [] }) {
   ).data
   const trackers = known?.nodes.filter((node) => node.node_group === group) ?? []
   const kinds = [...new Set(/** @type {string[]} */ (trackers.flatMap((node) => node.kinds ?? [])))]
-  const isAccepted = !kind || kinds.includes(kind) || trackers.some((node) => !node.kinds?.length)
+  const isAccepted = !kind || kinds.includes(kind) || (kind !== HTTP_KIND && trackers.some((node) => !node.kinds?.length))
   let warning = ''
-  if (known && group && !steps.length && !trackers.length) warning = t('no.tasktracker.online', { group })
+  if (known && group && kind === HTTP_KIND && !isAccepted) warning = t('no.tasktracker.for.url', { group })
+  else if (known && group && !steps.length && !trackers.length) warning = t('no.tasktracker.online', { group })
   else if (known && !steps.length && !isAccepted) warning = t('no.tasktracker.for.kind', { kind })
   return { groups: known?.groups.map(({ name }) => name) ?? [], kinds, warning }
 }
 
 /** @param {Omit<SectionProps, 'job'> & {kinds: string[]}} props */
 function FunctionFields({ controls: { draft, change, bind, field }, kinds, editing }) {
-  const suggested = editing ? [] : kinds.slice(0, 6)
+  const suggested = editing ? [] : kinds.filter((kind) => kind !== HTTP_KIND).slice(0, 6)
   return html`<div class="fields">
     <div>
       ${field(
@@ -131,6 +137,40 @@ function FunctionFields({ controls: { draft, change, bind, field }, kinds, editi
       jsonWarning(draft.payload) || t(hasBinaryPayload(draft) ? 'payload.binary' : 'payload.hint'),
     )}
   </div>`
+}
+
+/** @param {Pick<SectionProps, 'controls'>} props */
+function RequestFields({ controls: { draft, bind, field } }) {
+  const methods = [...new Set([...METHODS, draft.method])]
+  return html`<div class="request-line">
+      ${field(
+        'method',
+        t('request.method'),
+        html`<select ...${bind('method')}>
+          ${methods.map((method) => html`<option value=${method} selected=${draft.method === method}>${method}</option>`)}
+        </select>`,
+      )}
+      ${field(
+        'url',
+        t('request.url'),
+        html`<input ...${bind('url')} required inputmode="url" autocomplete="off" spellcheck=${false} placeholder="https://shop.example/cache/refresh" />`,
+        t('request.url.hint'),
+      )}
+    </div>
+    ${
+      takesBody(draft) &&
+      field(
+        'body',
+        t('request.body'),
+        html`<textarea
+          ...${bind('body')}
+          rows=${Math.min(12, Math.max(2, draft.body.split('\n', 12).length))}
+          spellcheck=${false}
+          placeholder=${'{"all": true}'}>
+        </textarea>`,
+        jsonWarning(draft.body) || t('request.body.hint'),
+      )
+    }`
 }
 
 /** Returns a warning if a text looks like JSON but is invalid, or else an empty string. @param {string} text */

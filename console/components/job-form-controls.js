@@ -14,6 +14,7 @@ const FILE_KEYS = {
   node_group: 'group',
   kind: 'kind',
   command: 'command',
+  url: 'http',
   env: 'env',
   dir: 'dir',
   'cron.expression': 'cron',
@@ -46,7 +47,7 @@ export function formControls({ draft, initial, violations = [], errors, change }
   const fieldError = (name) =>
     errors[name] ??
     violations
-      .filter((item) => item.field.replace(/^job\./, '').startsWith(name === 'command' ? 'payload' : name))
+      .filter((item) => item.field.replace(/^job\./, '').startsWith(name === 'command' || name === 'url' ? 'payload' : name))
       .map(violationText)
       .join('; ')
   /** @param {string} name @param {string} label @param {Content} input @param {string} [hint] */

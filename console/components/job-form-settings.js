@@ -17,6 +17,7 @@ const BACKOFF_PATTERN = `${DURATION_PATTERN}( *\\.\\. *${DURATION_PATTERN})?`
 /** @param {SectionProps & {secrets: Content}} props */
 export const MoreSettings = ({ secrets, ...props }) => html`
   ${props.controls.draft.work === 'command' && html`<${EnvironmentCard} ...${props} />`}
+  ${props.controls.draft.work === 'http' && html`<${RequestCard} ...${props} />`}
   <${RetriesCard} ...${props} />
   <${TimingCard} ...${props} />
   <${NotifyCard} ...${props} />
@@ -32,6 +33,29 @@ function EnvironmentCard({ controls: { bind, field } }) {
     <div class="fields">
       ${field('env', t('env'), html`<textarea ...${bind('env')} rows="2" spellcheck=${false} placeholder="PGHOST=db1"></textarea>`, t('env.hint'))}
       ${field('dir', t('dir'), html`<input ...${bind('dir')} autocomplete="off" spellcheck=${false} placeholder="/srv/shop" />`, t('dir.hint'))}
+    </div>
+  <//>`
+}
+
+/** @param {SectionProps} props */
+function RequestCard({ controls: { bind, field, checkField } }) {
+  /** @param {'bearer_token' | 'user' | 'password' | 'success'} name @param {string} placeholder */
+  const input = (name, placeholder) =>
+    html`<input ...${bind(name)} autocomplete="off" spellcheck=${false} placeholder=${placeholder} />`
+  return html`<${Card} title=${t('request')}>
+    ${field(
+      'headers',
+      t('request.headers'),
+      html`<textarea ...${bind('headers')} rows="2" spellcheck=${false} placeholder="X-Api-Key: {secret: key}"></textarea>`,
+      t('request.headers.hint'),
+    )}
+    <div class="fields">
+      ${field('bearer_token', t('request.token'), input('bearer_token', '{secret: token}'), t('request.secret.hint'))}
+      ${field('success', t('request.success'), input('success', '2xx'), t('request.success.hint'))}
+      ${field('user', t('request.user'), input('user', ''))}
+      ${field('password', t('request.password'), input('password', '{secret: password}'), t('request.secret.hint'))}
+      ${checkField('follow_redirects', t('request.redirects'), bind('follow_redirects'), t('request.redirects.hint'))}
+      ${checkField('send_metadata', t('request.metadata'), bind('send_metadata'), t('request.metadata.hint'))}
     </div>
   <//>`
 }

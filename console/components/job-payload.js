@@ -2,6 +2,7 @@
 import { useState } from 'preact/hooks'
 import { jobPath, readText } from '../app/api.js'
 import { html } from '../app/html.js'
+import { HTTP_KIND, requestSummary } from '../app/http-request.js'
 import { usePolling } from '../app/live.js'
 import { bytes } from '../app/format.js'
 import { prettyJson, rawField } from '../app/raw-json.js'
@@ -55,8 +56,12 @@ function commandOf(kind, payload) {
   return source?.form === 'plain' && kind !== SHELL_KIND ? undefined : source
 }
 
-/** Shows a compiled or imported script as its command, and any other payload as it is. @param {{kind: string, payload: string}} props */
+/** Shows a compiled or imported script as its command, a request as its method and URL, and any other payload as it is. @param {{kind: string, payload: string}} props */
 function Payload({ kind, payload }) {
+  const request = requestSummary(kind, payload)
+  if (request)
+    return html`<${Code} text=${request} />
+      <details class="script"><summary>${t('request.show')}</summary><${Code} text=${payload} /></details>`
   const source = commandOf(kind, payload)
   if (!source || source.form === 'plain') return html`<${Code} text=${payload} />`
   const env = formatEnv(source.env)
@@ -105,7 +110,7 @@ export function JobInput({ job, text }) {
 /** @param {{job: Api<'StoredJob'>, text: string}} props */
 export function PayloadCard({ job, text }) {
   const isCommand = commandOf(job.spec.kind, payloadOf(text, ['job', 'spec']))
-  return html`<${Card} title=${t(isCommand ? 'command' : 'payload')}><${JobInput} job=${job} text=${text} /><//>`
+  return html`<${Card} title=${t(job.spec.kind === HTTP_KIND ? 'request' : isCommand ? 'command' : 'payload')}><${JobInput} job=${job} text=${text} /><//>`
 }
 
 /** Parses `name=value` lines. @param {string} text @param {(value: string) => string} [decode] */

@@ -31,6 +31,7 @@ import { jobName } from '../components/job-name.js'
 import { payloadOf } from '../components/job-payload.js'
 import { errorDetails, notify, perform } from '../components/notifications.js'
 import { confirmPlan, dryRun, reportWarnings } from '../components/plan.js'
+import { requestErrors } from '../components/request-draft.js'
 import { readRevisions, RevisionList } from '../components/revisions.js'
 import { SecretParams, secretParamsOf } from '../components/secret-params.js'
 
@@ -118,7 +119,7 @@ function Form({ view }) {
 
   /** The form does not edit steps. They stay as they are stored. */
   const steps = draft.stored?.spec.steps ?? []
-  const taskId = draft.task_id.trim() || `${workOf(draft).kind || 'job'}-${identity.name}`
+  const taskId = draft.task_id.trim() || `${draft.work === 'http' ? 'http' : workOf(draft).kind || 'job'}-${identity.name}`
   const job = jobOf({ ...draft, task_id: taskId })
 
   /**
@@ -230,7 +231,7 @@ function Form({ view }) {
 
   const keepsSecrets = editing && original && !draft.replaces_secrets
   const secretNames = keepsSecrets ? original.secrets : Object.keys(secretParamsOf(draft, []))
-  const errors = draft.work === 'command' ? commandErrors(draft, secretNames) : {}
+  const errors = { command: commandErrors, http: requestErrors, function: () => ({}) }[draft.work](draft, secretNames)
   const controls = formControls({ draft, initial, violations: failure?.violations, errors, change })
   const section = { controls, job, editing }
   const secrets = html`<${SecretParams}

@@ -1,7 +1,8 @@
-// Checks that the console compiles and recovers commands exactly as job files do. Both are tested with the same vectors.
+// Checks that the console compiles and recovers commands, and compiles requests, exactly as job files do. Both are tested with the same vectors.
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
+import { compileRequest } from '../../console/app/http-request.js'
 import { commandProblem, compileCommand, recoverCommand } from '../../console/app/shell-command.js'
 
 const vectors = JSON.parse(readFileSync(new URL('../../src/domain/shell_command/vectors.json', import.meta.url), 'utf8'))
@@ -21,4 +22,10 @@ test('a command that a job file cannot have is rejected for the same field', () 
 
 test('any other script is shown as it is', () => {
   for (const vector of vectors.unrecognized) assert.equal(recoverCommand(vector.script), undefined, vector.name)
+})
+
+test('a request compiles to the payload of a job file', () => {
+  const requests = JSON.parse(readFileSync(new URL('../../src/domain/http_request/vectors.json', import.meta.url), 'utf8'))
+  for (const { name, request, payload } of requests) assert.equal(compileRequest({ ...request, json: JSON.stringify(request.json, null, 1) }), payload, name)
+  assert.match(compileRequest({ url: 'http://a', json: '[ 123456789012345678901234567890, 1.10, {} ]' }), /"json":\[123456789012345678901234567890,1.10,{}\]}$/)
 })

@@ -54,6 +54,7 @@ pub(super) const BUILT_IN: &[(&str, &[u8])] = files! {
     "components/advised-page.js" "pages.css"
     "components/job-form-basics.js" "components/job-form-controls.js" "components/job-form-settings.js"
     "app/shell-command.js" "components/command-draft.js" "components/error-line.js" "components/failure.js"
+    "app/http-request.js" "components/request-draft.js"
     "components/job-name.js" "components/job-search.js"
     "locales/en.js" "locales/zh-server-messages.js" "locales/zh.js"
     "pages/access.js" "pages/alarms.js" "pages/audit.js" "pages/cluster.js" "pages/feedback.js"
