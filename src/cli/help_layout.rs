@@ -27,6 +27,10 @@ const JOB_OPTIONS: &Sections = &[
     ("Job", "node-group* task-id* file* var var-file kind move-to priority"),
     ("Input", "payload* payload-file content-type param* clear-params secret-param clear-secret-params"),
     (
+        "Calling a URL",
+        "http method header json body data bearer-token basic-auth success follow-redirects send-metadata",
+    ),
+    (
         "Schedule",
         "cron* every* in* at on-demand tz* dst count count-runs first fixed-delay calendar shift start end spread allow-overlap \
          misfire misfire-after no-count-runs no-fixed-delay no-calendar no-start no-end no-spread",

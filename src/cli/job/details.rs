@@ -1,6 +1,7 @@
 //! Describes a job for people: whether it is failing, and the lines that `raftsman job get` prints below its table.
 
 use raftsman_client::JobClient;
+use raftsman_domain::http_request::request_of;
 use raftsman_domain::shell_command::{EnvValue, ScriptForm, recover_command};
 use raftsman_protocol::{display_message, pb};
 
@@ -103,7 +104,7 @@ pub(super) fn lines(job: &pb::StoredJob) -> Vec<(&'static str, String)> {
         let mut of_error = job.problems.iter().filter(|problem| problem.error == error);
         of_error.find_map(|problem| problem.error_origin.as_ref())
     });
-    let [command, directory, environment, payload] = input_lines(&spec);
+    let [request, command, directory, environment, payload] = input_lines(&spec);
     // The time of a parked one-shot job is the end of its wait, and not a further run.
     let is_parked = job.run.as_ref().is_some_and(|run| run.parked.is_some());
     let next_time = job.next_time.filter(|_| !is_parked || is_active_periodic(job));
@@ -129,6 +130,7 @@ pub(super) fn lines(job: &pb::StoredJob) -> Vec<(&'static str, String)> {
         ("Spread:", spread_text(&spec)),
         ("Next run:", zone.both(next_time)),
         ("Notifies:", spec.notify.map(notify_text).unwrap_or_default()),
+        request,
         command,
         directory,
         environment,
@@ -154,7 +156,8 @@ pub(super) fn lines(job: &pb::StoredJob) -> Vec<(&'static str, String)> {
 }
 
 /// Returns the command as it was written if the payload was compiled from one, and otherwise the payload.
-fn input_lines(spec: &pb::Job) -> [(&'static str, String); 4] {
+fn input_lines(spec: &pb::Job) -> [(&'static str, String); 5] {
+    let request = request_of(&spec.kind, &spec.payload).map(|request| request.summary());
     let written = recover_command(&spec.payload).filter(|(_, form)| !matches!(form, ScriptForm::Plain));
     let payload = if written.is_some() { String::new() } else { preview(&spec.payload, "payload") };
     let source = written.map(|(source, _)| source).unwrap_or_default();
@@ -164,6 +167,7 @@ fn input_lines(spec: &pb::Job) -> [(&'static str, String); 4] {
     };
     let environment = source.env.iter().map(variable).collect::<Vec<_>>().join("\n");
     [
+        ("Request:", request.unwrap_or_default()),
         ("Command:", source.command),
         ("Directory:", source.dir.unwrap_or_default()),
         ("Environment:", environment),

@@ -288,7 +288,7 @@ fn is_json_number(text: &str) -> bool {
 
 /// Writes a structured payload as JSON without whitespace, keeping the order of members and all digits. A scalar is a
 /// number or a boolean only if JSON spells it that way.
-fn write_json(node: &Node, out: &mut String) {
+pub(super) fn write_json(node: &Node, out: &mut String) {
     let quote = |text: &str| serde_json::Value::from(text).to_string();
     match &node.content {
         Content::Plain(_) if node.is_null() => out.push_str("null"),

@@ -97,7 +97,7 @@ pub(super) fn misread_payload(path: &Path, job: &Node) -> Option<String> {
     }
 }
 
-fn capitalised_boolean(node: &Node) -> Option<&Node> {
+pub(super) fn capitalised_boolean(node: &Node) -> Option<&Node> {
     match &node.content {
         Content::Plain(text) => ["True", "TRUE", "False", "FALSE"].contains(&&**text).then_some(node),
         Content::Quoted(_) => None,

@@ -87,6 +87,7 @@ fn short_schema(short: &ShortField) -> Value {
         ValueType::Text => json!({ "type": ["string", "number", "boolean", "null"] }),
         ValueType::Integer => json!({ "type": ["integer", "string", "null"], "pattern": VARIABLE }),
         ValueType::Boolean => json!({ "type": ["boolean", "string", "null"], "pattern": VARIABLE }),
+        ValueType::Request => request_schema(),
         ValueType::Variables => json!({
             "type": ["object", "null"],
             "propertyNames": { "pattern": "^[A-Za-z_][A-Za-z0-9_]*$" },
@@ -98,6 +99,49 @@ fn short_schema(short: &ShortField) -> Value {
             },
         }),
     }
+}
+
+fn request_schema() -> Value {
+    let text = |description: &str| json!({ "description": description, "type": ["string", "number", "boolean", "null"] });
+    let source = |description: &str| {
+        json!({
+            "description": description,
+            "type": ["string", "number", "boolean", "null", "object"],
+            "properties": {
+                "secret": { "description": "The name of a secret param.", "type": "string" },
+                "param": { "description": "The name of a param.", "type": "string" },
+            },
+            "minProperties": 1,
+            "maxProperties": 1,
+            "additionalProperties": false,
+        })
+    };
+    let option = |description: &str| json!({ "description": description, "type": ["boolean", "string", "null"], "pattern": VARIABLE });
+    json!({
+        "type": ["string", "object", "null"],
+        "properties": {
+            "method": text("Defaults to GET, or to POST with a body."),
+            "url": text("An http:// or https:// URL without a user or password."),
+            "headers": { "type": ["object", "null"], "additionalProperties": source("The value of the header.") },
+            "bearer_token": source("The token for `Authorization: Bearer`."),
+            "basic_auth": {
+                "type": ["object", "null"],
+                "properties": { "user": source("The user."), "password": source("The password.") },
+                "required": ["user", "password"],
+                "additionalProperties": false,
+            },
+            "body": text("A text body, by default sent as text/plain."),
+            "json": { "description": "A JSON body, sent as application/json." },
+            "success": {
+                "description": "The statuses that mean success, such as [2xx, 404]. Defaults to 2xx.",
+                "type": ["array", "string", "integer", "null"],
+                "items": { "type": ["string", "integer"] },
+            },
+            "follow_redirects": option("Follows redirects to the URLs that the TaskTracker allows."),
+            "send_metadata": option("Sends the ids and the attempt of the run in x-raftsman-* headers."),
+        },
+        "additionalProperties": false,
+    })
 }
 
 fn message_schema(message: &MessageDescriptor) -> Value {

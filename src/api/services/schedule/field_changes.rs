@@ -5,10 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use prost_reflect::DynamicMessage;
+use raftsman_domain::http_request::{HTTP_KIND, HttpRequest};
 use raftsman_domain::shell_command::{EnvValue, ScriptForm, recover_command};
 use raftsman_domain::{JobSpec, Workflow};
 use raftsman_protocol::json::{self, Json, PROTOCOL};
 use raftsman_protocol::{pb, truncate_utf8};
+use serde_json::value::RawValue;
 
 /// The length to which paths and values are truncated.
 const TEXT_BYTES_MAX: usize = 1024;
@@ -32,7 +34,10 @@ pub(super) fn field_changes(
             .extend(step_changes(before.extension.workflow.as_deref(), after.extension.workflow.as_deref()));
     }
     if before.payload != after.payload {
-        changes.extend(payload_changes("", payload_text(&before.payload), payload_text(&after.payload)));
+        let (old, new) = (payload_text(&before.payload), payload_text(&after.payload));
+        let are_requests = before.kind.is_http() && after.kind.is_http();
+        let of_request = if are_requests { request_changes("", &old, &new) } else { None };
+        changes.extend(of_request.unwrap_or_else(|| payload_changes("", old, new)));
     }
     changes
         .extend(changed_secrets.iter().map(|name| change(secret_path(name), SECRET.into(), SECRET.into())));
@@ -54,7 +59,13 @@ fn differences(old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) -
     let text = |values: &BTreeMap<String, String>, path: &str| values.get(path).cloned().unwrap_or_default();
     let differing = paths.into_iter().filter(|path| old.get(*path) != new.get(*path));
     let changes = |path: &String| match path.strip_suffix("payload").filter(|step| step.ends_with("].")) {
-        Some(step) => payload_changes(step, text(old, path), text(new, path)),
+        Some(step) => {
+            let (before, after) = (text(old, path), text(new, path));
+            let are_requests =
+                [old, new].into_iter().all(|values| text(values, &format!("{step}kind")) == HTTP_KIND);
+            let of_request = if are_requests { request_changes(step, &before, &after) } else { None };
+            of_request.unwrap_or_else(|| payload_changes(step, before, after))
+        }
         None => vec![change(path.clone(), text(old, path), text(new, path))],
     };
     differing.flat_map(changes).collect()
@@ -84,6 +95,36 @@ fn payload_changes(prefix: &str, before: String, after: String) -> Vec<pb::Field
     });
     let with_prefix = |it: pb::FieldChange| change(format!("{prefix}{}", it.field), it.before, it.after);
     differences(&old, &new).into_iter().map(with_prefix).collect()
+}
+
+/// Compares two requests by the fields of `http`. Returns `None` if one is invalid, or if only their spelling differs.
+fn request_changes(prefix: &str, before: &str, after: &str) -> Option<Vec<pb::FieldChange>> {
+    let changes = differences(&request_values(before)?, &request_values(after)?);
+    let with_prefix = |it: pb::FieldChange| change(format!("{prefix}http.{}", it.field), it.before, it.after);
+    (!changes.is_empty()).then(|| changes.into_iter().map(with_prefix).collect())
+}
+
+fn request_values(payload: &str) -> Option<BTreeMap<String, String>> {
+    let members = |json: &str| serde_json::from_str::<BTreeMap<String, Box<RawValue>>>(json).ok();
+    let text = |json: &RawValue| match serde_json::from_str::<String>(json.get()) {
+        Ok(text) if text.is_empty() => EMPTY.to_owned(),
+        Ok(text) => text,
+        Err(_) => json.get().to_owned(),
+    };
+    let mut values = BTreeMap::new();
+    for (name, value) in members(&HttpRequest::parse(payload.as_bytes()).ok()?.compile().ok()?)? {
+        let shown = match name.as_str() {
+            "headers" => {
+                let headers = members(value.get())?;
+                values.extend(headers.iter().map(|(name, value)| (format!("headers.{name}"), text(value))));
+                continue;
+            }
+            "json" => value.get().to_owned(),
+            _ => text(&value),
+        };
+        values.insert(name, shown);
+    }
+    Some(values)
 }
 
 fn variable_text(value: EnvValue) -> String {

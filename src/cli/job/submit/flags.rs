@@ -6,6 +6,7 @@ use clap::ValueEnum;
 use raftsman_domain::Millis;
 use raftsman_protocol::pb;
 
+use super::http_flags::HttpFlags;
 use crate::common::time_args::TypedTime;
 use crate::cron::Dst;
 use crate::job::NODE_GROUP_DEFAULT;
@@ -60,6 +61,7 @@ const SET_BY_FILE: [&str; 25] = [
 ///   raftsman job submit echo --payload '{"hi":1}' --wait
 ///   raftsman job submit order.ship -g trade --payload-file order.json --retries 5 --backoff 1s..1h
 ///   raftsman job submit report --cron '0 0 2 * * ?' --tz Asia/Shanghai --misfire skip
+///   raftsman job submit --http http://127.0.0.1:8080/run --json '{"all":true}' --every 1h
 ///   raftsman job submit -f close.yaml --param month=2031-04 --wait
 ///   raftsman job submit reindex --shards 16 --parallel 4 --label disk=ssd
 ///   raftsman job submit export --gate exports --key acme --gate-concurrency 4
@@ -74,8 +76,8 @@ const SET_BY_FILE: [&str; 25] = [
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(in crate::job) struct Submit {
-    /// Job kind, which selects the runner on the TaskTracker
-    #[arg(required_unless_present = "file")]
+    /// Job kind, which selects the runner on the TaskTracker. To call a URL, use --http
+    #[arg(required_unless_present_any = ["file", "http"])]
     pub(super) kind: Option<String>,
     /// Read the job from this YAML or JSON file
     #[arg(short, long, value_name = "FILE", conflicts_with_all = SET_BY_FILE)]
@@ -184,6 +186,8 @@ pub(in crate::job) struct Submit {
     #[arg(long, value_name = "HEADER", env = "TRACEPARENT", hide_env_values = true)]
     pub(super) traceparent: Option<String>,
 
+    #[command(flatten)]
+    pub(super) request: HttpFlags,
     #[command(flatten)]
     pub(super) metadata: MetadataFlags,
     #[command(flatten)]

@@ -1,6 +1,7 @@
 //! `raftsman job submit`, which sends one job, directly or through a FailStore, and optionally waits for it.
 
 mod flags;
+mod http_flags;
 mod output;
 mod request;
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Builds the job to submit from the flags, the payload and the job file.
 
 use std::io::Read as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use raftsman_domain::{DstRule, limits};
@@ -62,6 +62,7 @@ impl Submit {
         }
         job.params.extend(self.params);
         job.secret_params.extend(self.secret_params);
+        self.request.apply_to(&mut job)?;
         if let Some(on_conflict) = self.on_conflict {
             job.on_conflict = pb::OnConflict::from(on_conflict).into();
         } else if job.on_conflict() == pb::OnConflict::Unspecified {
@@ -143,21 +144,23 @@ pub(in crate::job) fn read_payload(
     file: Option<PathBuf>,
 ) -> Result<Option<Bytes>, Failure> {
     let Some(path) = file else { return Ok(text.map(Bytes::from)) };
+    Ok(Some(read_file("--payload-file", &path)?.into()))
+}
+
+/// Reads the file that `flag` names, or stdin for `-`. It may be as large as a payload.
+pub(super) fn read_file(flag: &'static str, path: &Path) -> Result<Vec<u8>, Failure> {
     // Reading one byte past the limit detects an oversized payload without reading all of it.
     let at_most = u64::try_from(limits::PAYLOAD_BYTES_MAX + 1).expect("1 MiB fits in a u64");
     let mut bytes = Vec::new();
     let read = match path.as_os_str() == "-" {
         true => std::io::stdin().lock().take(at_most).read_to_end(&mut bytes),
-        false => std::fs::File::open(&path).and_then(|file| file.take(at_most).read_to_end(&mut bytes)),
+        false => std::fs::File::open(path).and_then(|file| file.take(at_most).read_to_end(&mut bytes)),
     };
-    read.map_err(|error| Failure::usage("--payload-file", format!("{}: {error}", path.display())))?;
+    read.map_err(|error| Failure::usage(flag, format!("{}: {error}", path.display())))?;
     if bytes.len() > limits::PAYLOAD_BYTES_MAX {
-        return Err(Failure::usage(
-            "--payload-file",
-            format!("is larger than {} bytes", limits::PAYLOAD_BYTES_MAX),
-        ));
+        return Err(Failure::usage(flag, format!("is larger than {} bytes", limits::PAYLOAD_BYTES_MAX)));
     }
-    Ok(Some(bytes.into()))
+    Ok(bytes)
 }
 
 impl From<OnConflict> for pb::OnConflict {

@@ -210,3 +210,54 @@ fn invalid_values_are_rejected_with_the_expected_format() {
         error: invalid value 'tomorrow' for '--at <TIME>': "tomorrow" is not an RFC 3339 time such as 2031-04-05T06:07:08Z, or 2031-04-05T06:07 in the local time zone
         error: invalid value 'merge' for '--on-conflict <ON_CONFLICT>'"#]].assert_eq(&errors.join("\n"));
 }
+
+#[test]
+fn flags_of_curl_become_a_request() {
+    let url = ["--url", "https://a.example/b"];
+    let request = |flags: &[&str]| job(&[&url[..], flags].concat());
+    let plain = request(&[]);
+    assert_eq!((plain.kind.as_str(), plain.content_type.as_str()), ("raftsman.http", "application/json"));
+    assert_eq!(plain.payload, r#"{"method":"GET","url":"https://a.example/b"}"#);
+    let flags = [
+        "-X",
+        "put",
+        "-H",
+        "X-Order: {param: order}",
+        "-d",
+        "a=1",
+        "--bearer-token",
+        "PATH",
+        "--success",
+        "2xx,404",
+        "-L",
+    ];
+    let full = request(&flags);
+    assert_eq!(
+        full.payload,
+        r#"{"method":"PUT","url":"https://a.example/b","headers":{"content-type":"application/x-www-form-urlencoded","x-order":{"param":"order"}},"bearer_token":{"secret":"PATH"},"body":"a=1","success":["2xx",404],"follow_redirects":true}"#
+    );
+    assert_eq!(full.secret_params["PATH"], std::env::var("PATH").unwrap());
+}
+
+#[test]
+fn invalid_request_names_its_flag_and_not_its_value() {
+    for (flag, value) in [
+        ("--header", "hunter2"),
+        ("--header", "Host: hunter2"),
+        ("--header", "A: {secret: hunter2}"),
+        ("--header", "A: Bearer {secret: hunter2}"),
+        ("--json", "{hunter2"),
+        ("--bearer-token", "hunter2"),
+        ("--basic-auth", "ann:hunter2"),
+        ("--method", "hunter2"),
+    ] {
+        let submit = TestCli::try_parse_from(["submit", "--http", "http://a", flag, value]).unwrap().submit;
+        let message = submit.into_job(None).unwrap_err().message();
+        assert!(message.contains(flag) && !message.contains("hunter2"), "{message}");
+    }
+    for line in
+        [&["k", "--http", "http://a"][..], &["k", "-X", "PUT"], &["--http", "http://a", "--payload", "a"]]
+    {
+        parse_error(line);
+    }
+}

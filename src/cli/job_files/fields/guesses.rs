@@ -15,6 +15,8 @@ pub(in crate::job_files) const GUESSES: &[(&str, &str, &str)] = &[
     ("cmd run script exec sh bash commands entrypoint executor_config", "command", ""),
     ("shell interpreter", "command", "/bin/sh runs it; for another interpreter, write `kind: sh` and a `payload` with #!"),
     ("args arguments", "command", "Write the arguments after the program, or pass `params` to a `kind`"),
+    ("url uri endpoint webhook request https curl http_target", "http", ""),
+    ("method headers json bearer_token basic_auth", "http", "Write it there, beside the `url`"),
     ("environment env_vars envs vars variables", "env", ""),
     ("env_file", "env", "Write the variables there, or read the file in the command"),
     ("cwd workdir working_dir working_directory directory chdir", "dir", ""),

@@ -48,6 +48,8 @@ pub(super) enum ValueType {
     Boolean,
     /// Names with text or references to secrets.
     Variables,
+    /// A URL, or the fields of a request.
+    Request,
 }
 
 impl Section {

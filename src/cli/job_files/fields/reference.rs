@@ -9,7 +9,7 @@ const INTRODUCTION: &str = "# Job file fields
 
 <!-- Generated from src/cli/job_files/fields/table.rs and the comments in proto/. Do not edit. -->
 
-This page lists the fields of a [job file](../guides/job-files.md). A job needs a `name`, and a `command`, a `kind` or `steps`:
+This page lists the fields of a [job file](../guides/job-files.md). A job needs a `name`, and a `command`, `http`, a `kind` or `steps`:
 
 ```yaml
 jobs:

@@ -2,7 +2,7 @@
 //!
 //! A new field of the protocol needs one `field` line here. Tests apply each example, and fail if a field has none.
 
-use super::ValueType::{Boolean, Integer, Text, Variables};
+use super::ValueType::{Boolean, Integer, Request, Text, Variables};
 use super::{Field, Section, ShortField, ValueType};
 
 #[rustfmt::skip]
@@ -15,6 +15,8 @@ pub(in crate::job_files) const JOB: Section = Section { message: "Job", fields: 
         "The environment variables of `command`. A value is text in which nothing is expanded, or `{secret: NAME}` for one of the job's `secret_params`."),
     short("dir", Text, &[], "dir: /srv/shop",
         "The working directory of `command`. A leading `~` is the home directory. Defaults to that of the TaskTracker."),
+    short("http", Request, &[], r#"http: {method: POST, url: "https://billing.example/run", json: {all: true}}"#,
+        "Calls a URL. The value is the URL, or a mapping with the [fields of a request](../guides/call-a-url.md#the-request). It stands for `kind: raftsman.http` and a payload."),
     short("cron", Text, &["cron.expression"], r#"cron: "30 2 * * *""#,
         "Runs the job on a cron schedule. Without any schedule, a job runs once. For a calendar or a DST rule, write a mapping with the `cron.` fields instead."),
     short("tz", Text, &["cron.time_zone"], r#"cron: "30 2 * * *", tz: Europe/Berlin"#,
@@ -111,6 +113,8 @@ pub(in crate::job_files) const STEP: Section = Section { message: "Step", fields
         "The environment variables of `command`. A value is text in which nothing is expanded, or `{secret: NAME}` for one of the job's `secret_params`."),
     short("dir", Text, &[], "name: test, command: make test, dir: /srv/shop",
         "The working directory of `command`. A leading `~` is the home directory. Defaults to that of the TaskTracker."),
+    short("http", Request, &[], r#"name: refresh, http: "https://shop.example/cache/refresh""#,
+        "Calls a URL, as in a job. It cannot be combined with `payload_from` or items."),
     short("group", Text, &["node_group"], "name: test, command: make test, group: builders",
         "The node group of the step's children. Defaults to that of the workflow."),
     short("retries", Integer, &["retry.retries_max"], "name: test, command: make test, retries: 3",

@@ -24,11 +24,11 @@ pub(super) struct Scope<'a> {
 }
 
 impl Scope<'_> {
-    fn has_own(&self, key: &str) -> bool {
+    pub(super) fn has_own(&self, key: &str) -> bool {
         self.own.entry(key).is_some()
     }
 
-    fn problem(&self, at: Position, field: &str, text: &str) -> Problem {
+    pub(super) fn problem(&self, at: Position, field: &str, text: &str) -> Problem {
         at.problem(format!("{}{field}: {text}", self.path))
     }
 }
@@ -81,16 +81,21 @@ fn conflict(fields: &Mapping, scope: &Scope<'_>) -> Option<String> {
     if fields.given("steps").is_some() {
         return Some("cannot be combined with steps; give each step its own command".into());
     }
+    let key = payload_source(fields)?;
+    Some(format!(
+        "cannot be combined with {key}, whose data would replace the command and run as a script; use a `kind` whose \
+         worker reads the payload, or use `after` and read $RAFTSMAN_INPUTS"
+    ))
+}
+
+/// Returns the field of a step that replaces its payload with the data of another step.
+pub(super) fn payload_source(fields: &Mapping) -> Option<&'static str> {
     let is_set = |key: &&str| {
         let is_false =
             |entry: &Entry| entry.value.text().is_some_and(|text| text.eq_ignore_ascii_case("false"));
         fields.given(key).is_some_and(|entry| *key != "each_item" || !is_false(entry))
     };
-    let key = ["payload_from", "items_from", "each_item"].into_iter().find(is_set)?;
-    Some(format!(
-        "cannot be combined with {key}, whose data would replace the command and run as a script; use a `kind` whose \
-         worker reads the payload, or use `after` and read $RAFTSMAN_INPUTS"
-    ))
+    ["payload_from", "items_from", "each_item"].into_iter().find(is_set)
 }
 
 fn script(

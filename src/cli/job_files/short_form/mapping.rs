@@ -32,6 +32,11 @@ impl Mapping {
         Some(self.entries.remove(index))
     }
 
+    /// Adds an entry whose key is not in the mapping. Its key is not a path.
+    pub(super) fn push(&mut self, entry: Entry) {
+        self.entries.push(entry);
+    }
+
     /// Sets the field with a path such as `retry.fixed`. The entries that this creates are located at `at`.
     pub(super) fn set(&mut self, path: &str, at: Position, value: Node) {
         let Some((key, rest)) = path.split_once('.') else {

@@ -1,10 +1,11 @@
-//! The short form of jobs and steps: the words of `job submit`, and `command`, `env` and `dir`.
+//! The short form of jobs and steps: the words of `job submit`, `command`, `env` and `dir`, and `http`.
 //!
 //! It is rewritten to the fields of `Job` while it is still a tree, so nothing that compares or applies jobs knows about
-//! it. `words` rewrites a job and its defaults before they are merged. `command` follows the merge, because the parts of
-//! one script can come from both. `shorten` goes the other way, for exports.
+//! it. `words` rewrites a job and its defaults before they are merged. `command` and `http` follow the merge, because
+//! the parts of one script or request can come from both. `shorten` goes the other way, for exports.
 
 mod command;
+mod http;
 mod mapping;
 mod shorten;
 mod words;
@@ -77,6 +78,7 @@ impl<'a> Expansion<'a> {
             entries.unwrap_or_default().iter().map(|entry| entry.key.to_string()).collect::<Vec<_>>()
         });
         let scope = Scope { path: "", own: &own, defaults, secrets: secrets.as_deref() };
+        http::compile(&mut merged, &scope, &mut problems);
         command::compile(&mut merged, &scope, &mut problems);
         expand_steps(&mut merged, &scope, &mut problems);
         Expansion { node: merged.into_node(), problems, warnings, written }
@@ -87,7 +89,7 @@ impl<'a> Expansion<'a> {
         let text = match &**field {
             "task_id" if self.lacks(field) => "name: is missing; give each job a name".to_owned(),
             "kind" if self.lacks(field) => {
-                "kind: is missing; write a shell `command`, the `kind` of job that a worker runs, or `steps`"
+                "kind: is missing; write a shell `command`, the `kind` of job that a worker runs, `steps`, or a URL as `http`"
                     .into()
             }
             _ => format!("{field}: {problem}"),
@@ -138,6 +140,7 @@ fn expand_steps(parent: &mut Mapping, scope: &Scope<'_>, problems: &mut Vec<Prob
         let selected = selected_secrets(step);
         let scope =
             Scope { path: &path, own: step, defaults: None, secrets: selected.as_deref().or(scope.secrets) };
+        http::compile(&mut fields, &scope, problems);
         command::compile(&mut fields, &scope, problems);
         expand_steps(&mut fields, &scope, problems);
         fields.into_node()

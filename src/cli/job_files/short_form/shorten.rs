@@ -2,12 +2,13 @@
 
 use std::path::Path;
 
+use raftsman_domain::http_request::{HTTP_KIND, HttpRequest};
 use raftsman_domain::shell_command::{EnvValue, SHELL_KIND, ScriptForm, ShellCommand, recover_command};
 use raftsman_protocol::json::{Json, Object};
 use raftsman_protocol::pb;
 use serde_json::Value;
 
-use super::{Expansion, SecretSource, with_default_group};
+use super::{Expansion, SecretSource, http, with_default_group};
 use crate::job::NODE_GROUP_DEFAULT;
 use crate::job::submit::JITTER_PERCENT_DEFAULT;
 use crate::job_files::convert::to_definition;
@@ -19,8 +20,12 @@ pub(in crate::job_files) fn shortened(long: Object) -> Object {
     let words = rewritten(long.clone(), &with_words);
     let mut commands = rewritten(words.clone(), &with_command);
     commands.0.retain(|(key, value)| key != "group" || text(value) != Some(NODE_GROUP_DEFAULT));
-    // A script is not a valid command if it refers to a secret that the job no longer has.
-    [commands, words].into_iter().find(|short| read(short).as_ref() == Some(&expected)).unwrap_or(long)
+    let requests = rewritten(commands.clone(), &with_request);
+    // A script is not a valid command if it refers to a secret that the job no longer has, and the same holds for a request.
+    [requests, commands, words]
+        .into_iter()
+        .find(|short| read(short).as_ref() == Some(&expected))
+        .unwrap_or(long)
 }
 
 fn read(fields: &Object) -> Option<pb::Job> {
@@ -115,6 +120,25 @@ fn with_command(fields: Object) -> Object {
     }
     short.0.extend(others);
     short
+}
+
+fn with_request(mut fields: Object) -> Object {
+    let Some(request) = request_of(&fields) else { return fields };
+    fields.0.retain(|(key, _)| !["kind", "content_type", "payload"].contains(&key.as_str()));
+    let position = fields.0.iter().take_while(|(key, _)| ["name", "group"].contains(&key.as_str())).count();
+    fields.0.insert(position, ("http".into(), request));
+    fields
+}
+
+/// Only a payload in the compiled form has a short form, because any other spelling would become new work.
+fn request_of(fields: &Object) -> Option<Json> {
+    let field = |key| member(fields, key).and_then(text);
+    let payload = field("payload")?;
+    let is_request = field("kind")? == HTTP_KIND
+        && field("content_type")? == raftsman_protocol::JSON
+        && !["steps", "items_from", "each_item"].iter().any(|key| member(fields, key).is_some())
+        && HttpRequest::parse(payload.as_bytes()).ok()?.compile().ok()? == payload;
+    if is_request { http::written(payload) } else { None }
 }
 
 fn command_of(fields: &Object) -> Option<ShellCommand> {

@@ -7,6 +7,7 @@ mod fields;
 mod in_memory;
 mod inputs;
 mod reading;
+mod requests;
 mod round_trip;
 mod short_form;
 mod workflows;
