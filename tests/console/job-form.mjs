@@ -98,3 +98,48 @@ visit('a script that was not written as a command is edited as it is', cluster, 
   await submitted(reader, 'Save')
   assert.equal((await specOf(call, id)).payload, 'false\necho still continues')
 })
+
+for (const [locale, choice] of [['en', 'A URL'], ['zh-CN', '调用 URL']])
+  visit(`the form for a URL fits on a laptop, and on the width of a phone, in ${locale}`, cluster, async ({ page, click }) => {
+    await page.goto('/jobs/new')
+    await click(choice)
+    await input(page, 'url').fill('https://billing.example/run')
+    await input(page, 'method').selectOption('POST')
+    await click('Cron')
+    await page.locator('.occurrences li').nth(4).waitFor()
+    await page.screenshot({ path: join(SHOTS, `form url ${locale}.png`) })
+    const { y, height } = await page.locator('.more-settings').boundingBox()
+    assert.ok(y + height <= 720, `the form ends at ${y + height}`)
+    await page.locator('.more-settings > summary').click()
+    await page.screenshot({ path: join(SHOTS, `form url settings ${locale}.png`), fullPage: true })
+    await page.setViewportSize({ width: 375, height: 740 })
+    assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 375)
+    assert.deepEqual(await faultsOf(page), [])
+  }, { locale, viewport: { width: 1280, height: 720 } })
+
+visit('the form gives the same request as a job file, and pages show it without its query', cluster, async (reader, { call, url }) => {
+  const { page, click, choose, sees } = reader
+  const address = new URL(url).host
+  const http = { url: `http://${address}/livez?key=hidden`, json: { b: 1, a: ['x'] }, headers: { 'X-Order': '7' }, success: ['2xx', 405] }
+  const file = scratchFile('request.json', JSON.stringify({ name: 'request-from-file', http }))
+  const { job_id } = JSON.parse(execFileSync(process.env.RAFTSMAN, ['job', 'submit', '-f', file, '-o', 'json', '--addr', address]))
+
+  await page.goto('/jobs/new')
+  await click('A URL')
+  await input(page, 'method').selectOption('POST')
+  await page.getByText('More settings').click()
+  await input(page, 'headers').fill('X-Key: {secret: key}')
+  await sees('no secret parameter key')
+  const typed = { url: http.url, body: JSON.stringify(http.json), headers: 'X-Order: 7', success: '405, 2xx' }
+  for (const [name, value] of Object.entries(typed)) await input(page, name).fill(value)
+  const id = await submitted(reader)
+  const work = async (id) => ({ ...(await specOf(call, id)), task_id: '', on_conflict: '' })
+  assert.deepEqual(await work(id), await work(job_id))
+
+  const shown = page.getByRole('region', { name: 'Request' }).locator('pre:visible')
+  await shown.waitFor()
+  assert.equal(await shown.textContent(), `POST http://${address}/livez`)
+  await page.screenshot({ path: join(SHOTS, 'request.png') })
+  await choose('Clone')
+  for (const [name, value] of [['url', http.url], ['headers', 'x-order: 7'], ['success', '2xx, 405']]) assert.equal(await input(page, name).inputValue(), value)
+})

@@ -70,7 +70,8 @@ fn script(steps: &[DocumentedCommand]) -> String {
     let mut lines = vec!["make() { :; }".to_owned()];
     for step in steps {
         lines.push(format!("echo '{STEP_MARKER}'"));
-        lines.push(step.text.replace(DEV_IN_BACKGROUND, DEV_ON_FREE_PORT));
+        let text = step.text.replace(DEV_IN_BACKGROUND, DEV_ON_FREE_PORT);
+        lines.push(text.replace("http://127.0.0.1:5870/", "http://$RAFTSMAN_ADDR/"));
     }
     with_free_ports(&lines.join("\n"))
 }
