@@ -25,7 +25,14 @@ NOT_SEARCHED = "---\nsearch: {exclude: true}\n---\n"
 SEARCH_BOOSTS = {
     r"README\.md|docs/(getting-started|guides|operations)/.*": 3.0,
     r"docs/reference/.*|sdk/(python|java|go|typescript)/(README\.md|docs/.*)": 1.0,
-    r".*": 0.1,
+    # A match in a heading counts 1,000 times as much as one in the text.
+    r".*": 0.0001,
+}
+# A page comes first in a search for one of its keywords. The search has no stemming, so "retry" would miss "Retries".
+SEARCH_KEYWORDS = {
+    "docs/getting-started/one-server.md": ["crontab"],
+    "docs/guides/cron.md": ["cron"],
+    "docs/guides/retries.md": ["retry"],
 }
 
 # Code is matched first, because a call such as Go's `Define[T](name)` looks like a link.
@@ -71,7 +78,8 @@ def as_markdown(source: Path) -> str:
     if source.suffix == ".md":
         path = source.relative_to(ROOT).as_posix()
         boost = next(boost for pattern, boost in SEARCH_BOOSTS.items() if re.fullmatch(pattern, path))
-        return f"---\nsearch: {{boost: {boost}}}\n---\n" + from_github_markdown(source.read_text(encoding="utf-8"))
+        metadata = f"search: {{boost: {boost}}}\ntags: {SEARCH_KEYWORDS.get(path, [])}"
+        return f"---\n{metadata}\n---\n" + from_github_markdown(source.read_text(encoding="utf-8"))
     if source.is_dir():
         names = subprocess.check_output(["git", "ls-files", "--", ":!.*"], cwd=source, text=True).splitlines()
         body = "".join(f"- [`{name}`]({source.name}/{name})\n" for name in names)
