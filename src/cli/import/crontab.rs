@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use raftsman_calendar::normalize_zone;
 use raftsman_domain::{Clock, FieldError, Millis, NodeGroup, SystemClock};
 use raftsman_import::CronZone;
-use raftsman_import::crontab::{BYTES_MAX, Crontab, Options, Table, needs_zone, plan};
+use raftsman_import::crontab::{BYTES_MAX, Crontab, Dialect, Options, Table, needs_zone, plan};
 use serde_json::json;
 
 use super::super::GlobalOptions;
@@ -45,6 +45,9 @@ pub(super) struct Import {
     /// Layout of the files; required for /etc/crontab and /etc/cron.d, and otherwise user by default
     #[arg(long, value_enum, ignore_case = true)]
     table: Option<Layout>,
+    /// The cron that has run the files
+    #[arg(long, value_enum, ignore_case = true, default_value = "cronie")]
+    dialect: Implementation,
     /// Show each line with its outcome and its next time, without submitting anything
     #[arg(long)]
     dry_run: bool,
@@ -80,6 +83,14 @@ enum Layout {
     User,
     /// A user name follows the schedule, as in /etc/crontab and /etc/cron.d
     System,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+enum Implementation {
+    /// The cron of Red Hat, Fedora, SUSE and Arch
+    Cronie,
+    /// The cron of Debian and Ubuntu, which reads two backslashes as one, and ignores CRON_TZ and RANDOM_DELAY
+    Debian,
 }
 
 impl Import {
@@ -129,7 +140,15 @@ impl Import {
         if let Some(invalid) = zone.name.as_ref().and_then(|zone| normalize_zone(zone).err()) {
             return Err(Failure::usage("--time-zone", invalid.problem));
         }
+        if self.dialect == Implementation::Debian && zone.name.is_none() {
+            let problem = "is required because Debian's cron ignores CRON_TZ; use the zone that `timedatectl` shows on its host";
+            return Err(Failure::usage("--time-zone", problem));
+        }
         let mut options = Options {
+            dialect: match self.dialect {
+                Implementation::Cronie => Dialect::Cronie,
+                Implementation::Debian => Dialect::Debian,
+            },
             kind: self.kind.clone(),
             zone,
             start_deadline: self.start_deadline,

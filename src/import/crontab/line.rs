@@ -81,6 +81,12 @@ fn variable<'a>(name: &'a str, value: &'a str) -> Result<Line<'a>, String> {
     Ok(Line::Variable { name, value })
 }
 
+/// Returns what Debian's cron keeps of an unquoted value. It removes trailing blanks and enclosing quotes a second time.
+pub(super) fn debian_value(value: &str) -> &str {
+    let value = value.trim_end_matches(BLANKS);
+    ['"', '\''].into_iter().find_map(|quote| value.strip_prefix(quote)?.strip_suffix(quote)).unwrap_or(value)
+}
+
 /// Removes enclosing quotes. Returns `None` if an opening quote is not closed by the last character.
 fn unquoted(text: &str) -> Option<&str> {
     match text.chars().next() {

@@ -38,6 +38,14 @@ pub enum Table {
     System,
 }
 
+/// The implementation of cron that has run a crontab.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Dialect {
+    Cronie,
+    /// It reads `\\` in a command as one backslash, trims quoted values, and ignores `CRON_TZ` and `RANDOM_DELAY`.
+    Debian,
+}
+
 /// One crontab.
 #[derive(Clone, Debug)]
 pub struct Crontab {

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use raftsman_domain::{DstRule, Millis, MisfirePolicy, Schedule, Timestamp};
 use raftsman_protocol::{duration, pb};
 
-use super::Crontab;
 use super::line::{self, JobLine, Line};
 use super::schedule::expression;
 use super::script::{Variables, script};
 use super::task_id::{hash, task_id};
+use super::{Crontab, Dialect};
 use crate::{CronZone, Disposition, Entry, ImportedJob, Note, Plan, Reason, cron, description};
 
 /// The largest `RANDOM_DELAY` that is a valid spread for every line, including one that runs each minute.
@@ -19,6 +19,8 @@ const RANDOM_DELAY_MINUTES_MAX: u64 = 60;
 /// The import settings that a crontab does not contain.
 #[derive(Clone, Debug)]
 pub struct Options {
+    /// The cron whose reading of the lines is kept.
+    pub dialect: Dialect,
     /// The node group for lines that name no user.
     pub node_group: String,
     /// For each user, the node group whose TaskTrackers run as that user. The lines of other users are skipped.
@@ -38,6 +40,7 @@ pub struct Options {
 impl Default for Options {
     fn default() -> Options {
         Options {
+            dialect: Dialect::Cronie,
             node_group: "default".into(),
             user_groups: BTreeMap::new(),
             kind: "sh".into(),
@@ -90,7 +93,8 @@ pub(super) fn for_each_entry(
                 // Cron does not let a crontab change LOGNAME.
                 Ok(Line::Blank | Line::Comment(_) | Line::Variable { name: "LOGNAME", .. }) => {}
                 Ok(Line::Variable { name, value }) => {
-                    variables.insert(name, value);
+                    let is_debian = options.dialect == Dialect::Debian;
+                    variables.insert(name, if is_debian { line::debian_value(value) } else { value });
                 }
                 Ok(Line::Job(line)) => {
                     let source = Source { line, variables: &variables, comment: comments.join(" ") };
@@ -181,10 +185,11 @@ impl Planner<'_> {
 
     fn job(&self, source: &Source<'_>, task_id: &str, notes: &mut Vec<Note>) -> Result<ImportedJob, Note> {
         let expression = expression(&source.line.schedule, hash(&source.line), notes)?;
-        let Some(zone) = source.variable("CRON_TZ").or(self.options.zone.name.as_deref()) else {
+        let own_zone = self.cronie_setting(source, "CRON_TZ");
+        let Some(zone) = own_zone.or(self.options.zone.name.as_deref()) else {
             return Err(Note::new(Reason::CronInvalid, "the time zone is unknown; pass --time-zone"));
         };
-        if source.variable("CRON_TZ").is_some_and(is_offset) {
+        if own_zone.is_some_and(is_offset) {
             let message = format!(
                 "CRON_TZ {zone} is an offset, which cron reads with the opposite of the usual sign; write an IANA name \
                  such as Europe/Berlin"
@@ -194,7 +199,7 @@ impl Planner<'_> {
         let schedule =
             cron(expression, &CronZone { name: Some(zone.into()), dst: self.options.zone.dst }, self.now)?;
         let node_group = self.node_group(source.line.user)?;
-        let script = script(source.line.command, source.variables, notes)?;
+        let script = script(source.line.command, source.variables, self.options.dialect, notes)?;
         self.note_differences(source, zone, notes);
         let content = format!("{:?}", (&node_group, task_id, &schedule.time_zone, &script.text));
         let job = pb::Job {
@@ -225,9 +230,14 @@ impl Planner<'_> {
         self.options.report_output && source.variables.get("MAILTO").is_none_or(|address| !address.is_empty())
     }
 
+    /// Returns a variable that configures cronie, and that Debian's cron only passes to the command.
+    fn cronie_setting<'s>(&self, source: &'s Source<'_>, name: &str) -> Option<&'s str> {
+        if self.options.dialect == Dialect::Cronie { source.variable(name) } else { None }
+    }
+
     /// Returns the spread that replaces `RANDOM_DELAY`.
     fn spread(&self, source: &Source<'_>) -> Option<Millis> {
-        let minutes: u64 = source.variable("RANDOM_DELAY")?.parse().ok()?;
+        let minutes: u64 = self.cronie_setting(source, "RANDOM_DELAY")?.parse().ok()?;
         let is_carried = self.options.use_spread && (1..=RANDOM_DELAY_MINUTES_MAX).contains(&minutes);
         is_carried.then(|| Millis::from_secs(minutes * 60))
     }
@@ -261,9 +271,15 @@ impl Planner<'_> {
         }
         if self.options.zone.name.as_deref().is_some_and(|host| host != zone) {
             let message = format!(
-                "the schedule uses CRON_TZ {zone}, as in cronie; Debian's cron ignores that variable"
+                "the schedule uses CRON_TZ {zone}, as in cronie; Debian's cron ignores that variable, and so does --dialect debian"
             );
             note(Reason::CronAsItRan, message);
+        }
+        if let Some(ignored) = source.variable("CRON_TZ").filter(|ignored| *ignored != zone) {
+            note(
+                Reason::CronAsItRan,
+                format!("Debian's cron ignores CRON_TZ {ignored}; the schedule uses {zone}"),
+            );
         }
         if source.variable("PATH").is_some_and(|path| path.contains('$')) {
             note(Reason::CronAsItRan, "PATH contains a $, which stays unexpanded, as in cron".into());

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raftsman_domain::shell_command::{EnvValue, ShellCommand, compile_command, until_output_ends};
 
+use super::Dialect;
 use crate::{Note, Reason, quoted};
 
 /// The variables that apply to a line.
@@ -25,6 +26,7 @@ pub(super) struct Script {
 pub(super) fn script(
     written: &str,
     variables: &Variables<'_>,
+    dialect: Dialect,
     notes: &mut Vec<Note>,
 ) -> Result<Script, Note> {
     let (mut secrets, mut params) = (BTreeMap::new(), BTreeSet::new());
@@ -41,7 +43,7 @@ pub(super) fn script(
             return Err(Note::new(Reason::FieldInvalid, message));
         }
     }
-    let (command, input) = split_input(written);
+    let (command, input) = split_input(written, dialect);
     let source = ShellCommand { command: command.clone(), env, dir: Some("~".into()) };
     let text = match (&input, compile_command(&source)) {
         (None, Ok(text)) => text,
@@ -61,9 +63,8 @@ pub(super) fn script(
         let message = "the command ends at its first %, and the rest is its standard input; write \\% for a percent sign";
         notes.push(Note::new(Reason::CronAsItRan, message));
     }
-    if command.contains(r"\\") {
-        let message =
-            r"the shell receives \\ unchanged, as in cronie; some other crons pass a single backslash";
+    if dialect == Dialect::Cronie && command.contains(r"\\") {
+        let message = r"the shell receives \\ unchanged, as in cronie; Debian's cron passes a single backslash, and so does --dialect debian";
         notes.push(Note::new(Reason::CronAsItRan, message));
     }
     if has_credential(&command) {
@@ -134,7 +135,7 @@ fn starts_background_process(command: &str, variables: &Variables<'_>) -> bool {
 }
 
 /// Splits a command at its first unescaped `%`. Further ones are line feeds, and the input always ends with one.
-fn split_input(written: &str) -> (String, Option<String>) {
+fn split_input(written: &str, dialect: Dialect) -> (String, Option<String>) {
     let (mut command, mut input) = (String::new(), None::<String>);
     let mut chars = written.chars();
     while let Some(c) = chars.next() {
@@ -142,11 +143,13 @@ fn split_input(written: &str) -> (String, Option<String>) {
             input = Some(String::new());
             continue;
         }
+        let unescapes_backslash = dialect == Dialect::Debian && input.is_none();
         let out = input.as_mut().unwrap_or(&mut command);
         match c {
             '%' => out.push('\n'),
             '\\' => match chars.next() {
                 Some('%') => out.push('%'),
+                Some('\\') if unescapes_backslash => out.push('\\'),
                 next => out.extend(std::iter::once('\\').chain(next)),
             },
             _ => out.push(c),

@@ -4,10 +4,11 @@ mod samples;
 #[cfg(unix)]
 mod scripts;
 
+use raftsman_domain::shell_command::{EnvValue, recover_command};
 use raftsman_domain::{Millis, MisfirePolicy, Timestamp};
 use raftsman_protocol::{duration, pb};
 
-use super::{BYTES_MAX, Crontab, Options, Table, needs_zone, plan};
+use super::{BYTES_MAX, Crontab, Dialect, Options, Table, needs_zone, plan};
 use crate::{Disposition, Entry, format_plan};
 
 /// 2026-12-24T00:00:00Z.
@@ -178,5 +179,20 @@ fn user_column_is_recognized_with_any_name() {
     ] {
         assert_eq!(file(USER, text).line_with_user_name(), line, "{text}");
         assert_eq!(file(Table::System, text).line_with_user_name(), None);
+    }
+}
+
+#[test]
+fn dialect_decides_about_backslashes_quoted_values_and_the_settings_of_cronie() {
+    let text = "CRON_TZ=Asia/Tokyo\nRANDOM_DELAY=5\nA=\"'b' \"\n@daily echo a\\\\b\n";
+    for (dialect, command, value, zone) in
+        [(Dialect::Cronie, r"echo a\\b", "'b' ", "Asia/Tokyo"), (Dialect::Debian, r"echo a\b", "b", "UTC")]
+    {
+        let entries =
+            plan(&[file(USER, text)], &Options { dialect, use_spread: true, ..options() }, NOW).entries;
+        let (source, _) = recover_command(&job(&entries[0]).payload).expect("the script is compiled");
+        assert_eq!((source.command.as_str(), &source.env["A"]), (command, &EnvValue::Text(value.into())));
+        assert_eq!(schedule(&entries[0]).time_zone, zone);
+        assert_eq!(job(&entries[0]).spread.is_some(), dialect == Dialect::Cronie);
     }
 }
