@@ -141,7 +141,7 @@ test-upgrade: $(if $(BINARY),,build) jst ## check data, SDKs, protocol and a rol
 test-upgrade-all: PARTS := all
 test-upgrade-all: test-upgrade ## run `make test-upgrade` against all releases; needs root
 
-test-package: release ## run a job from the wheel, and three nodes from the package in a minimal Debian; 3 min, needs root (RELEASE=1)
+test-package: release ## run a job from the wheel, and replace cron and form a cluster with the package in a minimal Debian; 6 min, needs root (RELEASE=1)
 	packaging/test-release.sh "$(CARGO_TARGET_DIR)/package"
 	packaging/test.sh "$(CARGO_TARGET_DIR)"/package/*.deb
 

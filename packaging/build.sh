@@ -52,6 +52,8 @@ libraries() {
 command -v dpkg-shlibdeps > /dev/null || { say "dpkg-shlibdeps is missing; it is in Debian's package dpkg-dev"; exit 1; }
 needs=$(libraries | sed -n 's/^shlibs:Depends=//p')
 architecture=$(dpkg --print-architecture)
+# It needs the users and paths of the package, so the archive does not have it.
+install -m 755 raftsman-setup "$root/usr/bin"
 mkdir "$root/DEBIAN"
 cp debian/* "$root/DEBIAN"
 (cd "$root" && find etc -type f -printf '/%p\n' | sort) > "$root/DEBIAN/conffiles"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs a Debian package as a user does, on a small Debian that is made for it and boots with its own systemd:
-# `test.sh PACKAGE.deb`. Wants root, and takes 3 minutes, mostly for that Debian. `test-three.sh` makes a cluster of three copies of it;
-# `test-inside.sh` says what is tried on the one alone.
+# `test.sh PACKAGE.deb`. It needs root, and takes 6 minutes. `test-one-server.sh` and `test-three.sh` follow the manual on three copies
+# of that Debian, and `test-inside.sh` checks the services and the removal on one.
 set -euo pipefail
 package=$(realpath "$1")
 cd "$(dirname "$0")"
@@ -21,10 +21,12 @@ root=$work/root
 
 # It has no network later, so what the package needs is there before.
 needs=$(for field in Depends Recommends; do dpkg-deb --field "$package" $field; done | sed 's/([^)]*)//g; s/ //g' | paste -sd ,)
-../scripts/test/minimal-debian.sh "$root" --include="systemd,sudo,openssh-server,$needs"
+../scripts/test/minimal-debian.sh "$root" --include="systemd,sudo,openssh-server,cron,$needs"
 
-say "making a cluster of three, as docs/operations/cluster.md says"
-unshare --net --mount --pid --fork --kill-child --mount-proc ./test-three.sh "$root" "$package" || fail "it failed, see above"
+for test in test-one-server.sh test-three.sh; do
+    say "running $test"
+    unshare --net --mount --pid --fork --kill-child --mount-proc "./$test" "$root" "$package" || fail "it failed, see above"
+done
 
 cp "$package" "$root/raftsman.deb"
 cp test-inside.sh "$root/test.sh"

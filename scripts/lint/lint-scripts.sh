@@ -14,7 +14,7 @@ if [ ! -x "$TOOLS/bin/shellcheck" ] || [ ! -x "$TOOLS/bin/ruff" ]; then
 fi
 
 # What a release brought with it is never changed.
-git ls-files -z -- '*.sh' .ci/run ':!tests/released/*/*' | xargs -0 shellcheck
+git ls-files -z -- '*.sh' .ci/run packaging/raftsman-setup ':!tests/released/*/*' | xargs -0 shellcheck
 echo "shellcheck: ok"
 ruff check --quiet --exclude 'tests/released/*/*' .
 ruff check --quiet tests/released/values

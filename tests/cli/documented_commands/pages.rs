@@ -22,6 +22,9 @@ pub(super) const DEV_IN_BACKGROUND: &str = "raftsman dev > dev.log 2>&1 &";
 /// A block that contains this address needs several hosts. The README's block has its own test.
 const FIRST_HOST: &str = "10.0.0.1";
 
+/// The page whose commands need the Debian package. `make test-package` runs all of them.
+const PACKAGE_PAGE: &str = "docs/getting-started/one-server.md";
+
 /// The command that `make dev ONCE=1` runs.
 const DEV_ONCE: &str = "raftsman dev --once";
 
@@ -31,7 +34,9 @@ const APPLICATIONS: [&str; 2] = ["django-shop", "spring-shop"];
 /// Returns the commands of all pages that are not walkthroughs, starting with the README.
 pub(super) fn commands() -> Vec<DocumentedCommand> {
     let mut found = Vec::new();
-    for (page, text) in read_pages().iter().filter(|(_, text)| !text.contains(DEV_IN_BACKGROUND)) {
+    let is_tested_elsewhere =
+        |page: &str, text: &str| page == PACKAGE_PAGE || text.contains(DEV_IN_BACKGROUND);
+    for (page, text) in read_pages().iter().filter(|(page, text)| !is_tested_elsewhere(page, text)) {
         for block in blocks(text).iter().filter(|block| !block.text.contains(FIRST_HOST)) {
             found.extend(commands_in(page, block));
         }
