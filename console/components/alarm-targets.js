@@ -7,7 +7,7 @@ import { Card, EmptyState, Table } from './common.js'
 import { confirm, notify, perform } from './notifications.js'
 import { Button } from './permissions.js'
 
-const FORMATS = ['WEBHOOK', 'SLACK', 'PAGERDUTY', 'DINGTALK', 'FEISHU', 'WECOM', 'MAIL']
+const FORMATS = ['WEBHOOK', 'SLACK', 'TEAMS', 'DISCORD', 'TELEGRAM', 'PAGERDUTY', 'DINGTALK', 'FEISHU', 'WECOM', 'MAIL']
 const FORMATS_WITH_SECRET = new Set(['WEBHOOK', 'PAGERDUTY', 'DINGTALK', 'FEISHU'])
 const ROUTE_LISTS = /** @type {const} */ (['node_groups', 'owners', 'tags', 'rules'])
 
@@ -28,6 +28,7 @@ function fieldsOf(target, values) {
   const keepsUrl = target?.format === format
   const keepsSecret = keepsUrl && target.has_secret && !values.url
   const isPagerDuty = format === 'PAGERDUTY'
+  const newUrlHint = isPagerDuty ? 'target.url.optional' : format === 'TELEGRAM' ? 'target.url.telegram' : 'target.write.only'
   /** @type {(import('./notifications.js').Field | false)[]} */
   const fields = [
     !target && { name: 'name', label: t('name'), required: true, lengthMax: 64 },
@@ -52,7 +53,7 @@ function fieldsOf(target, values) {
           type: 'url',
           required: !keepsUrl && !isPagerDuty,
           lengthMax: 2048,
-          hint: t(keepsUrl ? 'target.kept' : isPagerDuty ? 'target.url.optional' : 'target.write.only'),
+          hint: t(keepsUrl ? 'target.kept' : newUrlHint),
         },
     FORMATS_WITH_SECRET.has(format) && {
       name: 'secret',
@@ -71,6 +72,7 @@ function fieldsOf(target, values) {
       type: 'checkbox',
       checked: target?.incidents,
     },
+    !isPagerDuty && { name: 'reports', label: t('target.reports'), type: 'checkbox', checked: target?.route?.reports },
     ...ROUTE_LISTS.map((name) => ({
       name,
       label: t(`route.${name}`),
@@ -96,7 +98,7 @@ function edit(targets, target) {
       secret: values.remove_secret ? '' : values.secret || undefined,
       recipients: linesOf(values.recipients),
       incidents: values.incidents ? true : undefined,
-      route,
+      route: { ...route, reports: values.reports ? true : undefined },
     })
     notify('good', t('target.saved', { name }))
   }
@@ -168,7 +170,14 @@ export function AlarmTargets({ targets }) {
           target.has_secret && html`<span class="muted">${t('target.has.secret')}</span>`
         }`,
     },
-    { label: t('route'), cell: routeOf },
+    {
+      label: t('route'),
+      cell: (/** @type {Api<'AlarmTarget'>} */ target) =>
+        html`${routeOf(target)}${
+          target.route?.reports &&
+          html`<p class="muted">${t('target.reports.queued', { count: number(target.queued_reports ?? 0) })}</p>`
+        }`,
+    },
     {
       label: t('target.queued'),
       class: 'number',

@@ -23,7 +23,7 @@ import { EMPTY_REQUEST, requestDraftOf, requestPayloadOf } from './request-draft
  *   description: string, owner: string, tags: string,
  *   sharding: string, shards: string, parallel: string, tolerate: string, labels: string, sticky_key: string,
  *   on_failure: boolean, on_recovery: boolean, failures_in_a_row: string, running_longer_than: string, no_success_for: string,
- *   finish_within: string, secret_names: string, replaces_secrets: boolean,
+ *   finish_within: string, report_on: '' | Api<'NotifyPolicy'>['report_on'], secret_names: string, replaces_secrets: boolean,
  *   calendar: string, shift: string, start: string, end: string, spread: string, debounce: string, debounce_max: string,
  *   gate: string, gate_key: string, declares_gate: boolean, gate_mode: string, gate_concurrency: string, gate_total_concurrency: string,
  *   gate_rate: string, gate_burst: string, gate_total_rate: string, gate_total_burst: string,
@@ -82,6 +82,7 @@ export const emptyDraft = () => ({
   running_longer_than: '',
   no_success_for: '',
   finish_within: '',
+  report_on: '',
   secret_names: '',
   replaces_secrets: false,
   calendar: '',
@@ -198,6 +199,7 @@ export function draftOf(stored) {
     running_longer_than: editableDuration(notify.running_longer_than),
     no_success_for: editableDuration(notify.no_success_for),
     finish_within: editableDuration(notify.finish_within),
+    report_on: notify.report_on ?? '',
     calendar: spec.cron?.calendar ?? '',
     shift: String(spec.cron?.shift || ''),
     start: spec.start_time ? toLocalInput(spec.start_time) : '',
@@ -240,6 +242,7 @@ const notifyPolicy = (draft, periodic) => ({
   ...(draft.running_longer_than && { running_longer_than: draft.running_longer_than.trim() }),
   ...(periodic && draft.no_success_for && { no_success_for: draft.no_success_for.trim() }),
   ...(draft.finish_within && { finish_within: draft.finish_within.trim() }),
+  ...(draft.report_on && { report_on: draft.report_on }),
 })
 
 /** The jitter that job files and `--backoff` give an exponential backoff. */

@@ -250,6 +250,17 @@ function NotifyCard({ controls: { draft, bind, field }, job }) {
         html`<input pattern=${DURATION_PATTERN} ...${bind('finish_within')} placeholder=${t('none')} />`,
         t('notify.finish_within.hint'),
       )}
+      ${field(
+        'notify.report_on',
+        t('notify.report_on'),
+        html`<select ...${bind('report_on')}>
+          ${['', 'OUTPUT', 'SUCCESS'].map(
+            (runs) =>
+              html`<option value=${runs} selected=${draft.report_on === runs}>${enumLabel('report_on', runs || 'NEVER')}</option>`,
+          )}
+        </select>`,
+        t('notify.report_on.hint'),
+      )}
       ${
         (periodic || job.on_demand) &&
         field(

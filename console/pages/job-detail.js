@@ -33,6 +33,7 @@ function notifyConditions({
   running_longer_than = '',
   no_success_for = '',
   finish_within = '',
+  report_on = undefined,
 } = {}) {
   const conditions = [
     on_failure && (failures_in_a_row > 1 ? t('failures.in.a.row', { count: failures_in_a_row }) : t('failure')),
@@ -40,7 +41,9 @@ function notifyConditions({
     no_success_for && `${t('notify.no_success_for')} ${duration(parseDuration(no_success_for))}`,
     finish_within && `${t('notify.finish_within')} ${duration(parseDuration(finish_within))}`,
   ].filter(Boolean)
-  return conditions.length ? [...conditions, ...(on_recovery ? [t('recovery')] : [])].join(' · ') : t('none')
+  if (conditions.length && on_recovery) conditions.push(t('recovery'))
+  if (report_on) conditions.push(`${t('notify.report_on')}: ${enumLabel('report_on', report_on)}`)
+  return conditions.join(' · ') || t('none')
 }
 
 /** @param {Api<'RetryPolicy'>} retry */

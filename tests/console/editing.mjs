@@ -114,6 +114,7 @@ scenario('a target is created, edited without its URL and secret, tested and del
   await dialog.getByLabel('URL').fill(`http://127.0.0.1:${hook.address().port}/hidden-path`)
   await dialog.getByLabel('Signing secret').fill('hidden-secret')
   await dialog.getByLabel('Owners').fill('millers\nbakers')
+  await dialog.getByLabel('Also send the reports of runs').check()
   assert.deepEqual(await faultsOf(page), [])
   await agree('Save')
   await sees('millers', row)
@@ -124,7 +125,7 @@ scenario('a target is created, edited without its URL and secret, tested and del
   await agree('Save')
   await sees('urgent', row)
   const { has_secret, route } = await stored()
-  assert.deepEqual([has_secret, route.owners.toSorted(), route.tags], [true, ['bakers', 'millers'], ['urgent']])
+  assert.deepEqual([has_secret, route.owners.toSorted(), route.tags, route.reports], [true, ['bakers', 'millers'], ['urgent'], true])
   assert.doesNotMatch(await page.content(), /hidden-(path|secret)/)
 
   await click('Test', row)

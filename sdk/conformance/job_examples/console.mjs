@@ -29,7 +29,7 @@ const EXAMPLES = {
   },
   repeat: {
     when: 'repeat', interval: '1h', count: '3', first: FUTURE, allow_overlap: true, misfire: 'catch_up', catch_up: '2', on_failure: false,
-    on_recovery: false, failures_in_a_row: '2', running_longer_than: '1h', no_success_for: '1d', finish_within: '4h',
+    on_recovery: false, failures_in_a_row: '2', running_longer_than: '1h', no_success_for: '1d', finish_within: '4h', report_on: 'OUTPUT',
   },
   careful: { when: 'repeat', interval: '1h', fixed_delay: true, at_most_once: true },
   manual: { when: 'on_demand' },
