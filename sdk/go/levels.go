@@ -31,10 +31,14 @@ var (
 	checkpointsFeature = feature{16, "checkpoints, waits, signals, AtMostOnce and FixedDelay", []string{"at_most_once", "signal"}}
 	receiveAnyFeature  = feature{level: 17, name: "ReceiveAny"}
 	plansFeature       = feature{level: 17, name: "dry runs"}
+	reportsFeature     = feature{level: 18, name: "ReportOn"}
 )
 
 // requiredFeature returns the newest feature that an encoded job or step uses.
 func requiredFeature(job object) feature {
+	if notify, _ := job["notify"].(object); notify["report_on"] != nil && notify["report_on"] != ReportNever {
+		return reportsFeature
+	}
 	var newest feature
 	if cron, ok := job["cron"].(*CronSchedule); ok && (cron.Calendar != "" || cron.Shift != 0) {
 		newest = gatesFeature

@@ -178,6 +178,7 @@ func TestNewerFieldsWaitForTheFeatureLevel(t *testing.T) {
 				return err
 			},
 		},
+		18: {submit(raftsman.Options{AtMostOnce: true, Notify: &raftsman.Notify{ReportOn: raftsman.ReportOnOutput}})},
 	} {
 		level.Store(int32(required - 1))
 		for _, call := range calls {

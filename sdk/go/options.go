@@ -187,7 +187,18 @@ type Notify struct {
 	RunningLongerThan time.Duration // Notifies when an execution takes longer.
 	NoSuccessFor      time.Duration // Notifies when a periodic job has not succeeded for this long.
 	FinishWithin      time.Duration // Notifies when a run has not finished this long after its scheduled time.
+	ReportOn          ReportOn      // Which runs send a report with the end of their log. Default: none.
 }
+
+// ReportOn selects the runs that send a report to the notification targets that ask for reports.
+type ReportOn string
+
+// The runs that send a report.
+const (
+	ReportNever     ReportOn = "NEVER"   // No run.
+	ReportOnSuccess ReportOn = "SUCCESS" // Each run that succeeds.
+	ReportOnOutput  ReportOn = "OUTPUT"  // Each run that has written to its log, whether or not it succeeds.
+)
 
 // merged applies overrides field by field, in order.
 func (o Options) merged(overrides ...Options) Options {
@@ -248,7 +259,7 @@ func (o Options) encode() (object, error) {
 	if n := o.Notify; n != nil {
 		job["notify"] = object{}.set("on_failure", n.OnFailure).set("failures_in_a_row", n.FailuresInARow).
 			set("on_recovery", n.OnRecovery).set("running_longer_than", n.RunningLongerThan).set("no_success_for", n.NoSuccessFor).
-			set("finish_within", n.FinishWithin)
+			set("finish_within", n.FinishWithin).set("report_on", n.ReportOn)
 	}
 	o.Gate.encodeInto(job, object{}.set("key", o.GateKey))
 	o.FanOut.encodeInto(job)

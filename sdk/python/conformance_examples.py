@@ -78,6 +78,7 @@ def _scheduled_jobs() -> list[Job]:
             notify_running_longer_than="1h",
             notify_no_success_for=timedelta(days=40),
             notify_finish_within=timedelta(hours=4),
+            notify_report_on="OUTPUT",
         ),
     ]
 

@@ -49,7 +49,7 @@ func exampleOptions(nodeGroup string) map[string]r.Options {
 			Misfire: r.MisfireSkip, MisfireAfter: 5 * time.Minute,
 			Notify: &r.Notify{
 				OnFailure: r.Ptr(false), FailuresInARow: 3, OnRecovery: r.Ptr(false), RunningLongerThan: time.Hour, NoSuccessFor: 48 * time.Hour,
-				FinishWithin: 4 * time.Hour,
+				FinishWithin: 4 * time.Hour, ReportOn: r.ReportOnOutput,
 			},
 		},
 		"repeat":    {Repeat: &r.Repeat{Interval: time.Hour, Count: 5, First: tomorrow}, Misfire: r.MisfireCatchUp(3)},

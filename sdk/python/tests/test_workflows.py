@@ -11,6 +11,7 @@ import pytest
 
 from jobtracker import HANG_UP, Leader, Request, error_body, jobtracker
 from raftsman import Access, Conflict, Item, Job, JobClient, JobContext, Rejected, Step, Steps, TaskTracker
+from raftsman._api._levels import _level_of
 from raftsman.options import encode_options
 
 
@@ -85,6 +86,11 @@ def test_each_takes_its_items_from_before_an_approval() -> None:
     steps = Steps().then("a").then(None, name="ok", approval=True).each("b")
     last = encode_options({"steps": steps})["steps"][-1]
     assert (last["items_from"], last["after"]) == ("a", ["ok"])
+
+
+def test_reports_need_their_feature_level() -> None:
+    levels = [_level_of(encode_options({"notify_report_on": runs})) for runs in ("OUTPUT", "SUCCESS", "NEVER")]
+    assert levels == [18, 18, 0]
 
 
 def test_approvers_imply_an_approval() -> None:

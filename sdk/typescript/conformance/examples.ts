@@ -49,7 +49,15 @@ export async function submitExamples(client: JobClient, nodeGroup: string): Prom
     {
       cron: { expression: "0 0 2 * * ?", timeZone: "Asia/Shanghai", dst: "SKIP_FIRST", calendar: "office", shift: 1 },
       ...{ startTime: inDays(1), endTime: inDays(60), spread: "5m", allowOverlap: true, misfire: 3, misfireAfter: "5m" },
-      notify: { onFailure: false, failuresInARow: 3, onRecovery: false, runningLongerThan: "1h", noSuccessFor: "26h", finishWithin: "4h" },
+      notify: {
+        onFailure: false,
+        failuresInARow: 3,
+        onRecovery: false,
+        runningLongerThan: "1h",
+        noSuccessFor: "26h",
+        finishWithin: "4h",
+        reportOn: "OUTPUT",
+      },
     },
     { every: { interval: "1h", count: 5, firstTime: inDays(1) }, misfire: "SKIP" },
     { every: "1h", misfire: "RUN_ONCE_LATE" },

@@ -169,6 +169,8 @@ export interface NotifyPolicy {
   noSuccessFor?: Duration;
   /** Notifies when a run has not finished this long after its scheduled time. */
   finishWithin?: Duration;
+  /** Which runs send the end of their log to the targets that ask for reports. Defaults to `NEVER`. */
+  reportOn?: "NEVER" | "SUCCESS" | "OUTPUT";
 }
 
 /** A W3C trace context. */

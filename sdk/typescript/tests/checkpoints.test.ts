@@ -161,6 +161,7 @@ describe("at most once and fixed delay", { concurrency: true }, () => {
     const options = [{ atMostOnce: true }, { every: { interval: 1, fixedDelay: true } }, { steps: [step("a", null, { signal: "go" })] }];
     const calls = [
       ...options.map((each) => client.submit(task, undefined, each)),
+      client.submit(task, undefined, { notify: { reportOn: "OUTPUT" } }),
       job.retry({ fromStart: true }),
       job.signal("go"),
       job.checkpoints(),

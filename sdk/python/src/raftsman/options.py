@@ -112,6 +112,8 @@ class JobOptions(TypedDict, total=False):
     """Notifies when a periodic job has not succeeded for this long. `None` turns this off."""
     notify_finish_within: Duration | None
     """Notifies when a run has not finished this long after its scheduled time. `None` turns this off."""
+    notify_report_on: Literal["NEVER", "SUCCESS", "OUTPUT"]
+    """Which runs send the end of their log to the targets that ask for reports. Defaults to `NEVER`."""
 
     steps: Steps
     """Makes the job a workflow. Passing `Steps` in place of the kind does the same, with the kind `workflow`."""

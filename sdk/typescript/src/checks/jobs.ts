@@ -75,6 +75,7 @@ export const JOB_CHECKS: is.Checks<JobOptions> = is.allNullable({
     runningLongerThan: is.duration,
     noSuccessFor: is.duration,
     finishWithin: is.duration,
+    reportOn: is.string,
   }),
   steps: is.listOf(is.satisfying("a step", isStep, "create one with step(name, definition)")),
   onFailure: is.string,

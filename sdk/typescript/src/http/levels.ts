@@ -15,6 +15,7 @@ export const COMPOSITION: Feature = { level: 13, name: "on-demand jobs, step opt
 export const HEALTH: Feature = { level: 15, name: "approvers and notify.finishWithin" };
 export const CHECKPOINTS: Feature = { level: 16, name: "checkpoints, waits, signals, atMostOnce and fixedDelay" };
 export const PLANS: Feature = { level: 17, name: "dry runs" };
+const REPORTS: Feature = { level: 18, name: "notify.reportOn" };
 
 export const UPGRADE = "upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`";
 const WORKFLOW_FIELDS = ["steps", "shards", "auto_shards", "broadcast", "parallel", "tolerate", "labels", "sticky_key", "may_spawn"];
@@ -22,11 +23,16 @@ const GATE_FIELDS = ["gate", "debounce", "start_time", "end_time", "spread"];
 
 /** Returns the newest feature that encoded jobs or steps use. */
 export function featureOf(jobs: readonly Fields[]): Feature | undefined {
+  if (jobs.some(sendsReports)) return REPORTS;
   if (jobs.some(usesCheckpoints)) return CHECKPOINTS;
   if (jobs.some(usesHealth)) return HEALTH;
   if (jobs.some(usesComposition)) return COMPOSITION;
   if (jobs.some(usesGates)) return GATES;
   return jobs.some((job) => WORKFLOW_FIELDS.some((field) => field in job)) ? WORKFLOWS : undefined;
+}
+
+function sendsReports(job: Fields): boolean {
+  return ((job.notify as Fields | undefined)?.report_on ?? "NEVER") !== "NEVER";
 }
 
 function usesCheckpoints(job: Fields): boolean {

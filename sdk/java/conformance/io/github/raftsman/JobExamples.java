@@ -37,7 +37,8 @@ final class JobExamples {
                         .notifyOnRecovery(false)
                         .notifyRunningLongerThan(HOUR)
                         .notifyNoSuccessFor(Duration.ofDays(1))
-                        .notifyFinishWithin(Duration.ofHours(4)),
+                        .notifyFinishWithin(Duration.ofHours(4))
+                        .notifyReportOn(ReportOn.OUTPUT),
                 JOB.shards(2).parallel(1).tolerate(1),
                 JOB.repeat(HOUR).fixedDelay(true).atMostOnce(true),
                 JOB.onDemand(),

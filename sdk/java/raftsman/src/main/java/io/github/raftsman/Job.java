@@ -610,6 +610,16 @@ public final class Job {
     }
 
     /**
+     * Sends reports to the notification targets that ask for them. Default: {@link ReportOn#NEVER}.
+     *
+     * @param runs the runs that send a report
+     * @return a modified copy
+     */
+    public Job notifyReportOn(ReportOn runs) {
+        return withNested("notify", "report_on", runs.name());
+    }
+
+    /**
      * Makes the job a workflow, replacing any earlier steps. The timeout then limits the whole run, and retries belong
      * on the steps.
      *

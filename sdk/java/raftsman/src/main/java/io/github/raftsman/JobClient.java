@@ -443,7 +443,9 @@ public final class JobClient implements AutoCloseable {
     }
 
     private static int levelOf(Job job) {
-        if (FeatureLevels.usesCheckpointFields(job.json())) {
+        if (FeatureLevels.usesLevel18Fields(job.json())) {
+            return FeatureLevels.URL_JOBS;
+        } else if (FeatureLevels.usesCheckpointFields(job.json())) {
             return FeatureLevels.CHECKPOINTS;
         } else if (FeatureLevels.usesHealthFields(job.json())) {
             return FeatureLevels.HEALTH;
@@ -463,6 +465,8 @@ public final class JobClient implements AutoCloseable {
 
     private static String featuresOf(int level) {
         switch (level) {
+            case FeatureLevels.URL_JOBS:
+                return "notifyReportOn";
             case FeatureLevels.CHECKPOINTS:
                 return "atMostOnce, fixedDelay and signal steps";
             case FeatureLevels.HEALTH:

@@ -53,6 +53,15 @@ class JobTest {
     }
 
     @Test
+    void reportsRequireTheirFeatureLevel() {
+        for (ReportOn runs : ReportOn.values()) {
+            Job job = Job.changes().notifyReportOn(runs);
+            assertEquals("{\"notify\":{\"report_on\":\"" + runs + "\"}}", job.toJson());
+            assertEquals(runs != ReportOn.NEVER, FeatureLevels.usesLevel18Fields(job.json()));
+        }
+    }
+
+    @Test
     void approversAndFinishWithinRequireTheirFeatureLevel() {
         Job restricted = Job.changes()
                 .steps(Collections.singletonList(Step.approval("review").approvers("ann")));
