@@ -115,6 +115,86 @@ fn advised_retry_is_refused_once_a_trigger_has_done_the_work() {
 }
 
 #[test]
+fn usual_warnings_appear_only_in_plans() {
+    let dev = DevCluster::start();
+    let steps = "- {name: pay, kind: sh, payload: exit 0}";
+    let job = submit(&dev, steps, "cron: {expression: '0 0 1 1 *'}");
+    let warns = |line: &str, code: &str| {
+        [" --dry-run", ""].map(|flag| {
+            let (status, _, stderr) = dev.run_line(&format!("{line}{flag}"));
+            assert_eq!(status, 0, "{stderr}");
+            stderr.contains(code)
+        })
+    };
+    assert_eq!(
+        warns("job backfill payout --from 2020-01-01 --to 2020-01-01", "BACKFILL_OVERLAPS"),
+        [true, false]
+    );
+    let missing = "job backfill payout --from 2021-01-01 --to 2021-01-01 --missing";
+    assert_eq!(warns(missing, "HISTORY_INCOMPLETE"), [true, false]);
+    let response = dev.json("job backfill payout --from 2022-01-01 --to 2022-01-01");
+    assert_eq!(response["plan"]["warnings"][0]["code"], "BACKFILL_OVERLAPS");
+    dev.ok("job trigger payout --wait");
+    assert_eq!(warns(&format!("job retry {job}/0 --rerun pay"), "REPEATS_SUCCESS"), [true, false]);
+}
+
+#[test]
+fn deploy_during_a_periodic_run_is_quiet() {
+    let (dev, directory) = (DevCluster::start(), tempfile::tempdir().unwrap());
+    let file = directory.path().join("jobs.yaml");
+    let apply = |version: u32, flag: &str| {
+        let job = format!(
+            "{{task_id: report, every: 1d, params: {{version: '{version}'}}, steps: [{{name: review, approval: true}}]}}"
+        );
+        fs::write(&file, format!("set: reports\ndefaults: {{node_group: default}}\njobs:\n- {job}\n"))
+            .unwrap();
+        let (status, _, stderr) = dev.run_line(&format!("apply -f {}{flag}", file.display()));
+        assert_eq!(status, 0, "{stderr}");
+        stderr.contains("RUN_KEEPS_OLD_DEFINITION")
+    };
+    apply(1, "");
+    wait::until("the run has started", || dev.ok("job runs report").contains("EXECUTING"));
+    assert_eq!([apply(2, " --dry-run"), apply(2, "")], [true, false]);
+}
+
+#[test]
+fn backfill_of_missing_times_names_and_omits_those_of_a_moved_schedule() {
+    let dev = DevCluster::start();
+    submit(&dev, "- {name: pay, kind: sh, payload: exit 0}", "cron: {expression: '0 0 1 1 *'}");
+    let backfill = dev.ok("job backfill payout --from 2020-01-01 --to 2020-01-01 -o id");
+    dev.ok(&format!("job wait {}", backfill.trim()));
+    dev.succeed(&["job", "update", "payout", "--cron", "0 6 1 1 *"]);
+    assert_eq!(dev.run_line("job backfill payout --from 2020-01-01 --to 2020-12-31 --missing").0, 2);
+    let line = "job backfill payout --from 2020-01-01 --to 2022-12-31 --missing";
+    let response = dev.json(&format!("{line} --dry-run"));
+    assert_eq!([&response["planned_times"]["count"], &response["doubtful_times"]["count"]], [2, 1]);
+    let (code, _, stderr) = dev.run_line(line);
+    assert!(code == 0 && stderr.contains("left out") && stderr.contains("2020-01-01T06:00:00"), "{stderr}");
+}
+
+#[test]
+fn advice_for_one_halt_does_not_release_the_next() {
+    let dev = DevCluster::start();
+    dev.ok("gate set orders --ordered --on-failure halt");
+    for task in ["reserve", "charge", "ship"] {
+        dev.ok(&format!("job submit sh --task-id {task} --gate orders --key 17 --payload false"));
+    }
+    let advice_after = |task: &str| {
+        assert_eq!(dev.run_line(&format!("job wait {task}")).0, 7);
+        dev.json("job get ship")["problems"][0]["command"]
+            .as_str()
+            .expect("a command")
+            .replace("raftsman ", "")
+    };
+    let first = advice_after("reserve");
+    dev.ok(&first);
+    let second = advice_after("charge");
+    let (code, _, stderr) = dev.run_line(&first);
+    assert!(code == 6 && stderr.contains("PRECONDITION_FAILED"), "{first}: {stderr}");
+    assert_eq!(dev.json(&second)["outcome"], "RELEASED");
+}
+
+#[test]
 fn advised_trigger_is_refused_once_the_job_is_stopped() {
     let dev = DevCluster::start();
     let job = submit(&dev, "- {name: pay, kind: sh, payload: exit 0}", "trigger_time: 2099-01-01T00:00:00Z");

@@ -7,19 +7,21 @@
 //! - `acceptance`: every accepted definition runs, is superseded, or gets a warning.
 //! - `predictions`: each plan predicts exactly what happens.
 //!
-//! After the same histories, the person `on_call` follows all advice.
+//! After the same histories, the person `on_call` follows all advice. `counts` keeps the ledger of edited counts.
 //!
 //! `RAFTSMAN_SEEDS=n` runs more cases, and `RAFTSMAN_ONLY=7,42` only those.
 //! `RAFTSMAN_LEVEL=16` shows the faults of that level, without its plans and warnings.
 
 mod acceptance;
 mod cluster;
+mod counts;
 mod definition;
 mod examples;
 mod history;
 mod ledger;
 mod on_call;
 mod operator;
+mod preconditions;
 mod predictions;
 mod requests;
 mod scenario;
@@ -88,14 +90,17 @@ fn following_all_advice_finishes_the_work_and_repeats_none() {
 /// What happens between the last event of a history and its final checks.
 type Epilogue = fn(&mut Scenario, &History);
 
+fn seeds() -> u64 {
+    std::env::var("RAFTSMAN_SEEDS").map_or(SEEDS, |text| text.parse().unwrap()).max(SEEDS)
+}
+
 fn check_histories(epilogue: Epilogue, rare_cases: &[&str]) {
-    let seeds = std::env::var("RAFTSMAN_SEEDS").map_or(SEEDS, |text| text.parse().unwrap()).max(SEEDS);
     let level = std::env::var("RAFTSMAN_LEVEL").map_or(NEWEST, |text| text.parse().unwrap());
     let (mut reached, mut faults) = (BTreeMap::<String, u32>::new(), BTreeMap::<String, Vec<u64>>::new());
     let chosen = std::env::var("RAFTSMAN_ONLY")
         .map(|text| text.split(',').map(|seed| seed.parse().unwrap()).collect());
     let is_selection = chosen.is_ok();
-    for seed in chosen.unwrap_or_else(|_| Vec::from_iter(0..seeds)) {
+    for seed in chosen.unwrap_or_else(|_| Vec::from_iter(0..seeds())) {
         let report = run(&History::of(seed), level, epilogue);
         report.reached.into_iter().for_each(|case| *reached.entry(case).or_default() += 1);
         report.faults.into_keys().for_each(|title| faults.entry(title).or_default().push(seed));

@@ -13,6 +13,7 @@ mod history_size;
 mod job_files;
 mod job_sets;
 mod on_demand;
+mod positions;
 pub(super) mod released;
 mod released_scenarios;
 mod step_options;

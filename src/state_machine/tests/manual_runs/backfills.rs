@@ -3,17 +3,18 @@
 use std::sync::Arc;
 
 use raftsman_domain::{
-    Action, Children, FanOut, JobId, JobPatch, Millis, RunId, RunOverrides, SecretParams, Timestamp,
+    Action, BackfillOrigin, Children, FanOut, JobId, JobPatch, Millis, RunId, RunOverrides, SecretParams,
+    Timestamp,
 };
 
 use super::every_minute;
 use crate::fixture::Fixture;
 use crate::query::backfills::{backfill_job, description, unsettled_from};
 use crate::schema::command::{RequestKey, Retry, RetryTarget, TriggerWith};
-use crate::schema::level::{CHECKPOINTS, COMPOSITION, HISTORY_BYTES, NEWEST};
+use crate::schema::level::{CHECKPOINTS, COMPOSITION, HISTORY_BYTES, NEWEST, PLANS, Rule};
 use crate::schema::reply::Rejection;
 use crate::schema::workflow::StepChoices;
-use crate::tests::helpers::operation;
+use crate::tests::helpers::{cancel, operation};
 use crate::{Command, Reply};
 
 /// Returns a job whose first three runs are dead, and their scheduled times.
@@ -40,7 +41,11 @@ fn backfill(it: &mut Fixture, job: JobId, times: &[Timestamp]) -> RunId {
     let fan_out =
         FanOut { children: Children::PlannedTimes(Arc::new(times.to_vec())), parallel: 1, tolerate: 0 };
     let mut spec = backfill_job(&source, tables.backfill_task_id((job, &source), &range).unwrap(), fan_out);
-    spec.extension.description = description(job, &range);
+    let origin = BackfillOrigin { job, missing_only: false };
+    spec.extension.description = description(origin, &range);
+    if Rule::BackfillsHaveAnOrigin.applies_at(it.machine.feature_level()) {
+        spec.extension.backfill = Some(origin);
+    }
     it.submit(spec)
 }
 
@@ -95,6 +100,77 @@ fn retry_repeats_the_failed_times_with_the_newest_revision() {
         let retry = it.retry(run, StepChoices::default());
         let payloads: Vec<_> = it.finish(retry).iter().map(|push| push.spec.payload.clone()).collect();
         assert_eq!(payloads, [payload]);
+    }
+}
+
+#[test]
+fn backfill_keeps_its_job_when_its_description_is_edited() {
+    // The second backfill is in progress when the cluster is upgraded.
+    for (created_at, edited_at, is_connected) in
+        [(NEWEST, NEWEST, true), (PLANS, NEWEST, true), (PLANS, PLANS, false)]
+    {
+        let (mut it, job, times) = with_dead_runs(created_at);
+        let run = backfill(&mut it, job, &times);
+        execute(&mut it, Action::ExecuteSuccess);
+        if edited_at > created_at {
+            it.raise_level(edited_at);
+        }
+        let mut patch = JobPatch::default();
+        patch.extension.description = Some("ticket 4711".into());
+        it.update(run.job, patch);
+        assert_eq!(it.finish(run).len(), 2);
+        assert_eq!(dismissed(&it, job), [true, is_connected, is_connected]);
+        let record = it.machine.tables().successful_times(job).unwrap();
+        assert_eq!(times.map(|time| record.contains(time)), [true, is_connected, is_connected]);
+    }
+}
+
+#[test]
+fn dead_backfill_is_closed_once_other_runs_have_completed_all_its_times() {
+    for (level, is_closed) in [(NEWEST, true), (PLANS, false)] {
+        for retries_last in [true, false] {
+            let (mut it, job, times) = with_dead_runs(level);
+            let dead = backfill(&mut it, job, &times[..2]);
+            (0..2).for_each(|_| execute(&mut it, Action::ExecuteException));
+            for is_retry in [!retries_last, retries_last] {
+                assert!(!it.ended(dead).extension.dismissed);
+                it.wait(1);
+                if is_retry {
+                    it.retry(RunId { job, number: 0 }, StepChoices::default());
+                    execute(&mut it, Action::ExecuteSuccess);
+                } else {
+                    let repair = backfill(&mut it, job, &times[1..2]);
+                    it.finish(repair);
+                }
+            }
+            assert_eq!(it.ended(dead).extension.dismissed, is_closed, "{level} {retries_last}");
+        }
+    }
+}
+
+#[test]
+fn success_from_before_a_dead_backfill_does_not_close_it() {
+    let (mut it, job, times) = with_dead_runs(NEWEST);
+    let earlier = backfill(&mut it, job, &times[1..2]);
+    it.finish(earlier);
+    it.wait(1);
+    let dead = backfill(&mut it, job, &times[..2]);
+    (0..2).for_each(|_| execute(&mut it, Action::ExecuteException));
+    it.retry(RunId { job, number: 0 }, StepChoices::default());
+    execute(&mut it, Action::ExecuteSuccess);
+    assert!(!it.ended(dead).extension.dismissed);
+}
+
+#[test]
+fn resubmitted_job_inherits_the_successful_times_of_the_same_work() {
+    for (level, payload, inherits) in [(NEWEST, "", true), (NEWEST, "other", false), (PLANS, "", false)] {
+        let mut it = Fixture::with_tracker_at(level);
+        let (first, time) = (it.submit(every_minute("report")).job, it.now);
+        execute(&mut it, Action::ExecuteSuccess);
+        it.run(cancel(first));
+        let second =
+            it.submit(raftsman_domain::JobSpec { payload: payload.into(), ..every_minute("report") }).job;
+        assert_eq!(it.machine.tables().successful_times(second).unwrap().contains(time), inherits);
     }
 }
 
@@ -225,7 +301,7 @@ fn only_a_retry_that_names_the_run_repeats_a_backfilled_time() {
 }
 
 #[test]
-fn an_edit_moves_a_backfilled_time_from_before_the_job_existed() {
+fn success_from_before_the_job_existed_may_stand_for_a_moved_time() {
     let mut it = Fixture::with_tracker();
     let (job, created) = (it.submit(every_minute("report")).job, it.now);
     execute(&mut it, Action::ExecuteSuccess);
@@ -239,8 +315,6 @@ fn an_edit_moves_a_backfilled_time_from_before_the_job_existed() {
         let schedule = [before(110), before(50)];
         schedule.map(|time| covered.moved_success(&row, time, &schedule, &range))
     };
-    assert_eq!(moved(&it), [None, None]);
-    it.update(job, JobPatch { priority: Some(1), ..JobPatch::default() });
     assert_eq!(moved(&it), [Some(before(120)), None]);
 }
 
