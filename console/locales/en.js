@@ -184,6 +184,7 @@ export default {
   'schedules.slower': 'Slower than usual',
   'schedules.slower.partial': 'The search stopped early. The next page continues it.',
   'problem.failed': 'Failed',
+  'problem.edit_needs_choice': 'Edit needs a choice',
   'problem.failed_earlier': 'Failed earlier',
   'problem.step_failed': 'Step failed',
   'problem.awaiting_approval': 'Awaiting approval',

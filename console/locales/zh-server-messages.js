@@ -23,6 +23,7 @@ export default {
 
   // Problems, by their codes in the API. Those at a gate use the wait reasons above.
   'problem.failed': '实例 {run} 执行失败',
+  'problem.edit_needs_choice': '修改后的步骤尚未执行，需要有人决定重试还是忽略实例 {run}',
   'problem.failed_earlier': '任务此后已成功，但实例 {run} 的失败尚未处理',
   'problem.skipped_by_restore': '集群从快照恢复时跳过了实例 {run}，原集群可能已经执行过它',
   'problem.no_success': '按调度计划，任务此时应已成功，但尚未成功',

@@ -186,6 +186,7 @@ export default {
   'schedules.slower': '比平时慢',
   'schedules.slower.partial': '尚未搜索完所有定时任务，请到下一页继续。',
   'problem.failed': '失败',
+  'problem.edit_needs_choice': '修改待决定',
   'problem.failed_earlier': '此前失败',
   'problem.step_failed': '步骤失败',
   'problem.awaiting_approval': '等待审批',

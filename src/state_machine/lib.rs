@@ -188,9 +188,15 @@ impl StateMachine {
             && let Some(run) = self.tables.indexes().next_workflow(self.now(), budget.turns())
         {
             let mut change = Change::new(&self.tables, ids, &mut applied.effects, &mut self.writes);
-            lifecycle::workflow::advance::take_turn(&mut change, run, budget)?;
+            let edited = lifecycle::workflow::advance::take_turn(&mut change, run, budget)?;
             let (meta, disk_reads) = change.finish();
             self.commit_with_effects(applied, meta, disk_reads, digest);
+            if let Some(edited) = edited {
+                let mut change = Change::new(&self.tables, ids, &mut applied.effects, &mut self.writes);
+                apply::apply_jobs::edited_steps::after_run(&mut change, edited)?;
+                let (meta, disk_reads) = change.finish();
+                self.commit_with_effects(applied, meta, disk_reads, digest);
+            }
         }
         Ok(())
     }

@@ -14,6 +14,7 @@ mod workflows;
 use raftsman_domain::{JobId, Millis, Position, RunId, SessionId, Timestamp};
 
 use super::StateMachine;
+use super::apply::apply_jobs::edited_steps;
 use super::index::active::Waiter;
 use super::lifecycle::checkpoints::review::{finish_missed_run, stop_workflow};
 use super::lifecycle::end;
@@ -256,7 +257,11 @@ impl Restore {
                 while budget.has_room_in_entry()
                     && let Some(run) = machine.tables.indexes().workflows().first_queued()
                 {
-                    machine.apply_unlogged(at, |change| advance::take_turn(change, run, &mut budget))?;
+                    let edited =
+                        machine.apply_unlogged(at, |change| advance::take_turn(change, run, &mut budget))?;
+                    if let Some(edited) = edited {
+                        machine.apply_unlogged(at, |change| edited_steps::after_run(change, edited))?;
+                    }
                 }
                 if budget.turns() == 0 { Phase::Calendars } else { Phase::Parents }
             }

@@ -56,7 +56,7 @@ impl Changes<'_> {
 
     pub(super) fn has_differences(&self) -> bool {
         !self.pruned.is_empty()
-            || self.steps.iter().any(Step::changes_job)
+            || self.steps.iter().any(|step| step.changes_job() || step.result.awaits_choice)
             || !self.pruned_resources.is_empty()
             || self.resources.iter().any(|step| step.outcome != pb::ApplyOutcome::Unchanged)
     }
@@ -174,6 +174,13 @@ fn describe(step: &Step<'_>) -> Vec<String> {
     let sign = match result.outcome() {
         pb::ApplyOutcome::Created => '+',
         pb::ApplyOutcome::Updated => '~',
+        pb::ApplyOutcome::Ended if result.awaits_choice => {
+            details.push(format!(
+                "has edited steps that wait for a choice, which `apply` does not make; see `raftsman job explain {}`",
+                result.job_id
+            ));
+            '~'
+        }
         pb::ApplyOutcome::Ended => {
             details.push("has ended, and is created again only if its work or schedule changes".into());
             if result.renamed { '~' } else { '=' }
@@ -231,6 +238,7 @@ fn step_json(step: &Step<'_>) -> Value {
         "suspended": result.suspended,
         "joined": result.joined,
         "renamed": result.renamed,
+        "awaits_choice": result.awaits_choice,
         "warnings": result.warnings,
         "plan": result.plan.as_ref().map(crate::common::json::to_json),
         "changes": changes_json(&result.changes),

@@ -23,7 +23,7 @@ use super::{
 };
 
 pub use condition::{Comparison, Condition, Operand};
-pub use normal_form::is_same_payload;
+pub use normal_form::{is_same_payload, normal_payload};
 
 /// The limits of workflows.
 pub mod limits {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use serde_json::value::RawValue;
 
 use super::Workflow;
@@ -34,6 +35,16 @@ pub fn is_same_payload(one: &[u8], other: &[u8]) -> bool {
     let sorted =
         |bytes: &[u8]| std::str::from_utf8(bytes).ok().map(|text| with_sorted_keys(text, JSON_DEPTH_MAX));
     one == other || one.len() == other.len() && sorted(one).is_some_and(|text| Some(text) == sorted(other))
+}
+
+/// Returns a payload for comparisons and hashes, in which the keys of JSON objects are sorted. Sorting removes whitespace, so
+/// the result is padded to the original length, which [`is_same_payload`] compares too.
+#[doc(hidden)]
+pub fn normal_payload(payload: &Bytes) -> Bytes {
+    let Ok(text) = std::str::from_utf8(payload) else { return payload.clone() };
+    let mut sorted = with_sorted_keys(text, JSON_DEPTH_MAX).into_bytes();
+    sorted.resize(sorted.len().max(payload.len()), b' ');
+    sorted.into()
 }
 
 /// Numbers keep all their digits, and text that is not JSON stays unchanged.

@@ -1,4 +1,4 @@
-//! Turns open failures into problems.
+//! Turns open failures, and edits that need a choice, into problems.
 
 use std::sync::Arc;
 
@@ -42,6 +42,18 @@ impl Health<'_> {
         let problem = Problem::unsuccessful((run, spec), row);
         let failure_group = Some(failure_group((run.job, spec), row));
         Ok(Some(Problem { failure_group, outcome_unknown: row.extension.outcome_unknown, ..problem }))
+    }
+
+    /// Reports the edited steps of a one-shot workflow that do not run until a person chooses.
+    pub(super) fn open_edit(&self, (id, spec): (JobId, &Arc<JobSpec>)) -> Result<Option<Problem>, BaseError> {
+        Ok(self.rows.open_edit(id)?.map(|(run, edit)| {
+            let kind = (Condition::Blocked, ProblemCode::EditNeedsChoice);
+            Problem {
+                run: Some(run),
+                rule: None,
+                ..Problem::new(kind, (id, spec), edit.since, edit.description())
+            }
+        }))
     }
 
     /// Like [`Health::open_failure`], for a run that may precede a success of its schedule.

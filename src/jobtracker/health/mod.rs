@@ -151,6 +151,7 @@ impl<'a> Health<'a> {
                 RunState::Ended(row) => {
                     is_held_back = false;
                     problems.extend(self.open_failure((run.id, &job.spec), row)?);
+                    problems.extend(self.open_edit((id, &job.spec))?);
                     problems.extend(self.late_finish(job, run.id, row));
                 }
             }

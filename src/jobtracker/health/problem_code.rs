@@ -39,6 +39,7 @@ problem_codes! {
     HeldByRestore "held_by_restore"
     NoWorkingDay "no_working_day"
     AwaitingApproval "awaiting_approval"
+    EditNeedsChoice "edit_needs_choice"
     Failed "failed"
     FailedEarlier "failed_earlier"
     DeadlineMissed "deadline_missed"

@@ -101,6 +101,7 @@ impl<'a> Search<'a> {
     fn add_open_failures(&mut self) -> Result<(), BaseError> {
         let open = self.health.open_failures(self.scope)?;
         self.found.is_incomplete |= open.is_incomplete;
+        open.edited.iter().try_for_each(|run| self.add_job(run.job))?;
         let mut groups = BTreeMap::<(&str, bool), Vec<&OpenFailure>>::new();
         for failure in open.runs.iter().filter(|failure| !failure.is_retrying) {
             groups.entry((&failure.group, failure.outcome_unknown)).or_default().push(failure);

@@ -15991,6 +15991,9 @@ pub struct ApplyResult {
     /// The affected work and the warnings. Set in a dry run, or if there are warnings.
     #[prost(message, optional, tag = "13")]
     pub plan: ::core::option::Option<Plan>,
+    /// True if the outcome is ENDED, but an earlier apply has edited the job's steps, and a person must choose how they run.
+    #[prost(bool, tag = "14")]
+    pub awaits_choice: bool,
 }
 /// A field that differs between two specifications of a job.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

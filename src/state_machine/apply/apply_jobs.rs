@@ -1,6 +1,8 @@
 //! Makes jobs match their definitions and records them as members of a job set. Every definition is planned before
 //! anything is written, so that one refusal leaves all jobs unchanged.
 
+pub(crate) mod edited_steps;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -152,6 +154,13 @@ fn execute(
                 let request = Retry { request: RequestKey::None, target, reason: reason(command) };
                 retry::apply(change, &request, Some(&StepChoices::default()))?;
             }
+            (ApplyOutcome::Updated, id)
+        }
+        (Step::EditSteps(edited), Some(old)) => {
+            let id = edited.run.job;
+            record(change, command, (id, old.as_ref()), spec)?;
+            update::revise(change, id, old, spec)?;
+            edited_steps::continue_run(change, &edited, old.suspended, reason(command))?;
             (ApplyOutcome::Updated, id)
         }
         (Step::Create, _) | (_, None) => (ApplyOutcome::Created, create(change)?),

@@ -55,6 +55,7 @@ fn change_member(
         declared_suspended: false,
         count: None,
         final_position: None,
+        normal_work: None,
         pruned_while_suspended: declared_by.is_none() && job.suspended.is_some(),
         declared_by,
     };

@@ -1,4 +1,4 @@
-//! Closes the failure of a run without running it, and takes it out of the dead queue.
+//! Closes the failure or the pending edit of a run without running it, and takes it out of the dead queue.
 //! The run stays in the history and its job is not changed.
 
 use raftsman_domain::RunId;
@@ -50,6 +50,7 @@ fn dismiss_run(change: &mut Change<'_>, run: RunId, dismiss: &Dismiss) -> Result
         return dismiss_expired_run(change, run);
     };
     let is_dismissible = old.final_state == FinalState::Dead
+        || old.extension.pending_edit.is_some()
         || Rule::FailuresStayOpen.applies_at(change.feature_level())
             && job.spec.extension.parent.is_none()
             && (old.has_failed() || matches!(old.final_state, FinalState::Skipped { .. }));
@@ -64,7 +65,12 @@ fn dismiss_run(change: &mut Change<'_>, run: RunId, dismiss: &Dismiss) -> Result
         return Ok(StoredReply::Rejected(rejection));
     }
     let mut row = HistoryRow::clone(&old);
-    row.extension.dismissed = true;
+    // A later edit can still continue a successful run.
+    if old.final_state == FinalState::Succeeded {
+        row.extension.edit_dismissed = true;
+    } else {
+        row.extension.dismissed = true;
+    }
     dead_queue::release(change, run, old, row)?;
     job_alarms::on_failure_closed(change, (run.job, &job.spec))?;
     change.log_operation(

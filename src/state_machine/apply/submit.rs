@@ -13,6 +13,7 @@ use crate::lifecycle::{
     active, backfill, gates, occurrences, revision, revision_history, run_summary, start, suspension,
 };
 use crate::query::job_set::continuing;
+use crate::query::work::has_same_times;
 use crate::query::work_changes::keeps_started_runs;
 use crate::schema::command::{RequestKey, Submit};
 use crate::schema::effect::Effect;
@@ -276,9 +277,7 @@ fn only_tunes_schedule(change: &Change<'_>, id: JobId, new: &JobSpec) -> Result<
     };
     let is_scheduled = !matches!(row.recurrence, Recurrence::Stopped { .. });
     if keeps_started_runs(change.feature_level(), &job.spec, new) {
-        return Ok(
-            is_scheduled && update::has_same_times(&job.spec, &continuing(new, &job.spec, change.now()))
-        );
+        return Ok(is_scheduled && has_same_times(&job.spec, &continuing(new, &job.spec, change.now())));
     }
     Ok(is_scheduled && untuned(new).is_equivalent_to(&untuned(&job.spec), change.now()))
 }

@@ -23,6 +23,7 @@ use crate::lifecycle::workflow::correction;
 use crate::lifecycle::{
     backfill, end, fixed_delay, gates, occurrences, revision, revision_history, start, suspension,
 };
+use crate::query::work::has_same_times;
 use crate::schema::command::Update;
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;
@@ -159,14 +160,6 @@ fn skip_expired_runs(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError
         }
     }
     Ok(())
-}
-
-/// Whether both revisions have the same occurrences and delay them equally.
-pub(super) fn has_same_times(old: &JobSpec, new: &JobSpec) -> bool {
-    let (a, b) = (&old.extension, &new.extension);
-    old.schedule == new.schedule
-        && (&a.calendar, a.shift, a.start, a.end, a.spread, a.fixed_delay)
-            == (&b.calendar, b.shift, b.start, b.end, b.spread, b.fixed_delay)
 }
 
 /// Whether two revisions of a repeat job differ in their times by the end at most.

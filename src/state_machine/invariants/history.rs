@@ -78,15 +78,20 @@ pub(super) fn protected_runs_are_dead(rows: &AllRows, violations: &mut Vec<Viola
         if may_be_child && matches!(final_state, Some(FinalState::Failed | FinalState::Dead)) {
             continue;
         }
-        if rows
-            .history
-            .get(run)
-            .is_none_or(|row| row.final_state != FinalState::Dead || row.extension.dismissed)
-        {
+        if rows.history.get(run).is_none_or(|row| {
+            row.final_state != FinalState::Dead && row.extension.pending_edit.is_none()
+                || row.extension.dismissed
+        }) {
             violations.push(Violation::Run(
                 *run,
                 "it is in the dead-run table but is dismissed or not dead".into(),
             ));
+        }
+    }
+    for (run, _) in rows.history.iter().filter(|(_, row)| row.extension.pending_edit.is_some()) {
+        if !rows.dead_runs.iter().any(|(_, _, protected)| protected == run) {
+            violations
+                .push(Violation::Run(*run, "it has a pending edit but is not in the dead-run table".into()));
         }
     }
 }

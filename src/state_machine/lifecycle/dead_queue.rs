@@ -1,4 +1,5 @@
-//! Moves dead runs into and out of the dead-run table, which protects them from the retention of finished runs.
+//! Moves dead runs into and out of the dead-run table, which protects them from the retention of finished runs. The table
+//! also protects failed children, and the runs that have a pending edit.
 //!
 //! Every finished run is in exactly one of three tables: the dead-run table, the index of finished runs, or the table of kept runs.
 
@@ -7,6 +8,7 @@ use std::sync::Arc;
 use raftsman_domain::{NodeGroup, RunId, Timestamp};
 
 use super::history_size;
+use crate::retention::expire::remove_from_index;
 use crate::schema::key::Key;
 use crate::schema::row::{HistoryRow, Row};
 use crate::tables::base_store::BaseError;
@@ -17,7 +19,22 @@ pub(crate) fn protect(change: &mut Change<'_>, group: &NodeGroup, run: RunId) {
     change.put_new(Key::DeadRun(group.clone(), change.now(), run), Row::DeadRun);
 }
 
-/// Replaces the history row of a run and, if the run was protected, moves it to the index of finished runs.
+/// Moves a run that finished before this command to the dead-run table, unless it is there. `group` is its job's node group.
+pub(crate) fn protect_finished(
+    change: &mut Change<'_>,
+    group: &NodeGroup,
+    run: RunId,
+    ended: Timestamp,
+) -> Result<(), BaseError> {
+    if change.indexes().dead_runs().group_of(ended, run).is_some() {
+        return Ok(());
+    }
+    let ended_in = remove_from_index(change, (run, ended), group)?;
+    change.put_untyped(Key::DeadRun(ended_in, ended, run), Row::DeadRun)
+}
+
+/// Replaces the history row of a run and, if the run was protected, moves it to the index of finished runs. That ends its
+/// pending edit.
 ///
 /// The secondary index gets a run's final state only from a history row that is written together with the
 /// index row.
@@ -25,8 +42,11 @@ pub(crate) fn release(
     change: &mut Change<'_>,
     run: RunId,
     old: Arc<HistoryRow>,
-    new: HistoryRow,
+    mut new: HistoryRow,
 ) -> Result<(), BaseError> {
+    if let Some(fields) = new.extension.allocated_mut() {
+        fields.pending_edit = None;
+    }
     let ended = old.ended;
     let bytes = history_size::of_run(change, run, &new, change.job(run.job)?.as_deref())?;
     change.update_history(run, old, new)?;

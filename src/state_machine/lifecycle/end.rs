@@ -159,9 +159,7 @@ pub(crate) fn end_run(
     if live.periodic {
         periodic_run_ended(change, run.job)
     } else if let Some(job) = pending {
-        // The new run is not a second occurrence of the old schedule.
-        let job = JobRow { schedule_revision: job.revision, ..job.clone() };
-        start_pending_revision(change, run.job, &job, job.next_number)
+        start_applied_work(change, run.job, job)
     } else {
         end_job(change, run.job, newest.as_deref())
     }
@@ -263,6 +261,13 @@ pub(crate) fn unmark_end(change: &mut Change<'_>, id: JobId, row: &JobRow) -> Re
         group,
         FinishedBatch { at: *at, first: RunId::of_whole(id), runs: Vec::new(), bytes: 0 },
     )
+}
+
+/// Starts the work that was applied to a one-shot job during its run, which has just ended.
+pub(crate) fn start_applied_work(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result<(), BaseError> {
+    // The new run is not a second occurrence of the old schedule.
+    let job = JobRow { schedule_revision: job.revision, ..job.clone() };
+    start_pending_revision(change, id, &job, job.next_number)
 }
 
 /// Starts a one-shot revision that had to wait for the executing runs of older revisions.

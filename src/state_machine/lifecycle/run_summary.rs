@@ -2,7 +2,7 @@
 
 use raftsman_domain::{JobId, JobSpec, Millis, RunId, Timestamp};
 
-use crate::query::work_changes::changed_work;
+use crate::query::work::changed_work;
 use crate::schema::level::Rule;
 use crate::schema::row::{FinalState, HistoryRow, StopReason};
 use crate::schema::run_summary::{ERROR_EXCERPT_BYTES_MAX, RECENT_RUNS_MAX, RecentRun, RunSummaryRow};
@@ -96,7 +96,9 @@ pub(crate) fn inherit_times(
     earlier: JobId,
 ) -> Result<(), BaseError> {
     if has_record(change, spec)
-        && change.job(earlier)?.is_some_and(|old| changed_work(&old.spec, spec).is_empty())
+        && change
+            .job(earlier)?
+            .is_some_and(|old| changed_work(change.feature_level(), &old.spec, spec).is_empty())
         && let Some(old) = change.run_summary(earlier)?
     {
         // A job that has ended at once already has a summary.

@@ -3,15 +3,15 @@
 use raftsman_domain::{JobId, JobSpec, RunId, Schedule, Warning, WarningCode, Workflow};
 
 use super::manual_run::{add_new_work, add_run};
-use super::steps::CHILDREN_MAX;
+use super::steps::{CHILDREN_MAX, add_edited_steps};
 use super::{Plan, PlanEffect, Work, some_of};
-use crate::lifecycle::checkpoints::changed_input::has_same_input;
 use crate::lifecycle::revision::rotated_secrets::only_secret_values_differ;
 use crate::lifecycle::revision::{self, applied_work};
 use crate::lifecycle::workflow::replacement;
 use crate::query::job_set::{continuing, work_hash};
 use crate::query::resolution::Purpose;
-use crate::query::work_changes::changed_work;
+use crate::query::work::{changed_work, has_same_input};
+use crate::schema::level::Rule;
 use crate::schema::row::{ActiveState, FinalState, JobRow, Recurrence};
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
@@ -56,7 +56,7 @@ fn created(change: &mut Change<'_>, plan: &mut Plan, id: JobId, spec: &JobSpec) 
         if is_applied
             && !spec.is_periodic()
             && (old.spec.schedule == spec.schedule || is_dead_workflow(rows, previous, &old)?)
-            && has_same_input(Some(&old.spec), spec)
+            && has_same_input(change.feature_level(), Some(&old.spec), spec)
         {
             original = rows.resolve_run(previous, Purpose::Inspect)?;
         }
@@ -106,19 +106,19 @@ fn revised(
     (old, job): (&JobSpec, &JobRow),
 ) -> Result<(), BaseError> {
     let (new, mut dropped, mut outdated) = (&*job.spec, Vec::new(), Vec::<RunId>::new());
-    let before = change.rows_before().active_rows(id)?;
+    let (level, before) = (change.feature_level(), change.rows_before().active_rows(id)?);
     warn_of_removed_schedule(plan, old, new);
-    let has_new_work = !changed_work(old, new).is_empty() || old.secret_params != new.secret_params;
+    let has_new_work = !changed_work(level, old, new).is_empty() || old.secret_params != new.secret_params;
     let mut runs_afterwards =
         change.periodic(id)?.is_some_and(|row| row.recurrence == Recurrence::Stopped { restart: true });
-    let mut with_same_input = None;
+    let (mut with_same_input, mut edited) = (None, None);
     for (run, earlier) in &before {
         if !old.is_periodic()
             && !new.is_periodic()
             && (earlier.is_in_flight() || earlier.extension.has_checkpoints)
         {
             let used = change.rows_before().spec_of(*run, earlier)?;
-            with_same_input = with_same_input.or(has_same_input(used.as_deref(), new).then_some(*run));
+            with_same_input = with_same_input.or(has_same_input(level, used.as_deref(), new).then_some(*run));
         }
         let work = Work::of(Some(*run), Some(earlier.planned()).filter(|_| old.is_periodic()));
         let Some(live) = change.active_run(*run)? else {
@@ -138,10 +138,13 @@ fn revised(
         }
         plan.items.push((PlanEffect::Keep, work));
         runs_afterwards |= applied_work::is_pending(change, (id, job), &live, FinalState::Succeeded)?;
+        if applied_work::has_edited_steps(change, (id, job), &live, FinalState::Succeeded)? {
+            edited = live.extension.workflow.map(|steps| (*run, steps));
+        }
         let used = revision::effective_spec(change, *run, &live)?;
         let wanted = live.extension.overrides.as_ref().map_or_else(|| new.clone(), |it| it.applied_to(new));
         let is_executing = matches!(live.state, ActiveState::Executing { .. });
-        let differs = !changed_work(&used, &wanted).is_empty()
+        let differs = !changed_work(level, &used, &wanted).is_empty()
             || is_executing && used.secret_params != wanted.secret_params;
         // Nobody expects a change to reach an execution that another run will follow anyway.
         if has_new_work && differs && !(is_executing && (new.is_periodic() || live.superseded)) {
@@ -155,7 +158,7 @@ fn revised(
         }
     }
     if has_new_work || !new.is_periodic() {
-        let is_rotation = new.is_periodic() && only_secret_values_differ(old, new);
+        let is_rotation = new.is_periodic() && only_secret_values_differ(level, old, new);
         for run in super::backfill::running_backfills(change.rows_before(), id)? {
             plan.items.push((PlanEffect::Keep, Work::of(Some(run), None)));
             if !(is_rotation && change.rows_before().backfill_follows_rotation(run)?) {
@@ -173,16 +176,29 @@ fn revised(
             format!("run {run} has already started with the same input, and a new run does its work again");
         plan.warn(WarningCode::RepeatsStartedWork, message);
     }
+    if let Some((run, steps)) = edited.zip(new.extension.workflow.as_deref()) {
+        add_edited_steps(change, plan, run, steps)?;
+    }
     if !new.is_periodic()
         && plan.items.is_empty()
         && change.revision(id, job.revision)?.is_some_and(|row| row.set.is_some())
-        && has_new_work
     {
-        let message = format!(
-            "the edit starts no run, because nothing is left to do or a person must decide; see `raftsman job retry {} --dry-run`",
-            RunId { job: id, number: job.next_number.saturating_sub(1) }
-        );
-        plan.warn(WarningCode::RunKeepsOldDefinition, message);
+        let last = RunId { job: id, number: job.next_number.saturating_sub(1) };
+        let owner = change.rows_before().progress_owner(last)?.map_or(last, |(run, _)| run);
+        if let Some(edit) = change.history_row(owner)?.and_then(|row| row.extension.pending_edit.clone()) {
+            plan.warn(WarningCode::RunKeepsOldDefinition, edit.warning(id));
+        } else if has_new_work {
+            let reason = match Rule::EditedStepsAreRetried.applies_at(level) {
+                true => "it leaves no new work to do".to_owned(),
+                false => format!(
+                    "nothing is left to do or a person must decide; see `raftsman job retry {last} --dry-run`"
+                ),
+            };
+            plan.warn(
+                WarningCode::RunKeepsOldDefinition,
+                format!("the edit starts no run, because {reason}"),
+            );
+        }
     }
     if !dropped.is_empty() {
         plan.warn(
@@ -193,6 +209,9 @@ fn revised(
     if !outdated.is_empty() {
         let consequence = match (runs_afterwards, new.is_periodic()) {
             (true, _) => "the new work runs from its start afterwards",
+            _ if edited.is_some() => {
+                "when it ends, a retry runs what has no success, or the job asks for a choice"
+            }
             (false, true) => "only later runs get the new input, steps and secrets",
             (false, false) => "the change takes effect only if you retry or trigger the job afterwards",
         };

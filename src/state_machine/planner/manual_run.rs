@@ -7,12 +7,13 @@ use super::{Plan, PlanEffect, Work, some_of};
 use crate::lifecycle::checkpoints::{changed_input, store};
 use crate::lifecycle::revision;
 use crate::lifecycle::workflow::graph_edits::cleanup::Preceding;
-use crate::lifecycle::workflow::reapproval;
+use crate::lifecycle::workflow::{self, reapproval};
 use crate::query::resolution::Purpose;
 use crate::query::same_work::{SameWork, substitute};
+use crate::query::work::has_same_input;
 use crate::schema::command::RetryTarget;
 use crate::schema::row::{ActiveRun, FinalState, HistoryRow, Row, SKIPPED_BY_RESTORE};
-use crate::schema::workflow::StepChoices;
+use crate::schema::workflow::{RetryScope, StepChoices};
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
 use crate::tables::transaction::Change;
@@ -59,7 +60,8 @@ pub(super) fn trigger(change: &mut Change<'_>, run: RunId) -> Result<Plan, BaseE
         && let Some(last) = rows.resolve_run(run.job, Purpose::Inspect)?
         && let Some(row) = rows.finished_run(last)?
         && (row.final_state != FinalState::Succeeded
-            || changed_input::has_same_input(
+            || has_same_input(
+                change.feature_level(),
                 rows.finished_spec(last, &row)?.as_ref(),
                 &*revision::effective_spec(change, run, &live)?,
             ))
@@ -165,9 +167,14 @@ pub(super) fn add_run(
         }
         None => None,
     };
+    let scope = match row.extension.workflow.zip(live.extension.resumption.as_ref()) {
+        Some((id, it)) => workflow::retry::scope(change, (owner, id), &definition, &it.steps)?,
+        None => RetryScope::Failures,
+    };
     let earlier = row.extension.workflow.map(|id| Earlier {
         id,
         resumed_with: choices.as_ref(),
+        scope,
         preceding: Preceding::Nothing,
     });
     // The other run that succeeded may have had other steps.

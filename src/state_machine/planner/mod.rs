@@ -1,7 +1,10 @@
 //! Shows what a request runs, keeps, drops and repeats.
 //!
-//! The planner has no rules of its own. It applies the real command to an overlay, compares the overlay with the tables, and
-//! discards it. A plan is never stored, so it can improve without a feature level.
+//! The planner applies the real command to an overlay, compares the overlay with the tables, and discards it. The steps of a run
+//! start only later, so it predicts them with the functions that will resume them. Its own rules decide which of that work is a
+//! repeat, what to warn of, and which times a backfill requests.
+//!
+//! A plan is never stored, so it can improve without a feature level.
 
 mod backfill;
 mod definition;

@@ -3,9 +3,11 @@
 use raftsman_domain::{Children, JobSpec, RunId, Step, When, Workflow};
 
 use super::{Plan, PlanEffect, Work};
-use crate::lifecycle::workflow::graph_edits::cleanup::{self, Preceding};
+use crate::lifecycle::workflow::graph_edits::cleanup::Preceding;
+use crate::lifecycle::workflow::retry::gaps::Gaps;
 use crate::lifecycle::workflow::{enabled_steps, retry};
-use crate::schema::workflow::{StepChoices, StepRow, WorkflowId};
+use crate::query::work::step_edits::step_of;
+use crate::schema::workflow::{RetryScope, StepChoices, StepRow, StepState, WorkflowId};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -18,6 +20,7 @@ pub(super) struct Earlier<'a> {
     pub(super) id: WorkflowId,
     /// `None` if the new run starts from nothing.
     pub(super) resumed_with: Option<&'a StepChoices>,
+    pub(super) scope: RetryScope,
     pub(super) preceding: Preceding,
 }
 
@@ -61,9 +64,15 @@ impl<'a> StepPlanner<'a> {
         let rows = change.rows_before();
         let old = earlier.map(|it| rows.workflow(it.id)).transpose()?.flatten();
         let resumed = match (earlier, &old) {
-            (Some(Earlier { id, resumed_with: Some(choices), preceding }), Some(old)) => {
+            (Some(Earlier { id, resumed_with: Some(choices), scope, preceding }), Some(old)) => {
                 let enabled = enabled_steps::newly_enabled(definition, old, job);
-                Some(retry::resumed_row(change, (self.run, id), definition, (choices, &enabled), preceding)?)
+                Some(retry::resumed_row(
+                    change,
+                    (self.run, id),
+                    definition,
+                    (choices, &enabled),
+                    (scope, preceding),
+                )?)
             }
             _ => None,
         };
@@ -90,23 +99,26 @@ impl<'a> StepPlanner<'a> {
                 self.plan.items.push((PlanEffect::Drop, Work { conditional: false, ..work }));
             } else if let Some(nested) = step.workflow.as_ref().filter(|_| step.has_one_child()) {
                 let child = old.map(|(id, row)| rows.child(id, row.slot, 0)).transpose()?.flatten();
-                let cleans_up = resumed
-                    .as_ref()
-                    .zip(new)
-                    .is_some_and(|(row, new)| row.extension.cleanup_slots.contains(&new.slot));
-                if let Some(((id, _), child)) = old.zip(child.as_ref())
-                    && continues
+                let scope = earlier.map_or(RetryScope::Failures, |it| it.scope);
+                let continued = resumed.as_ref().zip(new).filter(|_| continues);
+                if let (Some((id, _)), Some(child), Some((row, new))) = (old, &child, continued)
                     && child.has_succeeded()
-                    && !(cleans_up && cleanup::can_continue(change, id, step, child)?)
+                    && !Gaps::new(scope).reopens(change, (id, row), (step, new.slot), child)?
                 {
                     self.plan.items.push((PlanEffect::Keep, work));
                     continue;
                 }
+                let cleans_up =
+                    continued.is_some_and(|(row, new)| row.extension.cleanup_slots.contains(&new.slot));
                 let preceding = if cleans_up { Preceding::NewWork } else { Preceding::Nothing };
                 let none = StepChoices::default();
                 let inner = old.zip(child).and_then(|((id, _), child)| child.steps_in(id));
-                let inner =
-                    inner.map(|id| Earlier { id, resumed_with: continues.then_some(&none), preceding });
+                let inner = inner.map(|id| Earlier {
+                    id,
+                    resumed_with: continues.then_some(&none),
+                    scope,
+                    preceding,
+                });
                 let repeated = self.repeated.len();
                 self.add(change, (&step.child_spec(job, change.now()), nested), inner, &work)?;
                 if step.when != When::Success {
@@ -178,6 +190,47 @@ impl<'a> StepPlanner<'a> {
         }
         Ok(found)
     }
+}
+
+/// Lists what the retry after a running workflow may run of the steps `new`. That depends on how the run ends.
+pub(super) fn add_edited_steps(
+    change: &Change<'_>,
+    plan: &mut Plan,
+    (run, id): (RunId, WorkflowId),
+    new: &Workflow,
+) -> Result<(), BaseError> {
+    let (old, progress, has_failure) =
+        (change.definition(id)?, change.workflow(id)?, has_failure(change, run)?);
+    for step in &new.steps {
+        let is_open =
+            has_failure && progress.step(&step.name).is_some_and(|row| row.state != StepState::Succeeded);
+        add_gained(plan, step.name.to_string(), step_of(&old, &step.name).filter(|_| !is_open), step);
+    }
+    Ok(())
+}
+
+fn add_gained(plan: &mut Plan, path: String, old: Option<&Step>, new: &Step) {
+    let Some(old) = old.filter(|_| new.when == When::Success) else {
+        let work = Work { step: path, count: declared_children(new), conditional: true, ..Work::default() };
+        return plan.items.push((PlanEffect::Run, work));
+    };
+    for (before, after) in old.workflow.iter().zip(&new.workflow) {
+        for step in &after.steps {
+            add_gained(plan, format!("{path}/{}", step.name), step_of(before, &step.name), step);
+        }
+    }
+}
+
+/// Whether a child has failed in a running workflow, or in one of its running groups.
+fn has_failure(change: &Change<'_>, run: RunId) -> Result<bool, BaseError> {
+    let Some(id) = change.active_run(run)?.and_then(|live| live.extension.workflow) else { return Ok(false) };
+    let mut found = change.workflow(id)?.steps.iter().any(|row| row.failed > 0 || row.state.is_failure());
+    for child in
+        change.indexes().workflows().children_after(run, RunId::default()).take(CHILDREN_MAX as usize)
+    {
+        found = found || has_failure(change, child)?;
+    }
+    Ok(found)
 }
 
 #[derive(Default)]

@@ -3,9 +3,8 @@
 
 mod gate_users;
 mod gates;
-mod graph_edit;
+mod level_17;
 mod used_count;
-mod work_hash;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -17,6 +16,9 @@ use raftsman_domain::{
     Timestamp,
 };
 
+use super::work::step_edits::EditedRun;
+pub(crate) use super::work::work_hash;
+use super::work::{is_same_apart_from_steps, is_same_work, normal_work_hash};
 use crate::schema::command::RetryTarget;
 use crate::schema::job_set::{
     AppliedJob, ApplyOutcome, ApplyRefusal, JobDefinition, MemberExtension, SetMemberRow,
@@ -33,7 +35,6 @@ use crate::tables::row_reader::Rows;
 pub use gate_users::GateUsers;
 pub(crate) use gates::pending_gates;
 pub(crate) use used_count::moves_end;
-pub(crate) use work_hash::work_hash;
 
 /// What applying one definition would do.
 #[derive(Clone, Debug)]
@@ -93,8 +94,10 @@ pub(crate) enum Step {
     Replace(JobId),
     /// The job was pruned, and its last runs are still finishing.
     Restart(JobId),
-    /// An ended job gets the definition, and this retry runs the steps that have not succeeded.
+    /// An ended job stores the definition for its retries. Only feature level 17 starts one here.
     Continue(JobId, Option<RetryTarget>),
+    /// An ended workflow gets edited steps, which its run continues with.
+    EditSteps(Box<EditedRun>),
 }
 
 /// Plans the definitions of one request.
@@ -153,14 +156,9 @@ impl Planner<'_, '_> {
     ) -> Result<Decision, BaseError> {
         let situation = Situation::read(self.rows, definition, is_claimed)?;
         let mut decided = self.step(&situation);
-        if matches!(decided, Ok((_, Step::Create)))
-            && let (Some(job), member) = (&situation.stored, situation.member.as_deref())
-            && member.is_none_or(|member| member.set.is_some() && member.job == job.id)
-            && let Some(step) = graph_edit::continuation(self.rows, (job, member), &situation.continued)?
+        if let Ok(ordinary) = &decided
+            && let Some(step) = self.continuation(&situation, ordinary)?
         {
-            // A retry would start despite an existing suspension.
-            let stays_suspended = definition.extension.suspended && job.row.suspended.is_some();
-            let step = if stays_suspended { Step::Continue(job.id, None) } else { step };
             decided = Ok((ApplyOutcome::Updated, step));
         }
         let restores_gate = matches!(decided, Ok((ApplyOutcome::Unchanged, _)))
@@ -194,7 +192,12 @@ impl Planner<'_, '_> {
         let needs_write = match &step {
             Step::Refuse => false,
             Step::Keep(row) => restores_gate || acts_on_job || member.as_deref() != Some(row),
-            Step::Create | Step::Revise(_) | Step::Replace(_) | Step::Restart(_) | Step::Continue(..) => true,
+            Step::Create
+            | Step::Revise(_)
+            | Step::Replace(_)
+            | Step::Restart(_)
+            | Step::Continue(..)
+            | Step::EditSteps(_) => true,
         };
         let existing = stored.as_ref().filter(|_| !matches!(step, Step::Refuse | Step::Create));
         let result = AppliedJob {
@@ -219,6 +222,58 @@ impl Planner<'_, '_> {
         Ok(Decision { plan, step, hash, recorded })
     }
 
+    /// Returns how an ended workflow continues with edited steps, in place of the `ordinary` decision.
+    fn continuation(
+        &self,
+        it: &Situation,
+        ordinary: &(ApplyOutcome, Step),
+    ) -> Result<Option<Step>, BaseError> {
+        let (level, member) = (self.rows.meta().feature_level, it.member.as_deref());
+        let is_own =
+            |job: &&StoredJob| member.is_none_or(|member| member.set.is_some() && member.job == job.id);
+        let Some(job) = it.stored.as_ref().filter(is_own) else { return Ok(None) };
+        let is_created = ordinary.1 == Step::Create;
+        if !Rule::EditedStepsAreRetried.applies_at(level) {
+            if !is_created {
+                return Ok(None);
+            }
+            // A retry would start despite an existing suspension.
+            let stays_suspended = it.is_declared_suspended && job.row.suspended.is_some();
+            let step = level_17::continuation(self.rows, (job, member), &it.continued)?;
+            return Ok(step.map(|step| if stays_suspended { Step::Continue(job.id, None) } else { step }));
+        }
+        // An update may have stored the same steps without running them.
+        let catches_up = ordinary.0 == ApplyOutcome::Ended
+            && member.is_some()
+            && it.work == Work::Changed
+            && !job.is_active()
+            && it.validate().is_ok();
+        if !(is_created || catches_up) || job.row.spec.node_group != it.continued.node_group {
+            return Ok(None);
+        }
+        let Some(edited) = self.rows.edited_run(job.id, &it.continued)? else { return Ok(None) };
+        // An update or a trigger may have given the run other input, although that of the file has not changed.
+        let mut unedited = it.continued.clone();
+        unedited.extension.workflow.clone_from(&job.row.spec.extension.workflow);
+        let keeps_input = edited.has_same_input
+            || member.and_then(|member| member.extension.has_work(level, &unedited)) == Some(true);
+        let continues = keeps_input && !edited.is_new_work() && (is_created || edited.has_other_steps);
+        Ok(continues.then(|| Step::EditSteps(Box::new(edited))))
+    }
+
+    /// Whether the definition edits only the steps of a workflow whose retry or trigger is running them.
+    fn edits_manual_run(&self, it: &Situation) -> bool {
+        let level = self.rows.meta().feature_level;
+        Rule::EditedStepsAreRetried.applies_at(level)
+            && it.work == Work::Changed
+            && self.one_shot_member(it).is_some_and(|job| {
+                job.runs.iter().any(|run| run.parent_state().is_some())
+                    && !job.is_being_cancelled()
+                    && job.row.spec.extension.workflow.is_some()
+                    && is_same_apart_from_steps(level, &job.row.spec, &it.continued)
+            })
+    }
+
     fn step(&self, it: &Situation) -> Result<(ApplyOutcome, Step), ApplyRefusal> {
         let owner = it.member.as_ref().and_then(|member| member.set.as_ref());
         if let Some(other) = owner.filter(|owner| *owner != self.set && !self.take_over) {
@@ -234,7 +289,7 @@ impl Planner<'_, '_> {
             )));
         }
         let now = self.rows.meta().now;
-        let scheduled = it.stored.as_ref().filter(|job| job.is_scheduled());
+        let scheduled = it.stored.as_ref().filter(|job| job.is_scheduled() || self.edits_manual_run(it));
         let Some(job) = scheduled else { return self.step_after_end(it) };
         let under_old_name = JobSpec { task_id: job.row.spec.task_id.clone(), ..it.continued.clone() };
         if it.missing_secret.is_none() && under_old_name == *job.row.spec {
@@ -263,10 +318,10 @@ impl Planner<'_, '_> {
         if it.created.is_on_demand() && !it.stored.as_ref().is_some_and(StoredJob::is_active) {
             return it.validate().map(|()| (ApplyOutcome::Created, Step::Create));
         }
-        // The retry of a dead job needs the corrected settings.
-        if let Some(job) = self.one_shot_member(it).filter(|_| it.is_dead)
+        // The retry needs the corrected settings.
+        if let Some(job) = self.one_shot_member(it).filter(|_| it.awaits_retry)
             && it.continued.node_group == job.row.spec.node_group
-            && work_hash(&it.continued) == work_hash(&job.row.spec)
+            && is_same_work(self.rows.meta().feature_level, &job.row.spec, &it.continued)
             && (JobSpec { task_id: job.row.spec.task_id.clone(), ..it.continued.clone() }) != *job.row.spec
             && it.validate().is_ok()
         {
@@ -345,8 +400,9 @@ struct Situation {
     work: Work,
     used_count: Option<u64>,
     is_expired: bool,
-    /// Whether the stored job has ended with a run that is in the dead queue.
-    is_dead: bool,
+    is_declared_suspended: bool,
+    /// Whether the stored job has ended with a run that is in the dead queue, or with an edit that needs a choice.
+    awaits_retry: bool,
     /// The old task id, if the member and the stored job were found under it.
     renamed_from: Option<TaskId>,
     rename_problem: Option<String>,
@@ -370,11 +426,12 @@ impl Work {
     ) -> Result<Work, BaseError> {
         let same_if = |is_same: bool| Ok(if is_same { Work::Same } else { Work::Changed });
         let Some(definition) = member.definition else { return Ok(Work::Changed) };
-        if let Some(work) = member.extension.work {
-            return same_if(work == work_hash(spec));
+        let level = rows.meta().feature_level;
+        if let Some(is_same) = member.extension.has_work(level, spec) {
+            return same_if(is_same);
         }
         let is_equal = definition == definition_hash(&JobSpec { task_id: task.clone(), ..spec.clone() });
-        if is_equal || rows.meta().feature_level < COMPOSITION {
+        if is_equal || level < COMPOSITION {
             return same_if(is_equal);
         }
         let applied = match rows.get(&Key::Revision(member.job, member.revision.saturating_add(1)))? {
@@ -386,7 +443,7 @@ impl Work {
         };
         let now = rows.meta().now;
         match (applied, &spec.schedule) {
-            (Some(applied), _) => same_if(work_hash(&applied) == work_hash(&continuing(spec, &applied, now))),
+            (Some(applied), _) => same_if(is_same_work(level, &applied, &continuing(spec, &applied, now))),
             // No job can have run for a time that has not come.
             (None, Schedule::TriggerTime(at)) if *at > now => Ok(Work::Changed),
             (None, _) => Ok(Work::Unknown),
@@ -441,9 +498,14 @@ impl Situation {
         };
         let count = used_count::count_of(&created)
             .filter(|_| Rule::RaisedCountContinues.applies_at(rows.meta().feature_level));
+        let level = rows.meta().feature_level;
+        let written_work = (level >= COMPOSITION).then(|| work_hash(&created));
         let mut recorded = MemberExtension {
             count,
-            work: (rows.meta().feature_level >= COMPOSITION).then(|| work_hash(&created)),
+            work: written_work,
+            normal_work: written_work
+                .map(|_| normal_work_hash(level, &created))
+                .filter(|normal| Some(*normal) != written_work),
             declared_suspended: definition.extension.suspended && !is_suspended_by_hand,
             pruned_while_suspended: false,
             declared_by: None,
@@ -462,15 +524,16 @@ impl Situation {
         {
             // The member keeps the higher count, so that raising the count again repeats nothing.
             (recorded.count, recorded.work) = (Some(used), Some(used_count::work_with_count(&created, used)));
-            work = Work::Same;
+            (recorded.normal_work, work) = (None, Work::Same);
         }
         let is_expired = definition.extension.expired;
-        let mut is_dead = false;
+        let mut awaits_retry = false;
         if let Some(job) = stored.as_ref().filter(|job| !job.is_active()) {
             let last =
                 rows.finished_run(RunId { job: job.id, number: job.row.next_number.saturating_sub(1) })?;
-            is_dead =
-                last.is_some_and(|run| run.final_state == FinalState::Dead && run.resolution().is_none());
+            awaits_retry = last
+                .is_some_and(|run| run.final_state == FinalState::Dead && run.resolution().is_none())
+                || rows.open_edit(job.id)?.is_some();
         }
         Ok(Situation {
             member,
@@ -485,7 +548,8 @@ impl Situation {
             work,
             used_count,
             is_expired,
-            is_dead,
+            is_declared_suspended: definition.extension.suspended,
+            awaits_retry,
             renamed_from,
             rename_problem,
         })
@@ -550,6 +614,10 @@ fn check_rename(
 
 /// Whether a job that has ended with the specification `old` has done what `new` asks for.
 pub(crate) fn has_same_work(level: u32, old: &JobSpec, new: &JobSpec) -> bool {
+    if Rule::PayloadsAreNormalized.applies_at(level) {
+        return is_same_work(level, old, new);
+    }
+    // The rest serves released levels.
     let hash = if level >= COMPOSITION { work_hash } else { definition_hash };
     if Rule::KeyOrderIsNoNewWork.applies_at(level) && is_same_payload(&old.payload, &new.payload) {
         return hash(old) == hash(&JobSpec { payload: old.payload.clone(), ..new.clone() });

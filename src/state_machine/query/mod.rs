@@ -23,4 +23,5 @@ pub mod steps;
 pub(crate) mod stop_reason;
 pub mod time_series;
 pub mod usable_slots;
+pub mod work;
 pub mod work_changes;

@@ -52,8 +52,11 @@ impl Rows<'_> {
         Ok(self.last_runs_where(job, 1, |row| row.final_state == FinalState::Dead)?.pop())
     }
 
-    /// Like [`Rows::last_dead_run`], for any kind of failure or, if there is none, a dropped run.
+    /// Like [`Rows::last_dead_run`], for an open edit, any kind of failure or, if there is none, a dropped run.
     pub(crate) fn last_failed_run(&self, job: JobId) -> Result<Option<RunId>, BaseError> {
+        if let Some((run, _)) = self.open_edit(job)? {
+            return Ok(Some(run));
+        }
         match self.last_runs_where(job, 1, HistoryRow::has_failed)?.pop() {
             None => Ok(self.last_runs_where(job, 1, HistoryRow::is_dropped)?.pop()),
             failed => Ok(failed),

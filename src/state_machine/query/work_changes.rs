@@ -1,37 +1,21 @@
-//! Compares the work that two revisions of a job describe, which is what a person approves. Schedules, metadata, secrets
-//! and tuning such as priorities and timeouts are not part of it.
+//! Finds out what a new revision of a job means for the runs that have already done some of its work.
 
 use std::sync::Arc;
 
-use raftsman_domain::{
-    FanOut, JobId, JobSpec, RetryPolicy, RunId, RunOverrides, Step, StepName, Timestamp, Workflow,
-};
+use raftsman_domain::{JobId, JobSpec, RunId, RunOverrides, StepName, Timestamp};
 
 use super::lookup::{RunState, RunView};
+use super::work::changed_work;
 use crate::schema::level::Rule;
 use crate::schema::workflow::{StepState, WorkflowId};
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
 
-/// Names the parts of the work that differ.
-pub fn changed_work(old: &JobSpec, new: &JobSpec) -> Vec<&'static str> {
-    let steps = |spec: &JobSpec| spec.definition().as_deref().map(without_tuning);
-    let parts = [
-        ("node group", old.node_group == new.node_group),
-        ("kind", old.kind == new.kind),
-        ("payload", old.payload == new.payload && old.content_type == new.content_type),
-        ("params", old.params == new.params),
-        ("routing", old.extension.route == new.extension.route),
-        ("steps", steps(old) == steps(new)),
-    ];
-    parts.into_iter().filter(|(_, is_same)| !is_same).map(|(name, _)| name).collect()
-}
-
 /// Whether the runs that have started continue when a submit replaces the schedule `old` with `new`.
 pub fn keeps_started_runs(level: u32, old: &JobSpec, new: &JobSpec) -> bool {
     Rule::TuningKeepsActiveRun.applies_at(level)
         && [old, new].iter().all(|spec| spec.is_periodic() && !spec.is_on_demand())
-        && changed_work(old, new).is_empty()
+        && changed_work(level, old, new).is_empty()
 }
 
 impl Rows<'_> {
@@ -97,7 +81,7 @@ impl Rows<'_> {
             let earlier = &before.steps[at];
             let (old, new) = (earlier.child_spec(old, since), step.child_spec(new, since));
             let is_changed = if row.state == StepState::Succeeded && row.started < Some(since) {
-                !changed_work(&old, &new).is_empty()
+                !changed_work(self.meta().feature_level, &old, &new).is_empty()
                     || !earlier.has_sources_of(step)
                     || earlier.fan_out.children != step.fan_out.children
             } else if let Some(child) = self.child(id, row.slot, 0)?.filter(|_| step.workflow.is_some()) {
@@ -116,19 +100,4 @@ impl Rows<'_> {
         }
         Ok(names)
     }
-}
-
-fn without_tuning(workflow: &Workflow) -> Arc<Workflow> {
-    let steps = workflow.steps.iter().map(|step| Step {
-        priority: None,
-        retry: RetryPolicy::default(),
-        run_timeout: None,
-        start_deadline: None,
-        gate: None,
-        at_most_once: false,
-        fan_out: FanOut::of(step.fan_out.children.clone()),
-        workflow: step.workflow.as_deref().map(without_tuning),
-        ..step.clone()
-    });
-    Arc::new(Workflow { steps: steps.collect(), ..Workflow::default() })
 }

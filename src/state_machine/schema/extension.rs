@@ -174,6 +174,10 @@ extension! {
         [tag 41, level 17] inherits_failure: bool = false,
         /// The origin of the error that ended the run.
         [tag 60, level 18] error_origin: Option<Arc<ErrorOrigin>> = None,
+        /// Set only while the run is in the dead-run table, which keeps its steps for the retry.
+        [tag 85, level 18] pending_edit: Option<Box<super::workflow::PendingEdit>> = None,
+        /// Whether an operator has dismissed the pending edit of a successful run.
+        [tag 86, level 18] edit_dismissed: bool = false,
     }
 }
 

@@ -142,6 +142,8 @@ extension! {
         [tag 10, level 17] count: Option<u64> = None,
         /// A copy from the job's run summary, which retention removes with the job.
         [tag 90, level 18] final_position: Option<super::position::FinalPosition> = None,
+        /// The hash of the same work with normalised values, if it differs from `work`.
+        [tag 85, level 18] normal_work: Option<u64> = None,
     }
 }
 

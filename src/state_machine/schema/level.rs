@@ -118,6 +118,18 @@ pub enum Rule {
     SubmitsInheritSuccessfulTimes,
     /// A dead backfill is dismissed once retries and other backfills have completed its remaining times.
     RepairedBackfillsAreClosed,
+    /// The order of the keys in the JSON payload of a job or step counts in no comparison of work.
+    PayloadsAreNormalized,
+    /// A job file's edit of the steps of a one-shot workflow becomes a retry, also during a run, or waits for a person's choice.
+    EditedStepsAreRetried,
+    /// The retry of a successful run also runs the tolerated failures in its groups.
+    RetriesReachNestedFailures,
+    /// A bulk retry omits the failures of a one-shot job that a job file has replaced.
+    BulkRetriesOmitCorrectedJobs,
+    /// A step fails if its condition reads a param that only its children have.
+    ConditionsCannotReadChildParams,
+    /// Pruning a job that an operator has suspended stops its started workflows with cleanup.
+    PruneStopsSuspendedWorkflows,
 }
 
 impl Rule {

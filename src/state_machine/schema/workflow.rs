@@ -98,7 +98,31 @@ extension! {
         [tag 11, level 17] removed_steps: Vec<StepName> = Vec::new(),
         /// The slots of the groups that repeat their cleanup steps, because a retry runs new work before them.
         [tag 12, level 17] cleanup_slots: Vec<u32> = Vec::new(),
+        /// What the current or last retry runs. Nested workflows take it from their parent.
+        [tag 85, level 18] retry_scope: RetryScope = RetryScope::Failures,
     }
+}
+
+/// The work that a retry runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum RetryScope {
+    /// The steps that have failed or are new, and the steps that followed them.
+    #[default]
+    Failures,
+    /// The run has succeeded. Its tolerated failures run at any depth, and so do the steps that followed them.
+    ToleratedFailures,
+    /// A job file has edited the steps. Everything without a success runs at any depth, and only cleanup repeats.
+    Edit,
+}
+
+/// Records on a finished run that a job file has edited its steps since it started, and that no retry has run them yet.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct PendingEdit {
+    pub since: Timestamp,
+    /// Why the retry has not started by itself.
+    pub reason: String,
+    /// The top-level steps whose retry may repeat a success.
+    pub doubtful_steps: Vec<StepName>,
 }
 
 /// A position in the depth-first traversal of a step's children and their descendants.
@@ -315,6 +339,17 @@ pub struct Emit {
 pub struct RetrySteps {
     pub retry: Retry,
     pub steps: StepChoices,
+}
+
+impl PendingEdit {
+    pub fn description(&self) -> String {
+        format!("the edited steps have not run, because {}", self.reason)
+    }
+
+    /// The text with which `apply` and `diff` report the edit.
+    pub fn warning(&self, job: JobId) -> String {
+        format!("{}; see what to do with `raftsman job explain {job}`", self.description())
+    }
 }
 
 impl StepState {

@@ -69,8 +69,15 @@ struct Parsed {
 impl Planned {
     /// Replaces the prediction with what the state machine did.
     pub(super) fn record(&mut self, applied: &AppliedJob) {
-        let pb::ApplyResult { task, warnings, plan, renamed, .. } = std::mem::take(&mut self.result);
-        self.result = pb::ApplyResult { warnings, plan, renamed, ..apply_results::result(task, applied) };
+        let pb::ApplyResult { task, warnings, plan, renamed, awaits_choice, .. } =
+            std::mem::take(&mut self.result);
+        self.result = pb::ApplyResult {
+            warnings,
+            plan,
+            renamed,
+            awaits_choice,
+            ..apply_results::result(task, applied)
+        };
     }
 
     pub(super) fn is_refused(&self) -> bool {
@@ -309,7 +316,10 @@ impl Planner<'_> {
         let task = task_key(&definition.spec.node_group, &definition.spec.task_id);
         let mut result = apply_results::result(Some(task), &plan.result);
         result.renamed = plan.renamed_from.is_some() && result.refusal.is_none();
-        let warnings = apply_warnings::ignored_parts(planner, &definition, plan)?;
+        let mut warnings = apply_warnings::ignored_parts(planner, &definition, plan)?;
+        let open_edit = apply_warnings::open_edit(planner.rows, plan)?;
+        result.awaits_choice = open_edit.is_some();
+        warnings.extend(open_edit);
         if self.request.dry_run {
             result.needs_write = plan.needs_write;
             if let Some(stored) =

@@ -4,7 +4,7 @@ use std::ops::Bound;
 
 use raftsman_domain::{JobSpec, NodeGroup, Schedule, Scope, Warning, WarningCode};
 use raftsman_state_machine::query::job_set::{JobPlan, Planner};
-use raftsman_state_machine::schema::job_set::JobDefinition;
+use raftsman_state_machine::schema::job_set::{ApplyOutcome, JobDefinition};
 use raftsman_state_machine::{BaseError, JobState, Key, Rows};
 
 /// The node groups in which a new job's task id is looked up.
@@ -43,6 +43,16 @@ pub(super) fn ignored_parts(
         warnings.push(format!("renamed_from is ignored, because both task ids have been applied; prune {old}, which is a separate job"));
     }
     Ok(warnings.into_iter().map(|text| Warning::new(WarningCode::DeclarationIgnored, text)).collect())
+}
+
+/// Reminds of an earlier edit of an ended workflow that still needs a person's choice.
+pub(super) fn open_edit(rows: &Rows<'_>, plan: &JobPlan) -> Result<Option<Warning>, BaseError> {
+    let Some(job) = plan.result.job.filter(|_| plan.result.outcome == ApplyOutcome::Ended) else {
+        return Ok(None);
+    };
+    Ok(rows
+        .open_edit(job)?
+        .map(|(_, edit)| Warning::new(WarningCode::RunKeepsOldDefinition, edit.warning(job))))
 }
 
 pub(super) fn node_groups(rows: &Rows<'_>) -> Result<Vec<NodeGroup>, BaseError> {

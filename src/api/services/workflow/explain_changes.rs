@@ -3,7 +3,7 @@
 use raftsman_domain::RunId;
 use raftsman_jobtracker::health::{Action, Advice};
 use raftsman_protocol::pb;
-use raftsman_state_machine::query::work_changes::changed_work;
+use raftsman_state_machine::query::work::changed_work;
 use raftsman_state_machine::schema::row::ActiveRun;
 use raftsman_state_machine::{BaseError, JobView, RunView};
 
@@ -23,8 +23,12 @@ impl Explainer<'_> {
         if live.revision == job.revision {
             return Ok(None);
         }
-        let changes =
-            self.rows.spec_of(root, &live)?.map(|old| changed_work(&old, &job.spec)).unwrap_or_default();
+        let level = self.rows.meta().feature_level;
+        let changes = self
+            .rows
+            .spec_of(root, &live)?
+            .map(|old| changed_work(level, &old, &job.spec))
+            .unwrap_or_default();
         let difference = match (changes.join(", "), live.superseded) {
             (changes, false) if changes.is_empty() => return Ok(None),
             (changes, false) => format!("has changed the job's {changes}"),

@@ -9,7 +9,7 @@ use raftsman_state_machine::schema::command::{JobOperation, JobRef, RequestKey, 
 use raftsman_state_machine::schema::level::CHECKPOINTS;
 use raftsman_state_machine::schema::reply::OperationReply;
 use raftsman_state_machine::schema::row::{FinalState, HistoryRow, JobRow, SkipReason};
-use raftsman_state_machine::schema::workflow::{RetrySteps, StepChoices};
+use raftsman_state_machine::schema::workflow::{PendingEdit, RetrySteps, StepChoices};
 use raftsman_state_machine::{BaseError, Command, Reply, RunState};
 
 use super::{Action, Advice};
@@ -47,7 +47,10 @@ impl Health<'_> {
         let RunState::Ended(row) = &view.state else {
             return Ok(Advice::new("wait for the workflow to end; see", Action::Explain(run)));
         };
-        if let Some(advice) = self.advice_against_a_retry((run, row), &job)? {
+        let edit = self.rows.open_edit(run.job)?.filter(|(edited, _)| *edited == run);
+        if edit.is_none()
+            && let Some(advice) = self.advice_against_a_retry((run, row), &job)?
+        {
             return Ok(advice);
         }
         match row.final_state {
@@ -58,8 +61,34 @@ impl Health<'_> {
             FinalState::Skipped { last, count: 2.., .. } if !job.spec.extension.fixed_delay => {
                 self.backfill_advice((run.job, &job), (row.planned(), last))
             }
-            _ => self.retry_advice((run, row), &job),
+            _ => match edit {
+                Some((_, edit)) => self.edit_advice(run, &edit),
+                None => self.retry_advice((run, row), &job),
+            },
         }
+    }
+
+    /// Returns the choice about edited steps that repeats no success. The problem's description names the other one.
+    fn edit_advice(&self, run: RunId, edit: &PendingEdit) -> Result<Advice, BaseError> {
+        let choices = StepChoices { rerun: Vec::new(), skip: edit.doubtful_steps.clone() };
+        let steps = Vec::from_iter(choices.skip.iter().map(ToString::to_string));
+        Ok(match self.plan_retry(run, choices)? {
+            Some(plan) if plan.warnings.is_empty() && steps.is_empty() => self.guarded(Advice::new(
+                "keep what has succeeded, and run the rest with",
+                Action::Retry { run, rerun: Vec::new() },
+            )),
+            Some(plan) if plan.warnings.is_empty() => self.guarded(Advice::new(
+                "check these steps, and replace --skip with --rerun for each whose work is not done, in",
+                Action::CheckOutcome { run, steps },
+            )),
+            Some(Plan { warnings, .. }) if steps.is_empty() => Advice::new(
+                "a retry may repeat work or use outdated checkpoints; dismiss the run, or review the plan with",
+                Action::Review { run, rerun: Vec::new(), warnings },
+            ),
+            Some(_) | None => {
+                Advice::new("to leave the run as it is instead, dismiss the edit with", Action::Dismiss(run))
+            }
+        })
     }
 
     /// Returns advice if the run's work is done, is in other hands, or is no longer wanted.

@@ -2,6 +2,7 @@
 
 use raftsman_domain::{JobSpec, RunId, StepName};
 
+use crate::query::work::has_same_input;
 use crate::schema::workflow::{StepChoices, WorkflowId};
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
@@ -20,7 +21,8 @@ pub(crate) fn describe(
     let used = rows.finished_spec(run, &row)?;
     let new = row.extension.overrides.as_ref().map_or_else(|| newest.clone(), |it| it.applied_to(newest));
     let Some(steps) = row.extension.workflow else {
-        let differs = rows.checkpoint_count(row.extension.store)? > 0 && !has_same_input(used.as_ref(), &new);
+        let differs = rows.checkpoint_count(row.extension.store)? > 0
+            && !has_same_input(rows.meta().feature_level, used.as_ref(), &new);
         return Ok(differs.then(|| format!("the input has changed since run {run} stored its checkpoints")));
     };
     if used.as_ref() == Some(&new) {
@@ -30,11 +32,6 @@ pub(crate) fn describe(
     let step = find_step(rows, steps, (used.as_ref(), &new), choices, &mut children_left)?;
     Ok(step
         .map(|step| format!("the input has changed since step {step} of run {run} stored its checkpoints")))
-}
-
-/// Input that is no longer retained counts as different.
-pub(crate) fn has_same_input(old: Option<&JobSpec>, new: &JobSpec) -> bool {
-    old.is_some_and(|old| (&old.kind, &old.payload, &old.params) == (&new.kind, &new.payload, &new.params))
 }
 
 fn find_step(
@@ -63,7 +60,8 @@ fn find_step(
                         .is_some()
                 }
                 None => {
-                    rows.checkpoint_count(child.store_in(id))? > 0 && !has_same_input(used.as_ref(), &new)
+                    rows.checkpoint_count(child.store_in(id))? > 0
+                        && !has_same_input(rows.meta().feature_level, used.as_ref(), &new)
                 }
             };
             if differs {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use raftsman_domain::{JobId, JobSpec, RunId, SecretParams};
 
 use crate::query::backfills::{backfill_job, named_source};
-use crate::query::work_changes::changed_work;
+use crate::query::work::changed_work;
 use crate::schema::key::Key;
 use crate::schema::level::Rule;
 use crate::schema::row::{ActiveRun, Row};
@@ -57,7 +57,7 @@ impl Rows<'_> {
             && Rule::StepsGetRotatedSecrets.applies_at(self.meta().feature_level)
             && let Some([old, new]) = self.started_and_newest_spec(link.root)?
             && old.secret_params != new.secret_params
-            && changed_work(&old, &new).is_empty()
+            && changed_work(self.meta().feature_level, &old, &new).is_empty()
         {
             let mut secrets = spec.secret_params.reveal().clone();
             for (name, value) in &mut secrets {
@@ -81,7 +81,7 @@ impl Rows<'_> {
             && self.active_run(run)?.is_some_and(|root| root.extension.overrides.is_none())
             && self
                 .started_and_newest_spec(run)?
-                .is_some_and(|[old, new]| only_secret_values_differ(&old, &new)))
+                .is_some_and(|[old, new]| only_secret_values_differ(self.meta().feature_level, &old, &new)))
     }
 
     /// Returns the specification with which a workflow run started, and the newest one. A backfill follows its periodic job.
@@ -113,7 +113,7 @@ impl Rows<'_> {
 }
 
 /// Whether two specifications do the same work with secrets of the same names.
-pub(crate) fn only_secret_values_differ(old: &JobSpec, new: &JobSpec) -> bool {
-    changed_work(old, new).is_empty()
+pub(crate) fn only_secret_values_differ(level: u32, old: &JobSpec, new: &JobSpec) -> bool {
+    changed_work(level, old, new).is_empty()
         && old.secret_params.reveal().keys().eq(new.secret_params.reveal().keys())
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use raftsman_domain::{JobId, JobSpec, Millis, RepeatSchedule, Schedule};
 
 use crate::lifecycle::end;
-use crate::query::job_set::work_hash;
+use crate::query::work::normal_work_hash;
 use crate::schema::job_set::SetMemberRow;
 use crate::schema::level::Rule;
 use crate::schema::position::{FinalPosition, SchedulePosition};
@@ -135,7 +135,7 @@ fn unbounded_work(spec: &JobSpec) -> u64 {
         repeat.count = None;
     }
     spec.extension.end = None;
-    work_hash(&spec)
+    normal_work_hash(Rule::PositionsAreStored.level(), &spec)
 }
 
 /// Derives the position of a row that was written below feature level 18.

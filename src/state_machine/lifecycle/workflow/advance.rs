@@ -10,6 +10,7 @@ use super::budget::{Budget, STEPS_PER_ROW};
 use super::control::{self, Control};
 use super::steps::Progress;
 use crate::lifecycle::end::RunEnd;
+use crate::lifecycle::revision::applied_work::EndedWithEdit;
 use crate::query::step_output::result_position;
 use crate::schema::level::HEALTH;
 use crate::schema::row::{ActiveRun, ActiveState, FinalState, StopReason};
@@ -18,19 +19,23 @@ use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
 /// Serves a run that the workflow index has selected. Each turn needs its own `Change`, because it relies on current
-/// indexes.
-pub(crate) fn take_turn(change: &mut Change<'_>, run: RunId, budget: &mut Budget) -> Result<(), BaseError> {
-    let mut stored_bytes = 0;
+/// indexes. If the turn ends a run whose steps were edited, the caller passes the result to `edited_steps::after_run`.
+pub(crate) fn take_turn(
+    change: &mut Change<'_>,
+    run: RunId,
+    budget: &mut Budget,
+) -> Result<Option<EndedWithEdit>, BaseError> {
+    let (mut stored_bytes, mut edited) = (0, None);
     if let Some(live) = change.active_run(run)?.filter(|live| live.parent_state().is_none()) {
         stored_bytes = begin::from_ready(change, run, ActiveRun::clone(&live))?;
     }
     if let Some(live) = change.active_run(run)?
         && let (Some(state), Some(id)) = (live.parent_state(), live.extension.workflow)
     {
-        continue_parent(change, (run, &live), (id, state.clone()), budget)?;
+        edited = continue_parent(change, (run, &live), (id, state.clone()), budget)?;
     }
     budget.end_turn(stored_bytes);
-    Ok(())
+    Ok(edited)
 }
 
 /// Stops all steps of a parent because a restore skips the work in flight. A root then ends as dead.
@@ -47,7 +52,7 @@ fn continue_parent(
     (run, live): (RunId, &ActiveRun),
     (id, mut state): (WorkflowId, ParentState),
     budget: &mut Budget,
-) -> Result<(), BaseError> {
+) -> Result<Option<EndedWithEdit>, BaseError> {
     let definition = change.definition(id)?;
     let control = control::of(change, run)?;
     let mut row = change.workflow(id)?;
@@ -85,7 +90,8 @@ fn continue_parent(
     }
     // A new position moves the run to the back of the queue.
     state.queued = (has_work_left || must_halt || state.propagate_after.is_some()).then(|| change.new_id());
-    change.put_active(run, ActiveRun { state: ActiveState::Parent(Box::new(state)), ..live.clone() })
+    change.put_active(run, ActiveRun { state: ActiveState::Parent(Box::new(state)), ..live.clone() })?;
+    Ok(None)
 }
 
 /// A workflow that stops on failure does so as soon as a step can no longer succeed.

@@ -13,7 +13,8 @@ use crate::lifecycle::start::shard_deadline;
 use crate::schema::checkpoint::StoreId;
 use crate::schema::row::{ActiveRun, ActiveState, FinalState};
 use crate::schema::workflow::{
-    ItemBatch, ParentState, StepChoices, StepRow, TreeId, WorkflowExtension, WorkflowId, WorkflowRow,
+    ItemBatch, ParentState, RetryScope, StepChoices, StepRow, TreeId, WorkflowExtension, WorkflowId,
+    WorkflowRow,
 };
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
@@ -37,16 +38,19 @@ pub(super) fn from_ready(
     }
     // An update can give steps to the job of a run that has snoozed.
     waits::clear(change, run, &mut live)?;
-    let mut choices = StepChoices::default();
+    let (mut choices, mut scope) = (StepChoices::default(), RetryScope::Failures);
+    if let Some(link) = live.extension.child.as_ref().filter(|_| live.extension.workflow.is_some()) {
+        scope = change.workflow(link.workflow)?.extension.retry_scope;
+    }
     if let Some(resumption) = live.extension.resumption.clone() {
         let owner = RunId { number: resumption.from, ..run };
         // An update can follow the retry command, so the names and approvals are checked again.
-        let renamed = match change.tree_owned_by(owner)?.zip(spec.definition()) {
-            Some((id, definition)) => {
-                graph_edits::missing_choice(change, id, &definition, Some(&resumption.steps))?
-            }
-            None => None,
-        };
+        let mut renamed = None;
+        if let Some(id) = change.tree_owned_by(owner)? {
+            let definition = spec.definition().unwrap_or(change.definition(id)?);
+            scope = retry::scope(change, (owner, id), &definition, &resumption.steps)?;
+            renamed = graph_edits::missing_choice(change, (id, scope), &definition, Some(&resumption.steps))?;
+        }
         choices =
             match renamed.map_or(super::reapproval::choices(change, owner, &spec, &resumption.steps)?, Err) {
                 Ok(choices) => choices,
@@ -75,7 +79,7 @@ pub(super) fn from_ready(
         error = retry::returned_steps_error(&definition, &spec);
     }
     if let Some(id) = live.extension.workflow.filter(|_| error.is_none() && live.extension.child.is_some()) {
-        error = graph_edits::missing_choice(change, id, &definition, None)?;
+        error = graph_edits::missing_choice(change, (id, scope), &definition, None)?;
     }
     if let Some(error) = error {
         return end::end_run(change, run, live, RunEnd::without_result(FinalState::Dead, error)).map(|()| 0);
@@ -87,7 +91,7 @@ pub(super) fn from_ready(
             let enabled = enabled_steps::newly_enabled(&definition, &*change.workflow(id)?, job);
             let preceding = graph_edits::cleanup::Preceding::of(change, &live)?;
             let mut row =
-                retry::resumed_row(change, (run, id), &definition, (&choices, &enabled), preceding)?;
+                retry::resumed_row(change, (run, id), &definition, (&choices, &enabled), (scope, preceding))?;
             if let Some((skip, resumption)) =
                 live.extension.skip_decision.take().zip(live.extension.resumption.as_ref())
             {

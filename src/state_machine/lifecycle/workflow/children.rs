@@ -6,7 +6,7 @@ use raftsman_domain::workflow::{ITEM_KEY_PARAM, SHARD_INDEX_PARAM, SHARD_TOTAL_P
 use raftsman_domain::{Children, GateKey, Identity, Item, JobId, JobSpec, Parent, RunId, Step};
 
 use super::budget::{Budget, RUN_ROWS};
-use super::graph_edits::cleanup;
+use super::retry::gaps::Gaps;
 use super::steps::Progress;
 use crate::lifecycle::checkpoints::{inheritance, waits};
 use crate::lifecycle::{gates, start, suspension};
@@ -55,10 +55,11 @@ impl Progress<'_> {
             };
             self.row.steps[position].next += 1;
             if let Some(child) = earlier.as_ref().filter(|child| child.has_succeeded()) {
-                budget.spend(1, result_bytes(child) + item.as_ref().map_or(0, |item| item.bytes()));
-                if !self.row.extension.cleanup_slots.contains(&slot)
-                    || !cleanup::can_continue(change, self.id, step, child)?
-                {
+                let mut gaps = Gaps::new(self.row.extension.retry_scope);
+                let is_reopened = gaps.reopens(change, (self.id, &self.row), (step, slot), child)?;
+                let bytes = result_bytes(child) + item.as_ref().map_or(0, |item| item.bytes());
+                budget.spend(1 + gaps.examined as usize, bytes);
+                if !is_reopened {
                     continue;
                 }
                 self.row.steps[position].succeeded -= 1;

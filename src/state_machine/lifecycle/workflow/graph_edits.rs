@@ -9,7 +9,7 @@ use crate::schema::level::Rule;
 use crate::schema::workflow::{StepRow, StepState, WorkflowRow};
 use crate::tables::transaction::Change;
 
-pub(super) use choice::{missing_choice, removed_steps};
+pub(super) use choice::{missing_choice, missing_choices, removed_steps};
 
 /// Returns for each step of `definition` whether it keeps its progress although a predecessor runs.
 ///

@@ -6,6 +6,7 @@ use raftsman_domain::RunId;
 
 use super::control::{self, Control};
 use crate::lifecycle::end::{self, RunEnd};
+use crate::lifecycle::revision::applied_work::{self, EndedWithEdit};
 use crate::schema::row::{ActiveRun, FinalState, StopReason};
 use crate::schema::workflow::{Halt, WorkflowId, WorkflowRow};
 use crate::tables::base_store::BaseError;
@@ -42,7 +43,7 @@ pub(super) fn end_parent(
     (run, live): (RunId, &ActiveRun),
     (id, control): (WorkflowId, Control),
     mut run_end: RunEnd,
-) -> Result<(), BaseError> {
+) -> Result<Option<EndedWithEdit>, BaseError> {
     let mut live = live.clone();
     if control != Control::Stop {
         // Alarms and the dead queue must treat the run like any other that was terminated or replaced.
@@ -52,7 +53,21 @@ pub(super) fn end_parent(
             run_end.final_state = FinalState::Failed;
         }
     }
-    end::end_run(change, run, live, run_end)
+    let edited = match change.job(run.job)? {
+        Some(job)
+            if applied_work::has_edited_steps(
+                change,
+                (run.job, job.as_ref()),
+                &live,
+                run_end.final_state,
+            )? =>
+        {
+            Some(EndedWithEdit { job: run.job, suspended: job.suspended })
+        }
+        Some(_) | None => None,
+    };
+    end::end_run(change, run, live, run_end)?;
+    Ok(edited)
 }
 
 impl Halt {

@@ -4,11 +4,11 @@
 use raftsman_domain::{JobSpec, RunId, Step, Workflow};
 
 use super::enabled_steps::{declares_approval, has_enabled_step, newly_enabled};
-use super::retry::{Carry, carries};
-use crate::query::work_changes::changed_work;
+use super::retry::{Carry, carries, scope};
+use crate::query::work::changed_work;
 use crate::schema::level::COMPOSITION;
 use crate::schema::row::FinalState;
-use crate::schema::workflow::{StepChoices, StepRow, StepState, WorkflowId, WorkflowRow};
+use crate::schema::workflow::{RetryScope, StepChoices, StepRow, StepState, WorkflowId, WorkflowRow};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -22,6 +22,8 @@ struct Search {
     children_left: usize,
     /// Whether executions can return steps, whose approvals no definition shows.
     may_spawn: bool,
+    /// Whether the retry can continue successful children.
+    reopens_children: bool,
 }
 
 /// Returns the choices with which a retry continues the steps of `owner`, or the reason why an operator must choose.
@@ -37,13 +39,15 @@ pub(crate) fn choices(
     let Some(id) = tree_with_other_work(change, owner, spec, given)? else { return Ok(Ok(choices)) };
     let (row, old) = (change.workflow(id)?, change.definition(id)?);
     let definition = spec.definition().unwrap_or_else(|| old.clone());
-    let mut search = Search { children_left: CHILDREN_MAX, may_spawn: can_return_steps(spec, &old) };
+    let scope = scope(change, (owner, id), &definition, given)?;
+    let (may_spawn, reopens_children) = (can_return_steps(spec, &old), scope != RetryScope::Failures);
+    let mut search = Search { children_left: CHILDREN_MAX, may_spawn, reopens_children };
     let is_done = done_work(spec, &definition, (&old, &row));
     let overrides = change.history_row(owner)?.and_then(|run| run.extension.overrides.clone());
     let overridden = overrides.map(|overrides| overrides.applied_to(spec));
     let (job, mut children_left) = (overridden.as_ref().unwrap_or(spec), CHILDREN_MAX);
     // An approval also releases the skipped steps that the new params enable.
-    let carries = carries(change, &definition, (&old, &row), (given, &newly_enabled(&definition, &row, job)));
+    let carries = carries(change, (id, scope), &definition, (given, &newly_enabled(&definition, &row, job)))?;
     for (position, step) in definition.steps.iter().enumerate() {
         let name = &step.name;
         let Some(before) = old.position(name).filter(|_| carries[position] != Carry::Reset) else { continue };
@@ -55,7 +59,11 @@ pub(crate) fn choices(
         let earlier = &row.steps[before];
         let is_outdated = (releases_work || carries[position] != Carry::Keep)
             && has_approval(change, (id, &old.steps[before], earlier), releases_work, &mut search)?;
-        if !is_outdated && !has_enabled_step(change, (id, step, earlier), job, &mut children_left)? {
+        // The retry of an edit runs the steps that the edit has enabled.
+        let runs_enabled = scope == RetryScope::Edit && carries[position] == Carry::Resume;
+        if !is_outdated
+            && (runs_enabled || !has_enabled_step(change, (id, step, earlier), job, &mut children_left)?)
+        {
             continue;
         }
         let has_done_work = |at: &usize| carries[*at] != Carry::Reset && is_done[*at];
@@ -108,7 +116,7 @@ fn tree_with_other_work(
     for _ in 0..RETRIES_MAX {
         let is_same = run.revision == job.revision
             || (change.rows_before().revision(owner.job, run.revision + 1)?)
-                .is_some_and(|next| changed_work(&next.previous, spec).is_empty());
+                .is_some_and(|next| changed_work(change.feature_level(), &next.previous, spec).is_empty());
         if !is_same {
             break;
         }
@@ -180,7 +188,8 @@ fn has_approval(
         search.children_left = rest;
         let child = change.child(id, row.slot, index)?;
         let node = child.end.as_ref().and_then(|end| end.node);
-        let Some(node) = node.filter(|_| releases_work || !child.has_succeeded()) else { continue };
+        let has_effect = releases_work || search.reopens_children || !child.has_succeeded();
+        let Some(node) = node.filter(|_| has_effect) else { continue };
         let id = WorkflowId { node, ..id };
         for (step, row) in change.definition(id)?.steps.iter().zip(&change.workflow(id)?.steps) {
             if is_skipped && declares_approval(step) || has_approval(change, (id, step, row), true, search)? {

@@ -1,17 +1,25 @@
 //! Resumes a workflow in a manual retry. Only the children that did not succeed run again, and every step that followed
-//! them is evaluated afresh. Steps are matched by name, so the retry can use a newer revision.
+//! them is evaluated afresh. Steps are matched by name, so the retry can use a newer revision. [`RetryScope`] names the
+//! two retries that differ from this.
+
+pub(crate) mod gaps;
+pub(crate) mod preview;
 
 use std::sync::Arc;
 
 use raftsman_domain::{JobSpec, RunId, Step, StepName, Workflow};
 
+use self::gaps::Gaps;
 use super::enabled_steps::declares_approval;
 use super::graph_edits::cleanup::{self, Preceding};
 use super::{approvers, graph_edits, reapproval};
+use crate::query::work::step_edits::step_of;
 use crate::schema::level::{COMPOSITION, Rule};
 use crate::schema::reply::Rejection;
 use crate::schema::row::{FinalState, HistoryRow};
-use crate::schema::workflow::{Resumption, StepChoices, StepRow, StepState, WorkflowId, WorkflowRow};
+use crate::schema::workflow::{
+    Resumption, RetryScope, StepChoices, StepRow, StepState, WorkflowId, WorkflowRow,
+};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -60,7 +68,8 @@ pub(crate) fn plan(
     {
         return Ok(Err(rejection));
     }
-    if let Some(problem) = graph_edits::missing_choice(change, id, &definition, Some(steps))? {
+    let scope = scope(change, (owner, id), &definition, steps)?;
+    if let Some(problem) = graph_edits::missing_choice(change, (id, scope), &definition, Some(steps))? {
         return rejected(problem);
     }
     let effective = match reapproval::choices(change, owner, spec, steps)? {
@@ -70,7 +79,7 @@ pub(crate) fn plan(
     let has_succeeded =
         change.feature_level() >= COMPOSITION && original.final_state == FinalState::Succeeded;
     if has_succeeded && *steps == StepChoices::default() {
-        let carries = carries(change, &definition, (&old_definition, &row), (steps, &[]));
+        let carries = carries(change, (id, scope), &definition, (steps, &[]))?;
         if carries.iter().all(|carry| *carry == Carry::Keep) {
             return rejected(format!(
                 "all children of run {run} have succeeded, so a retry would execute nothing; name the steps to \
@@ -78,7 +87,7 @@ pub(crate) fn plan(
             ));
         }
     }
-    let carries = carries(change, &definition, (&old_definition, &row), (&effective, &[]));
+    let carries = carries(change, (id, scope), &definition, (&effective, &[]))?;
     if (has_succeeded || !steps.rerun.is_empty())
         && let Some(rejection) =
             approvers::check_rerun(change, spec, (&definition, &carries), (&old_definition, &row))
@@ -87,10 +96,32 @@ pub(crate) fn plan(
     }
     let is_reset = |position: usize| carries[position] == Carry::Reset;
     let discarded = super::data_flow::discarded_results_error(change, id, &definition, is_reset)?;
-    match choices_error(&definition, &row, &effective).or(discarded) {
+    match choices_error(&definition, (&row, scope), &effective).or(discarded) {
         Some(problem) => rejected(problem),
         None => Ok(Ok(Some(Arc::new(Resumption { from, steps: steps.clone() })))),
     }
+}
+
+/// Returns the scope of a retry that continues the steps of `owner`, which are stored under `id`.
+pub(crate) fn scope(
+    change: &Change<'_>,
+    (owner, id): (RunId, WorkflowId),
+    definition: &Workflow,
+    choices: &StepChoices,
+) -> Result<RetryScope, BaseError> {
+    let (old, progress) = (change.definition(id)?, change.workflow(id)?);
+    let has_failed = progress.steps.iter().any(|step| step.state.is_failure());
+    // An edit stays in force until its retries have succeeded.
+    if has_failed && progress.extension.retry_scope == RetryScope::Edit
+        || change.history_row(owner)?.is_some_and(|run| run.extension.pending_edit.is_some())
+    {
+        return Ok(RetryScope::Edit);
+    }
+    let only_tolerated = Rule::RetriesReachNestedFailures.applies_at(change.feature_level())
+        && !has_failed
+        && progress.halt.is_none()
+        && definition.steps.iter().all(|step| own_carry(step, (&old, &progress), choices) == Carry::Keep);
+    Ok(if only_tolerated { RetryScope::ToleratedFailures } else { RetryScope::Failures })
 }
 
 /// Checks steps that an earlier execution returned against the revision that is to continue them, because an update
@@ -100,7 +131,11 @@ pub(super) fn returned_steps_error(returned: &Workflow, spec: &JobSpec) -> Optio
     Some(format!("the job no longer allows the steps that its execution returned: {}", errors.join("; ")))
 }
 
-fn choices_error(definition: &Workflow, row: &WorkflowRow, steps: &StepChoices) -> Option<String> {
+fn choices_error(
+    definition: &Workflow,
+    (row, scope): (&WorkflowRow, RetryScope),
+    steps: &StepChoices,
+) -> Option<String> {
     if let Some(name) = steps.rerun.iter().chain(&steps.skip).find(|name| definition.position(name).is_none())
     {
         let known: Vec<&str> = definition.steps.iter().map(|step| step.name.as_str()).collect();
@@ -109,8 +144,13 @@ fn choices_error(definition: &Workflow, row: &WorkflowRow, steps: &StepChoices) 
     if let Some(name) = steps.skip.iter().find(|name| steps.rerun.contains(name)) {
         return Some(format!("step {name} cannot be both rerun and skipped"));
     }
-    let has_succeeded =
-        |name: &&StepName| row.step(name).is_some_and(|step| step.state == StepState::Succeeded);
+    // Skipping a successful group leaves out the steps that an edit has added to it.
+    let can_gain_steps = |name: &StepName| {
+        scope == RetryScope::Edit && step_of(definition, name).is_some_and(|step| step.workflow.is_some())
+    };
+    let has_succeeded = |name: &&StepName| {
+        row.step(name).is_some_and(|step| step.state == StepState::Succeeded) && !can_gain_steps(name)
+    };
     steps
         .skip
         .iter()
@@ -135,15 +175,16 @@ pub(crate) fn resumed_row(
     (run, id): (RunId, WorkflowId),
     definition: &Workflow,
     (choices, enabled): (&StepChoices, &[StepName]),
-    preceding: Preceding,
+    (scope, preceding): (RetryScope, Preceding),
 ) -> Result<WorkflowRow, BaseError> {
     let (old, old_definition) = (change.workflow(id)?, change.definition(id)?);
-    let mut carries = carries(change, definition, (&old_definition, &old), (choices, enabled));
+    let mut carries = carries(change, (id, scope), definition, (choices, enabled))?;
     if preceding == Preceding::NewWork {
-        cleanup::repeat_steps(definition, &old, &mut carries);
+        cleanup::repeat_steps(definition, (&old, scope), &mut carries);
     }
     let mut row =
         WorkflowRow { run, started: change.now(), steps: Vec::new(), halt: None, ..WorkflowRow::clone(&old) };
+    row.extension.retry_scope = scope;
     row.extension.outdated_slots.clear();
     row.extension.cleanup_slots.clear();
     let mut cleans_up = vec![false; carries.len()];
@@ -202,10 +243,12 @@ pub(crate) fn resumed_row(
 /// Decides for each step of `definition` what it carries over. `enabled` names the skipped steps whose condition now holds.
 pub(super) fn carries(
     change: &Change<'_>,
+    (id, scope): (WorkflowId, RetryScope),
     definition: &Workflow,
-    old: (&Workflow, &WorkflowRow),
     (choices, enabled): (&StepChoices, &[StepName]),
-) -> Vec<Carry> {
+) -> Result<Vec<Carry>, BaseError> {
+    let (old_definition, old_progress) = (change.definition(id)?, change.workflow(id)?);
+    let old = (&*old_definition, &*old_progress);
     // A step has children if it ran in part before an earlier retry skipped it.
     let can_resume = |step: &Step| {
         Rule::EnabledStepsKeepProgress.applies_at(change.feature_level())
@@ -220,15 +263,34 @@ pub(super) fn carries(
     };
     let mut carries: Vec<Carry> = definition.steps.iter().map(carry).collect();
     let has_failed = |step: &Step| old.1.step(&step.name).is_some_and(|row| row.state.is_failure());
-    let mut replaced: Vec<bool> = definition.steps.iter().map(has_failed).collect();
-    // Repeating a tolerated failure also repeats the steps after it, so only the retry of a successful run does that.
-    if change.feature_level() >= COMPOSITION
-        && old.1.halt.is_none()
-        && !old.1.steps.iter().any(|step| step.state.is_failure())
-        && carries.iter().all(|carry| *carry == Carry::Keep)
+    // The steps that followed a replaced outcome run again, so only the retry of a successful run replaces a tolerated failure.
+    let is_edit = scope == RetryScope::Edit;
+    let mut replaced: Vec<bool> = definition.steps.iter().map(|step| !is_edit && has_failed(step)).collect();
+    if is_edit
+        || change.feature_level() >= COMPOSITION
+            && old.1.halt.is_none()
+            && !old.1.steps.iter().any(|step| step.state.is_failure())
+            && carries.iter().all(|carry| *carry == Carry::Keep)
     {
-        carries = definition.steps.iter().map(|step| carry_after_success(step, old, choices)).collect();
-        replaced = carries.iter().map(|carry| *carry != Carry::Keep).collect();
+        let mut gaps = Gaps::new(scope);
+        for (position, step) in definition.steps.iter().enumerate() {
+            let Some((before, row)) = step_of(old.0, &step.name).zip(old.1.step(&step.name)) else {
+                continue;
+            };
+            // More items would make the steps that have read them start from nothing.
+            let has_read_items = definition.steps.iter().any(|reader| {
+                reader.items_from() == Some(&step.name)
+                    && old.1.step(&reader.name).is_some_and(|row| row.created > 0)
+            });
+            if carries[position] == Carry::Keep
+                && !choices.skip.contains(&step.name)
+                && !(is_edit && has_read_items && before == step)
+                && gaps.in_step(change, id, (before, row), step)?
+            {
+                carries[position] = if has_same_children(step, old) { Carry::Resume } else { Carry::Reset };
+                replaced[position] = !is_edit || has_read_items;
+            }
+        }
     }
     let predecessors = predecessor_positions(definition);
     let protected = if Rule::GraphEditsRepeatNoStep.applies_at(change.feature_level()) {
@@ -249,7 +311,7 @@ pub(super) fn carries(
             carries[position] = Carry::Reset;
         }
     }
-    carries
+    Ok(carries)
 }
 
 /// Returns for each step the positions of its direct predecessors.
@@ -271,25 +333,6 @@ fn has_same_children(step: &Step, (old_definition, old): (&Workflow, &WorkflowRo
         old_definition.steps[position].fan_out.children == step.fan_out.children
             && !old.extension.outdated_slots.contains(&old.steps[position].slot)
     })
-}
-
-/// Decides what a step of a successful run carries over. Its children whose failure was tolerated run again.
-fn carry_after_success(
-    step: &Step,
-    (old_definition, old): (&Workflow, &WorkflowRow),
-    choices: &StepChoices,
-) -> Carry {
-    let Some(position) = old_definition.position(&step.name) else { return Carry::Reset };
-    let row = &old.steps[position];
-    let is_incomplete = row.state == StepState::FailureIgnored
-        || row.state == StepState::Succeeded && Some(row.succeeded) < row.total;
-    if !is_incomplete || choices.skip.contains(&step.name) {
-        Carry::Keep
-    } else if has_same_children(step, (old_definition, old)) {
-        Carry::Resume
-    } else {
-        Carry::Reset
-    }
 }
 
 /// Decides what a step carries over, provided that none of its predecessors runs again.

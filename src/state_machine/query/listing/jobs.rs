@@ -259,10 +259,11 @@ impl PageReader<'_> {
             position.map(|position| (ListCursor::Ended(position), Candidate::Ended(position.run)))
         };
         if let Some(outcomes) = self.outcomes() {
-            // The dead-run table also holds failed children, if there are any workflows.
+            // The dead-run table also holds failed children and runs with a pending edit, if there are any workflows.
             let (first, end) = Key::trees();
             let has_dead = outcomes.contains(&FinalStateKind::Dead)
-                || outcomes.contains(&FinalStateKind::Failed)
+                || (outcomes.contains(&FinalStateKind::Failed)
+                    || outcomes.contains(&FinalStateKind::Succeeded))
                     && self.rows.scan(Bound::Included(&first), &end).next().transpose()?.is_some();
             let dead_groups = if has_dead { self.rows.groups_with_history(only)? } else { Vec::new() };
             if let Some(ended) =

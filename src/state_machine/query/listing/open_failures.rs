@@ -44,6 +44,8 @@ pub struct OpenFailure {
 #[derive(Clone, Debug, Default)]
 pub struct OpenFailures {
     pub runs: Vec<OpenFailure>,
+    /// The runs that have a pending edit. A later run or job may have superseded it.
+    pub edited: Vec<RunId>,
     /// Whether older runs were left unexamined.
     pub is_incomplete: bool,
 }
@@ -68,8 +70,11 @@ impl Rows<'_> {
                 for cursor in candidates.by_ref().take(limit) {
                     let run = cursor?.run;
                     if let Some(Row::History(row)) = self.get(&Key::History(run))?
-                        && FinalStateKind::from(row.final_state) == kind
+                        && (FinalStateKind::from(row.final_state) == kind
+                            || row.extension.pending_edit.is_some())
                     {
+                        // Whatever its final state, such a run is only in the dead-run table.
+                        found.edited.extend(row.extension.pending_edit.is_some().then_some(run));
                         found
                             .runs
                             .extend(self.open_failure(run, &row)?.filter(|open| scope.has_job(&open.spec)));

@@ -51,6 +51,9 @@ impl Rows<'_> {
             // The state machine rejects this with an error that names the root.
             return Ok(Some(RetryTarget::Unresolved(RunId { job, number: 0 })));
         }
+        if let Some((run, _)) = self.open_edit(job)? {
+            return Ok(Some(RetryTarget::Unresolved(run)));
+        }
         let Some(newest) = self.newest_retriable(job, names_steps)? else { return Ok(None) };
         Ok(Some(self.unresolved_runs(job, 1)?.pop().map_or(newest, RetryTarget::Unresolved)))
     }

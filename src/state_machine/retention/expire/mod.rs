@@ -267,6 +267,15 @@ impl RunPurge {
     }
 }
 
+/// Removes one run from the index of finished runs, and returns the node group in which it ended.
+pub(crate) fn remove_from_index(
+    change: &mut Change<'_>,
+    run: (RunId, Timestamp),
+    likely: &NodeGroup,
+) -> Result<NodeGroup, BaseError> {
+    IndexRemovals::default().remove(change, run, likely)
+}
+
 fn all_groups(change: &Change<'_>) -> Result<Vec<NodeGroup>, BaseError> {
     let (from, to) = (Key::first_group(), Key::Client(ClientId(Position::MIN)));
     let groups = change.scan(&from, &to, usize::MAX)?.into_iter();

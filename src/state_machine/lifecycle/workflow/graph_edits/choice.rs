@@ -4,27 +4,37 @@ use raftsman_domain::{Step, StepName, When, Workflow};
 
 use super::may_have_succeeded;
 use crate::schema::level::Rule;
-use crate::schema::workflow::{StepChoices, StepRow, StepState, WorkflowId};
+use crate::schema::workflow::{RetryScope, StepChoices, StepRow, StepState, WorkflowId};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
 /// Bounds the names of removed steps in a workflow's row, which is rewritten whenever a child ends.
 const REMOVED_STEPS_MAX: usize = 256;
 
-/// Asks for a choice if the edit may repeat successful work under another name, in another group or with other items.
-/// `choices` is `None` for nested steps, which a retry cannot name.
+/// Returns the first question of [`missing_choices`].
 pub(crate) fn missing_choice(
     change: &Change<'_>,
-    id: WorkflowId,
+    steps: (WorkflowId, RetryScope),
     definition: &Workflow,
     choices: Option<&StepChoices>,
 ) -> Result<Option<String>, BaseError> {
+    Ok(missing_choices(change, steps, definition, choices)?.into_iter().next().map(|(_, question)| question))
+}
+
+/// Asks for a choice about each step that may repeat successful work under another name, in another group or with other items.
+/// `choices` is `None` for nested steps, which a retry cannot name.
+pub(crate) fn missing_choices(
+    change: &Change<'_>,
+    (id, scope): (WorkflowId, RetryScope),
+    definition: &Workflow,
+    choices: Option<&StepChoices>,
+) -> Result<Vec<(StepName, String)>, BaseError> {
     if !Rule::GraphEditsRepeatNoStep.applies_at(change.feature_level()) {
-        return Ok(None);
+        return Ok(Vec::new());
     }
     let (old, progress) = (change.definition(id)?, change.workflow(id)?);
     if *old == *definition {
-        return Ok(None);
+        return Ok(Vec::new());
     }
     let none = StepChoices::default();
     let StepChoices { rerun, skip } = choices.unwrap_or(&none);
@@ -59,23 +69,26 @@ pub(crate) fn missing_choice(
         (has_new_source && progress.step(name)?.state.is_failure())
             .then(|| format!("step {name} now takes its items from step {source}, so its successful children would run again"))
     };
-    let mut undecided = definition
+    let undecided = definition
         .steps
         .iter()
         .filter(|step| !step.only_waits() && !rerun.contains(&step.name) && !skip.contains(&step.name));
-    Ok(undecided.find_map(|step| {
+    let question = |step: &Step| {
         let (problem, name) = (problem(step)?, &step.name);
         let has_succeeded = progress.step(name).is_some_and(|row| row.state == StepState::Succeeded);
         match choices {
-            // A successful group is kept as a whole.
-            _ if has_succeeded => None,
+            // Other retries do not run the steps that a successful group has gained.
+            _ if has_succeeded && scope != RetryScope::Edit => None,
             Some(_) => Some(format!(
                 "{problem}; undo that edit, or retry with `--skip {name}` if all of its work is done, or with `--rerun {name}` to \
                  run it and repeat all later steps"
             )),
-            None => Some(format!("{problem}; undo that edit, or name the top-level step with `--rerun` to repeat all of it")),
+            None => Some(format!(
+                "{problem}; undo that edit, or name the top-level step with `--rerun` to repeat all of it"
+            )),
         }
-    }))
+    };
+    Ok(undecided.filter_map(|step| Some((step.name.clone(), question(step)?))).collect())
 }
 
 /// Adds the steps that have done work, and that `definition` lacks, to those that earlier retries have removed.

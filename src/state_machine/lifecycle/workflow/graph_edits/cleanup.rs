@@ -8,7 +8,7 @@ use raftsman_domain::{Step, When, Workflow};
 use super::{feeds_unfinished_fan_out, spread};
 use crate::lifecycle::workflow::retry::{Carry, predecessor_positions};
 use crate::schema::row::ActiveRun;
-use crate::schema::workflow::{ChildRow, StepState, WorkflowId, WorkflowRow};
+use crate::schema::workflow::{ChildRow, RetryScope, StepState, WorkflowId, WorkflowRow};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -31,11 +31,16 @@ impl Preceding {
     }
 }
 
-/// Makes the cleanup steps of a group start from nothing. If the group has succeeded, it keeps all other steps.
-pub(crate) fn repeat_steps(definition: &Workflow, old: &WorkflowRow, carries: &mut [Carry]) {
-    let has_succeeded = !old.steps.iter().any(|row| row.state.is_failure());
+/// Makes the cleanup steps of a group start from nothing. If the group has succeeded, it keeps all other steps, unless the
+/// retry's scope includes their gaps.
+pub(crate) fn repeat_steps(
+    definition: &Workflow,
+    (old, scope): (&WorkflowRow, RetryScope),
+    carries: &mut [Carry],
+) {
+    let keeps_all = scope == RetryScope::Failures && !old.steps.iter().any(|row| row.state.is_failure());
     for (step, carry) in definition.steps.iter().zip(carries) {
-        if has_succeeded {
+        if keeps_all {
             *carry = Carry::Keep;
         }
         if *carry == Carry::Keep

@@ -1,10 +1,11 @@
-//! Recognises a file that edits the steps of an ended one-shot workflow, but none of the work that has succeeded.
+//! The rule of feature level 17 for a file that edits the steps of an ended one-shot workflow. Later levels do not use this
+//! file; their rule is in `query/work/step_edits.rs`.
 
-use raftsman_domain::workflow::{Operand, is_same_payload};
-use raftsman_domain::{Children, JobSpec, RunId, Step, When, Workflow};
+use raftsman_domain::{JobSpec, RunId, Step, When, Workflow};
 
 use super::StoredJob;
-use super::work_hash::{work_hash, work_of_step};
+use crate::query::work::step_edits::{may_have_same_work, remains};
+use crate::query::work::{is_same_step, work_hash};
 use crate::schema::command::RetryTarget;
 use crate::schema::job_set::SetMemberRow;
 use crate::schema::level::Rule;
@@ -85,7 +86,7 @@ fn edit_of_step(
     (old, new): (&Step, &Step),
     is_kept: bool,
 ) -> Result<Edit, BaseError> {
-    if has_same_work(old, new) {
+    if is_same_step(old, new) {
         return Ok(Edit::Correction);
     }
     let (has_succeeded, has_work) =
@@ -100,7 +101,7 @@ fn edit_of_step(
         if !may_have_same_work(old, &outer) || !before.steps.iter().any(|step| remains(step, after)) {
             return Ok(Edit::NewWork);
         }
-        let own = if has_same_work(old, &outer) { Edit::Correction } else { Edit::NeedsChoice };
+        let own = if is_same_step(old, &outer) { Edit::Correction } else { Edit::NeedsChoice };
         return Ok(own.max(edit_of_group(rows, nested, (before, after), is_kept || has_succeeded)?));
     }
     Ok(match (has_succeeded, has_work || is_kept) {
@@ -124,50 +125,4 @@ fn edit_of_group(
         }
     }
     Ok(edit)
-}
-
-/// Whether `edited` has the step's name, or some of its work under any name and at any depth.
-fn remains(step: &Step, edited: &Workflow) -> bool {
-    let later = edited.all_steps();
-    let nested = step.workflow.iter().flat_map(|nested| nested.all_steps());
-    let mut parts = nested.chain([step]).filter(|part| part.when == When::Success && part.kind.is_some());
-    // The steps of a group inherit its input.
-    let keeps_input = step.payload.is_none() && step.params.is_empty()
-        || later.iter().any(|it| (&it.payload, &it.params) == (&step.payload, &step.params));
-    edited.position(&step.name).is_some()
-        || keeps_input
-            && parts.any(|part| {
-                later.iter().any(|it| {
-                    (&it.kind, &it.payload) == (&part.kind, &part.payload) && may_have_same_work(part, it)
-                })
-            })
-}
-
-/// Also ignores the names of the step's sources, and a node group that may only spell out the inherited one.
-fn may_have_same_work(old: &Step, new: &Step) -> bool {
-    let [before, after] = [old, new].map(|step| {
-        let mut step = step.clone();
-        step.node_group.take_if(|_| old.node_group.is_none() || new.node_group.is_none());
-        if let Some(source) = &mut step.payload_from {
-            source.clone_from(&old.name);
-        }
-        if let Children::ItemsFrom(source) = &mut step.fan_out.children {
-            source.clone_from(&old.name);
-        }
-        if let Some(condition) = &mut step.only_if
-            && let Operand::Result { step: source, .. } = &mut condition.operand
-        {
-            source.clone_from(&old.name);
-        }
-        step
-    });
-    has_same_work(&before, &after)
-}
-
-/// Ignores the step's name, its place in the graph and the order of its payload's keys.
-fn has_same_work(old: &Step, new: &Step) -> bool {
-    let is_same = matches!((&old.payload, &new.payload), (Some(old), Some(new)) if is_same_payload(old, new));
-    let payload = if is_same { old.payload.clone() } else { new.payload.clone() };
-    work_of_step(old.clone())
-        == work_of_step(Step { name: old.name.clone(), after: old.after.clone(), payload, ..new.clone() })
 }

@@ -1,0 +1,127 @@
+//! Continues a one-shot workflow whose steps a job file has edited, either after its run or as soon as that run ends.
+//!
+//! The edit is first recorded on the run as pending, which makes the next retry run everything that has no success. That retry
+//! starts at once, unless it could repeat a success or a person must choose. The edit then stays open until the run is retried
+//! or dismissed.
+
+use std::sync::Arc;
+
+use raftsman_domain::{RunId, StepName, Timestamp};
+
+use crate::apply::retry;
+use crate::lifecycle::revision::applied_work::EndedWithEdit;
+use crate::lifecycle::workflow::retry::preview;
+use crate::lifecycle::{dead_queue, end, suspension};
+use crate::query::work::step_edits::{EditedRun, StepEffect};
+use crate::schema::command::{RequestKey, Retry, RetryTarget};
+use crate::schema::reply::Reply;
+use crate::schema::row::{ActiveRun, FinalState, HistoryRow, JobRow};
+use crate::schema::workflow::{PendingEdit, StepChoices};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
+
+/// The steps that the reason for a choice names.
+const NAMED_MAX: usize = 5;
+
+/// Acts on an edit that was applied during a run. It needs a `Change` of its own, because it reads the result of the run.
+pub(crate) fn after_run(change: &mut Change<'_>, ended: EndedWithEdit) -> Result<(), BaseError> {
+    let Some(job) = change.job(ended.job)? else { return Ok(()) };
+    let Some(edited) = change.rows_before().edited_run(ended.job, &job.spec)? else { return Ok(()) };
+    if edited.is_unrelated && edited.doubt.is_none() {
+        let job = JobRow { suspended: ended.suspended, ..JobRow::clone(&job) };
+        return end::start_applied_work(change, ended.job, &job);
+    }
+    continue_run(change, &edited, ended.suspended, "a job file edited the steps during the run".to_owned())
+}
+
+/// Continues the run with the job's newest revision. If the job is `suspended`, the retry waits for its resume.
+pub(super) fn continue_run(
+    change: &mut Change<'_>,
+    edited: &EditedRun,
+    suspended: Option<Timestamp>,
+    reason: String,
+) -> Result<(), BaseError> {
+    let run = edited.run;
+    let (Some(job), Some(row)) = (change.job(run.job)?, change.history_row(run)?) else { return Ok(()) };
+    let Some(definition) = job.spec.extension.workflow.as_deref() else { return Ok(()) };
+    let is_dead = row.final_state == FinalState::Dead;
+    if !edited.has_other_steps && (!is_dead || edited.doubt.is_some()) {
+        return withdraw(change, run, row);
+    }
+    let preview = preview::of_edit(change, edited.steps, definition)?;
+    let is_ignored = |(name, effect): &&(StepName, StepEffect)| {
+        *effect > StepEffect::ChangedCleanup || preview.kept.contains(name)
+    };
+    let ignored = Vec::from_iter(edited.effects.iter().filter(is_ignored).map(|(name, _)| name));
+    let mut reasons = Vec::from_iter(edited.doubt.map(str::to_owned));
+    reasons.extend((!ignored.is_empty()).then(|| describe_ignored(run, &ignored)));
+    reasons.extend(preview.risks.first().map(|(_, risk)| risk.clone()));
+    let has_nothing_left =
+        row.final_state == FinalState::Succeeded && preview.kept.len() == definition.steps.len();
+    if has_nothing_left && ignored.is_empty() {
+        return withdraw(change, run, row);
+    }
+    let needs_choice = !reasons.is_empty();
+    let mut edit = PendingEdit {
+        since: change.now(),
+        reason: if needs_choice {
+            reasons.join(", and ")
+        } else {
+            "their retry ended before it started".to_owned()
+        },
+        doubtful_steps: preview.risks.into_iter().map(|(name, _)| name).collect(),
+    };
+    dead_queue::protect_finished(change, &job.spec.node_group, run, row.ended)?;
+    store(change, run, &edit)?;
+    if needs_choice {
+        return Ok(());
+    }
+    let request = Retry { request: RequestKey::None, target: RetryTarget::Unresolved(run), reason };
+    match retry::apply(change, &request, Some(&StepChoices::default()))? {
+        Reply::Retried(retry) => suspended.map_or(Ok(()), |since| hold(change, retry, since)),
+        Reply::Rejected(rejection) => {
+            edit.reason = rejection.to_string();
+            store(change, run, &edit)
+        }
+        _ => Ok(()),
+    }
+}
+
+fn describe_ignored(run: RunId, steps: &[&StepName]) -> String {
+    let names = Vec::from_iter(steps.iter().take(NAMED_MAX).map(|name| name.as_str()));
+    format!(
+        "step {} was skipped or has done work with its earlier definition (`raftsman job retry {run} --rerun {}` repeats \
+         that work and all later steps)",
+        names.join(", step "),
+        names.join(" --rerun ")
+    )
+}
+
+fn store(change: &mut Change<'_>, run: RunId, edit: &PendingEdit) -> Result<(), BaseError> {
+    let Some(old) = change.history_row(run)? else { return Ok(()) };
+    let mut row = HistoryRow::clone(&old);
+    row.extension.pending_edit = Some(Box::new(edit.clone()));
+    row.extension.edit_dismissed = false;
+    change.update_history(run, old, row)
+}
+
+/// Ends an earlier pending edit, because the job asks for no other work than the run has had.
+fn withdraw(change: &mut Change<'_>, run: RunId, old: Arc<HistoryRow>) -> Result<(), BaseError> {
+    if old.extension.pending_edit.is_none() {
+        return Ok(());
+    }
+    let mut row = HistoryRow::clone(&old);
+    row.extension.pending_edit = None;
+    if row.final_state == FinalState::Dead {
+        change.update_history(run, old, row)
+    } else {
+        dead_queue::release(change, run, old, row)
+    }
+}
+
+/// Keeps the job suspended. Unlike an operator's retry, this one must not start despite that.
+fn hold(change: &mut Change<'_>, retry: RunId, since: Timestamp) -> Result<(), BaseError> {
+    let (Some(job), Some(live)) = (change.job(retry.job)?, change.active_run(retry)?) else { return Ok(()) };
+    change.put_job(retry.job, JobRow { suspended: Some(since), ..JobRow::clone(&job) })?;
+    suspension::suspend_run(change, retry, ActiveRun { despite_suspend: false, ..ActiveRun::clone(&live) })
+}

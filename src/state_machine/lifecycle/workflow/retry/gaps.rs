@@ -1,0 +1,128 @@
+//! Finds the work without a success inside steps that count as successful: tolerated failures, and what an edit has added.
+//!
+//! A retry resumes such a step. Each of its successful children that has a gap gets a new job, which continues the nested steps.
+
+use raftsman_domain::{Children, Step};
+
+use crate::lifecycle::workflow::graph_edits::cleanup;
+use crate::query::work::step_edits::step_of;
+use crate::schema::workflow::{ChildRow, RetryScope, StepRow, StepState, WorkflowId, WorkflowRow};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
+
+/// The children that one search reads. Beyond them, a group counts as having a gap if it can have one.
+const CHILDREN_MAX: u32 = 4096;
+
+/// One search. Its recursion is bounded by the depth limit of workflows.
+pub(crate) struct Gaps {
+    scope: RetryScope,
+    /// The number of children that it has read.
+    pub(crate) examined: u32,
+}
+
+impl Gaps {
+    pub(crate) fn new(scope: RetryScope) -> Gaps {
+        Gaps { scope, examined: 0 }
+    }
+
+    /// Whether a retry with the progress `parent` gives a successful child a new job, for a gap or for its cleanup.
+    pub(crate) fn reopens(
+        &mut self,
+        change: &Change<'_>,
+        (id, parent): (WorkflowId, &WorkflowRow),
+        (step, slot): (&Step, u32),
+        child: &ChildRow,
+    ) -> Result<bool, BaseError> {
+        Ok(parent.extension.cleanup_slots.contains(&slot) && cleanup::can_continue(change, id, step, child)?
+            || self.in_child(change, id, step, child)?)
+    }
+
+    /// Whether a step that ran as `old` has a gap, now that its definition is `new`.
+    pub(super) fn in_step(
+        &mut self,
+        change: &Change<'_>,
+        id: WorkflowId,
+        (old, row): (&Step, &StepRow),
+        new: &Step,
+    ) -> Result<bool, BaseError> {
+        let is_edit = self.scope == RetryScope::Edit;
+        Ok(match row.state {
+            StepState::FailureIgnored => true,
+            StepState::Succeeded if Some(row.succeeded) < row.total => true,
+            StepState::Succeeded => !row.skip && self.in_children(change, id, row, new)?,
+            StepState::ConditionUnmet => is_edit && (old.params != new.params || !old.has_sources_of(new)),
+            StepState::NotNeeded => is_edit && old.when != new.when,
+            StepState::Pending
+            | StepState::Running
+            | StepState::Failed
+            | StepState::Blocked
+            | StepState::Skipped
+            | StepState::Cancelled => false,
+        })
+    }
+
+    /// Whether a successful child has steps with a gap.
+    pub(super) fn in_child(
+        &mut self,
+        change: &Change<'_>,
+        id: WorkflowId,
+        step: &Step,
+        child: &ChildRow,
+    ) -> Result<bool, BaseError> {
+        let has_items = child.end.as_ref().is_some_and(|end| end.items.is_some());
+        let Some(id) = child.steps_in(id).filter(|_| self.reaches_into(step) && !has_items) else {
+            return Ok(false);
+        };
+        let (old, progress) = (change.definition(id)?, change.workflow(id)?);
+        let new = match (&step.workflow, progress.returned) {
+            (Some(nested), None) => nested,
+            (None, Some(_)) if step.kind.is_some() => &old,
+            _ => return Ok(false),
+        };
+        // Only the retry of an edit has checked that a new step has not run elsewhere.
+        if new.steps.iter().any(|step| old.position(&step.name).is_none()) {
+            return Ok(self.scope == RetryScope::Edit);
+        }
+        for (before, row) in old.steps.iter().zip(&progress.steps) {
+            if let Some(step) = step_of(new, &before.name)
+                && self.in_step(change, id, (before, row), step)?
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn in_children(
+        &mut self,
+        change: &Change<'_>,
+        id: WorkflowId,
+        row: &StepRow,
+        step: &Step,
+    ) -> Result<bool, BaseError> {
+        if !self.reaches_into(step) {
+            return Ok(false);
+        }
+        for index in 0..row.created {
+            if self.examined >= CHILDREN_MAX {
+                let tolerates = |step: &&Step| step.optional || step.fan_out.tolerate > 0;
+                let is_edit = self.scope == RetryScope::Edit;
+                return Ok(step
+                    .workflow
+                    .as_ref()
+                    .is_some_and(|nested| is_edit || nested.all_steps().iter().any(tolerates)));
+            }
+            self.examined += 1;
+            let child = change.child(id, row.slot, index)?;
+            if self.in_child(change, id, step, &child)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// A successful time of a backfill is recorded as done, so it stays closed.
+    fn reaches_into(&self, step: &Step) -> bool {
+        self.scope != RetryScope::Failures && !matches!(step.fan_out.children, Children::PlannedTimes(_))
+    }
+}
