@@ -1,11 +1,12 @@
-//! Keeps a bulk action from doing more than its caller selected: it does not repeat a retry, grant an approval,
-//! or delete an active job through one of its runs. The guards are reads, so they hold at every feature level.
+//! Keeps a bulk action from doing more than its caller selected: it does not repeat a retry, run a corrected job's old
+//! version, grant an approval, or delete an active job through one of its runs. The guards are reads, so `apply` does not change.
 
 use raftsman_domain::{JobId, RunId};
 use raftsman_jobtracker::CallerContext;
 use raftsman_protocol::pb;
+use raftsman_state_machine::query::failures::FailureState;
 use raftsman_state_machine::schema::command::{JobRef, RequestKey, RetryTarget};
-use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::level::{self, Rule};
 use raftsman_state_machine::schema::reply::Rejection;
 use raftsman_state_machine::{BaseError, Command, JobState, Reply, Resolution, Rows, RunState, StateMachine};
 use tonic::Status;
@@ -19,8 +20,10 @@ pub(crate) type Skipped = Option<&'static str>;
 
 const ALREADY_RETRIED: Skipped = Some("ALREADY_RETRIED");
 const ALREADY_DISMISSED: Skipped = Some("ALREADY_DISMISSED");
+/// Is reported as `ALREADY_RETRIED` with its own message, because released clients take any new outcome for a failure.
+pub(crate) const CORRECTED: &str = "CORRECTED";
 
-/// Retries a run unless it was already retried or dismissed.
+/// Retries a run unless it was already retried or dismissed, or a job file has corrected its job.
 pub(crate) async fn retry(tracker: &dyn Backend, request: pb::RetryRequest) -> Result<Skipped, Status> {
     let mut retry = operations::retry_command(request)?;
     let (job, run) = match retry.target {
@@ -28,7 +31,16 @@ pub(crate) async fn retry(tracker: &dyn Backend, request: pb::RetryRequest) -> R
         RetryTarget::LastDead(JobRef::Id(job)) => (job, None),
         RetryTarget::LastDead(JobRef::Key(..)) => unreachable!("a bulk action names jobs by their ids"),
     };
-    if tracker.with_state(StateMachine::feature_level) < level::EXTENSIONS {
+    let feature_level = tracker.with_state(StateMachine::feature_level);
+    // Most jobs have no successor, which a local read shows without a round trip to the followers.
+    if Rule::BulkRetriesOmitCorrectedJobs.applies_at(feature_level)
+        && !matches!(tracker.with_state(|machine| skip_if_corrected(machine.tables(), job, run)), Ok(None))
+        && let Some(outcome) =
+            check(tracker, job, &retry.request, |rows| skip_if_corrected(rows, job, run)).await?
+    {
+        return Ok(Some(outcome));
+    }
+    if feature_level < level::EXTENSIONS {
         // The state machine cannot check yet, so two concurrent bulk retries may both pass.
         if let Some(outcome) =
             check(tracker, job, &retry.request, |rows| skip_if_resolved(rows, job, run)).await?
@@ -89,6 +101,21 @@ fn skip_if_resolved(rows: &Rows<'_>, job: JobId, run: Option<RunId>) -> Result<S
         Some(Resolution::Dismissed) => ALREADY_DISMISSED,
         None => None,
     })
+}
+
+/// Checks whether a job file has replaced the one-shot job, which closes its failure. A job that a program submits with the same
+/// task id may be other work, so it does not count.
+fn skip_if_corrected(rows: &Rows<'_>, job: JobId, run: Option<RunId>) -> Result<Skipped, BaseError> {
+    let Some(row) = rows.job_row(job)?.filter(|row| !row.spec.is_periodic()) else { return Ok(None) };
+    let member = rows.set_member(&row.spec.node_group, &row.spec.task_id)?;
+    if !member.is_some_and(|member| member.set.is_some() && member.job > job) {
+        return Ok(None);
+    }
+    let run = if run.is_some() { run } else { rows.last_dead_run(job)? };
+    let Some(run) = run else { return Ok(None) };
+    let is_failure =
+        rows.finished_run(run)?.is_some_and(|row| row.has_failed() && row.resolution().is_none());
+    Ok((is_failure && rows.failure_state(run)? != FailureState::Open).then_some(CORRECTED))
 }
 
 fn skip_if_job_outlives_run(rows: &Rows<'_>, run: RunId) -> Result<Skipped, BaseError> {

@@ -200,6 +200,11 @@ impl Operation {
             };
             let rpc_error = match self.call(tracker).await {
                 Ok((true, _)) => return Ok(Ok(())),
+                Ok((false, bulk_guards::CORRECTED)) => {
+                    let message = "was corrected by a job file, which created a newer job; to run the old version, name \
+                                   the run in `raftsman job retry`";
+                    return Ok(rejected("ALREADY_RETRIED", message));
+                }
                 Ok((false, outcome)) => return Ok(rejected(outcome, describe_outcome(outcome))),
                 Err(status) => RpcError::from(status),
             };
