@@ -5,8 +5,8 @@
 
 use bytes::Bytes;
 use raftsman_domain::limits::RESULT_BYTES_MAX;
-use raftsman_domain::workflow::{Condition, Operand};
-use raftsman_domain::{Outcome, Step, StepName, Workflow};
+use raftsman_domain::workflow::{Condition, ITEM_KEY_PARAM, Operand, SHARD_INDEX_PARAM, SHARD_TOTAL_PARAM};
+use raftsman_domain::{Children, Outcome, Step, StepName, Workflow};
 
 use super::budget::Budget;
 use super::items::Count;
@@ -107,6 +107,15 @@ impl Progress<'_> {
                 if value.is_none() && workflow.secret_params.reveal().contains_key(name) {
                     return Err(NotStarted::Failed(format!(
                         "only_if cannot read the secret param {name}; use an ordinary param"
+                    )));
+                }
+                if value.is_none()
+                    && is_param_of_children(step, name)
+                    && level::Rule::ConditionsCannotReadChildParams.applies_at(change.feature_level())
+                {
+                    return Err(NotStarted::Failed(format!(
+                        "only_if cannot read the param {name}, because only the step's children have it; give the step \
+                         nested steps, and put the condition on those"
                     )));
                 }
                 value.cloned()
@@ -251,6 +260,16 @@ impl Progress<'_> {
             }
         }
         Ok(count)
+    }
+}
+
+/// Whether the step gives this param to each of its children.
+fn is_param_of_children(step: &Step, name: &str) -> bool {
+    let is_position = name == SHARD_INDEX_PARAM || name == SHARD_TOTAL_PARAM;
+    match step.fan_out.children {
+        Children::One | Children::PlannedTimes(_) => false,
+        Children::Shards(_) | Children::AutoShards | Children::Broadcast => is_position,
+        Children::ItemsFrom(_) | Children::EachItem => is_position || name == ITEM_KEY_PARAM,
     }
 }
 
