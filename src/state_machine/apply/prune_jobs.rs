@@ -44,8 +44,8 @@ fn prune(
             && job.row.suspended.is_some()
             && !member.extension.declared_suspended;
         let is_stopped = end_schedule(change, command, &member)?;
-        if member.extension.declared_suspended && job.row.suspended.is_some() && !job.row.is_held() {
-            stop_held_runs(change, job.id)?;
+        if job.row.suspended.is_some() && !job.row.is_held() {
+            stop_held_runs(change, job.id, &member)?;
         }
         // Retention finds the row by the job's current key. A one-shot job that gets its run needs no row: if it
         // returns to the files, it is an ended job like any other.
@@ -59,9 +59,12 @@ fn prune(
     Ok(true)
 }
 
-/// No file would resume these runs, so they would keep their permits and never clean up.
-fn stop_held_runs(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
-    if !Rule::PruneStopsHeldWorkflows.applies_at(change.feature_level()) {
+/// No file would resume these runs, so they would keep their permits and never clean up. A run without steps that an operator has
+/// suspended can still be resumed, unless it has started at a gate.
+fn stop_held_runs(change: &mut Change<'_>, id: JobId, member: &SetMemberRow) -> Result<(), BaseError> {
+    let is_declared = member.extension.declared_suspended;
+    let rule = if is_declared { Rule::PruneStopsHeldWorkflows } else { Rule::PruneStopsSuspendedWorkflows };
+    if !rule.applies_at(change.feature_level()) {
         return Ok(());
     }
     for (run, live) in change.active_runs(id)? {
@@ -72,7 +75,9 @@ fn stop_held_runs(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
                 ActiveRun { despite_suspend: true, ..ActiveRun::clone(&live) },
                 Halt::Requested,
             )?;
-        } else if matches!(live.state, ActiveState::Suspended { .. }) {
+        } else if matches!(live.state, ActiveState::Suspended { .. })
+            && (is_declared || live.executions > 0 && live.extension.gate.is_some())
+        {
             cancel_run(change, run, &live)?;
         }
     }
