@@ -36,7 +36,7 @@ const PAGES: &[Page] = pages! {
     "alarms" "operations/alarms" + "reference/alarms" "alarm rules and how to respond to them"
     "backup" "operations/backup" "saving and restoring snapshots; recovering from lost or damaged disks"
     "calendars" "guides/calendars" + "reference/schedules" "holidays and working days for cron jobs"
-    "call-a-url" "guides/call-a-url" "jobs that make an HTTP request"
+    "call-a-url" "guides/call-a-url" + "guides/http-workers" "jobs that make an HTTP request"
     "changing-jobs" "guides/changing-jobs" "updating and replacing active jobs"
     "checkpoints" "guides/checkpoints" "resuming long jobs, waiting for signals and running at most once"
     "configuration" "reference/configuration" "JobTracker settings and cluster limits"
