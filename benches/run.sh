@@ -19,6 +19,7 @@ Usage: make bench NAME=<benchmark> [ARGS="<options>"] [BINARY=<raftsman>] [PROFI
   gates           the CPU time of gated jobs, and the memory per key
   purge_cost      the CPU time to purge a run, and disk usage over time
   health          the CPU time of evaluating the health of 100,000 idle schedules
+  http_calls      the CPU time and memory of a worker that makes HTTPS calls, against the released --url runner
   sdk_peers       each SDK against Celery, BullMQ, River or db-scheduler; isolation between node groups; the memory of workers
   workflow_peers  chains and fan-outs against Celery, DBOS, Restate and Temporal
   checkpoints     ten checkpointed steps against Restate and DBOS, side effects after kills, and the memory of a parked run
@@ -66,7 +67,7 @@ case $name in
         fi
         run_cargo bench --bench "$name" -- "$@"
         ;;
-    realistic | versions | unfit_leader | cron_lateness | health | sdk_peers | workflow_peers | checkpoints | celery_broker)
+    realistic | versions | unfit_leader | cron_lateness | health | http_calls | sdk_peers | workflow_peers | checkpoints | celery_broker)
         script=benches/$name.py
         [ -f "$script" ] || script=benches/$name/run.py
         [ "${1:-}" != --help ] || exec "$script" --help
