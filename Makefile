@@ -34,7 +34,7 @@ unexport MAKEFLAGS
 .PHONY: dev demo build test lint fix install setup
 .PHONY: proto docs package release
 .PHONY: test-all test-image advisories
-.PHONY: test-slow test-combinations test-upgrade-all test-console test-sdk test-celery test-celery-upstream test-examples test-upgrade test-package test-containers test-monitoring test-git long
+.PHONY: test-slow test-combinations test-upgrade-all test-console test-sdk test-celery test-celery-upstream test-examples test-http-calls test-upgrade test-package test-containers test-monitoring test-git long
 .PHONY: jepsen jepsen-long simulation liveness test-damage failpoints planted soak fuzz fuzz-http
 .PHONY: bench
 .PHONY: jepsen-simulated jepsen-clusters dist clippy test-runner jst fault-binaries simulation-binary hurt
@@ -108,7 +108,7 @@ release: $(if $(RELEASE),build,dist) ## build those, the SDK packages and a whee
 
 # The parts run one at a time, and a failure does not stop the later ones.
 LONG_CHECKS := test-slow test-upgrade-all test-sdk test-celery test-examples test-console test-package test-containers test-image \
-	test-monitoring fuzz-http test-damage jepsen-clusters failpoints
+	test-http-calls test-monitoring fuzz-http test-damage jepsen-clusters failpoints
 test-all: build ## run the checks that do not fit into .ci/run; needs root
 	$(MAKE) --keep-going -o build $(LONG_CHECKS) RELEASE=1 RUNS=20
 
@@ -133,6 +133,9 @@ test-celery-upstream: $(if $(BINARY),,build) ## download Celery's integration te
 
 test-examples: $(if $(BINARY),,build) ## take the Django and Spring Boot examples through faults on PostgreSQL; 2 min (BINARY=, EXAMPLE=django)
 	scripts/test/test-examples.sh $(or $(BINARY),$(RAFTSMAN)) $(EXAMPLE)
+
+test-http-calls: $(if $(BINARY),,build) ## verify signed calls with the Standard Webhooks libraries, and take calls through faults; 1 min (BINARY=, CALLS=10000)
+	scripts/test/test-http-calls.sh $(or $(BINARY),$(RAFTSMAN)) $(if $(CALLS),--calls $(CALLS))
 
 test-upgrade: $(if $(BINARY),,build) jst ## check data, SDKs, protocol and a rolling upgrade against the newest release; needs root (BINARY=, PARTS="fixtures rust")
 	scripts/test/setup-faults.sh
