@@ -101,7 +101,8 @@ function useWorkers({ node_group: group = '', kind = '', steps = [] }) {
   ).data
   const trackers = known?.nodes.filter((node) => node.node_group === group) ?? []
   const kinds = [...new Set(/** @type {string[]} */ (trackers.flatMap((node) => node.kinds ?? [])))]
-  const isAccepted = !kind || kinds.includes(kind) || (kind !== HTTP_KIND && trackers.some((node) => !node.kinds?.length))
+  const isAccepted =
+    !kind || kinds.includes(kind) || (kind !== HTTP_KIND && trackers.some((node) => !node.kinds?.length))
   let warning = ''
   if (known && group && kind === HTTP_KIND && !isAccepted) warning = t('no.tasktracker.for.url', { group })
   else if (known && group && !steps.length && !trackers.length) warning = t('no.tasktracker.online', { group })

@@ -47,7 +47,9 @@ export function formControls({ draft, initial, violations = [], errors, change }
   const fieldError = (name) =>
     errors[name] ??
     violations
-      .filter((item) => item.field.replace(/^job\./, '').startsWith(name === 'command' || name === 'url' ? 'payload' : name))
+      .filter((item) =>
+        item.field.replace(/^job\./, '').startsWith(name === 'command' || name === 'url' ? 'payload' : name),
+      )
       .map(violationText)
       .join('; ')
   /** @param {string} name @param {string} label @param {Content} input @param {string} [hint] */

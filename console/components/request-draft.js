@@ -122,7 +122,10 @@ export function requestErrors(draft, secrets) {
   if (!statusesOf(draft.success).every((status) => /^[2-5](\d\d|xx)$/i.test(status)))
     errors.success = t('request.success.invalid')
   const { bearer_token, user, password } = draft
-  const values = [...lines.map(([, value = '']) => ['headers', value]), ...Object.entries({ bearer_token, user, password })]
+  const values = [
+    ...lines.map(([, value = '']) => ['headers', value]),
+    ...Object.entries({ bearer_token, user, password }),
+  ]
   for (const [field, text] of values) {
     const source = sourceOf(text)
     if (typeof source === 'string') {

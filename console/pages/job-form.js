@@ -119,7 +119,8 @@ function Form({ view }) {
 
   /** The form does not edit steps. They stay as they are stored. */
   const steps = draft.stored?.spec.steps ?? []
-  const taskId = draft.task_id.trim() || `${draft.work === 'http' ? 'http' : workOf(draft).kind || 'job'}-${identity.name}`
+  const taskId =
+    draft.task_id.trim() || `${draft.work === 'http' ? 'http' : workOf(draft).kind || 'job'}-${identity.name}`
   const job = jobOf({ ...draft, task_id: taskId })
 
   /**
