@@ -99,7 +99,7 @@ struct Run {
     /// Label that this TaskTracker offers to jobs that require it; repeatable
     #[arg(long = "label", value_name = "NAME=VALUE", value_parser = parse_label)]
     labels: Vec<(String, String)>,
-    /// Only run jobs of this kind; repeatable. Default: all kinds
+    /// Only run jobs of this kind; repeatable. Default: all kinds except raftsman.http
     #[arg(long = "kind", value_name = "KIND")]
     kinds: Vec<String>,
     /// Maximum number of jobs to run at once

@@ -124,3 +124,20 @@ fn one_worker_runs_commands_and_allowed_requests_and_uses_no_proxy_for_loopback(
     assert!(code != 0 && stdout.contains("FAILED") && stdout.contains("--allow-url"), "{stdout}{stderr}");
     assert_eq!((receiver.ids.lock().len(), proxy.ids.lock().len()), (1, 0));
 }
+
+#[test]
+fn explain_prints_the_command_of_a_worker_that_makes_the_waiting_call() {
+    let (receiver, dev) = (Receiver::start(), DevCluster::start());
+    let line = "tasktracker run -g calls --runner shell --command cat";
+    let _takes_all_kinds = Process::spawn("worker", &mut dev.command(&words(line)));
+    let id = dev.ok(&format!("job submit -g calls --http {}/200?key=hunter2 -o id", receiver.origin));
+    // This later job would run after the request, if that worker took it.
+    dev.ok("job submit other -g calls --wait");
+    let (_, explanation, _) = dev.run_line(&format!("job explain {}", id.trim()));
+    let command = format!("tasktracker run -g calls --allow-url {}/", receiver.origin);
+    assert!(explanation.contains(&format!("`raftsman {command}`")), "{explanation}");
+    let list = dev.ok("job list -g calls -o json");
+    assert!(list.contains(&format!("\"GET {}/200\"", receiver.origin)), "{list}");
+    let _worker = Process::spawn("advised worker", &mut dev.command(&words(&command)));
+    assert_eq!(dev.ok(&format!("job wait {} --raw", id.trim())), "done");
+}

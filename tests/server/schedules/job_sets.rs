@@ -205,6 +205,30 @@ async fn an_ended_job_is_created_again_only_if_its_definition_changes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn jobs_that_call_a_url_wait_for_their_level_without_failing_their_batch() {
+    let (cluster, api) = start_at(level::URL_JOBS - 1).await;
+    let call = json!({ "kind": "raftsman.http", "payload": { "url": "http://127.0.0.1/" } });
+    let steps = json!({ "steps": [{ "name": "s", "kind": call["kind"], "payload": call["payload"] }] });
+    let jobs = [job("a", json!({})), job("b", call.clone()), job("c", steps)];
+    let results = api.ok("Submit", json!({ "jobs": jobs })).await["results"].clone();
+    let is_rejected = |at: usize| results[at]["refusal"].to_string().contains("finish-upgrade");
+    assert_eq!([0, 1, 2].map(is_rejected), [false, true, true], "{results}");
+    let writes = [
+        ("ApplyJobs", request("team", &jobs[1..2])),
+        ("ApplyJobs", request("team", &jobs[2..])),
+        ("Update", json!({ "task": task("a"), "job": call, "update_mask": "kind,payload" })),
+    ];
+    for (name, request) in writes.clone() {
+        assert_eq!(api.call(name, request).await.expect_err(name).reason, Reason::NodeBehind, "{name}");
+    }
+    api.ok("FinishUpgrade", json!({})).await;
+    for (name, request) in writes {
+        api.ok(name, request).await;
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn below_level_8_reads_work_and_new_writes_name_the_upgrade() {
     let (cluster, api) = start_at(level::JOB_SETS - 1).await;
     let jobs = [job("a", json!({}))];

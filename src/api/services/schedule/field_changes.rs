@@ -317,6 +317,22 @@ mod tests {
     }
 
     #[test]
+    fn requests_are_compared_by_their_fields_only_in_their_kind() {
+        let changes = |kind: &str, after: &str| {
+            let step = |payload: &str| {
+                let fields = [("steps[a].kind", kind), ("steps[a].payload", payload)];
+                BTreeMap::from(fields.map(|(path, text)| (path.to_owned(), text.to_owned())))
+            };
+            let changes = differences(&step(r#"{"url":"http://a"}"#), &step(after));
+            Vec::from_iter(changes.into_iter().map(|it| format!("{}={}", it.field, it.after)))
+        };
+        let after = r#"{"url":"http://b","headers":{"A":"1"}}"#;
+        assert_eq!(changes(HTTP_KIND, after), ["steps[a].http.headers.a=1", "steps[a].http.url=http://b"]);
+        assert_eq!(changes("other", after), [format!("steps[a].payload={after}")]);
+        assert_eq!(changes(HTTP_KIND, r#"{ "url":"http://a"}"#), [r#"steps[a].payload={ "url":"http://a"}"#]);
+    }
+
+    #[test]
     fn compiled_commands_are_compared_as_they_were_written() {
         use raftsman_domain::shell_command::{ShellCommand, compile_command};
 
