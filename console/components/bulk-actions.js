@@ -79,8 +79,8 @@ function clear() {
   sessionStorage.removeItem(STATE_KEY)
 }
 
-/** @param {ActionName} name @param {string[]} selected @param {() => void} onStart */
-export async function startBulkAction(name, selected, onStart) {
+/** @param {ActionName} name @param {string[]} selected @param {() => void} onStart @param {Content} [cause] what the targets share */
+export async function startBulkAction(name, selected, onStart, cause) {
   if (running) return notify('warn', t('bulk.busy'))
   // An action on whole jobs targets each job once, even if several of its runs are selected.
   const targets = RUN_ACTIONS.has(name) ? selected : [...new Set(selected.map((id) => id.split('/')[0]))]
@@ -89,7 +89,7 @@ export async function startBulkAction(name, selected, onStart) {
   const affectsWholeJobs = !RUN_ACTIONS.has(name) && selected.some((id) => id.includes('/'))
   const text = html`${affectsWholeJobs && html`<strong>${t('bulk.whole.jobs')}</strong> `}${t(`bulk.effect.${name}`)}`
   // An action that stops work may be urgent, so it does not wait for the plan of a large selection.
-  const body = html`<${JobTargets} ids=${targets} />
+  const body = html`${cause}<${JobTargets} ids=${targets} />
     <${PlanPreview}
       load=${(/** @type {AbortSignal} */ signal) => planBatches(name, targets, signal)}
       optional=${name === 'suspend' || DESTRUCTIVE_ACTIONS.has(name)} />
@@ -127,7 +127,9 @@ async function planBatches(name, targets, signal) {
     const batch = targets.slice(from, from + BATCH_SIZE)
     const response = await dryRun('/v1/jobs/act', { act: name.toUpperCase(), ids: batch })
     if (!response) return undefined
-    plan = mergePlans(plan, response.plan)
+    // The dialog already lists the runs, so the plan of a retry adds only what differs from running each of them again.
+    const items = response.plan?.items?.filter((item) => name !== 'retry' || item.effect !== 'RUN' || item.step)
+    plan = mergePlans(plan, { ...response.plan, items })
     skipped += response.refused?.length ?? 0
   }
   return { plan, summary: skipped ? t('bulk.skipped', { count: number(skipped), total: number(targets.length) }) : '' }

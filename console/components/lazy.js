@@ -7,9 +7,10 @@ import { t } from '../app/i18n.js'
 /**
  * @template {object} Props
  * @param {() => Promise<(props: Props) => Content>} load
+ * @param {(props: Props) => Content} [placeholder] is shown while the component loads
  * @returns {(props: Props) => Content}
  */
-export function lazy(load) {
+export function lazy(load, placeholder) {
   const loaded = signal(/** @type {((props: Props) => Content) | undefined} */ (undefined))
   return (props) => {
     const [hasFailed, setHasFailed] = useState(false)
@@ -20,6 +21,6 @@ export function lazy(load) {
       )
     }, [])
     if (loaded.value) return html`<${loaded.value} ...${props} />`
-    return hasFailed && html`<span class="error-text">${t('part.not.loaded')}</span>`
+    return hasFailed ? html`<span class="error-text">${t('part.not.loaded')}</span>` : placeholder?.(props)
   }
 }

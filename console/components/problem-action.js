@@ -4,11 +4,12 @@ import { number } from '../app/format.js'
 import { t } from '../app/i18n.js'
 import { advisedButton } from './advice.js'
 import { advisedPage } from './advised-page.js'
+import { ErrorLine } from './error-line.js'
 import { ActionButton } from './job-actions.js'
 import { jobLabel, jobName } from './job-name.js'
 import { notify, perform } from './notifications.js'
 import { Button } from './permissions.js'
-import { problemUrl } from './problems.js'
+import { isFailure, problemUrl } from './problems.js'
 
 /**
  * @param {{problem: Api<'Problem'>, name?: string, primary?: boolean, onJobPage?: boolean, hasSteps?: boolean, withDismiss?: boolean}} props
@@ -48,7 +49,8 @@ function GroupButton({ action, problem, name }) {
     )
     if (!found) return
     if (found.more) notify('warn', t('select.truncated', { count: number(found.ids.length) }))
-    if (found.ids.length) startBulkAction(action, found.ids, () => {})
+    const cause = isFailure(problem) && html`<div><${ErrorLine} failure=${problem} /></div>`
+    if (found.ids.length) startBulkAction(action, found.ids, () => {}, cause)
   }
   return html`<${Button} needs="SUBMIT" class=${action === 'dismiss' ? 'danger-text' : ''} aria-label=${label} onClick=${click}>${text}<//>`
 }

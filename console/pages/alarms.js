@@ -4,6 +4,7 @@ import { encodeSegment, read, write } from '../app/api.js'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
 import { queryParam, runUrl, urlWith } from '../app/route.js'
+import { number } from '../app/format.js'
 import { enumLabel, t } from '../app/i18n.js'
 import { AlarmTargets } from '../components/alarm-targets.js'
 import {
@@ -99,7 +100,11 @@ export default function Alarms() {
       cell: (/** @type {Api<'Alarm'>} */ alarm) =>
         html`<span title=${t('threshold', { value: alarmValue(alarm, alarm.threshold) })}>
           ${alarmValue(alarm, alarm.value)}
-        </span>`,
+        </span>
+        ${
+          (alarm.open_failures ?? alarm.value) !== alarm.value &&
+          html`<p class="muted">${t('failures.open', { count: number(alarm.open_failures) })}</p>`
+        }`,
     },
     {
       label: t('since'),

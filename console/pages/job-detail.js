@@ -10,6 +10,7 @@ import { Card, EmptyState, Heading, Labels, LoadError, Properties, StateBadge, T
 import { Code } from '../components/code.js'
 import { Explanation, useExplanation, withoutCommand } from '../components/explanation.js'
 import { describeLimits, GateLink, GateWaitLinks } from '../components/gate.js'
+import { HandledFailure, isHandled } from '../components/handled-failure.js'
 import { HeaderActions } from '../components/job-header-actions.js'
 import { InputPreview, jobName } from '../components/job-name.js'
 import { INLINE_PAYLOAD_BYTES_MAX, PayloadCard } from '../components/job-payload.js'
@@ -120,6 +121,10 @@ export default function Job() {
   const isWaitStated = problems.some(
     ({ waiting, run_id, child_run_id }) => waiting && [run_id, child_run_id].includes(job.run?.run_id),
   )
+  const isProblem = problems.some(
+    (problem) => isFailure(problem) && problem.run_id === open && problem.code !== 'step_failed',
+  )
+  const isPastFailure = !isChild && !isProblem && isHandled(openRun)
   // A child shows the task ID of its root, so only its job ID finds it.
   const taskPath = `/v1/groups/${encodeSegment(spec.node_group)}/tasks/${encodeSegment(spec.task_id)}`
   const command = `curl -f '${location.origin}${PREFIX}${isChild ? apiPath : taskPath}'`
@@ -137,12 +142,13 @@ export default function Job() {
         ${!(failing && job.state === 'WAITING') && html`<${StateBadge} state=${job.state} />`} <span class="id">
           ${job.job_id}
         </span> · ${enumLabel('type', spec.on_demand ? 'ON_DEMAND' : job.job_type)} · ${spec.kind}
-        ${!job.run?.overrides && !problems.some(isFailure) && html`<${InputPreview} of=${job} />`}`}>
+        ${!job.run?.overrides && !problems.some(isFailure) && !isPastFailure && html`<${InputPreview} of=${job} />`}`}>
       <${HeaderActions} job=${job} label=${name} shown=${shown} retry=${retry} />
     <//>
     <${LoadError} error=${error} stale=${true} />
     ${isChild && html`<${ParentLinks} parent=${job.parent} via=${via} />`}
     ${spec.description && html`<p class="description">${spec.description}</p>`}
+    ${isPastFailure && html`<${HandledFailure} job=${job} run=${openRun} runs=${runs.runs} />`}
     <${JobProblems} problems=${problems} runs=${runs.runs} />
     ${open && data.goneRun === open && html`<p class="banner warn">${t('run.gone', { id: open })}</p>`}
     ${
@@ -166,7 +172,7 @@ export default function Job() {
                 spec=${spec}
                 isChild=${isChild}
                 retry=${retry}
-                isErrorShown=${problems.some((problem) => isFailure(problem) && problem.run_id === open && problem.code !== 'step_failed')} />`
+                isErrorShown=${isProblem || (isPastFailure && !openRun?.has_steps)} />`
               : html`<p class="none">${t('runs.none')}</p>`
           }
           <nav class="pager" aria-label=${t('pagination')}>

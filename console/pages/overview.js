@@ -25,11 +25,22 @@ import { lazy } from '../components/lazy.js'
 import { isFailure, ProblemBadge, problemText, problemUrl } from '../components/problems.js'
 
 const Activity = lazy(async () => (await import('../components/activity.js')).Activity)
-const ProblemAction = lazy(async () => (await import('../components/problem-action.js')).ProblemAction)
+// The dialogs behind the buttons do not fit in the first page, so a row of failures begins with disabled ones.
+const ProblemAction = lazy(
+  async () => (await import('../components/problem-action.js')).ProblemAction,
+  ({ problem: { runs, advice, failure_selection } }) =>
+    failure_selection &&
+    (runs > 1 || advice?.code === 'retry') &&
+    /** @type {const} */ (['retry', 'dismiss']).map(
+      (name) => html`<button disabled aria-hidden="true">${t(runs > 1 ? `failures.${name}` : `job.action.${name}`)}</button>`,
+    ),
+)
 
 const APPROVAL = 'awaiting_approval'
 /** Further rows are shown on request, so that the counts stay within reach. */
 const ROWS_SHOWN = 20
+/** An example has room for about twice as many. */
+const SHARED_CHARS_MAX = 12
 /** Each refresh makes the server examine every schedule. */
 const REFRESH_MS = 5000
 
@@ -56,12 +67,19 @@ const isCovered = ({ rule, subject }, problems) =>
 /** @param {string} text */
 const sentence = (text) => html`<p class="sentence" title=${text}>${text}</p>`
 
+/** Runs of one command differ only at its end, so the first words that all share are left out. @param {string} text @param {string[]} all */
+function distinctPart(text, all) {
+  const shared = [...text.matchAll(/ /g)].findLast(({ index }) => all.every((it) => it.startsWith(text.slice(0, index + 1))))
+  return new Set(all).size > 1 && shared && shared.index > SHARED_CHARS_MAX ? `…${text.slice(shared.index)}` : text
+}
+
 /** A few of the runs that a row counts. Each opens its failure. @param {{problem: Api<'Problem'>}} props */
 const Examples = ({ problem: { examples = [], kind, periodic } }) =>
   html`<ul class="examples" aria-label=${t('failure.examples')}>${examples.map((example) => {
     const name = periodic ? example.run_id : example.name !== kind && example.name
+    const input_preview = distinctPart(example.input_preview ?? '', examples.map((it) => it.input_preview ?? ''))
     return html`<li><a href=${runUrl(example.run_id)} title=${example.error_line}>
-      ${name || (!example.input_preview && example.run_id)} <${InputPreview} of=${example} />
+      ${name || (!example.input_preview && example.run_id)} <${InputPreview} of=${{ input_preview }} />
     </a></li>`
   })}</ul>`
 

@@ -51,6 +51,10 @@ visit('a row retries and dismisses exactly the runs that it counted', cluster, a
   scratchFile('warehouse', 'stocked')
 
   await click('Retry all sh', row)
+  const dialog = page.getByRole('dialog')
+  await sees('no stock for order', dialog.locator('.error-line'))
+  await dialog.getByRole('button', { name: 'Retry', disabled: false }).waitFor()
+  assert.equal(await dialog.locator('.targets li').count(), 4)
   await agree('Retry')
   await sees('Retry: 4 of 4 done')
   await until('four orders are shipped', () => entries().length === 4)
@@ -96,6 +100,39 @@ for (const [locale, viewport] of [['en', { width: 1360, height: 900 }], ['zh-CN'
     assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), viewport.width)
     assert.deepEqual(await faultsOf(page), [])
   }, { locale, viewport })
+
+visit('the link of an old alert says that a retry has succeeded, and shows the input on a phone', cluster, async ({ page, sees }, { call }) => {
+  const fixed = scratchFile('rates', '')
+  const id = await runUnnamed(call, { payload: `test -s '${fixed}' || { echo no rates >&2; exit 5; }`, params: { currency: 'CHF' } })
+  scratchFile('rates', 'loaded')
+  await call('POST', `/v1/jobs/${id}/retry`, {})
+  await page.goto(`/jobs/${id}?open=${id}/0`)
+  await sees(`its retry ${id}/1 has succeeded`)
+  for (const part of [page.getByText('has succeeded.'), page.locator('.failure .input-preview', { hasText: 'currency=CHF' }), page.locator('.failure .error-line')]) {
+    const { y, height } = await part.boundingBox()
+    assert.ok(y > 0 && y + height < PHONE.height, `${await part.innerText()} is at ${y}`)
+  }
+  await page.screenshot({ path: join(SHOTS, 'retried failure.png') })
+  assert.deepEqual(await faultsOf(page), [])
+}, { viewport: PHONE })
+
+visit('a row has its buttons at once and examples that differ, and its alarm counts the open failures', cluster, async ({ page, sees }, { call }) => {
+  const ids = []
+  for (const shop of ['north', 'south']) ids.push(await runUnnamed(call, { payload: `echo the till is offline >&2; exit 6 # ${'x '.repeat(80)}`, params: { shop } }))
+  const held = new Promise((resume) => page.route('**/problem-action.js', resume))
+  await page.goto('/')
+  const row = rowOf(page, 'the till is offline')
+  await row.waitFor()
+  assert.deepEqual(await row.locator('button').allInnerTexts(), ['Retry all', 'Dismiss all'])
+  assert.deepEqual(await row.locator('.examples code').allInnerTexts(), ['… shop=north', '… shop=south'])
+  await page.screenshot({ path: join(SHOTS, 'causes loading.png') })
+  await (await held).continue()
+  await row.getByRole('button', { name: 'Retry all sh' }).waitFor()
+  await page.unroute('**/problem-action.js')
+  await call('POST', `/v1/jobs/${ids[1]}/dismiss`, {})
+  await page.goto('/alarms')
+  await sees('1 still open', rowOf(page, 'the till is offline'))
+})
 
 visit('a failure shows the end of a log of almost 1 MiB, and the rest can be searched and downloaded', cluster, async ({ page, click, sees }, { call }) => {
   const lines = 4000

@@ -51,7 +51,7 @@ pub(super) const BUILT_IN: &[(&str, &[u8])] = files! {
     "components/action-menu.js" "components/job-header-actions.js" "components/job-problems.js"
     "components/checkpoints.js" "components/log-run.js" "components/step-grid.js" "components/wait-reason.js"
     "components/workflow.js" "components/calendar.js" "components/gate.js" "components/gate-actions.js"
-    "components/advised-page.js" "pages.css"
+    "components/advised-page.js" "components/handled-failure.js" "pages.css"
     "components/job-form-basics.js" "components/job-form-controls.js" "components/job-form-settings.js"
     "app/shell-command.js" "components/command-draft.js" "components/error-line.js" "components/failure.js"
     "app/http-request.js" "components/request-draft.js"
