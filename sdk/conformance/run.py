@@ -27,6 +27,7 @@ from suite.health_cases import health_cases
 from suite.mutants import MUTANTS, Mutant
 from suite.origin_cases import origin_cases
 from suite.runner import STEP_TIMEOUT, Failure, run_case
+from suite.sample_cases import sample_cases
 from suite.worker_cases import worker_cases
 
 # Generated cases mostly wait for stalls and backoff. Stories are short, so starting their drivers is a larger share of their time.
@@ -34,7 +35,8 @@ GENERATED_AT_A_TIME, STORIES_AT_A_TIME = 10, 4
 # The generated cases of the quick run. Every job depends on these calls.
 QUICK_CASES = {"client meets faults on submit", "worker meets faults on poll", "worker meets faults on complete", "checkpoint requests",
                "worker meets faults on write_checkpoint", "listener meets faults on feedback", "health from startup to drain",
-               "checkpoint loop sees SIGTERM", "error origin names the application", "error origin is not sent to an older cluster"}
+               "checkpoint loop sees SIGTERM", "error origin names the application", "error origin is not sent to an older cluster",
+               "samples count each outcome", "samples are not sent to an older cluster"}
 DURATIONS = Durations()
 
 
@@ -102,7 +104,8 @@ def check(sdk: Sdk, *, is_quick: bool) -> bool:
 
 
 def all_cases(sdk: Sdk) -> list[Case]:
-    return [*health_cases(), *worker_cases(sdk), *checkpoint_cases(sdk), *origin_cases(sdk), *client_cases(sdk), *stories()]
+    generated = [*health_cases(), *worker_cases(sdk), *checkpoint_cases(sdk), *origin_cases(sdk), *sample_cases(), *client_cases(sdk)]
+    return [*generated, *stories()]
 
 
 def case_tests(sdk: Sdk, timeout: float = STEP_TIMEOUT) -> list[Test]:

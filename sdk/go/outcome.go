@@ -60,6 +60,8 @@ type limits struct {
 	Grace       duration `json:"terminate_grace"`
 	// OriginBytes is 0 if the cluster would reject an error origin.
 	OriginBytes int `json:"error_origin_bytes_max"`
+	// SamplesPerPoll is 0 if the cluster would reject samples.
+	SamplesPerPoll int `json:"samples_per_poll_max"`
 }
 
 var defaultLimits = limits{ResultBytes: 64 << 10, ErrorBytes: 8 << 10, LogBytes: 64 << 10, Grace: duration(10 * time.Second)}

@@ -18,8 +18,9 @@ type pollRequest struct {
 	Owed     []string          `json:"owed"`
 	Draining bool              `json:"draining"`
 	Leave    bool              `json:"leave"`
-	// An older JobTracker rejects this field.
-	HeartbeatOnly bool `json:"heartbeat_only,omitempty"`
+	// An older JobTracker rejects these fields.
+	HeartbeatOnly bool     `json:"heartbeat_only,omitempty"`
+	Samples       []sample `json:"samples,omitempty"`
 }
 
 type pollResponse struct {
@@ -29,6 +30,8 @@ type pollResponse struct {
 	Jobs   []*push
 	Stop   []struct{ Execution, Reason string }
 	Drain  struct{ Draining, Leave bool }
+
+	SamplesAcknowledged uint64 `json:"samples_acknowledged"`
 }
 
 type push struct {

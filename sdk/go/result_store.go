@@ -99,6 +99,17 @@ func (r *resultStore) remove(execution string) error {
 	return nil
 }
 
+// size returns the size of the stored results in bytes. Files that cannot be read count as empty.
+func (r *resultStore) size() (bytes int64) {
+	entries, _ := os.ReadDir(r.directory)
+	for _, entry := range entries {
+		if info, err := entry.Info(); err == nil && strings.HasSuffix(entry.Name(), ".json") {
+			bytes += info.Size()
+		}
+	}
+	return bytes
+}
+
 // write replaces a file atomically.
 func (r *resultStore) write(name string, data []byte) error {
 	path := filepath.Join(r.directory, name)

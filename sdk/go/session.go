@@ -54,6 +54,7 @@ type session struct {
 	running   map[string]*runningJob
 	owed      map[string]time.Time // When each unacknowledged result was produced.
 	returning map[string]bool
+	samples   *samples
 	// ended has the return reason of recent executions, or "" if they were completed.
 	ended recent[string]
 	// blocked counts the abandoned job functions that have not returned.
@@ -67,6 +68,7 @@ type session struct {
 
 type runningJob struct {
 	*Execution
+	acceptedAt time.Time
 	// verdict receives the job's end exactly once, from whoever removes the job from session.running.
 	verdict chan verdict
 }
@@ -85,7 +87,16 @@ func newSession(ctx context.Context, tracker *TaskTracker) *session {
 	s.ctx, s.abort = context.WithCancelCause(context.WithoutCancel(ctx))
 	s.connecting, s.stopConnecting = context.WithCancel(s.ctx)
 	s.results.send, s.lines.send = s.completeShared, s.reportShared
+	s.samples = newSamples(time.Now(), s.addGauges)
 	return s
+}
+
+// addGauges requires the mutex.
+func (s *session) addGauges(current *sample) {
+	current.Running, current.Slots = len(s.running), max(s.tracker.Slots, 1)
+	if s.store != nil {
+		current.FailStoreBytes = s.store.size()
+	}
 }
 
 // close stops the remaining jobs, because other TaskTrackers will run them.
@@ -233,6 +244,7 @@ func (s *session) describe(number int) pollRequest {
 	defer s.mutex.Unlock()
 	request.Running, request.Owed = append(sortedKeys(s.running), sortedKeys(s.returning)...), sortedKeys(s.owed)
 	request.Draining, request.Leave = s.isDraining, s.isDraining && s.isIdle()
+	request.Samples = s.samples.forPoll(time.Now(), request.Leave)
 	return request
 }
 
@@ -251,6 +263,7 @@ func (s *session) isIdle() bool { return len(s.running)+len(s.owed)+len(s.return
 func (s *session) apply(response pollResponse, sent time.Time) {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
+	s.samples.apply(response)
 	if sent.Add(s.lease).Before(s.leaseUntil) {
 		return // The lease comes from a request that was sent later.
 	}
@@ -300,7 +313,7 @@ func (s *session) accept(job *push, slots int) {
 
 // start requires the mutex.
 func (s *session) start(pushed *push, handler Handler) {
-	job, limits := &runningJob{Execution: &pushed.Execution, verdict: make(chan verdict, 1)}, s.limits
+	job, limits := &runningJob{Execution: &pushed.Execution, acceptedAt: time.Now(), verdict: make(chan verdict, 1)}, s.limits
 	job.worker, job.isDraining = &s.who, s.hasBegunToDrain
 	job.steps.backend = clusterSteps{s, job.ID}
 	job.checkpoints.needsRead, job.checkpoints.scope = pushed.HasCheckpoints, pushed.CheckpointScope
@@ -346,7 +359,9 @@ func (s *session) settle(job *runningJob, end verdict) bool {
 	}
 	delete(s.running, job.ID)
 	if end.returnReason == "" {
-		s.owed[job.ID] = time.Now()
+		now := time.Now()
+		s.owed[job.ID] = now
+		s.samples.count(now, end.result.Action, now.Sub(job.acceptedAt))
 	} else {
 		s.returning[job.ID] = true
 	}

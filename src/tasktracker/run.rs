@@ -111,12 +111,23 @@ impl MinuteSampler {
 
     /// Returns the sample of the minute that has just ended.
     fn next(&mut self) -> MinuteStanding {
-        let (wall, process) = (self.clock.wall(), self.probe.sample());
-        self.due_at = Instant::now() + until_next_minute(wall - self.offset);
-        let used = process.cpu.saturating_sub(std::mem::replace(&mut self.cpu, process.cpu));
+        let wall = self.clock.wall() - self.offset;
+        self.due_at = Instant::now() + until_next_minute(wall);
         // Timers and the wall clock can differ slightly, but half a minute ago is certainly within the
         // sampled minute.
-        let within = wall - self.offset - HALF_A_MINUTE;
+        self.sample(wall - HALF_A_MINUTE)
+    }
+
+    /// Returns the sample of the minute that would end next.
+    fn unfinished(&mut self) -> MinuteStanding {
+        let ends_at = self.clock.wall() - self.offset
+            + Millis::from(self.due_at.saturating_duration_since(Instant::now()));
+        self.sample(ends_at - HALF_A_MINUTE)
+    }
+
+    fn sample(&mut self, within: Timestamp) -> MinuteStanding {
+        let process = self.probe.sample();
+        let used = process.cpu.saturating_sub(std::mem::replace(&mut self.cpu, process.cpu));
         let began = Timestamp::from_millis(within.as_millis() - within.as_millis() % MINUTE.get());
         MinuteStanding {
             minute: Some(timestamp(began)),
@@ -239,6 +250,15 @@ impl EventLoop {
         }
     }
 
+    /// Reports the last executions of a TaskTracker that is about to leave. If the stream fails, the next message notices.
+    fn send_unfinished_minute(&mut self) {
+        let usage =
+            MinuteStanding { fail_store_bytes: self.store.bytes() as u64, ..self.sampler.unfinished() };
+        if let (Some(samples), Some(stream)) = (self.session.last_samples(usage), &self.stream) {
+            let _noticed_later = stream.send(pb::session_request::Message::Samples(samples));
+        }
+    }
+
     /// Performs the effects of the latest events, and any work that is due.
     fn step(&mut self, mut effects: Vec<Effect>) -> Result<(), TaskTrackerError> {
         let now = self.now();
@@ -290,6 +310,9 @@ impl EventLoop {
         match effect {
             Effect::Send(message) => {
                 failpoint("tracker::before_send");
+                if matches!(&message, pb::session_request::Message::Leave(leave) if leave.done) {
+                    self.send_unfinished_minute();
+                }
                 if let Some(Err(why)) = self.stream.as_ref().map(|stream| stream.send(message)) {
                     self.drop_stream(&why, more);
                 }

@@ -105,11 +105,19 @@ class Session:
             elif name == "returned":
                 self.call("return", message)
                 self.held -= set(message["executions"])
+            elif name == "samples":
+                self.store_samples(message["samples"])
             elif name == "leave":
                 self.draining = True
                 if message.get("done"):
                     self.call("poll", {"draining": True, "leave": True})
                     return
+
+    def store_samples(self, samples: list[Json]) -> None:
+        with self.cluster.changed:
+            session = self.cluster.trackers.sessions[self.hello["identity"]]
+            session.samples.update({int(sample["number"]): sample for sample in samples})
+            self.cluster.changed.notify_all()
 
 
 class Listener:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from .jobs import Execution, Job, Jobs, bytes_of
 from .values import ApiError, Json
@@ -25,6 +25,8 @@ class Session:
     killed: bool = False
     drain: Json | None = None
     drain_sent: bool = False
+    # The samples that it has reported, by number.
+    samples: dict[int, Json] = field(default_factory=dict)
 
 
 class Trackers:
@@ -52,6 +54,9 @@ class Trackers:
     def poll(self, request: Json) -> Json:
         session = self.session(request)
         number = request.get("poll_number", 0)
+        if request.get("samples") and not self.limits.get("samples_per_poll_max"):
+            raise ApiError(400, "INVALID_ARGUMENT", "samples: unknown field")
+        session.samples.update({int(sample["number"]): sample for sample in request.get("samples", [])})
         overtaken = session.killed or number < session.newest
         if not overtaken:
             session.newest, session.gone = number, bool(request.get("leave"))
@@ -61,6 +66,8 @@ class Trackers:
         newest = not overtaken and number == session.newest and not session.gone
         response = {"session_id": "41.0", "stop_working_after": self.stop_working_after, "limits": dict(self.limits),
                   "jobs": self.pushes(request) if newest else [], "stop": self.stops(request), "slots": request.get("capacity", 1)}
+        if session.samples:
+            response["samples_acknowledged"] = max(session.samples)
         if session.drain:
             response["drain"], session.drain_sent = session.drain, True
         return response

@@ -333,6 +333,19 @@ class Runner:
         if problem := origin_problem(origin, **expected):
             raise Violation(f"{problem}: {origin}")
 
+    def do_expect_samples(self, counts: Json, slots: int) -> None:
+        """The samples of t1 must add up to these counts. A minute may have ended between two executions."""
+        samples = self.cluster.trackers.sessions["t1"].samples
+
+        def totals() -> Json:
+            return {name: sum(int(sample.get(name, 0)) for sample in samples.values()) for name in counts}
+
+        if not self.wait(self.cluster.changed, lambda: totals() == counts):
+            raise Violation(f"the samples add up to {totals()}, not to {counts}")
+        for sample in samples.values():
+            if int(sample.get("slots", 0)) != slots or not int(sample.get("memory_bytes", 0)) or not sample.get("minute"):
+                raise Violation(f"a sample lacks its slots, memory or minute: {sample}")
+
     def do_expect_acknowledged(self, run_id: str) -> None:
         if not self.wait(self.cluster.changed, lambda: self.cluster.feedback.items[run_id].acknowledged):
             raise Violation(f"the feedback was not acknowledged; the proxy received {excerpt(self.cluster.requests)}")

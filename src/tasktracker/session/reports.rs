@@ -103,6 +103,12 @@ impl Session {
         }
     }
 
+    /// Ends the unfinished minute, and returns the samples that have not been sent.
+    pub(crate) fn last_samples(&mut self, usage: super::MinuteStanding) -> Option<pb::Samples> {
+        self.samples.end_minute(usage, 0, self.info.capacity.into());
+        self.samples.next_message()
+    }
+
     pub(super) fn leave_when_done(&mut self, now: Millis, effects: &mut Vec<Effect>) {
         let Some(draining) = &self.draining else { return };
         let attached = self.phase == Phase::Attached;

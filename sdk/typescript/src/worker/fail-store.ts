@@ -64,6 +64,15 @@ export class FailStore {
     this.#change(result, (file) => rmSync(file, { force: true }));
   }
 
+  /** Returns the size of the stored results in bytes, or 0 if the directory cannot be read. */
+  size(): number {
+    try {
+      return readdirSync(this.#directory).reduce((sum, name) => sum + statSync(join(this.#directory, name)).size, 0);
+    } catch {
+      return 0;
+    }
+  }
+
   /** A full or broken disk must not keep the result from the cluster. */
   #change(result: ExecutionResult, change: (file: string) => void): void {
     try {

@@ -80,5 +80,6 @@ export interface PollResponse {
   stop?: { execution: string; reason?: string }[];
   drain?: { draining?: boolean; leave?: boolean };
   slots?: number;
-  limits?: Partial<Limits> & { error_origin_bytes_max?: number };
+  limits?: Partial<Limits> & { error_origin_bytes_max?: number; samples_per_poll_max?: number };
+  samples_acknowledged?: number;
 }

@@ -16,6 +16,7 @@ import type { JobLog } from "./job-log.js";
 import { Lease } from "./lease.js";
 import { DEFAULT_LIMITS, type PollResponse, type Push, type ReturnReason } from "./protocol.js";
 import { Reporter } from "./reporter.js";
+import { Samples } from "./samples.js";
 import { type StepCall, StepChannel } from "./step-channel.js";
 
 export interface SessionSettings {
@@ -45,6 +46,7 @@ interface Execution {
 interface Poll {
   poll_number: number;
   leave: boolean;
+  samples?: object[];
 }
 
 const TICK_MS = 100;
@@ -66,6 +68,7 @@ export class Session {
   readonly #reporter: Reporter;
   readonly #level: FeatureLevel;
   readonly #lease: Lease;
+  readonly #samples: Samples;
   readonly #running = new Map<string, Execution>();
   /** Executions whose functions are still pending although the cluster no longer counts them. */
   readonly #abandoned = new Set<Execution>();
@@ -90,6 +93,7 @@ export class Session {
     this.#reporter = new Reporter(send, signal, log, store);
     this.#level = new FeatureLevel(transport);
     this.#lease = new Lease(transport, log);
+    this.#samples = new Samples(() => ({ running: this.#running.size, slots: settings.concurrency, fail_store_bytes: store?.size() ?? 0 }));
   }
 
   get state(): WorkerState {
@@ -130,7 +134,7 @@ export class Session {
     const offer = { kinds: [...runners.keys()], capacity: concurrency, labels };
     const poll = { ...member, ...offer, poll_number: number, running, owed, draining: this.#isDraining, leave: this.#isDrained() };
     this.#lease.announce(poll);
-    return poll;
+    return { ...poll, samples: this.#samples.forPoll(poll.leave) };
   }
 
   /** Sends one poll, which is also the heartbeat. Returns the next one if the session continues. */
@@ -146,6 +150,7 @@ export class Session {
     this.#lease.renew(sentAt, milliseconds(value.stop_working_after));
     this.#limits = { ...this.#limits, ...Object.fromEntries(Object.entries(value.limits ?? {}).filter(([, limit]) => limit)) };
     this.#reporter.setOriginLimit(value.limits?.error_origin_bytes_max ?? 0);
+    this.#samples.applyResponse(value);
     this.#isDrainedByOperator = Boolean(value.drain?.draining);
     if (value.drain?.leave) this.drain(Infinity);
     if (!this.#hasConnected) this.settings.onConnected();
@@ -298,6 +303,7 @@ export class Session {
     const { execution, run_id } = push;
     this.#running.delete(execution);
     this.#ended.set(execution, undefined);
+    this.#samples.count(completion.outcome.action, Math.max(Date.now() - Date.parse(startTime), 0));
     this.#reporter.queueResult(
       { execution, run_id, start_time: startTime, end_time: new Date().toISOString(), ...completion.outcome },
       completion.origin,

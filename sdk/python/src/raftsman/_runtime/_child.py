@@ -16,16 +16,15 @@ import functools
 import logging
 import os
 import queue
-import resource
 import signal
 import sys
 import threading
 import traceback
 from collections.abc import Mapping
 from multiprocessing.connection import Connection
-from pathlib import Path
 from typing import Any, Callable, NamedTuple
 
+from .._support._process_usage import resident_bytes
 from .._api._transport import Transport
 from ..errors import WorkerSetupError
 from ..tasktracker import LOG_FORMAT, TaskTracker
@@ -159,7 +158,7 @@ class _Parent:
     def report_outcome(self, execution: Execution, result: dict[str, Any], *, has_left_work: bool = False) -> None:
         execution.log_buffer.close()
         _flush_output()
-        self.send("done", result, execution.job._stop_observed, _resident_bytes(), has_left_work)
+        self.send("done", result, execution.job._stop_observed, resident_bytes(), has_left_work)
 
 
 class _ForwardingLog(JobLogBuffer):
@@ -261,11 +260,3 @@ def _ignore_shutdown_signals() -> None:
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, ignore)
     os.register_at_fork(after_in_child=restore_in_fork)
-
-
-def _resident_bytes() -> int:
-    """Returns the resident set size or, where there is no /proc, its peak."""
-    try:
-        return int(Path("/proc/self/statm").read_bytes().split()[1]) * resource.getpagesize()
-    except OSError:
-        return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * (1 if sys.platform == "darwin" else 1024)

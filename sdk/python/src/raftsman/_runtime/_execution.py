@@ -100,6 +100,7 @@ class Execution:
         self.cause: StopCause | None = None
         #: The monotonic times at which the run timeout expires and at which the stop request escalates.
         self.timeout_at = self.kill_at = float("inf")
+        self.accepted_at = time.monotonic()
         #: An execution either ends and reports its own result, or is abandoned while it is still running.
         self.has_ended = self.is_abandoned = False
         #: True once the execution is so far past its run timeout that it no longer occupies a slot.

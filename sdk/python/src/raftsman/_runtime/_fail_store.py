@@ -71,6 +71,14 @@ class FailStore:
         except OSError as error:
             logger.error("failed to delete the stored result of execution %s: %s", execution, error)
 
+    def size(self) -> int:
+        """Returns the size of the stored results in bytes."""
+        size = 0
+        for file in _result_files(self._directory):
+            with contextlib.suppress(OSError):  # The result may have been acknowledged meanwhile.
+                size += file.stat().st_size
+        return size
+
     def close(self) -> None:
         """Releases the directory for another process."""
         # Closing the file does not end the lock while a fork has a copy of it. A fork must not end its parent's lock.

@@ -27,6 +27,7 @@ from ._fail_store import FailStore
 from ._job_function import ERROR_BYTES_MAX, RESULT_BYTES_MAX, JobFunction
 from ._process_pool import ProcessExecution, ProcessPool
 from ._reporter import Reporter
+from ._samples import Samples
 from ._shared_slots import SharedSlots
 from ._step_channel import StepChannel
 from ._worker_pool import WorkerPool
@@ -100,6 +101,7 @@ class Session:
         #: When to ask for a dispatch, and whether the capacity was raised since the last poll that returned no jobs.
         self._dispatch_at, self._has_raised_capacity = float("inf"), False
         self._reporter = Reporter(transport, self._identity_fields, fail_store, self._changed)
+        self._fail_store, self._samples = fail_store, Samples(self._gauges)
         self._running: dict[str, Execution] = {}
         #: Executions that are still running although the cluster no longer counts them.
         self._abandoned: list[Execution] = []
@@ -246,14 +248,21 @@ class Session:
             number = self._poll_number = self._poll_number + 1
             abort.clear()
             self._polls[number] = abort
+            samples = self._samples.for_poll(is_last=leave)
         kinds = [] if None in self._functions else sorted(kind for kind in self._functions if kind)
         body = {**self._identity_fields, "poll_number": number, "kinds": kinds, "capacity": offer or 1, "running": running}
         body.update(owed=unacknowledged, draining=draining, leave=leave)
         if self._labels:  # An older JobTracker rejects the field.
             body["labels"] = self._labels
+        if samples:
+            body["samples"] = samples
         if (self._group or self._processes) and not offer and time.monotonic() >= self._omits_full_until:
             body["full"] = True
         return body
+
+    def _gauges(self) -> dict[str, int]:
+        stored = self._fail_store.size() if self._fail_store else 0
+        return {"running": len(self._running), "slots": self._usable_slots(), "fail_store_bytes": stored}
 
     def _usable_slots(self) -> int:
         return self._processes.usable_slots if self._processes else self._concurrency
@@ -304,6 +313,7 @@ class Session:
         self._apply_limits(response.get("limits", {}))
         if is_newest:
             self._reporter.set_origin_limit(response.get("limits", {}).get("error_origin_bytes_max", 0))
+            self._samples.apply_response(response)
         if self._processes:
             self._processes.stalled_after = self._lease
         if self._has_raised_capacity and is_newest and not response.get("jobs"):
@@ -397,7 +407,11 @@ class Session:
             if interrupted:
                 self._return_execution(execution.id, execution.return_reason)
             else:
-                self._record_ended(execution.id, None)
+                self._record_result(execution, result)
+
+    def _record_result(self, execution: Execution, result: dict[str, Any]) -> None:
+        self._record_ended(execution.id, None)
+        self._samples.count(result["action"], time.monotonic() - execution.accepted_at)
 
     def _return_execution(self, execution: str, reason: str) -> None:
         self._record_ended(execution, reason)
@@ -485,10 +499,11 @@ class Session:
             self._abandoned.append(execution)
         logger.error("%s did not stop after its run timeout; its thread is abandoned and its slot is replaced", execution.job)
         execution.log_buffer.close()
-        self._reporter.queue_result(execution.blocked_result())
+        result = execution.blocked_result()
+        self._reporter.queue_result(result)
         with self._changed:
             del self._running[execution.id]
-            self._record_ended(execution.id, None)
+            self._record_result(execution, result)
 
     def _shutdown_deadline(self, now: float) -> float:
         """Returns when to shut down even if the cluster does not respond. This is soon if only the final poll is left to send."""

@@ -1,12 +1,14 @@
 package io.github.raftsman;
 
 import java.time.Duration;
+import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.TimeUnit;
+import java.util.function.IntSupplier;
 
 /**
  * The executions that a TaskTracker holds: running ones, and finished ones that the cluster has not acknowledged. The
@@ -19,6 +21,7 @@ final class ExecutionTable {
     private static final int RECENTLY_ACKNOWLEDGED_MAX = 8_192;
 
     private final ResultStore store;
+    private final Samples samples;
     private final Map<String, Execution> running = new LinkedHashMap<>();
     private final Map<String, Completion> completions = new LinkedHashMap<>();
     /** Recently acknowledged executions. A delayed poll response can list them again, and they must not run twice. */
@@ -39,8 +42,9 @@ final class ExecutionTable {
     private boolean isClosed;
 
     /** Loads the results of earlier processes from {@code store}, which is null if results are held only in memory. */
-    ExecutionTable(ResultStore store) {
+    ExecutionTable(ResultStore store, IntSupplier slots) {
         this.store = store;
+        this.samples = new Samples(() -> gauges(slots.getAsInt()), System::currentTimeMillis);
         if (store != null) {
             for (Completion restored : store.load()) {
                 completions.put(restored.token, restored);
@@ -67,12 +71,34 @@ final class ExecutionTable {
         }
         synchronized (this) {
             // Ignore the completion if the execution was already abandoned or returned.
-            if (running.remove(completion.token) != null) {
+            Execution execution = running.remove(completion.token);
+            if (execution != null) {
+                if (!completion.isReturned) {
+                    String action = Json.text(completion.json, "action", "");
+                    samples.count(action, Duration.between(execution.startTime(), Instant.now()));
+                }
                 finished.add(completion);
                 completions.put(completion.token, completion);
                 notifyAll();
             }
         }
+    }
+
+    /** Returns the samples that a poll carries. The last poll also has the unfinished minute. */
+    synchronized List<Map<String, Object>> samplesForPoll(boolean isLast) {
+        return samples.forPoll(isLast);
+    }
+
+    synchronized void acknowledgeSamples(Map<String, Object> pollResponse) {
+        samples.applyResponse(pollResponse);
+    }
+
+    private Map<String, Object> gauges(int slots) {
+        Map<String, Object> gauges = new LinkedHashMap<>();
+        gauges.put("running", running.size());
+        gauges.put("slots", slots);
+        gauges.put("fail_store_bytes", store == null ? 0 : store.size());
+        return gauges;
     }
 
     /** Substitutes a completion for one whose result the cluster rejected. */

@@ -259,6 +259,10 @@ final class Poller {
         body.put("owed", executions.unacknowledgedTokens());
         body.put("draining", owner.isDraining());
         body.put("leave", isFinalPoll);
+        List<Map<String, Object>> samples = executions.samplesForPoll(isFinalPoll);
+        if (!samples.isEmpty()) {
+            body.put("samples", samples);
+        }
         return body;
     }
 
@@ -267,6 +271,7 @@ final class Poller {
         Map<String, Object> limits = Json.object(response, "limits");
         Map<String, Object> drain = Json.object(response, "drain");
         originBytesMax = (int) Json.number(limits, "error_origin_bytes_max", 0);
+        executions.acknowledgeSamples(response);
         isDrainedByOperator = Boolean.TRUE.equals(drain.get("draining"));
         hasResponse = true;
         owner.onResponse();

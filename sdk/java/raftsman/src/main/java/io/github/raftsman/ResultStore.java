@@ -2,6 +2,7 @@ package io.github.raftsman;
 
 import io.github.raftsman.internal.PrivateFiles;
 import java.io.Closeable;
+import java.io.File;
 import java.io.IOException;
 import java.nio.channels.FileChannel;
 import java.nio.channels.FileLock;
@@ -12,6 +13,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.List;
 
 /**
@@ -112,6 +114,12 @@ final class ResultStore implements Closeable {
             throw new SettingException("cannot read the results in " + directory + ": " + e, e);
         }
         return completions;
+    }
+
+    /** Returns the size of the stored results in bytes. Files that cannot be read count as empty. */
+    long size() {
+        File[] files = directory.toFile().listFiles((parent, name) -> name.endsWith(SUFFIX));
+        return files == null ? 0 : Arrays.stream(files).mapToLong(File::length).sum();
     }
 
     private Path file(Completion completion) {

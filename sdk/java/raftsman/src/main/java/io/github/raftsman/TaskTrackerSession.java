@@ -82,7 +82,7 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
         this.api = new ApiClient(config.access, Duration.ZERO);
         this.store = config.resultsDir == null ? null : ResultStore.open(config.resultsDir);
         this.identity = store != null ? store.identity(name) : name != null ? name : Ids.processIdentity();
-        this.executions = new ExecutionTable(store);
+        this.executions = new ExecutionTable(store, this::concurrency);
         Map<String, Object> sessionFields = new LinkedHashMap<>();
         sessionFields.put("node_group", config.nodeGroup);
         sessionFields.put("identity", identity);
