@@ -111,7 +111,7 @@ pub enum RetryScope {
     Failures,
     /// The run has succeeded. Its tolerated failures run at any depth, and so do the steps that followed them.
     ToleratedFailures,
-    /// A job file has edited the steps. Everything without a success runs at any depth, and only cleanup repeats.
+    /// The steps of a one-shot job were edited. Everything without a success runs at any depth, and only cleanup repeats.
     Edit,
 }
 

@@ -117,6 +117,13 @@ pub(crate) fn scope(
     {
         return Ok(RetryScope::Edit);
     }
+    // An update, or a job file at an earlier feature level, has left no pending edit.
+    if Rule::EditedStepsAreRetried.applies_at(change.feature_level())
+        && gaps::has_grown_group(&old, definition)
+        && change.job(owner.job)?.is_some_and(|job| !job.spec.is_periodic())
+    {
+        return Ok(RetryScope::Edit);
+    }
     let only_tolerated = Rule::RetriesReachNestedFailures.applies_at(change.feature_level())
         && !has_failed
         && progress.halt.is_none()

@@ -66,7 +66,8 @@ impl Rows<'_> {
             return Ok(None);
         };
         // A newer job with the task id has superseded the edit.
-        Ok((self.find_job(&job.spec.node_group, &job.spec.task_id)? == Some(id)).then(|| (run, edit.clone())))
+        let holder = self.find_job(&job.spec.node_group, &job.spec.task_id)?;
+        Ok(holder.is_some_and(|holder| holder <= id).then(|| (run, edit.clone())))
     }
 
     /// Compares the last run of an ended job with `new`. Returns `None` if there are no steps to continue, or if an operator has

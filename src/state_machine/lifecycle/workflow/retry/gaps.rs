@@ -2,7 +2,7 @@
 //!
 //! A retry resumes such a step. Each of its successful children that has a gap gets a new job, which continues the nested steps.
 
-use raftsman_domain::{Children, Step};
+use raftsman_domain::{Children, Step, Workflow};
 
 use crate::lifecycle::workflow::graph_edits::cleanup;
 use crate::query::work::step_edits::step_of;
@@ -121,8 +121,22 @@ impl Gaps {
         Ok(false)
     }
 
-    /// A successful time of a backfill is recorded as done, so it stays closed.
     fn reaches_into(&self, step: &Step) -> bool {
-        self.scope != RetryScope::Failures && !matches!(step.fan_out.children, Children::PlannedTimes(_))
+        self.scope != RetryScope::Failures && !is_backfill(step)
     }
+}
+
+/// Whether a group of `old` has gained a step in `new`, at any depth.
+pub(super) fn has_grown_group(old: &Workflow, new: &Workflow) -> bool {
+    new.steps.iter().filter(|step| !is_backfill(step)).any(|step| {
+        let before = step_of(old, &step.name).and_then(|step| step.workflow.as_deref());
+        before.zip(step.workflow.as_deref()).is_some_and(|(old, new)| {
+            new.steps.iter().any(|step| old.position(&step.name).is_none()) || has_grown_group(old, new)
+        })
+    })
+}
+
+/// A successful time of a backfill is recorded as done, so it stays closed.
+fn is_backfill(step: &Step) -> bool {
+    matches!(step.fan_out.children, Children::PlannedTimes(_))
 }
