@@ -2,6 +2,8 @@
 //!
 //! The work of a step is identified by a letter in its payload, so that the ledger recognises it under another name.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use raftsman_domain::Millis;
 use raftsman_protocol::{duration, pb, timestamp};
 
@@ -12,6 +14,8 @@ pub(super) const NODE_GROUPS: [&str; 2] = ["east", "west"];
 pub(super) const FAN_OUT: char = 'f';
 /// The step with the nested steps `x` and `y`.
 pub(super) const GROUP: char = 'g';
+/// The steps that an edit can add to the group: one before `x`, and one after `y`.
+pub(super) const NESTED: [char; 2] = ['v', 'w'];
 /// The step that follows no other step.
 const INDEPENDENT: char = 'i';
 pub(super) const LETTERS: [char; 6] = ['a', 'b', 'c', FAN_OUT, GROUP, INDEPENDENT];
@@ -28,6 +32,10 @@ pub(super) struct Definition {
     pub(super) hours: Option<u64>,
     /// The names of the steps, of which each follows the one before it. Empty for a plain job.
     pub(super) steps: Vec<String>,
+    /// The steps of [`NESTED`] that the group has.
+    pub(super) nested: BTreeSet<char>,
+    /// The value of the param `version` of each corrected step, by its work.
+    pub(super) versions: BTreeMap<String, u64>,
     pub(super) cleanup: Option<pb::When>,
     pub(super) input: u64,
     pub(super) secret: u64,
@@ -50,6 +58,10 @@ pub(super) enum Edit {
     RemoveStep(usize),
     RenameStep(usize),
     MoveStepFirst(usize),
+    /// Adds the step to the group, or removes it again.
+    ToggleNested(char),
+    /// Changes the work of a step or, in the group, that of `y`.
+    CorrectStep(usize),
 }
 
 impl Definition {
@@ -74,6 +86,13 @@ impl Definition {
                     name.strip_suffix(RENAMED).map_or(format!("{name}{RENAMED}"), String::from);
             }
             Edit::MoveStepFirst(at) if count > 1 => new.steps[..=1 + at % (count - 1)].rotate_right(1),
+            Edit::ToggleNested(letter) if self.steps.iter().any(|name| name.starts_with(GROUP)) => {
+                new.nested = &self.nested ^ &BTreeSet::from([letter]);
+            }
+            Edit::CorrectStep(at) if count > 0 => {
+                let work = self.steps[at % count].replace(RENAMED, "");
+                new.versions.insert(if work.starts_with(GROUP) { format!("{GROUP}/y") } else { work }, fresh);
+            }
             _ => new.input = fresh,
         }
         new
@@ -84,6 +103,27 @@ impl Definition {
         let rest = self.steps.iter().skip_while(|step| *step != name);
         let chain = rest.take_while(|step| *step == name || !step.starts_with(INDEPENDENT));
         chain.map(|step| step.replace(RENAMED, "")).collect()
+    }
+
+    /// Returns the work and the shard of every execution of a workflow, except for the cleanup.
+    pub(super) fn executions(&self) -> Vec<(String, u32)> {
+        let of_step = |name: &String| -> Vec<(String, u32)> {
+            match name.replace(RENAMED, "") {
+                work if work.starts_with(FAN_OUT) => vec![(work.clone(), 0), (work, 1)],
+                work if work.starts_with(GROUP) => {
+                    self.group_steps().into_iter().map(|letter| (format!("{work}/{letter}"), 0)).collect()
+                }
+                work => vec![(work, 0)],
+            }
+        };
+        self.steps.iter().flat_map(of_step).collect()
+    }
+
+    /// Returns the nested steps, of which each follows the one before it.
+    fn group_steps(&self) -> Vec<char> {
+        let mut letters = vec![NESTED[0], 'x', 'y', NESTED[1]];
+        letters.retain(|letter| !NESTED.contains(letter) || self.nested.contains(letter));
+        letters
     }
 
     pub(super) fn job(&self) -> pb::Job {
@@ -125,6 +165,12 @@ impl Definition {
         let leaf = |name: &str, work: String| pb::Step {
             name: name.into(),
             kind: self.kind(),
+            params: self
+                .versions
+                .get(&work)
+                .map(|it| ("version".to_owned(), it.to_string()))
+                .into_iter()
+                .collect(),
             payload: Some(work.into()),
             retry: self.retry(),
             at_most_once: self.at_most_once.then_some(true),
@@ -134,12 +180,12 @@ impl Definition {
         if !name.starts_with(GROUP) {
             return leaf(name, name.replace(RENAMED, ""));
         }
-        let second = pb::Step { after: vec!["x".into()], ..leaf("y", format!("{GROUP}/y")) };
-        pb::Step {
-            name: name.into(),
-            steps: vec![leaf("x", format!("{GROUP}/x")), second],
-            ..Default::default()
+        let mut steps: Vec<pb::Step> = Vec::new();
+        for letter in self.group_steps() {
+            let after = Vec::from_iter(steps.last().map(|step| step.name.clone()));
+            steps.push(pb::Step { after, ..leaf(&letter.to_string(), format!("{GROUP}/{letter}")) });
         }
+        pb::Step { name: name.into(), steps, ..Default::default() }
     }
 
     fn kind(&self) -> String {

@@ -59,6 +59,20 @@ fn success_beyond_retention_is_not_missing() {
 }
 
 #[test]
+fn bulk_retry_omits_a_job_that_its_file_has_corrected() {
+    for source in [Source::File, Source::Code] {
+        let mut scenario = played(NEWEST, source, &Definition::default(), &[FailAt(0)]);
+        let [bulk, named] = [BulkRetry, RetryRun(0, Continue)]
+            .map(|action| scenario.operator.prepare(&scenario.cluster, action).unwrap().request);
+        scenario.play(&[Send(Deploy(Edit::Input)), Drain]);
+        let response = block_on(bulk.send(&scenario.cluster, Mode::DryRun));
+        let is_omitted = !response.is_accepted && response.error.contains("corrected by a job file");
+        assert_eq!(is_omitted, source == Source::File, "{response:?}");
+        assert!(block_on(named.send(&scenario.cluster, Mode::Real)).is_accepted);
+    }
+}
+
+#[test]
 fn dry_run_shows_nothing_outside_the_callers_scope() {
     let events = [NextHour, FailAt(0), Send(Update(Edit::Input))];
     let edits = [Deploy(Edit::Input), Update(Edit::Input), Rollback];

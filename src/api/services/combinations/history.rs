@@ -3,7 +3,7 @@
 use fastrand::Rng;
 use raftsman_protocol::pb;
 
-use super::definition::{Definition, Edit, LETTERS};
+use super::definition::{Definition, Edit, GROUP, LETTERS, NESTED};
 use super::worker::Ending;
 
 #[derive(Clone, Debug)]
@@ -94,6 +94,39 @@ impl History {
             }
         }
         History { source, first, events }
+    }
+
+    /// Generates a history in which a file edits the steps of a one-shot workflow, during and after its runs.
+    pub(super) fn of_edited_steps(seed: u64) -> History {
+        let rng = &mut Rng::with_seed(seed);
+        let mut first = Definition { hours: None, ..definition(rng) };
+        if !first.steps.contains(&GROUP.to_string()) {
+            first.steps.insert(rng.usize(..=first.steps.len()), GROUP.to_string());
+        }
+        let mut events = Vec::new();
+        for _ in 0..rng.usize(1..=3) {
+            events.extend(match rng.u8(..4) {
+                0 => vec![Event::Drain],
+                1 => vec![Event::End(Ending::Success); rng.usize(..4)],
+                _ => work(rng, &first),
+            });
+            if rng.u8(..8) == 0 {
+                let action = pick(rng, &[Action::Terminate, Action::Terminate, Action::Suspend]);
+                events.extend([Event::Send(action), Event::End(Ending::Success)]);
+            }
+            let (nested, at) = (Edit::ToggleNested(pick(rng, &NESTED)), rng.usize(..4));
+            let other = edit(rng);
+            let edit =
+                pick(rng, &[nested, nested, Edit::CorrectStep(at), Edit::CorrectStep(at), other, other]);
+            let action = if rng.u8(..8) == 0 { Action::Update(edit) } else { Action::Deploy(edit) };
+            events.push(delivery(rng, &first, action));
+            match rng.u8(..8) {
+                0 => events.extend([Event::Drain, Event::Expire]),
+                1 => events.push(Event::Send(repair(rng, &first))),
+                _ => {}
+            }
+        }
+        History { source: Source::File, first, events }
     }
 
     /// Removes the events that a fault does not need.

@@ -4,13 +4,13 @@
 //! real handlers, on a `cluster` in memory with a scripted `worker`. Three rules check the worker's side effects:
 //!
 //! - `ledger`: no pair of scheduled time and step succeeds twice, unless a request permits it.
-//! - `acceptance`: every accepted definition runs, is superseded, or gets a warning.
+//! - `acceptance`: accepted work runs, is superseded, or stays listed as a problem.
 //! - `predictions`: each plan predicts exactly what happens.
 //!
 //! After the same histories, the person `on_call` follows all advice. `counts` keeps the ledger of edited counts.
 //!
 //! `RAFTSMAN_SEEDS=n` runs more cases, and `RAFTSMAN_ONLY=7,42` only those.
-//! `RAFTSMAN_LEVEL=16` shows the faults of that level, without its plans and warnings.
+//! `RAFTSMAN_LEVEL=17` shows the faults of that level. Level 16 runs without plans and warnings.
 
 mod acceptance;
 mod cluster;
@@ -31,7 +31,7 @@ mod worker;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
-use raftsman_state_machine::schema::level::{CHECKPOINTS, NEWEST};
+use raftsman_state_machine::schema::level::{CHECKPOINTS, NEWEST, PLANS};
 
 use history::History;
 use scenario::Scenario;
@@ -58,6 +58,13 @@ const RARE_CASES: &[&str] = &[
     "PLAN_EFFECT_RUN",
 ];
 
+/// The same for the histories that edit steps.
+const RARE_EDITS: &[&str] = &[
+    "an edit during a run starts a retry",
+    "missing work is listed as edit_needs_choice",
+    "missing work is listed as failed",
+];
+
 /// What one case has shown.
 #[derive(Default)]
 struct Report {
@@ -79,12 +86,30 @@ impl Report {
 
 #[test]
 fn work_is_neither_repeated_nor_dropped() {
-    check_histories(|_, _| {}, RARE_CASES);
+    check_histories(History::of, |_, _| {}, RARE_CASES);
 }
 
 #[test]
 fn following_all_advice_finishes_the_work_and_repeats_none() {
-    check_histories(Scenario::take_the_shift, on_call::RARE_CASES);
+    check_histories(History::of, Scenario::take_the_shift, on_call::RARE_CASES);
+}
+
+#[test]
+fn edited_steps_are_neither_repeated_nor_dropped() {
+    check_histories(History::of_edited_steps, |_, _| {}, RARE_EDITS);
+}
+
+#[test]
+fn following_all_advice_settles_edited_steps() {
+    check_histories(History::of_edited_steps, Scenario::take_the_shift, &["the advice retry"]);
+}
+
+#[test]
+fn generated_histories_find_the_dropped_edits_of_level_17() {
+    for fault in ["a step of an apply never runs", "a correction of an apply never runs"] {
+        let mut reports = (0..SEEDS).map(|seed| run(&History::of_edited_steps(seed), PLANS, |_, _| {}));
+        assert!(reports.any(|report| report.faults.contains_key(fault)), "no case found {fault:?}");
+    }
 }
 
 /// What happens between the last event of a history and its final checks.
@@ -94,14 +119,14 @@ fn seeds() -> u64 {
     std::env::var("RAFTSMAN_SEEDS").map_or(SEEDS, |text| text.parse().unwrap()).max(SEEDS)
 }
 
-fn check_histories(epilogue: Epilogue, rare_cases: &[&str]) {
+fn check_histories(generate: fn(u64) -> History, epilogue: Epilogue, rare_cases: &[&str]) {
     let level = std::env::var("RAFTSMAN_LEVEL").map_or(NEWEST, |text| text.parse().unwrap());
     let (mut reached, mut faults) = (BTreeMap::<String, u32>::new(), BTreeMap::<String, Vec<u64>>::new());
     let chosen = std::env::var("RAFTSMAN_ONLY")
         .map(|text| text.split(',').map(|seed| seed.parse().unwrap()).collect());
     let is_selection = chosen.is_ok();
     for seed in chosen.unwrap_or_else(|_| Vec::from_iter(0..seeds())) {
-        let report = run(&History::of(seed), level, epilogue);
+        let report = run(&generate(seed), level, epilogue);
         report.reached.into_iter().for_each(|case| *reached.entry(case).or_default() += 1);
         report.faults.into_keys().for_each(|title| faults.entry(title).or_default().push(seed));
     }
@@ -109,7 +134,7 @@ fn check_histories(epilogue: Epilogue, rare_cases: &[&str]) {
         println!("FAULT in {} cases: {title}", seeds.len());
         for &seed in seeds.iter().take(EXAMPLES_MAX) {
             let history =
-                History::of(seed).shrink(|shorter| run(shorter, level, epilogue).faults.contains_key(title));
+                generate(seed).shrink(|shorter| run(shorter, level, epilogue).faults.contains_key(title));
             let Report { faults, transcript, .. } = run(&history, level, epilogue);
             println!("Seed {seed}: {history:?}\n{}\n=> {}\n", transcript.join("\n"), faults[title]);
         }

@@ -176,12 +176,7 @@ impl Scenario {
             }
             self.operator.backfills.extend(response.job);
             self.ledger.origins.extend(response.job.map(|job| (RunId { job, number: 0 }, ORIGIN)));
-            for (original, new) in
-                self.operator.all_jobs().into_iter().flat_map(|job| self.cluster.retries(job))
-            {
-                self.ledger.originals.insert(new, original);
-                self.ledger.origins.entry(new).or_insert(ORIGIN);
-            }
+            self.note_retries(ORIGIN);
             followed.push(advice);
         }
         !followed.is_empty()
@@ -289,7 +284,7 @@ impl Scenario {
         monitor.raised(&self.cluster.fixture.lock().machine).into_iter().map(|(_, text)| text).collect()
     }
 
-    fn health<T>(&self, read: impl FnOnce(&Health<'_>) -> Result<T, BaseError>) -> T {
+    pub(super) fn health<T>(&self, read: impl FnOnce(&Health<'_>) -> Result<T, BaseError>) -> T {
         let now = self.cluster.now();
         self.cluster.query(|tables| {
             let (load, indexes) = (tables.load_snapshot(), |read: &mut dyn FnMut(&Tables)| read(tables));

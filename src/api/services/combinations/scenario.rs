@@ -5,10 +5,10 @@ use raftsman_state_machine::schema::level::CHECKPOINTS;
 use raftsman_state_machine::schema::row::FinalState;
 
 use super::Report;
-use super::acceptance::{self, Obligation};
+use super::acceptance::{self, Obligation, Waivers};
 use super::cluster::{Cluster, Disturbance, HOUR};
 use super::definition::{Definition, Edit};
-use super::history::{Action, Choice, Event, Source};
+use super::history::{Action, Event, Source};
 use super::ledger::Ledger;
 use super::operator::{Call, Operator, bulk};
 use super::predictions::Prediction;
@@ -23,6 +23,7 @@ pub(super) struct Scenario {
     pub(super) last_response: Response,
     worker: Worker,
     pub(super) obligation: Option<Obligation>,
+    pub(super) waivers: Waivers,
     first_steps: Vec<String>,
     /// False at the levels whose releases had neither plans nor warnings.
     has_plans: bool,
@@ -43,6 +44,7 @@ impl Scenario {
             ledger: Ledger::default(),
             last_response: Response::default(),
             obligation: None,
+            waivers: Waivers::default(),
             has_plans: level > CHECKPOINTS,
             known_future: Default::default(),
             report: Report::default(),
@@ -70,6 +72,11 @@ impl Scenario {
                 Event::Resend(action) => self.send(action, Some(Disturbance::LeaderChange)),
                 Event::Race(action, rival) => self.race(action, rival),
             }
+            // The end of a run starts a retry if a file has edited its steps.
+            let job = &self.operator.definition;
+            if job.hours.is_none() && !job.steps.is_empty() && self.note_retries("an edit during a run") {
+                self.report.reach("an edit during a run starts a retry");
+            }
             for entry in std::mem::take(&mut self.worker.entries) {
                 self.report.transcript.push(format!("    {entry:?}"));
                 self.ledger.record(entry, &self.operator.definition, &mut self.report);
@@ -81,9 +88,9 @@ impl Scenario {
     pub(super) fn finish(mut self) -> Report {
         self.resume();
         self.play(&[Event::Drain]);
-        match (self.operator.definition.hours, &self.obligation) {
-            (None, Some(obligation)) => obligation.check(&self.ledger.entries, &mut self.report),
-            (Some(hours), _) if self.cluster.is_active(self.operator.job) => {
+        match self.operator.definition.hours {
+            None => self.check_obligation(),
+            Some(hours) if self.cluster.is_active(self.operator.job) => {
                 (0..hours).for_each(|_| self.cluster.wait_until(self.cluster.now() + HOUR));
                 self.worker.drain(&self.cluster, None);
                 acceptance::check_occurrence(
@@ -92,7 +99,7 @@ impl Scenario {
                     &mut self.report,
                 );
             }
-            _ => {}
+            Some(_) => {}
         }
         self.report
     }
@@ -195,18 +202,16 @@ impl Scenario {
         }
         self.report.reach(call.name());
         planned.iter().flat_map(|it| it.codes()).for_each(|code| self.report.reach(code));
-        self.update_obligation(call, response, planned);
+        if call.definition.is_some() && self.worker.is_busy() {
+            self.report.reach("an edit during an execution");
+        }
+        self.update_obligation(call, response);
         self.ledger.note(call, response, &self.operator);
         self.operator.learn(call, response);
         let is_retry = matches!(call.action, Action::RetryJob(_) | Action::RetryRun(..) | Action::BulkRetry);
         // A file that edits only the steps of an ended workflow also continues its run.
         if is_retry || matches!(call.action, Action::Deploy(_)) && self.operator.definition.hours.is_none() {
-            for (original, new) in
-                self.operator.all_jobs().into_iter().flat_map(|job| self.cluster.retries(job))
-            {
-                self.ledger.originals.insert(new, original);
-                self.ledger.origins.entry(new).or_insert(call.name());
-            }
+            self.note_retries(call.name());
             if is_retry && self.operator.definition.steps != self.first_steps {
                 self.report.reach("a retry follows an edit of the steps");
             }
@@ -217,28 +222,15 @@ impl Scenario {
         }
     }
 
-    fn update_obligation(&mut self, call: &Call, response: &Response, planned: Option<&Response>) {
-        if matches!(
-            call.action,
-            Action::Cancel
-                | Action::Terminate
-                | Action::RetryJob(Choice::Skip(_))
-                | Action::RetryRun(_, Choice::Skip(_))
-        ) {
-            self.obligation = None;
+    /// Tells the ledger which run each retry continues. Returns whether any retry is new.
+    pub(super) fn note_retries(&mut self, origin: &'static str) -> bool {
+        let known = self.ledger.originals.len();
+        for (original, new) in self.operator.all_jobs().into_iter().flat_map(|job| self.cluster.retries(job))
+        {
+            self.ledger.originals.insert(new, original);
+            self.ledger.origins.entry(new).or_insert(origin);
         }
-        let (Some(new), Some(job), old) = (&call.definition, response.job, &self.operator.definition) else {
-            return;
-        };
-        if self.worker.is_busy() {
-            self.report.reach("an edit during an execution");
-        }
-        if job != self.operator.job || (new.input, &new.steps) != (old.input, &old.steps) {
-            // The update of an ended job only prepares a retry.
-            let must_run =
-                self.cluster.is_active(job) && !planned.is_some_and(|it| it.warns_of(acceptance::WARNINGS));
-            self.obligation = must_run.then(|| Obligation { request: call.name(), definition: new.clone() });
-        }
+        self.ledger.originals.len() > known
     }
 
     /// Returns the work that would succeed if no further request or occurrence came.

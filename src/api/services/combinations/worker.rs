@@ -46,6 +46,8 @@ pub(super) struct Entry {
     pub(super) ending: Ending,
     pub(super) root: RunId,
     pub(super) input: u64,
+    /// The version of a corrected step.
+    pub(super) version: Option<u64>,
     pub(super) secret: u64,
     pub(super) node_group: usize,
     /// The input of the earlier execution whose checkpoint this one has found.
@@ -133,6 +135,7 @@ impl Worker {
             ending: Ending::Success,
             root: parent.map_or(push.run, |parent| parent.root),
             input: push.spec.params["input"].parse().unwrap(),
+            version: push.spec.params.get("version").map(|version| version.parse().unwrap()),
             secret: push.spec.secret_params.reveal()["secret"].parse().unwrap(),
             node_group,
             resumed_input: None,

@@ -2,11 +2,12 @@
 
 use raftsman_domain::{Action, Children, JobPatch, JobSpec, RunId, Step, WarningCode};
 
+use super::edited_steps::{edited, in_groups};
 use super::{real_time, with_priority, with_secret};
 use crate::fixture::Fixture;
 use crate::schema::command::{RequestKey, Retry, RetryTarget};
 use crate::schema::job_set::ApplyOutcome;
-use crate::schema::level::{CHECKPOINTS, NEWEST};
+use crate::schema::level::{CHECKPOINTS, NEWEST, PLANS};
 use crate::schema::reply::Rejection;
 use crate::tests::helpers::cancel;
 use crate::tests::workflows::{fan_out, step, workflow};
@@ -68,7 +69,7 @@ fn a_bulk_retry_of_the_earlier_run_does_not_repeat_the_applied_work() {
 }
 
 #[test]
-fn a_workflow_runs_again_for_new_input_but_not_for_edited_steps() {
+fn a_workflow_runs_again_for_new_input_but_not_for_a_step_that_may_be_renamed() {
     let payout = |payload, last| {
         let mut spec = JobSpec { retry: Default::default(), ..version(payload) };
         spec.extension.workflow = Some(workflow(vec![step("pay", &[]), step(last, &["pay"])]));
@@ -190,20 +191,6 @@ fn retry_of_a_job_that_a_file_has_replaced_warns() {
     assert_eq!(warnings(&it)[0].code, WarningCode::RepeatsStartedWork);
 }
 
-/// Returns a workflow that has these steps inside `depth` groups.
-fn in_groups(depth: usize, mut steps: Vec<Step>) -> JobSpec {
-    for _ in 0..depth {
-        steps = vec![Step { kind: None, workflow: Some(workflow(steps)), ..step("group", &[]) }];
-    }
-    let mut spec = JobSpec { retry: Default::default(), ..real_time() };
-    spec.extension.workflow = Some(workflow(steps));
-    spec
-}
-
-fn edited(step: &Step) -> Step {
-    Step { payload: Some("42".into()), ..step.clone() }
-}
-
 #[test]
 fn an_edit_of_an_ended_workflow_has_the_same_effect_at_every_depth() {
     let (build, ship) = (step("build", &[]), step("ship", &["build"]));
@@ -214,8 +201,8 @@ fn an_edit_of_an_ended_workflow_has_the_same_effect_at_every_depth() {
         for (old, new, expected) in [
             (vec![build.clone(), ship.clone()], vec![edited(&build), edited(&ship)], &["build", "ship"][..]),
             (vec![build.clone(), ship.clone()], vec![build.clone(), edited(&ship)], &["ship"]),
-            (vec![build.clone(), optional.clone()], vec![build.clone(), edited(&optional)], &[]),
-            (vec![shards.clone()], vec![edited(&shards)], &[]),
+            (vec![build.clone(), optional.clone()], vec![build.clone(), edited(&optional)], &["ship"]),
+            (vec![shards.clone()], vec![edited(&shards)], &["ship"]),
         ] {
             let mut it = Fixture::with_tracker();
             let run = RunId { job: it.create(&in_groups(depth, old)), number: 0 };
@@ -237,9 +224,9 @@ fn an_edit_of_an_ended_workflow_has_the_same_effect_at_every_depth() {
 }
 
 #[test]
-fn a_workflow_runs_again_if_all_its_steps_have_new_work() {
+fn at_level_17_a_workflow_runs_again_if_all_its_steps_have_new_work() {
     for depth in 0..2 {
-        let (mut it, migrate) = (Fixture::with_tracker(), step("migrate", &[]));
+        let (mut it, migrate) = (Fixture::with_tracker_at(PLANS), step("migrate", &[]));
         let job = it.create(&in_groups(depth, vec![migrate.clone()]));
         it.wait(1);
         it.apply_job(&in_groups(depth, vec![edited(&migrate)]));

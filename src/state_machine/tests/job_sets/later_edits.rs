@@ -87,8 +87,10 @@ fn a_replacement_with_new_work_keeps_the_anchor_of_its_expression() {
 }
 
 #[test]
-fn a_workflow_that_its_file_suspends_and_then_prunes_cleans_up() {
-    for plain in [real_time(), every_minute()] {
+fn a_suspended_workflow_that_is_pruned_cleans_up() {
+    for (plain, is_declared) in
+        [real_time(), every_minute()].into_iter().flat_map(|it| [(it.clone(), true), (it, false)])
+    {
         let mut spec = JobSpec { retry: Default::default(), ..plain };
         let unlock = Step { when: When::Always, ..step("unlock", &["pay"]) };
         spec.extension.workflow = Some(workflow(vec![step("lock", &[]), step("pay", &["lock"]), unlock]));
@@ -98,7 +100,7 @@ fn a_workflow_that_its_file_suspends_and_then_prunes_cleans_up() {
         it.succeed();
         let mut suspended = definitions(&[&spec]);
         suspended.jobs[0].extension.suspended = true;
-        it.run(Command::ApplyJobs(suspended));
+        it.run(if is_declared { Command::ApplyJobs(suspended) } else { Command::Suspend(operation(job)) });
         it.prune();
         it.wait(1);
         assert_eq!(it.succeed().spec.kind.as_str(), "unlock");

@@ -4,6 +4,7 @@ mod access;
 mod applying;
 mod corrections;
 mod during_a_run;
+mod edited_steps;
 mod later_edits;
 mod overrides;
 mod pruning;

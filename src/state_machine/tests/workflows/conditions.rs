@@ -49,6 +49,19 @@ fn condition_reads_a_field_of_a_result() {
 }
 
 #[test]
+fn condition_on_a_param_of_the_children_fails_the_step_but_works_inside_them() {
+    let first_shard = |step| only_if(Operand::Param("shard.index".into()), "0", step);
+    let mut it = Fixture::with_tracker();
+    let root = it.submit(job(vec![
+        first_shard(fan_out("outside", Children::Shards(2))),
+        nested("group", Children::Shards(2), vec![first_shard(step("inside", &[]))]),
+    ]));
+    assert_eq!(steps_of(&it.finish(root)), ["inside"]);
+    let row = &it.progress(root).steps[0];
+    assert!(row.state == Failed && row.error.contains("only the step's children"), "{row:?}");
+}
+
+#[test]
 fn skip_spreads_along_data_but_not_along_after() {
     for depth in 0..3 {
         let mut it = Fixture::with_tracker();
