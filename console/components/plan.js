@@ -46,9 +46,9 @@ export async function dryRun(path, body) {
 }
 
 /**
- * Sends a retry or a trigger. Its key makes the cluster reject it if another run has taken on the work since the latest dry run.
+ * Sends a retry or a trigger. The cluster rejects it if another run has taken on the work since the latest dry run.
  * @template {ApiPath<'POST'>} Path
- * @param {Path} path @param {unknown} body
+ * @param {Path} path @param {object} body
  * @returns {Promise<ApiResponse<Path, 'POST'>>}
  */
 export async function writePlanned(path, body) {
@@ -56,8 +56,28 @@ export async function writePlanned(path, body) {
   dryRuns.delete(path)
   // A dry run that starts nothing has no warnings, but the request could start a run by now.
   if (trial && !trial.run_id) return trial
-  return write(path, body, 'POST', trial && `if-safe:${trial.run_id}:${newIdempotencyKey().slice(0, 16)}`)
+  if (!trial) return write(path, body)
+  return writeIf(
+    path,
+    body,
+    { planned_run_id: trial.run_id },
+    `if-safe:${trial.run_id}:${newIdempotencyKey().slice(0, 16)}`,
+  )
 }
+
+/**
+ * Sends a request with a precondition. A cluster below feature level 18 rejects its field, and gets the request without it.
+ * @template {ApiPath<'POST'>} Path
+ * @param {Path} path @param {object} body @param {object} condition @param {string} [olderKey] how such a cluster learns the condition
+ */
+export const writeIf = (path, body, condition, olderKey) =>
+  write(path, { ...body, ...condition }).catch((error) => {
+    const isOlder =
+      error instanceof ApiError &&
+      (error.reason === 'NODE_BEHIND' || error.violations.some(({ field }) => field in condition))
+    if (!isOlder) throw error
+    return write(path, body, 'POST', olderKey)
+  })
 
 /**
  * Returns whether a request may be sent. It asks the user if the plan has a warning, repeats or drops work, or is unavailable, or if the
@@ -103,12 +123,12 @@ export const isExpected = (plan) =>
   plan && !plan.warnings?.length && !plan.omitted && !plan.items?.some(({ effect }) => !EXPECTED_EFFECTS.has(effect))
 
 /**
- * Shows the warnings of a response in a toast, and returns the response.
+ * Shows the unexpected warnings of a response in a toast, and returns the response.
  * @template {{plan?: PlanData, outcome?: string}} Response
  * @param {Response} response
  */
 export function reportWarnings(response) {
-  const warnings = response.plan?.warnings
+  const warnings = response.plan?.warnings?.filter(({ expected }) => !expected)
   if (warnings?.length) notify('warnings', html`<${Plan} plan=${{ warnings }} />`)
   return response
 }

@@ -181,6 +181,7 @@ export default {
   'error.CHECKPOINT_REJECTED': '检查点超出限制，或此实例不能等待',
   'error.CHECKPOINT_NOT_FOUND': '检查点不存在',
   'error.SIGNAL_REJECTED': '没有唯一的活动实例可接收信号，或其未读信号已达上限',
+  'error.PRECONDITION_FAILED': '请求的前提条件已不成立，未做任何更改',
   'error.EXECUTION_UNKNOWN': '该执行已结束、已被回收，或属于其他 TaskTracker',
   'error.INTERNAL': 'Raftsman 内部错误',
 
