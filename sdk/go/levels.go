@@ -30,6 +30,7 @@ var (
 	healthFeature      = feature{15, "Approvers and FinishWithin", []string{"approvers"}}
 	checkpointsFeature = feature{16, "checkpoints, waits, signals, AtMostOnce and FixedDelay", []string{"at_most_once", "signal"}}
 	receiveAnyFeature  = feature{level: 17, name: "ReceiveAny"}
+	positionsFeature   = feature{level: 18, name: "declared schedules that keep their position"}
 	plansFeature       = feature{level: 17, name: "dry runs"}
 	reportsFeature     = feature{level: 18, name: "ReportOn"}
 )

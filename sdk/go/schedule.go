@@ -18,6 +18,7 @@ type Schedule struct {
 
 // RegisterSchedules creates or replaces periodic jobs. An identical job is left unchanged and a suspended one stays suspended, so
 // several processes may call it at every start. It retries until ctx ends, and returns the errors of all rejected schedules.
+// A changed repeat job keeps its next time and the used part of its count, from feature level 18 on.
 // A schedule that has no occurrence left is logged and skipped, and a stored schedule of that name is left unchanged.
 // [TaskTracker.Run] does the same for [TaskTracker.Schedules].
 func (c *Client) RegisterSchedules(ctx context.Context, schedules ...Schedule) error {
@@ -48,6 +49,9 @@ type registrar struct {
 	nodeGroup   string
 	shouldRetry func(error) bool
 }
+
+// conflictContinue is like ConflictReplace, but does not restart a repeat job.
+const conflictContinue OnConflict = "CONTINUE"
 
 var errScheduleFinished = errors.New("it has reached its count or end time")
 
@@ -90,6 +94,9 @@ func (r *registrar) register(ctx context.Context, schedule Schedule) (task taskK
 				return nil, err
 			}
 			jobSet = stored.JobSet
+			if err := r.keepPosition(ctx, request); err != nil {
+				return nil, err
+			}
 		}
 		return r.client.sendOne(ctx, batch)
 	})
@@ -130,6 +137,21 @@ func (r *registrar) reconcile(ctx context.Context, request *Request) (storedSche
 		err = errScheduleFinished
 	}
 	return stored.Job, err
+}
+
+// keepPosition lets a changed repeat job keep its next time and its count, unless the cluster is too old for that.
+func (r *registrar) keepPosition(ctx context.Context, request *Request) error {
+	if request.Repeat == nil {
+		return nil
+	}
+	err := r.client.require(ctx, positionsFeature)
+	if err == nil {
+		request.OnConflict = conflictContinue
+	} else if hasReason(err, "NODE_BEHIND") || errors.Is(err, ErrNotAllowed) {
+		// The submit describes a missing role better.
+		return nil
+	}
+	return err
 }
 
 // hasFinished reports whether a submit would start a repeat job again that has had all its occurrences. The cluster itself rejects a

@@ -243,7 +243,7 @@ class TaskTracker(Worker):
         name: str | None = None,
         **options: Unpack[JobOptions],
     ) -> None:
-        """Like `cron`, for a fixed interval. The first run is at the first registration, and restarts keep the interval."""
+        """Like `cron`, for a fixed interval. The first run is at the first registration, and deploys keep the interval."""
         self._add_schedule(job, payload, name, {**options, "every": interval})
 
     def on_process_start(self, hook: H) -> H:

@@ -80,6 +80,11 @@ export class Api {
     return this.#call({ method: "POST", path: path("jobs") + query({ dryRun: true }), body, ...limits });
   }
 
+  /** Returns whether the cluster is known to support the feature. */
+  supports(feature: Feature, options: CallOptions): Promise<boolean> {
+    return this.#level.supports(feature, this.limits(options));
+  }
+
   /** Reads one page of the list `name`. Options other than those of the call become query parameters. */
   async page<T>(path: string, name: string, options: PageOptions): Promise<Page<T>> {
     const { signal, requestTimeout, pageSize = PAGE_SIZE, ...parameters } = options;

@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from "node:util";
 import { jsonCodec } from "../codecs.js";
 import { CallError } from "../errors.js";
 import { type Fields, path, toRecord } from "../http/json.js";
+import { POSITIONS } from "../http/levels.js";
 import { warningsOf } from "../http/plans.js";
 import { findRoundedNumber } from "../numbers.js";
 import { type Duration, formatDuration, milliseconds } from "../time.js";
@@ -91,7 +92,9 @@ export class Schedules {
       const kept =
         stored && haveSamePayload(stored.spec, spec) ? { ...fields, payload_base64: stored.spec.payload?.toString("base64") } : fields;
       if (await this.#hasFinished(kept, spec, stored, signal)) throw new ScheduleFinished("it has reached its count or end time");
-      return kept;
+      // A changed repeat job keeps its next time and its count.
+      const continues = stored && spec.repeat && (await this.api.supports(POSITIONS, { signal }));
+      return continues ? { ...kept, on_conflict: "CONTINUE" } : kept;
     };
     try {
       await this.submitter.one(job, { signal }, reconcile);
@@ -139,8 +142,8 @@ export class Schedules {
   }
 }
 
-function dependsOnStoredJob({ payload, repeat, endTime }: Spec): boolean {
-  return Boolean(payload?.length || (repeat && (repeat.count || endTime)));
+function dependsOnStoredJob({ payload, repeat }: Spec): boolean {
+  return Boolean(payload?.length || repeat);
 }
 
 /** Ignores the order of keys and the layout of JSON. */

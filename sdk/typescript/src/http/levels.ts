@@ -16,6 +16,7 @@ export const HEALTH: Feature = { level: 15, name: "approvers and notify.finishWi
 export const CHECKPOINTS: Feature = { level: 16, name: "checkpoints, waits, signals, atMostOnce and fixedDelay" };
 export const PLANS: Feature = { level: 17, name: "dry runs" };
 const REPORTS: Feature = { level: 18, name: "notify.reportOn" };
+export const POSITIONS: Feature = { level: 18, name: "declared schedules that keep their position" };
 
 export const UPGRADE = "upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`";
 const WORKFLOW_FIELDS = ["steps", "shards", "auto_shards", "broadcast", "parallel", "tolerate", "labels", "sticky_key", "may_spawn"];

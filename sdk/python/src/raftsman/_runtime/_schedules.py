@@ -8,10 +8,10 @@ import re
 import threading
 import time
 from collections.abc import Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from .._api import _submit
-from .._api._levels import PLANS_LEVEL, FeatureLevel, read_level
+from .._api._levels import PLANS_LEVEL, URL_JOBS_LEVEL, FeatureLevel, read_level
 from .._api._operation import get, perform
 from .._api._plans import DRY_RUN_TARGET, warnings_of
 from .._api._request import Request, Sender
@@ -95,6 +95,9 @@ class ScheduleRegistration(Middleware):
             keep_stored_payloads(job, stored["spec"])
             if self._current not in self._pruned and self._would_repeat(_submit.encode_job(job), stored):
                 raise _ScheduleFinished
+            if "repeat" in _submit.encode_job(job) and perform(read_level(), self._send) >= URL_JOBS_LEVEL:
+                # A changed schedule keeps its next time and its count. The public type omits this value.
+                cast("dict[str, Any]", job.options)["on_conflict"] = "CONTINUE"
         yield
 
     def _would_repeat(self, job: dict[str, Any], stored: dict[str, Any]) -> bool:

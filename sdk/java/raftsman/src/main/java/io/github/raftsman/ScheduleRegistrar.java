@@ -124,8 +124,12 @@ final class ScheduleRegistrar {
             skip(declared, "job " + stored.jobId() + " has finished");
             return new SubmittedJob(client, stored.jobId(), Outcome.EXISTS, stored.revision(), true, null);
         }
-        SubmittedJob submitted =
-                submit(declared, changed.needsStoredJob() ? changed.keepingEncodingOf(stored.job(), payloads) : job);
+        Job sent = changed.needsStoredJob() ? changed.keepingEncodingOf(stored.job(), payloads) : job;
+        if (job.json().containsKey("repeat") && client.hasLevel(FeatureLevels.URL_JOBS)) {
+            // A changed schedule keeps its next time and its count.
+            sent = sent.with("on_conflict", "CONTINUE");
+        }
+        SubmittedJob submitted = submit(declared, sent);
         String jobSet = Json.text(stored.json(), "job_set", "");
         if (!jobSet.isEmpty()) {
             LOG.warn(
