@@ -28,7 +28,11 @@ function fieldsOf(target, values) {
   const keepsUrl = target?.format === format
   const keepsSecret = keepsUrl && target.has_secret && !values.url
   const isPagerDuty = format === 'PAGERDUTY'
-  const newUrlHint = isPagerDuty ? 'target.url.optional' : format === 'TELEGRAM' ? 'target.url.telegram' : 'target.write.only'
+  const newUrlHint = isPagerDuty
+    ? 'target.url.optional'
+    : format === 'TELEGRAM'
+      ? 'target.url.telegram'
+      : 'target.write.only'
   /** @type {(import('./notifications.js').Field | false)[]} */
   const fields = [
     !target && { name: 'name', label: t('name'), required: true, lengthMax: 64 },
