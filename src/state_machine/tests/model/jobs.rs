@@ -79,6 +79,7 @@ impl Model {
         same.extension.owner.clone_from(&old.extension.owner);
         same.extension.tags.clone_from(&old.extension.tags);
         same.extension.notify = old.extension.notify;
+        same.extension.report_on = old.extension.report_on;
         self.level >= COMPOSITION && self.is_unchanged(id, &same)
     }
 

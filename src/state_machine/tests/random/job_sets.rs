@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use raftsman_domain::{AlarmTarget, JobSet, JobSpec, Millis, OnConflict, RunOverrides};
+use raftsman_domain::{AlarmTarget, JobSet, JobSpec, Millis, OnConflict, ReportOn, RunOverrides};
 
 use super::{Mix, Setup, Simulation, run_seeds};
 use crate::schema::command::{Command, JobOperation, JobRef, RequestKey, Submit, TriggerWith};
 use crate::schema::job_set::{ApplyJobs, ApplyOutcome, ApplyRefusal, JobDefinition, PruneJobs};
-use crate::schema::level::SCHEDULE_SETS;
+use crate::schema::level::{SCHEDULE_SETS, URL_JOBS};
 use crate::schema::reply::Rejection;
 use crate::schema::row::Row;
 use crate::schema::schedule_set::{ChangeScheduleSet, Declarer, MembershipChange, ScheduleRef};
@@ -81,7 +81,9 @@ impl Simulation {
             }
             _ => {
                 let name = AlarmTarget::new(self.rng.choose(&["ops", "mail"])).unwrap();
-                vec![Command::SetTarget(SetTarget { name, target: self.rng.one_in(2).then(webhook) })]
+                let mut target = webhook();
+                target.route.extension.reports = self.level >= URL_JOBS && name.as_str() == "mail";
+                vec![Command::SetTarget(SetTarget { name, target: self.rng.one_in(2).then_some(target) })]
             }
         }
     }
@@ -132,6 +134,9 @@ impl Simulation {
             0 => spec.priority = other.priority,
             1 => spec.schedule = other.schedule,
             2 => spec.extension.description = self.at.to_string(),
+            3 if self.level >= URL_JOBS => {
+                spec.extension.report_on = spec.extension.report_on.xor(Some(ReportOn::Success));
+            }
             _ => {}
         }
         JobSpec { on_conflict: OnConflict::Ignore, ..spec }

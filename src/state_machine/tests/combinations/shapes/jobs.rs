@@ -257,7 +257,7 @@ fn random_job(dice: &mut Dice) -> JobSpec {
         notify: NotifyPolicy { on_failure: dice.one_in(2), ..NotifyPolicy::default() },
         // Only the leader's alarm rules read this.
         finish_within: None,
-        // This writes only the queues of targets, which `tests/job_sets/run_reports.rs` varies.
+        // This writes only the queues of targets, and the random test of job sets varies it.
         report_on: None,
         // `check` sets this, because it depends on the feature level.
         at_most_once: false,
