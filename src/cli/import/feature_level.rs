@@ -18,6 +18,9 @@ pub(super) async fn fit_to_cluster(client: &JobClient, report: &mut Report) -> R
     if report.calls_urls() {
         client.require_feature_level(level::URL_JOBS, "--http-jobs").await?;
     }
+    if report.has_on_demand_jobs() && !supports(client, level::COMPOSITION, "on-demand jobs").await? {
+        report.skip_on_demand_jobs();
+    }
     if report.needs_timing() && !supports(client, level::GATES, "start times, end times and spread").await? {
         report.use_untimed_jobs();
     }

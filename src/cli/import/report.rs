@@ -65,6 +65,10 @@ pub(super) struct Report {
     outcomes: BTreeMap<usize, JobOutcome>,
 }
 
+fn is_on_demand(disposition: &Disposition) -> bool {
+    matches!(disposition, Disposition::Import(planned) if planned.job.on_demand())
+}
+
 /// The outcome codes of the report. They are stable.
 const IMPORTED: &str = "IMPORTED";
 const WOULD_IMPORT: &str = "WOULD_IMPORT";
@@ -191,6 +195,30 @@ impl Report {
             self.plan = plan;
             self.prefer(workflows);
             self.warnings.push(UNTIMED_WARNING.into());
+        }
+    }
+
+    pub(super) fn has_on_demand_jobs(&self) -> bool {
+        self.plan.entries.iter().any(|entry| is_on_demand(&entry.disposition))
+    }
+
+    /// Skips the on-demand jobs, and the rows that exist only as their steps.
+    pub(super) fn skip_on_demand_jobs(&mut self) {
+        let entries = &self.plan.entries;
+        let mut skipped: Vec<usize> =
+            (0..entries.len()).filter(|row| is_on_demand(&entries[*row].disposition)).collect();
+        for (step, workflows) in &mut self.workflows_by_step {
+            workflows.retain(|row| !is_on_demand(&entries[*row].disposition));
+            if workflows.is_empty() && entries[*step].disposition == Disposition::Merged {
+                skipped.push(*step);
+            }
+        }
+        self.workflows_by_step.retain(|_, workflows| !workflows.is_empty());
+        for row in skipped {
+            let message = "the job has no schedule, and on-demand jobs need feature level 13; submit it when it should run";
+            self.plan.entries[row].disposition =
+                Disposition::Skipped(Note::new(Reason::NoCounterpart, message));
+            self.plan.entries[row].notes.clear();
         }
     }
 

@@ -19,6 +19,8 @@ use crate::{
     Record, RepeatGrid, WorkflowPlan, link, quartz,
 };
 
+const JOB_ID_PARAM: &str = "xxl.job_id";
+
 /// The import settings that XXL-JOB rows do not contain.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -143,6 +145,15 @@ impl Planner<'_> {
 
     fn job(&self, row: &Row, group: &str, notes: &mut Vec<Note>) -> Result<ImportedJob, Note> {
         check_group(row, group)?;
+        let details = Details { description: row.title.clone(), owner: row.author.clone(), tags: Vec::new() };
+        if self.is_on_demand(row) {
+            // XXL-JOB shows every job without a schedule as stopped, so the status does not suspend this one.
+            let job = pb::Job { on_demand: Some(true), ..self.unscheduled_job(row, group, notes)? };
+            return Ok(ImportedJob {
+                details,
+                ..ImportedJob::validated(job, "xxl", &row.fingerprint(), self.now)?
+            });
+        }
         let (schedule, grid) = self.schedule(row, notes)?;
         let misfire =
             if row.misfire == "FIRE_ONCE_NOW" { MisfirePolicy::RunOnceLate } else { MisfirePolicy::Skip };
@@ -157,7 +168,6 @@ impl Planner<'_> {
             notes.push(Note::new(Reason::NotCarried, message));
         }
         let imported = ImportedJob::validated(job, "xxl", &row.fingerprint(), self.now)?;
-        let details = Details { description: row.title.clone(), owner: row.author.clone(), tags: Vec::new() };
         Ok(ImportedJob { suspended: row.is_started != Some(true), grid, details, ..imported })
     }
 
@@ -173,7 +183,9 @@ impl Planner<'_> {
     fn unscheduled_job(&self, row: &Row, group: &str, notes: &mut Vec<Note>) -> Result<pb::Job, Note> {
         let (kind, payload) = self.kind_and_payload(row)?;
         self.note_differences(row, notes)?;
-        let params = [("job_desc", &row.title), ("author", &row.author)];
+        // A handler can ask for its job's id. A step cannot derive it, because it has the task id of its workflow.
+        let handler_id = if row.glue_type == "BEAN" { row.id.clone() } else { String::new() };
+        let params = [("job_desc", &row.title), ("author", &row.author), (JOB_ID_PARAM, &handler_id)];
         let params = params.into_iter().filter(|(_, text)| !text.is_empty());
         let backoff = Backoff::Fixed(self.options.retry_delay);
         Ok(pb::Job {
@@ -189,6 +201,13 @@ impl Planner<'_> {
             sticky_key: if self.is_sticky(row) { task_id(&row.id) } else { String::new() },
             ..pb::Job::default()
         })
+    }
+
+    /// A job without a schedule that another job starts becomes a step instead.
+    fn is_on_demand(&self, row: &Row) -> bool {
+        self.features == Features::Workflows
+            && row.schedule == XxlSchedule::Never
+            && !self.parents.contains_key(&row.id)
     }
 
     fn is_broadcast(&self, row: &Row) -> bool {
@@ -286,7 +305,8 @@ impl Planner<'_> {
         }
         if !row.mail.is_empty() {
             note(format!(
-                "alarm_email {}: alarms are configured for the whole cluster, not per job",
+                "alarm_email {}: to mail this job's alarms there, run `raftsman alarm set-target NAME --type mail --to \
+                 ADDRESS --owner OWNER`; --to-file makes the author the owner, and without it use --node-group",
                 row.mail
             ));
         }

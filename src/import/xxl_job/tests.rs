@@ -135,6 +135,18 @@ fn children_become_steps_with_their_own_settings() {
 }
 
 #[test]
+fn job_without_a_schedule_or_a_parent_runs_on_demand_with_its_children() {
+    let plan = linked(&["1 none", "2 none 3", "3 none"]);
+    let Disposition::Import(alone) = &plan.entries[0].disposition else { panic!("{plan:?}") };
+    assert!(alone.job.on_demand() && !alone.suspended);
+    assert_eq!(alone.job.params["xxl.job_id"], "1");
+    let workflow = imported_job(&plan, "xxl-2");
+    assert!(workflow.on_demand());
+    assert_eq!(Vec::from_iter(workflow.steps.iter().map(|step| &*step.params["xxl.job_id"])), ["2", "3"]);
+    assert_reported(&plan, 2, "merged");
+}
+
+#[test]
 fn child_of_several_parents_runs_after_each_of_them() {
     let plan = linked(&["1 runs 2,3", "2 none 4", "3 none 4", "4 none", "5 runs 4"]);
     assert_eq!(
