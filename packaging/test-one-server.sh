@@ -88,11 +88,18 @@ CHECK
 }
 
 before_growth() {
-    check "one job runs each second, and another runs until the end" << 'CHECK'
+    check "one job runs each second, and another runs throughout the growth" << 'CHECK'
 raftsman job submit sh -g cron-n1 --cron '* * * * * ?' --allow-overlap --misfire skip --at-most-once \
     --payload 'date -d "$RAFTSMAN_PLANNED_TIME" +%s >> ~/seconds'
 raftsman job submit sh -g cron-n1 --task-id long --at-most-once --payload 'touch ~/started; until [ -e ~/grown ]; do sleep 0.2; done'
 until_true test -s seconds -a -e started
+CHECK
+}
+
+before_restart() {
+    check "the growth has not interrupted the running job" << 'CHECK'
+touch grown
+raftsman job wait --task-id long -g cron-n1
 CHECK
 }
 
@@ -102,6 +109,7 @@ for block in "$work"/block.*; do
         "# on n1: the alarms") check_setup && typed 1 "$block" "$work/url" ;;
         "# on n1: the switch") before_switch && typed 1 "$block" && after_switch ;;
         "# on n1: the certificates") before_growth && typed 1 "$block" ;;
+        "# on n1: the restart") before_restart && typed 1 "$block" ;;
         "# on n1"*) typed 1 "$block" ;;
         "# on n2 and n3"*)
             for n in 2 3; do
@@ -114,14 +122,13 @@ for block in "$work"/block.*; do
     say "done: ${first#\# }"
 done
 
-check "no run is lost, repeated or interrupted by the growth, or when the first JobTracker stops" << 'CHECK'
+check "no run is lost or repeated in the growth, or when the first JobTracker stops" << 'CHECK'
 [ "$(raftsman cluster status | grep -cE '^n[123] +(leader|follower) +up ')" = 3 ]
+until_true grep -qx "$(($(date +%s) + 1))" seconds
 sudo systemctl stop raftsman-jobtracker
 end=$(($(date +%s) + 3))
 until_true grep -qx $((end + 2)) seconds
 diff <(sort -n seconds | sed "/^$end$/q") <(seq "$(sort -n seconds | sed -n 1p)" $end)
-touch grown
-raftsman job wait --task-id long -g cron-n1
 CHECK
 
 # The line with `cd missing` fails.
