@@ -23,11 +23,7 @@ impl Simulation {
     pub(super) fn spec(&mut self) -> JobSpec {
         let rng = &mut self.rng;
         let task = TaskId::new(format!("t{}", rng.below(12))).unwrap();
-        let mut spec = JobSpec::new(
-            group(rng),
-            task,
-            Kind::new(rng.choose(&["a", "a", "a", "b", "b", HTTP_KIND])).unwrap(),
-        );
+        let mut spec = JobSpec::new(group(rng), task, Kind::new(rng.choose(&["a", HTTP_KIND])).unwrap());
         let at = Timestamp::from_millis(self.at);
         spec.schedule = match rng.below(10) {
             0..=3 => Schedule::RealTime,

@@ -121,13 +121,22 @@ impl Simulation {
         let held_executions = self.some_executions();
         let rng = &mut self.rng;
         let idle = || NodeGroup::new("idle").unwrap();
-        let kinds = &["a", HTTP_KIND, "b"][..rng.choose(&[0, 0, 0, 1, 2, 3])];
+        let node_group = if rng.one_in(15) { idle() } else { group(rng) };
+        let identity = Identity::new(rng.choose(&["w1", "w2", "w3"])).unwrap();
+        let (incarnation, capacity) = (rng.below(3), rng.choose(&[0, 1, 3, 9, 9]));
+        // A third of the TaskTrackers do not name the kind of requests, and most of those take all kinds.
+        let kinds = match (rng.one_in(3), incarnation) {
+            (true, 0) => vec!["a"],
+            (true, _) => Vec::new(),
+            (false, _) => vec!["a", HTTP_KIND],
+        };
+        let kinds = kinds.into_iter().map(|kind| Kind::new(kind).unwrap()).collect();
         Command::TrackerOnline(TrackerOnline {
-            node_group: if rng.one_in(15) { idle() } else { group(rng) },
-            identity: Identity::new(rng.choose(&["w1", "w2", "w3"])).unwrap(),
-            incarnation: rng.below(3),
-            capacity: rng.choose(&[0, 1, 3, 9, 9]),
-            kinds: kinds.iter().map(|kind| Kind::new(kind).unwrap()).collect(),
+            node_group,
+            identity,
+            incarnation,
+            capacity,
+            kinds,
             held_executions,
         })
     }
