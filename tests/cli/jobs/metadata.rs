@@ -60,6 +60,12 @@ fn reports_are_turned_on_and_off_and_need_a_log() {
     assert!(spec(&dev, &job)["notify"]["report_on"].is_null());
     let (code, _, stderr) = dev.run_line("job submit sh --shards 2 --notify-report-on output");
     assert!(code == 2 && stderr.contains("no output of its own"), "{code}: {stderr}");
+
+    let file = tempfile::Builder::new().suffix(".yaml").tempfile().expect("a temporary file");
+    std::fs::write(&file, "jobs: [{name: a, command: ls, notify: {on_success: true}}]")
+        .expect("the file is written");
+    let (_, _, stderr) = dev.run_line(&format!("diff -f {}", file.path().display()));
+    assert!(stderr.contains("did you mean report_on? Write `output` or `success`"), "{stderr}");
 }
 
 #[test]

@@ -109,6 +109,9 @@ fn guesses(section: &Section) -> impl Iterator<Item = (&'static str, (&'static s
 
 /// Describes an unknown key of a nested message, which may be the short word for one of its fields.
 fn nested_problem(message: &MessageDescriptor, key: &str) -> String {
+    if let ("NotifyPolicy", Some(("notify.report_on", hint))) = (message.name(), meaning(&JOB, key)) {
+        return format!("is unknown; did you mean report_on? {hint}").trim_end().to_owned();
+    }
     let word = meaning(&JOB, key).and_then(|(path, _)| JOB.words().find(|(word, _)| *word == path));
     let field = word.and_then(|(_, long_forms)| message.get_field_by_name(long_forms[0].rsplit('.').next()?));
     match field {
