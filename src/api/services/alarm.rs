@@ -229,7 +229,10 @@ impl AlarmHandler {
         key: IdempotencyKey,
         change: SetTarget,
     ) -> Result<(bool, Option<pb::Committed>), Status> {
-        let done = key.propose(&self.0, Command::SetTarget(change)).await?;
+        let command = Command::SetTarget(change);
+        // An older JobTracker cannot decode a format, rule or option of a later level.
+        require_level(&self.0, command.level(), "this target's format, rules or options")?;
+        let done = key.propose(&self.0, command).await?;
         self.0.reload_targets();
         match &done.reply {
             Reply::Changed(existed) => Ok((*existed, commit_info(&done))),
