@@ -281,7 +281,9 @@ async fn command(
         let problem = format!("this tasktracker is {:?}, not {identity:?}", endpoint.identity);
         (StatusCode::BAD_REQUEST, LtsResponse::rejected(Reason::InvalidArgument.as_str(), problem))
     };
-    json_response(status, &serde_json::to_value(response).expect("the response serializes to JSON"))
+    // The fields must keep their order: the JSON parser of LTS's client fails if `success` is the last one.
+    let body = serde_json::to_string(&response).expect("the response serializes to JSON") + "\n";
+    (status, [(header::CONTENT_TYPE, "application/json")], body).into_response()
 }
 
 impl Endpoint {

@@ -198,7 +198,7 @@ async fn lts_commands_use_the_lts_response_format() {
     let mut node = FakeNode::start().await;
     let (tracker, mut session, address, shutdown) = serving(&mut node).await;
     let get = async |path: &str| request(address, "GET", path, "").await;
-    let ok = r#"{"code":null,"msg":"ok","obj":null,"success":true}"#;
+    let ok = r#"{"success":true,"msg":"ok","code":null,"obj":null}"#;
     assert_eq!(get("/w1/status_check_cmd").await, ("200 OK".into(), ok.into()));
     assert_eq!(request(address, "POST", "/w1/status_check_cmd", "").await.1, ok);
     let (_, info) = get("/w1/jvm_info_get_cmd").await;
