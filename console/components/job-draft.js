@@ -17,7 +17,7 @@ import { EMPTY_REQUEST, requestDraftOf, requestPayloadOf } from './request-draft
  * @typedef {import('./request-draft.js').RequestDraft & {work: 'command' | 'http' | 'function', command: string, env: string, dir: string,
  *   task_id: string, node_group: string, kind: string, payload: string, params: string, content_type: string,
  *   when: 'now' | 'at' | 'delay' | 'cron' | 'repeat' | 'on_demand', at: string, delay: string,
- *   expression: string, time_zone: string, dst: string, interval: string, count: string, first: string, fixed_delay: boolean,
+ *   expression: string, time_zone: string, dst: string, interval: string, count: string, first: string, fixed_delay: boolean, count_runs: boolean,
  *   priority: string, retries: string, backoff: string, run_timeout: string, start_deadline: string,
  *   allow_overlap: boolean, misfire: 'once' | 'skip' | 'catch_up', catch_up: string, on_conflict: string, feedback: string, at_most_once: boolean,
  *   description: string, owner: string, tags: string,
@@ -56,6 +56,7 @@ export const emptyDraft = () => ({
   count: '',
   first: '',
   fixed_delay: false,
+  count_runs: false,
   priority: '',
   retries: '',
   at_most_once: false,
@@ -171,6 +172,7 @@ export function draftOf(stored) {
       count: spec.repeat.count > 0 ? String(spec.repeat.count) : '',
       first: spec.repeat.first_time ? toLocalInput(spec.repeat.first_time) : '',
       fixed_delay: Boolean(spec.repeat.fixed_delay),
+      count_runs: Boolean(spec.repeat.count_runs),
     }),
     priority: spec.priority === undefined ? '' : String(spec.priority),
     retries: retry.retries_max ? String(retry.retries_max) : '',
@@ -298,6 +300,7 @@ function formFields(draft) {
       ...(draft.count && { count: Number(draft.count) }),
       ...(draft.first && { first_time: toTimestamp(draft.first) }),
       ...(draft.fixed_delay && { fixed_delay: true }),
+      ...(draft.count_runs && { count_runs: true }),
     }
   if (job.cron && draft.calendar.trim())
     Object.assign(

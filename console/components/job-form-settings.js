@@ -200,7 +200,8 @@ function TimingCard({ controls: { draft, bind, field, checkField, timeField }, e
         ${field('repeat.count', t('run.count'), html`<input type="number" min="1" ...${bind('count')} placeholder=${t('unlimited')} />`)}
         ${timeField('repeat.first_time', t('first.run'), 'first')}
       </div>
-        ${checkField('repeat.fixed_delay', t('fixed.delay'), bind('fixed_delay'), t('fixed.delay.hint'))}`
+        ${checkField('repeat.fixed_delay', t('fixed.delay'), bind('fixed_delay'), t('fixed.delay.hint'))}
+        ${checkField('repeat.count_runs', t('count.runs'), bind('count_runs'), t('count.runs.hint'))}`
     }
     ${
       periodic &&

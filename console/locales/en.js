@@ -351,6 +351,8 @@ export default {
   'retry.exponential': 'Up to {times}, exponential backoff from {duration}',
   'timeout': 'Run timeout',
   'feedback.group': 'Feedback group',
+  'count.runs': 'Count only runs',
+  'count.runs.hint': 'Skipped occurrences do not use up the count',
   'created': 'Submitted',
   'submitted.by': 'Submitted by',
   'suspended.at': 'Suspended',

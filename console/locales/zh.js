@@ -353,6 +353,8 @@ export default {
   'retry.exponential': '最多 {times} 次，指数退避，初始间隔 {duration}',
   'timeout': '执行超时',
   'feedback.group': '反馈接收组',
+  'count.runs': '只统计实际运行',
+  'count.runs.hint': '被跳过的周期不占用次数',
   'created': '提交时间',
   'submitted.by': '提交者',
   'suspended.at': '暂停时间',

@@ -149,7 +149,7 @@ func (j *JobHandle) triggerBody(ctx context.Context, params TriggerParams) (obje
 type UpdateParams struct {
 	Options          Options  // The fields that are set are changed.
 	Payload          any      // Replaces the payload unless it is nil.
-	Reset            []string // The fields that return to their defaults: top-level ones of the HTTP API's Job, or "repeat.fixed_delay".
+	Reset            []string // The fields that return to their defaults: top-level ones of the HTTP API's Job, or "repeat.fixed_delay" and "repeat.count_runs".
 	ExpectedRevision int      // If it is not 0 and the job has another revision, the outcome is REVISION_CONFLICT.
 	Reason           string   // Recorded in the job log.
 }
@@ -165,12 +165,12 @@ func (j *JobHandle) Update(ctx context.Context, params UpdateParams) (string, er
 	}
 	job.set("content_type", params.Options.ContentType)
 	for _, field := range params.Reset {
-		if field != "repeat.fixed_delay" {
+		if field != "repeat.fixed_delay" && field != "repeat.count_runs" {
 			job[field] = nil
 		} else if repeat, ok := job["repeat"].(object); ok {
-			repeat["fixed_delay"] = false
+			repeat[field[len("repeat."):]] = false
 		} else {
-			job["repeat"] = object{"fixed_delay": false}
+			job["repeat"] = object{field[len("repeat."):]: false}
 		}
 	}
 	if err := j.client.require(ctx, requiredFeature(job)); err != nil {

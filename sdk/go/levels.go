@@ -33,6 +33,7 @@ var (
 	positionsFeature   = feature{level: 18, name: "declared schedules that keep their position"}
 	plansFeature       = feature{level: 17, name: "dry runs"}
 	reportsFeature     = feature{level: 18, name: "ReportOn"}
+	countRunsFeature   = feature{level: 18, name: "CountRuns"}
 )
 
 // requiredFeature returns the newest feature that an encoded job or step uses.
@@ -50,6 +51,9 @@ func requiredFeature(job object) feature {
 	if repeat, ok := job["repeat"].(object); ok {
 		if _, isUsed := repeat["fixed_delay"]; isUsed {
 			newest = checkpointsFeature
+		}
+		if _, isUsed := repeat["count_runs"]; isUsed {
+			newest = countRunsFeature
 		}
 	}
 	steps, _ := job["steps"].([]object)

@@ -146,6 +146,7 @@ type Repeat struct {
 	Count      int           // The total number of occurrences. Default: no limit.
 	First      time.Time     // The first occurrence. Default: the time of the submit.
 	FixedDelay bool          // Whether Interval counts from the end of the previous run.
+	CountRuns  bool          // Whether Count leaves out the occurrences that get no run.
 }
 
 // Misfire is a policy for missed occurrences: [MisfireRunOnce], [MisfireSkip] or the result of [MisfireCatchUp].
@@ -241,7 +242,8 @@ func (o Options) encode() (object, error) {
 		job["cron"] = &cron
 	}
 	if r := o.Repeat; r != nil {
-		job["repeat"] = object{}.set("interval", r.Interval).set("count", r.Count).set("first_time", r.First).set("fixed_delay", r.FixedDelay)
+		job["repeat"] = object{}.set("interval", r.Interval).set("count", r.Count).set("first_time", r.First).
+			set("fixed_delay", r.FixedDelay).set("count_runs", r.CountRuns)
 	}
 	if o.AllowOverlap != nil {
 		job["rely_on_previous_cycle"] = !*o.AllowOverlap

@@ -103,11 +103,13 @@ func (s storedSchedule) hasFinishedAs(request Request) bool {
 			Count      int
 			First      time.Time `json:"first_time"`
 			FixedDelay bool      `json:"fixed_delay"`
+			CountRuns  bool      `json:"count_runs"`
 		}
 	}
 	isUnchanged := json.Unmarshal(s.Spec.Raw, &spec) == nil &&
 		s.Spec.Kind == request.Kind && s.hasPayloadOf(request) && maps.Equal(s.Spec.Params, request.Params) && s.hasStepsOf(request) &&
 		formatDuration(time.Duration(spec.Repeat.Interval)) == formatDuration(repeat.Interval) && spec.Repeat.Count == repeat.Count &&
+		spec.Repeat.CountRuns == repeat.CountRuns &&
 		spec.Repeat.FixedDelay == repeat.FixedDelay && (repeat.First.IsZero() || formatTime(spec.Repeat.First) == formatTime(repeat.First))
 	// The job's state does not show whether it was cancelled early, because it is that of the last run.
 	reachedCount := repeat.Count > 0 && s.occurrences() >= repeat.Count

@@ -58,7 +58,7 @@ def _scheduled_jobs() -> list[Job]:
         Job("at", at=tomorrow),
         Job("delay", task_id="delay", delay="1h"),
         Job("every", every="1h", count=5, first_time=tomorrow, misfire="SKIP"),
-        Job("poll", every="1h", fixed_delay=True, first_time=tomorrow),
+        Job("poll", every="1h", fixed_delay=True, count_runs=True, first_time=tomorrow),
         Job(
             "cron",
             cron="0 0 9 25 * ?",

@@ -21,7 +21,11 @@ const JOB_ENCODERS: Encoders<JobOptions> = {
   delay: (delay) => ({ trigger_delay: duration(delay) }),
   cron: (cron) => ({ cron: typeof cron === "string" ? { expression: cron } : message(cron) }),
   every: (every) => ({
-    repeat: message(typeof every === "object" ? every && { ...every, fixedDelay: every.fixedDelay || undefined } : { interval: every }),
+    repeat: message(
+      typeof every === "object"
+        ? every && { ...every, fixedDelay: every.fixedDelay || undefined, countRuns: every.countRuns || undefined }
+        : { interval: every },
+    ),
   }),
   startTime: (time) => ({ start_time: timestamp(time) }),
   endTime: (time) => ({ end_time: timestamp(time) }),
@@ -90,9 +94,10 @@ export function encodeOptions<Extra = object>(options: object, extra?: Encoders<
 /** Encodes an update. Unlike a submit, which an older cluster must understand, it also names the options that it switches off. */
 export function encodeChanges(changes: { [Name in keyof JobOptions]?: JobOptions[Name] | null }): Fields {
   const fields = encodeOptions(changes);
-  const { fixedDelay } = Object(changes.every);
+  const { fixedDelay, countRuns } = Object(changes.every);
   if (changes.atMostOnce !== undefined) fields.at_most_once = Boolean(changes.atMostOnce);
   if (fixedDelay !== undefined) (fields.repeat as Fields).fixed_delay = Boolean(fixedDelay);
+  if (countRuns !== undefined) (fields.repeat as Fields).count_runs = Boolean(countRuns);
   return fields;
 }
 

@@ -122,6 +122,8 @@ export interface RepeatSchedule {
   firstTime?: Date;
   /** Whether the interval counts from the end of the previous run. Defaults to false. */
   fixedDelay?: boolean;
+  /** Whether `count` leaves out the occurrences that get no run. Defaults to false. */
+  countRuns?: boolean;
 }
 
 /** A retry delay that doubles with each retry. */

@@ -65,6 +65,8 @@ class JobOptions(TypedDict, total=False):
     """The time of the first run for `every`. Defaults to the time of the submit."""
     count: int
     """The total number of runs for `every`. By default, the job repeats indefinitely."""
+    count_runs: bool
+    """Whether `count` leaves out the occurrences that get no run. Defaults to false."""
     fixed_delay: bool
     """Whether the interval of `every` is counted from the end of the previous run. Defaults to false: a fixed rate."""
     on_demand: bool
@@ -215,7 +217,7 @@ _ALTERNATIVES: tuple[dict[str, tuple[str, ...]], ...] = (
         "at": (),
         "delay": (),
         "cron": ("time_zone", "dst", "calendar", "shift"),
-        "every": ("count", "first_time", "fixed_delay"),
+        "every": ("count", "count_runs", "first_time", "fixed_delay"),
         "on_demand": (),
     },
     {"shards": (), "broadcast": ()},
@@ -254,6 +256,10 @@ def encode_options(options: JobOptions, kind: object = None) -> dict[str, Any]:
         if "every" not in values or values["fixed_delay"] is not True:
             raise Rejected("fixed_delay is a flag of every; pass every=DELAY and fixed_delay=True", reason="INVALID_ARGUMENT")
         job["repeat"]["fixed_delay"] = True
+    if values.get("count_runs"):
+        if "every" not in values or values["count_runs"] is not True:
+            raise Rejected("count_runs is a flag of every; pass every=INTERVAL and count_runs=True", reason="INVALID_ARGUMENT")
+        job["repeat"]["count_runs"] = True
     job.update(_workflow(values))
     job.update(_gate(values))
     job.update(_timing(values))
@@ -274,12 +280,14 @@ def encode_options(options: JobOptions, kind: object = None) -> dict[str, Any]:
 
 
 def encode_update(options: JobOptions) -> dict[str, Any]:
-    """@private Like `encode_options`, but it also encodes flags that are turned off, and `fixed_delay` without `every`."""
-    job = encode_options({**options, "fixed_delay": False})
+    """@private Like `encode_options`, but it also encodes flags that are turned off, and the flags of `every` without it."""
+    job = encode_options({**options, "fixed_delay": False, "count_runs": False})
     if "at_most_once" in options:
         job["at_most_once"] = options["at_most_once"]
     if "fixed_delay" in options:
         job.setdefault("repeat", {})["fixed_delay"] = options["fixed_delay"]
+    if "count_runs" in options:
+        job.setdefault("repeat", {})["count_runs"] = options["count_runs"]
     return job
 
 

@@ -44,7 +44,10 @@ export const JOB_CHECKS: is.Checks<JobOptions> = is.allNullable({
     { expression: is.string, timeZone: is.string, dst: is.string, calendar: is.string, shift: is.integer },
     is.string,
   ),
-  every: is.objectOf<RepeatSchedule>({ interval: is.duration, count: is.integer, firstTime: is.date, fixedDelay: is.boolean }, is.duration),
+  every: is.objectOf<RepeatSchedule>(
+    { interval: is.duration, count: is.integer, firstTime: is.date, fixedDelay: is.boolean, countRuns: is.boolean },
+    is.duration,
+  ),
   startTime: is.date,
   endTime: is.date,
   spread: is.duration,

@@ -46,7 +46,7 @@ interface StepSpec extends Work, Fields {
 
 interface Spec extends TaskKey, Work {
   kind: string;
-  repeat?: { interval: string; count?: number; firstTime?: Date; fixedDelay?: boolean };
+  repeat?: { interval: string; count?: number; firstTime?: Date; fixedDelay?: boolean; countRuns?: boolean };
   endTime?: Date;
 }
 
@@ -178,8 +178,12 @@ function haveSameSteps({ steps: first = [] }: Work, { steps: second = [] }: Work
 function hasFinishedAs(spec: Spec, stored: StoredJob): boolean {
   const { repeat, endTime } = spec;
   if (!repeat || !stored.spec.repeat || !haveSamePayload(stored.spec, spec) || !haveSameSteps(stored.spec, spec)) return false;
-  const essence = ({ kind, params = {}, repeat: { interval, count = 0, firstTime, fixedDelay = false } = repeat }: Spec) => [
-    { kind, params, count, fixedDelay },
+  const essence = ({
+    kind,
+    params = {},
+    repeat: { interval, count = 0, firstTime, fixedDelay = false, countRuns = false } = repeat,
+  }: Spec) => [
+    { kind, params, count, fixedDelay, countRuns },
     milliseconds(interval),
     repeat.firstTime && firstTime,
   ];

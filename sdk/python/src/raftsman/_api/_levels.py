@@ -27,7 +27,7 @@ HEALTH_LEVEL = 15
 CHECKPOINTS_LEVEL = 16
 #: The feature level that introduced dry runs.
 PLANS_LEVEL = 17
-#: The feature level that introduced jobs that call URLs, and `notify_report_on`.
+#: The feature level that introduced jobs that call URLs, `count_runs` and `notify_report_on`.
 URL_JOBS_LEVEL = 18
 #: The reasons with which a JobTracker rejects a call that it, or its cluster, is too old for.
 UNSUPPORTED_REASONS = ("PATH_UNKNOWN", "NODE_BEHIND")
@@ -38,7 +38,7 @@ _PLAIN_FIELDS = frozenset(
 )
 #: The features of each level, for error messages.
 _FEATURES = {
-    URL_JOBS_LEVEL: "notify_report_on",
+    URL_JOBS_LEVEL: "count_runs and notify_report_on",
     CHECKPOINTS_LEVEL: "at_most_once, fixed_delay, signal steps and from_start",
     HEALTH_LEVEL: "approvers and notify_finish_within",
     COMPOSITION_LEVEL: "on-demand jobs, step options and stopping with cleanup",
@@ -111,7 +111,7 @@ class FeatureLevel:
 def _level_of(job: dict[str, Any]) -> int:
     if _PLAIN_FIELDS.issuperset(job):
         return 0
-    if job.get("notify", {}).get("report_on") not in (None, "NEVER"):
+    if job.get("notify", {}).get("report_on") not in (None, "NEVER") or "count_runs" in job.get("repeat", ()):
         return URL_JOBS_LEVEL
     if uses_checkpoint_fields(job):
         return CHECKPOINTS_LEVEL

@@ -40,7 +40,7 @@ final class JobExamples {
                         .notifyFinishWithin(Duration.ofHours(4))
                         .notifyReportOn(ReportOn.OUTPUT),
                 JOB.shards(2).parallel(1).tolerate(1),
-                JOB.repeat(HOUR).fixedDelay(true).atMostOnce(true),
+                JOB.repeat(HOUR).fixedDelay(true).countRuns(true).atMostOnce(true),
                 JOB.onDemand(),
                 JOB.autoShards(),
                 JOB.broadcast(),

@@ -19,7 +19,7 @@ final class FeatureLevels {
     static final int PLANS = 17;
     /** The feature level that introduced concurrent waits. */
     static final int CONCURRENT_WAITS = 17;
-    /** The feature level that introduced jobs that call URLs, and {@link Job#notifyReportOn}. */
+    /** The feature level that introduced jobs that call URLs, {@link Job#countRuns} and {@link Job#notifyReportOn}. */
     static final int URL_JOBS = 18;
 
     static final String UPGRADE_ADVICE = "upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`";
@@ -34,7 +34,8 @@ final class FeatureLevels {
     /** Returns whether a job has a field that requires {@link #URL_JOBS}. */
     static boolean usesLevel18Fields(Map<String, Object> job) {
         Object reportOn = Json.object(job, "notify").get("report_on");
-        return reportOn != null && !ReportOn.NEVER.name().equals(reportOn);
+        return (reportOn != null && !ReportOn.NEVER.name().equals(reportOn))
+                || Boolean.TRUE.equals(Json.object(job, "repeat").get("count_runs"));
     }
 
     /** Returns whether a job or step, or a step nested in it, requires {@link #CHECKPOINTS}. */

@@ -310,9 +310,9 @@ public final class Job {
      * @return a modified copy
      */
     public Job repeat(Duration interval) {
-        // The fixed delay has its own setter, so the order of the calls must not matter.
+        // These options have their own setters, so the order of the calls must not matter.
         Map<String, Object> kept = new LinkedHashMap<>(Json.object(spec, "repeat"));
-        kept.keySet().retainAll(Collections.singleton("fixed_delay"));
+        kept.keySet().retainAll(Arrays.asList("fixed_delay", "count_runs"));
         return unscheduled().with("repeat", kept).withNested("repeat", "interval", Json.duration(interval));
     }
 
@@ -348,6 +348,17 @@ public final class Job {
      */
     public Job fixedDelay(boolean isFixedDelay) {
         return withNested("repeat", "fixed_delay", isFixedDelay);
+    }
+
+    /**
+     * Sets whether the count of a repeat schedule leaves out the occurrences that get no run. Default: false. Requires
+     * feature level 18.
+     *
+     * @param countsRuns true if overlaps, misfires and suspensions must not use up the count
+     * @return a modified copy
+     */
+    public Job countRuns(boolean countsRuns) {
+        return withNested("repeat", "count_runs", countsRuns);
     }
 
     /**
