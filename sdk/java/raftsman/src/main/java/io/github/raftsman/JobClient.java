@@ -138,7 +138,7 @@ public final class JobClient implements AutoCloseable {
      * @return a handle that decodes the result
      */
     public <P, R> TypedHandle<R> submit(JobDefinition<P, R> definition, P payload, UnaryOperator<Job> options) {
-        return typed(definition, submit(options.apply(prepare(definition, payload))));
+        return typed(definition, submit(options.apply(definition.job(payload, payloads))));
     }
 
     /**
@@ -154,7 +154,7 @@ public final class JobClient implements AutoCloseable {
      */
     public <P, R> TypedHandle<R> submit(
             JobDefinition<P, R> definition, P payload, UnaryOperator<Job> options, String requestId) {
-        return typed(definition, submit(options.apply(prepare(definition, payload)), requestId));
+        return typed(definition, submit(options.apply(definition.job(payload, payloads)), requestId));
     }
 
     /**
@@ -163,10 +163,10 @@ public final class JobClient implements AutoCloseable {
      * @param <P> the payload type
      * @param definition the job's definition
      * @param payload the payload, or null for {@code Void}
-     * @return the job, with the definition's default options
+     * @return the job, with the defaults of its definition and those that this client has for its kind
      */
     public <P> Job prepare(JobDefinition<P, ?> definition, P payload) {
-        return definition.job(payload, payloads);
+        return pipeline.withDefaults(definition.job(payload, payloads));
     }
 
     private <R> TypedHandle<R> typed(JobDefinition<?, R> definition, SubmittedJob job) {
@@ -466,7 +466,7 @@ public final class JobClient implements AutoCloseable {
     private static String featuresOf(int level) {
         switch (level) {
             case FeatureLevels.URL_JOBS:
-                return "notifyReportOn";
+                return "countRuns and notifyReportOn";
             case FeatureLevels.CHECKPOINTS:
                 return "atMostOnce, fixedDelay and signal steps";
             case FeatureLevels.HEALTH:

@@ -123,6 +123,12 @@ public final class JobDefinition<P, R> {
         return resultType;
     }
 
+    /** Returns the default options for a step, whose payload may come from another step without a media type. */
+    Job stepTemplate() {
+        boolean isJson = !Payloads.isVoid(payloadType) && payloadType != byte[].class && payloadType != String.class;
+        return isJson && template.contentType().isEmpty() ? template.contentType("application/json") : template;
+    }
+
     /** Returns the job for a payload, with the default options. */
     Job job(P payload, Payloads payloads) {
         if (Payloads.isVoid(payloadType)) {

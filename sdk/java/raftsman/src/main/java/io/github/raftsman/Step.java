@@ -4,6 +4,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collections;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -19,6 +20,28 @@ import java.util.Objects;
  * <p>A step inherits the node group, payload, media type, parameters and priority of its workflow.
  */
 public final class Step {
+    /** The options of a job that a step has too. */
+    private static final List<String> SHARED_FIELDS = Arrays.asList(
+            "kind",
+            "node_group",
+            "content_type",
+            "params",
+            "priority",
+            "retry",
+            "run_timeout",
+            "start_deadline",
+            "at_most_once",
+            "gate",
+            "labels",
+            "may_spawn",
+            "steps",
+            "on_failure",
+            "shards",
+            "auto_shards",
+            "broadcast",
+            "parallel",
+            "tolerate");
+
     /** The fields that were set. Most have the same name and format as those of a job. */
     private final Job fields;
 
@@ -53,6 +76,34 @@ public final class Step {
      */
     public static Step of(String name, String kind) {
         return named(name).with("kind", kind);
+    }
+
+    /**
+     * Creates a step that is named after the kind of a definition; see {@link #of(String, JobDefinition)}.
+     *
+     * @param definition the definition of its children
+     * @return a step with the definition's default options and no predecessors
+     */
+    public static Step of(JobDefinition<?, ?> definition) {
+        return of(definition.kind(), definition);
+    }
+
+    /**
+     * Creates a step with the kind, the media type and the default options of a definition. The step's own setters
+     * override them. Options that only a job has, such as a task id or a schedule, are left out.
+     *
+     * @param name 1 to 64 letters, digits, {@code -}, {@code _} and {@code .}; unique among the steps
+     * @param definition the definition of its children
+     * @return a step with the definition's default options and no predecessors
+     */
+    public static Step of(String name, JobDefinition<?, ?> definition) {
+        Map<String, Object> shared =
+                new LinkedHashMap<>(definition.stepTemplate().json());
+        shared.keySet().retainAll(SHARED_FIELDS);
+        if (shared.containsKey("steps")) {
+            shared.remove("kind");
+        }
+        return new Step(Job.ofJson(shared).with("name", Objects.requireNonNull(name, "name")));
     }
 
     /**
@@ -486,7 +537,11 @@ public final class Step {
      * @return a modified copy
      */
     public Step gateKeyFromItem() {
-        return new Step(fields.withNested("gate", "key_from_item", true));
+        // The cluster rejects a step that also has a key, such as that of its definition.
+        Map<String, Object> gate = new LinkedHashMap<>(Json.object(json(), "gate"));
+        gate.remove("key");
+        gate.put("key_from_item", true);
+        return with("gate", gate);
     }
 
     Map<String, Object> json() {

@@ -15,6 +15,10 @@ final class SubmitPipeline {
         this.middleware = new ArrayList<>(middleware);
     }
 
+    Job withDefaults(Job job) {
+        return defaults.applyTo(job);
+    }
+
     List<SubmittedJob> submit(Collection<Job> jobs, Function<List<Job>, List<SubmittedJob>> sender) {
         List<Job> completed = new ArrayList<>();
         jobs.forEach(job -> completed.add(defaults.applyTo(job)));
