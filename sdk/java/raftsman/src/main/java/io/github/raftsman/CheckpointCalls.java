@@ -50,6 +50,7 @@ final class CheckpointCalls {
     private volatile boolean hasJobFailed;
     private volatile boolean hasJobEnded;
     private volatile boolean hasWarnedOfTransaction;
+    private volatile boolean hasStoredWork;
     /** The reason of the stop that a call has thrown, or null. */
     private volatile String skipReason;
 
@@ -160,6 +161,10 @@ final class CheckpointCalls {
 
     boolean isParked() {
         return isParked;
+    }
+
+    boolean hasStoredWork() {
+        return hasStoredWork;
     }
 
     /** Returns the result to report in place of the runner's. */
@@ -400,6 +405,7 @@ final class CheckpointCalls {
             hasWarnedOfTransaction = true;
             job.bizLogger().warn(subject(name) + TRANSACTION_PROBLEM);
         }
+        hasStoredWork = true;
         return parkIfNull(guarded(subject(name), () -> store.writeDespiteStop(name, operation, argument)));
     }
 

@@ -1,5 +1,6 @@
 package io.github.raftsman;
 
+import io.github.raftsman.internal.ExecutionDetails;
 import java.io.PrintWriter;
 import java.io.StringWriter;
 import java.time.Duration;
@@ -9,10 +10,11 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.OptionalLong;
 import java.util.function.Supplier;
 
 /** One execution of a job. Provides the runner's {@link JobContext} and handles cancellation. */
-final class Execution implements JobContext, BizLogger {
+final class Execution implements JobContext, BizLogger, ExecutionDetails {
     private static final Log LOG = Log.of(TaskTracker.class);
     private static final byte[] EMPTY = {};
     private static final int LOGGED_BYTES_MAX = 4_000;
@@ -424,6 +426,22 @@ final class Execution implements JobContext, BizLogger {
     public String cancelReason() {
         leaveStopToJob();
         return stopReason();
+    }
+
+    @Override
+    public synchronized boolean isInterruptedByWorker() {
+        return shouldReturn;
+    }
+
+    @Override
+    public boolean hasStoredWork() {
+        return checkpoints != null && checkpoints.hasStoredWork();
+    }
+
+    @Override
+    public OptionalLong repeatedCount() {
+        long count = Json.number(push, "repeated_count", -1);
+        return count < 0 ? OptionalLong.empty() : OptionalLong.of(count);
     }
 
     /** Keeps later saves from reporting a stop request. */

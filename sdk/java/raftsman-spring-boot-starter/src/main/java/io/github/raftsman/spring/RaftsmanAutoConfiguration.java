@@ -28,7 +28,7 @@ import org.springframework.core.env.Environment;
 /** Creates the Raftsman beans. A {@link JobClient} or {@link TaskTracker} bean of the application takes precedence. */
 @AutoConfiguration
 @EnableConfigurationProperties(RaftsmanProperties.class)
-@Import({ObservabilityConfiguration.class, ParkingPostProcessor.class})
+@Import({ObservabilityConfiguration.class, RunnerPostProcessor.class})
 public class RaftsmanAutoConfiguration implements BeanFactoryAware {
     private ConfigurableListableBeanFactory beanFactory;
     private RunnerBeans runners;

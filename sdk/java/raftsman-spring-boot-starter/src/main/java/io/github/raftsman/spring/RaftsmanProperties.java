@@ -163,7 +163,12 @@ public record RaftsmanProperties(
         return "RaftsmanProperties[access=" + access() + ", client=" + client + ", tasktracker=" + tasktracker + "]";
     }
 
-    Access access() {
+    /**
+     * Returns how to reach the cluster, for a client that the application builds itself.
+     *
+     * @return the addresses, the token and the TLS settings
+     */
+    public Access access() {
         Access access = Access.fromEnvironment();
         if (isSet(addr)) {
             access = access.addresses(addr);

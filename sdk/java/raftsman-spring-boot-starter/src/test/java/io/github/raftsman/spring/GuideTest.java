@@ -26,12 +26,15 @@ class GuideTest {
             import io.github.raftsman.logback.*;
             import io.github.raftsman.micrometer.*;
             import io.github.raftsman.opentelemetry.*;
+            import io.github.raftsman.spring.*;
             import io.github.raftsman.testing.*;
             import java.nio.file.*;
             import java.sql.*;
             import java.time.*;
             import java.util.*;
             import org.springframework.context.annotation.*;
+            import org.springframework.jdbc.core.*;
+            import org.springframework.scheduling.annotation.*;
             import org.springframework.stereotype.*;
             import org.springframework.transaction.annotation.*;
             import static org.junit.jupiter.api.Assertions.*;

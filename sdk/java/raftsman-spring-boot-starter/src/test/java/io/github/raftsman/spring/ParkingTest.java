@@ -219,7 +219,7 @@ class ParkingTest {
         ProxyFactory factory = new ProxyFactory(new Waiter());
         factory.setProxyTargetClass(true);
         factory.addAdvice((MethodInterceptor) call -> observation.observeChecked(() -> call.proceed()));
-        return (Waiter) new ParkingPostProcessor().postProcessAfterInitialization(factory.getProxy(), "waiter");
+        return (Waiter) new RunnerPostProcessor().postProcessAfterInitialization(factory.getProxy(), "waiter");
     }
 
     @Test

@@ -3,6 +3,7 @@ package io.github.raftsman.spring;
 import io.github.raftsman.JobContext;
 import io.github.raftsman.JobParkedError;
 import io.github.raftsman.JobRunnerItem;
+import io.github.raftsman.internal.ExecutionDetails;
 import java.lang.reflect.Array;
 import java.lang.reflect.Method;
 import java.util.List;
@@ -18,21 +19,27 @@ import org.springframework.aop.support.annotation.AnnotationMatchingPointcut;
 import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.core.NestedExceptionUtils;
 import org.springframework.core.annotation.AnnotatedElementUtils;
+import org.springframework.util.ClassUtils;
 
 /**
  * Adds an innermost interceptor to proxied runner methods, which turns parking into a normal return. Otherwise
  * observations would record an error, and a transaction would roll back work that a checkpoint records as done. The
  * TaskTracker knows that the run is parked, and ignores the returned value.
  *
+ * <p>The interceptor also rolls back the transaction of a stopped runner, whose run will repeat the work.
+ *
  * <p>This class has no order, so it runs after the post-processors that create proxies. It creates none itself.
  */
-final class ParkingPostProcessor implements BeanPostProcessor {
+final class RunnerPostProcessor implements BeanPostProcessor {
     /** The job whose runner method the thread is in. */
     private static final ThreadLocal<JobContext> ENTERED = new ThreadLocal<>();
 
+    private static final boolean HAS_TRANSACTIONS = ClassUtils.isPresent(
+            "org.springframework.transaction.TransactionStatus", RunnerPostProcessor.class.getClassLoader());
+
     private static final Advisor ADVISOR = new DefaultPointcutAdvisor(
             new AnnotationMatchingPointcut(null, JobRunnerItem.class, true),
-            (MethodInterceptor) ParkingPostProcessor::invoke);
+            (MethodInterceptor) RunnerPostProcessor::invoke);
 
     @Override
     public Object postProcessAfterInitialization(Object bean, String name) {
@@ -63,7 +70,11 @@ final class ParkingPostProcessor implements BeanPostProcessor {
         } catch (JobParkedError | Exception thrown) {
             // A future or a reflective call wraps the error, and the runner may wrap that checked exception again.
             boolean isParking = NestedExceptionUtils.getMostSpecificCause(thrown) instanceof JobParkedError;
-            if (!isParking || !isRunnerOf(job, call)) {
+            if (!isRunnerOf(job, call)) {
+                throw thrown;
+            }
+            if (!isParking) {
+                rollBackIfStopped(job, call, thrown);
                 throw thrown;
             }
             Class<?> type = call.getMethod().getReturnType();
@@ -71,6 +82,15 @@ final class ParkingPostProcessor implements BeanPostProcessor {
             return type == void.class ? null : Array.get(Array.newInstance(type, 1), 0);
         } finally {
             ENTERED.remove();
+        }
+    }
+
+    /** A checkpoint makes the next execution skip the work before it, so that work must not be rolled back. */
+    private static void rollBackIfStopped(JobContext job, MethodInvocation call, Throwable thrown) {
+        boolean hasStoredWork = job instanceof ExecutionDetails details && details.hasStoredWork();
+        if (HAS_TRANSACTIONS && !hasStoredWork && job.isCancelled()) {
+            Object target = call.getThis();
+            StopRollback.mark(call.getMethod(), target == null ? null : target.getClass(), thrown);
         }
     }
 
