@@ -15,7 +15,7 @@ import java.time.Instant;
  * own cancel operation would stop that run.
  *
  * <p>A job that is executing is therefore replaced by a placeholder revision that never starts, because it was
- * due long ago and its start deadline has passed.
+ * due long ago and its start deadline has passed. That is intended, so it raises no alarm.
  */
 final class Cancellation {
     private static final Duration SHORTEST_DEADLINE = Duration.ofMillis(1);
@@ -43,6 +43,7 @@ final class Cancellation {
                 .param(JobFields.PLACEHOLDER, "cancelled")
                 .triggerTime(Instant.EPOCH)
                 .startDeadline(SHORTEST_DEADLINE)
+                .notifyOnFailure(false)
                 .onConflict(OnConflict.REPLACE));
         return true;
     }

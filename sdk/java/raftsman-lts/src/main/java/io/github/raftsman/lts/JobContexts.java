@@ -4,7 +4,9 @@ import com.github.ltsopensource.core.domain.JobType;
 import com.github.ltsopensource.tasktracker.runner.JobContext;
 import com.github.ltsopensource.tasktracker.runner.JobExtInfo;
 import io.github.raftsman.JobClient;
+import io.github.raftsman.internal.ExecutionDetails;
 import java.util.Map;
+import java.util.OptionalLong;
 import java.util.function.Supplier;
 
 /** Converts Raftsman's job contexts to the ones that LTS runners receive. */
@@ -37,12 +39,17 @@ public final class JobContexts {
         info.setSeqId(String.valueOf(execution.plannedTime().toEpochMilli()));
         info.setJobType(params.containsKey(JobFields.TYPE) ? JobType.valueOf(params.get(JobFields.TYPE)) : JobType.REAL_TIME);
         if (info.getJobType() == JobType.REPEAT) {
-            // Run numbers start at 0, like LTS's repeat count.
-            info.setRepeatedCount(Integer.parseInt(execution.runId().substring(execution.runId().indexOf('/') + 1)));
+            info.setRepeatedCount((int) repeatedCount(execution));
         }
         JobContext context = new JobContext();
         context.setJob(JobFields.toLtsJob(execution.taskId(), execution.nodeGroup(), params, execution.plannedTime()));
         context.setJobExtInfo(info);
         return context;
+    }
+
+    /** A job that does not count runs has only its run numbers, which also start at 0. */
+    private static long repeatedCount(io.github.raftsman.JobContext execution) {
+        OptionalLong counted = execution instanceof ExecutionDetails ? ((ExecutionDetails) execution).repeatedCount() : OptionalLong.empty();
+        return counted.orElse(Long.parseLong(execution.runId().substring(execution.runId().indexOf('/') + 1)));
     }
 }

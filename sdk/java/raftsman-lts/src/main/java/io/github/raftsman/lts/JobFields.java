@@ -7,8 +7,10 @@ import io.github.raftsman.OnConflict;
 import java.time.Duration;
 import java.time.Instant;
 import java.time.ZoneId;
+import java.util.Arrays;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.TimeZone;
 
@@ -30,11 +32,13 @@ public final class JobFields {
      * maximum.
      */
     private static final int CATCH_UP_MAX = 1_000;
+    /** Stands for any later time, which the API may not be able to express. */
+    private static final long TIME_MAX = Instant.parse("9999-01-01T00:00:00Z").toEpochMilli();
 
     private JobFields() {}
 
     /**
-     * Converts an LTS job for submission.
+     * Converts an LTS job for submission. {@link Submission} adds the handling of a task id that is in use.
      *
      * @param submitTime when the application submitted the job; retries pass the same time so that the request is
      *     identical
@@ -47,7 +51,7 @@ public final class JobFields {
                 .params(params(job, feedbackGroup))
                 .submitNodeGroup(feedbackGroup)
                 .retries(Math.min(job.getMaxRetryTimes(), settings.retriesMax()))
-                .onConflict(job.isReplaceOnExist() ? OnConflict.REPLACE : OnConflict.IGNORE);
+                .onConflict(OnConflict.IGNORE);
         if (job.isNeedFeedback()) {
             submitted = submitted.feedbackTo(feedbackGroup);
         }
@@ -68,17 +72,31 @@ public final class JobFields {
                 Duration interval = Duration.ofMillis(job.getRepeatInterval());
                 boolean isLater = job.getTriggerTime() != null && job.getTriggerTime() > submitTime;
                 return withOverlapPolicy(job, isLater
-                        ? submitted.repeat(interval, job.getRepeatCount(), Instant.ofEpochMilli(job.getTriggerTime()))
+                        ? submitted.repeat(interval, job.getRepeatCount(), triggerTime(job))
                         : submitted.repeat(interval, job.getRepeatCount()));
             case TRIGGER_TIME:
-                return submitted.triggerTime(Instant.ofEpochMilli(job.getTriggerTime()));
+                return submitted.triggerTime(triggerTime(job));
             default:
                 return submitted;
         }
     }
 
+    /** LTS accepts any number: a negative one means now, and {@code Long.MAX_VALUE} means never. */
+    private static Instant triggerTime(Job job) {
+        return Instant.ofEpochMilli(Math.max(0, Math.min(job.getTriggerTime(), TIME_MAX)));
+    }
+
     private static io.github.raftsman.Job withOverlapPolicy(Job job, io.github.raftsman.Job submitted) {
         return job.isRelyOnPrevCycle() ? submitted : submitted.relyOnPrevCycle(false).misfire(CATCH_UP_MAX);
+    }
+
+    static boolean isSchedule(Job job) {
+        return job.isCron() || job.isRepeatable();
+    }
+
+    /** Returns what the copies of a job have in common. A one-time job is never a copy of a schedule. */
+    static List<Object> key(Job job) {
+        return Arrays.asList(job.getTaskTrackerNodeGroup(), job.getTaskId(), isSchedule(job));
     }
 
     static JobType type(Job job) {
@@ -94,7 +112,7 @@ public final class JobFields {
         return zone.getId().equals("Z") ? ZoneId.of("UTC") : zone;
     }
 
-    static Map<String, String> params(Job job, String feedbackGroup) {
+    private static Map<String, String> params(Job job, String feedbackGroup) {
         Map<String, String> params = new HashMap<>();
         extParams(job).forEach((name, value) -> {
             if (!name.startsWith(HIDDEN_PREFIX)) {

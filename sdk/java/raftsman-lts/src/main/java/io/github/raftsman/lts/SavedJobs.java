@@ -30,6 +30,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.BinaryOperator;
 
 /**
  * The FailStore of a RetryJobClient: a durable outbox for jobs that the cluster could not accept yet.
@@ -39,7 +40,7 @@ import java.util.concurrent.atomic.AtomicLong;
  *
  * <p>The JobClients of a group on one host share the directory. One of them at a time sends the files, including those
  * of clients that have exited. Submit order is preserved within a node group, and a group that is BUSY does not delay
- * the others.
+ * the others. As in LTS, a saved job is dropped if a later one has the same task id.
  */
 public final class SavedJobs implements AutoCloseable {
     private static final Logger LOGGER = LoggerFactory.getLogger(SavedJobs.class);
@@ -56,6 +57,8 @@ public final class SavedJobs implements AutoCloseable {
     private final Map<Path, Set<String>> groupsByFile = new ConcurrentHashMap<>();
     /** The file that this client saved last for each node group. While it exists, a submit need not list the directory. */
     private final Map<String, Path> newestByGroup = new ConcurrentHashMap<>();
+    /** The last file for each {@link JobFields#key}, among those that this client has saved or read. */
+    private final Map<List<Object>, Path> newestByTask = new ConcurrentHashMap<>();
     /** Whether the last attempt reached no leader. */
     private volatile boolean isUnreachable;
 
@@ -98,8 +101,10 @@ public final class SavedJobs implements AutoCloseable {
     }
 
     private Response submit(Submit submit) {
-        if (!mustWait(submit)) {
-            ClusterClient.SubmitResult result = attempt(submit, new ClusterClient.Backlog());
+        if (mustWait(submit)) {
+            submit = submit.unsent();
+        } else {
+            Submission result = attempt(submit);
             if (!result.isTransient()) {
                 return result.response;
             }
@@ -110,6 +115,7 @@ public final class SavedJobs implements AutoCloseable {
             Path file = PrivateFiles.createDirectory(directory).resolve(name);
             save(submit, file);
             submit.groups().forEach(group -> newestByGroup.put(group, file));
+            index(file, submit);
         } catch (IOException e) {
             Response response = new Response();
             response.setMsg("the cluster is unavailable, and the jobs cannot be saved in " + directory + ": " + e);
@@ -144,19 +150,28 @@ public final class SavedJobs implements AutoCloseable {
         return false;
     }
 
-    private ClusterClient.SubmitResult attempt(Submit submit, ClusterClient.Backlog backlog) {
-        ClusterClient.SubmitResult result = cluster.submit(client, submit, backlog);
+    private Submission attempt(Submit submit) {
+        Submission result = cluster.submit(client, submit);
         isUnreachable = result.isTransient() && !result.isBusy;
         return result;
     }
 
     private Set<String> groups(Path file) throws IOException {
         Set<String> groups = groupsByFile.get(file);
-        if (groups == null) {
-            groups = read(file).groups();
-            groupsByFile.put(file, groups);
-        }
+        return groups != null ? groups : index(file, read(file));
+    }
+
+    /** Records the file's task ids and node groups, and returns the groups. */
+    private Set<String> index(Path file, Submit submit) {
+        submit.jobs.forEach(job -> newestByTask.merge(JobFields.key(job), file, BinaryOperator.maxBy(Path::compareTo)));
+        Set<String> groups = submit.groups();
+        groupsByFile.put(file, groups);
         return groups;
+    }
+
+    private boolean isSuperseded(Job job, Path file) {
+        Path newest = newestByTask.getOrDefault(JobFields.key(job), file);
+        return newest.compareTo(file) > 0 && Files.exists(newest);
     }
 
     private static Submit read(Path file) throws IOException {
@@ -203,9 +218,13 @@ public final class SavedJobs implements AutoCloseable {
     }
 
     private void sendAll() throws IOException {
-        Set<Path> saved = new HashSet<>(files());
-        groupsByFile.keySet().retainAll(saved);
-        if (saved.isEmpty()) {
+        groupsByFile.keySet().removeIf(Files::notExists);
+        newestByTask.forEach((key, file) -> {
+            if (!groupsByFile.containsKey(file) && Files.notExists(file)) {
+                newestByTask.remove(key, file);
+            }
+        });
+        if (files().isEmpty()) {
             return;
         }
         try (FileChannel lock = DataPath.lock(directory.resolve("lock"))) {
@@ -213,23 +232,20 @@ public final class SavedJobs implements AutoCloseable {
                 return;
             }
             Set<String> waiting = new HashSet<>();
-            ClusterClient.Backlog backlog = new ClusterClient.Backlog();
-            for (Path file : files()) {
+            for (Path file : indexedFiles()) {
                 if (closed.getCount() == 0) {
                     return;
                 }
-                Set<String> groups;
-                try {
-                    groups = groups(file);
-                } catch (IllegalArgumentException e) {
-                    LOGGER.error("a file of saved jobs is damaged, so its jobs are not submitted; it was moved to " + setAside(file), e);
-                    continue;
-                }
+                Set<String> groups = groups(file);
                 if (!Collections.disjoint(groups, waiting)) {
                     waiting.addAll(groups);
                     continue;
                 }
-                ClusterClient.SubmitResult result = send(file, backlog);
+                Submit submit = withoutSuperseded(file);
+                if (submit == null) {
+                    continue;
+                }
+                Submission result = send(file, submit);
                 if (result.isTransient() || result.isUndelivered) {
                     if (!result.isBusy) {
                         return;
@@ -240,9 +256,39 @@ public final class SavedJobs implements AutoCloseable {
         }
     }
 
-    private ClusterClient.SubmitResult send(Path file, ClusterClient.Backlog backlog) throws IOException {
+    /** Reads every new file before any is sent, because it can supersede an earlier one. Damaged files are set aside. */
+    private List<Path> indexedFiles() throws IOException {
+        List<Path> readable = new ArrayList<>();
+        for (Path file : files()) {
+            try {
+                groups(file);
+                readable.add(file);
+            } catch (IllegalArgumentException e) {
+                LOGGER.error("a file of saved jobs is damaged, so its jobs are not submitted; it was moved to " + setAside(file), e);
+            }
+        }
+        return readable;
+    }
+
+    /** Returns the request to send, or deletes the file and returns null if all of its jobs are superseded. */
+    private Submit withoutSuperseded(Path file) throws IOException {
         Submit submit = read(file);
-        ClusterClient.SubmitResult result = attempt(submit, backlog);
+        List<Job> current = new ArrayList<>(submit.jobs);
+        current.removeIf(job -> isSuperseded(job, file));
+        if (current.isEmpty()) {
+            Files.delete(file);
+            return null;
+        }
+        // A request that may have arrived must be repeated unchanged, so a batch can lose jobs only before its first attempt.
+        if (submit.isUnsent && submit.jobs.size() > 1) {
+            submit = new Submit(submit.requestId, submit.submitTime, current);
+            save(submit, file);
+        }
+        return submit;
+    }
+
+    private Submission send(Path file, Submit submit) throws IOException {
+        Submission result = attempt(submit);
         if (result.isTransient() || result.isUndelivered) {
             Submit remaining = submit.remaining(result);
             if (remaining != submit) {
@@ -276,19 +322,30 @@ public final class SavedJobs implements AutoCloseable {
         final long submitTime;
 
         final List<Job> jobs;
+        /** Whether it is certain that the cluster has not seen the request id. */
+        final boolean isUnsent;
 
         Submit(String requestId, long submitTime, List<Job> jobs) {
+            this(requestId, submitTime, jobs, false);
+        }
+
+        private Submit(String requestId, long submitTime, List<Job> jobs, boolean isUnsent) {
+            this.isUnsent = isUnsent;
             this.requestId = requestId;
             this.submitTime = submitTime;
             this.jobs = jobs;
+        }
+
+        Submit unsent() {
+            return new Submit(requestId, submitTime, jobs, true);
         }
 
         /**
          * Returns the request to retry. If the outcome is known, it holds only the failed jobs and has a new id,
          * because the cluster would replay their rejection for the old id.
          */
-        Submit remaining(ClusterClient.SubmitResult result) {
-            return result.isOutcomeUnknown ? this : new Submit(OrderedIds.next(), submitTime, result.response.getFailedJobs());
+        Submit remaining(Submission result) {
+            return result.isOutcomeUnknown ? this : new Submit(OrderedIds.next(), submitTime, result.response.getFailedJobs()).unsent();
         }
 
         /** Returns the jobs' node groups. Only files from earlier versions have more than one. */
@@ -302,6 +359,7 @@ public final class SavedJobs implements AutoCloseable {
             Map<String, Object> fields = new LinkedHashMap<>();
             fields.put("requestId", requestId);
             fields.put("at", submitTime);
+            fields.put("unsent", isUnsent);
             fields.put("jobs", jobs.stream().map(JobFields::toSaved).toArray());
             return BeanText.of(fields);
         }
@@ -312,7 +370,8 @@ public final class SavedJobs implements AutoCloseable {
             for (Map<String, Object> job : JsonFields.objects(fields, "jobs")) {
                 jobs.add(JobFields.fromSaved(job));
             }
-            return new Submit(JsonFields.text(fields, "requestId"), Long.parseLong(JsonFields.text(fields, "at")), jobs);
+            boolean isUnsent = Boolean.parseBoolean(JsonFields.text(fields, "unsent"));
+            return new Submit(JsonFields.text(fields, "requestId"), Long.parseLong(JsonFields.text(fields, "at")), jobs, isUnsent);
         }
     }
 }

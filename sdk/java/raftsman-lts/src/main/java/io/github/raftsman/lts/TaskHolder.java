@@ -3,51 +3,67 @@ package io.github.raftsman.lts;
 import com.github.ltsopensource.core.domain.Job;
 import io.github.raftsman.JobState;
 import io.github.raftsman.JobStatus;
-import io.github.raftsman.OnConflict;
-import java.time.Instant;
-import java.util.List;
 import java.util.Map;
 
 /**
- * The job that holds a task id, as LTS would see it.
+ * The job that holds a task id in the cluster, and the one rule for a submit that meets it.
  *
  * <p>In LTS, only schedules and waiting jobs hold their task ids. In the cluster, an executing run does too. A job that
  * must follow such a run, its successor, therefore replaces the run's job, which lets the run finish.
+ *
+ * <p>The rule uses only the holder's present state. The submit has not returned yet, so it may take effect now, whatever
+ * the holder did when the first request arrived.
  */
 final class TaskHolder {
     /** Names the run that a successor follows, which distinguishes it from an operator's update of that run's job. */
-    private static final String FOLLOWS = "__LTS_follows";
+    static final String FOLLOWS = "__LTS_follows";
+
+    /** What becomes of a submit. */
+    enum Decision {
+        /** The holder has ended, so the job is submitted again. */
+        SUBMIT,
+        /** The job takes the holder's place, after its executing run if it has one. */
+        REPLACE,
+        /** The job is a duplicate. */
+        IGNORE,
+        /** LTS would keep both jobs, but a task id names only one. */
+        REJECT
+    }
 
     private final JobStatus status;
     private final Map<String, Object> json;
+    private final Map<String, Object> spec;
     private final Map<String, Object> params;
 
     TaskHolder(JobStatus status) {
         this.status = status;
         this.json = JsonFields.read(status.toJson());
-        this.params = JsonFields.object(JsonFields.object(json, "spec"), "params");
+        this.spec = JsonFields.object(json, "spec");
+        this.params = JsonFields.object(spec, "params");
     }
 
-    /** Returns what to submit for a job that got EXISTS because of this holder, or null if the job is a duplicate. */
-    io.github.raftsman.Job resubmission(Job job, io.github.raftsman.Job submitted, long submitTime) {
-        boolean isSchedule = job.isCron() || job.isRepeatable();
-        boolean yieldsToExecuting = Boolean.parseBoolean(job.getParam("__LTS_ignoreAddOnExecuting"));
+    Decision decide(Job job) {
         if (status.state().isFinal()) {
-            // The holder ended after it had caused EXISTS, which may be long ago if the submit was retried.
-            boolean follows = isSchedule ? !isPeriodic() : !yieldsToExecuting && wasExecutingAt(submitTime);
-            return isCancelled() || follows ? submitted : null;
+            return Decision.SUBMIT;
         }
-        if (!isCancelled() && (status.state() != JobState.EXECUTING || status.runId().equals(params.get(FOLLOWS)))) {
-            return null;
+        boolean isSchedule = JobFields.isSchedule(job);
+        if (isSchedule != isPeriodic() && isWaiting() && (isSchedule ? !job.isRelyOnPrevCycle() : mayOverlap())) {
+            return Decision.REJECT;
         }
-        if (isSchedule) {
-            return isPeriodic() ? null : submitted.onConflict(OnConflict.REPLACE);
+        if (job.isReplaceOnExist()) {
+            return Decision.REPLACE;
         }
-        if (yieldsToExecuting) {
-            return null;
+        if (!isSchedule && Boolean.parseBoolean(job.getParam("__LTS_ignoreAddOnExecuting"))) {
+            return Decision.IGNORE;
         }
-        // A replacement would end the schedule, so the caller gets the cluster's rejection.
-        return isPeriodic() ? submitted.onConflict(OnConflict.REJECT) : submitted.param(FOLLOWS, status.runId()).onConflict(OnConflict.REPLACE);
+        if (!isWaiting()) {
+            return Decision.REPLACE;
+        }
+        return !isSchedule && isPeriodic() && status.state() == JobState.EXECUTING ? Decision.REJECT : Decision.IGNORE;
+    }
+
+    String runId() {
+        return status.runId();
     }
 
     /** Returns whether a schedule or a successor follows the executing run. */
@@ -55,24 +71,9 @@ final class TaskHolder {
         return !isCancelled() && (isPeriodic() || JsonFields.number(JsonFields.object(json, "run"), "revision") < status.revision());
     }
 
-    /** The hidden params also cover the job's type, retries and feedback. */
-    boolean hasParamsOf(Job job) {
-        return params.equals(JobFields.params(job, JsonFields.text(JsonFields.object(json, "spec"), "submit_node_group")));
-    }
-
-    boolean wasCreatedAfter(long epochMillis) {
-        return isAfter(json, "create_time", epochMillis);
-    }
-
-    /** For a holder that was active at this time and has ended, returns whether its last execution had already begun. */
-    private boolean wasExecutingAt(long epochMillis) {
-        List<Map<String, Object>> attempts = JsonFields.objects(JsonFields.object(json, "run"), "attempts");
-        return status.state() != JobState.CANCELLED && !attempts.isEmpty()
-                && attempts.stream().noneMatch(attempt -> isAfter(attempt, "dispatch_time", epochMillis));
-    }
-
-    private static boolean isAfter(Map<String, Object> fields, String name, long epochMillis) {
-        return Instant.parse(JsonFields.text(fields, name)).toEpochMilli() > epochMillis;
+    /** Returns whether the active holder has work that has not started, which is when it holds its task id in LTS. */
+    private boolean isWaiting() {
+        return !isCancelled() && (isPeriodic() || status.state() != JobState.EXECUTING || status.runId().equals(params.get(FOLLOWS)));
     }
 
     private boolean isCancelled() {
@@ -82,5 +83,9 @@ final class TaskHolder {
     private boolean isPeriodic() {
         String type = JsonFields.text(json, "job_type");
         return "CRON".equals(type) || "REPEAT".equals(type);
+    }
+
+    private boolean mayOverlap() {
+        return "false".equals(JsonFields.text(spec, "rely_on_previous_cycle"));
     }
 }

@@ -72,6 +72,17 @@ final class Cluster implements AutoCloseable {
         return JobClient.builder().addresses(addresses()).requestTimeout(Duration.ofSeconds(60)).build();
     }
 
+    /** Sends a signal such as {@code STOP} to every node. */
+    void signalAll(String signal) throws IOException, InterruptedException {
+        for (Process node : nodes) {
+            // The tests compile for Java 8, which has no Process.pid.
+            String pid = node.toString().replaceAll(".*pid=(\\d+).*", "$1");
+            if (new ProcessBuilder("sh", "-c", "kill -" + signal + " \"$0\"", pid).start().waitFor() != 0) {
+                throw new IOException("cannot send " + signal + " to " + node);
+            }
+        }
+    }
+
     /** Kills the leader without a graceful shutdown. */
     void killLeader() throws InterruptedException {
         try (JobClient client = client()) {

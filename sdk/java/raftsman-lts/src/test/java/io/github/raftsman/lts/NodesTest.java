@@ -34,7 +34,9 @@ import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.condition.DisabledOnOs;
 import org.junit.jupiter.api.condition.EnabledIf;
+import org.junit.jupiter.api.condition.OS;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -109,6 +111,8 @@ class NodesTest {
         "once1 cron2,               cron2",
         "once1 once2 once3,         once2",
         "once1 once2 cron3,         once2",
+        "once1 replace2 once3,      replace2",
+        "once1 once2 replace3 once4, replace3",
         "once1 update once2,        once2",
         "once1 !cancel,",
         "once1 once2 cancel,",
@@ -116,6 +120,7 @@ class NodesTest {
         "once1 once2 cancel once3,  once3",
         "cron1 cron2,               cron1",
         "cron1 !once2,              cron1",
+        "cron1 replace2,            replace2",
         "cron1 cancel !cancel,",
         "cron1 cancel cron2,        cron2",
         "cron1 cancel once2,        once2",
@@ -145,6 +150,45 @@ class NodesTest {
         released.countDown();
         operator.task(group, "task").result();
         assertEquals("[once0]", started.toString());
+    }
+
+    @Test
+    void a_one_time_job_and_an_overlapping_schedule_never_displace_each_other() {
+        Job schedule = job("replace1");
+        schedule.setCronExpression("0 0 0 1 1 ? 2090");
+        schedule.setRelyOnPrevCycle(false);
+        Job once = job("replace2");
+        once.setTriggerTime(Long.MAX_VALUE);
+        for (Job[] pair : new Job[][] {{schedule, once}, {once, schedule}}) {
+            assertTrue(client.submitJob(pair[0]).isSuccess());
+            assertTrue(client.submitJob(pair[1]).getMsg().contains("choose another task id"));
+            assertTrue(operator.task(group, "task").status().toJson().contains(pair[0].getParam("name")));
+            assertTrue(perform("cancel"));
+        }
+    }
+
+    @Test
+    void a_cancel_during_a_run_raises_no_alarm() throws InterruptedException {
+        assertTrue(perform("cron1"));
+        started.take();
+        assertTrue(perform("cancel"));
+        released.countDown();
+        operator.task(group, "task").result();
+        assertEquals(-1, operator.call("GET", "/v1/alarms", null).indexOf(group));
+    }
+
+    @Test
+    @DisabledOnOs(OS.WINDOWS)
+    void a_job_that_reports_success_after_an_outage_runs_again() throws Exception {
+        operator.submit(io.github.raftsman.Job.of("lts").nodeGroup(group).param("name", "careless"));
+        assertEquals("careless", started.take());
+        cluster.signalAll("STOP");
+        try {
+            assertEquals("interrupted", started.take());
+        } finally {
+            cluster.signalAll("CONT");
+        }
+        assertEquals("careless", started.take());
     }
 
     @Test
@@ -265,6 +309,7 @@ class NodesTest {
         job.setTaskTrackerNodeGroup(group);
         job.setParam("name", name);
         job.setCronExpression(name.startsWith("cron") ? "* * * * * ?" : null);
+        job.setReplaceOnExist(name.startsWith("replace"));
         return job;
     }
 
@@ -274,6 +319,10 @@ class NodesTest {
             released.await();
             return new Result(Action.EXECUTE_SUCCESS);
         } catch (InterruptedException e) {
+            if ("careless".equals(context.getJob().getParam("name"))) {
+                started.add("interrupted");
+                return new Result(Action.EXECUTE_SUCCESS);
+            }
             return new Result(Action.EXECUTE_FAILED, "interrupted");
         }
     }

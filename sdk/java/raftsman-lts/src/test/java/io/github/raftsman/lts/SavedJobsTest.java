@@ -131,34 +131,49 @@ class SavedJobsTest {
         assertPrivate(paths);
     }
 
-    @ParameterizedTest
-    @CsvSource({"2000, a", "3000,"})
-    void a_submit_during_a_run_survives_the_end_of_that_run(int startYear, String expected) {
-        serveFinishedJob(startYear);
+    @Test
+    void a_submit_survives_the_end_of_the_job_that_held_its_task_id() {
+        String ended = "{\"job\":{\"state\":\"SUCCEEDED\",\"run\":{\"attempts\":[{\"dispatch_time\":\"3000-01-01T00:00:00Z\"}]}}}";
+        server.createContext("/v1/jobs/1.0", exchange -> respond(exchange, 200, ended));
         conflicts.set(1);
         assertTrue(client.submitJob(job("free", "a")).isSuccess());
-        assertEquals(expected, accepted.poll());
+        assertEquals("a", accepted.poll());
     }
 
+    /** Commas separate submits, and spaces the jobs of a batch. The first submit is the only one that was attempted. */
     @ParameterizedTest
-    @CsvSource({"3000, , a b", "3000, other, a a b", "2000, , a a b"})
-    void a_saved_copy_of_a_waiting_job_does_not_run_again(int startYear, String param, String expected) throws InterruptedException {
-        serveFinishedJob(startYear);
+    @CsvSource(delimiter = '|', value = {
+        "a1,b,a2,c     | b a2 c",
+        "x,a1 b,a2     | x b a2",
+        "a1 b1,a2,b2   | a2 b2",
+        "a1 b,a2       | a1 b a2",
+    })
+    void only_the_last_unsent_job_of_a_task_id_is_sent(String submits, String expected) throws InterruptedException {
         isDown = true;
-        Job copy = job("free", "a");
-        copy.setParam("name", param);
-        Arrays.asList(job("free", "a"), copy, job("free", "b")).forEach(client::submitJob);
+        for (String submit : submits.split(",")) {
+            client.submitJob(Arrays.stream(submit.split(" ")).map(SavedJobsTest::version).collect(Collectors.toList()));
+        }
         client.stop();
         isDown = false;
         client.start();
         assertAccepted(expected.split(" "));
     }
 
-    private void serveFinishedJob(int startYear) {
-        String job = "{'job':{'state':'SUCCEEDED','create_time':'YEAR-01-01T00:00:00Z','run':{'attempts':[{'dispatch_time':'YEAR-01-01T00:00:00Z'}]},"
-                + "'spec':{'params':{'__LTS_jobType':'REAL_TIME'}}}}";
-        String json = job.replace("YEAR", String.valueOf(startYear)).replace('\'', '"');
-        server.createContext("/v1/jobs/1.0", exchange -> respond(exchange, 200, json));
+    @Test
+    void a_repeat_job_is_accepted_by_a_cluster_that_cannot_count_runs() {
+        server.createContext("/v1/cluster", exchange -> respond(exchange, 200, "{\"feature_level\":17}"));
+        Job repeat = job("free", "a");
+        repeat.setRepeatCount(3);
+        repeat.setRepeatInterval(1000L);
+        assertTrue(client.submitJob(repeat).isSuccess());
+        assertEquals("a", accepted.poll());
+    }
+
+    /** Returns a job such as {@code a2}, which is version 2 of the task id {@code a}. */
+    private static Job version(String name) {
+        Job job = job("free", name.substring(0, 1));
+        job.setParam("version", name.substring(1));
+        return job;
     }
 
     private static void assertPrivate(List<Path> paths) throws IOException {
@@ -193,7 +208,7 @@ class SavedJobsTest {
         } else if (conflicts.getAndDecrement() > 0) {
             respond(exchange, 200, "{\"results\":[{\"job_id\":\"1.0\",\"outcome\":\"EXISTS\"}]}");
         } else {
-            jobs.forEach(job -> accepted.add(JsonFields.text(job, "task_id")));
+            jobs.forEach(job -> accepted.add(JsonFields.text(job, "task_id") + JsonFields.object(job, "params").getOrDefault("version", "")));
             String result = "{\"job_id\":\"1.0\",\"outcome\":\"ACCEPTED\"}";
             respond(exchange, 200, "{\"results\":[" + String.join(",", Collections.nCopies(jobs.size(), result)) + "]}");
         }

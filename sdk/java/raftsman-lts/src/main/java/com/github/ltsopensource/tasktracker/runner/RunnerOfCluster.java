@@ -6,6 +6,7 @@ import com.github.ltsopensource.core.logger.Logger;
 import com.github.ltsopensource.core.logger.LoggerFactory;
 import com.github.ltsopensource.tasktracker.Result;
 import com.github.ltsopensource.tasktracker.logger.BizLogger;
+import io.github.raftsman.internal.ExecutionDetails;
 import io.github.raftsman.lts.JobContexts;
 import io.github.raftsman.lts.JobLogWriter;
 import java.util.concurrent.ExecutionException;
@@ -36,6 +37,10 @@ public final class RunnerOfCluster implements io.github.raftsman.JobRunner {
             JobRunner runner = runners.newRunner();
             io.github.raftsman.Result result =
                     result(runner instanceof InterruptibleJobRunner ? runInterruptibly((InterruptibleJobRunner) runner, context) : runWithLogger(runner, context));
+            // LTS never interrupts a job for an outage, so its runners often log the exception and report success.
+            if (execution instanceof ExecutionDetails && ((ExecutionDetails) execution).isInterruptedByWorker()) {
+                return io.github.raftsman.Result.exception("the job was interrupted: " + execution.cancelReason());
+            }
             // LTS runners usually catch every exception and return a failure. Only an exception lets an interrupted job run again.
             boolean wasStopped = execution.isCancelled() && result.action() != io.github.raftsman.Action.EXECUTE_SUCCESS;
             return wasStopped ? io.github.raftsman.Result.exception(result.error()) : result;
