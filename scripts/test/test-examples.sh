@@ -2,7 +2,8 @@
 # Usage: test-examples.sh RAFTSMAN [django|spring]
 #
 # Builds the example applications against the SDKs' packages, and takes them through a database crash, a worker kill, a redeploy and a
-# leader kill. tests/examples/faults.py has the scenario. Writes nothing into the checkout.
+# leader kill. tests/examples/faults.py has the scenario. tests/examples/manual.py then runs the Java guide's Spring bean and outbox.
+# Writes nothing into the checkout.
 set -euo pipefail
 
 usage="usage: test-examples.sh RAFTSMAN [django|spring]"
@@ -43,4 +44,7 @@ done
 
 PYTHONPATH=sdk/conformance:tests \
     scripts/test/with-postgres.sh "$venv/bin/python" -B tests/examples/faults.py "$raftsman" "$work" "${applications[@]}"
+if [[ ${applications[*]} == *spring* ]]; then
+    PYTHONPATH=sdk/conformance:tests scripts/test/with-postgres.sh "$venv/bin/python" -B tests/examples/manual.py "$raftsman" "$work"
+fi
 echo "example applications: ok"

@@ -149,7 +149,7 @@ func (j *JobHandle) triggerBody(ctx context.Context, params TriggerParams) (obje
 type UpdateParams struct {
 	Options          Options  // The fields that are set are changed.
 	Payload          any      // Replaces the payload unless it is nil.
-	Reset            []string // The fields that return to their defaults: top-level ones of the HTTP API's Job, or "repeat.fixed_delay" and "repeat.count_runs".
+	Reset            []string // The fields to reset: top-level ones of the HTTP API's Job, "repeat.fixed_delay" or "repeat.count_runs".
 	ExpectedRevision int      // If it is not 0 and the job has another revision, the outcome is REVISION_CONFLICT.
 	Reason           string   // Recorded in the job log.
 }
