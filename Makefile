@@ -131,7 +131,7 @@ test-celery: $(if $(BINARY),,build) ## take workers of each supported Celery ver
 test-celery-upstream: $(if $(BINARY),,build) ## download Celery's integration tests, and compare Raftsman with the Redis broker; 30 min (BINARY=)
 	RAFTSMAN_BINARY="$$(realpath $(or $(BINARY),$(RAFTSMAN)))" sdk/python/celery_tests/upstream/run.sh
 
-test-examples: $(if $(BINARY),,build) ## take the Django and Spring Boot examples through faults on PostgreSQL; 2 min (BINARY=, EXAMPLE=django)
+test-examples: $(if $(BINARY),,build) ## take the Django, Spring Boot and XXL-JOB examples through faults; 8 min (BINARY=, EXAMPLE=django)
 	scripts/test/test-examples.sh $(or $(BINARY),$(RAFTSMAN)) $(EXAMPLE)
 
 test-http-calls: $(if $(BINARY),,build) ## verify signed calls with the Standard Webhooks libraries, and take calls through faults; 1 min (BINARY=, CALLS=10000)

@@ -1,17 +1,21 @@
 #!/usr/bin/env bash
-# Usage: test-examples.sh RAFTSMAN [django|spring]
+# Usage: test-examples.sh RAFTSMAN [django|spring|xxl-job]
 #
 # Builds the example applications against the SDKs' packages, and takes them through a database crash, a worker kill, a redeploy and a
 # leader kill. tests/examples/faults.py has the scenario. tests/examples/manual.py then runs the Java guide's Spring bean and outbox.
 # Writes nothing into the checkout.
 set -euo pipefail
 
-usage="usage: test-examples.sh RAFTSMAN [django|spring]"
+usage="usage: test-examples.sh RAFTSMAN [django|spring|xxl-job]"
 raftsman=$(command -v "${1:?$usage}") || { echo "test-examples: $1 is not an executable; $usage" >&2; exit 2; }
 raftsman=$(realpath "$raftsman")
-case ${2:-both} in
-    both) applications=(django spring) ;;
+case ${2:-all} in
+    all)
+        "$(dirname "$0")/test-xxl-job.sh" "$raftsman"
+        applications=(django spring)
+        ;;
     django | spring) applications=("$2") ;;
+    xxl-job) exec "$(dirname "$0")/test-xxl-job.sh" "$raftsman" ;;
     *) echo "test-examples: unknown application $2; $usage" >&2; exit 2 ;;
 esac
 cd "$(dirname "$0")/../.."

@@ -28,8 +28,8 @@ const PACKAGE_PAGE: &str = "docs/getting-started/one-server.md";
 /// The command that `make dev ONCE=1` runs.
 const DEV_ONCE: &str = "raftsman dev --once";
 
-/// The examples that need PostgreSQL and another language's tools. The checks of the Python and Java SDKs run their READMEs.
-const APPLICATIONS: [&str; 2] = ["django-shop", "spring-shop"];
+/// The examples that need another language's tools. The checks of the SDKs and `make test-examples` run their READMEs.
+const APPLICATIONS: [&str; 3] = ["django-shop", "spring-shop", "xxl-job-handlers"];
 
 /// Returns the commands of all pages that are not walkthroughs, starting with the README.
 pub(super) fn commands() -> Vec<DocumentedCommand> {

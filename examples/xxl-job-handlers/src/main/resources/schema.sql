@@ -1,0 +1,1 @@
+CREATE TABLE invoice (customer VARCHAR(100) NOT NULL);
