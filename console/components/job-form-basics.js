@@ -155,7 +155,6 @@ function RequestFields({ controls: { draft, bind, field } }) {
         'url',
         t('request.url'),
         html`<input ...${bind('url')} required inputmode="url" autocomplete="off" spellcheck=${false} placeholder="https://shop.example/cache/refresh" />`,
-        t('request.url.hint'),
       )}
     </div>
     ${
@@ -165,7 +164,7 @@ function RequestFields({ controls: { draft, bind, field } }) {
         t('request.body'),
         html`<textarea
           ...${bind('body')}
-          rows=${Math.min(12, Math.max(2, draft.body.split('\n', 12).length))}
+          rows=${draft.body.split('\n', 12).length}
           spellcheck=${false}
           placeholder=${'{"all": true}'}>
         </textarea>`,

@@ -663,7 +663,7 @@ export default {
   'request.show': 'Show the whole request',
   'request.method': 'Method',
   'request.url': 'URL',
-  'request.url.hint': 'A worker calls it. Headers and credentials are under More settings.',
+  'request.more.hint': 'Headers, credentials, retries, notifications and more',
   'request.url.invalid': 'Write a URL that starts with https:// or http://, without spaces, a user or a password.',
   'request.body': 'Body',
   'request.body.hint': 'A JSON object or array is sent as JSON, and anything else as text.',

@@ -665,7 +665,7 @@ export default {
   'request.show': '查看完整请求',
   'request.method': '方法',
   'request.url': 'URL',
-  'request.url.hint': '由 Worker 发起调用。请求头和凭据位于“更多设置”中。',
+  'request.more.hint': '请求头、凭据、重试、通知等',
   'request.url.invalid': '请输入以 https:// 或 http:// 开头的 URL，且不含空格、用户名或密码。',
   'request.body': '请求体',
   'request.body.hint': 'JSON 对象或数组按 JSON 发送，其他内容按文本发送。',

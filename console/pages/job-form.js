@@ -273,7 +273,7 @@ function Form({ view }) {
         <${WorkCard} ...${section} />
         <${ScheduleCard} ...${section} />
         <details class="more-settings" ref=${settings} onInvalidCapture=${expand}>
-          <summary>${t('form.more')} <span class="muted">${t('form.more.hint')}</span></summary>
+          <summary>${t('form.more')} <span class="muted">${t(draft.work === 'http' ? 'request.more.hint' : 'form.more.hint')}</span></summary>
           <div><${MoreSettings} ...${section} secrets=${secrets} /></div>
         </details>
       </div>
