@@ -51,9 +51,9 @@ function RequestCard({ controls: { bind, field, checkField } }) {
     )}
     <div class="fields">
       ${field('bearer_token', t('request.token'), input('bearer_token', '{secret: token}'), t('request.secret.hint'))}
-      ${field('success', t('request.success'), input('success', '2xx'), t('request.success.hint'))}
       ${field('user', t('request.user'), input('user', ''))}
       ${field('password', t('request.password'), input('password', '{secret: password}'), t('request.secret.hint'))}
+      ${field('success', t('request.success'), input('success', '2xx'), t('request.success.hint'))}
       ${checkField('follow_redirects', t('request.redirects'), bind('follow_redirects'), t('request.redirects.hint'))}
       ${checkField('send_metadata', t('request.metadata'), bind('send_metadata'), t('request.metadata.hint'))}
     </div>

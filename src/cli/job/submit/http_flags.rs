@@ -19,7 +19,7 @@ pub(super) struct HttpFlags {
     #[arg(long, visible_alias = "url", value_name = "URL")]
     http: Option<String>,
     /// Method of the request. Default: GET, or POST with a body
-    #[arg(short = 'X', long, alias = "request", value_name = "METHOD")]
+    #[arg(short = 'X', long, value_name = "METHOD")]
     method: Option<String>,
     /// Header of the request. A value of {secret: NAME} or {param: NAME} stands for that param; repeatable
     #[arg(short = 'H', long = "header", value_name = "NAME: VALUE")]
@@ -43,7 +43,7 @@ pub(super) struct HttpFlags {
     #[arg(long, value_name = "STATUSES", value_delimiter = ',', value_parser = status)]
     success: Vec<StatusPattern>,
     /// Follow redirects to the URLs that the TaskTracker allows
-    #[arg(short = 'L', long, alias = "location")]
+    #[arg(short = 'L', long)]
     follow_redirects: bool,
     /// Send the ids and the attempt of the run in x-raftsman-* headers
     #[arg(long)]
