@@ -56,7 +56,10 @@ function commandOf(kind, payload) {
   return source?.form === 'plain' && kind !== SHELL_KIND ? undefined : source
 }
 
-/** Shows a compiled or imported script as its command, a request as its method and URL, and any other payload as it is. @param {{kind: string, payload: string}} props */
+/**
+ * Shows a compiled or imported script as its command, a request as its method and URL, and any other payload as it is.
+ * @param {{kind: string, payload: string}} props
+ */
 function Payload({ kind, payload }) {
   const request = requestSummary(kind, payload)
   if (request)
