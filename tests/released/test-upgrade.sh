@@ -60,6 +60,7 @@ main() {
     # A cluster under load shares the machine only with the builds of the released Rust SDKs, which take the longest.
     if selected rolling; then
         "$here/9f09b2fb/edits.py" "$raftsman" "$("$here/binary.sh" 9f09b2fb)"
+        "$here/9f09b2fb/schedules.py" "$raftsman" "$("$here/binary.sh" 9f09b2fb)"
         for release in "${releases[@]}"; do rolling "$release"; done
     fi
     finish sdk_rust_released
