@@ -23,6 +23,7 @@ from cluster_cases import (
     headroom,
     released,
     restarts,
+    samples,
     schedules,
     slow_download,
     values,
@@ -33,7 +34,7 @@ from suite.driver import Sdk
 # These parts have one case for each complete SDK.
 SCENARIOS = {"connections": connections.run, "failover": failover.run, "restarts": restarts.run, "bursts": bursts.run,
              "frozen_follower": frozen_follower.run, "headroom": headroom.run, "slow_download": slow_download.run,
-             "deploys": deploys.run, "failure_groups": failure_groups.run}
+             "deploys": deploys.run, "failure_groups": failure_groups.run, "samples": samples.run}
 PARTS = ("values", "schedules", "checkpoints", *SCENARIOS)
 # Each part takes at most a few minutes on an idle host.
 PART_SECONDS_MAX = 900
