@@ -99,12 +99,7 @@ impl Message {
 
     /// Changes the message as a browser does. Any header may be a credential, so another origin gets only the content type.
     pub(super) fn redirect(&mut self, status: StatusCode, target: Url) {
-        let becomes_get = match status {
-            StatusCode::MOVED_PERMANENTLY | StatusCode::FOUND => self.method == Method::POST,
-            StatusCode::SEE_OTHER => self.method != Method::HEAD,
-            _ => false,
-        };
-        if becomes_get {
+        if status == StatusCode::SEE_OTHER && self.method != Method::HEAD {
             (self.method, self.body) = (Method::GET, Bytes::new());
             self.headers.remove(CONTENT_TYPE);
         }
@@ -114,6 +109,14 @@ impl Message {
             self.headers = content_type.map(|value| (CONTENT_TYPE, value)).into_iter().collect();
         }
         self.url = target;
+    }
+
+    /// Whether a redirect leaves open if the server did the work. A GET of its target could succeed although nothing was
+    /// done, and repeating the request could do the work twice.
+    pub(super) fn is_ambiguous_redirect(&self, status: StatusCode) -> bool {
+        matches!(status, StatusCode::MOVED_PERMANENTLY | StatusCode::FOUND)
+            && self.method != Method::GET
+            && self.method != Method::HEAD
     }
 
     /// Masks the secrets in a result, without changing its length.

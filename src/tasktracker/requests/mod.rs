@@ -127,9 +127,20 @@ impl RequestRunner {
                 self.clients.for_url(&call.message.url, call.delivery()).map_err(anyhow::Error::msg)?;
             let response = client.send(request, call.context).await.map_err(|error| call.failure(error))?;
             let status = response.status();
-            let may_follow = call.request.follow_redirects && !call.request.is_success(status.as_u16());
             let target = response::redirect_target(&call.message.url, &response);
-            let (true, Some(target)) = (may_follow, target) else { return Ok(response) };
+            let (false, Some(target)) = (call.request.is_success(status.as_u16()), target) else {
+                return Ok(response);
+            };
+            if call.message.is_ambiguous_redirect(status) {
+                let (code, target) = (status.as_u16(), without_query(&target));
+                return Err(call.refusal(&format!(
+                    "a {code} is followed only for GET and HEAD; change the URL to {target}, or list {code} in \
+                     `success` (--success) if the redirect means that the work is done"
+                )));
+            }
+            if !call.request.follow_redirects {
+                return Ok(response);
+            }
             if call.redirects == REDIRECTS_MAX {
                 return Err(call.refusal(&format!("a call follows at most {REDIRECTS_MAX} redirects")));
             }
@@ -209,5 +220,11 @@ fn without_query(url: &Url) -> String {
 }
 
 fn root_cause(error: reqwest::Error) -> String {
-    anyhow::Error::from(error.without_url()).root_cause().to_string()
+    let cause = anyhow::Error::from(error.without_url()).root_cause().to_string();
+    // The TLS library reports this for a response in plain text.
+    if cause.contains("InvalidContentType") {
+        format!("{cause}; the port may not speak TLS, so check whether the URL should start with http://")
+    } else {
+        cause
+    }
 }

@@ -93,7 +93,7 @@ fn failure(call: &Call<'_>, response: &Response, body: &[u8]) -> anyhow::Error {
     let status = response.status();
     // The body of a redirect repeats its target with the query.
     let detail = match redirect_target(&call.message.url, response) {
-        Some(target) => format!("the redirect to {} needs `follow_redirects`", without_query(&target)),
+        Some(target) => format!("the redirect to {} needs `follow_redirects` (-L)", without_query(&target)),
         None => String::from_utf8_lossy(body).trim().to_owned(),
     };
     let detail = truncate_utf8(call.message.masked(detail), QUOTED_BYTES_MAX);

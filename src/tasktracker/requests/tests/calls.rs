@@ -201,18 +201,21 @@ async fn at_most_once_request_is_never_sent_again_and_reports_whether_it_may_hav
 async fn redirects_are_followed_only_on_request_and_within_the_list() {
     let server = Server::start(|request| match request.target.as_str() {
         "/api/302" => reply(302, "location: end?key=hunter2\r\n", "see end?key=hunter2"),
+        "/api/303" => reply(303, "location: end\r\n", ""),
         "/api/307" => reply(307, "location: /api/end\r\n", ""),
-        "/api/loop" => reply(302, "location: loop\r\n", ""),
-        "/api/out" => reply(302, "location: ../admin\r\n", ""),
+        "/api/loop" => reply(307, "location: loop\r\n", ""),
+        "/api/out" => reply(303, "location: ../admin\r\n", ""),
         _ => reply(200, "", &format!("{} {}", request.method, request.body)),
     })
     .await;
     let runner = RequestRunner::new(&allowing(&[server.url("/api/")])).unwrap();
     let unasked = get(&runner, server.url("/api/302")).await;
-    assert_failure(&unasked, Action::ExecuteException, &["/api/end needs `follow_redirects`"]);
+    assert_failure(&unasked, Action::ExecuteException, &["/api/end needs `follow_redirects` (-L)"]);
     assert!(!unasked.error.contains("hunter2") && server.received().len() == 1, "{}", unasked.error);
     let post = |path: &str| json!({ "url": server.url(path), "body": "data", "follow_redirects": true });
-    assert_eq!(run(&runner, push(), post("/api/302")).await.result, "GET ");
+    assert_eq!(run(&runner, push(), post("/api/303")).await.result, "GET ");
+    let followed = json!({ "url": server.url("/api/302"), "follow_redirects": true });
+    assert_eq!(run(&runner, push(), followed).await.result, "GET ");
     assert_eq!(run(&runner, push(), post("/api/307")).await.result, "POST data");
     assert_failure(
         &run(&runner, push(), post("/api/loop")).await,
@@ -222,6 +225,43 @@ async fn redirects_are_followed_only_on_request_and_within_the_list() {
     let outside = run(&runner, push(), post("/api/out")).await;
     assert_failure(&outside, Action::ExecuteFailed, &["/admin is not allowed", "--allow-url"]);
     assert_eq!(server.last().target, "/api/out");
+}
+
+#[tokio::test]
+async fn only_get_and_head_follow_a_301_or_302() {
+    for status in [301, 302] {
+        let server = Server::start(move |request| match request.target.as_str() {
+            "/old" => reply(status, "location: /new?key=hunter2\r\n", ""),
+            _ => reply(200, "", ""),
+        })
+        .await;
+        let runner = server.runner();
+        for (method, follows) in [("POST", true), ("POST", false), ("PUT", true), ("DELETE", true)] {
+            let mut request =
+                json!({ "url": server.url("/old"), "method": method, "follow_redirects": follows });
+            let outcome = run(&runner, push(), request.clone()).await;
+            assert_failure(&outcome, Action::ExecuteFailed, &["/new, or list", "`success`"]);
+            assert!(!outcome.error.contains("hunter2"), "{}", outcome.error);
+            request["success"] = json!([status]);
+            assert_eq!(run(&runner, push(), request).await.action, Action::ExecuteSuccess);
+        }
+        assert!(server.received().iter().all(|request| request.target == "/old"));
+    }
+}
+
+#[tokio::test]
+async fn https_to_a_plain_port_names_the_cause() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("https://{}/", listener.local_addr().unwrap());
+    let options = RequestOptions { trust: Trust::File(ca_file()), ..allowing(std::slice::from_ref(&url)) };
+    let runner = RequestRunner::new(&options).unwrap();
+    let respond = async {
+        let (mut socket, _) = listener.accept().await.unwrap();
+        socket.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await.unwrap();
+        socket
+    };
+    let (outcome, _socket) = tokio::join!(get(&runner, url), respond);
+    assert_failure(&outcome, Action::ExecuteException, &["may not speak TLS"]);
 }
 
 #[tokio::test]
