@@ -146,7 +146,7 @@ impl<'a> Graph<'a> {
         if nodes.len() == 1 {
             return Ok(Tree { job: job.clone(), rows: Vec::new(), differences });
         }
-        let workflow = workflow(job, &nodes);
+        let workflow = workflow(job, &nodes, secret_params(&nodes)?);
         parse_job(workflow.clone(), now).map_err(|errors| {
             let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
             format!("the workflow would be invalid: {}", errors.join("; "))
@@ -254,13 +254,26 @@ fn report_step<'a>(entry: &mut Entry, row: &LinkedRow, roots: impl Iterator<Item
     }
 }
 
+/// Collects the secret params of all steps, because only the workflow can store them.
+fn secret_params(nodes: &[Node<'_>]) -> Result<BTreeMap<String, String>, String> {
+    let mut secrets = BTreeMap::new();
+    for (name, value) in nodes.iter().flat_map(|node| &node.job.secret_params) {
+        if secrets.insert(name.clone(), value.clone()).is_some_and(|other| other != *value) {
+            return Err(format!("two steps need different values of the secret param {name}"));
+        }
+    }
+    Ok(secrets)
+}
+
 /// Builds the workflow. It keeps the schedule and the kind of `job`, whose other settings move to the first step.
-fn workflow(job: &pb::Job, nodes: &[Node<'_>]) -> pb::Job {
+fn workflow(job: &pb::Job, nodes: &[Node<'_>], secret_params: BTreeMap<String, String>) -> pb::Job {
     let mut steps: Vec<pb::Step> = Vec::new();
     for node in nodes {
         let name = step_name(&node.job.task_id, &steps);
         let after = node.parent.iter().map(|position| steps[*position].name.clone()).collect();
-        steps.push(pb::Step { name, after, ..step(node.job, &job.node_group) });
+        let own = pb::StepSecrets { names: node.job.secret_params.keys().cloned().collect() };
+        let secrets = (!secret_params.is_empty()).then_some(own);
+        steps.push(pb::Step { name, after, secrets, ..step(node.job, &job.node_group) });
     }
     let is_sticky = steps.iter().any(|step| step.sticky);
     pb::Job {
@@ -269,6 +282,7 @@ fn workflow(job: &pb::Job, nodes: &[Node<'_>]) -> pb::Job {
         content_type: String::new(),
         payload: Default::default(),
         params: BTreeMap::new(),
+        secret_params,
         retry: None,
         run_timeout: None,
         labels: BTreeMap::new(),

@@ -11,7 +11,7 @@ use raftsman_domain::{Backoff, DstRule, Millis, RepeatSchedule, RetryPolicy, Sch
 use raftsman_protocol::{JSON, duration, pb, timestamp};
 
 use super::job::{FileJobs, Job};
-use super::request::request;
+use super::request::{Call, request};
 use super::schedule::{self, DkronSchedule};
 use super::script::{self, Script};
 use super::window::Window;
@@ -211,6 +211,7 @@ fn unscheduled_job(job: &Job, context: Context<'_>, notes: &mut Vec<Note>) -> Re
         content_type: work.content_type.into(),
         payload: work.payload.into(),
         params: params.collect(),
+        secret_params: work.secrets,
         retry: Some(RetryPolicy { retries_max: job.retries, backoff }.into()),
         run_timeout: work.timeout.map(duration),
         labels: if sharding.is_some() { labels(job, options) } else { BTreeMap::new() },
@@ -372,18 +373,21 @@ struct Workload {
     payload: String,
     content_type: &'static str,
     timeout: Option<Millis>,
+    secrets: BTreeMap<String, String>,
 }
 
 fn workload(job: &Job, options: &Options, notes: &mut Vec<Note>) -> Result<Workload, Note> {
     let unsupported = |problem| Note::new(Reason::NoCounterpart, problem);
     if options.use_http_jobs && job.executor.eq_ignore_ascii_case("http") {
-        match request(&job.executor_config) {
-            Ok((payload, timeout)) => {
+        match request(&job.executor_config, &job.name) {
+            Ok(Call { payload, timeout, secrets, notes: messages }) => {
+                notes.extend(messages.into_iter().map(|message| Note::new(Reason::NotCarried, message)));
                 return Ok(Workload {
                     kind: HTTP_KIND.into(),
                     payload,
                     content_type: JSON,
                     timeout: Some(timeout),
+                    secrets,
                 });
             }
             Err(problem) => {
@@ -405,12 +409,24 @@ fn workload(job: &Job, options: &Options, notes: &mut Vec<Note>) -> Result<Workl
             notes.push(Note::new(Reason::NotCarried, message));
             let payload =
                 serde_json::to_string(&job.executor_config).expect("a map of strings is serializable");
-            return Ok(Workload { kind: other.into(), payload, content_type: JSON, timeout: None });
+            return Ok(Workload {
+                kind: other.into(),
+                payload,
+                content_type: JSON,
+                timeout: None,
+                secrets: BTreeMap::new(),
+            });
         }
     };
     let Script { text, timeout, unsupported } = script;
     notes.extend(unsupported.into_iter().map(|unsupported| Note::new(Reason::NotCarried, unsupported)));
-    Ok(Workload { kind: options.kind.clone(), payload: text, content_type: "text/plain", timeout })
+    Ok(Workload {
+        kind: options.kind.clone(),
+        payload: text,
+        content_type: "text/plain",
+        timeout,
+        secrets: BTreeMap::new(),
+    })
 }
 
 /// Adds a note for each setting that is not imported, including the times in `dropped`.

@@ -194,8 +194,17 @@ fn http_executor_becomes_a_request_only_with_the_option_and_if_nothing_is_lost()
     assert_eq!(job(&entries("", false), "a").kind, "sh");
     assert_eq!(
         job(&entries("", true), "a").payload,
-        r#"{"method":"POST","url":"https://a.example/b","success":["2xx","3xx","4xx","5xx"],"follow_redirects":true}"#
+        r#"{"method":"POST","url":"https://a.example/b","success":["2xx","4xx","5xx",300,304],"follow_redirects":true}"#
     );
+    for (settings, text, is_noted) in [
+        ("", "no expectCode", true),
+        (r#", "expectCode": "200""#, "no expectCode", false),
+        (r#", "expectCode": "200""#, "a 301 or 302 redirect fails", true),
+        (r#", "timeout": "0""#, "stays a script", true),
+    ] {
+        let planned = entries(settings, true);
+        assert_eq!(planned[0].notes.iter().any(|note| note.message.contains(text)), is_noted, "{settings}");
+    }
     let settings =
         r#", "headers": "[\"Accept: a:b\"]", "body": "x", "expectCode": "200, 206", "timeout": "90""#;
     let call = job(&entries(settings, true), "a");
@@ -214,4 +223,32 @@ fn http_executor_becomes_a_request_only_with_the_option_and_if_nothing_is_lost()
         assert_eq!(job(&planned, "a"), job(&entries(settings, false), "a"));
         assert!(planned[0].notes.iter().any(|note| note.message.contains("stays a script")), "{settings}");
     }
+}
+
+#[test]
+fn credentials_in_headers_become_secret_params_of_the_job_or_its_workflow() {
+    let call = |name: &str, parent: &str| {
+        let headers =
+            ["Authorization: Bearer", "Cookie:", "X-Api-Key:"].map(|start| format!("{start} hunter2{name}"));
+        let headers = serde_json::json!(headers).to_string();
+        let config = serde_json::json!({ "method": "GET", "url": "https://a.example", "headers": headers });
+        serde_json::json!({
+            "name": name, "parent_job": parent, "schedule": "@every 1h", "executor": "http", "executor_config": config,
+        })
+        .to_string()
+    };
+    let options = Options { check_single_node: true, use_http_jobs: true, ..options() };
+    let planned =
+        plan_workflows(&files(&[call("a", ""), call("b", "a"), call("c", "")].concat()), &options, NOW).plan;
+    assert!(!format_plan(&planned).contains("hunter2"));
+    let (flow, single) = (job(&planned.entries, "a"), job(&planned.entries, "c"));
+    assert_eq!((flow.secret_params.len(), single.secret_params.len()), (6, 3));
+    assert_eq!(flow.secret_params["DKRON_B_AUTHORIZATION"], "hunter2b");
+    let payload = String::from_utf8_lossy(&single.payload);
+    assert!(
+        payload.contains(r#""cookie":{"secret":"DKRON_C_COOKIE"}"#) && !payload.contains("hunter2"),
+        "{payload}"
+    );
+    assert!(flow.steps.iter().all(|step| step.secrets.as_ref().is_some_and(|own| own.names.len() == 3)));
+    assert!(!format!("{:?}", flow.steps).contains("hunter2"));
 }
