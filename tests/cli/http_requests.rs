@@ -141,3 +141,17 @@ fn explain_prints_the_command_of_a_worker_that_makes_the_waiting_call() {
     let _worker = Process::spawn("advised worker", &mut dev.command(&words(&command)));
     assert_eq!(dev.ok(&format!("job wait {} --raw", id.trim())), "done");
 }
+
+#[test]
+fn retry_of_a_failed_job_advises_the_command_that_keeps_the_call_id() {
+    let (receiver, dev) = (Receiver::start(), DevCluster::start());
+    dev.run_line(&format!("job submit --http {}/404 --task-id gone --wait", receiver.origin));
+    let first = receiver.take(1);
+    let (code, stdout, stderr) = dev.run_line("job retry gone");
+    assert!(code == 6 && stdout.contains("NOT_DEAD"), "{stdout}{stderr}");
+    let advice = stderr.split('`').find_map(|part| part.strip_prefix("raftsman "));
+    dev.ok(advice.expect("the error names a command"));
+    assert_eq!(receiver.take(1), first);
+    let (_, _, stderr) = dev.run_line(&format!("job submit {}/200", receiver.origin));
+    assert!(stderr.contains("job submit --http URL"), "{stderr}");
+}

@@ -85,14 +85,14 @@ impl Retry {
         request.if_safe = self.if_safe && is_checked_by_cluster(&client).await?;
         if self.if_safe && !request.if_safe {
             let trial = dry_run(&client, &request).await?;
-            retry_result(trial.outcome(), &id)?;
+            advised_result(&client, trial.outcome(), &id).await?;
             require_safe(trial.plan.as_ref())?;
             request.idempotency = Some(conditional_key(&trial.run_id));
         }
         let response = client.call(request, async |via, request| jobs(via).retry(request).await).await?;
         let (outcome, state) = (response.outcome(), run_state(response.state()));
         if self.preview.dry_run {
-            retry_result(outcome, &id)?;
+            advised_result(&client, outcome, &id).await?;
             return print_plan(global, response.plan.as_ref());
         }
         print_warnings(response.plan.as_ref());
@@ -104,13 +104,35 @@ impl Retry {
         {
             warn(printable(&format!("{}; {}", cause.description, cause.remedy)));
         }
-        retry_result(outcome, &id)
+        advised_result(&client, outcome, &id).await
     }
 }
 
 async fn dry_run(client: &JobClient, request: &pb::RetryRequest) -> Result<pb::RetryResponse, Failure> {
     let request = pb::RetryRequest { dry_run: true, idempotency: None, ..request.clone() };
     Ok(client.call(request, async |via, request| jobs(via).retry(request).await).await?)
+}
+
+/// Like [`retry_result`], but names the run to retry if the job's last run failed, which does not make it dead.
+async fn advised_result(client: &JobClient, outcome: pb::RetryOutcome, id: &str) -> CommandResult {
+    if outcome == pb::RetryOutcome::NotDead
+        && !id.contains('/')
+        && let Some(run) = last_failed_run(client, id).await
+    {
+        return Err(Failure::Conflict(format!(
+            "job {id} has no dead run to retry, but its run {run} failed; retry that run with `raftsman job retry {run}`"
+        )));
+    }
+    retry_result(outcome, id)
+}
+
+/// Returns the last run that ended, if it failed and has not been retried. An error only costs the advice.
+async fn last_failed_run(client: &JobClient, job_id: &str) -> Option<String> {
+    let target = Some(pb::list_runs_request::Target::JobId(job_id.to_owned()));
+    let request = pb::ListRunsRequest { target, newest_first: true, ..Default::default() };
+    let runs = client.list_runs(request).await.ok()?.runs;
+    let last = runs.into_iter().find(|run| run.end_time.is_some() && run.state() != pb::RunState::Skipped)?;
+    (last.state() == pb::RunState::Failed && last.retried_by.is_empty()).then_some(last.run_id)
 }
 
 fn retry_result(outcome: pb::RetryOutcome, id: &str) -> CommandResult {

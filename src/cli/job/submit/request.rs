@@ -10,6 +10,7 @@ use raftsman_protocol::{duration, pb, timestamp};
 use super::flags::{Backoff, Misfire, OnConflict, Submit};
 use crate::common::connect::random_request_id;
 use crate::common::failure::Failure;
+use crate::common::output::warn;
 use crate::common::time_args::TypedTime;
 use crate::cron::ZONE_DEFAULT;
 use crate::job_files::read_job_file;
@@ -63,6 +64,9 @@ impl Submit {
         job.params.extend(self.params);
         job.secret_params.extend(self.secret_params);
         self.request.apply_to(&mut job)?;
+        if job.kind.starts_with("http://") || job.kind.starts_with("https://") {
+            warn("the URL is taken as the job's kind; to call it, write `raftsman job submit --http URL`");
+        }
         if let Some(on_conflict) = self.on_conflict {
             job.on_conflict = pb::OnConflict::from(on_conflict).into();
         } else if job.on_conflict() == pb::OnConflict::Unspecified {

@@ -104,13 +104,15 @@ fn payload(http: &Entry, inherited: Option<&Entry>, scope: &Scope<'_>) -> Result
     };
     let request = HttpRequest::parse(to_json(&node).map_err(located)?.as_bytes()).map_err(located)?;
     // The name is not repeated, because it may be the value by mistake.
-    if scope
-        .secrets
-        .is_some_and(|names| request.secret_names().any(|name| !names.iter().any(|known| known == name)))
+    if let Some(names) = scope.secrets
+        && request.secret_names().any(|name| !names.iter().any(|known| known == name))
     {
-        let text = "refers to a secret that it does not receive; give a name from the job's `secret_params`, which the \
-                    `secrets` of a step must also list";
-        return Err(scope.problem(http.at, "http", text));
+        let known = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+        let text = format!(
+            "refers to a secret that it does not receive (it receives {known}); give a name from the job's \
+             `secret_params`, which the `secrets` of a step must also list"
+        );
+        return Err(scope.problem(http.at, "http", &text));
     }
     request.compile().map_err(located)
 }

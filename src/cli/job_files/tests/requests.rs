@@ -57,6 +57,10 @@ fn invalid_request_has_one_error_without_its_value() {
             "http: {url: 'http://a', bearer_token: {secret: hunter2}}",
             "http: refers to a secret that it does not receive",
         ),
+        (
+            "http: {url: 'http://a', bearer_token: {secret: hunter2}}, secret_params: {billing: {env: PATH}}",
+            "(it receives billing)",
+        ),
         ("http: {url: 'http://a', json: '{\"a\": \"hunter2\"}'}", "http.json: is text"),
         ("http: {url: 'http://a', json: {all: True}}", "http.json: has True"),
         ("http: 'http://a', command: make", "http: cannot be combined with command"),
