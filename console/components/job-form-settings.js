@@ -61,13 +61,14 @@ function RequestCard({ controls: { bind, field, checkField } }) {
 }
 
 /** @param {SectionProps} props */
-function RetriesCard({ controls: { bind, field, checkField }, job }) {
+function RetriesCard({ controls: { draft, bind, field, checkField }, job }) {
+  const noTimeout = draft.work === 'http' ? '30s' : t('none')
   return html`<${Card} title=${t('form.retries')}>
     <div class="fields">
       ${field(
         'run_timeout',
         t('timeout'),
-        html`<input pattern=${DURATION_PATTERN} ...${bind('run_timeout')} placeholder=${t('none')} />`,
+        html`<input pattern=${DURATION_PATTERN} ...${bind('run_timeout')} placeholder=${noTimeout} />`,
         t('timeout.hint'),
       )}
       ${field(
