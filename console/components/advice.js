@@ -3,6 +3,7 @@ import { html } from '../app/html.js'
 import { t } from '../app/i18n.js'
 import { SkippedBackfillButton } from './backfill.js'
 import { SignalButton } from './checkpoints.js'
+import { Code } from './code.js'
 import { releaseKey } from './gate-actions.js'
 import { ActionButton } from './job-actions.js'
 import { jobLabel } from './job-name.js'
@@ -14,6 +15,9 @@ const EXPLAINED = /** @type {const} */ (['check_outcome', 'review', 'dismiss', '
 
 /** @param {{advice?: Api<'Advice'>}} props */
 export function AdviceText({ advice }) {
+  // The example on the page of TaskTrackers starts a worker that calls no URLs.
+  if (advice?.code === 'start_tasktracker' && advice.command?.includes(' --allow-url '))
+    return html`<p>${t('tasktrackers.start')}</p><${Code} text=${advice.command} />`
   const code = EXPLAINED.find((known) => known === advice?.code)
   return (
     code && html`<p>${t('explain.remedy')} ${t(advice?.steps?.length ? 'advice.check_steps' : `advice.${code}`)}</p>`

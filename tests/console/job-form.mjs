@@ -117,6 +117,18 @@ for (const [locale, choice] of [['en', 'A URL'], ['zh-CN', '调用 URL']])
     assert.deepEqual(await faultsOf(page), [])
   }, { locale, viewport: { width: 1280, height: 720 } })
 
+visit('a URL job shows its default timeout, and the command for the worker that it waits for', cluster, async ({ page, click, sees }, { url }) => {
+  await page.goto('/jobs/new')
+  await click('A URL')
+  await sees('Headers, credentials')
+  await page.getByText('More settings').click()
+  assert.equal(await input(page, 'run_timeout').getAttribute('placeholder'), '30s')
+  const address = new URL(url).host
+  const submit = ['job', 'submit', '--http', `http://${address}/livez`, '-g', 'no-url-worker', '-o', 'json', '--addr', address]
+  await page.goto(`/jobs/${JSON.parse(execFileSync(process.env.RAFTSMAN, submit)).job_id}`)
+  await sees(`--allow-url http://${address}/`)
+})
+
 visit('the form gives the same request as a job file, and pages show it without its query', cluster, async (reader, { call, url }) => {
   const { page, click, choose, sees } = reader
   const address = new URL(url).host
