@@ -11,7 +11,7 @@ const SCRIPT_BYTES_MAX = 120_000
 const PARAM_PREFIX = 'RAFTSMAN_PARAM_'
 const HEADER = '#!/bin/sh\n# Compiled by Raftsman from command, env and dir.\n'
 const DIR_START = "CDPATH='' cd -- "
-const DIR_END = ' || exit\n'
+const DIR_END = " 2>/dev/null || { echo 'the directory in dir is missing or cannot be entered' >&2; exit 2; }\n"
 const HOME = `"\${HOME?}"`
 const HOME_OR_ROOT = `"\${HOME:-/}"`
 const COMMAND_START = 'raftsman_command='
@@ -21,16 +21,28 @@ raftsman_command=$(
   newline='
 ' before='' after=$raftsman_command$newline
   parses() { "$raftsman_shell" -n -c -- "$before$code$1\${line#"$code"}$newline$after" 2>/dev/null; }
-  # This function returns instead of exiting wherever set -e is ignored, such as in a condition.
-  printf %s 'raftsman_stop() { (set -e; (exit "$1"); :); case $? in (0) return "$1"; esac; exit "$1"; }; '
+  turns_off() {
+    [ "$1" = set ] || return
+    while shift; do case "$1 $2" in (' '|'-- '*|*\\;*\\ ?*) return 1 ;; (+*o\\ errexit*) return ;; esac; case $1 in (+*e*) return ;; esac; done
+  }
+  # The stop returns instead of exiting wherever set -e is ignored, such as in a condition. A subshell that stops
+  # signals the main shell, which fails if the exit code was lost, such as in a pipeline.
+  printf %s 'raftsman_stop() { (set -e; (exit "$1"); :); case $? in (0) return "$1"; esac; raftsman_stopped=1; ' \\
+    'echo "line $2 failed with exit code $1" >&2; kill -s URG $$ 2>/dev/null; exit "$1"; }; ' \\
+    'raftsman_lost() { case $1\${raftsman_stopped-} in (0) echo "a line failed in a subshell" >&2; exit 1; esac; }; '
+  # The signal would interrupt a wait for a background job.
+  case $after in (*[!\\&]\\&[[:space:]]*wait*|*wait*[!\\&]\\&[[:space:]]*) ;; (*) printf %s 'trap "raftsman_lost \\$?" URG; '; esac
+  set -f
+  number=0
   while [ -n "$after" ]; do
     line=\${after%%"$newline"*} after=\${after#*"$newline"}
-    code=$line check=' case $? in (0) ;; (*) raftsman_stop "$?"; esac'
+    number=$((number + 1))
+    code=$line check=' case $? in (0) ;; (*) raftsman_stop "$?" '$number'; esac'
     while [ -n "$code" ] && parses '<'; do
       case $code in (*[[:blank:]\\;]\\#*) code=\${code%[[:blank:]\\;]\\#*} ;; (*) code=''; esac
     done
     words=\${code%"\${code##*[![:blank:]]}"} words=\${words#"\${words%%[![:blank:]]*}"}
-    [ "$words" != 'set +e' ] || check=' raftsman_stop() { return "$1"; }'
+    ! turns_off \${words%\\;} || check=' raftsman_stop() { return "$1"; }'
     if [ -n "$words" ] && parses ' ; :'; then check=" ;$check"
     elif [ "$words" = "\${words%\\;}" ] || ! parses ' :'; then check=''; fi
     printf '%s\\n' "$code$check\${line#"$code"}"
@@ -38,7 +50,7 @@ raftsman_command=$(
   done
 ) || exit
 `
-const CHECK_BYTES_MAX = 50
+const CHECK_BYTES_MAX = 55
 const RUN = 'exec "$raftsman_shell" -c "$raftsman_command"'
 const WAIT_START = "trap '' TERM\nrun() (trap - TERM; "
 const WAIT_END = `)

@@ -34,16 +34,33 @@ pub fn error_line(error: &str) -> String {
 }
 
 /// Returns the line that explains why a script failed: the last one that a terminal would show or, if the output ends with a
-/// stack trace, the one that names the error.
+/// stack trace, the one that names the error. The notices of a compiled command about where it stopped explain little,
+/// so the failed line is named only if there is no other text.
 ///
 /// It has no colours. It is neither shortened nor escaped, so that the secrets in it can still be recognised.
 pub fn script_error_line(stderr: &str) -> String {
-    let lines = lines_with_text(stderr);
+    let mut lines = lines_with_text(stderr);
+    let failed_line = lines.iter().rfind(|line| line.starts_with("line ")).cloned();
+    lines.retain_mut(|line| {
+        line.truncate(before_stop_notice(line).len());
+        !line.is_empty()
+    });
     let of_trace = final_python_error(&lines)
         .or_else(|| final_go_panic(&lines))
         .or_else(|| final_rust_panic(&lines))
         .or_else(|| final_stack_header(&lines));
-    of_trace.or_else(|| lines.last().cloned()).unwrap_or_default().trim().to_owned()
+    of_trace.or_else(|| lines.last().cloned()).or(failed_line).unwrap_or_default().trim().to_owned()
+}
+
+/// Returns the text before a notice of a compiled command. An error without a line feed shares its line with the notice.
+fn before_stop_notice(line: &str) -> &str {
+    fn before_number<'a>(text: &'a str, words: &str) -> Option<&'a str> {
+        text.trim_end_matches(|c: char| c.is_ascii_digit()).strip_suffix(words)
+    }
+    before_number(line, " failed with exit code ")
+        .and_then(|rest| before_number(rest, "line "))
+        .or_else(|| line.strip_suffix("a line failed in a subshell"))
+        .unwrap_or(line)
 }
 
 fn lines_with_text(text: &str) -> Vec<String> {
@@ -202,8 +219,12 @@ mod tests {
             (RUST, "no order 7"),
         ] {
             assert_eq!(script_error_line(&format!("starting\n{trace}")), line, "{trace}");
+            let stopped = format!("{trace}line 12 failed with exit code 1\na line failed in a subshell\n");
+            assert_eq!(script_error_line(&stopped), line, "{trace}");
             assert_eq!(script_error_line(&format!("{trace}FATAL: quota\n")), "FATAL: quota", "{trace}");
         }
         assert_eq!(script_error_line(" \n"), "");
+        assert_eq!(script_error_line("line 2 failed with exit code 1\n"), "line 2 failed with exit code 1");
+        assert_eq!(script_error_line("disk fullline 2 failed with exit code 1\n"), "disk full");
     }
 }

@@ -8,29 +8,44 @@ const SCRIPT_BYTES_MAX: usize = 120_000;
 pub(super) const PARAM_PREFIX: &str = "RAFTSMAN_PARAM_";
 pub(super) const HEADER: &str = "#!/bin/sh\n# Compiled by Raftsman from command, env and dir.\n";
 pub(super) const DIR_START: &str = "CDPATH='' cd -- ";
-pub(super) const DIR_END: &str = " || exit\n";
+pub(super) const DIR_END: &str =
+    " 2>/dev/null || { echo 'the directory in dir is missing or cannot be entered' >&2; exit 2; }\n";
 pub(super) const HOME: &str = "\"${HOME?}\"";
 /// The home directory as the whole of `dir`. As for cron, it is the root directory if the TaskTracker has none.
 pub(super) const HOME_OR_ROOT: &str = "\"${HOME:-/}\"";
 pub(super) const COMMAND_START: &str = "raftsman_command=";
 /// Adds a check of the exit code to the end of each line of a command, also inside compound commands. It asks `sh -n`
 /// where a command ends, because only the shell knows. No line is added, so errors keep the command's line numbers.
+/// A failed line is named only by its number, because its text can hold a password and errors reach notifications.
+/// A subshell sends SIGURG, because that signal is ignored where the trap is missing.
 const ADD_CHECKS: &str = r##"# Stop at the first line that fails. The shell's parser decides where a check can follow: not in text, where a lone < is valid.
 "$raftsman_shell" -n -c -- "$raftsman_command" || exit
 raftsman_command=$(
   newline='
 ' before='' after=$raftsman_command$newline
   parses() { "$raftsman_shell" -n -c -- "$before$code$1${line#"$code"}$newline$after" 2>/dev/null; }
-  # This function returns instead of exiting wherever set -e is ignored, such as in a condition.
-  printf %s 'raftsman_stop() { (set -e; (exit "$1"); :); case $? in (0) return "$1"; esac; exit "$1"; }; '
+  turns_off() {
+    [ "$1" = set ] || return
+    while shift; do case "$1 $2" in (' '|'-- '*|*\;*\ ?*) return 1 ;; (+*o\ errexit*) return ;; esac; case $1 in (+*e*) return ;; esac; done
+  }
+  # The stop returns instead of exiting wherever set -e is ignored, such as in a condition. A subshell that stops
+  # signals the main shell, which fails if the exit code was lost, such as in a pipeline.
+  printf %s 'raftsman_stop() { (set -e; (exit "$1"); :); case $? in (0) return "$1"; esac; raftsman_stopped=1; ' \
+    'echo "line $2 failed with exit code $1" >&2; kill -s URG $$ 2>/dev/null; exit "$1"; }; ' \
+    'raftsman_lost() { case $1${raftsman_stopped-} in (0) echo "a line failed in a subshell" >&2; exit 1; esac; }; '
+  # The signal would interrupt a wait for a background job.
+  case $after in (*[!\&]\&[[:space:]]*wait*|*wait*[!\&]\&[[:space:]]*) ;; (*) printf %s 'trap "raftsman_lost \$?" URG; '; esac
+  set -f
+  number=0
   while [ -n "$after" ]; do
     line=${after%%"$newline"*} after=${after#*"$newline"}
-    code=$line check=' case $? in (0) ;; (*) raftsman_stop "$?"; esac'
+    number=$((number + 1))
+    code=$line check=' case $? in (0) ;; (*) raftsman_stop "$?" '$number'; esac'
     while [ -n "$code" ] && parses '<'; do
       case $code in (*[[:blank:]\;]\#*) code=${code%[[:blank:]\;]\#*} ;; (*) code=''; esac
     done
     words=${code%"${code##*[![:blank:]]}"} words=${words#"${words%%[![:blank:]]*}"}
-    [ "$words" != 'set +e' ] || check=' raftsman_stop() { return "$1"; }'
+    ! turns_off ${words%\;} || check=' raftsman_stop() { return "$1"; }'
     if [ -n "$words" ] && parses ' ; :'; then check=" ;$check"
     elif [ "$words" = "${words%\;}" ] || ! parses ' :'; then check=''; fi
     printf '%s\n' "$code$check${line#"$code"}"
@@ -39,7 +54,7 @@ raftsman_command=$(
 ) || exit
 "##;
 /// The most bytes that [`ADD_CHECKS`] adds to a line. The result must still fit into one argument.
-const CHECK_BYTES_MAX: usize = 50;
+const CHECK_BYTES_MAX: usize = 55;
 const RUN: &str = r#"exec "$raftsman_shell" -c "$raftsman_command""#;
 /// Only the command reacts to SIGTERM, so that it can still print while it stops.
 pub(super) const WAIT_START: &str = "trap '' TERM\nrun() (trap - TERM; ";

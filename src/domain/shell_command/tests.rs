@@ -111,6 +111,50 @@ fn several_lines_stop_at_the_first_that_fails() {
 
 #[cfg(unix)]
 #[test]
+fn stopped_subshell_fails_the_run_unless_it_is_tested_or_stopping_is_off() {
+    for shell in ["/bin/sh", "/bin/bash"] {
+        for (command, code, output) in [
+            (
+                "for n in 1 2; do\necho $n\n(exit 3)\ndone 2>&1 | cat\necho c",
+                1,
+                "1\nline 3 failed with exit code 3\n",
+            ),
+            ("for n in 1 2; do\nfalse\ndone | cat", 1, ""),
+            ("set -u\n: \"$(\nfalse\n)\"\necho b", 1, ""),
+            ("(\n(exit 4)\n)\necho c", 4, ""),
+            ("(\nfalse\n) || echo b\necho c", 0, "b\nc\n"),
+            ("f() {\nfalse\n}\nx=$(f) || echo b\necho c", 0, "b\nc\n"),
+            ("f() {\n(exit 4)\n}\nf &\nwait $! || echo $?", 0, "4\n"),
+            ("set +eu\nfalse\necho a", 0, "a\n"),
+            ("set +o errexit\nfalse\necho a", 0, "a\n"),
+            ("set -u +e;\nfalse\necho a", 0, "a\n"),
+            ("set -- +e\nfalse\necho a", 1, ""),
+            ("set +x\nfalse\necho a", 1, ""),
+        ] {
+            let env = [("SHELL".to_owned(), EnvValue::Text(shell.into()))].into();
+            let result = run(&ShellCommand { env, ..alone(command) });
+            assert_eq!(result, (code, output.to_owned()), "{shell}: {command}");
+        }
+    }
+}
+
+#[cfg(unix)]
+#[test]
+fn failed_line_is_named_without_its_text_and_a_missing_directory_by_its_field() {
+    let stderr = |source: &ShellCommand| {
+        let mut shell = std::process::Command::new("/bin/sh");
+        let output = shell.arg("-c").arg(compile_command(source).unwrap()).output().unwrap();
+        String::from_utf8(output.stderr).unwrap()
+    };
+    assert_eq!(stderr(&alone("true\ntest hunter2 = x")), "line 2 failed with exit code 1\n");
+    let explained = stderr(&alone("{\necho disk full >&2; false\n} | cat"));
+    assert_eq!(crate::presentation::script_error_line(&explained), "disk full");
+    let lost = ShellCommand { dir: Some("/no such directory".into()), ..alone("true") };
+    assert_eq!(stderr(&lost), "the directory in dir is missing or cannot be entered\n");
+}
+
+#[cfg(unix)]
+#[test]
 fn statements_that_span_lines_are_unchanged() {
     for (command, output) in [
         ("cat <<'END'\n  a $x \\\n\n}\n订单 é\nEND\necho b", "  a $x \\\n\n}\n订单 é\nb\n"),
