@@ -8,6 +8,7 @@ use raftsman_import::{Note, Reason};
 use raftsman_protocol::pb;
 use raftsman_protocol::workflow::uses_workflow_fields;
 
+const REPORT_ON: &str = "notify.report_on";
 const LACKS_STEPS: &str = "the existing job lacks steps for some or all of its children and is not changed; to add \
                            them, use --to-file and `raftsman apply`";
 
@@ -85,7 +86,7 @@ pub(super) fn difference(stored: &pb::StoredJob, wanted: &pb::Job) -> Option<Not
         ("labels", spec.labels != *labels),
         // An operator may have turned reports on, and an import that does not ask for them leaves that alone.
         (
-            "notify.report_on",
+            REPORT_ON,
             wanted.sends_reports()
                 && spec.notify.unwrap_or_default().report_on != notify.unwrap_or_default().report_on,
         ),
@@ -128,6 +129,11 @@ fn crontab_line(payload: &[u8]) -> Option<ShellCommand> {
 /// Returns whether `note` says that the existing job does not start all children.
 pub(super) fn lacks_steps(note: &Note) -> bool {
     note.message == LACKS_STEPS
+}
+
+/// Returns whether `note` says that the existing job does not send the reports that the import asks for.
+pub(super) fn lacks_reports(note: &Note) -> bool {
+    note.message.contains(REPORT_ON)
 }
 
 /// Compares the same main fields as for a job, including those that select TaskTrackers.

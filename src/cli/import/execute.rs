@@ -15,7 +15,7 @@ use super::super::common::connect::jobs;
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::output::{counted, print_stderr, warn};
 use super::deleted::{Attempt, EarlierJob, check_earlier};
-use super::difference::{lacks_steps, read_difference};
+use super::difference::read_difference;
 use super::feature_level::fit_to_cluster;
 use super::job_file::JobFileFlags;
 use super::preview::preview;
@@ -216,9 +216,10 @@ async fn import_job(
                 JobOutcome::AlreadyExists { job_id, note }
             }
             SubmitResult::ContentMismatch => {
-                let message = "an earlier import used the same request id with different content";
+                let message = "an earlier import created the job with other settings, and it is not changed; to update \
+                               it, use --to-file and `raftsman apply`";
                 let task = JobRef::task(&job.node_group, job.task_id.clone());
-                let note = read_difference(client, task, &job).await.filter(lacks_steps);
+                let note = read_difference(client, task, &job).await;
                 let note = note.unwrap_or_else(|| Note::new(Reason::ImportedOtherwise, message));
                 JobOutcome::AlreadyExists { job_id: String::new(), note: Some(note) }
             }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use raftsman_domain::{Clock, SystemClock};
+use raftsman_import::crontab::OUTPUT_IS_REPORTED;
 use raftsman_import::{Disposition, Entry, ImportedJob, Note, Plan, Reason, WorkflowPlan};
 use raftsman_protocol::workflow::uses_workflow_fields;
 use serde_json::{Value, json};
@@ -12,7 +13,7 @@ use serde_json::{Value, json};
 use super::super::GlobalOptions;
 use super::super::common::output::{Column, Format, Row, Shape, column, counted, print_stderr, warn, wide};
 use super::crontab_summary::{next_time_and_command, worker_commands};
-use super::difference::lacks_steps;
+use super::difference::{lacks_reports, lacks_steps};
 
 /// The result of submitting one job.
 #[derive(Clone, Debug)]
@@ -268,7 +269,11 @@ impl Report {
 
     pub(super) fn outcomes(&mut self, index: usize, job_outcome: JobOutcome) {
         if let JobOutcome::AlreadyExists { note: Some(note), .. } = &job_outcome {
-            self.plan.entries[index].notes.push(note.clone());
+            let notes = &mut self.plan.entries[index].notes;
+            if lacks_reports(note) {
+                notes.retain(|other| !other.message.contains(OUTPUT_IS_REPORTED));
+            }
+            notes.push(note.clone());
         }
         if let JobOutcome::Written { notes } = &job_outcome {
             self.plan.entries[index].notes.extend_from_slice(notes);
@@ -317,7 +322,7 @@ impl Report {
     }
 
     fn map_rows<T>(&self, mut show: impl FnMut(&Entry, RowOutcome<'_>) -> T) -> Vec<T> {
-        let not_tried = Note::new(Reason::NotTried, "the cluster could not be reached");
+        let not_tried = Note::new(Reason::NotTried, "the import stopped before this job; see its error");
         let entries = self.plan.entries.iter().enumerate();
         entries.map(|(index, entry)| show(entry, self.row_outcome(index, entry, &not_tried))).collect()
     }

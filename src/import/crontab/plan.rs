@@ -15,6 +15,8 @@ use crate::{CronZone, Disposition, Entry, ImportedJob, Note, Plan, Reason, cron,
 
 /// The largest `RANDOM_DELAY` that is a valid spread for every line, including one that runs each minute.
 const RANDOM_DELAY_MINUTES_MAX: u64 = 60;
+/// The part of the note about `MAILTO` that is false if the job already exists without reports.
+pub const OUTPUT_IS_REPORTED: &str = "output goes to the targets that ask for reports";
 
 /// The import settings that a crontab does not contain.
 #[derive(Clone, Debug)]
@@ -248,7 +250,7 @@ impl Planner<'_> {
         if let Some(address) = source.variable("MAILTO") {
             let message = if self.options.report_output {
                 format!(
-                    "MAILTO {address}: output goes to the targets that ask for reports; add one with `raftsman alarm \
+                    "MAILTO {address}: {OUTPUT_IS_REPORTED}; add one with `raftsman alarm \
                      set-target cron --type mail --to ADDRESS --reports`"
                 )
             } else {

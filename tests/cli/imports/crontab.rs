@@ -68,6 +68,21 @@ fn a_repeated_import_reports_the_changes_that_it_does_not_make() {
 }
 
 #[test]
+fn a_repeated_import_names_the_reports_that_it_does_not_turn_on() {
+    let dev = DevCluster::start();
+    let notes = |flags: &str| {
+        let files = [("tab", "MAILTO=ops@example.com\n0 0 1 1 * greet\n")];
+        let output = import(Some(&dev), &format!("crontab --time-zone UTC{flags}"), &files);
+        output.report["rows"][0]["notes"].to_string()
+    };
+    notes("");
+    for flags in [" --report-output", " --report-output --dry-run"] {
+        let found = notes(flags);
+        assert!(found.contains("differs in notify.report_on and") && !found.contains("goes to"), "{found}");
+    }
+}
+
+#[test]
 fn dry_run_shows_each_line_with_its_next_time_and_the_command_of_the_worker() {
     let lines: String = (1..=5).map(|hour| format!("0 {hour} 1 1 * python manage.py task{hour}\n")).collect();
     let folder = folder_with("tab", &format!("MAILTO=ops\n{lines}"));

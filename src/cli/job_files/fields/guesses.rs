@@ -13,7 +13,7 @@ use super::{JOB, STEP, Section};
 pub(in crate::job_files) const GUESSES: &[(&str, &str, &str)] = &[
     ("id job job_id job_name task_name title step", "name", ""),
     ("cmd run script exec sh bash commands entrypoint executor_config", "command", ""),
-    ("shell interpreter", "command", "/bin/sh runs it; for another interpreter, write `kind: sh` and a `payload` with #!"),
+    ("shell interpreter", "command", "For bash, add `env: {SHELL: /bin/bash}`; for another interpreter, write `kind: sh` and a `payload` with #!"),
     ("args arguments", "command", "Write the arguments after the program, or pass `params` to a `kind`"),
     ("url uri endpoint webhook request https curl http_target", "http", ""),
     ("method headers json bearer_token basic_auth", "http", "Write it there, beside the `url`"),

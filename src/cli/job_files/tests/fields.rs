@@ -88,6 +88,7 @@ fn guessed_keys_get_the_right_spelling_and_their_line() {
         ("max_retries", "did you mean retries?"),
         ("max_retrys", "did you mean retries?"),
         ("retires", "did you mean retries?"),
+        ("shell", "did you mean command? For bash, add `env: {SHELL: /bin/bash}`"),
         ("cmd", "did you mean command?"),
         ("Command", "did you mean command?"),
         ("working-directory", "did you mean dir?"),

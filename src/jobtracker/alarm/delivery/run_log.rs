@@ -24,17 +24,19 @@ pub(super) struct Tail {
 pub(super) fn last_lines(rows: &Rows<'_>, run: RunId) -> Result<Vec<String>, BaseError> {
     // A workflow has no output of its own.
     let run = rows.failed_descendant(run)?.unwrap_or(run);
-    Ok(tail(rows, run, LOG_LINES_MAX)?.lines)
+    let lines = tail(rows, run, LOG_LINES_MAX)?.lines;
+    Ok(if lines.iter().all(String::is_empty) { Vec::new() } else { lines })
 }
 
 /// Reads the stored log, in which secrets are already masked.
 pub(super) fn tail(rows: &Rows<'_>, run: RunId, lines_max: usize) -> Result<Tail, BaseError> {
     let (from, to) = (Key::JobLog(run, Position::MIN), Key::JobLog(run, Position::MAX));
-    let mut tail = Tail::default();
+    let (mut tail, mut has_printed) = (Tail::default(), false);
     for row in rows.scan_back(&from, &to).take(ROWS_PER_LINE_MAX * lines_max) {
         let (_, Row::JobLog(row)) = row? else { continue };
         tail.is_partial |= matches!(row.kind, JobLogKind::BizDropped { .. });
         if let JobLogKind::Biz { text, .. } = &row.kind {
+            has_printed = true;
             let mut newest_first = text.lines().rev();
             let shown = newest_first.by_ref().take(lines_max - tail.lines.len());
             tail.lines.extend(shown.map(|line| truncate_utf8(one_line(last_redraw(line)), LINE_BYTES_MAX)));
@@ -43,6 +45,10 @@ pub(super) fn tail(rows: &Rows<'_>, run: RunId, lines_max: usize) -> Result<Tail
                 break;
             }
         }
+    }
+    // Empty lines are left out, but a run that has printed only those has not lost its log.
+    if has_printed && tail.lines.is_empty() {
+        tail.lines.push(String::new());
     }
     tail.lines.reverse();
     Ok(tail)
