@@ -130,3 +130,15 @@ async fn report_outlives_its_leader_has_no_secret_and_holds_back_no_alarm() {
     assert!(only_alarms.all().iter().all(|post| post.body["rule"] == "run_failures"));
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn report_of_an_empty_line_is_complete() {
+    let cluster = Cluster::of(1).await;
+    let (url, inbox) = http_receiver(|_| StatusCode::OK).await;
+    set_target(&cluster, "cron", (pb::TargetFormat::Webhook, &url), true).await;
+    let mut tracker = RawTracker::attach(cluster.channel(cluster.leader().await).await, "trade", 4).await;
+    run(&cluster, &mut tracker, reporting("blank"), &[""], "").await;
+    let post = inbox.wait_for("the report", |post| post.body["state"] == "report").await;
+    let report = &post.body["reports"][0];
+    assert_eq!((&report["log"], &report["log_incomplete"]), (&json!([""]), &json!(false)));
+}
