@@ -142,8 +142,8 @@ pub(super) fn message(
             (url, json!({ "msgtype": "text", "text": { "content": text } }))
         }
         Chat::Teams => (url, teams::body(&text, link)),
-        Chat::Discord => (discord::confirming(url), discord::body(&text, link)),
-        Chat::Telegram => telegram::request(url, &text, link),
+        Chat::Discord => (discord::confirming(url), discord::body(&without_link(&text, link), link)),
+        Chat::Telegram => telegram::request(url, &without_link(&text, link), link),
         Chat::WeCom => (url, json!({ "msgtype": "text", "text": { "content": text } })),
         Chat::Feishu => {
             let mut body = json!({ "msg_type": "text", "content": { "text": text } });
@@ -155,6 +155,18 @@ pub(super) fn message(
             (url, body)
         }
     }
+}
+
+/// Removes the line with the link that follows the text. A text about several jobs keeps the link of each.
+fn without_link(text: &str, link: Option<&str>) -> String {
+    let links = text
+        .lines()
+        .map(str::trim)
+        .filter(|line| line.starts_with("http://") || line.starts_with("https://"));
+    if links.count() > 1 {
+        return text.to_owned();
+    }
+    text.split_inclusive('\n').filter(|line| Some(line.trim()) != link).collect()
 }
 
 /// Returns the pause that Discord or Telegram asks for in the body of an error.
@@ -285,6 +297,17 @@ mod tests {
             assert!(units(&body(Chat::Discord, text)["content"]) <= 2000, "{text}");
             assert!(units(&body(Chat::Telegram, text)["text"]) <= 4096, "{text}");
             assert!(body(Chat::Teams, text).to_string().len() <= 20_000, "{text}");
+        }
+    }
+
+    #[test]
+    fn link_of_a_single_job_appears_once() {
+        let link = "https://console.example/jobs/1.0";
+        for chat in [Chat::Discord, Chat::Telegram] {
+            let url = Url::parse("https://chat.example/send").unwrap();
+            let post = Post { text: format!("failed\n    {link}\n    retry it\n"), link: Some(link.into()) };
+            let body = message(chat, url, None, Timestamp::ZERO, post).1.to_string();
+            assert!(body.matches(link).count() == 1 && body.contains("retry it"), "{body}");
         }
     }
 
