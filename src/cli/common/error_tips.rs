@@ -17,7 +17,12 @@ const SYNONYMS: [&[&str]; 7] = [
 ];
 
 /// Options that other tools have, each with an option that the command must have, and the tip.
-const OPTION_TIPS: [(&str, &str, &str); 2] = [
+const OPTION_TIPS: [(&str, &str, &str); 3] = [
+    (
+        "--http",
+        "expected-revision",
+        r#"to change a request, apply the job's file, or replace the whole request with `job update JOB --payload '{"url":"URL"}'`"#,
+    ),
     ("--name", "task-id", "a job's name is its task id: use --task-id"),
     ("--schedule", "cron", "use --cron EXPR or --every DURATION, or --at TIME for a single run"),
 ];
@@ -147,7 +152,8 @@ mod tests {
                 .collect::<Vec<_>>()
                 .join("\n")
         };
-        let lines: [&[&str]; 7] = [
+        let lines: [&[&str]; 8] = [
+            &["job", "update", "a", "--http", "http://a"],
             &["job", "submit", "sh", "--payload", "--wait"],
             &["job", "submit", "sh", "--payload", "--wiat"],
             &["job", "submit", "sh", "echo it's me"],
@@ -157,6 +163,8 @@ mod tests {
             &["job", "list", "--stat", "dead"],
         ];
         expect_test::expect![[r#"
+            error: unexpected argument '--http' found
+              tip: to change a request, apply the job's file, or replace the whole request with `job update JOB --payload '{"url":"URL"}'`
             error: a value is required for '--payload <TEXT>' but none was supplied
               tip: to pass a value that looks like a flag, use an equals sign: --payload=VALUE
             error: unexpected argument '--wiat' found
