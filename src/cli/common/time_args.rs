@@ -3,7 +3,7 @@
 
 use std::str::FromStr;
 
-use jiff::civil::DateTime;
+use jiff::civil::{Date, DateTime};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use raftsman_calendar::normalize_zone;
 use raftsman_domain::{Clock, Millis, SystemClock, Timestamp};
@@ -38,11 +38,7 @@ impl TypedTime {
     /// Fails if the zone is needed and unknown, or if the time is before 1970.
     pub(crate) fn resolve(self, flag: &'static str, tz: Option<&str>) -> Result<Timestamp, Failure> {
         let zone = match (self, tz) {
-            (TypedTime::Civil(_), Some(name)) => {
-                let name = normalize_zone(name).map_err(|wrong| Failure::usage("--tz", wrong.problem))?;
-                let zone = TimeZoneDatabase::bundled().get(&name);
-                Some(zone.map_err(|error| Failure::usage("--tz", error.to_string()))?)
-            }
+            (TypedTime::Civil(_), Some(name)) => Some(named_zone(name)?),
             _ => None,
         };
         self.in_zone(zone.zip(tz)).map_err(|problem| Failure::usage(flag, problem))
@@ -61,6 +57,21 @@ impl TypedTime {
         print_stderr(format_args!("{civil} has no offset; interpreting it in {zone_name} as {at}"));
         Ok(at)
     }
+}
+
+fn named_zone(name: &str) -> Result<TimeZone, Failure> {
+    let name = normalize_zone(name).map_err(|wrong| Failure::usage("--tz", wrong.problem))?;
+    TimeZoneDatabase::bundled().get(&name).map_err(|error| Failure::usage("--tz", error.to_string()))
+}
+
+/// Returns the start of a day in the time zone `tz`, or by default in the local zone. It prints nothing, because a date
+/// cannot have an offset.
+///
+/// # Errors
+/// Fails if the zone is unknown, or if the day is before 1970.
+pub(crate) fn start_of_day(day: Date, flag: &'static str, tz: Option<&str>) -> Result<Timestamp, Failure> {
+    let zone = tz.map_or_else(|| Ok(TimeZone::system()), named_zone)?;
+    to_timestamp(day.into(), &zone).map(|(at, _)| at).map_err(|problem| Failure::usage(flag, problem))
 }
 
 /// Parses `2031-04-05T06:07:08Z`, or `2031-04-05 06:07` in the local zone. In the second case it prints the

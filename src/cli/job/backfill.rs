@@ -11,7 +11,7 @@ use super::super::common::connect::{new_idempotency, workflows};
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::{self, JsonObject};
 use super::super::common::output::{Column, Format, Row, Shape, column, print_stderr, wide};
-use super::super::common::time_args::TypedTime;
+use super::super::common::time_args::{TypedTime, start_of_day};
 use super::super::cron::ZONE_DEFAULT;
 use super::plan::{item_lines, print_plan_warnings, print_warnings};
 use super::target::Target;
@@ -151,7 +151,7 @@ fn range(from: RangeEnd, to: RangeEnd, zone: Option<&str>) -> Result<(Timestamp,
 impl RangeEnd {
     fn start(self, flag: &'static str, zone: Option<&str>) -> Result<Timestamp, Failure> {
         match self {
-            RangeEnd::Day(day) => TypedTime::Civil(day.into()).resolve(flag, zone),
+            RangeEnd::Day(day) => start_of_day(day, flag, zone),
             RangeEnd::Time(time) => time.resolve(flag, zone),
             RangeEnd::Ago(ago) => Ok(SystemClock.wall() - ago),
         }
