@@ -10,15 +10,19 @@ impl pb::StoredJob {
     /// Returns why `if_safe` refuses a trigger whatever its plan says. `next_number` is the number of the job's next run.
     #[doc(hidden)]
     pub fn obstacle_to_safe_trigger(&self, next_number: u64) -> Option<String> {
-        if matches!(self.state(), pb::JobState::Cancelled | pb::JobState::Suspended) {
-            return Some(format!("job {} is cancelled or suspended; nothing changed", self.job_id));
-        }
+        let refusal = |reason: &str| format!("job {} {reason}; nothing changed", self.job_id);
+        let reason = match self.state() {
+            pb::JobState::Cancelled => return Some(refusal("is cancelled")),
+            pb::JobState::Suspended => return Some(refusal("is suspended")),
+            pb::JobState::Executing => "is running",
+            pb::JobState::Ready => "already has a run that is due",
+            _ => "has run before and is not overdue",
+        };
         // Every trigger of a periodic job is new work, so its plan cannot tell whether the run is still needed.
         let is_periodic = matches!(self.job_type(), pb::JobType::Cron | pb::JobType::Repeat);
         let is_advised =
             self.problems.iter().filter_map(|it| it.advice.as_ref()).any(|it| it.code == "trigger");
-        (is_periodic && !is_advised && next_number > 0)
-            .then(|| format!("job {} is running or is not overdue; nothing changed", self.job_id))
+        (is_periodic && !is_advised && next_number > 0).then(|| refusal(reason))
     }
 }
 
@@ -140,6 +144,19 @@ mod tests {
         assert_eq!(request.ignored_input_filter(false).map(|error| error.reason), Some(Reason::Unsupported));
         assert!(request.ignored_input_filter(true).is_none());
         assert!(pb::ListJobsRequest::default().ignored_input_filter(false).is_none());
+    }
+
+    #[test]
+    fn refusal_of_a_safe_trigger_names_one_reason() {
+        for (state, reason) in [
+            (pb::JobState::Executing, "is running"),
+            (pb::JobState::Waiting, "has run before and is not overdue"),
+            (pb::JobState::Suspended, "is suspended"),
+        ] {
+            let (job_type, state) = (pb::JobType::Cron.into(), state.into());
+            let job = pb::StoredJob { job_id: "7.0".into(), job_type, state, ..Default::default() };
+            assert_eq!(job.obstacle_to_safe_trigger(1), Some(format!("job 7.0 {reason}; nothing changed")));
+        }
     }
 
     #[test]

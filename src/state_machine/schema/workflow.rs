@@ -123,6 +123,8 @@ pub struct PendingEdit {
     pub reason: String,
     /// The top-level steps whose retry may repeat a success.
     pub doubtful_steps: Vec<StepName>,
+    /// The top-level steps whose edit runs only if a retry reruns them.
+    pub ignored_steps: Vec<StepName>,
 }
 
 /// A position in the depth-first traversal of a step's children and their descendants.

@@ -85,9 +85,20 @@ impl Health<'_> {
                 "a retry may repeat work or use outdated checkpoints; dismiss the run, or review the plan with",
                 Action::Review { run, rerun: Vec::new(), warnings },
             ),
-            Some(_) | None => {
-                Advice::new("to leave the run as it is instead, dismiss the edit with", Action::Dismiss(run))
-            }
+            Some(_) | None => Advice::new(self.introduce_dismissal(run, edit)?, Action::Dismiss(run)),
+        })
+    }
+
+    /// Names the command that runs the edit. It is not the advised action, because it repeats work.
+    fn introduce_dismissal(&self, run: RunId, edit: &PendingEdit) -> Result<String, BaseError> {
+        let (rerun, dismissal) = (edit.ignored_steps.clone(), "or leave the run as it is with");
+        let choices = StepChoices { rerun: rerun.clone(), skip: Vec::new() };
+        Ok(if !rerun.is_empty() && self.plan_retry(run, choices)?.is_some() {
+            let command = Action::Retry { run, rerun }.command("");
+            format!("run the edited steps and repeat all later ones with `{command}`, {dismissal}")
+        } else {
+            let command = Action::Review { run, rerun, warnings: Vec::new() }.command("");
+            format!("see what a retry needs with `{command}`, {dismissal}")
         })
     }
 

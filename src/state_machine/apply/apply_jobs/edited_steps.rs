@@ -16,7 +16,7 @@ use crate::query::work::step_edits::{EditedRun, StepEffect};
 use crate::schema::command::{RequestKey, Retry, RetryTarget};
 use crate::schema::reply::Reply;
 use crate::schema::row::{ActiveRun, FinalState, HistoryRow, JobRow};
-use crate::schema::workflow::{PendingEdit, StepChoices};
+use crate::schema::workflow::{PendingEdit, StepChoices, StepState, WorkflowRow};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -52,9 +52,10 @@ pub(super) fn continue_run(
     let is_ignored = |(name, effect): &&(StepName, StepEffect)| {
         *effect > StepEffect::ChangedCleanup || preview.kept.contains(name)
     };
-    let ignored = Vec::from_iter(edited.effects.iter().filter(is_ignored).map(|(name, _)| name));
+    let ignored = Vec::from_iter(edited.effects.iter().filter(is_ignored).map(|(name, _)| name.clone()));
+    let progress = change.workflow(edited.steps)?;
     let mut reasons = Vec::from_iter(edited.doubt.map(str::to_owned));
-    reasons.extend((!ignored.is_empty()).then(|| describe_ignored(run, &ignored)));
+    reasons.extend((!ignored.is_empty()).then(|| describe_ignored(run, &progress, &ignored)));
     reasons.extend(preview.risks.first().map(|(_, risk)| risk.clone()));
     let has_nothing_left =
         row.final_state == FinalState::Succeeded && preview.kept.len() == definition.steps.len();
@@ -70,6 +71,7 @@ pub(super) fn continue_run(
             "their retry ended before it started".to_owned()
         },
         doubtful_steps: preview.risks.into_iter().map(|(name, _)| name).collect(),
+        ignored_steps: ignored,
     };
     dead_queue::protect_finished(change, &job.spec.node_group, run, row.ended)?;
     store(change, run, &edit)?;
@@ -87,13 +89,19 @@ pub(super) fn continue_run(
     }
 }
 
-fn describe_ignored(run: RunId, steps: &[&StepName]) -> String {
-    let names = Vec::from_iter(steps.iter().take(NAMED_MAX).map(|name| name.as_str()));
+fn describe_ignored(run: RunId, progress: &WorkflowRow, steps: &[StepName]) -> String {
+    let named = &steps[..steps.len().min(NAMED_MAX)];
+    let facts = named.iter().map(|name| match progress.step(name) {
+        Some(row) if row.skip => format!("step {name} was skipped"),
+        Some(row) if row.state == StepState::Succeeded => {
+            format!("step {name} has succeeded with its earlier definition")
+        }
+        _ => format!("step {name} has started with its earlier definition"),
+    });
     format!(
-        "step {} was skipped or has done work with its earlier definition (`raftsman job retry {run} --rerun {}` repeats \
-         that work and all later steps)",
-        names.join(", step "),
-        names.join(" --rerun ")
+        "{} (`raftsman job retry {run} --rerun {}` repeats that work and all later steps)",
+        Vec::from_iter(facts).join(", "),
+        Vec::from_iter(named.iter().map(StepName::as_str)).join(" --rerun ")
     )
 }
 

@@ -3,6 +3,7 @@
 use raftsman_domain::{RunId, StepName};
 
 use super::{Checked, store};
+use crate::lifecycle::workflow::retry::needless_retry;
 use crate::schema::checkpoint::{StoreId, StoreRow};
 use crate::schema::row::{ActiveRun, HistoryRow};
 use crate::tables::base_store::BaseError;
@@ -30,10 +31,11 @@ pub(crate) fn plan(
     {
         let id = change.history_row(owner)?.and_then(|row| row.extension.store);
         return Ok(Err(match id.map(|id| store::counters(change, id)).transpose()?.flatten() {
-            Some(row) => format!(
-                "run {} has continued the checkpoints of run {run}; retry that run, or add `--from-start`",
-                row.run
-            ),
+            Some(row) => {
+                let ending =
+                    needless_retry(change, row.run)?.unwrap_or("; retry that run, or add `--from-start`");
+                format!("run {} has continued the checkpoints of run {run}{ending}", row.run)
+            }
             None => format!(
                 "the checkpoints of run {run} have expired; add `--from-start` to run it without them"
             ),

@@ -23,6 +23,22 @@ use crate::schema::workflow::{
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
+/// Returns the end of the rejection of a retry if the run that has continued the work needs no retry either.
+pub(crate) fn needless_retry(
+    change: &Change<'_>,
+    successor: RunId,
+) -> Result<Option<&'static str>, BaseError> {
+    // A rejection is stored with its request, so its text depends on the feature level.
+    if !Rule::EditedStepsAreRetried.applies_at(change.feature_level()) {
+        return Ok(None);
+    }
+    if change.active_run(successor)?.is_some() {
+        return Ok(Some(" and has not ended yet; wait for that run"));
+    }
+    let row = change.history_row(successor)?.filter(|row| row.final_state == FinalState::Succeeded);
+    Ok(row.map(|_| " and has succeeded, so no retry is needed"))
+}
+
 /// Decides which steps the retry of `run` continues. `None` means that the retry starts from the beginning.
 pub(crate) fn plan(
     change: &Change<'_>,
@@ -44,7 +60,8 @@ pub(crate) fn plan(
         let newer = id.map(|id| change.rows_before().workflow(id)).transpose()?;
         return rejected(match newer.flatten() {
             Some(row) => {
-                format!("run {} has continued the steps of run {run}; retry that run instead", row.run)
+                let ending = needless_retry(change, row.run)?.unwrap_or("; retry that run instead");
+                format!("run {} has continued the steps of run {run}{ending}", row.run)
             }
             None => {
                 format!("the steps of run {run} have expired; trigger the job to start from the beginning")

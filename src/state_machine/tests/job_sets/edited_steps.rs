@@ -197,6 +197,7 @@ fn a_step_that_succeeds_after_its_edit_waits_for_a_choice_beyond_retention() {
         assert_eq!(it.apply_without_writes(&in_groups(0, corrected.clone())), ApplyOutcome::Ended);
         let (run, edit) = it.open_edit(job).unwrap();
         assert!(edit.reason.contains("--rerun mail"), "{edit:?}");
+        assert!(edit.reason.starts_with("step mail has succeeded with"), "{edit:?}");
         it.retry(run, choices);
         assert_eq!(it.work_off(job, ""), expected);
         assert_eq!(it.open_edit(job), None);
