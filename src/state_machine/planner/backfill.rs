@@ -30,18 +30,6 @@ pub struct BackfillPlan {
     pub plan: Plan,
 }
 
-impl BackfillPlan {
-    /// Names the times that were left out because they may have succeeded under an earlier schedule.
-    pub fn warn_of_doubtful(&mut self, job: JobId, times: &[Timestamp]) {
-        let message = format!(
-            "these scheduled times are left out, because the job may have done their work under its earlier schedule: {}; check \
-             `raftsman job runs {job}`, and backfill those that are still needed without `--missing`",
-            some_of(times)
-        );
-        self.plan.warn(WarningCode::HistoryIncomplete, message);
-    }
-}
-
 impl BackfillSource<'_> {
     /// Plans a backfill of all these times, or only of the `missing` ones.
     pub fn plan(&self, times: &[Timestamp], missing: bool) -> BackfillPlan {

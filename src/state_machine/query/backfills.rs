@@ -73,14 +73,12 @@ impl CoveredTimes {
         Some(time) <= self.record.incomplete_until && self.retained_since.is_none_or(|since| time < since)
     }
 
-    /// Returns a success that may have stood for `time` before the schedule was moved. Such a success lies between `time` and
-    /// one of its neighbours in `schedule`, which holds the current schedule's times in `range`.
+    /// Returns a success in `window` that may have stood for `time` before the schedule was moved.
     pub fn moved_success(
         &self,
         job: &JobRow,
         time: Timestamp,
-        schedule: &[Timestamp],
-        range: &Range<Timestamp>,
+        window: Range<Timestamp>,
     ) -> Option<Timestamp> {
         // Only an edit of the job or of a shifted job's calendar moves a time. A predecessor may have had other times too.
         let is_edited = time < job.updated;
@@ -90,9 +88,10 @@ impl CoveredTimes {
         let was_scheduled = self.occurrences.range(..=time).next_back().is_some_and(|(first, state)| {
             *first == time || matches!(state, FinalState::Skipped { last, .. } if *last >= time)
         });
-        let at = schedule.binary_search(&time).ok().filter(|_| !was_scheduled)?;
-        let start = at.checked_sub(1).map_or(range.start, |before| schedule[before] + Millis::new(1));
-        let end = schedule.get(at + 1).copied().unwrap_or(range.end);
+        if was_scheduled {
+            return None;
+        }
+        let Range { start, end } = window;
         let mut retained = self.occurrences.range(start..end).map(|(time, _)| *time);
         let recorded = self.record.first_from(start).filter(|found| *found < end);
         let success = recorded.or_else(|| retained.find(|time| self.succeeded.contains(time)))?;

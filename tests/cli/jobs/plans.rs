@@ -173,6 +173,56 @@ fn backfill_of_missing_times_names_and_omits_those_of_a_moved_schedule() {
 }
 
 #[test]
+fn backfill_finds_the_gap_of_a_moved_schedule_and_is_quiet_about_dates() {
+    let dev = DevCluster::start();
+    submit(&dev, "- {name: pay, kind: sh, payload: exit 0}", "cron: {expression: '30 2 * * *'}");
+    for range in ["--from 2020-12-20 --to 2020-12-21", "--from 2020-12-23 --to 2020-12-24"] {
+        let (code, backfill, stderr) = dev.run_line(&format!("job backfill payout {range} -o id"));
+        assert!(code == 0 && !stderr.contains("offset"), "{stderr}");
+        dev.ok(&format!("job wait {}", backfill.trim()));
+    }
+    let line = "job backfill payout --from 2020-12-20 --to 2020-12-24 --missing --dry-run";
+    for hour in [4, 1] {
+        dev.succeed(&["job", "update", "payout", "--cron", &format!("0 {hour} * * *")]);
+        let times = &dev.json(line)["planned_times"];
+        let first = times["first_time"].as_str().unwrap();
+        assert!(times["count"] == 1 && first.starts_with(&format!("2020-12-22T0{hour}:00")), "{times}");
+    }
+    // The success on 23 December may stand for the evening before it.
+    dev.succeed(&["job", "update", "payout", "--cron", "0 23 * * *"]);
+    let (code, _, stderr) = dev.run_line(line);
+    let gap = "2020-12-22T23:00:00.000Z (it succeeded for 2020-12-23T02:30:00.000Z)";
+    assert!(code == 2 && stderr.contains(gap), "{stderr}");
+    let advised = dev.json("job backfill payout --from 2020-12-22T23:00:00Z --to 2020-12-22T23:00:01Z");
+    assert_eq!(advised["planned_times"]["count"], 1);
+}
+
+#[test]
+fn advice_names_the_command_that_runs_an_edit_and_no_retry_of_a_success() {
+    let (dev, directory) = (DevCluster::start(), tempfile::tempdir().unwrap());
+    let (file, proceed) = (directory.path().join("jobs.yaml"), directory.path().join("proceed"));
+    let apply = |payload: &str| {
+        let job = format!("{{task_id: report, steps: [{{name: a, kind: sh, payload: '{payload}'}}]}}");
+        fs::write(&file, format!("set: reports\ndefaults: {{node_group: default}}\njobs:\n- {job}\n"))
+            .unwrap();
+        dev.ok(&format!("apply -f {}", file.display()));
+    };
+    apply(&format!("touch {0}.started; until test -e {0}; do sleep 0.1; done", proceed.display()));
+    wait::until("the step has started", || proceed.with_extension("started").exists());
+    apply("exit 0");
+    fs::write(&proceed, "").unwrap();
+    wait::until("the edit needs a choice", || dev.run_line("job problems").1.contains("edit_needs_choice"));
+    let (_, problems, _) = dev.run_line("job problems");
+    assert!(problems.contains("step a has succeeded with its earlier definition"), "{problems}");
+    let fix = problems.lines().find(|line| line.contains("Fix:")).unwrap();
+    let command = fix.split('`').nth(1).unwrap().replace("raftsman ", "");
+    let retry = dev.ok(&format!("{command} -o id"));
+    dev.ok(&format!("job wait {}", retry.trim()));
+    let (code, _, stderr) = dev.run_line(command.strip_suffix(" --rerun a").unwrap());
+    assert!(code == 6 && stderr.contains("has succeeded, so no retry is needed"), "{stderr}");
+}
+
+#[test]
 fn advice_for_one_halt_does_not_release_the_next() {
     let dev = DevCluster::start();
     dev.ok("gate set orders --ordered --on-failure halt");

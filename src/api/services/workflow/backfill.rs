@@ -7,7 +7,7 @@ use std::sync::Arc;
 use raftsman_domain::workflow::limits::{BACKFILL_TIMES_MAX, PARALLEL_MAX};
 use raftsman_domain::{
     BackfillOrigin, Children, FanOut, FieldError, GateLimits, JobId, JobType, Millis, RepeatSchedule, RunId,
-    Schedule, Timestamp, WorkCalendar,
+    Schedule, Timestamp, Warning, WarningCode, WorkCalendar,
 };
 use raftsman_jobtracker::CallerContext;
 use raftsman_protocol::{Reason, RpcError, pb, read_timestamp};
@@ -20,6 +20,7 @@ use raftsman_state_machine::schema::row::{JobRow, PeriodicRow, Recurrence};
 use raftsman_state_machine::{BaseError, Command, Reply, Rows, StateMachine};
 use tonic::Status;
 
+use super::backfill_doubts::{self, Doubt};
 use super::backfill_times::{Origin, scheduled_times};
 use crate::common::backend::{Backend, read_snapshot};
 use crate::common::handler_support::{
@@ -131,21 +132,25 @@ pub(crate) async fn backfill(
     let unsettled = periodic.and_then(|row| backfills::unsettled_from(&row, tracker.now()));
     let source = BackfillSource { job: &job, gate, covered: &covered, unsettled };
     let mut planned = source.plan(&schedule, missing);
-    let moved = |time: &Timestamp| Some((*time, covered.moved_success(&job, *time, &schedule, &past)?));
+    let has_origin = Rule::BackfillsHaveAnOrigin.applies_at(tracker.with_state(StateMachine::feature_level));
+    let zone = has_origin.then(|| backfill_doubts::zone_of(&job.spec));
+    let moved = |&time: &Timestamp| {
+        let window = backfill_doubts::window(time, (&schedule, &past), zone.as_ref());
+        Some(Doubt { time, success: covered.moved_success(&job, time, window)? })
+    };
     let doubtful = if missing { Vec::from_iter(planned.times.iter().filter_map(moved)) } else { Vec::new() };
-    let doubtful_times = Vec::from_iter(doubtful.iter().map(|(time, _)| *time));
-    if let Some((time, success)) = doubtful.last() {
+    let doubtful_times = Vec::from_iter(doubtful.iter().map(|doubt| doubt.time));
+    if !doubtful.is_empty() {
+        let description = backfill_doubts::describe(id, &doubtful, &schedule);
         // A backfill that leaves out every missing time must not look like a success.
         if doubtful.len() == planned.times.len() && !is_retry && active.is_none() {
-            let problem = format!(
-                "cannot be used, because the schedule has changed: the job succeeded for {success}, and {time} may repeat \
-                 that work; start after both times, or omit it and name only the failures that `raftsman job runs {id}` lists"
-            );
+            let problem = format!("finds no time that is certainly missing, because {description}");
             return Err(invalid_argument(vec![FieldError::new("missing", problem)]));
         }
         let certain = schedule.iter().copied().filter(|time| doubtful_times.binary_search(time).is_err());
         planned = source.plan(&Vec::from_iter(certain), missing);
-        planned.warn_of_doubtful(id, &doubtful_times);
+        let message = format!("some scheduled times are left out, because {description}");
+        planned.plan.warnings.push(Warning::new(WarningCode::HistoryIncomplete, message));
     }
     let BackfillPlan { times, already_succeeded, in_progress, mut plan } = planned;
     if let Some(job) = active {
@@ -174,7 +179,7 @@ pub(crate) async fn backfill(
         spec.submitted_by = submitter(tracker);
         let origin = BackfillOrigin { job: id, missing_only: missing };
         spec.extension.description = backfills::description(origin, &range);
-        if Rule::BackfillsHaveAnOrigin.applies_at(tracker.with_state(StateMachine::feature_level)) {
+        if has_origin {
             spec.extension.backfill = Some(origin);
         }
         spec.check().map_err(invalid_argument)?;

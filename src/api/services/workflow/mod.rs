@@ -3,6 +3,7 @@
 
 mod approval;
 pub(super) mod backfill;
+mod backfill_doubts;
 mod backfill_times;
 pub(crate) mod checkpoints;
 #[cfg(test)]

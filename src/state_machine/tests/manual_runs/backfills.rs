@@ -312,8 +312,8 @@ fn success_from_before_the_job_existed_may_stand_for_a_moved_time() {
         let (tables, range) = (it.machine.tables(), Timestamp::ZERO..Timestamp::MAX);
         let row = tables.job_row(job).unwrap().unwrap();
         let covered = tables.covered_times((job, &row.spec), &range).unwrap().unwrap();
-        let schedule = [before(110), before(50)];
-        schedule.map(|time| covered.moved_success(&row, time, &schedule, &range))
+        [(before(110), range.start..before(50)), (before(50), before(109)..range.end)]
+            .map(|(time, window)| covered.moved_success(&row, time, window))
     };
     assert_eq!(moved(&it), [Some(before(120)), None]);
 }
