@@ -98,7 +98,7 @@ impl Workflow {
                 }
             {
                 let problem = format!(
-                    "is evaluated once, so all children of step {name} run or none does; to test the {param} of each \
+                    "is evaluated before step {name} has children, so it cannot read their {param}; to test each \
                      child, move the kind and the condition into nested `steps`"
                 );
                 warn(WarningCode::DeclarationIgnored, "only_if", &problem);
@@ -142,5 +142,27 @@ impl Workflow {
             }
         }
         found
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::workflow::{Comparison, Condition};
+    use crate::{FanOut, Step};
+
+    #[test]
+    fn condition_on_a_param_of_the_children_is_said_to_be_unable_to_read_it() {
+        let operand = Operand::Param(SHARD_INDEX_PARAM.to_owned());
+        let condition = Condition { operand, comparison: Comparison::Equals, value: "0".to_owned() };
+        let step = Step {
+            kind: Some("sh".parse().unwrap()),
+            fan_out: FanOut::of(Children::Shards(2)),
+            only_if: Some(Box::new(condition)),
+            ..Step::new("load".parse().unwrap())
+        };
+        let warnings = Workflow { steps: vec![step], on_failure: OnFailure::Continue }.warnings(None);
+        let expected = "before step load has children, so it cannot read their shard.index";
+        assert!(warnings.iter().any(|warning| warning.message.contains(expected)), "{warnings:?}");
     }
 }
