@@ -27,6 +27,8 @@ pub fn error_line(error: &str) -> String {
         lines[1..].iter().find(|line| !is_indented(line)).map_or(first, String::as_str).to_owned()
     } else if is_rust_panic(first) {
         lines.get(1).map_or(first, String::as_str).to_owned()
+    } else if let Some(message) = lines.get(1).filter(|next| is_message_of(first, next)) {
+        with_cause(&format!("{first} {}", message.trim()), &lines[2..])
     } else {
         with_cause(first, &lines[1..])
     };
@@ -69,6 +71,14 @@ fn lines_with_text(text: &str) -> Vec<String> {
 
 fn is_indented(line: &str) -> bool {
     line.starts_with([' ', '\t'])
+}
+
+/// A message that starts with a line break leaves only the exception's type on the first line.
+fn is_message_of(first: &str, next: &str) -> bool {
+    let is_bare_type =
+        first.ends_with(':') && first.rsplit(": ").next().is_some_and(|last| !last.contains(' '));
+    is_bare_type
+        && ![PYTHON_HEADER, PYTHON_FRAME, CAUSE, "at "].iter().any(|start| next.trim().starts_with(*start))
 }
 
 /// Adds the innermost cause. An SDK names it before the stack, and otherwise it is the last one.
@@ -168,6 +178,10 @@ mod tests {
             ("\n exit code 3: \x1b[31mdisk\tfull\x1b[0m\x07", r"exit code 3: disk full\u{7}"),
             (&format!("ValueError: bad address\n{PYTHON}"), "ValueError: bad address"),
             (PYTHON, "ValueError: bad address"),
+            (&format!("RuntimeError: \nduplicate key\nDETAIL: 7\n{PYTHON}"), "RuntimeError: duplicate key"),
+            ("step a failed: Error:\n  no rows\n    at f (a.js:1:7)", "step a failed: Error: no rows"),
+            (&format!("RuntimeError: \n{PYTHON}"), "RuntimeError:"),
+            ("Error: \n    at f (a.js:1:7)", "Error:"),
             (&chained, "KeyError: bad address"),
             (&format!("step mail failed: {PYTHON}"), "step mail failed: ValueError: bad address"),
             (&PYTHON[..60], PYTHON_HEADER),
