@@ -17,8 +17,10 @@ const KEYWORDS: &str = "! { } if then elif else fi while until do done esac time
 /// The commands that any script may contain, whatever its work is.
 const BUILTINS: &str = ": [ [[ case cd echo exit export false for printf set sleep test true";
 /// The programs whose first operand is what they run. `run` follows those such as `uv` and `npm`.
-const LAUNCHERS: &str = ". bash bundle dash env exec go java make nice node nohup npm npx perl php poetry python ruby run sh \
-                         source sudo timeout uv zsh";
+const LAUNCHERS: &str = ". bash bundle chronic dash env exec go ionice java make nice node nohup npm npx perl php poetry \
+                         python ruby run setsid sh source stdbuf sudo timeout uv xargs zsh";
+/// The programs whose first operand is a path, which may differ from run to run, and whose second is what they run.
+const LAUNCHERS_WITH_PATH: &str = "chroot flock";
 
 /// Returns a hash of the programs of a one-shot script, if nothing else describes the cause of its failure.
 pub fn script_programs(spec: &JobSpec, row: &HistoryRow) -> Option<u64> {
@@ -52,7 +54,8 @@ fn identity_of(script: &str, of_inline: fn(&str) -> Vec<String>) -> Vec<String> 
                 && !is_assignment(word)
                 && !word.starts_with(|c: char| c == '-' || c.is_ascii_digit())
         };
-        for word in command.iter().filter(is_operand) {
+        let mut words = command.iter();
+        while let Some(word) = words.find(is_operand) {
             if word.contains([' ', '\n']) {
                 programs.extend(of_inline(word));
             } else if !is_in(BUILTINS, word) && !word.starts_with(['<', '>']) {
@@ -60,7 +63,12 @@ fn identity_of(script: &str, of_inline: fn(&str) -> Vec<String>) -> Vec<String> 
             }
             let name = word.rsplit('/').next().unwrap_or_default();
             let without_version = name.trim_end_matches(|c: char| c == '.' || c.is_ascii_digit());
-            if !is_in(LAUNCHERS, name) && !is_in(LAUNCHERS, without_version) {
+            if is_in(LAUNCHERS_WITH_PATH, name) {
+                // An option can have a number as its value, as in `flock -w 5`.
+                let _path = words.find(|next| !next.starts_with('-') && next.parse::<f64>().is_err());
+            } else if name == "sudo" && words.as_slice().first().is_some_and(|next| next == "-u") {
+                let _user = words.nth(1);
+            } else if !is_in(LAUNCHERS, name) && !is_in(LAUNCHERS, without_version) {
                 break;
             }
         }
@@ -113,13 +121,19 @@ mod tests {
     use super::*;
 
     /// Each script has `ARG` where its runs differ.
-    const SCRIPTS: [&str; 14] = [
+    const SCRIPTS: [&str; 20] = [
         "./sync.sh ARG",
         "./backup.sh --customer=ARG &>/tmp/ARG.log",
         "cd /srv/ARG && NAME=ARG ./import.sh 'for ARG; (ARG)' | gzip",
         "python3.12 -u report.py ARG",
         "python3.12 -u invoice.py ARG",
         "timeout 30 env A=ARG /usr/bin/python -m billing ARG.csv",
+        "flock /run/ARG.lock python3 stock.py ARG",
+        "flock /run/ARG.lock mailer.sh ARG",
+        "/usr/bin/flock -n -w 0.5 1-ARG.lock ./resize.sh ARG",
+        "flock '/run/the ARG' -c './rotate.sh ARG'",
+        "sudo -u app ./sync.sh ARG",
+        "sudo -u app ./backup.sh ARG",
         "uv run mail.py \"ARG\"",
         "uv run sms.py \\\n ARG",
         "bash -c './rotate.sh ARG'",
