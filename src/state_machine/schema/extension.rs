@@ -196,6 +196,8 @@ extension! {
         [tag 60, level 18] error_origin: Option<Arc<ErrorOrigin>> = None,
         /// The causes of the failures that the alarm reports. The one that was seen last comes last.
         [tag 61, level 18] causes: Vec<AlarmCause> = Vec::new(),
+        /// All runs whose failures an alarm about one cause has counted. It is empty if they are too many or not known.
+        [tag 62, level 18] failed_runs: Vec<RunId> = Vec::new(),
     }
 }
 

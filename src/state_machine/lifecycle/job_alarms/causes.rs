@@ -12,6 +12,9 @@ use crate::schema::job_alarm::{AlarmCause, AlarmJob};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
+/// How many failed runs an alarm lists. Each failure that finds no room reads the runs of five alarms.
+const FAILED_RUNS_MAX: usize = 32;
+
 /// Returns the causes of the alarm after the failure. `before` is its row, unless the failure has raised it.
 pub(super) fn after_failure(
     change: &Change<'_>,
@@ -48,9 +51,24 @@ pub(super) fn after_failure(
     Ok(causes)
 }
 
-/// Whether the last failure of the alarm needs no attention any more.
+/// Returns all failed runs of the alarm after the failure, or none if the list would be incomplete.
+pub(super) fn failed_runs(before: Option<&AlarmRow>, failure: &Failure) -> Vec<RunId> {
+    let earlier = before.map_or(&[][..], |row| row.extension.failed_runs.as_slice());
+    let is_complete = before.is_none() || (1..FAILED_RUNS_MAX).contains(&earlier.len());
+    match failure.job.run {
+        Some(run) if is_complete => earlier.iter().copied().chain([run]).collect(),
+        Some(_) | None => Vec::new(),
+    }
+}
+
+/// Whether all failures of the alarm are known to be closed.
 pub(super) fn is_settled(change: &Change<'_>, alarm: &AlarmRow) -> Result<bool, BaseError> {
-    alarm.extension.job.as_ref().and_then(|job| job.run).map_or(Ok(false), |run| is_closed(change, run))
+    for run in alarm.extension.failed_runs.iter().rev() {
+        if !is_closed(change, *run)? {
+            return Ok(false);
+        }
+    }
+    Ok(!alarm.extension.failed_runs.is_empty())
 }
 
 /// Work that a program submits again and again closes its own failures, without anybody having acted.

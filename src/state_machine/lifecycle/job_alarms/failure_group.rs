@@ -103,7 +103,7 @@ fn choose_by_error(
     Ok(if rows::evict(change, rule, unneeded)? { own } else { subject(OTHER_ERRORS) })
 }
 
-/// Ends the first of the raised alarms whose last failure is closed, and returns its key.
+/// Ends the first of the raised alarms whose failures are all closed, and returns its key.
 fn end_one_settled(change: &mut Change<'_>, raised: Vec<(Key, Row)>) -> Result<Option<Key>, BaseError> {
     if !Rule::NewFailuresAreAnnounced.applies_at(change.feature_level()) {
         return Ok(None);

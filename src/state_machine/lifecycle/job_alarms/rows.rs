@@ -105,6 +105,10 @@ pub(super) fn raise_for_failure(
     if Rule::NewFailuresAreAnnounced.applies_at(change.feature_level()) {
         let before = before.as_deref().filter(|before| before.id == row.id);
         row.extension.causes = causes::after_failure(change, before, &failure, (rule, subject))?;
+        let can_make_room = rule == AlarmRule::RunFailures || row.main_subject(rule, subject).is_some();
+        if can_make_room && !is_shared(subject) {
+            row.extension.failed_runs = causes::failed_runs(before, &failure);
+        }
     }
     if !keeps_first && !failure.job.is_in_summary(rule, subject) {
         row.extension.error_origin = failure.origin;

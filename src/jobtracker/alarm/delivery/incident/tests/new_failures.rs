@@ -60,13 +60,37 @@ fn new_causes_of_a_summary_are_sent_together_and_known_ones_are_not() {
 #[test]
 fn dismissed_cause_makes_room_for_a_new_one() {
     let mut world = world_with_events(NEWEST);
-    world.submit(CAUSES[..5].iter().copied().map(one_shot));
+    world.submit(CAUSES[..5].iter().copied().chain(["no-mail-2"]).map(one_shot));
     world.run_until(30);
     dismiss(&mut world, "no-mail");
+    dismiss(&mut world, "no-mail-2");
     world.submit([one_shot("no-order")]);
     world.run_until(60);
     assert_eq!(labels(&world)[5..], ["ENDED", "WARNING"]);
     assert!(!titles(&world)[6].ends_with("-other") && last_text(&world).contains("no-order"));
+}
+
+#[test]
+fn cause_keeps_its_alarm_while_any_of_its_failures_is_open() {
+    // The second alarm has too many runs to list them, and the third is from before the upgrade.
+    for (level, runs) in [(NEWEST, 3), (NEWEST, 40), (Rule::NewFailuresAreAnnounced.level() - 1, 3)] {
+        let mut world = world_with_events(level);
+        world.submit(CAUSES[..5].iter().copied().map(one_shot));
+        world.run_until(30);
+        if level < NEWEST {
+            world.fixture.raise_level(NEWEST);
+        }
+        let later = Vec::from_iter((1..runs).map(|number| format!("no-mail-{number}")));
+        world.submit(later.iter().map(|task| one_shot(task)));
+        world.run_until(60);
+        for task in &later {
+            dismiss(&mut world, task);
+        }
+        world.submit([one_shot("no-order")]);
+        world.run_until(90);
+        assert_eq!(labels(&world), ["WARNING"; 6], "{runs} runs at level {level}");
+        assert!(titles(&world)[5].ends_with("-other"), "{runs} runs at level {level}");
+    }
 }
 
 #[test]
