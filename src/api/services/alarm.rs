@@ -294,7 +294,7 @@ impl AlarmHandler {
             silenced_until: view.silenced_until.map(timestamp),
             told: row.notified.iter().map(notification_to_wire).collect(),
             id: row.id.to_string(),
-            job: row.extension.job.as_deref().map(job),
+            job: view.advised_job.as_deref().or(row.extension.job.as_deref()).map(job),
             open_failures: view.open_failures,
         }
     }

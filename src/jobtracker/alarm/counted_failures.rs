@@ -30,7 +30,7 @@ impl AlarmView {
                 let shares_origin =
                     failure.origin.is_some() && failure.origin == self.row.extension.error_origin;
                 spec.kind == job.kind
-                    && self.may_have_cause_of(failure)
+                    && self.may_have_cause_of(rows, failure)
                     && (self.has_mixed_causes() || shares_origin || failure.cause == error_cause(&job.error))
             }
         };
@@ -44,13 +44,19 @@ impl AlarmView {
     }
 
     /// The list of causes is empty before an upgrade, and may lack some once it is full.
-    fn may_have_cause_of(&self, failure: &OpenFailure) -> bool {
+    fn may_have_cause_of(&self, rows: &Rows<'_>, failure: &OpenFailure) -> bool {
         let causes = &self.row.extension.causes;
         let origin = failure.origin.as_deref().filter(|_| !failure.outcome_unknown);
         let key =
             cause_key(failure.programs, self.has_mixed_causes().then_some((origin, failure.cause.as_str())));
-        causes.is_empty()
-            || causes.len() == AlarmCause::PER_ALARM_MAX
-            || causes.iter().any(|cause| cause.key == key)
+        match causes.iter().find(|cause| cause.key == key) {
+            // The later failures of a cause in a summary have got an alarm of their own.
+            Some(cause) if self.has_mixed_causes() => {
+                let last = rows.finished_run(cause.run).ok().flatten();
+                failure.ended <= last.map_or(self.row.seen, |row| row.ended)
+            }
+            Some(_) => true,
+            None => causes.is_empty() || causes.len() == AlarmCause::PER_ALARM_MAX,
+        }
     }
 }

@@ -3,14 +3,14 @@
 
 use raftsman_domain::presentation::error_line;
 use raftsman_domain::{AlarmRule, RunId};
-use raftsman_state_machine::query::failures::FailureState;
+use raftsman_state_machine::query::failures::{FailureSelection, FailureState};
 use raftsman_state_machine::schema::alarm::AlarmTransition;
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use raftsman_state_machine::schema::level::Rule;
 use raftsman_state_machine::{BaseError, Rows};
 
 use super::AlarmView;
-use crate::health::{Health, OpenFailures};
+use crate::health::{Health, OpenFailure, OpenFailures, shell_word};
 
 impl AlarmView {
     /// Returns the text for a list of alarms. A failed run can still be retried after its alarm has recovered.
@@ -64,7 +64,18 @@ impl AlarmView {
         self.open_failures = if open.is_incomplete { None } else { i64::try_from(counted.len()).ok() };
         let named = self.row.extension.job.as_ref().and_then(|job| job.run);
         let newest = counted.iter().max_by_key(|it| (Some(it.run) == named, it.ended, it.run));
-        let parts = Vec::from_iter(count.into_iter().chain(newest.map(|it| advice_for(health, it.run))));
+        let mut advice = None;
+        if let Some(failure) = newest {
+            if Rule::NewFailuresAreAnnounced.applies_at(rows.meta().feature_level) {
+                advice = bulk_advice(health, failure, open);
+                if Some(failure.run) != named {
+                    let job = AlarmJob::new(failure.run.job, &failure.spec, Some(failure.run));
+                    self.advised_job = Some(Box::new(AlarmJob { error: failure.error.clone(), ..job }));
+                }
+            }
+            advice = advice.or_else(|| Some(advice_for(health, failure.run)));
+        }
+        let parts = Vec::from_iter(count.into_iter().chain(advice));
         self.advice = (!parts.is_empty()).then(|| parts.join("; "));
     }
 
@@ -98,6 +109,27 @@ impl AlarmView {
             Some(_) | None => "the condition is no longer observed".to_owned(),
         })
     }
+}
+
+/// Advises the retry of all open failures in the group of `failure`, as the list of problems does. Returns `None` if there
+/// is only one, or if a plain retry is not the advice.
+fn bulk_advice(health: &Health<'_>, failure: &OpenFailure, open: &OpenFailures) -> Option<String> {
+    let is_selected = |it: &&OpenFailure| it.group == failure.group && !it.is_retrying && !it.outcome_unknown;
+    let ends = Vec::from_iter(open.runs.iter().filter(is_selected).map(|it| (it.ended, it.run)));
+    if ends.len() < 2
+        || failure.outcome_unknown
+        || health.key_halted_by(failure.run).is_some()
+        || health.advice_for_failure(failure.run).code() != "retry"
+    {
+        return None;
+    }
+    let (first, last) = (*ends.iter().min()?, *ends.iter().max()?);
+    let first = open.is_incomplete.then_some(first);
+    let selection = FailureSelection::Counted { group: failure.group.clone(), first, last };
+    let (count, group) = (ends.len(), shell_word(failure.spec.node_group.as_str()));
+    Some(format!(
+        "fix the cause, and retry its {count} runs with `raftsman job bulk retry -g {group} --failure-group {selection}`"
+    ))
 }
 
 fn advice_for(health: &Health<'_>, run: RunId) -> String {

@@ -27,6 +27,8 @@ pub struct AlarmView {
     pub advice: Option<String>,
     /// How many of the alarm's failures are open, if they were counted completely.
     pub open_failures: Option<i64>,
+    /// The job that the advice is about, if the failure that the row names is no longer open.
+    pub advised_job: Option<Box<AlarmJob>>,
 }
 
 impl AlarmView {
@@ -226,7 +228,16 @@ pub(super) fn views(
         let as_job = row.main_subject(rule, &subject).and_then(|main| silenced_until(silences, rule, &main));
         let silenced_until =
             silenced_until(silences, rule, &subject).max(as_job).max(as_group).max(as_dead_run);
-        AlarmView { rule, subject, local, row, silenced_until, advice: None, open_failures: None }
+        AlarmView {
+            rule,
+            subject,
+            local,
+            row,
+            silenced_until,
+            advice: None,
+            open_failures: None,
+            advised_job: None,
+        }
     })
 }
 

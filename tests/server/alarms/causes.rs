@@ -86,6 +86,63 @@ async fn failures_with_one_origin_are_one_problem_whose_selection_omits_later_on
     assert!(closed.ends_with("bad address finn; no failure is still open"), "{closed}");
 }
 
+/// Returns the `run_failures` alarm whose text has these words.
+async fn alarm_with(cluster: &Cluster, words: &str) -> pb::Alarm {
+    let mut alarms = AlarmServiceClient::new(cluster.channel(0).await);
+    let listed = alarms.list_alarms(pb::ListAlarmsRequest::default()).await.expect("the call succeeds");
+    let mut all = listed.into_inner().alarms.into_iter();
+    all.find(|alarm| alarm.rule == "run_failures" && alarm.text.contains(words)).expect("it is listed")
+}
+
+/// Dismisses the run to which the alarm with these words links.
+async fn dismiss_linked_run(cluster: &Cluster, words: &str) {
+    let ids = vec![alarm_with(cluster, words).await.job.expect("the alarm has a job").run_id];
+    let dismiss = pb::ActOnJobsRequest { act: pb::JobAct::Dismiss.into(), ids, ..Default::default() };
+    let mut selections = SelectionServiceClient::new(cluster.channel(0).await);
+    assert_eq!(selections.act_on_jobs(dismiss).await.expect("the call succeeds").into_inner().done, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn alarm_advises_the_retry_of_all_open_runs_and_links_to_an_open_one() {
+    let cluster = Cluster::of(1).await;
+    cluster.leader().await;
+    let mut tracker = RawTracker::attach(cluster.channel(0).await, "trade", 4).await;
+    for recipient in ["ann", "bob", "cem"] {
+        fail(&cluster, &mut tracker, recipient, 7).await;
+    }
+    dismiss_linked_run(&cluster, "cem").await;
+    let mut schedules = ScheduleServiceClient::new(cluster.channel(0).await);
+    let listed =
+        schedules.list_problems(pb::ListProblemsRequest::default()).await.expect("the call succeeds");
+    let selection = listed.into_inner().problems.remove(0).failure_selection;
+    let text = alarm_with(&cluster, "cem").await.text;
+    let advice = format!("its 2 runs with `raftsman job bulk retry -g trade --failure-group {selection}`");
+    assert!(text.ends_with(&advice), "{text}");
+
+    dismiss_linked_run(&cluster, "cem").await;
+    let pb::Alarm { text, job: linked, .. } = alarm_with(&cluster, "cem").await;
+    let linked = linked.expect("the alarm has a job");
+    assert_eq!(linked.task_id, "ann");
+    assert!(text.contains(&format!("`raftsman job retry {} ", linked.run_id)), "{text}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn summary_does_not_count_the_failures_of_a_cause_that_has_got_its_own_alarm() {
+    let cluster = Cluster::of(1).await;
+    cluster.leader().await;
+    let mut tracker = RawTracker::attach(cluster.channel(0).await, "trade", 4).await;
+    for (recipient, line) in ["ann", "bob", "cem", "dora", "eve", "finn", "gus"].into_iter().zip(1..) {
+        fail(&cluster, &mut tracker, recipient, line).await;
+    }
+    dismiss_linked_run(&cluster, "various errors").await;
+    dismiss_linked_run(&cluster, "address ann").await;
+    fail(&cluster, &mut tracker, "hal", 7).await;
+    assert!(!alarm_with(&cluster, "address hal").await.subject.ends_with("-other"));
+    let summary = alarm_with(&cluster, "various errors").await;
+    assert_eq!((summary.value, summary.open_failures), (2, Some(1)));
+    assert!(summary.text.contains("; 1 failure is still open; "), "{}", summary.text);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn schedule_that_is_not_due_shows_that_it_lacks_a_tasktracker() {
     let cluster = Cluster::of(1).await;

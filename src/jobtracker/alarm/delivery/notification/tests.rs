@@ -26,6 +26,7 @@ pub(in crate::alarm::delivery) fn notification(
         silenced_until: None,
         advice: None,
         open_failures: None,
+        advised_job: None,
     };
     Notification::new(Arc::new(alarm), PendingNotification { transition: event, times: 0 })
 }
