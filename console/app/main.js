@@ -4,7 +4,7 @@ import { render } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { Card, EmptyState, Heading, Icon } from '../components/common.js'
 import { missingClusterAccess, missingPermission } from '../components/permissions.js'
-import { confirm, ConfirmDialog, notify, Toasts } from '../components/notifications.js'
+import { BULK_STATE_KEY, bulkProgress, confirm, ConfirmDialog, notify, Toasts } from '../components/notifications.js'
 import { Account, Login } from '../components/login.js'
 import { caller, loginRequired } from './api.js'
 import { html } from './html.js'
@@ -73,11 +73,6 @@ setTheme(theme.value)
 const menuOpen = signal(false)
 /** How often the command palette was opened. It is the palette's key, so each opening starts with fresh state. */
 const paletteOpenings = signal(0)
-/**
- * The progress bar of bulk actions. It is loaded lazily, so that it does not delay the first page.
- * @type {import('@preact/signals').Signal<() => Content>}
- */
-const bulkProgress = signal(() => null)
 
 /** @type {Promise<unknown> | undefined} */
 let pageStyles
@@ -427,10 +422,7 @@ const languageLoaded = initLanguage()
 loadCaller(() => {
   navigate(currentUrl.peek(), { replace: true })
   // This module restores an unfinished bulk action from storage, so the user must be known first.
-  Promise.all([import('../components/bulk-actions.js'), languageLoaded]).then(
-    ([bulk]) => (bulkProgress.value = bulk.BulkProgress),
-    () => {},
-  )
+  if (sessionStorage.getItem(BULK_STATE_KEY)) import('../components/bulk-actions.js').catch(() => {})
 })
 await languageLoaded
 render(html`<${App} />`, /** @type {HTMLElement} */ (document.getElementById('app')))

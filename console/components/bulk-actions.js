@@ -11,7 +11,7 @@ import { cancelLabel, DESTRUCTIVE_ACTIONS, rejectionText, RUN_ACTIONS } from './
 import { Copy } from './code.js'
 import { Button } from './permissions.js'
 import { dryRun, mergePlans, Plan, PlanPreview } from './plan.js'
-import { confirm, errorDetails, notify, reasonField } from './notifications.js'
+import { BULK_STATE_KEY, bulkProgress, confirm, errorDetails, notify, reasonField } from './notifications.js'
 import { checkInputSearched } from './job-search.js'
 import { JobTargets } from './bulk-targets.js'
 
@@ -31,9 +31,8 @@ const SHOWN_IDS_MAX = 200
 /** How long an interrupted action can be resumed. This is shorter than the time that the cluster retains idempotency keys. */
 const RESUMABLE_MS = 12 * 3_600_000
 
-/** The sessionStorage keys from which this tab resumes after a reload. */
+/** The sessionStorage key of the targets with which this tab resumes after a reload. */
 const IDS_KEY = 'raftsman.bulk.ids'
-const STATE_KEY = 'raftsman.bulk.work'
 
 /** @type {import('@preact/signals').Signal<BulkState | null>} */
 const state = signal(null)
@@ -66,7 +65,7 @@ function save() {
   if (!state.peek()) return
   try {
     sessionStorage.setItem(IDS_KEY, ids.join(' '))
-    sessionStorage.setItem(STATE_KEY, JSON.stringify(state.peek()))
+    sessionStorage.setItem(BULK_STATE_KEY, JSON.stringify(state.peek()))
   } catch {
     // Without storage, the action still runs as long as the page stays open.
   }
@@ -76,7 +75,7 @@ addEventListener('pagehide', save)
 function clear() {
   state.value = null
   sessionStorage.removeItem(IDS_KEY)
-  sessionStorage.removeItem(STATE_KEY)
+  sessionStorage.removeItem(BULK_STATE_KEY)
 }
 
 /** @param {ActionName} name @param {string[]} selected @param {() => void} onStart @param {Content} [cause] what the targets share */
@@ -208,7 +207,7 @@ export const SelectionBar = ({
 </div>`
 
 /** The progress of the bulk action and its rejected targets, grouped by reason. It is shown on every page. */
-export function BulkProgress() {
+function BulkProgress() {
   const current = state.value
   if (!current) return null
   const finished = current.asked === current.of
@@ -251,7 +250,7 @@ export function BulkProgress() {
 
 /** Resumes the action that this tab started before a reload. */
 function resumeSaved() {
-  const json = sessionStorage.getItem(STATE_KEY)
+  const json = sessionStorage.getItem(BULK_STATE_KEY)
   if (!json) return
   const saved = /** @type {BulkState} */ (JSON.parse(json))
   ids = (sessionStorage.getItem(IDS_KEY) ?? '').split(' ')
@@ -260,4 +259,5 @@ function resumeSaved() {
   state.value = saved
   if (!finished) sendBatches()
 }
+bulkProgress.value = BulkProgress
 resumeSaved()

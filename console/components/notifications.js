@@ -8,6 +8,14 @@ import { Icon } from './common.js'
 
 /** @typedef {{id: number, tone: 'good' | 'bad' | 'warn' | 'warnings' | 'busy', text: Content}} Toast */
 
+/**
+ * The progress bar of bulk actions. `bulk-actions.js` sets it, because that module and its imports do not fit in the first page.
+ * @type {import('@preact/signals').Signal<() => Content>}
+ */
+export const bulkProgress = signal(() => null)
+/** The sessionStorage key of the progress of this tab's bulk action. */
+export const BULK_STATE_KEY = 'raftsman.bulk.work'
+
 /** @type {import('@preact/signals').Signal<Toast[]>} */
 const toasts = signal([])
 let lastId = 0

@@ -61,6 +61,12 @@ test('the first page downloads less than 100 kB', { timeout: 90_000 }, async (t)
         if (document.querySelector('.attention')) window.usable ??= performance.now()
       }).observe(document, { childList: true, subtree: true })
     })
+    // A slow response gives the page time to request all that it loads in the background, so that the size does not depend on a race.
+    await page.route('**/v1/problems*', async (route) => {
+      await page.locator('.leader.has-leader').waitFor()
+      await new Promise((resume) => setTimeout(resume, 500))
+      await route.continue()
+    }, { times: 1 })
     await page.goto(url)
     await page.waitForFunction(() => window.usable)
     // Files that are requested after the page is usable are prefetched for other pages, and do not count.
