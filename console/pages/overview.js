@@ -32,7 +32,8 @@ const ProblemAction = lazy(
     failure_selection &&
     (runs > 1 || advice?.code === 'retry') &&
     /** @type {const} */ (['retry', 'dismiss']).map(
-      (name) => html`<button disabled aria-hidden="true">${t(runs > 1 ? `failures.${name}` : `job.action.${name}`)}</button>`,
+      (name) =>
+        html`<button disabled aria-hidden="true">${t(runs > 1 ? `failures.${name}` : `job.action.${name}`)}</button>`,
     ),
 )
 
@@ -67,21 +68,31 @@ const isCovered = ({ rule, subject }, problems) =>
 /** @param {string} text */
 const sentence = (text) => html`<p class="sentence" title=${text}>${text}</p>`
 
-/** Runs of one command differ only at its end, so the first words that all share are left out. @param {string} text @param {string[]} all */
-function distinctPart(text, all) {
-  const shared = [...text.matchAll(/ /g)].findLast(({ index }) => all.every((it) => it.startsWith(text.slice(0, index + 1))))
-  return new Set(all).size > 1 && shared && shared.index > SHARED_CHARS_MAX ? `…${text.slice(shared.index)}` : text
+/** Returns the first words that all inputs share, if they would fill an example. @param {string[]} inputs */
+function sharedStart(inputs) {
+  const [first = ''] = inputs
+  const last = [...`${first} `.matchAll(/ /g)].findLast(({ index }) =>
+    inputs.every((it) => `${it} `.startsWith(`${first.slice(0, index)} `)),
+  )
+  return last && last.index > SHARED_CHARS_MAX ? first.slice(0, last.index) : ''
 }
 
-/** A few of the runs that a row counts. Each opens its failure. @param {{problem: Api<'Problem'>}} props */
-const Examples = ({ problem: { examples = [], kind, periodic } }) =>
-  html`<ul class="examples" aria-label=${t('failure.examples')}>${examples.map((example) => {
-    const name = periodic ? example.run_id : example.name !== kind && example.name
-    const input_preview = distinctPart(example.input_preview ?? '', examples.map((it) => it.input_preview ?? ''))
-    return html`<li><a href=${runUrl(example.run_id)} title=${example.error_line}>
-      ${name || (!example.input_preview && example.run_id)} <${InputPreview} of=${{ input_preview }} />
-    </a></li>`
-  })}</ul>`
+/**
+ * A few of the runs that a row counts. Each opens its failure. Runs of one command differ only at its end, so its start is shown once.
+ * @param {{problem: Api<'Problem'>}} props
+ */
+function Examples({ problem: { examples = [], kind, periodic } }) {
+  const inputs = examples.map((example) => example.input_preview ?? '')
+  const shared = sharedStart(inputs)
+  return html`<${InputPreview} of=${{ input_preview: shared && inputs.some((it) => it !== shared) ? `${shared} …` : shared }} />
+    <ul class="examples" aria-label=${t('failure.examples')}>${examples.map((example, index) => {
+      const name = periodic ? example.run_id : example.name !== kind && example.name
+      const rest = inputs[index].slice(shared.length)
+      return html`<li><a href=${runUrl(example.run_id)} title=${example.error_line}>
+        ${name || (!rest && example.run_id)} <${InputPreview} of=${{ input_preview: shared && rest ? `…${rest}` : rest }} />
+      </a></li>`
+    })}</ul>`
+}
 
 /** Open failures with one cause are one row. @param {Api<'Problem'>} problem @returns {Row} */
 function problemRow(problem) {

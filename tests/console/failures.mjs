@@ -125,6 +125,7 @@ visit('a row has its buttons at once and examples that differ, and its alarm cou
   await row.waitFor()
   assert.deepEqual(await row.locator('button').allInnerTexts(), ['Retry all', 'Dismiss all'])
   assert.deepEqual(await row.locator('.examples code').allInnerTexts(), ['… shop=north', '… shop=south'])
+  assert.match(await row.locator('.cause > code').innerText(), /^echo the till is offline .* …$/)
   await page.screenshot({ path: join(SHOTS, 'causes loading.png') })
   await (await held).continue()
   await row.getByRole('button', { name: 'Retry all sh' }).waitFor()
