@@ -135,6 +135,19 @@ visit('a row has its buttons at once and examples that differ, and its alarm cou
   await sees('1 still open', rowOf(page, 'the till is offline'))
 })
 
+visit('the progress of a bulk action is still on the Overview after a reload', cluster, async ({ page, click, agree, sees }, { call }) => {
+  for (const shop of ['east', 'west']) await runUnnamed(call, { payload: 'echo the scale is broken >&2; exit 6', params: { shop } })
+  await page.goto('/')
+  await click('Dismiss all sh', rowOf(page, 'the scale is broken'))
+  await agree('Dismiss')
+  const progress = page.getByRole('region', { name: 'Progress' })
+  await sees('2 of 2 done', progress)
+  // The prefetch of the other pages would load the bulk actions too.
+  await page.route('**/pages/{jobs,schedules}.js', () => {})
+  await page.reload()
+  await sees('2 of 2 done', progress)
+})
+
 visit('a failure shows the end of a log of almost 1 MiB, and the rest can be searched and downloaded', cluster, async ({ page, click, sees }, { call }) => {
   const lines = 4000
   const id = await runUnnamed(call, { payload: `seq -f 'row %g of ${'x'.repeat(200)}' ${lines}; printf '1%%\\r100%%\\n'; exit 9` })
