@@ -20,8 +20,8 @@ from standardwebhooks import Webhook, WebhookVerificationError
 ENDPOINTS = 6
 SLOW = 3
 SLOW_SECONDS = 0.3
-#: The limited endpoint needs about this many seconds for all its calls.
-LIMITED_SECONDS = 10
+#: The limited endpoint needs about this many seconds for all its calls, which is several times as long as the others need.
+LIMITED_SECONDS = 40
 CALLS_MIN = 10 * ENDPOINTS
 BATCH = 500
 TIMEOUT_SECONDS = 600
@@ -144,7 +144,7 @@ def main() -> None:
     if given.calls < CALLS_MIN:
         parser.error(f"--calls must be at least {CALLS_MIN}")
     key = new_key()
-    application = Application(key, rate=given.calls // ENDPOINTS // LIMITED_SECONDS)
+    application = Application(key, rate=max(given.calls // ENDPOINTS // LIMITED_SECONDS, 2))
     with running_cluster(given.raftsman, ClusterOptions()) as cluster, contextlib.ExitStack() as servers:
         endpoints = [*[application.ordinary] * SLOW, application.slow, application.flaky, application.limited]
         run_scenario(cluster, application, [servers.enter_context(serving(each)) for each in endpoints], key, given.calls)

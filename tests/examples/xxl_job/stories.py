@@ -16,7 +16,8 @@ from collections import Counter
 from pathlib import Path
 from typing import Any
 
-from python_kit import Process, exit_on_signals, run, time_limit, wait_until
+import python_kit
+from python_kit import Process, exit_on_signals, time_limit, wait_until
 from suite.real import TIMEOUT, RealCluster
 
 Json = dict[str, Any]
@@ -99,11 +100,11 @@ class Stories:
     def imported_jobs_run_and_roll_back(self) -> None:
         """With one replica, all runs share its database."""
         assert self.run(1)["state"] == "SUCCEEDED"
-        assert self.run(19)["error"].startswith("java.lang.IllegalArgumentException: a customer has no name")
+        assert "java.lang.IllegalArgumentException: a customer has no name" in self.run(19)["error"]
         assert self.run(2)["result"] == "2 invoices"
 
     def job_runner_item_runs_beside(self) -> None:
-        self.cluster.command("job", "submit", "beside", "--kind", "beside", "-g", GROUP, "--wait")
+        self.cluster.command("job", "submit", "beside", "-g", GROUP, "--wait")
         assert self.events("beside") == ["beside"]
 
     def chinese_lines_appear_once_while_the_handler_runs(self) -> None:
@@ -122,8 +123,10 @@ class Stories:
         runs = [self.trigger(number) for number in (20, 23, 23)]
         assert [self.outcome(run)["state"] for run in runs] == ["SUCCEEDED"] * 3
         assert sorted(self.events("echo")) == ["echo 20 parent", "echo 21 left", "echo 22 right", "echo 23 other", "echo 23 other"]
-        for run, parameter in [(runs[1], "other"), (runs[2], "other"), (f"{runs[0]}/xxl-21", "left"), (f"{runs[0]}/xxl-22", "right")]:
-            assert [line.split("参数 ")[1] for line in self.log(run).splitlines()] == [parameter]
+        steps = json.loads(self.cluster.command("job", "steps", runs[0], "-o", "json"))["steps"]
+        logs = [self.log(each) for each in (*runs[1:], *(step["child"]["job_id"] for step in steps))]
+        parameters = [[line.split("参数 ")[1] for line in log.splitlines()] for log in logs]
+        assert parameters == [["other"], ["other"], ["parent"], ["left"], ["right"]], logs
 
     def swallowed_interrupt_is_no_success(self) -> None:
         runs = {"timeout": self.trigger(14), "cancel": self.trigger(15)}
@@ -187,7 +190,7 @@ def run_readme(cluster: RealCluster, application: Path) -> None:
     build, script = block.split("\n", 1)
     assert build == "mvn -q package"
     environment = {**os.environ, **cluster.environment, "PATH": f"{cluster.raftsman.parent}:{os.environ['PATH']}", "LEDGER": os.devnull}
-    assert "2 invoices" in run("bash", "-ec", f"{script}wait || true", cwd=application, env=environment, timeout_seconds=5 * TIMEOUT)
+    assert "2 invoices" in python_kit.run("bash", "-ec", f"{script}wait || true", cwd=application, env=environment, timeout_seconds=5 * TIMEOUT)
 
 
 def main(raftsman: str, java: str, jar: str, *flags: str) -> None:

@@ -24,8 +24,8 @@ from collections.abc import Mapping
 from multiprocessing.connection import Connection
 from typing import Any, Callable, NamedTuple
 
-from .._support._process_usage import resident_bytes
 from .._api._transport import Transport
+from .._support._process_usage import resident_bytes
 from ..errors import WorkerSetupError
 from ..tasktracker import LOG_FORMAT, TaskTracker
 from ._event_loop import run_until_done
