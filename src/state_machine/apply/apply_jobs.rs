@@ -13,6 +13,7 @@ use super::{change_gate, resume, retry, submit, suspend, update};
 use crate::lifecycle::active::is_active;
 use crate::lifecycle::{end, revision_history, run_summary, start};
 use crate::query::job_set::{Decision, JobPlan, Planner, Step, has_same_work, moves_end, pending_gates};
+use crate::query::work::position;
 use crate::schema::command::{JobOperation, JobRef, RequestKey, Retry};
 use crate::schema::job_set::{
     AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, JobDefinition, SetMemberRow,
@@ -210,7 +211,7 @@ fn create_job(
     }
     let member = plan.member.as_deref();
     let summary = member.map(|member| change.run_summary(member.job)).transpose()?.flatten();
-    match member.and_then(|member| start::position::inherited(member, summary.as_deref(), spec)) {
+    match member.and_then(|member| position::inherited(member, summary.as_deref(), spec)) {
         Some(position) => start::position::resume_new_job(change, (id, spec), position)?,
         None => resume_without_position(change, id, plan)?,
     }

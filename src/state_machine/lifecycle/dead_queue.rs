@@ -8,7 +8,6 @@ use std::sync::Arc;
 use raftsman_domain::{NodeGroup, RunId, Timestamp};
 
 use super::history_size;
-use crate::retention::expire::remove_from_index;
 use crate::schema::key::Key;
 use crate::schema::row::{HistoryRow, Row};
 use crate::tables::base_store::BaseError;
@@ -17,20 +16,6 @@ use crate::tables::transaction::Change;
 /// Adds a run that has just become dead to the dead-run table.
 pub(crate) fn protect(change: &mut Change<'_>, group: &NodeGroup, run: RunId) {
     change.put_new(Key::DeadRun(group.clone(), change.now(), run), Row::DeadRun);
-}
-
-/// Moves a run that finished before this command to the dead-run table, unless it is there. `group` is its job's node group.
-pub(crate) fn protect_finished(
-    change: &mut Change<'_>,
-    group: &NodeGroup,
-    run: RunId,
-    ended: Timestamp,
-) -> Result<(), BaseError> {
-    if change.indexes().dead_runs().group_of(ended, run).is_some() {
-        return Ok(());
-    }
-    let ended_in = remove_from_index(change, (run, ended), group)?;
-    change.put_untyped(Key::DeadRun(ended_in, ended, run), Row::DeadRun)
 }
 
 /// Replaces the history row of a run and, if the run was protected, moves it to the index of finished runs. That ends its

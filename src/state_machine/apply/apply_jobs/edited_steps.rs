@@ -13,6 +13,7 @@ use crate::lifecycle::revision::applied_work::EndedWithEdit;
 use crate::lifecycle::workflow::retry::preview;
 use crate::lifecycle::{dead_queue, end, suspension};
 use crate::query::work::step_edits::{EditedRun, StepEffect};
+use crate::retention::expire;
 use crate::schema::command::{RequestKey, Retry, RetryTarget};
 use crate::schema::reply::Reply;
 use crate::schema::row::{ActiveRun, FinalState, HistoryRow, JobRow};
@@ -73,7 +74,7 @@ pub(super) fn continue_run(
         doubtful_steps: preview.risks.into_iter().map(|(name, _)| name).collect(),
         ignored_steps: ignored,
     };
-    dead_queue::protect_finished(change, &job.spec.node_group, run, row.ended)?;
+    expire::protect_finished(change, &job.spec.node_group, run, row.ended)?;
     store(change, run, &edit)?;
     if needs_choice {
         return Ok(());

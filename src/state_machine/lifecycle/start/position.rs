@@ -6,15 +6,13 @@
 
 use std::sync::Arc;
 
-use raftsman_domain::{JobId, JobSpec, Millis, RepeatSchedule, Schedule};
+use raftsman_domain::{JobId, JobSpec, Millis};
 
 use crate::lifecycle::end;
-use crate::query::work::normal_work_hash;
-use crate::schema::job_set::SetMemberRow;
+use crate::query::work::position::{repeat_of, unbounded_work};
 use crate::schema::level::Rule;
 use crate::schema::position::{FinalPosition, SchedulePosition};
 use crate::schema::row::{PeriodicRow, Recurrence};
-use crate::schema::run_summary::RunSummaryRow;
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -96,46 +94,6 @@ pub(crate) fn store_final(
     };
     member.extension.final_position = ended;
     change.put_set_member(&spec.node_group, &spec.task_id, *member)
-}
-
-/// Returns the position from which a job file's definition continues. `summary` is that of the member's job. A job that was
-/// pruned or deleted starts again.
-pub(crate) fn inherited(
-    member: &SetMemberRow,
-    summary: Option<&RunSummaryRow>,
-    spec: &JobSpec,
-) -> Option<SchedulePosition> {
-    member.set.as_ref().and(member.definition)?;
-    let ended = summary.and_then(|it| it.extension.final_position).or(member.extension.final_position)?;
-    if ended.job == member.job { ended.for_successor(spec) } else { None }
-}
-
-impl FinalPosition {
-    /// Returns the position for a job that has the same work, apart from its count and end time.
-    pub(crate) fn for_successor(&self, spec: &JobSpec) -> Option<SchedulePosition> {
-        if repeat_of(spec).is_none() || self.work != unbounded_work(spec) {
-            return None;
-        }
-        // A cancel gave up the rest of the count, and another count alone must not bring it back.
-        let given_up = self.count.filter(|_| self.is_stopped && self.end == spec.extension.end);
-        Some(SchedulePosition { used: given_up.unwrap_or(self.position.used), ..self.position })
-    }
-}
-
-fn repeat_of(spec: &JobSpec) -> Option<&RepeatSchedule> {
-    match &spec.schedule {
-        Schedule::Repeat(repeat) if !spec.is_on_demand() => Some(repeat),
-        Schedule::Repeat(_) | Schedule::Cron(_) | Schedule::RealTime | Schedule::TriggerTime(_) => None,
-    }
-}
-
-fn unbounded_work(spec: &JobSpec) -> u64 {
-    let mut spec = spec.clone();
-    if let Schedule::Repeat(repeat) = &mut spec.schedule {
-        repeat.count = None;
-    }
-    spec.extension.end = None;
-    normal_work_hash(Rule::PositionsAreStored.level(), &spec)
 }
 
 /// Derives the position of a row that was written below feature level 18.

@@ -4,7 +4,7 @@
 use raftsman_domain::{JobSpec, Schedule};
 
 use super::{StoredJob, work_hash};
-use crate::lifecycle::start::position;
+use crate::query::work::position;
 use crate::schema::job_set::SetMemberRow;
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;

@@ -2,6 +2,7 @@
 //! [`normalized`] removes the differences between their values that never count.
 
 mod fields;
+pub(crate) mod position;
 pub(crate) mod step_edits;
 
 use std::sync::Arc;

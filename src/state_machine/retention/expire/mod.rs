@@ -267,13 +267,18 @@ impl RunPurge {
     }
 }
 
-/// Removes one run from the index of finished runs, and returns the node group in which it ended.
-pub(crate) fn remove_from_index(
+/// Moves a run that finished before this command to the dead-run table, unless it is there. `group` is its job's node group.
+pub(crate) fn protect_finished(
     change: &mut Change<'_>,
-    run: (RunId, Timestamp),
-    likely: &NodeGroup,
-) -> Result<NodeGroup, BaseError> {
-    IndexRemovals::default().remove(change, run, likely)
+    group: &NodeGroup,
+    run: RunId,
+    ended: Timestamp,
+) -> Result<(), BaseError> {
+    if change.indexes().dead_runs().group_of(ended, run).is_some() {
+        return Ok(());
+    }
+    let ended_in = IndexRemovals::default().remove(change, (run, ended), group)?;
+    change.put_untyped(Key::DeadRun(ended_in, ended, run), Row::DeadRun)
 }
 
 fn all_groups(change: &Change<'_>) -> Result<Vec<NodeGroup>, BaseError> {
