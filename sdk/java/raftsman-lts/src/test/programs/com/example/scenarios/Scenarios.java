@@ -72,6 +72,9 @@ public class Scenarios implements JobRunner {
         if (job.getParam("hold") != null) {
             scenario.released.await();
         }
+        if (job.getParam("hold-forever") != null) {
+            new CountDownLatch(1).await();
+        }
         if (job.getParam("slow") != null) {
             Thread.sleep(3_500);
         }
@@ -160,6 +163,11 @@ public class Scenarios implements JobRunner {
                     break;
                 case "at":
                     job.setTriggerTime(Long.parseLong(option[1]));
+                    break;
+                case "params":
+                    for (int i = 0; i < Integer.parseInt(option[1]); i++) {
+                        job.setParam("p" + i, "x");
+                    }
                     break;
                 case "retries":
                     job.setMaxRetryTimes(Integer.parseInt(option[1]));
