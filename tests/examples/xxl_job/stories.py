@@ -151,13 +151,18 @@ class Stories:
         assert sorted(self.events("shard")) == ["shard 0/3", "shard 1/3", "shard 2/3"]
 
     def leader_kill_loses_and_repeats_nothing(self) -> None:
-        jobs = [{"name": f"run{n}", "group": GROUP, "kind": "echo", "payload": f"run{n}", "at_most_once": True} for n in range(200)]
+        """Each of 200 ordinary runs happens once. An at-most-once run whose dispatch the kill has lost must be an open failure."""
+        jobs = [{"name": f"run{n}", "group": GROUP, "kind": "echo", "payload": f"run{n}", "at_most_once": n % 2 == 1} for n in range(400)]
         (self.folder / "runs.json").write_text(json.dumps({"jobs": jobs}))
-        self.cluster.command("apply", "-f", str(self.folder / "runs.json"))
+        results = json.loads(self.cluster.command("apply", "-f", str(self.folder / "runs.json"), "-o", "json"))
         wait_until(lambda: self.events("echo 0 "), "the first run has happened", timeout_seconds=TIMEOUT)
         self.cluster.kill_leader()
-        wait_until(lambda: len(set(self.events("echo 0 "))) == len(jobs), "all runs have happened", timeout_seconds=TIMEOUT)
-        assert set(Counter(self.events("echo 0 ")).values()) == {1}
+        outcomes = {result["task_id"]: self.outcome(f"{result['job_id']}/0") for result in results}
+        executions = Counter(self.events("echo 0 "))
+        for job in jobs:
+            outcome, count = outcomes[job["name"]], executions[f"echo 0 {job['name']}"]
+            is_reported = job["at_most_once"] and outcome["outcome_unknown"] and count == 0
+            assert (outcome["state"], count) == ("SUCCEEDED", 1) or is_reported, (count, outcome)
 
     def sigterm_lets_the_handler_finish(self) -> None:
         run = self.trigger(17)
