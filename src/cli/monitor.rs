@@ -1,5 +1,6 @@
 //! `raftsman monitor`: shows current queue statistics, per-minute time series and the slowest log entries.
 
+use clap::builder::ArgPredicate;
 use clap::{Subcommand, ValueEnum};
 use raftsman_domain::{Millis, Timestamp};
 use raftsman_protocol::{duration, pb, timestamp};
@@ -15,6 +16,11 @@ use super::common::time_args::parse_timestamp;
 const SPARKLINE_BARS_MAX: usize = 60;
 /// The bars of a sparkline, from zero to the maximum of the series.
 const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
+/// The series with the unit `count` that are gauges, so that their sum has no meaning.
+const COUNT_GAUGES: [&str; 9] =
+    ["waiting", "ready", "executing", "running", "slots", "threads", "tasks", "openFiles", "applyLag"];
+/// The series with another unit that are counters.
+const TIME_COUNTERS: [&str; 2] = ["totalRunningTime", "cpuTime"];
 
 /// Show queue statistics, time series and slow operations
 #[derive(Debug, clap::Args)]
@@ -87,6 +93,8 @@ struct Series {
         value_enum,
         ignore_case = true,
         default_value_t,
+        default_value_if("identity", "", "group"),
+        default_value_if("identity", ArgPredicate::IsPresent, "tasktracker"),
         value_name = "SCOPE"
     )]
     of: Scope,
@@ -224,15 +232,20 @@ fn slow_row(entry: &pb::SlowEntry) -> Row<JsonObject> {
 
 impl Series {
     async fn run(self, global: &GlobalOptions) -> CommandResult {
+        let request = self.request()?;
         let client = global.connect.client().await?;
-        let request = self.request();
         let call = async |via, request| monitor(via).query_series(request).await;
         let response = client.read(request, call).await.map_err(Failure::from)?;
         let rows: Vec<_> = response.series.iter().map(series_row).collect();
         Ok(global.output().print(Shape::Many, &SERIES_COLUMNS, &rows)?)
     }
 
-    fn request(self) -> pb::QuerySeriesRequest {
+    fn request(self) -> Result<pb::QuerySeriesRequest, Failure> {
+        let identity = self.identity.unwrap_or_default();
+        if self.of == Scope::Group && !identity.is_empty() {
+            let problem = "does not apply to node groups; use --scope tasktracker or --scope jobtracker";
+            return Err(Failure::usage("--identity", problem));
+        }
         let scope = match self.of {
             Scope::Group => pb::SeriesScope::NodeGroup,
             Scope::Tasktracker => pb::SeriesScope::Tasktracker,
@@ -244,22 +257,25 @@ impl Series {
         let from = self.from.or(to.map(|to| to - self.last));
         let now = || raftsman_domain::Clock::wall(&raftsman_domain::SystemClock);
         let from = from.unwrap_or_else(|| now() - self.last);
-        pb::QuerySeriesRequest {
+        Ok(pb::QuerySeriesRequest {
             scope: scope.into(),
             names: self.names,
             node_group: self.node_group.unwrap_or_default(),
-            identity: self.identity.unwrap_or_default(),
+            identity,
             from_time: Some(timestamp(from)),
             to_time: to.map(timestamp),
             step: Some(duration(self.step)),
             ..Default::default()
-        }
+        })
     }
 }
 
 fn series_row(series: &pb::Series) -> Row<JsonObject> {
     let values: Vec<u64> = series.points.iter().map(|point| point.value).collect();
-    let sum = if series.unit == "count" { values.iter().sum::<u64>().to_string() } else { String::new() };
+    let name = series.name.as_str();
+    let is_counter =
+        if series.unit == "count" { !COUNT_GAUGES.contains(&name) } else { TIME_COUNTERS.contains(&name) };
+    let sum = if is_counter { values.iter().sum::<u64>().to_string() } else { String::new() };
     let shown = |value: Option<&u64>| value.map_or(String::new(), u64::to_string);
     Row {
         id: series.name.clone(),
@@ -290,7 +306,44 @@ fn sparkline(values: &[u64]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use clap::Parser;
+
     use super::*;
+
+    #[derive(Parser)]
+    struct Arguments {
+        #[command(flatten)]
+        series: Series,
+    }
+
+    /// Returns the scope that the arguments request, or `None` if they are rejected.
+    fn scope(arguments: &[&str]) -> Option<pb::SeriesScope> {
+        let parsed = Arguments::try_parse_from(["series"].iter().chain(arguments).copied()).unwrap();
+        parsed.series.request().ok().map(|request| request.scope())
+    }
+
+    #[test]
+    fn identity_is_never_ignored() {
+        assert_eq!(scope(&[]), Some(pb::SeriesScope::NodeGroup));
+        assert_eq!(scope(&["--identity", ""]), Some(pb::SeriesScope::NodeGroup));
+        assert_eq!(scope(&["--identity", "w1"]), Some(pb::SeriesScope::Tasktracker));
+        assert_eq!(scope(&["--identity", "n1", "--scope", "jobtracker"]), Some(pb::SeriesScope::Jobtracker));
+        assert_eq!(scope(&["--identity", "w1", "--scope", "group"]), None);
+    }
+
+    #[test]
+    fn only_counters_have_a_sum() {
+        for (name, unit, sum) in [
+            ("succeeded", "count", "5"),
+            ("cpuTime", "ms", "5"),
+            ("slots", "count", ""),
+            ("runP50", "ms", ""),
+        ] {
+            let points = [2, 3].map(|value| pb::SeriesPoint { time: None, value }).to_vec();
+            let series = pb::Series { name: name.to_owned(), unit: unit.to_owned(), points };
+            assert_eq!(series_row(&series).cells[2], sum, "{name}");
+        }
+    }
 
     #[test]
     fn sparkline_scales_from_zero_to_the_maximum() {
