@@ -429,11 +429,6 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
     }
 
     @Override
-    public synchronized boolean isInterruptedByWorker() {
-        return shouldReturn;
-    }
-
-    @Override
     public boolean hasStoredWork() {
         return checkpoints != null && checkpoints.hasStoredWork();
     }

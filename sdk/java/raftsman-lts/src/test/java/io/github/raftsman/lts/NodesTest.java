@@ -14,6 +14,8 @@ import com.github.ltsopensource.tasktracker.TaskTracker;
 import com.github.ltsopensource.tasktracker.runner.InterruptibleJobRunner;
 import com.github.ltsopensource.tasktracker.runner.JobContext;
 import com.github.ltsopensource.tasktracker.runner.JobRunner;
+import io.github.raftsman.JobHandle;
+import io.github.raftsman.JobState;
 import java.io.IOException;
 import java.math.BigDecimal;
 import java.nio.file.Files;
@@ -124,6 +126,7 @@ class NodesTest {
         "cron1 cancel !cancel,",
         "cron1 cancel cron2,        cron2",
         "cron1 cancel once2,        once2",
+        "repeat1 cancel repeat2,    repeat2",
     })
     void an_executing_run_does_not_hold_its_task_id(String script, String next) throws InterruptedException {
         String[] operations = script.split(" ");
@@ -167,14 +170,52 @@ class NodesTest {
         }
     }
 
+    @ParameterizedTest
+    @CsvSource({"cron1", "repeat1", "once1 once2"})
+    void a_cancel_during_a_run_leaves_nothing_to_attend_to(String script) throws InterruptedException {
+        for (String operation : script.split(" ")) {
+            assertTrue(perform(operation));
+            if (operation.endsWith("1")) {
+                started.take();
+            }
+        }
+        assertTrue(perform("cancel"));
+        released.countDown();
+        assertEquals(JobState.SUCCEEDED, operator.task(group, "task").result().state());
+        assertEquals(-1, operator.call("GET", "/v1/alarms", null).indexOf(group));
+        assertEquals(-1, operator.call("GET", "/v1/jobs?open_failures=true&node_group=" + group, null).indexOf(group));
+    }
+
     @Test
-    void a_cancel_during_a_run_raises_no_alarm() throws InterruptedException {
-        assertTrue(perform("cron1"));
+    void a_run_that_fails_after_a_cancel_is_not_retried_and_raises_no_alarm() throws InterruptedException {
+        Job job = job("repeat-failing");
+        job.setMaxRetryTimes(3);
+        assertTrue(client.submitJob(job).isSuccess());
         started.take();
         assertTrue(perform("cancel"));
         released.countDown();
-        operator.task(group, "task").result();
+        assertEquals("the service is down", operator.task(group, "task").result().error());
         assertEquals(-1, operator.call("GET", "/v1/alarms", null).indexOf(group));
+    }
+
+    @Test
+    void the_placeholder_of_a_cancelled_job_never_succeeds() {
+        operator.submit(io.github.raftsman.Job.of("lts").nodeGroup(group).taskId("task").param(JobFields.PLACEHOLDER, "cancelled"));
+        assertEquals(JobState.FAILED, operator.task(group, "task").result().state());
+    }
+
+    @ParameterizedTest
+    @CsvSource({"cancel, CANCELLED", "terminate, FAILED", "timeout, DEAD"})
+    void an_interrupted_job_that_reports_success_does_not_succeed(String stop, JobState expected) throws InterruptedException {
+        JobHandle job = operator.submit(io.github.raftsman.Job.of("lts").nodeGroup(group).param("name", "careless")
+                .retries(0).timeout(Duration.ofSeconds(stop.equals("timeout") ? 1 : 600)));
+        assertEquals("careless", started.take());
+        if (stop.equals("cancel")) {
+            job.cancel("unwanted");
+        } else if (stop.equals("terminate")) {
+            job.terminate("unwanted");
+        }
+        assertEquals(expected, job.result().state());
     }
 
     @Test
@@ -309,6 +350,10 @@ class NodesTest {
         job.setTaskTrackerNodeGroup(group);
         job.setParam("name", name);
         job.setCronExpression(name.startsWith("cron") ? "* * * * * ?" : null);
+        if (name.startsWith("repeat")) {
+            job.setRepeatCount(-1);
+            job.setRepeatInterval(1000L);
+        }
         job.setReplaceOnExist(name.startsWith("replace"));
         return job;
     }
@@ -317,6 +362,9 @@ class NodesTest {
         started.add(context.getJob().getParam("name"));
         try {
             released.await();
+            if (context.getJob().getParam("name").endsWith("failing")) {
+                return new Result(Action.EXECUTE_LATER, "the service is down");
+            }
             return new Result(Action.EXECUTE_SUCCESS);
         } catch (InterruptedException e) {
             if ("careless".equals(context.getJob().getParam("name"))) {

@@ -4,9 +4,6 @@ import java.util.OptionalLong;
 
 /** What the LTS adapter and the Spring starter need to know about an execution. Not an API for applications. */
 public interface ExecutionDetails {
-    /** Returns whether the job's code was interrupted for a lost lease or a drain, so that its run should continue. */
-    boolean isInterruptedByWorker();
-
     /** Returns whether this execution has stored a result or a cursor, or has tried to. */
     boolean hasStoredWork();
 

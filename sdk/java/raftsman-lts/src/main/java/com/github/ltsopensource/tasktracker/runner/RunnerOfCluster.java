@@ -6,7 +6,6 @@ import com.github.ltsopensource.core.logger.Logger;
 import com.github.ltsopensource.core.logger.LoggerFactory;
 import com.github.ltsopensource.tasktracker.Result;
 import com.github.ltsopensource.tasktracker.logger.BizLogger;
-import io.github.raftsman.internal.ExecutionDetails;
 import io.github.raftsman.lts.JobContexts;
 import io.github.raftsman.lts.JobLogWriter;
 import java.util.concurrent.ExecutionException;
@@ -29,7 +28,7 @@ public final class RunnerOfCluster implements io.github.raftsman.JobRunner {
     @Override
     public io.github.raftsman.Result run(io.github.raftsman.JobContext execution) {
         if (JobContexts.isPlaceholder(execution)) {
-            return io.github.raftsman.Result.success();
+            return io.github.raftsman.Result.failed("cancelJob has cancelled this job and removed its params; submit the job again to run it");
         }
         JobContext context = contexts.of(execution);
         context.setBizLogger(new JobLogWriter(execution.bizLogger(), level));
@@ -37,13 +36,12 @@ public final class RunnerOfCluster implements io.github.raftsman.JobRunner {
             JobRunner runner = runners.newRunner();
             io.github.raftsman.Result result =
                     result(runner instanceof InterruptibleJobRunner ? runInterruptibly((InterruptibleJobRunner) runner, context) : runWithLogger(runner, context));
-            // LTS never interrupts a job for an outage, so its runners often log the exception and report success.
-            if (execution instanceof ExecutionDetails && ((ExecutionDetails) execution).isInterruptedByWorker()) {
-                return io.github.raftsman.Result.exception("the job was interrupted: " + execution.cancelReason());
+            if (!execution.isCancelled()) {
+                return result;
             }
-            // LTS runners usually catch every exception and return a failure. Only an exception lets an interrupted job run again.
-            boolean wasStopped = execution.isCancelled() && result.action() != io.github.raftsman.Action.EXECUTE_SUCCESS;
-            return wasStopped ? io.github.raftsman.Result.exception(result.error()) : result;
+            // LTS runners usually catch the interrupt and return any action. Only an exception lets an interrupted job run again.
+            boolean reportsSuccess = result.action() == io.github.raftsman.Action.EXECUTE_SUCCESS;
+            return io.github.raftsman.Result.exception(reportsSuccess ? "the job was interrupted: " + execution.cancelReason() : result.error());
         } catch (Throwable e) {
             LOGGER.error("job " + context.getJob() + " failed", e);
             return io.github.raftsman.Result.exception(StringUtils.toString(e)).causedBy(e);
