@@ -71,7 +71,7 @@ impl Message {
     }
 
     /// Adds the call id, and the credentials and signatures that the operator has bound to the current URL.
-    pub(super) fn to_request(&mut self, policy: &Policy, id: &str, now: Timestamp) -> Request {
+    pub(super) fn build_request(&mut self, policy: &Policy, id: &str, now: Timestamp) -> Request {
         let ascii = |text: &str| HeaderValue::from_str(text).expect("the value is hexadecimal or Base64");
         let seconds = now.as_millis() / 1000;
         let mut headers = self.headers.clone();

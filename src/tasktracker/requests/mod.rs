@@ -122,7 +122,7 @@ impl RequestRunner {
         let id =
             signing::call_id(&call.context.link.cluster_id().await, &call.context.checkpoint_key("http"));
         loop {
-            let request = call.message.to_request(&self.policy, &id, SystemClock.wall());
+            let request = call.message.build_request(&self.policy, &id, SystemClock.wall());
             let client =
                 self.clients.for_url(&call.message.url, call.delivery()).map_err(anyhow::Error::msg)?;
             let response = client.send(request, call.context).await.map_err(|error| call.failure(error))?;

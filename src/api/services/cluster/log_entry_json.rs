@@ -240,7 +240,7 @@ fn command(command: &Command) -> Value {
             let fields = operation
                 .as_object_mut()
                 .and_then(|operation| operation.values_mut().next()?.as_object_mut());
-            fields.map(|fields| fields.insert("planned_run".into(), json!(text(&conditional.planned_run))));
+            fields.map(|fields| fields.insert("planned_run".into(), json!(text(conditional.planned_run))));
             operation
         }
         Command::Audited(by) => {

@@ -84,7 +84,7 @@ export_formats! {
     Vec<SpawnTarget> => |targets| Some(log_workflow_json::spawn_targets(targets));
     Box<JobGate> => |gate| Some(log_gate_json::job_gate(gate));
     Debounce => |debounce| Some(log_gate_json::debounce(*debounce));
-    BackfillOrigin => |origin| Some(json!({"job": text(&origin.job), "missing_only": origin.missing_only}));
+    BackfillOrigin => |origin| Some(json!({"job": text(origin.job), "missing_only": origin.missing_only}));
     // The JobTracker sets these fields, so they are not part of the submitted job.
     Box<Actor>, Box<Parent> => |_| None;
 }

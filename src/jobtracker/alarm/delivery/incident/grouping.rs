@@ -32,9 +32,9 @@ pub(in crate::alarm::delivery) fn command(
     for alarm in new.into_iter().take(ALARM_CHANGES_MAX) {
         let mut causes = cause::candidates(snapshot, alarm)?;
         let active = members.iter().filter(|(member, incident)| {
-            !(member.is_context() && substantial.contains(&incident.id))
-                && !(Role::of(alarm.rule) == Role::Failure && handled.contains(&member.row.id))
-                && shows_cause_persists(member, alarm, window)
+            let is_only_context = member.is_context() && substantial.contains(&incident.id);
+            let is_handled = Role::of(alarm.rule) == Role::Failure && handled.contains(&member.row.id);
+            !is_only_context && !is_handled && shows_cause_persists(member, alarm, window)
         });
         let joined = if matches!(alarm.rule, AlarmRule::FailureRatio | AlarmRule::DeadRun) {
             let is_counted = |member: &AlarmView| {

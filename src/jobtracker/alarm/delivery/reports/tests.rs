@@ -23,6 +23,11 @@ fn report(task: &str, lines: &[String]) -> Report {
     Report { queued: Arc::new(queued), output: Tail { lines: lines.to_vec(), is_partial: false } }
 }
 
+#[expect(clippy::disallowed_methods, reason = "the tests only need an arbitrary starting point")]
+fn any_instant() -> Instant {
+    Instant::now()
+}
+
 #[test]
 fn email_has_the_output_and_says_what_is_missing() {
     let mut late = report("vacuum", &[]);
@@ -66,7 +71,7 @@ fn alarms_and_reports_together_stay_within_the_rate_limit_of_each_service() {
     let limits =
         [(Chat::Teams, 25, 300), (Chat::Telegram, 20, 60), (Chat::Discord, 30, 60), (Chat::WeCom, 20, 60)];
     for (chat, limit, seconds) in limits {
-        let (start, mut pace, mut reports) = (Instant::now(), Pace::default(), 0);
+        let (start, mut pace, mut reports) = (any_instant(), Pace::default(), 0);
         for now in (0..seconds).map(|second| start + Duration::from_secs(second)) {
             reports += u64::from(pace.is_due(now) && pace.record(1, None, chat.interval(), now));
         }
@@ -89,11 +94,11 @@ fn only_the_report_that_a_target_keeps_rejecting_is_given_up() {
     for _ in 0..10 {
         let batch = Vec::from_iter(queue.iter().copied().take(pace.batch_size()));
         let error = batch.contains(&"bad").then_some(&rejected);
-        if pace.record(batch.len(), error, Duration::ZERO, Instant::now()) {
+        if pace.record(batch.len(), error, Duration::ZERO, any_instant()) {
             queue.drain(..batch.len());
             delivered.extend(batch.into_iter().filter(|_| error.is_none()));
         }
     }
     assert_eq!((queue.len(), delivered), (0, vec!["a", "b", "c"]));
-    assert!((0..100).all(|_| !pace.record(1, Some(&anyhow!("down").into()), Duration::ZERO, Instant::now())));
+    assert!((0..100).all(|_| !pace.record(1, Some(&anyhow!("down").into()), Duration::ZERO, any_instant())));
 }
