@@ -53,7 +53,7 @@ reasons! {
     TemplateNotCarried = "TEMPLATE_NOT_CARRIED",
     /// The cluster rejected the job; the message has the reason.
     ClusterRefused = "CLUSTER_REFUSED",
-    /// The job was not submitted because the cluster became unreachable. Run the import again.
+    /// The job was not submitted because the import stopped. Fix its error, and run it again.
     NotTried = "NOT_TRIED",
     /// The job is suspended, or runs once and is already due, so it is left out of the job file.
     NotForJobFile = "NOT_FOR_JOB_FILE",

@@ -69,6 +69,8 @@ fn initial_page_load_is_under_100_kb() {
         .split('"')
         .filter_map(|text| text.strip_prefix("./console/")?.split_once('/'))
         .map(|(_, path)| path)
+        // The import map also names the library for graphs, which only a workflow's page loads.
+        .filter(|path| html.contains(&format!("/{path}\">")))
         .collect();
     assert!(named.len() > 10, "{named:?}");
     let gzip = |path: &str| files.find(path).unwrap_or_else(|| panic!("{path}")).gzip.len();

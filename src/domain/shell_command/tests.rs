@@ -114,10 +114,11 @@ fn several_lines_stop_at_the_first_that_fails() {
 fn stopped_subshell_fails_the_run_unless_it_is_tested_or_stopping_is_off() {
     for shell in ["/bin/sh", "/bin/bash"] {
         for (command, code, output) in [
+            // The output bypasses `cat`, because bash may handle the stop before it has started that command.
             (
-                "for n in 1 2; do\necho $n\n(exit 3)\ndone 2>&1 | cat\necho c",
+                "exec 3>&1\nfor n in 1 2; do\necho $n\n(exit 3)\ndone >&3 2>&1 | cat\necho c",
                 1,
-                "1\nline 3 failed with exit code 3\n",
+                "1\nline 4 failed with exit code 3\n",
             ),
             ("for n in 1 2; do\nfalse\ndone | cat", 1, ""),
             ("set -u\n: \"$(\nfalse\n)\"\necho b", 1, ""),

@@ -32,6 +32,10 @@ async fn service(format: pb::TargetFormat, is_busy: bool) -> (String, Inbox<Show
     let received = inbox.clone();
     let receive = move |uri: Uri, body: Bytes| {
         let mut not_before = not_before.lock().expect("the lock is not poisoned");
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "the mock enforces a pause in real time, as the service does"
+        )]
         let now = Instant::now();
         let limited = json!({ "retry_after": PAUSE.as_secs_f64(), "ok": false });
         let limited = if format == Telegram {

@@ -4,11 +4,12 @@
 use std::cell::Cell;
 use std::time::Duration;
 
+use raftsman::domain::{Clock as _, Millis, SystemClock};
 use raftsman::jobtracker::SessionTimes;
 use raftsman::protocol::pb::monitor_service_client::MonitorServiceClient;
 use raftsman::protocol::pb::node_service_client::NodeServiceClient;
 use raftsman::protocol::pb::task_tracker_service_client::TaskTrackerServiceClient;
-use raftsman::protocol::{Reason, RpcError, pb};
+use raftsman::protocol::{Reason, RpcError, pb, timestamp};
 use raftsman_test_kit::wait;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
@@ -411,7 +412,7 @@ async fn samples_of_polls_feed_the_series_once_although_they_are_resent() {
     submit(&cluster, 0, "t1").await;
     let mut poller = Poller::of(&cluster, "w1", 7).await;
     assert_eq!(poller.poll().await.limits.expect("a response has limits").samples_per_poll_max, 100);
-    let minute = Some((std::time::SystemTime::now() - Duration::from_secs(60)).into());
+    let minute = Some(timestamp(SystemClock.wall() - Millis::from_secs(60)));
     let sample = pb::Sample { number: 1, minute, exe_success: 3, ..pb::Sample::default() };
 
     let invalid = [
