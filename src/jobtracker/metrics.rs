@@ -765,7 +765,10 @@ The rows are replicated like jobs, so they survive leader changes, and a node gr
 are the exception: the leader collects them in memory, so those of the minute in which it fails are lost.
 
 Each TaskTracker ends its minutes at its own offset, up to 10 s after the full minute. A TaskTracker that was disconnected
-reports up to 500 missed minutes when it reconnects.
+reports up to 500 missed minutes when it reconnects, and one that shuts down reports its unfinished minute.
+
+Workers of every SDK report these rows. `memoryBytes` is the used heap in Java, the runtime's memory in Go, and otherwise the resident
+size of the process, without Python's child processes. Only Rust and Go report `tasks`.
 
 Rows are retained for 3 days, up to one million rows. To change that, run for example
 `raftsman cluster limits --set stats_retention=7d --set stats_rows_max=2000000`.

@@ -27,8 +27,16 @@ ACTIVE = ("WAITING", "READY", "EXECUTING")
 
 
 def row(number: int, handler: str, parameter: str = "", **fields: object) -> Json:
-    return {"id": number, "jobGroup": 1, "glueType": "BEAN", "executorHandler": handler, "executorParam": parameter,
-            "scheduleType": "NONE", "triggerStatus": 0, **fields}
+    return {
+        "id": number,
+        "jobGroup": 1,
+        "glueType": "BEAN",
+        "executorHandler": handler,
+        "executorParam": parameter,
+        "scheduleType": "NONE",
+        "triggerStatus": 0,
+        **fields,
+    }
 
 
 ROWS = [
@@ -54,8 +62,19 @@ class Stories:
         self.cluster, self.folder, self.ledger = cluster, cluster.folder, cluster.folder / "ledger"
         self.ledger.touch()
         (self.folder / "more.json").write_text(json.dumps(ROWS))
-        cluster.command("import", "xxl-job", str(EXAMPLE / "jobs.json"), str(self.folder / "more.json"), "--node-group", GROUP,
-                        "--time-zone", "Asia/Shanghai", "--at-most-once", "--retry-delay", "100ms")
+        cluster.command(
+            "import",
+            "xxl-job",
+            str(EXAMPLE / "jobs.json"),
+            str(self.folder / "more.json"),
+            "--node-group",
+            GROUP,
+            "--time-zone",
+            "Asia/Shanghai",
+            "--at-most-once",
+            "--retry-delay",
+            "100ms",
+        )
         environment = {**os.environ, **cluster.environment, "LEDGER": str(self.ledger)}
         command = [java, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-jar", jar, f"--raftsman.tasktracker.node-group={GROUP}"]
         self.replicas: dict[int, Process] = {}
@@ -65,8 +84,12 @@ class Stories:
     def add_replica(self) -> None:
         replica = self.start(f"replica{len(self.replicas)}")
         self.replicas[replica.pid] = replica
-        wait_until(lambda: f"xxl-{replica.pid}-" in self.cluster.command("tasktracker", "list", "--online", "-o", "id"),
-                   "the replica is online", timeout_seconds=5 * TIMEOUT, check=replica.check_running)
+        wait_until(
+            lambda: f"xxl-{replica.pid}-" in self.cluster.command("tasktracker", "list", "--online", "-o", "id"),
+            "the replica is online",
+            timeout_seconds=5 * TIMEOUT,
+            check=replica.check_running,
+        )
 
     def events(self, start: str) -> list[str]:
         events = [line.split(" ", 1)[1] for line in self.ledger.read_text(encoding="utf-8").splitlines()]
@@ -122,7 +145,13 @@ class Stories:
     def concurrent_runs_have_their_own_context(self) -> None:
         runs = [self.trigger(number) for number in (20, 23, 23)]
         assert [self.outcome(run)["state"] for run in runs] == ["SUCCEEDED"] * 3
-        assert sorted(self.events("echo")) == ["echo 20 parent", "echo 21 left", "echo 22 right", "echo 23 other", "echo 23 other"]
+        assert sorted(self.events("echo")) == [
+            "echo 20 parent",
+            "echo 21 left",
+            "echo 22 right",
+            "echo 23 other",
+            "echo 23 other",
+        ]
         steps = json.loads(self.cluster.command("job", "steps", runs[0], "-o", "json"))["steps"]
         logs = [self.log(each) for each in (*runs[1:], *(step["child"]["job_id"] for step in steps))]
         parameters = [[line.split("参数 ")[1] for line in log.splitlines()] for log in logs]
@@ -152,7 +181,10 @@ class Stories:
 
     def leader_kill_loses_and_repeats_nothing(self) -> None:
         """Each of 200 ordinary runs happens once. An at-most-once run whose dispatch the kill has lost must be an open failure."""
-        jobs = [{"name": f"run{n}", "group": GROUP, "kind": "echo", "payload": f"run{n}", "at_most_once": n % 2 == 1} for n in range(400)]
+        jobs = [
+            {"name": f"run{n}", "group": GROUP, "kind": "echo", "payload": f"run{n}", "at_most_once": n % 2 == 1}
+            for n in range(400)
+        ]
         (self.folder / "runs.json").write_text(json.dumps({"jobs": jobs}))
         results = json.loads(self.cluster.command("apply", "-f", str(self.folder / "runs.json"), "-o", "json"))
         wait_until(lambda: self.events("echo 0 "), "the first run has happened", timeout_seconds=TIMEOUT)
@@ -174,9 +206,17 @@ class Stories:
             (self.folder / "deploy").touch()
         self.cluster.processes.wait_for_exit(replica)
         assert self.outcome(run)["state"] == "SUCCEEDED"
-        own = [line.split(" ", 1)[1] for line in self.ledger.read_text(encoding="utf-8").splitlines() if line.startswith(f"{replica.pid} ")]
+        own = [
+            line.split(" ", 1)[1]
+            for line in self.ledger.read_text(encoding="utf-8").splitlines()
+            if line.startswith(f"{replica.pid} ")
+        ]
         assert (own[0], own[-3:]) == ("init", ["began deploy", "finished deploy", "destroy"]), own
-        assert (len(self.events("init")), self.events("destroy"), self.events("began deploy")) == (3, ["destroy"], ["began deploy"])
+        assert (len(self.events("init")), self.events("destroy"), self.events("began deploy")) == (
+            3,
+            ["destroy"],
+            ["began deploy"],
+        )
 
     def killed_replica_leaves_an_unknown_outcome(self) -> None:
         self.job("resume", 18)
@@ -194,8 +234,15 @@ def run_readme(cluster: RealCluster, application: Path) -> None:
     block = (EXAMPLE / "README.md").read_text(encoding="utf-8").split("```sh\n")[1].split("```")[0]
     build, script = block.split("\n", 1)
     assert build == "mvn -q package"
-    environment = {**os.environ, **cluster.environment, "PATH": f"{cluster.raftsman.parent}:{os.environ['PATH']}", "LEDGER": os.devnull}
-    assert "2 invoices" in python_kit.run("bash", "-ec", f"{script}wait || true", cwd=application, env=environment, timeout_seconds=5 * TIMEOUT)
+    environment = {
+        **os.environ,
+        **cluster.environment,
+        "PATH": f"{cluster.raftsman.parent}:{os.environ['PATH']}",
+        "LEDGER": os.devnull,
+    }
+    assert "2 invoices" in python_kit.run(
+        "bash", "-ec", f"{script}wait || true", cwd=application, env=environment, timeout_seconds=5 * TIMEOUT
+    )
 
 
 def main(raftsman: str, java: str, jar: str, *flags: str) -> None:
@@ -206,10 +253,18 @@ def main(raftsman: str, java: str, jar: str, *flags: str) -> None:
                     run_readme(cluster, Path(jar).parents[1])
                 it = Stories(cluster, java, jar)
                 beside = [it.job_runner_item_runs_beside] if "--with-starter" in flags else []
-                for story in (it.imported_jobs_run_and_roll_back, *beside, it.chinese_lines_appear_once_while_the_handler_runs,
-                              it.failures_use_the_retries, it.concurrent_runs_have_their_own_context, it.swallowed_interrupt_is_no_success,
-                              it.broadcast_reaches_each_replica_once, it.leader_kill_loses_and_repeats_nothing,
-                              it.sigterm_lets_the_handler_finish, it.killed_replica_leaves_an_unknown_outcome):
+                for story in (
+                    it.imported_jobs_run_and_roll_back,
+                    *beside,
+                    it.chinese_lines_appear_once_while_the_handler_runs,
+                    it.failures_use_the_retries,
+                    it.concurrent_runs_have_their_own_context,
+                    it.swallowed_interrupt_is_no_success,
+                    it.broadcast_reaches_each_replica_once,
+                    it.leader_kill_loses_and_repeats_nothing,
+                    it.sigterm_lets_the_handler_finish,
+                    it.killed_replica_leaves_an_unknown_outcome,
+                ):
                     story()
                     print(f"ok: {story.__name__}", flush=True)
         except BaseException:

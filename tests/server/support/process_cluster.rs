@@ -17,9 +17,7 @@ pub(crate) struct Processes {
 
 impl Processes {
     pub(crate) fn new() -> Processes {
-        let home = tempfile::tempdir().expect("a temporary directory");
-        node::write_config(home.path());
-        Processes { home, running: BTreeMap::new() }
+        Processes { home: tempfile::tempdir().expect("a temporary directory"), running: BTreeMap::new() }
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
@@ -73,6 +71,9 @@ impl Processes {
     }
 
     fn command(&self, arguments: &str) -> Command {
+        if arguments.contains(node::CONFIG_FILE) {
+            node::write_config(self.home.path());
+        }
         let mut command = Command::new(env!("CARGO_BIN_EXE_raftsman"));
         command
             .env_clear()

@@ -182,11 +182,7 @@ function hasFinishedAs(spec: Spec, stored: StoredJob): boolean {
     kind,
     params = {},
     repeat: { interval, count = 0, firstTime, fixedDelay = false, countRuns = false } = repeat,
-  }: Spec) => [
-    { kind, params, count, fixedDelay, countRuns },
-    milliseconds(interval),
-    repeat.firstTime && firstTime,
-  ];
+  }: Spec) => [{ kind, params, count, fixedDelay, countRuns }, milliseconds(interval), repeat.firstTime && firstTime];
   // The job's state does not show whether it was cancelled early, because it is that of the last run.
   const reachedCount = occurrencesOf(stored) >= (repeat.count || Infinity);
   const reachedEnd =

@@ -12,7 +12,7 @@ use super::{fails_if, fan_out, job, name, nested, place, step, step_when, steps_
 use crate::fixture::Fixture;
 use crate::schema::command::{JobOperation, PauseQueue, RequestKey, ResumeQueue, Terminate, Update};
 use crate::schema::job_set::{ApplyJobs, JobDefinition, PruneJobs};
-use crate::schema::level::{COMPOSITION, HISTORY_BYTES, NEWEST};
+use crate::schema::level::{COMPOSITION, HISTORY_BYTES, NEWEST, PLANS};
 use crate::schema::reply::{Rejection, UpdateReply};
 use crate::schema::row::FinalState;
 use crate::schema::workflow::StepChoices;
@@ -159,8 +159,8 @@ fn a_replaced_workflow_retries_only_its_cleanup() {
 }
 
 #[test]
-fn a_pruned_workflow_can_be_resumed() {
-    let mut it = Fixture::with_tracker();
+fn at_level_17_a_pruned_workflow_can_be_resumed() {
+    let mut it = Fixture::with_tracker_at(PLANS);
     let schedule =
         Schedule::Repeat(RepeatSchedule { interval: Millis::from_secs(60), count: None, first: None });
     let spec = Arc::new(JobSpec { schedule, ..job(vec![step("a", &[])]) });
