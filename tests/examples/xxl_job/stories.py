@@ -6,6 +6,7 @@ side effects that the handlers record. scripts/test/test-examples.sh builds the 
 
 from __future__ import annotations
 
+import functools
 import json
 import os
 import signal
@@ -78,11 +79,12 @@ class Stories:
         environment = {**os.environ, **cluster.environment, "LEDGER": str(self.ledger)}
         command = [java, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-jar", jar, f"--raftsman.tasktracker.node-group={GROUP}"]
         self.replicas: dict[int, Process] = {}
-        self.start = lambda name: cluster.processes.spawn(name, *command, env=environment, cwd=self.folder)
+        self.start = functools.partial(cluster.processes.spawn, env=environment, cwd=self.folder)
+        self.command = command
         self.add_replica()
 
     def add_replica(self) -> None:
-        replica = self.start(f"replica{len(self.replicas)}")
+        replica = self.start(f"replica{len(self.replicas)}", *self.command)
         self.replicas[replica.pid] = replica
         wait_until(
             lambda: f"xxl-{replica.pid}-" in self.cluster.command("tasktracker", "list", "--online", "-o", "id"),
