@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use raftsman_domain::{AlarmTarget, JobSet, JobSpec, Millis, OnConflict, ReportOn, RunOverrides};
+use raftsman_domain::{AlarmTarget, JobSet, JobSpec, Millis, OnConflict, ReportOn, RunOverrides, Schedule};
 
 use super::{Mix, Setup, Simulation, run_seeds};
 use crate::schema::command::{Command, JobOperation, JobRef, RequestKey, Submit, TriggerWith};
@@ -139,7 +139,25 @@ impl Simulation {
             }
             _ => {}
         }
+        if self.level >= URL_JOBS && matches!(spec.schedule, Schedule::Repeat(_)) {
+            self.avoid_recount(&mut spec);
+        }
         JobSpec { on_conflict: OnConflict::Ignore, ..spec }
+    }
+
+    /// Changes the interval of a definition that could continue from the stored position of an ended job. The model has no
+    /// positions, so the API's ledger of counts tests those cases.
+    fn avoid_recount(&self, spec: &mut JobSpec) {
+        let key = (spec.node_group.clone(), spec.task_id.clone());
+        let continues = self.memory.rows().into_iter().any(|row| match row {
+            (Key::SetMember(group, task), Row::SetMember(it)) if (group.clone(), task.clone()) == key => {
+                it.extension.final_position.is_some_and(|ended| ended.for_successor(spec).is_some())
+            }
+            _ => false,
+        });
+        if continues && let Schedule::Repeat(repeat) = &mut spec.schedule {
+            repeat.interval = Millis::new(repeat.interval.get() + 1);
+        }
     }
 
     pub(super) fn compare_members(&self) {
