@@ -92,7 +92,7 @@ def check(sdk: Sdk, *, is_quick: bool) -> bool:
     """Returns whether the driver passes its cases. In the full run, a complete SDK also runs the mutants."""
     tests = case_tests(sdk)
     if is_quick:
-        unknown = QUICK_CASES - {test.case.name for test in tests}
+        unknown = QUICK_CASES - {case.name for case in all_cases(sdk)}
         assert not unknown, f"QUICK_CASES names cases that do not exist: {unknown}"
         tests = [test for test in tests if test.case.is_story or test.case.name in QUICK_CASES]
     elif not sdk.limits:
