@@ -7,7 +7,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
-use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
@@ -29,7 +28,7 @@ pub fn https_service() -> (SocketAddr, JoinHandle<bool>) {
     let certificate =
         CertificateDer::from_pem_file(testdata("localhost.pem")).expect("the test certificate exists");
     let key = PrivateKeyDer::from_pem_file(testdata("localhost.key.pem")).expect("the test key exists");
-    let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let config = ServerConfig::builder_with_provider(crate::tls::provider())
         .with_safe_default_protocol_versions()
         .expect("ring supports the default versions")
         .with_no_client_auth()

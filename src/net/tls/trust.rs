@@ -20,6 +20,7 @@ pub enum Trust {
     SystemAndFile(PathBuf),
 }
 
+#[expect(deprecated, reason = "the successor adds post-quantum algorithms, but needs a large C library")]
 pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }

@@ -218,7 +218,7 @@ async fn peer_port_alert(nodes: &TlsCluster, identity: Option<&TlsCluster>) -> A
     let ca = CertificateDer::from_pem_file(nodes.home.path().join("ca.pem")).expect("the CA exists");
     let mut roots = RootCertStore::empty();
     roots.add(ca).expect("the CA is valid");
-    let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let config = ClientConfig::builder_with_provider(raftsman_net::tls::provider());
     let config = config.with_safe_default_protocol_versions().expect("ring supports the default versions");
     let config = config.with_root_certificates(roots);
     let config = match identity {

@@ -14,7 +14,7 @@ pub(crate) fn http() -> Client {
 /// Returns the settings that all HTTP clients of these tests start from. hyper may never complete a request
 /// that is being queued while its connection closes, and the timeout turns such a hang into a failure.
 pub(crate) fn http_builder() -> ClientBuilder {
-    let _already_installed = rustls::crypto::ring::default_provider().install_default();
+    let _already_installed = std::sync::Arc::unwrap_or_clone(raftsman_net::tls::provider()).install_default();
     Client::builder().timeout(wait::TIMEOUT)
 }
 

@@ -19,7 +19,7 @@ use crate::support::raw_http::{get, post};
 fn https_service(directory: &Path) -> String {
     let certificate = CertificateDer::from_pem_file(directory.join("shop.pem")).expect("the file exists");
     let key = PrivateKeyDer::from_pem_file(directory.join("shop-key.pem")).expect("the file exists");
-    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let config = ServerConfig::builder_with_provider(raftsman_net::tls::provider());
     let config = config
         .with_safe_default_protocol_versions()
         .expect("ring supports the default versions")
