@@ -48,6 +48,7 @@ impl JobTracker {
         let (tracker, port) = JobTracker::start_in(options, addresses, environment).await?;
         let limiter = tracker.peer_connections().clone();
         let certificates = Certificates::start(&tracker, peer_dialer)?;
+        tracker.start_member_lookups();
         let (client_tls, peer_tls) = (certificates.client_port, certificates.peer_port);
         tokio::spawn(async move {
             if let Err(error) =

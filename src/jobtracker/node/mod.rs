@@ -11,6 +11,8 @@ mod deduplication;
 mod environment;
 mod guarded;
 mod leader_changes;
+#[cfg(feature = "server")]
+mod member_lookups;
 mod options;
 mod response_cache;
 #[cfg(feature = "server")]
