@@ -31,21 +31,23 @@ impl LeadershipService for LeadershipHandler {
     }
 }
 
-/// Sends an event whenever the leadership changes. A node that is cut off from the majority sees no change,
-/// so it also polls its own state.
+/// Sends an event whenever the leadership or the members change. A node that is cut off from the majority sees no
+/// change, so it also polls its own state.
 async fn send_events(tracker: JobTracker, sender: mpsc::Sender<Result<pb::SubscribeResponse, Status>>) {
     let (mut leadership, mut leader) = (tracker.leadership(), tracker.watch_leader());
     let poll_interval: Duration = tracker.options().raft.election_timeout_min.into();
-    let mut last_sent = None;
+    let (mut last_sent, mut last_members) = (None, Vec::new());
     loop {
         let seen = leadership.borrow_and_update().clone();
         leader.borrow_and_update();
         let event = event(&tracker, &seen);
-        if last_sent.as_ref() != Some(&event) {
+        let members = jobtrackers(&tracker);
+        if last_sent.as_ref() != Some(&event) || members != last_members {
             last_sent = Some(event.clone());
+            last_members.clone_from(&members);
             let response = pb::SubscribeResponse {
                 leadership: Some(event),
-                jobtrackers: jobtrackers(&tracker),
+                jobtrackers: members,
                 cluster_id: tracker.raft().identity().cluster().unwrap_or_default(),
             };
             if sender.send(Ok(response)).await.is_err() {
