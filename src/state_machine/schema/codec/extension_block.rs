@@ -139,11 +139,9 @@ impl FieldReader for BlockReader<'_> {
     type Error = CodecError;
 
     fn read<T: DeserializeOwned>(&mut self) -> Result<T, CodecError> {
-        let decoded = if self.rest.len() <= SHORT_FIELD_BYTES_MAX / 8 {
-            decode_within::<SHORT_FIELD_BYTES_MAX, T>(self.rest)
-        } else {
-            decode_within::<FIELD_BYTES_MAX, T>(self.rest)
-        };
+        let is_short = self.rest.len() <= SHORT_FIELD_BYTES_MAX / 8;
+        let decoded =
+            decode_within(self.rest, if is_short { SHORT_FIELD_BYTES_MAX } else { FIELD_BYTES_MAX });
         let (value, used) =
             decoded.map_err(|error| CodecError::Body { tag: self.tag, problem: error.to_string() })?;
         self.rest.advance(used);

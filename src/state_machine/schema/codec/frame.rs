@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use bincode::de::{BorrowDecode, BorrowDecoder};
 use bincode::enc::write::Writer;
 use bincode::error::{DecodeError, EncodeError};
+use bincode::serde::BorrowCompat;
 use bytes::{Buf, Bytes, BytesMut};
 use raftsman_domain::{JobSpec, SecretParams};
 use serde::Serialize;
@@ -22,6 +24,8 @@ pub(super) const VERSION: u8 = 1;
 const VERSION_2: u8 = 2;
 /// The maximum size of a frame's body. A batch of 10,000 jobs with long names fits.
 const BODY_BYTES_MAX: usize = 16 << 20;
+/// The highest limit of [`decode_within`].
+const DECODED_BYTES_MAX: usize = 8 * BODY_BYTES_MAX;
 pub(super) const HEADER_BYTES: usize = 10;
 
 /// The destination of encoded bytes. The same code encodes a command and measures it, so the two cannot disagree.
@@ -222,16 +226,7 @@ impl<'a> Frame<'a> {
 
     /// Decodes the leading fields of the body and returns them with their encoded length.
     pub(super) fn decode_prefix<T: DeserializeOwned>(&self) -> Result<(T, usize), CodecError> {
-        // Decoding may allocate eight bytes per encoded byte, because a one-byte varint can be a u64. The
-        // limit scales with the body's length, so that a short body cannot cause a large allocation.
-        let decoded = match self.body.len() {
-            0..=0x200 => decode_within::<0x1000, T>(self.body),
-            0x201..=0x1000 => decode_within::<0x8000, T>(self.body),
-            0x1001..=0x8000 => decode_within::<0x4_0000, T>(self.body),
-            0x8001..=0x4_0000 => decode_within::<0x20_0000, T>(self.body),
-            0x4_0001..=0x20_0000 => decode_within::<0x100_0000, T>(self.body),
-            _ => decode_within::<{ 8 * BODY_BYTES_MAX }, T>(self.body),
-        };
+        let decoded = decode_within(self.body, allocation_limit(self.body.len()));
         let invalid = |error: DecodeError| CodecError::Body { tag: self.tag, problem: error.to_string() };
         decoded.map_err(invalid)
     }
@@ -268,17 +263,47 @@ impl Frame<'_> {
         let (added, after) = self.tail.split_at(length);
         self.tail = after;
         // This limit is far above the sizes that the API accepts.
-        let decoded = decode_within::<0x10_0000, _>(added);
+        let decoded = decode_within(added, 0x10_0000);
         let invalid = |error: DecodeError| CodecError::Body { tag: self.tag, problem: error.to_string() };
         let (added_fields, used) = decoded.map_err(invalid)?;
         expect_end(&added[used..]).map(|()| added_fields)
     }
 }
 
-pub(super) fn decode_within<const LIMIT: usize, T: DeserializeOwned>(
+/// Decoding may allocate eight bytes per encoded byte, because a one-byte varint can be a u64. The limit scales with the
+/// body's length, so that a short body cannot cause a large allocation.
+fn allocation_limit(body_bytes: usize) -> usize {
+    match body_bytes {
+        0..=0x200 => 0x1000,
+        0x201..=0x1000 => 0x8000,
+        0x1001..=0x8000 => 0x4_0000,
+        0x8001..=0x4_0000 => 0x20_0000,
+        0x4_0001..=0x20_0000 => 0x100_0000,
+        _ => DECODED_BYTES_MAX,
+    }
+}
+
+/// Decodes a value that may take up to `limit` bytes, and returns it with its encoded length.
+pub(super) fn decode_within<T: DeserializeOwned>(
     body: &[u8],
+    limit: usize,
 ) -> Result<(T, usize), DecodeError> {
-    bincode::serde::decode_from_slice(body, bincode::config::standard().with_limit::<LIMIT>())
+    let config = bincode::config::standard().with_limit::<DECODED_BYTES_MAX>();
+    let (Limited(value), used) = bincode::borrow_decode_from_slice_with_context(body, config, limit)?;
+    Ok((value, used))
+}
+
+/// Lowers the limit of a decoder to the number in its context. bincode's own limit is a type parameter, so each further
+/// limit would compile the decoder of every stored type again.
+struct Limited<T>(T);
+
+impl<'de, T: DeserializeOwned> BorrowDecode<'de, usize> for Limited<T> {
+    fn borrow_decode<D: BorrowDecoder<'de, Context = usize>>(decoder: &mut D) -> Result<Self, DecodeError> {
+        let withheld = DECODED_BYTES_MAX.saturating_sub(*decoder.context());
+        decoder.claim_bytes_read(withheld)?;
+        let BorrowCompat(value) = <BorrowCompat<T> as BorrowDecode<'de, usize>>::borrow_decode(decoder)?;
+        Ok(Limited(value))
+    }
 }
 
 pub(super) fn need(rest: &[u8], need: usize) -> Result<(), CodecError> {
@@ -288,4 +313,41 @@ pub(super) fn need(rest: &[u8], need: usize) -> Result<(), CodecError> {
 
 pub(super) fn expect_end(rest: &[u8]) -> Result<(), CodecError> {
     if rest.is_empty() { Ok(()) } else { Err(CodecError::Trailing(rest.len())) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A string claims eight bytes for its length, and one for each of its bytes.
+    const LENGTH_BYTES: usize = 8;
+
+    /// Decodes a body of `body_bytes` that announces a string of `announced` bytes, and returns whether the limit stopped it.
+    fn exceeds_limit(body_bytes: usize, announced: usize) -> bool {
+        let mut body = BytesMut::new();
+        put_value(&mut body, &announced);
+        body.resize(body_bytes, b'x');
+        let frame = Frame { tag: 1, is_v2: false, body: &body, tail: &[], extensions: &[] };
+        match frame.decode_prefix::<String>() {
+            Err(CodecError::Body { problem, .. }) => problem.contains("LimitExceeded"),
+            other => panic!("the string is longer than the body, but the result is {other:?}"),
+        }
+    }
+
+    #[test]
+    fn allocation_is_limited_by_the_length_of_the_body() {
+        let limits = [
+            (0x10, 0x1000),
+            (0x200, 0x1000),
+            (0x201, 0x8000),
+            (0x1001, 0x4_0000),
+            (0x8001, 0x20_0000),
+            (0x4_0001, 0x100_0000),
+            (0x20_0001, 0x800_0000),
+        ];
+        for (body_bytes, limit) in limits {
+            assert!(!exceeds_limit(body_bytes, limit - LENGTH_BYTES), "{body_bytes}");
+            assert!(exceeds_limit(body_bytes, limit - LENGTH_BYTES + 1), "{body_bytes}");
+        }
+    }
 }
