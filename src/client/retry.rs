@@ -1,7 +1,9 @@
 //! Retries a call until it succeeds or its deadline passes. Each attempt sends the same request, over another
 //! connection or to a new leader if necessary, so the call must be idempotent.
 
+use std::convert::Infallible;
 use std::error::Error;
+use std::future::pending;
 use std::time::Duration;
 
 use raftsman_connection::current_execution;
@@ -66,6 +68,10 @@ pub(super) enum Route {
 impl Route {
     pub(super) fn for_jobs(jobs: &[pb::Job]) -> Route {
         Route::Submit { bytes: jobs.iter().map(prost::Message::encoded_len).sum() }
+    }
+
+    fn upload_bytes(self) -> usize {
+        if let Route::Submit { bytes } = self { bytes } else { 0 }
     }
 
     /// Routes a stale read to the configured JobTracker and any other read to the leader.
@@ -156,42 +162,25 @@ impl RetryingCaller {
     where
         Calling: Future<Output = Result<Response<T>, Status>>,
     {
-        let mut backoff = Backoff::seeded(fastrand::u64(..));
-        let mut maybe_done = false;
-        let mut stall_timeout =
-            matches!(route, Route::Leader | Route::Submit { .. }).then_some(STALL_TIMEOUT);
+        // This function is compiled for every call of the API, so it leaves all that it can to `Retries`.
+        let mut retries = Retries::new(self, route, deadline);
         loop {
-            let ready = async { (self.enter_window(route).await, self.target(route).await) };
-            let rpc_error = match timeout_at(deadline, ready).await {
-                Ok((_permit, target)) => {
-                    let _upload =
-                        target.traffic().upload(if let Route::Submit { bytes } = route { bytes } else { 0 });
-                    let until =
-                        stall_timeout.map_or(deadline, |timeout| deadline.min(Instant::now() + timeout));
-                    match self.attempt(&target, until, call(call_channel(&target, deadline))).await {
-                        Ok(response) => return Ok(response),
-                        Err(rpc_error) => {
-                            if Instant::now() >= until {
-                                stall_timeout = stall_timeout.map(|timeout| timeout * 2);
-                            }
-                            rpc_error
-                        }
-                    }
+            let rpc_error = match retries.start_attempt().await {
+                Ok(attempt) => {
+                    let _upload = attempt.target.traffic().upload(route.upload_bytes());
+                    let failure = tokio::select! {
+                        biased;
+                        result = call(call_channel(&attempt.target, deadline)) => match result {
+                            Ok(response) => return Ok(response.into_inner()),
+                            Err(status) => Failure::Status(status),
+                        },
+                        failure = self.interruption(&attempt) => failure,
+                    };
+                    retries.end_attempt(&attempt, failure)
                 }
-                Err(_) => self.unsent_error(),
+                Err(rpc_error) => rpc_error,
             };
-            if !rpc_error.is_retryable() {
-                return Err(permanent_error(rpc_error, maybe_done));
-            }
-            maybe_done |= rpc_error.certainty == Certainty::Unknown;
-            let pause = rpc_error.retry_after.unwrap_or_else(|| backoff.next_delay());
-            let is_last = Instant::now() + pause + ATTEMPT_TIME_MIN >= deadline;
-            let rpc_error = if is_last { self.with_root_cause(rpc_error) } else { rpc_error };
-            let error =
-                if maybe_done { ClientError::Unknown(rpc_error) } else { ClientError::NotDone(rpc_error) };
-            if is_last || gives_up(&error) {
-                return Err(error);
-            }
+            let pause = retries.next_pause(rpc_error, &gives_up)?;
             self.pause(pause).await;
         }
     }
@@ -226,31 +215,18 @@ impl RetryingCaller {
         }
     }
 
-    async fn attempt<T>(
-        &self,
-        target: &Target,
-        deadline: Instant,
-        pending: impl Future<Output = Result<Response<T>, Status>>,
-    ) -> Result<T, RpcError> {
-        let result = tokio::select! {
-            result = timeout_at(deadline, async { target.monitor(pending).await? }) => result,
+    /// Completes when an attempt should no longer wait for its response.
+    async fn interruption(&self, attempt: &Attempt<'_>) -> Failure {
+        let target = &attempt.target;
+        tokio::select! {
+            closed = timeout_at(attempt.until, target.monitor(pending::<Infallible>())) => match closed {
+                Ok(Err(status)) => Failure::Status(status),
+                Ok(Ok(never)) => match never {},
+                Err(_) => Failure::TimedOut,
+            },
             // A follower forwards the call to the current leader, so only a call sent to the leader is
             // abandoned.
-            () = self.leader_changed(target), if target.leads => {
-                // The old leader may only be paused, and may still apply the request.
-                return Err(RpcError::unknown(Reason::OutcomeUnknown, "the leader changed"));
-            }
-        };
-        match result {
-            Ok(Ok(response)) => Ok(response.into_inner()),
-            Ok(Err(status)) if !is_local_timeout(&status) => Err(self.link.report_failure(target, status)),
-            Ok(Err(_)) | Err(_) => {
-                target.check_health();
-                Err(RpcError::unknown(
-                    Reason::DeadlineExceeded,
-                    format!("no response within {:?}", self.request_timeout),
-                ))
-            }
+            () = self.leader_changed(target), if target.leads => Failure::LeaderChanged,
         }
     }
 
@@ -293,6 +269,82 @@ impl RetryingCaller {
         let addresses: Vec<String> = self.link.addresses().into_iter().map(describe).collect();
         let message = format!("no JobTracker is reachable at {}", addresses.join(", "));
         RpcError::not_applied(Reason::NoJobTracker, message)
+    }
+}
+
+/// The state of one call between its attempts.
+struct Retries<'a> {
+    caller: &'a RetryingCaller,
+    route: Route,
+    deadline: Instant,
+    backoff: Backoff,
+    /// Whether an earlier attempt may have been applied.
+    maybe_done: bool,
+    stall_timeout: Option<Duration>,
+}
+
+struct Attempt<'a> {
+    target: Target,
+    until: Instant,
+    _permit: Option<SemaphorePermit<'a>>,
+}
+
+enum Failure {
+    Status(Status),
+    TimedOut,
+    LeaderChanged,
+}
+
+impl<'a> Retries<'a> {
+    fn new(caller: &'a RetryingCaller, route: Route, deadline: Instant) -> Retries<'a> {
+        let stall_timeout = matches!(route, Route::Leader | Route::Submit { .. }).then_some(STALL_TIMEOUT);
+        let backoff = Backoff::seeded(fastrand::u64(..));
+        Retries { caller, route, deadline, backoff, maybe_done: false, stall_timeout }
+    }
+
+    /// Waits for room in the window and for a connection.
+    async fn start_attempt(&self) -> Result<Attempt<'a>, RpcError> {
+        let (caller, route, deadline) = (self.caller, self.route, self.deadline);
+        let ready = async { (caller.enter_window(route).await, caller.target(route).await) };
+        let (permit, target) = timeout_at(deadline, ready).await.map_err(|_| caller.unsent_error())?;
+        let until = self.stall_timeout.map_or(deadline, |timeout| deadline.min(Instant::now() + timeout));
+        Ok(Attempt { target, until, _permit: permit })
+    }
+
+    fn end_attempt(&mut self, attempt: &Attempt<'_>, failure: Failure) -> RpcError {
+        if Instant::now() >= attempt.until {
+            self.stall_timeout = self.stall_timeout.map(|timeout| timeout * 2);
+        }
+        match failure {
+            // The old leader may only be paused, and may still apply the request.
+            Failure::LeaderChanged => RpcError::unknown(Reason::OutcomeUnknown, "the leader changed"),
+            Failure::Status(status) if !is_local_timeout(&status) => {
+                self.caller.link.report_failure(&attempt.target, status)
+            }
+            Failure::Status(_) | Failure::TimedOut => {
+                attempt.target.check_health();
+                let message = format!("no response within {:?}", self.caller.request_timeout);
+                RpcError::unknown(Reason::DeadlineExceeded, message)
+            }
+        }
+    }
+
+    /// Returns how long to wait before the next attempt, or the call's error if there is no next attempt.
+    fn next_pause(
+        &mut self,
+        rpc_error: RpcError,
+        gives_up: &dyn Fn(&ClientError) -> bool,
+    ) -> Result<Duration, ClientError> {
+        if !rpc_error.is_retryable() {
+            return Err(permanent_error(rpc_error, self.maybe_done));
+        }
+        self.maybe_done |= rpc_error.certainty == Certainty::Unknown;
+        let pause = rpc_error.retry_after.unwrap_or_else(|| self.backoff.next_delay());
+        let is_last = Instant::now() + pause + ATTEMPT_TIME_MIN >= self.deadline;
+        let rpc_error = if is_last { self.caller.with_root_cause(rpc_error) } else { rpc_error };
+        let error =
+            if self.maybe_done { ClientError::Unknown(rpc_error) } else { ClientError::NotDone(rpc_error) };
+        if is_last || gives_up(&error) { Err(error) } else { Ok(pause) }
     }
 }
 

@@ -62,31 +62,47 @@ pub fn spawn_low_priority(name: &str, work: impl FnOnce() + Send + 'static) -> s
 /// Runs a large read on a dedicated low-priority thread and waits for its result. On a single-threaded
 /// runtime it runs inline.
 pub fn run_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+    with_erased_type(work, &run_read)
+}
+
+fn run_read(work: ErasedWork<'_>) {
     if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
         return work();
     }
-    blocking_in_place(|| on_own_thread("read", LOW_PRIORITY_NICE, work))
+    blocking_in_place(|| on_own_thread("read", LOW_PRIORITY_NICE, work));
 }
 
 /// Runs `work` on a dedicated thread at the lowest priority used here, and waits for its result.
 pub(super) fn run_at_background_priority<T: Send>(name: &str, work: impl FnOnce() -> T + Send) -> T {
-    on_own_thread(name, BACKGROUND_NICE, work)
+    with_erased_type(work, &|work| on_own_thread(name, BACKGROUND_NICE, work))
 }
 
-fn on_own_thread<T: Send>(name: &str, nice: i32, work: impl FnOnce() -> T + Send) -> T {
-    let mut work = Some(work);
-    let done = thread::scope(|scope| {
+/// Work that stores its own result. Calls after the first do nothing.
+type ErasedWork<'a> = &'a mut (dyn FnMut() + Send);
+
+/// Lets `run` call `work` without knowing its type, so that the code that starts threads is compiled only once.
+fn with_erased_type<T: Send>(work: impl FnOnce() -> T + Send, run: &dyn Fn(ErasedWork<'_>)) -> T {
+    let (mut work, mut result) = (Some(work), None);
+    run(&mut || {
+        if let Some(work) = work.take() {
+            result = Some(work());
+        }
+    });
+    result.expect("the work has run, or its panic was resumed")
+}
+
+fn on_own_thread(name: &str, nice: i32, work: ErasedWork<'_>) {
+    let joined = thread::scope(|scope| {
         let thread = thread::Builder::new().name(name.into()).spawn_scoped(scope, || {
             set_nice(nice);
-            work.take().map(|work| work())
+            work();
         });
         thread.ok().map(thread::ScopedJoinHandle::join)
     });
-    match (done, work) {
-        (Some(Ok(Some(done))), _) => done,
-        (Some(Err(panicked)), _) => panic::resume_unwind(panicked),
+    match joined {
+        Some(Ok(())) => {}
+        Some(Err(panicked)) => panic::resume_unwind(panicked),
         // The thread could not be spawned, so run the work inline.
-        (_, Some(work)) => work(),
-        (_, None) => unreachable!("the thread that took the work returns its result"),
+        None => work(),
     }
 }
