@@ -17,6 +17,8 @@ GENERATOR := cargo run --quiet --locked --manifest-path proto/generator/Cargo.to
 PREFIX ?= /usr/local
 RAFTSMAN := "$(CARGO_TARGET_DIR)/release/raftsman"
 SIMULATION := "$(CARGO_TARGET_DIR)/simulation/release/raftsman-simulation"
+# The second package has no tests. It keeps the features of a whole build, so that no dependency is compiled again.
+PACKAGES = $(if $(CRATE),-p raftsman-$(subst _,-,$(CRATE)) -p raftsman-test-features)
 # Binaries with failpoints are stored apart from the shipped ones.
 FAULT_BINARIES = "$(CARGO_TARGET_DIR)/failpoints"
 # The seed of real cluster tests and of HTTP fuzzing. It is fixed, so that a failure is caused by the commit.
@@ -58,9 +60,9 @@ build: ## build an optimised, self-contained binary in target/release
 	scripts/build/setup.sh --no-libraries
 	$(BUILD_RELEASE)
 
-test: test-runner ## run the quick tests, which need no root (ONLY=part of a test name)
-	"$(DEBUG)/run-tests" $(ONLY) -- --tests
-	$(if $(ONLY),,cargo test --doc)
+test: test-runner ## run the quick tests, which need no root (ONLY=part of a test name, CRATE=a folder of src)
+	"$(DEBUG)/run-tests" $(ONLY) -- --tests $(PACKAGES)
+	$(if $(ONLY)$(CRATE),,cargo test --doc)
 
 lint: clippy ## check formatting, lints, generated code, dependencies, the protocol, scripts and SDKs
 	cargo fmt --all --check
@@ -112,8 +114,8 @@ LONG_CHECKS := test-slow test-upgrade-all test-sdk test-celery test-examples tes
 test-all: build ## run the checks that do not fit into .ci/run; needs root
 	$(MAKE) --keep-going -o build $(LONG_CHECKS) RELEASE=1 RUNS=20
 
-test-slow: test-runner ## run the Rust tests that `make test` skips because they are slow (ONLY=, JOBS=2)
-	"$(DEBUG)/run-tests" --slow --jobs $(or $(JOBS),2) $(ONLY) -- --tests
+test-slow: test-runner ## run the Rust tests that `make test` skips because they are slow (ONLY=, CRATE=, JOBS=2)
+	"$(DEBUG)/run-tests" --slow --jobs $(or $(JOBS),2) $(ONLY) -- --tests $(PACKAGES)
 
 test-combinations: setup ## run the generated tests of feature combinations on many more cases; 20 min (SEEDS=10000)
 	RAFTSMAN_SEEDS=$(or $(SEEDS),10000) cargo test --lib combinations::

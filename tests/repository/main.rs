@@ -6,6 +6,7 @@ mod monitoring;
 mod old_names;
 mod old_names_page;
 mod planted_bugs;
+mod test_features;
 mod version;
 
 use std::fs;
