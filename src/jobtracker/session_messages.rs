@@ -46,6 +46,8 @@ pub struct Hello {
 pub enum FromTracker {
     Completed {
         results: Vec<ExecutionResult>,
+        /// The last log lines of these executions, which are stored before the results.
+        lines: Vec<LogLines>,
         /// Whether the TaskTracker accepts another push.
         has_room: bool,
     },

@@ -149,6 +149,7 @@ pub fn result_to_wire(execution: ExecutionId, outcome: Outcome) -> pb::Execution
         run_id: String::new(),
         resent: false,
         error_origin: None,
+        lines: Vec::new(),
     }
 }
 

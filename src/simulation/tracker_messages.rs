@@ -37,6 +37,7 @@ pub(super) fn to_leader_message(message: FromTracker) -> real::FromTracker {
             };
             real::FromTracker::Completed {
                 results: results.into_iter().map(result).collect(),
+                lines: Vec::new(),
                 has_room: false,
             }
         }

@@ -23,6 +23,9 @@ use super::push_messages;
 
 /// The maximum length of a job log line in bytes. A longer line is truncated.
 const LINE_BYTES_MAX: usize = 8 << 10;
+/// The size up to which a TaskTracker sends log lines in a result. More would delay the result on a slow link. A result with
+/// more lines is accepted all the same, because it must not fail on account of them.
+const RESULT_LINES_BYTES_MAX: u32 = 16 << 10;
 
 pub(crate) fn hello(hello: pb::Hello) -> Result<Hello, Vec<FieldError>> {
     let mut violations = Vec::new();
@@ -76,7 +79,8 @@ pub(crate) fn from_tracker(message: Request) -> Result<Option<FromTracker>, Vec<
             return Err(vec![FieldError::new("hello", "was sent twice; send only one per stream")]);
         }
         Request::Pull(pull) => FromTracker::Accepting(pull.free_slots > 0),
-        Request::Completed(completed) => FromTracker::Completed {
+        Request::Completed(mut completed) => FromTracker::Completed {
+            lines: completed.results.iter_mut().filter_map(take_lines).collect(),
             results: (0..).zip(completed.results).map(result).collect::<Result<_, _>>()?,
             has_room: completed.free_slots > 0,
         },
@@ -163,6 +167,10 @@ fn result((index, mut result): (usize, pb::ExecutionResult)) -> Result<Execution
     Ok(ExecutionResult { execution, run, outcome, error_origin, resent, took })
 }
 
+fn take_lines(result: &mut pb::ExecutionResult) -> Option<LogLines> {
+    lines(pb::ExecutionLines { execution: result.execution, lines: std::mem::take(&mut result.lines) })
+}
+
 /// Parses the lines of one execution. Their numbers have no gaps, because a lost line is resent.
 fn lines(batch: pb::ExecutionLines) -> Option<LogLines> {
     let first = batch.lines.first()?.number;
@@ -184,6 +192,8 @@ pub(crate) struct SessionParams {
     pub(crate) accepts_error_origins: bool,
     /// Whether every JobTracker knows the samples of a poll. An older one would reject the whole poll.
     pub(crate) accepts_samples_in_polls: bool,
+    /// Whether every JobTracker knows the log lines of a result. An older one would reject the result or ignore the lines.
+    pub(crate) accepts_lines_in_results: bool,
 }
 
 /// Converts a message to its wire form. The result is a single message, except for a push of large jobs.
@@ -209,6 +219,11 @@ pub(crate) fn to_tracker(message: ToTracker, params: &SessionParams) -> Vec<pb::
                     0
                 },
                 samples_per_poll_max: if params.accepts_samples_in_polls { SAMPLES_PER_POLL_MAX } else { 0 },
+                result_lines_bytes_max: if params.accepts_lines_in_results {
+                    RESULT_LINES_BYTES_MAX
+                } else {
+                    0
+                },
             }),
             leader: params.leader.clone(),
             accepts_heartbeat_polls: params.accepts_heartbeat_polls,

@@ -14,7 +14,9 @@ use std::time::Duration;
 use futures_util::{Stream, StreamExt, stream};
 use raftsman_domain::ExecutionId;
 use raftsman_jobtracker::JobTracker;
-use raftsman_jobtracker::leader::{AdmissionQueue, LeaderHandle, ToLeader, weight_of};
+use raftsman_jobtracker::leader::{
+    AdmissionPermit, AdmissionQueue, LeaderHandle, ToLeader, weight_of, weight_of_lines,
+};
 use raftsman_jobtracker::progress::ProgressReporter;
 use raftsman_jobtracker::session_messages::{FromTracker, LogLines, OUTBOX_MESSAGES_MAX, ToTracker};
 use raftsman_jobtracker::tasktracker_info::{TaskTrackerInfo, TaskTrackerRegistration};
@@ -75,16 +77,15 @@ pub(crate) fn open(
     let responses_live = ended.clone().drop_guard();
     let (heartbeats, beats) = watch::channel(0);
     tokio::spawn(acknowledge_heartbeats(tracker.clone(), weak_outbox.clone(), beats));
+    let feature_level = tracker.with_state(|machine| machine.feature_level());
     let params = SessionParams {
         times: tracker.options().sessions,
         limits: tracker.with_state(|machine| machine.tables().meta().limits),
         leader: tracker.name().to_owned(),
-        accepts_heartbeat_polls: tracker
-            .with_state(|machine| Rule::HeartbeatPollsAreForwarded.applies_at(machine.feature_level())),
-        accepts_error_origins: tracker
-            .with_state(|machine| Rule::FailuresGroupByOrigin.applies_at(machine.feature_level())),
-        accepts_samples_in_polls: tracker
-            .with_state(|machine| machine.feature_level() >= raftsman_domain::level::URL_JOBS),
+        accepts_heartbeat_polls: Rule::HeartbeatPollsAreForwarded.applies_at(feature_level),
+        accepts_error_origins: Rule::FailuresGroupByOrigin.applies_at(feature_level),
+        accepts_samples_in_polls: feature_level >= raftsman_domain::level::URL_JOBS,
+        accepts_lines_in_results: feature_level >= raftsman_domain::level::URL_JOBS,
     };
     let responses = ReceiverStream::new(inbox).flat_map(move |message| {
         let _ = &responses_live;
@@ -213,7 +214,8 @@ impl SessionReader {
             FromTracker::Heartbeat { sequence, .. } => {
                 self.heartbeats.send_replace(sequence);
             }
-            FromTracker::Completed { ref mut results, .. } => {
+            FromTracker::Completed { ref mut results, ref mut lines, .. } => {
+                self.prepare_last_lines(lines);
                 self.scope.strip_foreign_runs(&self.tracker, results);
                 self.scope.mask_own_token(results);
                 mask_results(&self.tracker, results);
@@ -246,13 +248,8 @@ impl SessionReader {
     fn handle_lines(&mut self, mut lines: Vec<LogLines>) -> bool {
         mask_lines(&self.tracker, &mut lines);
         let parsed = FromTracker::BizLogs(lines);
-        let (queue, weight) = weight_of(&parsed);
-        let permit = self
-            .leader
-            .admission
-            .try_acquire(queue, weight)
-            .ok()
-            .filter(|_| !self.tracker.lacks_disk_space());
+        let (_, weight) = weight_of(&parsed);
+        let permit = self.admit_lines(weight);
         let FromTracker::BizLogs(lines) = &parsed else { return true };
         if let Some(permit) = permit {
             // Lines that were dropped earlier appear as a gap in the numbers.
@@ -273,6 +270,30 @@ impl SessionReader {
             let _ = outbox.try_send(ToTracker::BizLogsAck(up_to));
         }
         true
+    }
+
+    /// Masks the lines that came with results. If they would not be admitted on their own, it leaves only a gap in their
+    /// numbers, which the state machine records as dropped lines.
+    fn prepare_last_lines(&self, lines: &mut [LogLines]) {
+        if lines.is_empty() {
+            return;
+        }
+        // The permit of the results then covers the lines, because both enter the completion queue.
+        if self.admit_lines(weight_of_lines(lines)).is_some() {
+            mask_lines(&self.tracker, lines);
+            return;
+        }
+        for batch in lines {
+            batch.first = batch.first.saturating_add(batch.lines.len() as u64);
+            batch.lines.clear();
+        }
+    }
+
+    fn admit_lines(&self, weight: usize) -> Option<AdmissionPermit> {
+        if self.tracker.lacks_disk_space() {
+            return None;
+        }
+        self.leader.admission.try_acquire(AdmissionQueue::Log, weight).ok()
     }
 
     /// Sends an empty batch with the next line number, so that the state machine sees the gap and records how

@@ -34,7 +34,7 @@ pub use admission::controller::{
 // The name in earlier releases; see `compat.rs`.
 #[doc(hidden)]
 pub use admission::queues as lanes;
-pub use admission::queues::weight_of;
+pub use admission::queues::{weight_of, weight_of_lines};
 pub use slow_entries::{LatencyBreakdown, SlowEntries, SlowEntry};
 pub use term::{ProposalOutcome, ToLeader};
 // The state machine simulation drives these in place of the loop below.

@@ -255,6 +255,7 @@ fn success(execution: ExecutionId) -> FromTracker {
             resent: false,
             took: Some(Millis::new(5)),
         }],
+        lines: Vec::new(),
         has_room: true,
     }
 }
@@ -370,6 +371,21 @@ fn log_lines_are_acknowledged_up_to_the_last_received() {
         _ => None,
     });
     assert_eq!(acks, Some(vec![(execution, 5)]));
+}
+
+#[test]
+fn last_log_lines_precede_their_result_in_one_entry() {
+    let mut term = Term::begin();
+    let (stream, mut inbox) = term.hello(&[]);
+    term.commit();
+    term.submit("a");
+    let execution = pushed(&mut inbox)[0];
+    let FromTracker::Completed { results, has_room, .. } = success(execution) else { unreachable!() };
+    let line = BizLogLine { at: term.at, level: BizLogLevel::Info, text: "one".into() };
+    let lines = vec![LogLines { execution, first: 1, lines: vec![line] }];
+    term.receive(stream, FromTracker::Completed { results, lines, has_room });
+    let committed = term.commit_entry().expect("the result is queued");
+    assert!(matches!(committed[..], [Command::BizLog(_), Command::Complete(_), ..]), "{committed:?}");
 }
 
 #[test]
@@ -572,11 +588,11 @@ fn a_large_report_of_results_becomes_commands_that_replicas_can_decode() {
     let mut term = Term::begin();
     let (stream, _inbox) = term.hello(&[]);
     term.commit();
-    let FromTracker::Completed { mut results, has_room } = success(ExecutionId::from_u64(1)) else {
+    let FromTracker::Completed { mut results, lines, has_room } = success(ExecutionId::from_u64(1)) else {
         unreachable!()
     };
     results[0].outcome.result = vec![0; raftsman_domain::limits::RESULT_BYTES_MAX].into();
-    term.receive(stream, FromTracker::Completed { results: vec![results[0].clone(); 300], has_room });
+    term.receive(stream, FromTracker::Completed { results: vec![results[0].clone(); 300], lines, has_room });
     let mut completed = 0;
     for command in term.commit() {
         let decoded = raftsman_state_machine::schema::codec::decode_command(

@@ -18041,6 +18041,10 @@ pub struct SessionLimits {
     /// The maximum number of samples in one poll. It is 0 below feature level 18, where a poll must have no samples.
     #[prost(uint32, tag = "6")]
     pub samples_per_poll_max: u32,
+    /// The size up to which an execution's last log lines should be sent in its result, in bytes. A line counts as its text
+    /// and 32 bytes. It is 0 below feature level 18, where a result must have no lines.
+    #[prost(uint32, tag = "7")]
+    pub result_lines_bytes_max: u32,
 }
 /// Rejects a Hello. The session is not attached.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -18171,7 +18175,7 @@ pub struct Completed {
     pub free_slots: u32,
 }
 /// The result of one execution.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ExecutionResult {
     /// The execution id.
     #[prost(uint64, tag = "1")]
@@ -18205,6 +18209,11 @@ pub struct ExecutionResult {
     /// `SessionLimits.error_origin_bytes_max` is above 0, because the HTTP API of an older JobTracker rejects it.
     #[prost(message, optional, tag = "10")]
     pub error_origin: ::core::option::Option<ErrorOrigin>,
+    /// The execution's last log lines, which are stored before the result and need no commit of their own. Send them only
+    /// within `SessionLimits.result_lines_bytes_max`. They are numbered and deduplicated like separately reported lines, and
+    /// an overloaded cluster can drop them. If a Complete call with lines fails, report the lines separately.
+    #[prost(message, repeated, tag = "11")]
+    pub lines: ::prost::alloc::vec::Vec<BizLogLine>,
 }
 /// Acknowledges results that were committed or that arrived too late.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -18574,7 +18583,7 @@ pub struct ReportRequest {
     #[prost(uint64, tag = "3")]
     pub start_number: u64,
     /// Log lines, grouped by execution. Lines are numbered from 1 within each execution, and resent lines are
-    /// deduplicated. Report them before completing the execution, because later lines are dropped.
+    /// deduplicated. Report them before the result or in it, because later lines are dropped.
     #[prost(message, repeated, tag = "4")]
     pub logs: ::prost::alloc::vec::Vec<ExecutionLines>,
     /// The executions whose progress has changed.

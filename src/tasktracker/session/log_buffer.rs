@@ -1,7 +1,7 @@
 //! A bounded buffer of job log lines. Lines stay until the cluster acknowledges them, and are resent on a new
 //! stream.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use raftsman_protocol::pb;
 
@@ -23,9 +23,16 @@ struct BufferedLines {
     sent: usize,
 }
 
+impl BufferedLines {
+    /// Returns whether the unsent lines have at most `bytes_max` bytes.
+    fn fits(&self, bytes_max: usize) -> bool {
+        size_of_lines(&self.lines[self.sent..]) <= bytes_max
+    }
+}
+
 impl LogBuffer {
     pub(super) fn add(&mut self, execution: u64, lines: Vec<pb::BizLogLine>) {
-        let bytes: usize = lines.iter().map(cost).sum();
+        let bytes = size_of_lines(&lines);
         if lines.is_empty() || self.bytes + bytes > WAITING_BYTES_MAX {
             return;
         }
@@ -54,11 +61,29 @@ impl LogBuffer {
         }
     }
 
-    /// Returns the next message of lines that have not been sent on this stream, if there are any.
-    pub(super) fn next_message(&mut self) -> Option<pb::BizLogs> {
+    /// Takes the unsent lines of `execution` for its result, if they have at most `bytes_max` bytes.
+    pub(super) fn take_for_result(&mut self, execution: u64, bytes_max: usize) -> Vec<pb::BizLogLine> {
+        let Some(waiting) = self.waiting.get_mut(&execution) else { return Vec::new() };
+        if !waiting.fits(bytes_max) {
+            return Vec::new();
+        }
+        let first_unsent = std::mem::replace(&mut waiting.sent, waiting.lines.len());
+        waiting.lines[first_unsent..].to_vec()
+    }
+
+    /// Returns the next message of lines that have not been sent on this stream, if there are any. It leaves out the
+    /// lines that fit into the results of the `finished` executions.
+    pub(super) fn next_message(
+        &mut self,
+        finished: &BTreeSet<u64>,
+        result_bytes_max: usize,
+    ) -> Option<pb::BizLogs> {
         let mut remaining = MESSAGE_BYTES_MAX;
         let mut executions = Vec::new();
         for (execution, waiting) in &mut self.waiting {
+            if finished.contains(execution) && waiting.fits(result_bytes_max) {
+                continue;
+            }
             let fits = |line: &&pb::BizLogLine| {
                 let fits = remaining > 0;
                 remaining = remaining.saturating_sub(cost(line));
@@ -77,6 +102,10 @@ impl LogBuffer {
     pub(super) fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }
+}
+
+pub(super) fn size_of_lines(lines: &[pb::BizLogLine]) -> usize {
+    lines.iter().map(cost).sum()
 }
 
 fn cost(line: &pb::BizLogLine) -> usize {
@@ -100,15 +129,30 @@ mod tests {
     fn lines_are_sent_once_per_stream_until_acknowledged() {
         let mut lines = LogBuffer::default();
         lines.add(7, vec![line(1, 1), line(2, 1), line(3, 1)]);
-        assert_eq!(numbers(lines.next_message()), [1, 2, 3]);
-        assert_eq!(numbers(lines.next_message()), [0; 0]);
+        assert_eq!(numbers(lines.next_message(&BTreeSet::new(), 0)), [1, 2, 3]);
+        assert_eq!(numbers(lines.next_message(&BTreeSet::new(), 0)), [0; 0]);
         lines.acknowledge(7, 2);
         lines.add(7, vec![line(4, 1)]);
-        assert_eq!(numbers(lines.next_message()), [4]);
+        assert_eq!(numbers(lines.next_message(&BTreeSet::new(), 0)), [4]);
         lines.restart();
-        assert_eq!(numbers(lines.next_message()), [3, 4]);
+        assert_eq!(numbers(lines.next_message(&BTreeSet::new(), 0)), [3, 4]);
         lines.acknowledge(7, 4);
         assert!(lines.is_empty() && lines.bytes == 0);
+    }
+
+    #[test]
+    fn last_lines_are_left_for_the_result_only_if_they_fit() {
+        let mut lines = LogBuffer::default();
+        lines.add(7, vec![line(1, 68)]);
+        lines.add(8, vec![line(2, 69)]);
+        lines.add(9, vec![line(3, 1)]);
+        assert_eq!(lines.take_for_result(7, 0), []);
+        assert_eq!(numbers(lines.next_message(&BTreeSet::from([7, 8]), 100)), [2, 3]);
+        assert_eq!(lines.take_for_result(7, 100), [line(1, 68)]);
+        assert_eq!(lines.take_for_result(8, 100), []);
+        assert_eq!(numbers(lines.next_message(&BTreeSet::new(), 100)), [0; 0]);
+        lines.restart();
+        assert_eq!(lines.take_for_result(7, 100), [line(1, 68)], "a new stream gets the lines again");
     }
 
     #[test]
@@ -117,7 +161,7 @@ mod tests {
         (0..1000).for_each(|n| lines.add(n, vec![line(1, 8 << 10)]));
         assert!(lines.bytes <= WAITING_BYTES_MAX);
         let mut messages = 0;
-        while let Some(message) = lines.next_message() {
+        while let Some(message) = lines.next_message(&BTreeSet::new(), 0) {
             messages += 1;
             assert!(message.executions.len() <= MESSAGE_BYTES_MAX / (8 << 10) + 1);
         }

@@ -110,6 +110,8 @@ pub(super) struct Session {
     grace: Millis,
     /// The limit of each string of an error origin. It is 0 while the cluster accepts none.
     origin_bytes_max: u32,
+    /// The size up to which an execution's last log lines are sent in its result. It is 0 for an older cluster.
+    result_lines_bytes_max: usize,
     lines: LogBuffer,
     lines_due: Option<Millis>,
     samples: Samples,
@@ -163,6 +165,7 @@ impl Session {
             heartbeats: Heartbeats::new(HEARTBEAT_DEFAULT, STOP_WORKING_DEFAULT),
             grace: GRACE_DEFAULT,
             origin_bytes_max: 0,
+            result_lines_bytes_max: 0,
             lines,
             lines_due: None,
             samples: Samples::default(),
@@ -383,6 +386,8 @@ impl Session {
         self.heartbeats.stop_working_after =
             duration(welcome.stop_working_after, self.heartbeats.stop_working_after);
         self.origin_bytes_max = welcome.limits.as_ref().map_or(0, |limits| limits.error_origin_bytes_max);
+        self.result_lines_bytes_max =
+            welcome.limits.as_ref().map_or(0, |limits| limits.result_lines_bytes_max as usize);
         if let Some(limits) = welcome.limits {
             self.grace = duration(limits.terminate_grace, self.grace);
             if limits.biz_log_bytes_max > 0 {

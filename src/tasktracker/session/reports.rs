@@ -6,6 +6,7 @@ use raftsman_protocol::{pb, truncate_utf8};
 
 use super::events::Effect;
 use super::heartbeat::plus;
+use super::log_buffer::size_of_lines;
 use super::{Phase, Session};
 
 /// How long a draining TaskTracker waits for the last acknowledgements after its drain timeout.
@@ -74,7 +75,7 @@ impl Session {
             if !executions.is_empty() {
                 effects.push(Effect::Send(ToCluster::Progress(pb::Progress { executions })));
             }
-            while let Some(message) = self.lines.next_message() {
+            while let Some(message) = self.lines.next_message(&self.unsent, self.result_lines_bytes_max) {
                 effects.push(Effect::Send(ToCluster::BizLogs(message)));
             }
         }
@@ -92,8 +93,12 @@ impl Session {
                 let Some(execution) = self.unsent.pop_first() else { break };
                 let result =
                     self.unacknowledged.get_mut(&execution).expect("every unsent result is unacknowledged");
-                bytes += result.result.len() + result.error.len();
-                results.push(with_allowed_origin(result, self.origin_bytes_max));
+                let lines = self.lines.take_for_result(execution, self.result_lines_bytes_max);
+                bytes += result.result.len() + result.error.len() + size_of_lines(&lines);
+                results.push(pb::ExecutionResult {
+                    lines,
+                    ..with_allowed_origin(result, self.origin_bytes_max)
+                });
                 result.resent = true;
             }
             effects.push(Effect::Send(ToCluster::Completed(pb::Completed { results, free_slots })));

@@ -128,7 +128,8 @@ async fn printed_secret_is_masked_with_and_without_a_session_and_after_a_rotatio
         let rotation = json!({ "job": { "secret_params": { "key": "rotated" } } });
         post(&cluster, &format!("{path}/update"), &admin, rotation).await;
         let lines = json!({ "execution": execution, "lines": [{ "number": "1", "text": format!("+ login {SECRET}") }] });
-        let result = json!({ "execution": execution, "action": "EXECUTE_FAILED", "error": format!("bad key {SECRET}") });
+        let mut result = json!({ "execution": execution, "action": "EXECUTE_FAILED", "error": format!("bad key {SECRET}") });
+        result["lines"] = json!([{ "number": "2", "text": format!("+ logout {SECRET}") }]);
         for (call, field, value) in [("/v1/report", "logs", lines), ("/v1/complete", "results", result)] {
             let mut body = worker.identity();
             (body["start_number"], body[field]) = (start.into(), json!([value]));
@@ -139,6 +140,7 @@ async fn printed_secret_is_masked_with_and_without_a_session_and_after_a_rotatio
                 .await;
         let log = log.to_string();
         assert!(log.contains("+ login ***") && log.contains("bad key ***") && !log.contains(SECRET), "{log}");
+        assert!(log.contains("+ logout ***"), "{log}");
     }
     cluster.stop().await;
 }

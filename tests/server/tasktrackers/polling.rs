@@ -76,8 +76,16 @@ impl Poller {
     }
 
     async fn complete(&mut self, execution: u64) -> pb::CompletedOutcome {
+        self.complete_with_lines(execution, Vec::new()).await
+    }
+
+    async fn complete_with_lines(
+        &mut self,
+        execution: u64,
+        lines: Vec<pb::BizLogLine>,
+    ) -> pb::CompletedOutcome {
         let action = pb::Action::ExecuteSuccess.into();
-        let result = pb::ExecutionResult { execution, action, ..pb::ExecutionResult::default() };
+        let result = pb::ExecutionResult { execution, action, lines, ..pb::ExecutionResult::default() };
         let request = pb::CompleteRequest {
             node_group: self.request.node_group.clone(),
             identity: self.request.identity.clone(),
@@ -91,21 +99,22 @@ impl Poller {
     }
 
     async fn report_lines(&mut self, execution: u64, numbers: std::ops::Range<u64>) {
-        let line = |number| pb::BizLogLine {
-            number,
-            level: pb::LogLevel::Info.into(),
-            text: format!("line {number}"),
-            ..Default::default()
-        };
         let request = pb::ReportRequest {
             node_group: self.request.node_group.clone(),
             identity: self.request.identity.clone(),
             start_number: self.request.start_number,
-            logs: vec![pb::ExecutionLines { execution, lines: numbers.map(line).collect() }],
+            logs: vec![pb::ExecutionLines { execution, lines: numbered_lines(numbers) }],
             progress: vec![pb::ExecutionProgress { execution, done: 1, total: 2 }],
         };
         self.call_any_node(request, async |mut client, request| client.report(request).await).await;
     }
+}
+
+fn numbered_lines(numbers: std::ops::Range<u64>) -> Vec<pb::BizLogLine> {
+    let level = pb::LogLevel::Info.into();
+    numbers
+        .map(|number| pb::BizLogLine { number, level, text: format!("line {number}"), time: None })
+        .collect()
 }
 
 async fn submit(cluster: &Cluster, node: usize, task: &str) -> String {
@@ -158,6 +167,65 @@ async fn job_is_polled_reported_and_completed_at_any_jobtracker() {
     assert_eq!(ended(&cluster, 1, &id).await.state(), pb::JobState::Succeeded);
     assert_eq!(lines(&cluster, 2, &again.run_id).await, ["line 1", "line 2", "line 3"]);
     cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lines_in_a_result_are_stored_once_and_only_by_the_owner() {
+    let cluster = Cluster::with(1, long_sessions).await;
+    let mut poller = Poller::of(&cluster, "w1", 7).await;
+    // Only the first start number has a session.
+    for start_number in [7, 8] {
+        submit(&cluster, 0, &format!("t{start_number}")).await;
+        let job = poller.take().await;
+        poller.report_lines(job.execution, 1..3).await;
+        let mut stranger = Poller::of(&cluster, "w2", 9).await;
+        let foreign = stranger.complete_with_lines(job.execution, numbered_lines(3..9)).await;
+        assert_eq!(foreign, pb::CompletedOutcome::Stale);
+        poller.request.start_number = start_number;
+        let own = poller.complete_with_lines(job.execution, numbered_lines(2..5)).await;
+        assert_eq!(own, pb::CompletedOutcome::Accepted);
+        assert_eq!(lines(&cluster, 0, &job.run_id).await, ["line 1", "line 2", "line 3", "line 4"]);
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn low_disk_drops_the_lines_of_a_result_but_not_the_result() {
+    let cluster = Cluster::with(1, long_sessions).await;
+    let ids = [submit(&cluster, 0, "t1").await, submit(&cluster, 0, "t2").await];
+    let mut poller = Poller::of(&cluster, "w1", 7).await;
+    let (first, second) = (poller.take().await, poller.take().await);
+    drop(poller);
+    let data = cluster.stop_and_keep_dirs().await.remove(0);
+    let cluster = Cluster::on_with(data, "n1", |options| {
+        long_sessions(options);
+        options.disk_free_min_percent = 101;
+    })
+    .await;
+    let mut poller = Poller::of(&cluster, "w1", 7).await;
+    poller.request.running = vec![first.execution, second.execution];
+    let without_session = poller.complete_with_lines(first.execution, numbered_lines(1..3)).await;
+    // The execution that is no longer listed makes the poll return at once.
+    poller.request.running.clear();
+    assert_eq!(poller.take().await.execution, second.execution);
+    let with_session = poller.complete_with_lines(second.execution, numbered_lines(1..3)).await;
+    assert_eq!([without_session, with_session], [pb::CompletedOutcome::Accepted; 2]);
+    for id in ids {
+        assert_eq!(ended(&cluster, 0, &id).await.state(), pb::JobState::Succeeded);
+    }
+    assert_eq!(lines(&cluster, 0, &second.run_id).await, ["2 lines were dropped"]);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn results_may_have_lines_only_when_every_jobtracker_knows_them() {
+    for (level, bytes_max) in [(17, 0), (18, 16_384)] {
+        let cluster = Cluster::at_feature_level(1, level).await;
+        submit(&cluster, 0, "t1").await;
+        let limits = Poller::of(&cluster, "w1", 7).await.poll().await.limits;
+        assert_eq!(limits.expect("a response has limits").result_lines_bytes_max, bytes_max);
+        cluster.stop().await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -399,6 +467,10 @@ async fn invalid_request_names_fields_by_their_paths_in_that_request() {
     let no_action = pb::ExecutionResult { execution: 7, ..Default::default() };
     let no_action = client.complete(complete(vec![no_action])).await;
     assert_eq!(fields(no_action.expect_err("the request is rejected")), ["results[0].action"]);
+    let unnumbered =
+        pb::ExecutionResult { execution: 7, action: 1, lines: numbered_lines(0..1), ..Default::default() };
+    let unnumbered = client.complete(complete(vec![unnumbered])).await;
+    assert_eq!(fields(unnumbered.expect_err("the request is rejected")), ["results.lines.number"]);
     let logs = vec![pb::ExecutionLines { execution: 7, lines: vec![pb::BizLogLine::default()] }];
     let report = pb::ReportRequest { node_group, identity, start_number: 7, logs, ..Default::default() };
     let report = client.report(report).await;

@@ -101,11 +101,7 @@ impl TaskTrackerPolls {
         let (key, _) = self.identify(&report.node_group, &report.identity, report.start_number)?;
         let pb::ReportRequest { logs, progress, .. } = report;
         let logs: Vec<_> = logs.into_iter().filter(|batch| !batch.lines.is_empty()).collect();
-        if logs.iter().any(|batch| batch.lines[0].number == 0) {
-            let problem = "is 0; number the lines of each execution from 1, so that resent lines can be \
-                 deduplicated";
-            return Err(invalid_argument(vec![FieldError::new("logs.lines.number", problem)]));
-        }
+        logs.iter().try_for_each(|batch| check_line_numbers("logs.lines.number", &batch.lines))?;
         check_count("logs", logs.len())?;
         let bridge = self.existing_bridge(&key);
         if let Some(bridge) = &bridge {
@@ -129,11 +125,13 @@ impl TaskTrackerPolls {
         let (key, scope) = self.identify(&complete.node_group, &complete.identity, complete.start_number)?;
         let mut results = complete.results;
         check_count("results", results.len())?;
+        results.iter().try_for_each(|result| check_line_numbers("results.lines.number", &result.lines))?;
         self.fill_run_ids(&mut results);
         let completed = Message::Completed(pb::Completed { results: results.clone(), free_slots: 0 });
         let parsed = from_tracker(completed)
             .map_err(|errors| invalid_argument(errors.into_iter().map(with_request_path).collect()))?;
-        let Some(FromTracker::Completed { results: mut parsed, .. }) = parsed.filter(|_| !results.is_empty())
+        let Some(FromTracker::Completed { results: mut parsed, lines, .. }) =
+            parsed.filter(|_| !results.is_empty())
         else {
             return Err(invalid_argument(vec![FieldError::new("results", "is empty; give at least one")]));
         };
@@ -145,6 +143,8 @@ impl TaskTrackerPolls {
             }
             scope.strip_foreign_runs(&self.tracker, &mut parsed);
             scope.mask_own_token(&mut parsed);
+            // An overloaded cluster or a low disk rejects lines, which must not hold the results back.
+            let _dropped = sessionless::store_lines(&self.tracker, &key, lines).await;
             sessionless::complete(&self.tracker, &key, parsed).await
         });
         Ok(pb::CompleteResponse { answers: acks.await? })
@@ -254,6 +254,15 @@ fn check_samples(samples: &[pb::Sample]) -> Result<(), Status> {
     from_tracker(Message::Samples(pb::Samples { samples: samples.to_vec() }))
         .map(drop)
         .map_err(invalid_argument)
+}
+
+fn check_line_numbers(field: &'static str, lines: &[pb::BizLogLine]) -> Result<(), Status> {
+    if lines.first().is_some_and(|line| line.number == 0) {
+        let problem =
+            "is 0; number the lines of each execution from 1, so that resent lines can be deduplicated";
+        return Err(invalid_argument(vec![FieldError::new(field, problem)]));
+    }
+    Ok(())
 }
 
 fn check_count(field: &'static str, count: usize) -> Result<(), Status> {

@@ -47,7 +47,17 @@ pub(super) async fn report(
     let acks = logs.iter().map(ack_all_lines).collect();
     let parsed =
         from_tracker(Message::BizLogs(pb::BizLogs { executions: logs })).map_err(invalid_argument)?;
-    let Some(FromTracker::BizLogs(mut lines)) = parsed else { return Ok(acks) };
+    if let Some(FromTracker::BizLogs(lines)) = parsed {
+        store_lines(tracker, key, lines).await?;
+    }
+    Ok(acks)
+}
+
+pub(super) async fn store_lines(
+    tracker: &JobTracker,
+    key: &TaskTrackerKey,
+    mut lines: Vec<LogLines>,
+) -> Result<(), Status> {
     let executions: Vec<ExecutionId> = lines.iter().map(|lines| lines.execution).collect();
     let foreign = foreign_executions(tracker, key, &executions);
     mask_lines(tracker, &mut lines);
@@ -57,7 +67,7 @@ pub(super) async fn report(
     if !lines.is_empty() {
         propose_command(tracker, Command::BizLog(BizLog { lines })).await?;
     }
-    Ok(acks)
+    Ok(())
 }
 
 pub(super) async fn return_executions(

@@ -15,7 +15,7 @@ use raftsman_state_machine::schema::job_set::JobDefinition;
 use super::backlog_pacing::BacklogPacing;
 use super::controller::AdmissionQueue;
 use super::fair_queue::FairQueue;
-use crate::session_messages::{ExecutionResult, FromTracker};
+use crate::session_messages::{ExecutionResult, FromTracker, LogLines};
 
 /// The maximum number of commands in one entry.
 const ENTRY_COMMANDS_MAX: usize = 4096;
@@ -31,14 +31,12 @@ const ITEM_BYTES: usize = 64;
 pub fn weight_of(message: &FromTracker) -> (AdmissionQueue, usize) {
     let ids = |count: usize| (AdmissionQueue::Completion, COMMAND_BYTES + 16 * count);
     match message {
-        FromTracker::Completed { results, .. } => {
+        FromTracker::Completed { results, lines, .. } => {
             let weigh = |r: &ExecutionResult| COMMAND_BYTES + r.outcome.result.len() + r.outcome.error.len();
-            (AdmissionQueue::Completion, COMMAND_BYTES + results.iter().map(weigh).sum::<usize>())
+            let bytes = results.iter().map(weigh).sum::<usize>() + weight_of_lines(lines);
+            (AdmissionQueue::Completion, COMMAND_BYTES + bytes)
         }
-        FromTracker::BizLogs(lines) => {
-            let lines = lines.iter().flat_map(|of| &of.lines).map(|line| 32 + line.text.len());
-            (AdmissionQueue::Log, COMMAND_BYTES + lines.sum::<usize>())
-        }
+        FromTracker::BizLogs(lines) => (AdmissionQueue::Log, COMMAND_BYTES + weight_of_lines(lines)),
         FromTracker::Returned { executions, .. } => ids(executions.len()),
         FromTracker::Unknown(executions) => ids(executions.len()),
         FromTracker::Heartbeat { running, .. } => ids(running.len()),
@@ -48,6 +46,11 @@ pub fn weight_of(message: &FromTracker) -> (AdmissionQueue, usize) {
         | FromTracker::Stopping
         | FromTracker::Left { .. } => ids(0),
     }
+}
+
+/// The bytes that log lines reserve in an admission queue.
+pub fn weight_of_lines(lines: &[LogLines]) -> usize {
+    lines.iter().flat_map(|of| &of.lines).map(|line| 32 + line.text.len()).sum()
 }
 
 /// The bytes that a command counts for in admission and in an entry: its encoded size, plus an allowance for each job, step,

@@ -84,9 +84,12 @@ impl LeaderState {
         permit: AdmissionPermit,
     ) -> Result<(), BaseError> {
         match message {
-            FromTracker::Completed { results, has_room } => {
+            FromTracker::Completed { results, lines, has_room } => {
                 if has_room {
                     self.dispatcher.step(now, Event::Accepting { session, accepting: true });
+                }
+                if !lines.is_empty() {
+                    self.queue_biz_logs(session, lines, permit.for_part());
                 }
                 let results = self.drop_foreign_results(session, results);
                 self.queue_results(session, results, permit);
