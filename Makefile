@@ -182,6 +182,7 @@ jepsen: jepsen-simulated jepsen-clusters ## run the simulation, and real cluster
 jepsen-simulated: simulation-binary
 	nice -n 19 $(SIMULATION) --liveness --seeds 0..48
 	nice -n 19 $(SIMULATION) --regressions jepsen-style-tests/seeds/regressions.txt --seeds 0..$(SIMULATION_SEEDS) --minimise
+	nice -n 19 $(SIMULATION) --twice --seed 4 --seed 17
 
 jepsen-clusters: $(if $(BINARY),,build) jst
 	scripts/test/setup-faults.sh

@@ -221,12 +221,7 @@ impl Peers {
     }
 
     fn connect(&self, address: &str) -> Channel {
-        let endpoint = Endpoint::from_static(ORIGIN);
-        // HTTP/2 expires reset streams by the real clock, which would reorder other streams and make the
-        // simulation nondeterministic.
-        #[cfg(feature = "simulation")]
-        let endpoint = endpoint.http2_reset_stream_duration(Duration::from_secs(86_400));
-        endpoint
+        Endpoint::from_static(ORIGIN)
             .http2_keep_alive_interval(KEEPALIVE)
             .keep_alive_timeout(KEEPALIVE_TIMEOUT)
             .keep_alive_while_idle(true)

@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::{Command, ExitCode, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
-use raftsman_domain::{Clock, SystemClock};
+use raftsman_domain::{Clock, SystemClock, Timestamp};
 
 use super::minimise::minimise;
 use super::options::{Mode, Options};
@@ -112,7 +112,7 @@ struct Totals {
 #[derive(Debug)]
 struct SeedSource {
     handed_out: u64,
-    began: Instant,
+    began: Timestamp,
 }
 
 impl SeedSource {
@@ -124,8 +124,7 @@ impl SeedSource {
             Seeds::Listed(seeds) => seeds.get(index).copied(),
             Seeds::While { listed, from, within, at_least } => {
                 let beyond = number.saturating_sub(listed.len() as u64);
-                let continues =
-                    beyond < *at_least || SystemClock.monotonic().duration_since(self.began) < *within;
+                let continues = beyond < *at_least || real_time_since(self.began) < *within;
                 listed.get(index).copied().or_else(|| continues.then(|| from + beyond))
             }
         }
@@ -134,7 +133,7 @@ impl SeedSource {
 
 /// Runs all seeds of a batch.
 pub(super) fn run(batch: &Batch) -> ExitCode {
-    let began = SystemClock.monotonic();
+    let began = SystemClock.wall();
     let next = Mutex::new(SeedSource { handed_out: 0, began });
     let totals = Mutex::new(Totals::default());
     let work = || {
@@ -143,7 +142,12 @@ pub(super) fn run(batch: &Batch) -> ExitCode {
         }
     };
     std::thread::scope(|scope| (0..batch.jobs).for_each(|_| drop(scope.spawn(work))));
-    report(&totals.into_inner(), batch.mode, SystemClock.monotonic().saturating_duration_since(began))
+    report(&totals.into_inner(), batch.mode, real_time_since(began))
+}
+
+/// Reads the wall clock, because the monotonic clock of this binary is frozen.
+pub(super) fn real_time_since(began: Timestamp) -> Duration {
+    Duration::from_millis(SystemClock.wall().since(began).get())
 }
 
 fn run_seed(seed: u64, batch: &Batch, totals: &Mutex<Totals>) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use raftsman_domain::{Clock, SystemClock};
 
-use super::batch::run_in_child;
+use super::batch::{real_time_since, run_in_child};
 use super::options::{Mode, Options};
 
 /// The time limit for minimising one seed, so that a slow seed does not use up the time of the others.
@@ -15,9 +15,9 @@ const TIME_LIMIT: Duration = Duration::from_secs(300);
 /// faults.
 pub(super) fn minimise(seed: u64, mode: Mode, skip: &BTreeSet<usize>, failure: &str) {
     let (count, signature) = (Options::draw(seed, mode).faults.len(), failure_signature(failure));
-    let began = SystemClock.monotonic();
+    let began = SystemClock.wall();
     let fails = |skip: &BTreeSet<usize>| {
-        if SystemClock.monotonic().duration_since(began) > TIME_LIMIT {
+        if real_time_since(began) > TIME_LIMIT {
             return false;
         }
         let output = run_in_child(seed, mode, skip);

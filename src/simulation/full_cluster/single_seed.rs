@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use raftsman_domain::{Clock, SystemClock};
 
 use super::options::{Mode, Options};
 use super::world::World;
@@ -70,7 +71,11 @@ pub(super) fn run(
 }
 
 fn simulate(world: &mut World) -> Result<(), String> {
+    let real_time = SystemClock.monotonic();
     world.begin()?;
+    if SystemClock.monotonic() != real_time {
+        return Err("the real monotonic clock advances, so frozen_clock.c is not in effect".into());
+    }
     if let Some(scenario) = world.options.scenario.clone() {
         world.check_liveness(&scenario)?;
         return world.end();
