@@ -40,7 +40,6 @@ mod environment;
 mod full_cluster;
 mod gates;
 mod guarantees;
-#[cfg_attr(not(test), expect(dead_code, reason = "parts are used only by the state machine simulation"))]
 mod history;
 #[cfg_attr(not(test), expect(dead_code, reason = "parts are used only by the state machine simulation"))]
 mod jobs;
@@ -56,7 +55,6 @@ mod rng;
 mod steps;
 #[cfg(test)]
 mod tests;
-#[cfg_attr(not(test), expect(dead_code, reason = "TaskTrackers do not drain in the full-cluster simulation"))]
 mod tracker;
 #[cfg(test)]
 mod tracker_events;

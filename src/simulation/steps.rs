@@ -265,7 +265,7 @@ impl World {
         if self.is_frozen(number) {
             return Ok(());
         }
-        self.with_tracker(number, |tracker, _, actions| tracker.drain(actions))
+        self.with_tracker(number, |tracker, _, actions| tracker.drain(Ms::MAX, actions))
     }
 
     fn crash_follower(&mut self) {

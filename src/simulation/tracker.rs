@@ -68,13 +68,20 @@ pub(super) enum FromTracker {
 
 #[derive(Clone, Debug)]
 pub(super) enum ToTracker {
-    Welcome { term: u64 },
+    Welcome {
+        term: u64,
+    },
     Rejected,
-    Push { term: u64, pushes: Vec<Push> },
+    Push {
+        term: u64,
+        pushes: Vec<Push>,
+    },
     CompletedAck(Vec<(ExecutionId, CompleteReply)>),
     HeartbeatAck(u64),
     Terminate(ExecutionId),
     Ask(Vec<ExecutionId>),
+    /// An operator has drained the TaskTracker and asked it to exit.
+    Exit,
 }
 
 #[derive(Debug)]
@@ -102,6 +109,7 @@ pub(super) enum Stopping {
     No,
     Ordered,
     CutOff,
+    DrainTimeout,
 }
 
 #[derive(Clone, Debug)]
@@ -145,6 +153,8 @@ pub(super) struct Tracker {
     received: Ms,
     cut_off: bool,
     pub(super) draining: bool,
+    /// The time at which a drain interrupts the remaining executions.
+    drain_deadline: Ms,
 }
 
 impl Tracker {
@@ -182,6 +192,7 @@ impl Tracker {
             received: 0,
             cut_off: false,
             draining: false,
+            drain_deadline: Ms::MAX,
         }
     }
 
@@ -268,6 +279,7 @@ impl Tracker {
                 }
             }
             ToTracker::Terminate(execution) => self.stop(execution, Stopping::Ordered, actions),
+            ToTracker::Exit => self.drain(Ms::MAX, actions),
             ToTracker::Ask(executions) => {
                 let known = |id: &ExecutionId| self.running.contains_key(id) || self.unacked.contains_key(id);
                 let unknown = executions.into_iter().filter(|id| !known(id)).collect();
@@ -318,6 +330,11 @@ impl Tracker {
         }
     }
 
+    fn stop_all(&mut self, why: Stopping, actions: &mut Vec<TrackerAction>) {
+        let running: Vec<ExecutionId> = self.running.keys().copied().collect();
+        running.into_iter().for_each(|execution| self.stop(execution, why, actions));
+    }
+
     /// Handles the end of user code, whether or not it was asked to stop.
     pub(super) fn ended(
         &mut self,
@@ -326,7 +343,8 @@ impl Tracker {
         actions: &mut Vec<TrackerAction>,
     ) {
         let Some(running) = self.running.remove(&execution) else { return };
-        if running.stopping == Stopping::CutOff && outcome.action == Action::ExecuteException {
+        let stopped_itself = matches!(running.stopping, Stopping::CutOff | Stopping::DrainTimeout);
+        if stopped_itself && outcome.action == Action::ExecuteException {
             self.interrupted.push(execution);
             self.given_up.insert(execution);
         } else {
@@ -359,8 +377,10 @@ impl Tracker {
     pub(super) fn wake(&mut self, now: Ms, actions: &mut Vec<TrackerAction>) {
         if self.is_cut_off(now) {
             self.cut_off = true;
-            let running: Vec<ExecutionId> = self.running.keys().copied().collect();
-            running.into_iter().for_each(|execution| self.stop(execution, Stopping::CutOff, actions));
+            self.stop_all(Stopping::CutOff, actions);
+        }
+        if self.drain_deadline <= now {
+            self.stop_all(Stopping::DrainTimeout, actions);
         }
         match self.phase {
             Phase::Detached { reopen_at } if reopen_at <= now => actions.push(TrackerAction::Open),
@@ -412,9 +432,10 @@ impl Tracker {
         }
     }
 
-    /// Starts draining: the process accepts no new jobs, finishes its work and exits.
-    pub(super) fn drain(&mut self, actions: &mut Vec<TrackerAction>) {
-        self.draining = true;
+    /// Starts draining: the process accepts no new jobs, finishes its work and exits. It interrupts the executions
+    /// that are still running at `deadline`.
+    pub(super) fn drain(&mut self, deadline: Ms, actions: &mut Vec<TrackerAction>) {
+        (self.draining, self.drain_deadline) = (true, self.drain_deadline.min(deadline));
         if self.phase == Phase::Attached {
             actions.push(TrackerAction::Send(FromTracker::Accepting(false)));
         }

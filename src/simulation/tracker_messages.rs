@@ -63,7 +63,8 @@ pub(super) fn to_tracker_message(message: real::ToTracker) -> Option<ToTracker> 
         real::ToTracker::HeartbeatAck(sequence) => ToTracker::HeartbeatAck(sequence),
         real::ToTracker::CompletedAck(responses) => ToTracker::CompletedAck(responses),
         real::ToTracker::BizLogsAck(_) | real::ToTracker::SamplesAck(_) => return None,
-        // No operator drains or resizes a TaskTracker in the simulations.
+        real::ToTracker::Drain { draining: true, leave: true, .. } => ToTracker::Exit,
+        // The cluster enforces a drain by itself, and no operator resizes a TaskTracker in the simulations.
         real::ToTracker::Drain { .. } | real::ToTracker::Resize(_) => return None,
         real::ToTracker::Terminate { execution, .. } => ToTracker::Terminate(execution),
         real::ToTracker::Ask(executions) => ToTracker::Ask(executions),

@@ -112,10 +112,12 @@ impl World {
                 && indexes.ready_groups().next().is_none()
                 && indexes.workflows().parents().is_empty()
         });
-        let trackers_idle = self.trackers.iter().all(|tracker| tracker.alive && tracker.is_idle());
+        let trackers_idle =
+            self.trackers.iter().all(|tracker| tracker.alive && tracker.is_idle() && !tracker.draining);
         no_active_runs == Some(true)
             && self.feature_level() == self.options.levels.last()
             && trackers_idle
+            && self.history.drained.is_empty()
             && self.pending_shutdowns == 0
             && self.hosts.iter().all(|host| host.up.is_some())
             && self.clients.open.is_empty()
@@ -129,9 +131,10 @@ impl World {
             format!("{} executing, {} waiting, ready {ready:?}", indexes.executing(), indexes.waiting())
         });
         format!(
-            "{active:?}, periodic jobs {:?}, calls {:?}, trackers {:?}",
+            "{active:?}, periodic jobs {:?}, calls {:?}, drained {:?}, trackers {:?}",
             self.periodic_jobs(),
             self.clients.open,
+            self.history.drained,
             self.trackers
         )
     }
@@ -147,6 +150,7 @@ impl World {
 
     fn finish_remaining_jobs(&mut self) {
         if self.clients.open.is_empty() {
+            self.undrain_remaining_trackers();
             self.requests().release_waiting_work();
             self.periodic_jobs().into_iter().for_each(|job| self.cancel(JobRef::Id(job)));
         }

@@ -161,6 +161,11 @@ impl World {
                 self.cut_until[tracker] = self.now + duration * 2;
                 self.after(KEEPALIVE, SimEvent::Keepalive { tracker });
             }
+            FaultKind::TrackerDeploy(tracker) => self.stop_tracker(tracker, duration)?,
+            FaultKind::TrackerDrain(tracker, then) => {
+                self.drain_tracker(tracker, then);
+                self.schedule_heal(number, 0, duration);
+            }
             FaultKind::Snapshot(host) => {
                 self.covered("requested snapshots");
                 if let Some(up) = &self.hosts[host].up {
@@ -209,6 +214,8 @@ impl World {
             FaultKind::SlowDisk(..) | FaultKind::BadDisk(_) | FaultKind::FullDisk(_) => {
                 self.hosts[host].disk.set_behavior(DiskBehavior::default())
             }
+            // After the fault phase, `undrain_remaining_trackers` first requires the requested exits.
+            FaultKind::TrackerDrain(tracker, _) if !self.healing => self.undrain_tracker(tracker),
             FaultKind::Crash(..)
             | FaultKind::Blackout
             | FaultKind::Freeze(_)
@@ -220,6 +227,8 @@ impl World {
             | FaultKind::TrackerDies(_)
             | FaultKind::TrackerFreezes(_)
             | FaultKind::TrackerCutOff(_)
+            | FaultKind::TrackerDeploy(_)
+            | FaultKind::TrackerDrain(..)
             | FaultKind::Snapshot(_) => {}
         }
     }

@@ -24,6 +24,7 @@ mod required_coverage;
 mod scenario;
 mod single_seed;
 mod trace;
+mod tracker_drains;
 mod trackers;
 mod upgrade;
 mod world;

@@ -18,6 +18,7 @@ use super::super::tracker::{Ms, RECLAIM_AFTER, Timers};
 use super::super::workload::WorkloadKind;
 use super::net::NetworkPath;
 use super::scenario::{FREE_MIN_PERCENT, Scenario, ScenarioKind, delayed_disk};
+use super::tracker_drains::AfterDrain;
 
 /// What a seed checks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -97,6 +98,10 @@ pub(super) enum FaultKind {
     TrackerDies(usize),
     TrackerFreezes(usize),
     TrackerCutOff(usize),
+    /// A TaskTracker shuts down gracefully and restarts. The fault's duration is its drain timeout.
+    TrackerDeploy(usize),
+    /// An operator drains a TaskTracker, and undrains it when the fault ends.
+    TrackerDrain(usize, AfterDrain),
     Snapshot(usize),
 }
 
@@ -114,6 +119,10 @@ const FAULT_KINDS: usize = 19;
 /// One safety seed in this many also has partial failures. They are drawn last and affect no regression seed,
 /// so those seeds keep their schedules.
 const PARTIAL_FAILURES_EVERY: u64 = 8;
+/// The safety seeds with these remainders modulo [`DRAINS_MODULUS`] also drain TaskTrackers. No regression seed that is older than
+/// the drains has them, and the drains have their own random numbers, so the other faults of every seed are the same without them.
+const DRAINS_REMAINDERS: [u64; 2] = [0, 8];
+const DRAINS_MODULUS: u64 = 9;
 /// The SDK's default timers. The short ones would expire before a slow disk commits a session.
 const SDK_TIMERS: Timers =
     Timers { heartbeat: 1_000, stop_working_after: 7_000, welcome_timeout: 5_000, silence_max: 3_000 };
@@ -151,6 +160,9 @@ impl Options {
         let mut faults = draw_faults(rng, fault_phase, hosts, trackers);
         if seed.is_multiple_of(PARTIAL_FAILURES_EVERY) {
             faults.extend(draw_partial_failures(rng, fault_phase, hosts));
+        }
+        if DRAINS_REMAINDERS.contains(&(seed % DRAINS_MODULUS)) {
+            faults.extend(draw_drains(seed, fault_phase, trackers));
         }
         let path = NetworkPath { delay, ..NetworkPath::GOOD };
         let workload = *rng.pick(&WORKLOADS);
@@ -267,6 +279,24 @@ fn draw_partial_failures(rng: &mut Rng, fault_phase: Ms, hosts: usize) -> Vec<Fa
                 kind,
             });
         }
+    }
+    faults
+}
+
+/// Draws deploys and operators' drains for the whole fault phase, so that they coincide with the other faults.
+fn draw_drains(seed: u64, fault_phase: Ms, trackers: usize) -> Vec<Fault> {
+    let rng = &mut Rng::new(seed ^ 0x6472_6169_6E73_0000);
+    let (mut faults, mut at) = (Vec::new(), 3_000);
+    while at < fault_phase {
+        let tracker = rng.below(trackers);
+        let (kind, longest) = match rng.below(4) {
+            0 => (FaultKind::TrackerDeploy(tracker), 200),
+            1 => (FaultKind::TrackerDeploy(tracker), 4_000),
+            2 => (FaultKind::TrackerDrain(tracker, AfterDrain::Stays), 6_000),
+            _ => (FaultKind::TrackerDrain(tracker, AfterDrain::Exits), 10_000),
+        };
+        faults.push(Fault { at, duration: rng.between(1, longest), kind });
+        at += rng.between(300, 3_000);
     }
     faults
 }

@@ -11,6 +11,12 @@ const SEEDS_MIN: u64 = 40;
 /// Each required event and its minimum count per hundred seeds.
 const REQUIRED_EVENTS: &[(&str, u64)] = &[
     ("TaskTrackers cut off", 10),
+    ("TaskTrackers that drained and left", 40),
+    ("TaskTrackers that exited at an operator's request", 5),
+    ("deploys of TaskTrackers", 40),
+    ("drains by an operator", 40),
+    ("executions interrupted at the drain timeout", 10),
+    ("restarts of a drained TaskTracker", 10),
     ("blackouts", 10),
     ("cancels that returned ALREADY_FINISHED", 100),
     ("cancels that returned CANCELLED", 100),

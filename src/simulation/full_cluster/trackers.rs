@@ -79,8 +79,10 @@ impl World {
             TrackerAction::Send(message) => self.send_to_leader(number, message),
             TrackerAction::Begin(push) => self.begin_execution(number, &push)?,
             TrackerAction::Interrupt(execution, why) => {
-                if why == Stopping::CutOff {
-                    self.history.count_event(RareEvent::SelfFenced);
+                match why {
+                    Stopping::CutOff => self.history.count_event(RareEvent::SelfFenced),
+                    Stopping::DrainTimeout => self.covered("executions interrupted at the drain timeout"),
+                    Stopping::Ordered | Stopping::No => self.check_stop_during_drain(number, execution)?,
                 }
                 let start = self.trackers[number].start;
                 if !self.ignores_stop.contains(&execution) {
@@ -91,12 +93,7 @@ impl World {
                     );
                 }
             }
-            TrackerAction::Leave => {
-                self.history.count_event(RareEvent::Drains);
-                self.trackers[number].die();
-                let delay = self.rng.between(200, 3_000);
-                self.after(delay, SimEvent::Restart { tracker: number });
-            }
+            TrackerAction::Leave => self.tracker_left(number),
         }
         Ok(())
     }
@@ -384,6 +381,9 @@ impl World {
             } else {
                 RareEvent::UnackedLost
             });
+        }
+        if self.is_tracker_drained(number) {
+            self.covered("restarts of a drained TaskTracker");
         }
         self.trackers[number].restart(keeps);
     }

@@ -82,6 +82,9 @@ impl History {
         let Some(known) = self.sessions.get(&session) else {
             return Err(format!("dispatched to unknown session {session}"));
         };
+        if self.drained.iter().any(|name| self.identities.get(name) == Some(&session)) {
+            return Err(format!("session {session} was given run {} although it is drained", push.run));
+        }
         if self.executing_on(session).len() >= known.capacity as usize {
             return Err(format!("session {session} was given more than its {} slots", known.capacity));
         }

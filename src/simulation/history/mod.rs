@@ -107,6 +107,8 @@ pub(super) struct History {
     not_before: BTreeMap<RunId, Timestamp>,
     sessions: BTreeMap<SessionId, Session>,
     identities: BTreeMap<(NodeGroup, Identity), SessionId>,
+    /// The TaskTrackers that an operator has drained.
+    pub(super) drained: BTreeSet<(NodeGroup, Identity)>,
     replies: BTreeMap<RequestIdentity, Reply>,
     pub(super) jobs: BTreeMap<JobId, Vec<Revision>>,
     /// The revisions of each calendar, with the times at which they were set.
@@ -211,6 +213,14 @@ impl History {
             ) if self.is_first(&action.request, reply)? => self.record_operation(reply),
             (Command::TrackerOnline(online), Reply::Online(session)) => {
                 self.online(online, *session);
+                Ok(())
+            }
+            (Command::Drain(drain), Reply::Changed(_)) => {
+                self.drained.insert((drain.node_group.clone(), drain.identity.clone()));
+                Ok(())
+            }
+            (Command::Undrain(undrain), Reply::Changed(_)) => {
+                self.drained.remove(&(undrain.node_group.clone(), undrain.identity.clone()));
                 Ok(())
             }
             (Command::TrackerOffline(offline), Reply::Done) => {
