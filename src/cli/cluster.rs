@@ -9,7 +9,7 @@ use std::time::Duration;
 use clap::Subcommand;
 use raftsman_client::{ClientError, JobClient};
 use raftsman_protocol::pb::cluster_service_client::ClusterServiceClient;
-use raftsman_protocol::{Reason, pb};
+use raftsman_protocol::{Reason, RpcError, pb};
 use serde_json::json;
 
 use super::GlobalOptions;
@@ -199,13 +199,14 @@ async fn init(global: &GlobalOptions, request: pb::InitRequest) -> CommandResult
             let call = async |via, request| cluster(via).init(request).await;
             client.call(request, call).await?
         }
-        // Authentication is required, but no token exists before the cluster is initialized.
-        Err(Failure::Cluster(error)) if error.reason() == Some(Reason::Unauthenticated) => {
+        Err(failure) => {
+            if !lacks_first_token(global, &failure).await {
+                return Err(failure);
+            }
             let mut client = ClusterServiceClient::new(global.connect.direct_channel().await?);
             let limit = INIT_TIMEOUT_MIN.max(global.connect.request_timeout.into());
             await_init(limit, client.init(request)).await?
         }
-        Err(failure) => return Err(failure),
     };
     if !response.token.is_empty() {
         print_stderr(
@@ -223,6 +224,21 @@ async fn init(global: &GlobalOptions, request: pb::InitRequest) -> CommandResult
     let columns = [column("CLUSTER"), column("RESULT"), column("TOKEN")];
     let shown = if response.token.is_empty() { &columns[..2] } else { &columns[..] };
     Ok(global.output().print(Shape::One, shown, &[row])?)
+}
+
+/// Whether a connection failed because authentication is required, and no token exists before the cluster is initialized.
+async fn lacks_first_token(global: &GlobalOptions, failure: &Failure) -> bool {
+    let Failure::Cluster(error) = failure else { return false };
+    if error.reason() == Some(Reason::Unauthenticated) {
+        return true;
+    }
+    // A JobTracker without a cluster reports that it is unavailable if it gets a token, such as one of an earlier cluster.
+    let probe = async {
+        let mut client = ClusterServiceClient::new(global.connect.first_channel().await.ok()?);
+        client.status(pb::StatusRequest {}).await.err().map(|status| RpcError::from(status).reason)
+    };
+    let answer = tokio::time::timeout(global.connect.request_timeout.into(), probe).await;
+    answer.is_ok_and(|reason| reason == Some(Reason::NotInitialized))
 }
 
 /// Waits up to `limit` for the response to an `Init` call. Keepalive pings do not bound this wait, because hyper

@@ -122,8 +122,10 @@ fn check_requirement(request: &Request, requirement: Requirement) -> Result<Opti
             check_right(caller, right).map(|()| Some(caller))
         }
         (None, Requirement::Token | Requirement::Right(_) | Requirement::Scoped(_)) => {
-            let why = request.extensions().get::<AuthError>().unwrap_or(&AuthError::Missing);
-            Err(RpcError::not_applied(why.reason(), why.to_string()))
+            Err(match request.extensions().get::<AuthError>().unwrap_or(&AuthError::Missing) {
+                AuthError::NoCluster => handler_support::command_error(CommandError::NotInitialized),
+                why => RpcError::not_applied(why.reason(), why.to_string()),
+            })
         }
     }
 }
@@ -180,29 +182,6 @@ async fn check_call(tracker: &JobTracker, request: Request) -> Result<Request, (
     let caller = match check_requirement(&request, requirement) {
         Ok(caller) => {
             caller.filter(|caller| requirement != Requirement::Public && !caller.scope.is_all()).cloned()
-        }
-        // A new node has no tokens yet. UNAUTHENTICATED would stop a client permanently, although another
-        // node can serve it.
-        Err(_)
-            if tracker.with_state(|machine| machine.applied_index()) == 0
-                && request
-                    .extensions()
-                    .get::<AuthError>()
-                    .is_some_and(|why| !matches!(why, AuthError::Missing))
-                && matches!(
-                    call,
-                    Some((
-                        "JobService"
-                            | "ScheduleService"
-                            | "WorkflowService"
-                            | "GateService"
-                            | "JobClientService"
-                            | "TaskTrackerService",
-                        _
-                    ))
-                ) =>
-        {
-            return Err((request, handler_support::command_error(CommandError::NotInitialized)));
         }
         Err(rpc_error) => return Err((request, rpc_error)),
     };

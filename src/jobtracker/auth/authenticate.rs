@@ -108,6 +108,9 @@ pub enum AuthError {
     /// The node could not catch up to learn whether the token is valid. The caller should retry.
     #[error("this JobTracker is behind the cluster and cannot verify the token; use another one")]
     Unverified,
+    /// The node is new or its disk was emptied, so it has no tokens. Another node may accept this one.
+    #[error("this JobTracker is not part of a cluster yet")]
+    NoCluster,
     /// A proxy has identified a person who gets no session.
     #[error("{1}")]
     Login(Reason, String),
@@ -118,6 +121,7 @@ impl AuthError {
         match self {
             AuthError::Login(reason, _) => *reason,
             AuthError::Unverified => Reason::NotLeader,
+            AuthError::NoCluster => Reason::NotInitialized,
             AuthError::Missing | AuthError::Malformed | AuthError::Unknown(_) | AuthError::Expired(_) => {
                 Reason::Unauthenticated
             }
@@ -158,7 +162,7 @@ impl JobTracker {
     /// # Errors
     /// If the token is not valid.
     pub async fn authenticate(&self, presented: &str) -> Result<Caller, AuthError> {
-        match self.caller(presented) {
+        let authenticated = match self.caller(presented) {
             Err(AuthError::Unknown(id))
                 if id.as_str() == ADMIN_TOKEN_ID && self.requires_authentication() =>
             {
@@ -178,6 +182,12 @@ impl JobTracker {
                     }
                     known => known,
                 }
+            }
+            known => known,
+        };
+        match authenticated {
+            Err(AuthError::Unknown(_)) if self.with_state(|machine| machine.applied_index()) == 0 => {
+                Err(AuthError::NoCluster)
             }
             known => known,
         }

@@ -4,6 +4,7 @@ mod approvers;
 mod audit;
 mod browser_requests;
 mod certificates;
+mod emptied_node;
 mod reverse_proxies;
 mod roles;
 mod scoped_doctor;
