@@ -109,7 +109,7 @@ ROWS = {
     "Resources": [
         ("Free disk space", "percentunit",
          [(f'raftsman_disk_free_bytes{{job="$job"}} / raftsman_disk_size_bytes {NAMED}', "{{name}}")],
-         "By default, submits are rejected when the leader or a majority has less than 10% free."),
+         "By default, submits need a running majority, including the leader, with 10% free."),
         ("Memory", "bytes",
          [(f'process_resident_memory_bytes{{job="$job"}} {NAMED}', "{{name}}"),
           ('min(raftsman_machine_memory_bytes{job="$job"})', "smallest host")],

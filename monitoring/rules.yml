@@ -126,7 +126,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "JobTracker {{ $labels.instance }} is predicted to have less than 10% free disk space within 4 hours"
-          description: "Submits are rejected when the leader or a majority of the JobTrackers has less than 10% free."
+          description: "Submits need a running majority of the JobTrackers, including the leader, with at least 10% free."
           runbook_url: docs/operations/monitoring.md#raftsmandiskfills
       - alert: RaftsmanDiskSlow
         expr: raftsman_disk_sync_seconds >= 0.5

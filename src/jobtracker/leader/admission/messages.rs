@@ -29,9 +29,9 @@ pub(crate) fn queue_full(
 /// Describes low disk space. Each JobTracker applies its own setting, and `min_percent` is the leader's.
 pub(crate) fn disk_low(min_percent: u64) -> String {
     format!(
-        "the leader or a majority of the JobTrackers have less free disk space than \
+        "submits need a majority of the JobTrackers, including the leader, that is running and has the free disk space of \
          `limits.disk_free_min_percent` ({min_percent}% on the leader); free up space on the nodes that \
-         `raftsman doctor` names, then retry"
+         `raftsman doctor` names, or start the stopped ones, then retry"
     )
 }
 

@@ -37,6 +37,20 @@ fn cluster_works_beside_a_hung_read() {
     check_unfit_leader(Fault::HungRead, "does not respond");
 }
 
+#[test]
+fn one_low_disk_stops_submits_only_once_another_node_is_down() {
+    let ([leader, low, stopped], admin) = cluster(|_| ());
+    low.set_free_percent(5);
+    leader.eventually(&admin, "cluster transfer-leader --to n0");
+    wait::until("the disk to count as low", || low.tracker.is_disk_low());
+    leader.eventually(&admin, "job submit report");
+    drop(stopped);
+    wait::until("a rejection that names both remedies", || {
+        let (succeeded, output) = leader.run(&admin, "job submit report --request-timeout 1s");
+        !succeeded && output.contains("free up space") && output.contains("start the stopped ones")
+    });
+}
+
 fn check_unfit_leader(fault: Fault, cause: &str) {
     let runtime = Runtime::new().expect("the runtime starts");
     let ([mut sick, healthy, other], admin) = cluster(|_| ());
