@@ -96,7 +96,7 @@ until_true test -s seconds -a -e started
 CHECK
 }
 
-before_restart() {
+after_growth() {
     check "the growth has not interrupted the running job" << 'CHECK'
 touch grown
 raftsman job wait --task-id long -g cron-n1
@@ -109,7 +109,7 @@ for block in "$work"/block.*; do
         "# on n1: the alarms") check_setup && typed 1 "$block" "$work/url" ;;
         "# on n1: the switch") before_switch && typed 1 "$block" && after_switch ;;
         "# on n1: the certificates") before_growth && typed 1 "$block" ;;
-        "# on n1: the restart") before_restart && typed 1 "$block" ;;
+        "# on n1: the new members") typed 1 "$block" && after_growth ;;
         "# on n1"*) typed 1 "$block" ;;
         "# on n2 and n3"*)
             for n in 2 3; do

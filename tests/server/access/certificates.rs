@@ -19,7 +19,11 @@ fn with_ca() -> Processes {
 
 /// A node with TLS on both ports and a certificate for its own address.
 fn node(processes: &Processes, name: &str, ip: &str) -> Node {
-    processes.succeed(&format!("tls cert create {name} {ip} --days 30"));
+    node_with_names(processes, name, ip, "")
+}
+
+fn node_with_names(processes: &Processes, name: &str, ip: &str, more_names: &str) -> Node {
+    processes.succeed(&format!("tls cert create {name} {ip} {more_names} --days 30"));
     let flags = format!(
         "--set tls.client_mode=require --set tls.peer_mode=require --set tls.ca_file=ca.pem \
          --set tls.cert_file={name}.pem --set tls.key_file={name}-key.pem"
@@ -35,8 +39,21 @@ async fn start_cluster(processes: &mut Processes, nodes: &mut [Node]) -> String 
         processes.start(node).await;
     }
     let cli_flags = format!("--addr {} --ca-file ca.pem --request-timeout 60s", nodes[0].client);
-    processes.succeed(&format!("cluster init {cli_flags}"));
+    eventually(processes, &format!("cluster init {cli_flags}")).await;
     cli_flags
+}
+
+/// Repeats a command whose calls between the nodes can time out on a busy machine.
+async fn eventually(processes: &Processes, arguments: &str) {
+    wait::until_async(arguments, async || {
+        let output = processes.run(arguments);
+        if output.status.success() {
+            Ok(())
+        } else {
+            Err(String::from_utf8_lossy(&output.stderr).into_owned())
+        }
+    })
+    .await;
 }
 
 /// Replaces a node's files with a certificate for 127.0.0.1 that lacks clientAuth, as public CAs issue them.
@@ -192,6 +209,74 @@ async fn add_fails_with_the_reason_if_a_member_rejects_the_new_certificate() {
     let reason = processes.fail(&format!("cluster add {} {cli_flags}", n3.peer));
     assert!(reason.contains("n3 cannot call n2") && reason.contains("tls.peer_names"), "{reason}");
     assert_eq!(processes.rows(&format!("cluster status {cli_flags}")).len(), 2);
+}
+
+/// A node as the manual sets it up: its certificate also has the name that all JobTrackers share.
+#[cfg(target_os = "linux")]
+fn node_with_shared_name(processes: &Processes, file: &str, ip: &str) -> Node {
+    const MANUAL: &str = include_str!("../../../docs/operations/cluster.md");
+    let setting = MANUAL.lines().find_map(|line| line.strip_prefix("peer_names = [\""));
+    let shared = setting.and_then(|rest| rest.split('"').next()).expect("the manual sets peer_names");
+    let mut node = node_with_names(processes, file, ip, shared);
+    node.flags += &format!(" --set tls.peer_names={shared} --set raft.election_timeout_min=2s");
+    node
+}
+
+#[cfg(target_os = "linux")]
+async fn cluster_with_shared_name(processes: &mut Processes) -> (String, [Node; 3]) {
+    let mut nodes =
+        [1, 2, 3].map(|n| node_with_shared_name(processes, &format!("n{n}"), &format!("127.0.0.{n}")));
+    let cli_flags = start_cluster(processes, &mut nodes).await;
+    (cli_flags, nodes)
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn the_running_leader_is_replaced_and_a_member_that_missed_it_follows_the_new_node() {
+    let mut processes = with_ca();
+    let (_, [n1, n2, n3]) = cluster_with_shared_name(&mut processes).await;
+    let cli_flags = format!("--addr {} --ca-file ca.pem --request-timeout 60s", n2.client);
+    eventually(&processes, &format!("cluster transfer-leader --to n1 {cli_flags}")).await;
+    let mut n4 = node_with_shared_name(&processes, "n4", "127.0.0.4");
+    n4.flags += &format!(" --join {},{},{}", n2.peer, n3.peer, n4.peer);
+    processes.start(&n4).await;
+    processes.kill(&n3);
+    eventually(&processes, &format!("cluster replace n1 {} --yes {cli_flags}", n4.peer)).await;
+    processes.kill(&n1);
+    eventually(&processes, &format!("cluster transfer-leader --to n4 {cli_flags}")).await;
+
+    // n3 has never heard of n4, which cannot commit without it.
+    processes.kill(&n2);
+    processes.start(&n3).await;
+    processes
+        .succeed(&format!("job submit echo --addr {} --ca-file ca.pem --request-timeout 60s", n4.client));
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_node_rejoins_at_a_new_address() {
+    let mut processes = with_ca();
+    let (cli_flags, [n1, n2, n3]) = cluster_with_shared_name(&mut processes).await;
+    eventually(&processes, &format!("cluster transfer-leader --to n3 {cli_flags}")).await;
+    processes.kill(&n3);
+    let mut moved = node_with_shared_name(&processes, "moved", "127.0.0.13");
+    moved.flags += &format!(" --join {},{},{}", n1.peer, n2.peer, moved.peer);
+    processes.start(&Node { name: n3.name, data: n3.data, ..moved }).await;
+    processes.kill(&n2);
+    processes.succeed(&format!("job submit echo {cli_flags}"));
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_certificate_without_the_shared_name_stays_out_of_the_peer_port() {
+    let mut processes = with_ca();
+    let mut nodes = [node_with_shared_name(&processes, "n1", "127.0.0.1")];
+    let cli_flags = start_cluster(&mut processes, &mut nodes).await;
+    let mut worker = node(&processes, "worker", "127.0.0.2");
+    worker.flags += &format!(" --join {},{}", nodes[0].peer, worker.peer);
+    processes.start(&worker).await;
+    let reason = processes.fail(&format!("cluster add {} {cli_flags}", worker.peer));
+    assert!(reason.contains("worker cannot call n1"), "{reason}");
 }
 
 #[tokio::test]
