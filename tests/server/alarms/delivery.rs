@@ -48,7 +48,8 @@ async fn mail_session(socket: TcpStream, received: Inbox<String>) {
         }
         let response: &[u8] = match line.split_whitespace().next().unwrap_or_default().to_uppercase().as_str()
         {
-            "EHLO" => b"250-mail.example\r\n250 8BITMIME\r\n",
+            // Some servers end the reply with a blank line, at which the mail library must not panic.
+            "EHLO" => b"250-mail.example\r\n250-8BITMIME\r\n250  \r\n",
             "DATA" => {
                 mail = Some(String::new());
                 b"354 go on\r\n"

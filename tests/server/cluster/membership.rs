@@ -170,3 +170,26 @@ async fn limits_change_on_all_nodes_and_an_invalid_change_has_no_effect() {
     }
     cluster.stop().await;
 }
+
+/// A worker that has one address can fail over only to the members that it has heard of.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn subscriber_learns_of_a_member_that_joins_later() {
+    let cluster = Cluster::uninitialised(2).await;
+    let [first, second] = [0, 1].map(|node| cluster.nodes[node].peer_addr().to_string());
+    let mut admin = ClusterServiceClient::new(cluster.channel(0).await);
+    let init = pb::InitRequest { addresses: vec![first], ..Default::default() };
+    admin.init(init).await.expect("the cluster is created");
+    cluster.leader_among(&[true, false]).await;
+    let mut leadership = LeadershipServiceClient::new(cluster.channel(0).await);
+    let mut events =
+        leadership.subscribe(pb::SubscribeRequest {}).await.expect("the subscription opens").into_inner();
+    let mut next_members = async || {
+        let event = wait::within("an update", events.message()).await.expect("the stream works");
+        event.expect("the stream is open").jobtrackers.len()
+    };
+    assert_eq!(next_members().await, 1);
+    let add = pb::AddNodeRequest { peer_address: second, idempotency: None };
+    admin.add_node(add).await.expect("the node is added");
+    while next_members().await != 2 {}
+    cluster.stop().await;
+}
