@@ -39,10 +39,12 @@ pub(super) fn lower_thread_priority() {
     set_nice(LOW_PRIORITY_NICE);
 }
 
-/// Sets the nice value. On Linux it applies only to the current thread and to threads that it spawns. An
-/// unprivileged process cannot raise the priority again.
+/// Sets the nice value of the current thread and of threads that it spawns. An unprivileged process cannot raise the
+/// priority again. It does nothing on systems other than Linux, where the value would apply to the whole process.
 fn set_nice(nice: i32) {
-    if let Err(error) = rustix::process::setpriority_process(None, nice) {
+    if cfg!(target_os = "linux")
+        && let Err(error) = rustix::process::setpriority_process(None, nice)
+    {
         raftsman_log::debug!(%error, "failed to lower the thread priority");
     }
 }

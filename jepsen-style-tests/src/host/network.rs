@@ -3,12 +3,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::fs::File;
-use std::os::fd::AsFd as _;
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use tokio::sync::Mutex;
 
 use crate::host::sandbox::Sandbox;
@@ -155,10 +152,20 @@ impl Network {
 ///
 /// # Errors
 /// If the namespace does not exist or cannot be entered.
+#[cfg(target_os = "linux")]
 pub(crate) fn enter(namespace: &str) -> anyhow::Result<()> {
+    use std::os::fd::AsFd as _;
+
+    use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+
     let path = format!("/run/netns/{namespace}");
-    let file = File::open(&path).with_context(|| path.clone())?;
+    let file = std::fs::File::open(&path).with_context(|| path.clone())?;
     move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network)).with_context(|| path)
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn enter(namespace: &str) -> anyhow::Result<()> {
+    anyhow::bail!("cannot enter {namespace}, because network namespaces need Linux")
 }
 
 /// Returns both directions between each host of one set and each host of the other.
