@@ -39,7 +39,7 @@ jobs:
       - run: make advisories
       - run: make release
       - run: packaging/test-release.sh target/package
-      - uses: actions/upload-artifact@v5
+      - uses: actions/upload-artifact@v6
         with:
           name: raftsman-linux-${{ matrix.architecture }}
           path: target/package
@@ -55,7 +55,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v7
       - name: Combine the server files of both architectures with one copy of the SDKs
         run: |
           for folder in raftsman-linux-*; do (cd "$folder" && sha256sum --check --strict SHA256SUMS); done

@@ -39,7 +39,7 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/setup
       - id: releases
-        uses: actions/cache/restore@v4
+        uses: actions/cache/restore@v5
         with:
           path: ~/.cache/raftsman/releases
           key: releases-bookworm-${{ hashFiles('tests/released/versions.txt') }}
@@ -48,7 +48,7 @@ jobs:
         run: awk '!/^#/ { print $1 }' tests/released/versions.txt | xargs -n 1 tests/released/binary.sh
       - name: Cache them now, because a failing test would prevent it later
         if: steps.releases.outputs.cache-hit != 'true'
-        uses: actions/cache/save@v4
+        uses: actions/cache/save@v5
         with:
           path: ~/.cache/raftsman/releases
           key: ${{ steps.releases.outputs.cache-primary-key }}

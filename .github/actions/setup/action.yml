@@ -21,6 +21,6 @@ runs:
       with:
         go-version: "1.26"
         cache: false
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
