@@ -2,11 +2,12 @@
 
 use clap::builder::ArgPredicate;
 use clap::{Subcommand, ValueEnum};
+use raftsman_client::JobClient;
 use raftsman_domain::{Millis, Timestamp};
 use raftsman_protocol::{duration, pb, timestamp};
 
 use super::GlobalOptions;
-use super::common::connect::monitor;
+use super::common::connect::{monitor, nodes};
 use super::common::failure::{CommandResult, Failure};
 use super::common::json::{self, JsonObject};
 use super::common::output::{Column, Row, Shape, column};
@@ -235,7 +236,10 @@ impl Series {
         let request = self.request()?;
         let client = global.connect.client().await?;
         let call = async |via, request| monitor(via).query_series(request).await;
-        let response = client.read(request, call).await.map_err(Failure::from)?;
+        let response = client.read(request.clone(), call).await.map_err(Failure::from)?;
+        if !request.identity.is_empty() && response.series.iter().all(|series| series.points.is_empty()) {
+            check_node_exists(&client, &request).await?;
+        }
         let rows: Vec<_> = response.series.iter().map(series_row).collect();
         Ok(global.output().print(Shape::Many, &SERIES_COLUMNS, &rows)?)
     }
@@ -268,6 +272,31 @@ impl Series {
             ..Default::default()
         })
     }
+}
+
+/// Distinguishes a wrong name from a node that has no samples in the time range.
+async fn check_node_exists(client: &JobClient, query: &pb::QuerySeriesRequest) -> CommandResult {
+    let (node_type, type_name, node_group) = if query.scope() == pb::SeriesScope::Jobtracker {
+        (pb::NodeType::Jobtracker, "JobTracker", "")
+    } else {
+        (pb::NodeType::Tasktracker, "TaskTracker", query.node_group.as_str())
+    };
+    let request = pb::ListNodesRequest {
+        r#type: node_type.into(),
+        node_group: node_group.to_owned(),
+        identity: query.identity.clone(),
+        ..Default::default()
+    };
+    let call = async |via, request| nodes(via).list_nodes(request).await;
+    if !client.read(request, call).await.map_err(Failure::from)?.nodes.is_empty() {
+        return Ok(());
+    }
+    let place = if node_group.is_empty() { String::new() } else { format!(" in node group {node_group}") };
+    Err(Failure::NotFound(format!(
+        "no {type_name}{place} is named {:?}, and that name has no samples in this time range; check the name \
+         and --scope against `raftsman node list`",
+        query.identity
+    )))
 }
 
 fn series_row(series: &pb::Series) -> Row<JsonObject> {

@@ -100,3 +100,24 @@ fn closed_stdout_pipe_does_not_hide_a_failure() {
         assert_eq!(command.wait().code(), Some(code), "{line}");
     }
 }
+
+#[test]
+fn series_of_an_unknown_identity_are_an_error() {
+    let dev = DevCluster::start();
+    dev.ok("job submit echo --wait");
+    // No node has samples in this range, so only its name tells a new node from a mistake.
+    let series = |flags: &str| dev.run_line(&format!("monitor series --to 2020-01-01T00:00:00Z {flags}"));
+    for known in ["--identity dev", "--identity dev -g default", "--identity n1 --scope jobtracker"] {
+        let (code, _, stderr) = series(known);
+        assert_eq!(code, 0, "{known}: {stderr}");
+    }
+    for (unknown, message) in [
+        ("--identity typo", "no TaskTracker is named \"typo\""),
+        ("--identity n1", "no TaskTracker is named \"n1\""),
+        ("--identity dev -g other", "no TaskTracker in node group other is named \"dev\""),
+        ("--identity dev --scope jobtracker", "no JobTracker is named \"dev\""),
+    ] {
+        let (code, stdout, stderr) = series(unknown);
+        assert!(code == 3 && stdout.is_empty() && stderr.contains(message), "{unknown}: {code}: {stderr}");
+    }
+}
