@@ -21,6 +21,7 @@ from cluster_cases import (
     failure_groups,
     frozen_follower,
     headroom,
+    log_entries,
     released,
     restarts,
     samples,
@@ -34,7 +35,7 @@ from suite.driver import Sdk
 # These parts have one case for each complete SDK.
 SCENARIOS = {"connections": connections.run, "failover": failover.run, "restarts": restarts.run, "bursts": bursts.run,
              "frozen_follower": frozen_follower.run, "headroom": headroom.run, "slow_download": slow_download.run,
-             "deploys": deploys.run, "failure_groups": failure_groups.run, "samples": samples.run}
+             "deploys": deploys.run, "failure_groups": failure_groups.run, "samples": samples.run, "log_entries": log_entries.run}
 PARTS = ("values", "schedules", "checkpoints", *SCENARIOS)
 # Each part takes at most a few minutes on an idle host.
 PART_SECONDS_MAX = 900

@@ -24,6 +24,7 @@ from suite.checkpoint_cases import checkpoint_cases
 from suite.client_cases import client_cases
 from suite.driver import Sdk
 from suite.health_cases import health_cases
+from suite.line_cases import line_cases
 from suite.mutants import MUTANTS, Mutant
 from suite.origin_cases import origin_cases
 from suite.runner import STEP_TIMEOUT, Failure, run_case
@@ -36,7 +37,9 @@ GENERATED_AT_A_TIME, STORIES_AT_A_TIME = 10, 4
 QUICK_CASES = {"client meets faults on submit", "worker meets faults on poll", "worker meets faults on complete", "checkpoint requests",
                "worker meets faults on write_checkpoint", "listener meets faults on feedback", "health from startup to drain",
                "checkpoint loop sees SIGTERM", "error origin names the application", "error origin is not sent to an older cluster",
-               "samples count each outcome", "samples are not sent to an older cluster"}
+               "samples count each outcome", "samples are not sent to an older cluster", "last log lines travel with the result",
+               "last log lines precede the result on an older cluster", "last log lines that fail in a result are sent separately",
+               "last log lines that a proxy rejects do not hold back the result"}
 DURATIONS = Durations()
 
 
@@ -104,7 +107,8 @@ def check(sdk: Sdk, *, is_quick: bool) -> bool:
 
 
 def all_cases(sdk: Sdk) -> list[Case]:
-    generated = [*health_cases(), *worker_cases(sdk), *checkpoint_cases(sdk), *origin_cases(sdk), *sample_cases(), *client_cases(sdk)]
+    generated = [*health_cases(), *worker_cases(sdk), *checkpoint_cases(sdk), *origin_cases(sdk), *sample_cases(), *line_cases(),
+                 *client_cases(sdk)]
     return [*generated, *stories()]
 
 

@@ -15,6 +15,8 @@ const (
 	lineBytesMax = 8 << 10
 	// Each line counts this many bytes in addition to its text.
 	lineOverhead = 16
+	// The same for the cluster's limit on the lines in a result.
+	resultLineOverhead = 32
 	// One quarter of the size limit is reserved for the most recent lines.
 	tailDivisor = 4
 )
@@ -97,6 +99,17 @@ func (b *logBuffer) pendingLines() []logLine {
 	b.mutex.Lock()
 	defer b.mutex.Unlock()
 	return slices.Clone(b.lines)
+}
+
+// linesForResult returns the pending lines if all of them fit into a result, and otherwise none.
+func (b *logBuffer) linesForResult(bytesMax int) []logLine {
+	lines := b.pendingLines()
+	for _, line := range lines {
+		if bytesMax -= len(line.Text) + resultLineOverhead; bytesMax < 0 {
+			return nil
+		}
+	}
+	return lines
 }
 
 // takeProgress returns the progress if it has changed since the last call.

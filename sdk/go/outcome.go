@@ -62,6 +62,8 @@ type limits struct {
 	OriginBytes int `json:"error_origin_bytes_max"`
 	// SamplesPerPoll is 0 if the cluster would reject samples.
 	SamplesPerPoll int `json:"samples_per_poll_max"`
+	// ResultLinesBytes is 0 if the cluster would reject log lines in a result.
+	ResultLinesBytes int `json:"result_lines_bytes_max"`
 }
 
 var defaultLimits = limits{ResultBytes: 64 << 10, ErrorBytes: 8 << 10, LogBytes: 64 << 10, Grace: duration(10 * time.Second)}
@@ -79,6 +81,7 @@ type executionResult struct {
 	Resent     bool   `json:"resent,omitempty"`
 
 	Origin *errorOrigin `json:"error_origin,omitempty"`
+	Lines  []logLine    `json:"lines,omitempty"`
 }
 
 // execute runs a job with its middleware, sends its items and steps, and logs a failure. It also returns the job's error.

@@ -1,6 +1,7 @@
 // Reports an execution to the cluster: first its log lines and progress, and then its result or its return. Each request is retried
 // until the cluster accepts it or rejects its content, or the session ends. Executions share only a first attempt, so none blocks
-// another. Log lines that keep failing are dropped, because the result matters more.
+// another. Log lines that keep failing are dropped, because the result matters more. For the same reason, only the first attempt has
+// the last lines in the result.
 
 package raftsman
 
@@ -40,6 +41,10 @@ func (s *session) report(execution string, log *logBuffer, verdicts chan verdict
 	})
 	select {
 	case end := <-verdicts:
+		if end.returnReason == "" && s.completeWithLines(end.result, log) {
+			s.release(execution, end)
+			return
+		}
 		close(ended)
 		// The cluster drops the lines that arrive after the result.
 		if !s.awaitLines(sent) {
@@ -116,9 +121,13 @@ func (s *session) deliver(execution string, end verdict) {
 	} else {
 		err = s.send(s.ctx, s.request("return", object{"executions": []string{execution}, "reason": end.returnReason}, ""), &None{}, 1)
 	}
-	if err != nil && s.ctx.Err() != nil {
-		return
+	if err == nil || s.ctx.Err() == nil {
+		s.release(execution, end)
 	}
+}
+
+// release removes an execution whose end needs no further request.
+func (s *session) release(execution string, end verdict) {
 	if s.store != nil {
 		if err := s.store.remove(execution); err != nil {
 			s.logger.Warn("cannot delete an acknowledged result", "error", err)
@@ -215,10 +224,37 @@ func (s *session) complete(result executionResult) error {
 		result.Error = truncateMiddle("the cluster rejected the result: "+err.Error(), defaultLimits.ErrorBytes)
 		ack, err = alone()
 	}
+	s.warnIfStale(result, ack)
+	return err
+}
+
+// completeWithLines sends a result together with its last log lines if they fit, and reports whether that succeeded. It does not retry.
+func (s *session) completeWithLines(result executionResult, log *logBuffer) bool {
+	s.mutex.Lock()
+	limits := s.limits
+	s.mutex.Unlock()
+	if result.Lines = log.linesForResult(limits.ResultLinesBytes); len(result.Lines) == 0 {
+		return false
+	}
+	if result.Origin != nil {
+		result.Origin = result.Origin.within(limits.OriginBytes)
+	}
+	item, err := json.Marshal(result)
+	if err != nil {
+		return false
+	}
+	ack, err := s.results.do(s.ctx, item, func() (resultAck, error) {
+		acks, err := s.completeShared(s.ctx, [][]byte{item})
+		return append(acks, resultAck{})[0], err
+	})
+	s.warnIfStale(result, ack)
+	return err == nil
+}
+
+func (s *session) warnIfStale(result executionResult, ack resultAck) {
 	if ack.Outcome == "STALE" {
 		s.logger.Warn("the result was ignored because its execution is no longer current", "run_id", result.RunID)
 	}
-	return err
 }
 
 func (s *session) completeShared(ctx context.Context, results [][]byte) ([]resultAck, error) {

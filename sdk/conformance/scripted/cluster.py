@@ -77,8 +77,8 @@ class Cluster:
             job = running.get(result["execution"])
             entries.append({"call": "completed", **result, "items_stored": len(job.items) if job else None})
         # A real cluster drops the lines that arrive after the result.
-        entries += [{"call": "line" if log["execution"] in running else "late line", "execution": log["execution"], **line}
-                    for log in request.get("logs", []) for line in log["lines"]]
+        entries += [{"call": "line" if log["execution"] in running else "late line", "execution": log["execution"], "sent_in": call, **line}
+                    for log in [*request.get("logs", []), *request.get("results", [])] for line in log.get("lines", [])]
         entries += [{"call": "progress", **progress} for progress in request.get("progress", [])]
         entries += [{"call": "acknowledged", "run_id": run_id} for run_id in request.get("heard", [])]
         entries += [{"call": "handler failed", **failure} for failure in request.get("failed", [])]

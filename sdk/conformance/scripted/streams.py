@@ -97,6 +97,8 @@ class Session:
             elif name == "completed" and message.get("results"):
                 response = self.call("complete", {"results": message["results"]})
                 self.held -= {each["execution"] for each in response["answers"]}
+                if logs := self.cluster.trackers.report({"logs": message["results"]})["logs"]:
+                    self.stream.send({"biz_logs_ack": {"executions": logs}})
                 self.stream.send({"completed_ack": response})
             elif name == "biz_logs":
                 self.stream.send({"biz_logs_ack": {"executions": self.call("report", {"logs": message["executions"]})["logs"]}})

@@ -144,7 +144,7 @@ class Trackers:
         return {"answers": answers}
 
     def report(self, request: Json) -> Json:
-        lines = [(log["execution"], log["lines"]) for log in request.get("logs", []) if log["lines"]]
+        lines = [(log["execution"], log["lines"]) for log in request.get("logs", []) if log.get("lines")]
         return {"logs": [{"execution": execution, "up_to": each[-1]["number"]} for execution, each in lines]}
 
     def return_executions(self, request: Json) -> Json:

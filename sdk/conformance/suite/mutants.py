@@ -38,6 +38,8 @@ class Mutant:
                 logs = [{**log, "lines": [{**line, "number": number} for number, line in enumerate(log["lines"], 1)]}
                         for log in request.get("logs", [])]
                 return {**request, "logs": logs}
+            case "loses the lines of a result", "complete":
+                return {**request, "results": [{**result, "lines": []} for result in request["results"]]}
             case "does not list its executions", "poll":
                 return {**request, "running": [], "owed": []}
             case "returns interrupted jobs with a wrong reason", "return":
@@ -85,6 +87,7 @@ MUTANTS = [
     Mutant("uses a new key for each attempt", "submit is retried with the same key and body", "EXISTS"),
     Mutant("changes payloads", "payload and result bytes are preserved", "payload_base64"),
     Mutant("numbers each report from 1", "resent log lines keep their numbers", '"number": 2'),
+    Mutant("loses the lines of a result", "last log lines travel with the result", '"call": "line"'),
     Mutant("does not list its executions", "poll lists running executions", "running"),
     Mutant("ignores Retry-After", "client honours retry after", "too early"),
     Mutant("keeps working while disconnected", "disconnected worker interrupts and returns its jobs", "asked_to_stop"),

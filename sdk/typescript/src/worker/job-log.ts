@@ -10,6 +10,8 @@ export const LINES_WAIT_MS_MAX = 10_000;
 const LINE_BYTES_MAX = 8192;
 /** The bytes that the cluster counts for a line in addition to its text. */
 const LINE_OVERHEAD = 16;
+/** The same for its limit on the lines in a result. */
+const RESULT_LINE_OVERHEAD = 32;
 /** This share of the limit is reserved for the most recent lines. */
 const TAIL_SHARE = 0.25;
 
@@ -64,6 +66,12 @@ export class JobLog {
     this.#isClosed = true;
     if (this.#droppedBytes) this.#append({ time: new Date().toISOString(), level: "WARN", text: `${this.#droppedBytes} bytes dropped` });
     for (const line of this.#tail) this.#append(line);
+  }
+
+  /** Whether there are unacknowledged lines, and all of them fit into a result. */
+  fitsInResult(bytesMax: number): boolean {
+    const bytes = this.lines.reduce((sum, line) => sum + Buffer.byteLength(line.text) + RESULT_LINE_OVERHEAD, 0);
+    return bytes > 0 && bytes <= bytesMax;
   }
 
   acknowledge(upTo: number): void {

@@ -50,6 +50,7 @@ export interface ExecutionResult extends Outcome {
   end_time: string;
   resent?: boolean;
   error_origin?: ErrorOrigin;
+  lines?: Line[];
 }
 
 export interface Line {
@@ -80,6 +81,6 @@ export interface PollResponse {
   stop?: { execution: string; reason?: string }[];
   drain?: { draining?: boolean; leave?: boolean };
   slots?: number;
-  limits?: Partial<Limits> & { error_origin_bytes_max?: number; samples_per_poll_max?: number };
+  limits?: Partial<Limits> & { error_origin_bytes_max?: number; samples_per_poll_max?: number; result_lines_bytes_max?: number };
   samples_acknowledged?: number;
 }

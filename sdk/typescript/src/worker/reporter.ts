@@ -1,7 +1,7 @@
 /**
  * Reports log lines, progress, results and returned executions. One loop batches what is pending. If a batch fails, each of its
  * executions is retried on its own, so that one that a proxy never lets through does not block the others. Log lines that keep failing
- * are dropped, because the result matters more.
+ * are dropped, because the result matters more. For the same reason, only the first attempt has the last lines in the result.
  */
 import { CallError, messageOf } from "../errors.js";
 import type { Fields } from "../http/json.js";
@@ -12,7 +12,7 @@ import { pause } from "../time.js";
 import { limitOrigin } from "./error-origin.js";
 import type { FailStore } from "./fail-store.js";
 import { JobLog, LINES_WAIT_MS_MAX, truncate } from "./job-log.js";
-import type { ErrorOrigin, ExecutionResult, ReturnReason } from "./protocol.js";
+import type { ErrorOrigin, ExecutionResult, PollResponse, ReturnReason } from "./protocol.js";
 
 /** How long log lines wait to be batched. They are sent at once if an execution has ended. */
 const LOG_DELAY_MS = 100;
@@ -33,6 +33,7 @@ export class Reporter {
   #isSending = false;
   /** It is 0 if the cluster accepts no error origins, and unknown until the first poll has returned. */
   #originBytesMax?: number;
+  #resultLinesBytesMax = 0;
 
   /** `send` tries each JobTracker once. */
   constructor(
@@ -53,9 +54,10 @@ export class Reporter {
     this.#wake();
   }
 
-  setOriginLimit(bytesMax: number): void {
+  setLimits(limits: PollResponse["limits"]): void {
     const isFirst = this.#originBytesMax === undefined;
-    this.#originBytesMax = bytesMax;
+    this.#originBytesMax = limits?.error_origin_bytes_max ?? 0;
+    this.#resultLinesBytesMax = limits?.result_lines_bytes_max ?? 0;
     if (isFirst) this.#wake();
   }
 
@@ -95,7 +97,7 @@ export class Reporter {
   async #flush(): Promise<void> {
     for (let executions = this.#pending(); executions.length && !this.closed.aborted; executions = this.#pending()) {
       try {
-        await this.#deliver(executions, Infinity);
+        await this.#deliver(executions, Infinity, this.#resultLinesBytesMax);
       } catch (error) {
         for (const execution of executions) void this.#isolate(execution, error);
       }
@@ -144,25 +146,29 @@ export class Reporter {
   }
 
   /** Sends what is pending for these executions. After a failure, only the unacknowledged part is still pending. */
-  async #deliver(executions: string[], linesMax: number): Promise<void> {
+  async #deliver(executions: string[], linesMax: number, resultLinesBytesMax = 0): Promise<void> {
     // The cluster drops lines that arrive after their result, so an execution that ends during the report waits for the next round.
     const ended = executions.filter((execution) => this.#hasEnded(execution));
     const logs = select(this.#dirtyLogs, executions);
-    await this.#report(logs, linesMax);
-    for (const [execution, log] of logs) if (!log.lines.length && !log.progress) this.#dirtyLogs.delete(execution);
-    await this.#settle(ended);
+    const inResults = new Map(logs.filter(([execution, log]) => this.unacknowledged.has(execution) && log.fitsInResult(resultLinesBytesMax)));
+    const separate = logs.filter(([execution]) => !inResults.has(execution));
+    await this.#report(separate, linesMax);
+    for (const [execution, log] of separate) if (!log.lines.length && !log.progress) this.#dirtyLogs.delete(execution);
+    await this.#settle(ended, inResults);
   }
 
   #hasEnded(execution: string): boolean {
     return this.unacknowledged.has(execution) || this.returning.has(execution);
   }
 
-  async #settle(executions: string[]): Promise<void> {
+  async #settle(executions: string[], logs?: Map<string, JobLog>): Promise<void> {
     await this.#return(select(this.returning, executions));
     const bytesMax = this.#originBytesMax;
-    const results = select(this.unacknowledged, executions).map(([, { result, origin }]) =>
-      origin && bytesMax ? { ...result, error_origin: limitOrigin(origin, bytesMax) } : result,
-    );
+    const results = select(this.unacknowledged, executions).map(([execution, { result, origin }]) => ({
+      ...result,
+      error_origin: origin && bytesMax ? limitOrigin(origin, bytesMax) : undefined,
+      lines: logs?.get(execution)?.lines,
+    }));
     for (const batch of batches(results)) await this.#complete(batch);
   }
 
@@ -205,6 +211,9 @@ export class Reporter {
       for (const { execution, outcome } of response.answers) {
         if (outcome === "STALE") this.log.write("warn", `the result of execution ${execution} was ignored because it is no longer current`);
       }
+    } else if (results.some((result) => result.lines)) {
+      // The lines may be what was rejected.
+      throw response;
     } else if (results.length > 1) {
       // Sending the results one by one isolates the one that was rejected.
       for (const result of results) await this.#complete([result]);
@@ -216,6 +225,7 @@ export class Reporter {
     }
     for (const result of results) {
       this.unacknowledged.delete(result.execution);
+      if (result.lines) this.#dirtyLogs.delete(result.execution);
       this.store?.remove(result);
     }
   }

@@ -149,7 +149,7 @@ export class Session {
     this.#rejection = undefined;
     this.#lease.renew(sentAt, milliseconds(value.stop_working_after));
     this.#limits = { ...this.#limits, ...Object.fromEntries(Object.entries(value.limits ?? {}).filter(([, limit]) => limit)) };
-    this.#reporter.setOriginLimit(value.limits?.error_origin_bytes_max ?? 0);
+    this.#reporter.setLimits(value.limits);
     this.#samples.applyResponse(value);
     this.#isDrainedByOperator = Boolean(value.drain?.draining);
     if (value.drain?.leave) this.drain(Infinity);

@@ -29,6 +29,8 @@ LINE_BYTES_MAX = 8 << 10
 _TAIL_DIVISOR = 4
 #: The number of bytes that each line counts in addition to its text.
 _LINE_OVERHEAD = 16
+#: The same for the cluster's limit on the lines in a result.
+_RESULT_LINE_OVERHEAD = 32
 
 
 class JobLogBuffer:
@@ -103,6 +105,11 @@ class JobLogBuffer:
         """Returns the unacknowledged lines, and the progress if it is unacknowledged."""
         with self._lock:
             return list(self._lines), self._progress
+
+    def lines_for_result(self, bytes_max: int) -> list[dict[str, Any]]:
+        """Returns the unacknowledged lines if all of them fit into a result, and otherwise none."""
+        lines, _ = self.pending()
+        return lines if sum(len(line["text"].encode()) + _RESULT_LINE_OVERHEAD for line in lines) <= bytes_max else []
 
     def acknowledge_progress(self, progress: tuple[int, int] | None) -> None:
         """Discards the progress unless it has changed since it was sent."""

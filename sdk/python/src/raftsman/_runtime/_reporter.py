@@ -1,7 +1,8 @@
 """Reports executions to the cluster: their log lines, progress, results and returns.
 
 A single thread sends everything and batches the items that are pending together. A batch that cannot be delivered is
-postponed and split, so that an execution whose content a proxy rejects does not block the others.
+postponed and split, so that an execution whose content a proxy rejects does not block the others. Only the first attempt
+has an execution's last log lines in its result, so that such lines cannot hold the result back.
 """
 
 from __future__ import annotations
@@ -72,6 +73,8 @@ class Reporter:
         #: The cluster's limit for the origin of an error. Results that have one are held back until it is known.
         self._origin_bytes_max: int | None = None
         self._held: list[str] = []
+        #: The cluster's limit for the log lines in a result.
+        self._result_lines_bytes_max = 0
         #: A heap of the batches that have failed, and their executions. Only the reporter's thread uses them.
         self._retries: list[_Batch] = []
         self._postponed: set[str] = set()
@@ -104,9 +107,10 @@ class Reporter:
             (self._held if "error_origin" in result and self._origin_bytes_max is None else self._unsent).append(execution)
             self._changed.notify_all()
 
-    def set_origin_limit(self, bytes_max: int) -> None:
-        """Takes the limit of the latest poll, which is 0 if the cluster rejects origins. The caller must hold `changed`."""
-        self._origin_bytes_max = bytes_max
+    def set_limits(self, limits: dict[str, Any]) -> None:
+        """Takes the limits of the latest poll, which are 0 for what the cluster rejects. The caller must hold `changed`."""
+        self._origin_bytes_max = limits.get("error_origin_bytes_max", 0)
+        self._result_lines_bytes_max = limits.get("result_lines_bytes_max", 0)
         if self._held:
             self._unsent, self._held = [*self._unsent, *self._held], []
             self._changed.notify_all()
@@ -175,6 +179,8 @@ class Reporter:
             log_buffers = {item: self._log_buffers[item] for item in batch.executions if item in self._log_buffers}
             returning = {item: self.returning[item] for item in batch.executions if item in self.returning}
             results = [self.unacknowledged[item] for item in batch.executions if item in self.unacknowledged]
+        if not batch.backoff:
+            results = [self._move_lines_into(result, log_buffers) for result in results]
         try:
             try:
                 self._report(log_buffers, batch.lines_max)
@@ -190,6 +196,15 @@ class Reporter:
         except (Undelivered, Rejected) as error:
             self._throttled_log.warn("cannot report to the cluster, retrying: %s", error)
             self._postpone(batch, error)
+
+    def _move_lines_into(self, result: dict[str, Any], log_buffers: dict[str, JobLogBuffer]) -> dict[str, Any]:
+        """Returns the result with its execution's last lines if they fit. They then need no report."""
+        log_buffer = log_buffers.get(result["execution"])
+        lines = log_buffer.lines_for_result(self._result_lines_bytes_max) if log_buffer else []
+        if not lines:
+            return result
+        del log_buffers[result["execution"]]
+        return {**result, "lines": lines}
 
     def _postpone(self, batch: _Batch, error: Undelivered | Rejected) -> None:
         """Halves a batch that is too large or has failed before, which isolates the execution that is at fault."""
@@ -248,6 +263,9 @@ class Reporter:
     def _complete(self, results: list[dict[str, Any]]) -> None:
         results = [limit_origin(result, self._origin_bytes_max or 0) for result in results]
         response = self._send("complete", results=results)
+        if response is None and any("lines" in result for result in results):  # The lines may be what was rejected.
+            self._deliver(_Batch(0.0, [result["execution"] for result in results], _BACKOFF_MIN))
+            return
         if response is None and len(results) > 1:  # The batch was rejected. Resend the results one by one to isolate the bad one.
             for result in results:
                 self._complete([result])

@@ -312,7 +312,7 @@ class Session:
             self._lease_from, self._lease_until = sent_at, sent_at + self._lease
         self._apply_limits(response.get("limits", {}))
         if is_newest:
-            self._reporter.set_origin_limit(response.get("limits", {}).get("error_origin_bytes_max", 0))
+            self._reporter.set_limits(response.get("limits", {}))
             self._samples.apply_response(response)
         if self._processes:
             self._processes.stalled_after = self._lease

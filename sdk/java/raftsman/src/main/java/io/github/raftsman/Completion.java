@@ -4,6 +4,7 @@ import java.time.Duration;
 import java.time.Instant;
 import java.util.Collections;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
 
 /** A finished execution that the cluster has not acknowledged yet. */
@@ -11,7 +12,7 @@ final class Completion {
     private static final int ERROR_BYTES_MAX = 8 << 10;
 
     final String token;
-    /** The job log lines, which must be sent before the result. */
+    /** The job log lines, which must be sent before the result or in it. */
     final LogBuffer lines;
     /** Whether the execution is returned to the cluster, without a result, to run elsewhere. */
     final boolean isReturned;
@@ -24,6 +25,8 @@ final class Completion {
     private final Map<String, Object> origin = new LinkedHashMap<>();
 
     private final long createdAt = MonotonicClock.now();
+    /** The last log lines, while they are to be sent in the result. Only the reporter's thread uses them. */
+    private List<Map<String, Object>> attachedLines = Collections.emptyList();
 
     private Completion(
             String token, LogBuffer lines, boolean isReturned, Map<String, Object> json, boolean isReplacement) {
@@ -64,12 +67,36 @@ final class Completion {
 
     /** Returns the result as a cluster with this {@code error_origin_bytes_max} accepts it. */
     Map<String, Object> resultFor(int originBytesMax) {
-        if (!hasOrigin() || originBytesMax <= 0) {
-            return json;
-        }
         Map<String, Object> result = new LinkedHashMap<>(json);
-        result.put("error_origin", ErrorOrigin.within(origin, originBytesMax));
+        if (hasOrigin() && originBytesMax > 0) {
+            result.put("error_origin", ErrorOrigin.within(origin, originBytesMax));
+        }
+        if (hasAttachedLines()) {
+            result.put("lines", attachedLines);
+        }
         return result;
+    }
+
+    /** Makes the last log lines part of the result, if they have at most this size. */
+    void attachLines(int bytesMax) {
+        if (!isReturned) {
+            attachedLines = lines.linesForResult(bytesMax);
+        }
+    }
+
+    void detachLines() {
+        attachedLines = Collections.emptyList();
+    }
+
+    boolean hasAttachedLines() {
+        return !attachedLines.isEmpty();
+    }
+
+    /** Returns the approximate size of the result's variable parts in a request. */
+    int chars() {
+        return Json.text(json, "result_base64", "").length()
+                + Json.text(json, "error", "").length()
+                + (hasAttachedLines() ? Json.write(attachedLines).length() : 0);
     }
 
     /** Hands back an execution that cannot be started here. */

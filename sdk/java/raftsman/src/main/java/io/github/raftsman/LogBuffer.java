@@ -4,6 +4,7 @@ import java.nio.charset.StandardCharsets;
 import java.time.Instant;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.Deque;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -18,6 +19,8 @@ import java.util.Map;
 final class LogBuffer {
     private static final int LINE_CHARS_MAX = 2_048;
     private static final int CALL_LINES_MAX = 1_000;
+    /** In a result, each line counts this many bytes in addition to its text. */
+    private static final int RESULT_LINE_OVERHEAD = 32;
 
     /** Half of the cluster's log size limit for one execution. */
     private final int halfBytes;
@@ -122,6 +125,16 @@ final class LogBuffer {
             number++;
         }
         return batch;
+    }
+
+    /** Returns the pending lines if all of them fit into a result, and otherwise none. */
+    synchronized List<Map<String, Object>> linesForResult(int bytesMax) {
+        List<Map<String, Object>> batch = nextBatch();
+        int bytes = 0;
+        for (Map<String, Object> line : batch) {
+            bytes += Json.text(line, "text", "").getBytes(StandardCharsets.UTF_8).length + RESULT_LINE_OVERHEAD;
+        }
+        return batch.size() == head.size() && bytes <= bytesMax ? batch : Collections.emptyList();
     }
 
     /** Removes the given number of lines, which the cluster has stored or discarded. */

@@ -25,10 +25,14 @@ final class LogSender {
         this.report = report;
     }
 
-    /** Sends all remaining lines of finished executions. */
+    /** Sends all remaining lines of finished executions, unless their results carry them. */
     void sendFinished(List<Completion> completions) {
         Map<String, LogBuffer> buffers = new LinkedHashMap<>();
-        completions.forEach(completion -> buffers.put(completion.token, completion.lines));
+        for (Completion completion : completions) {
+            if (!completion.hasAttachedLines()) {
+                buffers.put(completion.token, completion.lines);
+            }
+        }
         while (hasLines(buffers)) {
             sendBatch(buffers, Collections.emptyList());
         }

@@ -47,6 +47,7 @@ final class Poller {
     private volatile long downloadingUntil = MonotonicClock.now();
     private volatile boolean hasResponse;
     private volatile int originBytesMax;
+    private volatile int resultLinesBytesMax;
     private volatile boolean isDrainedByOperator;
     private volatile Duration stopWorkingAfter = Duration.ofSeconds(7);
     private volatile Duration terminateGrace = TERMINATE_GRACE_DEFAULT;
@@ -109,6 +110,11 @@ final class Poller {
     /** Returns the limit for each string of an error origin, or 0 if the cluster would reject an origin. */
     int originBytesMax() {
         return originBytesMax;
+    }
+
+    /** Returns the limit for the log lines in a result, or 0 if the cluster would reject them. */
+    int resultLinesBytesMax() {
+        return resultLinesBytesMax;
     }
 
     /** Such a TaskTracker gets no new jobs, but keeps running. The operator can undo the drain. */
@@ -271,6 +277,7 @@ final class Poller {
         Map<String, Object> limits = Json.object(response, "limits");
         Map<String, Object> drain = Json.object(response, "drain");
         originBytesMax = (int) Json.number(limits, "error_origin_bytes_max", 0);
+        resultLinesBytesMax = (int) Json.number(limits, "result_lines_bytes_max", 0);
         executions.acknowledgeSamples(response);
         isDrainedByOperator = Boolean.TRUE.equals(drain.get("draining"));
         hasResponse = true;

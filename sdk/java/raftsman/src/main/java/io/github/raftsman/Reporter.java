@@ -17,6 +17,8 @@ import java.util.stream.Collectors;
  * <p>A batch that fails is split, and its halves wait in a queue while newer results go first. This finds a size that
  * a proxy accepts, and isolates a result that cannot be delivered. Only the poll loop decides whether an error ends
  * the TaskTracker.
+ *
+ * <p>Only the first attempt has an execution's last log lines in its result, so that they cannot hold it back.
  */
 final class Reporter {
     private static final Log LOG = Log.of(TaskTracker.class);
@@ -110,9 +112,9 @@ final class Reporter {
                 batch = new ArrayList<>();
                 chars = 0;
             }
+            completion.attachLines(poller.resultLinesBytesMax());
             batch.add(completion);
-            chars += Json.text(completion.json, "result_base64", "").length()
-                    + Json.text(completion.json, "error", "").length();
+            chars += completion.chars();
         }
         if (!batch.isEmpty()) {
             deliver(batch);
@@ -169,6 +171,8 @@ final class Reporter {
 
     private void handleFailure(List<Completion> batch, RaftsmanException failure) {
         boolean concernsContent = failure instanceof InvalidRequestException;
+        boolean hadLines = batch.stream().anyMatch(Completion::hasAttachedLines);
+        batch.forEach(Completion::detachLines);
         int half = batch.size() / 2;
         if (half > 0) {
             postponed.add(batch.subList(0, half));
@@ -176,7 +180,7 @@ final class Reporter {
             if (concernsContent) {
                 return;
             }
-        } else if (concernsContent && !failure.isForeign() && !batch.get(0).isReturned) {
+        } else if (concernsContent && !hadLines && !failure.isForeign() && !batch.get(0).isReturned) {
             replaceRejected(batch.get(0), failure);
             return;
         } else {
