@@ -3,6 +3,7 @@
 //! two retries that differ from this.
 
 pub(crate) mod gaps;
+mod idle_groups;
 pub(crate) mod preview;
 
 use std::sync::Arc;
@@ -214,7 +215,8 @@ pub(crate) fn resumed_row(
     let mut cleans_up = vec![false; carries.len()];
     if Rule::GraphEditsRepeatNoStep.applies_at(change.feature_level()) {
         row.extension.removed_steps = graph_edits::removed_steps(change, id, definition)?;
-        cleans_up = cleanup::groups_to_clean_up(definition, &old, &carries, preceding);
+        let working = idle_groups::working_steps(change, (id, scope), (definition, &carries), &choices.skip)?;
+        cleans_up = cleanup::groups_to_clean_up(definition, &old, (&carries, working), preceding);
     }
     for ((step, mut carry), cleans_up) in definition.steps.iter().zip(carries.iter().copied()).zip(cleans_up)
     {
@@ -323,8 +325,8 @@ pub(super) fn carries(
         vec![false; carries.len()]
     };
     // Any other step after one that runs starts from nothing, even if a protected step lies between them.
-    let runs = carries.iter().map(|carry| *carry != Carry::Keep).collect();
-    let affected = graph_edits::spread(runs, &predecessors, |_, _| true);
+    let working = idle_groups::working_steps(change, (id, scope), (definition, &carries), &choices.skip)?;
+    let affected = graph_edits::spread(working, &predecessors, |_, _| true);
     for (position, edges) in predecessors.iter().enumerate() {
         if !protected[position] && edges.iter().any(|before| affected[*before]) {
             carries[position] = Carry::Reset;

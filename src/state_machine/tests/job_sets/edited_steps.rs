@@ -1,6 +1,6 @@
 //! An edit of the steps of a one-shot workflow runs what has no success, repeats no success, or waits for a choice.
 
-use raftsman_domain::{Action, Children, JobId, JobPatch, JobSpec, RunId, Step};
+use raftsman_domain::{Action, Children, JobId, JobPatch, JobSpec, RunId, Step, When};
 
 use super::{YEAR_MS, real_time};
 use crate::fixture::Fixture;
@@ -129,6 +129,41 @@ fn a_group_still_gets_its_new_step_after_the_first_retry_has_failed() {
     assert_eq!(it.work_off(job, "check"), ["check"]);
     it.retry(RunId { job, number: 1 }, StepChoices::default());
     assert_eq!(it.work_off(job, ""), ["check", "audit"]);
+}
+
+#[test]
+fn removing_a_failed_step_repeats_no_cleanup_at_any_depth() {
+    for depth in 0..3 {
+        let with_cleanup = |mut steps: Vec<Step>| {
+            for _ in 0..depth {
+                steps = vec![group(steps)];
+            }
+            let after = steps.iter().map(|step| step.name.clone()).collect();
+            steps.push(Step { when: When::Always, after, ..step("unlock", &[]) });
+            in_groups(0, steps)
+        };
+        let mut it = Fixture::with_tracker();
+        let job = it.create(&with_cleanup(audited_payout()));
+        assert_eq!(it.work_off(job, "audit"), ["pay", "mail", "audit", "unlock"]);
+        it.apply_job(&with_cleanup(payout()));
+        assert_eq!(it.work_off(job, ""), [""; 0], "{depth}");
+        assert_eq!(it.final_state(RunId { job, number: 1 }), FinalState::Succeeded);
+        it.apply_job(&with_cleanup(audited_payout()));
+        assert_eq!(it.work_off(job, ""), ["audit", "unlock"], "{depth}");
+    }
+}
+
+#[test]
+fn removing_a_failed_nested_step_runs_the_steps_that_it_blocked_and_their_cleanup() {
+    let shipped = |nested| {
+        let unlock = Step { when: When::Always, ..step("unlock", &["ship"]) };
+        in_groups(0, vec![group(nested), step("ship", &["group"]), unlock])
+    };
+    let mut it = Fixture::with_tracker();
+    let job = it.create(&shipped(audited_payout()));
+    it.work_off(job, "audit");
+    it.apply_job(&shipped(payout()));
+    assert_eq!(it.work_off(job, ""), ["ship", "unlock"]);
 }
 
 #[test]

@@ -52,16 +52,16 @@ pub(crate) fn repeat_steps(
     }
 }
 
-/// Returns for each step whether it is a group that keeps its progress, but must repeat its cleanup.
+/// Returns for each step whether it is a group that keeps its progress, but must repeat its cleanup. `working` marks the steps
+/// that do new work.
 pub(crate) fn groups_to_clean_up(
     definition: &Workflow,
     old: &WorkflowRow,
-    carries: &[Carry],
+    (carries, working): (&[Carry], Vec<bool>),
     preceding: Preceding,
 ) -> Vec<bool> {
     let predecessors = predecessor_positions(definition);
-    let affected =
-        spread(carries.iter().map(|carry| *carry != Carry::Keep).collect(), &predecessors, |_, _| true);
+    let affected = spread(working, &predecessors, |_, _| true);
     let must_clean_up = |(position, step): (usize, &Step)| {
         let (Some(nested), Some(row)) = (&step.workflow, old.step(&step.name)) else { return false };
         let is_outstanding = row.state.is_failure() && old.extension.cleanup_slots.contains(&row.slot);
