@@ -58,6 +58,38 @@ fn success_beyond_retention_is_not_missing() {
     assert_eq!(most_successes(&events), [2, 1]);
 }
 
+/// Plays the events on a group that a cleanup step follows. Checks all rules, and returns the successes of each step.
+fn successes_of_steps(events: &[Event], steps: [&str; 2]) -> [usize; 2] {
+    let job =
+        Definition { steps: vec!["g".into()], cleanup: Some(pb::When::Always), ..Definition::default() };
+    let mut scenario = played(NEWEST, Source::File, &job, events);
+    scenario.play(&[Drain]);
+    let successes = steps.map(|step| {
+        let entries = scenario.ledger.entries.iter();
+        entries.filter(|entry| entry.work.step == step && entry.ending == Ending::Success).count()
+    });
+    let report = scenario.finish();
+    assert!(report.faults.is_empty(), "{:#?}\n{}", report.faults, report.transcript.join("\n"));
+    successes
+}
+
+#[test]
+fn removing_a_failed_nested_step_does_not_repeat_the_cleanup() {
+    for (letter, step) in [('v', "g/v"), ('w', "g/w")] {
+        let toggle = Send(Deploy(Edit::ToggleNested(letter)));
+        assert_eq!(successes_of_steps(&[Drain, toggle, FailAt(0), toggle], [step, "z"]), [0, 2]);
+    }
+}
+
+#[test]
+fn a_step_that_is_restored_after_a_purge_runs_once_in_the_new_job() {
+    let toggle = Send(Deploy(Edit::ToggleNested('w')));
+    for restoration in [&[toggle][..], &[Drain, toggle]] {
+        let events = [&[toggle, Drain, Expire, toggle][..], restoration].concat();
+        assert_eq!(successes_of_steps(&events, ["g/x", "g/w"]), [2, 2]);
+    }
+}
+
 #[test]
 fn bulk_retry_omits_a_job_that_its_file_has_corrected() {
     for source in [Source::File, Source::Code] {

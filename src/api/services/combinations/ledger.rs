@@ -3,8 +3,10 @@
 //! A request permits one repeat of the steps that it names and of their successors. Requests that have always repeated work
 //! also permit what both their plan and a warning announce. Cleanup after a step that runs again is exempt, and so are lost
 //! executions, unless the job is at-most-once.
+//!
+//! A file that creates a purged workflow again asks for all of its steps, including those that it restores only later.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use raftsman_domain::{JobId, RunId, Timestamp, WarningCode};
 use raftsman_protocol::{pb, read_timestamp};
@@ -123,6 +125,17 @@ impl Ledger {
         };
         if response.warns_of(&[WarningCode::StateNotMoved]) {
             return add(Selection::default(), Ending::Success);
+        }
+        if response.outcome == "Created" && response.warns_of(&[WarningCode::HistoryIncomplete]) {
+            // Only the removed steps need this permit, because the plan lists all others.
+            let is_listed = |work: &Work| {
+                response.plan.items.iter().any(|item| Selection::of(item, call, job).contains(work))
+            };
+            let earlier = self.entries.iter().map(|entry| &entry.work);
+            let removed = earlier.filter(|work| work.time.is_none() && !is_listed(work));
+            for step in BTreeSet::from_iter(removed.map(|work| work.step.clone())) {
+                add(Selection { step, ..Selection::default() }, Ending::Success);
+            }
         }
         for item in response.plan.items.iter().filter(|_| response.warns_of(REPEAT_WARNINGS)) {
             // A time that is partly done is missing, and the retry of a backfill continues a request that named its times.
