@@ -12,7 +12,9 @@ use super::common::idempotency;
 use super::{change_gate, resume, retry, submit, suspend, update};
 use crate::lifecycle::active::is_active;
 use crate::lifecycle::{end, revision_history, run_summary, start};
-use crate::query::job_set::{Decision, JobPlan, Planner, Step, has_same_work, moves_end, pending_gates};
+use crate::query::job_set::{
+    Decision, JobPlan, Planner, Step, estimated_position, has_same_work, moves_end, pending_gates,
+};
 use crate::query::work::position;
 use crate::schema::command::{JobOperation, JobRef, RequestKey, Retry};
 use crate::schema::job_set::{
@@ -20,6 +22,7 @@ use crate::schema::job_set::{
 };
 use crate::schema::key::Key;
 use crate::schema::level::Rule;
+use crate::schema::position::SchedulePosition;
 use crate::schema::reply::Reply;
 use crate::schema::row::{JobRow, LoggedOperation, Recurrence, Requester, Row, StoredReply};
 use crate::schema::workflow::StepChoices;
@@ -83,7 +86,7 @@ fn execute(
     definition: &JobDefinition,
     decision: Decision,
 ) -> Result<AppliedJob, BaseError> {
-    let Decision { mut plan, step, hash, mut recorded } = decision;
+    let Decision { mut plan, step, hash, mut recorded, is_released } = decision;
     let spec = &plan.desired;
     // An unchanged job also restores its gate, if that was deleted.
     if plan.result.outcome != ApplyOutcome::Ended {
@@ -101,7 +104,8 @@ fn execute(
             plan.stored = change.job(id)?;
         }
     }
-    let create = |change: &mut Change<'_>| create_job(change, command, definition, &plan);
+    let predecessor = plan.member.as_deref().filter(|_| !is_released);
+    let create = |change: &mut Change<'_>| create_job(change, command, (definition, &plan), predecessor);
     let (outcome, id) = match (step, &plan.stored) {
         (Step::Keep(member), _) => match plan.result.job {
             Some(id) if plan.renamed_from.is_some() || plan.suspends.is_some() => {
@@ -124,8 +128,16 @@ fn execute(
                 (ApplyOutcome::Updated, id)
             } else if definition.extension.expired || has_same_work(change.feature_level(), &old.spec, spec) {
                 (ApplyOutcome::Ended, id)
-            } else {
+            } else if !is_used_up(change, &plan, predecessor)? {
                 (ApplyOutcome::Created, create(change)?)
+            } else if let Some(member) = predecessor.filter(|row| row.set.is_some() && row.job != id) {
+                // The member must remember its own job, whose occurrences count towards a higher count.
+                let member = SetMemberRow { set: Some(command.set.clone()), ..member.clone() };
+                change.put_set_member(&spec.node_group, &spec.task_id, member)?;
+                let (outcome, revision) = (ApplyOutcome::Ended, old.revision);
+                return Ok(AppliedJob { outcome, revision, suspended: false, ..plan.result });
+            } else {
+                (ApplyOutcome::Ended, id)
             }
         }
         (Step::Replace(id), Some(old)) => {
@@ -197,8 +209,8 @@ fn execute(
 fn create_job(
     change: &mut Change<'_>,
     command: &ApplyJobs,
-    definition: &JobDefinition,
-    plan: &JobPlan,
+    (definition, plan): (&JobDefinition, &JobPlan),
+    predecessor: Option<&SetMemberRow>,
 ) -> Result<JobId, BaseError> {
     let spec = &plan.desired;
     let previous = change.task_key(&spec.node_group, &spec.task_id)?;
@@ -209,13 +221,32 @@ fn create_job(
     if let Some(previous) = previous {
         run_summary::inherit_times(change, (id, spec.as_ref()), previous)?;
     }
-    let member = plan.member.as_deref();
-    let summary = member.map(|member| change.run_summary(member.job)).transpose()?.flatten();
-    match member.and_then(|member| position::inherited(member, summary.as_deref(), spec)) {
+    match inherited_position(change, predecessor, spec)? {
         Some(position) => start::position::resume_new_job(change, (id, spec), position)?,
         None => resume_without_position(change, id, plan)?,
     }
     Ok(id)
+}
+
+/// Whether a new job would have no occurrence left, now that the stored job has ended.
+fn is_used_up(
+    change: &Change<'_>,
+    plan: &JobPlan,
+    predecessor: Option<&SetMemberRow>,
+) -> Result<bool, BaseError> {
+    let (spec, now) = (&plan.desired, change.now());
+    let position = inherited_position(change, predecessor, spec)?
+        .or_else(|| estimated_position(plan.stored.as_deref(), plan.used_count, spec, now));
+    Ok(position.is_some_and(|position| change.rows_before().is_used_up(spec, position, now)))
+}
+
+fn inherited_position(
+    change: &Change<'_>,
+    predecessor: Option<&SetMemberRow>,
+    spec: &JobSpec,
+) -> Result<Option<SchedulePosition>, BaseError> {
+    let Some(member) = predecessor else { return Ok(None) };
+    Ok(position::inherited(member, change.run_summary(member.job)?.as_deref(), spec))
 }
 
 /// Continues a job that has left no position, such as one that ended below feature level 18.

@@ -34,7 +34,7 @@ use crate::tables::row_reader::Rows;
 
 pub use gate_users::GateUsers;
 pub(crate) use gates::pending_gates;
-pub(crate) use used_count::moves_end;
+pub(crate) use used_count::{estimated_position, moves_end};
 
 /// What applying one definition would do.
 #[derive(Clone, Debug)]
@@ -80,6 +80,8 @@ pub(crate) struct Decision {
     pub(crate) hash: u64,
     /// The value for [`SetMemberRow::extension`].
     pub(crate) recorded: MemberExtension,
+    /// Whether the member's job now belongs to another task key, so that a new job does not continue it.
+    pub(crate) is_released: bool,
 }
 
 /// How the stored job is made to match its definition.
@@ -182,6 +184,7 @@ impl Planner<'_, '_> {
         }
         let suspends = situation.suspends(&outcome);
         let is_assumed_ended = outcome == ApplyOutcome::Ended && situation.work == Work::Unknown;
+        let is_released = situation.is_released;
         let Situation {
             member, stored, created, continued, hash, recorded, renamed_from, used_count, ..
         } = situation;
@@ -219,7 +222,7 @@ impl Planner<'_, '_> {
             is_assumed_ended,
             used_count,
         };
-        Ok(Decision { plan, step, hash, recorded })
+        Ok(Decision { plan, step, hash, recorded, is_released })
     }
 
     /// Returns how an ended workflow continues with edited steps, in place of the `ordinary` decision.
@@ -329,7 +332,7 @@ impl Planner<'_, '_> {
         }
         let member = it.member.as_deref();
         if let Some(member) = member.filter(|member| member.set.is_some() && !it.is_released)
-            && (it.work != Work::Changed || it.is_expired)
+            && (it.work != Work::Changed || it.is_expired || it.is_used_up)
         {
             let (set, definition) = (Some(self.set.clone()), member.definition.or(Some(it.hash)));
             let row = SetMemberRow { set, definition, extension: it.recorded.clone(), ..member.clone() };
@@ -338,6 +341,7 @@ impl Planner<'_, '_> {
         let is_pruned = |job: &StoredJob| member.is_some_and(|row| row.set.is_none() && row.job == job.id);
         if let Some(job) = &it.stored
             && (it.is_expired
+                || it.is_used_up
                 || !is_pruned(job)
                     && has_same_work(self.rows.meta().feature_level, &job.row.spec, &it.continued))
         {
@@ -399,6 +403,8 @@ struct Situation {
     recorded: MemberExtension,
     work: Work,
     used_count: Option<u64>,
+    /// Whether a new job would continue an earlier one that has left it no occurrence.
+    is_used_up: bool,
     is_expired: bool,
     is_declared_suspended: bool,
     /// Whether the stored job has ended with a run that is in the dead queue, or with an edit that needs a choice.
@@ -526,6 +532,9 @@ impl Situation {
             (recorded.count, recorded.work) = (Some(used), Some(used_count::work_with_count(&created, used)));
             (recorded.normal_work, work) = (None, Work::Same);
         }
+        let predecessor = member.as_deref().filter(|_| !is_released);
+        let is_used_up = matches!(created.schedule, Schedule::Repeat(_))
+            && used_count::is_used_up(rows, (predecessor, stored.as_ref()), used_count, &created)?;
         let is_expired = definition.extension.expired;
         let mut awaits_retry = false;
         if let Some(job) = stored.as_ref().filter(|job| !job.is_active()) {
@@ -547,6 +556,7 @@ impl Situation {
             recorded,
             work,
             used_count,
+            is_used_up,
             is_expired,
             is_declared_suspended: definition.extension.suspended,
             awaits_retry,

@@ -28,7 +28,11 @@ impl Rows<'_> {
     }
 }
 
-fn next_at((level, now): (u32, Timestamp), spec: &JobSpec, previous: Option<&JobSpec>) -> Option<Timestamp> {
+pub(super) fn next_at(
+    (level, now): (u32, Timestamp),
+    spec: &JobSpec,
+    previous: Option<&JobSpec>,
+) -> Option<Timestamp> {
     let Schedule::Repeat(repeat) = &spec.schedule else { return None };
     let first = repeat.first.filter(|first| *first < now)?;
     if spec.extension.fixed_delay || !Rule::PastFirstTimeAnchorsSchedule.applies_at(level) {

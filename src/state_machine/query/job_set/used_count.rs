@@ -1,11 +1,13 @@
 //! Recognises a definition that differs from an ended repeat job only in its count or end. The occurrences that the job has had count
 //! towards the new number, as they do for an active job.
 
-use raftsman_domain::{JobSpec, Schedule};
+use raftsman_domain::{JobSpec, Schedule, Timestamp};
 
 use super::{StoredJob, work_hash};
 use crate::query::work::position;
 use crate::schema::job_set::SetMemberRow;
+use crate::schema::position::SchedulePosition;
+use crate::schema::row::JobRow;
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
 
@@ -34,7 +36,34 @@ pub(super) fn used_count(
     })
 }
 
+/// Whether a new job for `spec` would have no occurrence left. `used` is the result of [`used_count`].
+pub(super) fn is_used_up(
+    rows: &Rows<'_>,
+    (member, stored): (Option<&SetMemberRow>, Option<&StoredJob>),
+    used: Option<u64>,
+    spec: &JobSpec,
+) -> Result<bool, BaseError> {
+    let summary = member.map(|member| rows.run_summary(member.job)).transpose()?.flatten();
+    let (now, earlier) = (rows.meta().now, stored.filter(|job| !job.is_active()).map(|job| &*job.row));
+    let position = member
+        .and_then(|member| position::inherited(member, summary.as_deref(), spec))
+        .or_else(|| estimated_position(earlier, used, spec, now));
+    Ok(position.is_some_and(|position| rows.is_used_up(spec, position, now)))
+}
+
 // The rest of this file serves jobs without a stored position, such as those that ended below feature level 18.
+
+/// Takes the end of the `earlier` job for its last occurrence.
+pub(crate) fn estimated_position(
+    earlier: Option<&JobRow>,
+    used: Option<u64>,
+    spec: &JobSpec,
+    now: Timestamp,
+) -> Option<SchedulePosition> {
+    let used = used.or(earlier.is_some_and(|job| moves_end(&job.spec, spec)).then_some(0))?;
+    let last = earlier.map(|job| job.end_marker.as_ref().map_or(now, |(_, ended)| *ended));
+    Some(SchedulePosition { used, last })
+}
 
 /// Takes the count of the member's job for the occurrences that it has used. The job takes precedence, because an update may
 /// have changed its count, and the members of earlier releases store none.

@@ -1,14 +1,15 @@
 //! An edit of a job file respects what has happened since the last apply.
 
 use raftsman_domain::{
-    Action, GateLimits, JobGate, JobSpec, Millis, OnConflict, RepeatSchedule, Schedule, Step, Timestamp, When,
+    Action, GateLimits, JobGate, JobSpec, Millis, MisfirePolicy, OnConflict, RepeatSchedule, Schedule, Step,
+    Timestamp, When,
 };
 
 use super::{MINUTE_MS, START_MS, cron, definitions, every_minute, group, only_result, real_time, submit};
 use crate::Command;
 use crate::fixture::Fixture;
 use crate::schema::job_set::ApplyOutcome;
-use crate::schema::level::{CHECKPOINTS, NEWEST};
+use crate::schema::level::{CHECKPOINTS, NEWEST, PLANS};
 use crate::tests::helpers::operation;
 use crate::tests::workflows::{step, workflow};
 
@@ -26,12 +27,68 @@ fn a_file_does_not_resume_a_later_manual_suspension() {
     }
 }
 
+fn times(count: u64) -> JobSpec {
+    let repeat = RepeatSchedule { interval: Millis::new(MINUTE_MS), count: Some(count), first: None };
+    JobSpec { schedule: Schedule::Repeat(repeat), ..real_time() }
+}
+
+/// Returns a repeat job that skips late occurrences, so that a command which settles them can end it.
+fn skipping(count: u64) -> JobSpec {
+    JobSpec { misfire: MisfirePolicy::Skip, misfire_after: Millis::from_secs(1), ..times(count) }
+}
+
+#[test]
+fn a_used_count_creates_no_job_if_the_apply_itself_ends_the_holder_of_the_key() {
+    let mut it = Fixture::with_tracker();
+    it.create(&times(1));
+    it.wait(0);
+    it.succeed();
+    let holder = it.submit_new(&JobSpec { payload: "other".into(), ..skipping(1) });
+    it.advance_ms(MINUTE_MS);
+    let result = it.apply_job(&times(1));
+    assert_eq!((result.outcome, result.job), (ApplyOutcome::Ended, Some(holder)));
+    assert_eq!(it.apply_job(&times(1)).outcome, ApplyOutcome::Ended);
+    let job = it.create(&times(2));
+    it.wait(0);
+    it.succeed();
+    assert!(!it.is_active(job));
+}
+
+#[test]
+fn a_lower_count_creates_no_job_if_the_apply_itself_ends_the_schedule() {
+    let mut it = Fixture::with_tracker();
+    let job = it.create(&skipping(2));
+    it.advance_ms(2 * MINUTE_MS);
+    let result = it.apply_job(&skipping(1));
+    assert_eq!((result.outcome, result.job), (ApplyOutcome::Ended, Some(job)));
+}
+
+#[test]
+fn a_later_end_time_creates_a_job_only_if_another_occurrence_fits() {
+    for level in [PLANS, NEWEST] {
+        let mut it = Fixture::with_tracker_at(level);
+        let start = it.now;
+        let until = |seconds| {
+            let mut spec = every_minute();
+            spec.extension.end = Some(start + Millis::from_secs(seconds));
+            spec
+        };
+        let job = it.create(&until(30));
+        it.wait(0);
+        it.succeed();
+        assert!(!it.is_active(job));
+        if level < NEWEST {
+            it.raise_level(NEWEST);
+        }
+        assert_eq!(it.apply_job(&until(50)).outcome, ApplyOutcome::Ended);
+        it.create(&until(90));
+        it.wait(60);
+        it.succeed();
+    }
+}
+
 #[test]
 fn another_count_gives_an_ended_job_only_the_missing_runs() {
-    let times = |count| {
-        let repeat = RepeatSchedule { interval: Millis::new(MINUTE_MS), count: Some(count), first: None };
-        JobSpec { schedule: Schedule::Repeat(repeat), ..real_time() }
-    };
     for (level, is_purged) in [(NEWEST, false), (NEWEST, true), (CHECKPOINTS, false)] {
         let mut it = Fixture::with_tracker_at(level);
         let job = it.create(&times(2));
