@@ -12,6 +12,7 @@ mod job_sets;
 mod jobs;
 mod manual_retries;
 mod operations;
+mod positions;
 mod requests;
 mod time;
 mod trackers;
@@ -111,6 +112,7 @@ pub(super) struct Job {
     pub(super) recurrence: Option<Recurrence>,
     active: bool,
     pub(super) suspended: bool,
+    final_progress: Option<positions::FinalProgress>,
 }
 
 #[derive(Clone, Debug)]
@@ -122,6 +124,8 @@ pub(super) struct Recurrence {
     pub(super) resumed: Option<Timestamp>,
     /// The run number and reason of the last settled occurrences, if they were skipped.
     last_skip: Option<(u64, SkipReason)>,
+    /// `Some` for a repeat job that was started or rescheduled at feature level 18.
+    progress: Option<positions::Progress>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -222,7 +226,7 @@ impl Run {
 
 impl Recurrence {
     fn new(settled: Timestamp, next: Upcoming) -> Recurrence {
-        Recurrence { settled, next, stalled: false, resumed: None, last_skip: None }
+        Recurrence { settled, next, stalled: false, resumed: None, last_skip: None, progress: None }
     }
 
     fn is_exhausted(&self) -> bool {
@@ -256,6 +260,10 @@ impl Recurrence {
                 let occurrence = *next;
                 *next = occurrence + *interval;
                 *remaining = remaining.map(|remaining| remaining - 1);
+                if let Some(progress) = &mut self.progress {
+                    progress.used += u64::from(remaining.is_some());
+                    progress.last = Some(occurrence);
+                }
                 occurrence
             }
             Upcoming::Stopped { .. } => unreachable!("a stopped recurrence has no occurrence"),

@@ -4,8 +4,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use raftsman_domain::{JobId, JobSet, JobSpec, Millis, NodeGroup, OnConflict, RunId, Schedule, TaskId};
+use raftsman_domain::{
+    JobId, JobSet, JobSpec, Millis, NodeGroup, OnConflict, RepeatSchedule, RunId, Schedule, TaskId,
+};
 
+use super::positions::{FinalProgress, Progress};
 use super::{Job, Model, Recurrence, Run, State, Upcoming};
 use crate::schema::command::{JobOperation, JobRef, TriggerWith};
 use crate::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, PruneJobs};
@@ -28,6 +31,16 @@ pub(in crate::tests) struct Member {
     revision: u32,
     pub(super) pruned_while_suspended: bool,
     pub(in crate::tests) declared_by: Option<Declarer>,
+    pub(super) final_progress: Option<FinalProgress>,
+}
+
+/// What a created job may continue.
+struct Predecessor {
+    member: Option<Member>,
+    /// The runs that the count of the definition adds to those of the member.
+    missing: Option<u64>,
+    /// The job that the definition was compared with.
+    job: Option<JobId>,
 }
 
 /// The expected outcome of a definition, and the job that it was compared with.
@@ -65,14 +78,15 @@ impl Model {
             let (outcome, job) = self.verdict(command, spec, &claimed);
             let job = job.filter(|_| !matches!(outcome, ApplyOutcome::Refused(_) | ApplyOutcome::Created));
             claimed.extend(job);
-            verdicts.push((outcome, job));
+            verdicts.push(((outcome, job), self.is_released(&key_of(spec), job)));
         }
-        let is_refused = verdicts.iter().any(|(outcome, _)| matches!(outcome, ApplyOutcome::Refused(_)));
+        let is_refused = verdicts.iter().any(|((outcome, _), _)| matches!(outcome, ApplyOutcome::Refused(_)));
         let mut results = Vec::new();
         for (spec, verdict) in specs.into_iter().zip(verdicts) {
             let joined =
                 self.members.get(&key_of(spec)).is_none_or(|it| it.set.as_ref() != Some(&command.set));
-            let (outcome, id) = if is_refused { verdict } else { self.execute(&command.set, spec, verdict) };
+            let (outcome, id) =
+                if is_refused { verdict.0 } else { self.execute(&command.set, spec, verdict) };
             self.coverage(match outcome {
                 _ if is_refused => "apply refused",
                 ApplyOutcome::Created => "apply created",
@@ -159,37 +173,53 @@ impl Model {
         }
     }
 
-    fn execute(&mut self, set: &JobSet, spec: &JobSpec, verdict: Verdict) -> Verdict {
+    /// Whether the member's job is active, but belongs to another key now. `compared` is the job of the verdict.
+    fn is_released(&self, key: &TaskKey, compared: Option<JobId>) -> bool {
+        self.members.get(key).is_some_and(|it| {
+            self.keys.get(key) != Some(&it.job)
+                && compared != Some(it.job)
+                && self.jobs.get(&it.job).is_some_and(Job::is_active)
+        })
+    }
+
+    fn execute(&mut self, set: &JobSet, spec: &JobSpec, (verdict, is_released): (Verdict, bool)) -> Verdict {
         let (key, definition) = (key_of(spec), Some(self.essence(spec)));
         let missing = self.missing_runs(spec);
         let higher = missing.clone().filter(|(missing, _)| *missing == 0).map(|(_, earlier)| earlier);
-        let holder = self.keys.get(&key).copied().filter(|id| self.jobs.contains_key(id));
-        let is_released = self.members.get(&key).is_some_and(|it| {
-            holder != Some(it.job)
-                && verdict.1 != Some(it.job)
-                && self.jobs.get(&it.job).is_some_and(Job::is_active)
-        });
         if verdict.0 == ApplyOutcome::Ended
             && let Some(member) = self.members.get_mut(&key)
             && member.set.is_some()
             && (member.definition == definition || higher.is_some())
-            && self.jobs.get(&member.job).is_none_or(|job| !job.active || verdict.1 == Some(member.job))
+            && !is_released
         {
             (member.set, member.definition) = (Some(set.clone()), higher.or(definition));
             return verdict;
         }
-        let earlier = verdict.1.or(holder);
-        let (outcome, job) = match verdict {
-            (ApplyOutcome::Updated, Some(id)) => self.update_member(id, spec),
-            (outcome, Some(id)) => (outcome, id),
-            (_, None) => (ApplyOutcome::Created, self.create(spec)),
+        let member = self.members.get(&key).cloned();
+        let predecessor = Predecessor {
+            member: member.clone().filter(|_| !is_released),
+            missing: missing.filter(|_| !is_released).map(|(missing, _)| missing),
+            job: verdict.1.or(self.keys.get(&key).copied().filter(|id| self.jobs.contains_key(id))),
         };
-        if let Some((missing, _)) = missing.filter(|_| outcome == ApplyOutcome::Created && !is_released) {
-            self.continue_count(job, Some(missing), holder);
-        } else if outcome == ApplyOutcome::Created && earlier.is_some_and(|old| self.removes_count(old, job))
+        let is_kept = matches!(verdict.0, ApplyOutcome::Unchanged | ApplyOutcome::Ended);
+        let (outcome, job) = match verdict {
+            (ApplyOutcome::Updated, Some(id)) => self.update_member(id, spec, &predecessor),
+            (outcome, Some(id)) => (outcome, id),
+            (_, None) => (ApplyOutcome::Created, self.create_successor(spec, &predecessor)),
+        };
+        if let Some(other) = predecessor.member.as_ref().filter(|it| it.set.is_some() && it.job != job)
+            && !is_kept
+            && outcome == ApplyOutcome::Ended
+            && !self.has_work_of(job, spec)
         {
-            self.continue_count(job, None, earlier);
+            self.members.insert(key, Member { set: Some(set.clone()), ..other.clone() });
+            return (outcome, Some(job));
         }
+        let recorded = member.and_then(|member| member.final_progress);
+        let final_progress = match is_kept {
+            true => recorded,
+            false => self.jobs[&job].final_progress.clone().or(recorded).filter(|it| it.job == job),
+        };
         self.members.insert(
             key,
             Member {
@@ -199,9 +229,42 @@ impl Model {
                 definition,
                 pruned_while_suspended: false,
                 declared_by: None,
+                final_progress,
             },
         );
         (outcome, Some(job))
+    }
+
+    fn has_work_of(&self, id: JobId, spec: &JobSpec) -> bool {
+        let job = &self.jobs[&id];
+        self.essence(&job.spec) == self.essence(&self.next_spec(spec, job))
+    }
+
+    fn inherited_from(&self, predecessor: &Predecessor, spec: &JobSpec) -> Option<Progress> {
+        self.inherited_progress(predecessor.member.as_ref()?, spec)
+    }
+
+    fn is_used_up(&self, spec: &JobSpec, predecessor: &Predecessor) -> bool {
+        let Schedule::Repeat(RepeatSchedule { count: Some(count), .. }) = spec.schedule else { return false };
+        let progress = self.inherited_from(predecessor, spec);
+        self.has_positions() && progress.map_or(predecessor.missing == Some(0), |it| it.used >= count)
+    }
+
+    fn create_successor(&mut self, spec: &JobSpec, predecessor: &Predecessor) -> JobId {
+        let id = self.create(spec);
+        if let (Some(progress), Schedule::Repeat(repeat)) =
+            (self.inherited_from(predecessor, spec), &spec.schedule)
+        {
+            let recurrence = self.jobs.get_mut(&id).and_then(|job| job.recurrence.as_mut());
+            recurrence.expect("the job was just created").resume(repeat, progress);
+            self.coverage("position inherited");
+        } else if predecessor.missing.is_some()
+            || predecessor.job.is_some_and(|old| self.removes_count(old, id))
+        {
+            self.continue_count(id, predecessor.missing, predecessor.job);
+        }
+        assert!(self.jobs[&id].active || !self.has_positions(), "the created job {id} has nothing to run");
+        id
     }
 
     /// If a changed definition differs from its member's work only in the count, returns the additional runs and that work.
@@ -212,6 +275,10 @@ impl Model {
             .definition
             .clone()
             .filter(|it| *it != self.essence(spec) && Rule::RaisedCountContinues.applies_at(self.level))?;
+        if let Some(Progress { used, .. }) = self.inherited_progress(member, spec) {
+            let schedule = Schedule::Repeat(RepeatSchedule { count: Some(used), ..*new });
+            return Some((new.count?.saturating_sub(used), JobSpec { schedule, ..self.essence(spec) }));
+        }
         let job = self.jobs.get(&member.job).filter(|_| self.keys.get(&key_of(spec)) == Some(&member.job));
         job.map(|job| self.essence(&job.spec)).into_iter().chain([applied]).find_map(|earlier| {
             let Schedule::Repeat(old) = &earlier.schedule else { return None };
@@ -235,10 +302,13 @@ impl Model {
             .map(|earlier| self.ends.iter().find(|(_, job)| *job == earlier).map_or(self.now, |(at, _)| *at));
         let job = self.jobs.get_mut(&id).expect("the job was just created");
         if let Schedule::Repeat(repeat) = &job.spec.schedule
-            && let Some(Recurrence { next: Upcoming::Interval { next, remaining, .. }, .. }) =
+            && let Some(Recurrence { next: Upcoming::Interval { next, remaining, .. }, progress, .. }) =
                 &mut job.recurrence
         {
             *remaining = missing;
+            if let Some(progress) = progress {
+                progress.used = repeat.count.zip(missing).map_or(0, |(count, missing)| count - missing);
+            }
             *next = match (ended, repeat.first) {
                 (None, _) => *next,
                 (Some(ended), None) => (*next).max(ended + repeat.interval),
@@ -248,7 +318,12 @@ impl Model {
         self.end_job_if_done(id);
     }
 
-    fn update_member(&mut self, id: JobId, spec: &JobSpec) -> (ApplyOutcome, JobId) {
+    fn update_member(
+        &mut self,
+        id: JobId,
+        spec: &JobSpec,
+        predecessor: &Predecessor,
+    ) -> (ApplyOutcome, JobId) {
         let job = &self.jobs[&id];
         let (old, next) = (Arc::clone(&job.spec), Arc::new(self.next_spec(spec, job)));
         if !job.active {
@@ -272,9 +347,9 @@ impl Model {
             if !self.jobs[&id].active {
                 // This job has run under the key since any earlier one was pruned while suspended.
                 self.members.remove(&key_of(&next));
-                return match self.essence(&old) == self.essence(&next) {
+                return match self.has_work_of(id, spec) || self.is_used_up(&next, predecessor) {
                     true => (ApplyOutcome::Ended, id),
-                    false => (ApplyOutcome::Created, self.create(&next)),
+                    false => (ApplyOutcome::Created, self.create_successor(&next, predecessor)),
                 };
             }
             self.next_id();
@@ -297,7 +372,7 @@ impl Model {
     }
 
     /// Returns the specification without the fields that the random test varies and that do not decide what runs.
-    fn essence(&self, spec: &JobSpec) -> JobSpec {
+    pub(super) fn essence(&self, spec: &JobSpec) -> JobSpec {
         let mut spec = JobSpec { on_conflict: OnConflict::Ignore, ..spec.clone() };
         spec.extension.description.clear();
         if self.level < COMPOSITION {
@@ -412,6 +487,7 @@ impl Model {
                 definition,
                 pruned_while_suspended,
                 declared_by,
+                final_progress: None,
             },
         );
         true

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, JobSpec, Millis, OnConflict, RunId, Schedule, Timestamp};
 
+use super::positions::Progress;
 use super::{Job, Model, Recurrence, Run, State, Upcoming};
 use crate::schema::command::JobRef;
 use crate::schema::level::{COMPOSITION, Rule, SCHEDULE_SETS};
@@ -43,6 +44,7 @@ impl Model {
                     recurrence: None,
                     active: true,
                     suspended,
+                    final_progress: None,
                 };
                 self.jobs.insert(job, new);
                 self.start(job);
@@ -156,6 +158,7 @@ impl Model {
 
     pub(super) fn start_after(&mut self, id: JobId, previous: Option<&JobSpec>) {
         let (now, anchored) = (self.now, self.anchored(&self.jobs[&id].spec, previous));
+        let has_positions = self.has_positions();
         let job = self.jobs.get_mut(&id).expect("the job exists");
         let next = match &job.spec.schedule {
             Schedule::RealTime => return self.create_run(id, now, false),
@@ -169,7 +172,9 @@ impl Model {
                 Upcoming::Interval { next, interval: it.interval, remaining: it.count }
             }
         };
-        job.recurrence = Some(Recurrence::new(anchored.unwrap_or(now).min(now), next));
+        let progress = (has_positions && matches!(next, Upcoming::Interval { .. })).then(Progress::default);
+        job.recurrence =
+            Some(Recurrence { progress, ..Recurrence::new(anchored.unwrap_or(now).min(now), next) });
     }
 
     /// Creates a run of the newest revision.
@@ -253,6 +258,8 @@ impl Model {
                 self.start(id);
             }
             Some(recurrence) if recurrence.is_exhausted() => {
+                self.record_final_progress(id);
+                let job = self.jobs.get_mut(&id).expect("the job was looked up above");
                 (job.recurrence, job.active, job.suspended) = (None, false, false);
                 self.ends.retain(|(_, ended)| *ended != id);
                 self.ends.insert((now, id));

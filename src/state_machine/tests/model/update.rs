@@ -83,7 +83,7 @@ impl Model {
     pub(super) fn revise(&mut self, id: JobId, new: Arc<JobSpec>) {
         let anchored = self.anchored(&new, Some(&self.jobs[&id].spec));
         let has_run = self.jobs[&id].next_number > 0 && Rule::NewBoundsKeepInterval.applies_at(self.level);
-        let now = self.now;
+        let (now, progress) = (self.now, self.progress(id));
         let job = self.jobs.get_mut(&id).expect("the job is active");
         let old = std::mem::replace(&mut job.spec, Arc::clone(&new));
         job.revision += 1;
@@ -132,6 +132,9 @@ impl Model {
                 let settled = if is_interval { recurrence.settled } else { now };
                 *recurrence =
                     Recurrence::new(settled, recurrence.rescheduled(&old, &new, (anchored, has_run), now));
+                if let (Schedule::Repeat(repeat), Some(progress)) = (&new.schedule, progress) {
+                    recurrence.resume(repeat, progress);
+                }
                 reached.push("rescheduled");
             }
         }

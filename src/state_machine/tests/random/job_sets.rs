@@ -8,7 +8,7 @@ use raftsman_domain::{AlarmTarget, JobSet, JobSpec, Millis, OnConflict, ReportOn
 use super::{Mix, Setup, Simulation, run_seeds};
 use crate::schema::command::{Command, JobOperation, JobRef, RequestKey, Submit, TriggerWith};
 use crate::schema::job_set::{ApplyJobs, ApplyOutcome, ApplyRefusal, JobDefinition, PruneJobs};
-use crate::schema::level::{SCHEDULE_SETS, URL_JOBS};
+use crate::schema::level::{Rule, SCHEDULE_SETS, URL_JOBS};
 use crate::schema::reply::Rejection;
 use crate::schema::row::Row;
 use crate::schema::schedule_set::{ChangeScheduleSet, Declarer, MembershipChange, ScheduleRef};
@@ -22,6 +22,7 @@ const REQUIRED_CASES: &[(&str, u64)] = &[
     ("apply unchanged", 30),
     ("apply ended", 10),
     ("apply refused", 30),
+    ("position inherited", 2),
     ("pruned", 30),
     ("dispatched with overrides", 3),
 ];
@@ -137,27 +138,14 @@ impl Simulation {
             3 if self.level >= URL_JOBS => {
                 spec.extension.report_on = spec.extension.report_on.xor(Some(ReportOn::Success));
             }
+            4..=6 if Rule::PositionsAreStored.applies_at(self.level) => {
+                if let Schedule::Repeat(repeat) = &mut spec.schedule {
+                    repeat.count = repeat.count.and(Some(self.at % 8)).filter(|count| *count > 0);
+                }
+            }
             _ => {}
         }
-        if self.level >= URL_JOBS && matches!(spec.schedule, Schedule::Repeat(_)) {
-            self.avoid_recount(&mut spec);
-        }
         JobSpec { on_conflict: OnConflict::Ignore, ..spec }
-    }
-
-    /// Changes the interval of a definition that could continue from the stored position of an ended job. The model has no
-    /// positions, so the API's ledger of counts tests those cases.
-    fn avoid_recount(&self, spec: &mut JobSpec) {
-        let key = (spec.node_group.clone(), spec.task_id.clone());
-        let continues = self.memory.rows().into_iter().any(|row| match row {
-            (Key::SetMember(group, task), Row::SetMember(it)) if (group.clone(), task.clone()) == key => {
-                it.extension.final_position.is_some_and(|ended| ended.for_successor(spec).is_some())
-            }
-            _ => false,
-        });
-        if continues && let Schedule::Repeat(repeat) = &mut spec.schedule {
-            repeat.interval = Millis::new(repeat.interval.get() + 1);
-        }
     }
 
     pub(super) fn compare_members(&self) {
