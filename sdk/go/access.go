@@ -15,6 +15,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/raftsman/raftsman/sdk/go/internal/dns"
 )
 
 const (
@@ -164,10 +166,9 @@ func (a *access) loadTLS() (*tls.Config, error) {
 }
 
 func (a *access) httpClient() *http.Client {
-	dialer := &net.Dialer{Timeout: attemptTimeout}
 	return &http.Client{
 		Transport: &http.Transport{
-			DialContext:         dialer.DialContext,
+			DialContext:         a.dial,
 			DialTLSContext:      a.dialTLS,
 			MaxIdleConnsPerHost: idleConnectionsMax,
 			IdleConnTimeout:     idleTimeout,
@@ -186,11 +187,42 @@ func (a *access) checkRedirect(request *http.Request, previous []*http.Request) 
 	return nil
 }
 
+// dial also looks up the other JobTrackers, in preparation for a failover.
+func (a *access) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	for _, other := range a.addresses {
+		dns.LookUpAhead(other.Hostname())
+	}
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	return dns.Dial(ctx, network, address)
+}
+
+// shakeHands opens a TLS connection. It verifies the host's name, whichever IP address it reaches.
+func (a *access) shakeHands(ctx context.Context, network, address string) (net.Conn, error) {
+	loaded, _ := a.loadTLS() // The files were valid at startup, and a renewal may be in progress.
+	config := &tls.Config{MinVersion: tls.VersionTLS12}
+	if loaded != nil {
+		config = loaded.Clone()
+	}
+	if config.ServerName == "" {
+		config.ServerName, _, _ = net.SplitHostPort(address)
+	}
+	plain, err := a.dial(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	connection := tls.Client(plain, config)
+	if err := connection.HandshakeContext(ctx); err != nil {
+		_ = plain.Close()
+		return nil, err
+	}
+	return connection, nil
+}
+
 func (a *access) dialTLS(ctx context.Context, network, address string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
-	loaded, _ := a.loadTLS() // The files were valid at startup, and a renewal may be in progress.
-	connection, err := (&tls.Dialer{Config: loaded}).DialContext(ctx, network, address)
+	connection, err := a.shakeHands(ctx, network, address)
 	var untrusted *tls.CertificateVerificationError
 	var plainText tls.RecordHeaderError
 	switch {
@@ -205,5 +237,5 @@ func (a *access) dialTLS(ctx context.Context, network, address string) (net.Conn
 	if err := a.allowPlainText(host); err != nil {
 		return nil, setupError{err}
 	}
-	return (&net.Dialer{}).DialContext(ctx, network, address)
+	return a.dial(ctx, network, address)
 }

@@ -4,6 +4,7 @@ Add the `tests` folder to the module search path to import it. It needs only the
 """
 
 from .dev_cluster import dev_cluster
+from .fake_dns import FakeDns
 from .logs import log_tail, read_log
 from .ports import HOST, accepts_connections, reserve_address, reserve_port
 from .processes import CommandError, Process, Processes, ProcessExitedError, is_running, run
@@ -15,6 +16,7 @@ __all__ = [
     "TIMEOUT_SECONDS",
     "CommandError",
     "Durations",
+    "FakeDns",
     "Process",
     "ProcessExitedError",
     "Processes",

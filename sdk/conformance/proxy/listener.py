@@ -19,12 +19,12 @@ class Listener:
 
     def __init__(self, serve: Callable[[socket.socket], object]) -> None:
         self.serve, self.port = serve, reserve_port()
-        self.address = f"{HOST}:{self.port}"
+        self.host, self.address = HOST, f"{HOST}:{self.port}"
         self.connections: set[socket.socket] = set()
         self.open()
 
     def open(self) -> None:
-        self.server = socket.create_server((HOST, self.port))
+        self.server = socket.create_server((self.host, self.port))
         threading.Thread(target=self.accept, args=(self.server,), daemon=True).start()
 
     def close(self) -> None:

@@ -22,7 +22,7 @@ from proxy.faults import FAULTS
 from proxy.injector import Injection, Injector
 from proxy.link import Link
 from proxy.listener import Listener
-from python_kit import log_tail, read_log
+from python_kit import FakeDns, log_tail, read_log
 from scripted.cluster import CONNECTION_CALLS, Cluster
 from scripted.values import milliseconds
 
@@ -91,6 +91,9 @@ class Runner:
         has_link = any("link" in step for part in case.parts for step in part.steps)
         self.listeners = [Listener(partial(self.link.serve, handler) if has_link else handler) for handler in handlers]
         self.cluster.addresses = [listener.address for listener in self.listeners]
+        self.dns = FakeDns(folder) if case.has_host_names else None
+        if self.dns:
+            self.cluster.addresses = [f"n{node}.test:{listener.port}" for node, listener in enumerate(self.listeners, 1)]
         self.variables: Json = {"dir": str(folder / "results"), "token_file": str(self.token_file)}
         self.drivers: list[Driver] = []
         self.part: Part | None = None
@@ -173,6 +176,8 @@ class Runner:
 
     def do_start(self, _: bool) -> None:
         environment = {"RAFTSMAN_ADDR": ",".join(self.cluster.addresses), **substitute(self.case.environment, self.variables)}
+        if self.dns:
+            environment.update(self.dns.environment)
         self.drivers.append(Driver(self.sdk, environment, self.log, self.mutant.output))
         self.consumed.clear()
 
@@ -275,6 +280,21 @@ class Runner:
         self.link.bytes_per_second = change.get("bytes_per_second", 0)
         if change.get("silence"):
             self.link.silence()
+
+    def do_dns(self, state: str, move_to: str = "") -> None:
+        """With `move_to`, all JobTrackers leave their IP address for that one."""
+        assert self.dns
+        for listener in self.listeners if move_to else []:
+            listener.close()
+            listener.host = self.dns.address = move_to
+            listener.open()
+        self.dns.set_state(state)
+
+    def do_expect_lookups(self, _: bool) -> None:
+        dns, names = self.dns, {address.split(":")[0] for address in self.cluster.addresses}
+        assert dns
+        if not self.wait(self.cluster.changed, lambda: names <= dns.answered_names()):
+            raise Violation(f"the driver has not looked up {sorted(names - dns.answered_names())}")
 
     def do_expect_connections(self, limits: Json) -> None:
         counts = {"opened_max": self.link.connections, "dead_used_max": len(self.link.dead_connections_used)}

@@ -1,6 +1,8 @@
 /** Retries each request on the next JobTracker, with the same body and idempotency key, until one responds. */
+import type { LookupAddress } from "node:dns";
 import * as http from "node:http";
 import * as https from "node:https";
+import type { LookupFunction } from "node:net";
 import { CallError, isDenied } from "../errors.js";
 import { Log, type Logger } from "../logger.js";
 import { onAbort, pause } from "../time.js";
@@ -8,6 +10,7 @@ import { Access, type Address, type ConnectionOptions, type Credentials } from "
 import { type Cluster, ElectionWatch, SUBSCRIBE_TIMEOUT_MS } from "./election.js";
 import { AttemptTimeout, type Exchange, exchange, type HttpResponse, LEADER_HEADER, SetupError } from "./exchange.js";
 import { type Planned, WarningLog } from "./plans.js";
+import { lastAnswer, lookUpAhead, lookup } from "./resolver.js";
 import { type Call, isOutage, readResponse } from "./response.js";
 import { BACKOFF_MS_MAX, BACKOFF_MS_MIN, delayAfter } from "./retry.js";
 
@@ -57,8 +60,13 @@ const AGENT_OPTIONS = { keepAlive: true, maxFreeSockets: IDLE_CONNECTIONS_MAX, n
 
 export class Transport {
   readonly #access: Access;
-  readonly #plain = new http.Agent(AGENT_OPTIONS);
-  readonly #secure = new https.Agent(AGENT_OPTIONS);
+  /** Each new connection also looks up the other JobTrackers, in preparation for a failover. */
+  readonly #lookup: LookupFunction = (...request) => {
+    lookup(...request);
+    for (const { host } of this.#access.addresses) lookUpAhead(host);
+  };
+  readonly #plain = new http.Agent({ ...AGENT_OPTIONS, lookup: this.#lookup });
+  readonly #secure = new https.Agent({ ...AGENT_OPTIONS, lookup: this.#lookup });
   readonly #calls = new Set<AbortController>();
   readonly #unreachableUntil = new Map<string, number>();
   /** The attempts in flight, each with the index of its address. */
@@ -89,11 +97,12 @@ export class Transport {
   }
 
   /** Returns what another thread needs to reach the JobTrackers, starting with the current one. None of them exposes the token. */
-  endpoints(): { endpoints: (Address & { scheme: string })[]; credentials: Credentials } {
+  endpoints(): { endpoints: (Address & { scheme: string; ips?: LookupAddress[] })[]; credentials: Credentials } {
     const { addresses, mode } = this.#access;
     const credentials = this.#access.credentials();
     const endpoints = [...addresses.slice(this.#current), ...addresses.slice(0, this.#current)]
       .map((address) => ({ ...address, scheme: mode === "off" || this.#plaintextPeers.has(address) ? "http" : "https" }))
+      .map((endpoint) => ({ ...endpoint, ips: lastAnswer(endpoint.host) }))
       .filter(({ scheme, isLoopback }) => scheme === "https" || isLoopback || !credentials.token);
     return { endpoints, credentials };
   }

@@ -28,15 +28,18 @@ setInterval(async () => {
   const canExtend = () => now() < read(${LEASE_UNTIL}) && read(${LEASE_UNTIL}) < until;
   if (poll.leave || !canExtend() || read(${LEASE_UNTIL}) - now() > (leaseMs * 2) / 3) return;
   isSending = true;
-  const isAcknowledged = await send(endpoints[failures % endpoints.length], credentials, poll).catch(() => false);
+  const usesLastAnswer = Math.floor(failures / endpoints.length) % 2 === 0;
+  const isAcknowledged = await send(endpoints[failures % endpoints.length], credentials, poll, usesLastAnswer).catch(() => false);
   isSending = false;
   if (!isAcknowledged) failures++;
   else if (canExtend()) Atomics.store(times, ${LEASE_UNTIL}, BigInt(until));
 }, ${CHECK_INTERVAL_MS});
 
-async function send({ scheme, host, port }, { token, tls }, poll) {
+async function send({ scheme, host, port, ips }, { token, tls }, poll, usesLastAnswer) {
   const headers = { "content-type": "application/json", ...(token && { authorization: "Bearer " + token }) };
   const options = { host, port, ...tls, method: "POST", path: "/v1/poll", headers, agent: false, timeout: ${LONG_POLL_TIMEOUT_MS} };
+  // The last good addresses need no DNS. After they have all failed, the next round looks the names up.
+  if (ips && usesLastAnswer) options.lookup = (_, { all }, done) => setImmediate(done, null, ...(all ? [ips] : [ips[0].address, ips[0].family]));
   const response = await new Promise((resolve, reject) => {
     const request = require("node:" + scheme).request(options, resolve);
     request.on("error", reject).on("timeout", () => request.destroy()).end(JSON.stringify(poll));

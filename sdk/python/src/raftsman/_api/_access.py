@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Callable
 
 from ..errors import Rejected, redact
+from ._resolver import look_up_ahead, resolve
 
 _ADDRESS_DEFAULT = "127.0.0.1:5870"
 CONNECT_TIMEOUT = 1.0
@@ -102,6 +103,7 @@ class Dialer:
         self, address: str, shake_hands: Callable[[ssl.SSLSocket], None], *, has_token: bool, deadline: float
     ) -> socket.socket:
         """Opens a connection. With `has_token`, a plain-text connection is allowed only to a loopback address."""
+        self.look_up_others(address)
         connection = _open(address, deadline)
         try:
             if context := self.tls_context():
@@ -119,6 +121,10 @@ class Dialer:
             connection.close()
             raise
         return connection
+
+    def look_up_others(self, address: str) -> None:
+        """Prepares a failover from `address`, without waiting."""
+        look_up_ahead(split_address(other) for other in self.addresses if other != address)
 
     def check_fallback(self, address: str, error: ssl.SSLError) -> None:
         """Raises an `OSError` unless plain text may be tried after this failed TLS handshake."""
@@ -172,7 +178,7 @@ def split_address(address: str) -> tuple[str, int]:
 def _open(address: str, deadline: float) -> socket.socket:
     """`socket.create_connection` would give each address of the host the whole timeout."""
     failure: OSError = TimeoutError("timed out")
-    for family, kind, protocol, _, peer in socket.getaddrinfo(*split_address(address), type=socket.SOCK_STREAM):
+    for family, kind, protocol, _, peer in resolve(split_address(address)):
         if (remaining := deadline - time.monotonic()) <= 0:
             break
         try:

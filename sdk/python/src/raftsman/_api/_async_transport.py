@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
-import ipaddress
 import os
 import socket
 import ssl
@@ -20,6 +19,7 @@ from ._connection import SLOW_AFTER, Timeouts
 from ._http import RECEIVE_BYTES, HttpResponse, ResponseParser, encode_request
 from ._leader_watch import Attempt, LeaderWatch, News
 from ._request import Request
+from ._resolver import is_ip_address, resolve
 from ._responses import AttemptFailed
 from ._routing import LeaderChanged, Retries, Router
 
@@ -181,6 +181,7 @@ class _Connection:
 
     async def _connect(self) -> asyncio.Transport:
         self._authorization = self.dialer.authorization()
+        self.dialer.look_up_others(self.address)
         context = self.dialer.tls_context()
         if context:
             try:
@@ -234,13 +235,9 @@ def _watched(watch: LeaderWatch | None, connection: _Connection, news: News, exc
 
 
 async def _connect_socket(host: str, port: int) -> socket.socket:
-    """Tries each address of the host. Only a host name needs the event loop's resolver, which uses a thread."""
+    """Tries each address of the host. Only a host name needs a thread for its lookup."""
     loop = asyncio.get_running_loop()
-    try:
-        ipaddress.ip_address(host)
-        candidates = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
-    except ValueError:
-        candidates = await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+    candidates = resolve((host, port)) if is_ip_address(host) else await loop.run_in_executor(None, resolve, (host, port))
     failure = OSError(f"{host} has no address")
     for family, kind, protocol, _, address in candidates:
         try:

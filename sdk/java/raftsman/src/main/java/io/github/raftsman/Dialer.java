@@ -27,6 +27,7 @@ final class Dialer {
     private static final char[] NO_PASSWORD = {};
 
     private final Access access;
+    private final List<Address> addresses;
     private final Access.TlsMode mode;
     /** Rebuilt when one of the PEM files changes. */
     private SSLSocketFactory factory;
@@ -41,6 +42,7 @@ final class Dialer {
      */
     Dialer(Access access, List<Address> addresses) {
         this.access = access;
+        this.addresses = addresses;
         boolean isHttps = false;
         for (Address address : addresses) {
             isHttps |= address.isHttps;
@@ -88,6 +90,11 @@ final class Dialer {
      */
     Socket connect(Attempt attempt) throws IOException {
         Address address = attempt.address;
+        for (Address other : addresses) {
+            if (!other.host.equals(address.host)) {
+                Resolver.lookUpAhead(other.host);
+            }
+        }
         Socket plain = open(attempt);
         if (mode != Access.TlsMode.OFF) {
             try {
@@ -115,7 +122,7 @@ final class Dialer {
     private static Socket open(Attempt attempt) throws IOException {
         Address address = attempt.address;
         IOException failure = null;
-        for (InetAddress ip : InetAddress.getAllByName(address.host)) {
+        for (InetAddress ip : Resolver.resolve(address.host)) {
             Socket socket = new Socket();
             try {
                 attempt.use(socket);
