@@ -21,6 +21,10 @@ use super::dial::host;
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
 /// A lookup that takes longer is slow, and its callers use the last answer.
 const FRESH_ANSWER_WAIT: Duration = Duration::from_millis(100);
+/// An answer of at most this age is hardly ever outdated. JobTrackers keep the answers for their members younger.
+const RECENT_ANSWER_AGE_MAX: Duration = Duration::from_secs(15);
+/// The wait if the last answer is recent. A failover opens several connections in a row, and takes about 25 ms in all.
+const RECENT_ANSWER_WAIT: Duration = Duration::from_millis(2);
 /// The number of hosts whose answers are kept. A process connects to the members of a few clusters at most.
 const HOSTS_MAX: usize = 1024;
 
@@ -88,7 +92,9 @@ impl Resolver {
         if last.is_dns_unresponsive {
             return Ok(last.addresses);
         }
-        match timeout_at(pending.started + FRESH_ANSWER_WAIT, pending.result).await {
+        let is_recent = last.received.elapsed() < RECENT_ANSWER_AGE_MAX;
+        let wait = if is_recent { RECENT_ANSWER_WAIT } else { FRESH_ANSWER_WAIT };
+        match timeout_at(pending.started + wait, pending.result).await {
             Ok(Ok(fresh)) => Ok(fresh),
             Ok(Err(_)) | Err(_) => Ok(last.addresses),
         }
