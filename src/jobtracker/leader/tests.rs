@@ -4,6 +4,7 @@ mod delivery;
 mod identities;
 mod isolation;
 mod routes;
+mod samples;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

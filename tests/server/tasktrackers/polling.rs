@@ -480,7 +480,12 @@ async fn invalid_request_names_fields_by_their_paths_in_that_request() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn samples_of_polls_feed_the_series_once_although_they_are_resent() {
-    let cluster = Cluster::with(1, long_sessions).await;
+    let cluster = Cluster::with(1, |options| {
+        long_sessions(options);
+        // The leader holds samples for up to a third of this interval.
+        options.stats_every = Duration::from_secs(1);
+    })
+    .await;
     submit(&cluster, 0, "t1").await;
     let mut poller = Poller::of(&cluster, "w1", 7).await;
     assert_eq!(poller.poll().await.limits.expect("a response has limits").samples_per_poll_max, 100);

@@ -36,6 +36,9 @@ impl LeaderState {
             return None;
         }
         self.queue_group_stats(at);
+        if !self.stats.awaits_tracker_samples(at) {
+            self.release_samples();
+        }
         let jobs_max = self.isolation.jobs_max(now);
         let mut taken = self.take_commands(jobs_max, jobs_max.is_none());
         if !self.ticking && self.next_due.is_some_and(|due| due <= at) {

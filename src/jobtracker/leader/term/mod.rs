@@ -94,6 +94,8 @@ pub struct LeaderState {
     cleanup: CleanupSchedule,
     disk_low: Arc<AtomicBool>,
     stats: StatsCollector,
+    /// The TaskTrackers' samples that wait to share an entry.
+    held_samples: Vec<(Command, Origin)>,
     /// Nothing is proposed before this time, because Raft rejected the last entry.
     backoff_until: Instant,
 }
@@ -136,6 +138,7 @@ impl LeaderState {
             cleanup: CleanupSchedule::new(now),
             disk_low,
             stats: StatsCollector::new(stats_every, machine.read().now()),
+            held_samples: Vec::new(),
             backoff_until: now,
         };
         let machine = machine.read();
@@ -469,6 +472,7 @@ impl LeaderState {
     /// Ends the term. Commands that are still queued are reported as not applied, and the sessions are sent
     /// to find the next leader.
     pub fn end(mut self, now: Instant) {
+        self.release_samples();
         let waiting: Vec<Origin> = self.queues.drain().map(|(_, origin)| origin).collect();
         self.handle_failed_entry(now, waiting, true);
         let waiting = self.identities.waiting.into_values().map(|pending| pending.outbox);

@@ -131,15 +131,15 @@ pub(super) enum Origin {
 }
 
 impl Origin {
-    /// Returns when the command was admitted, or `None` if it has no admission permit.
+    /// Returns when the command was admitted, or `None` if it has no admission permit or was held on purpose.
     pub(super) fn received(&self) -> Option<Instant> {
         match self {
             Origin::Caller { _permit: permit, .. }
             | Origin::Completed { _permit: permit, .. }
-            | Origin::BizLogs { _permit: permit, .. }
-            | Origin::Samples { _permit: permit, .. } => Some(permit.admitted_at()),
+            | Origin::BizLogs { _permit: permit, .. } => Some(permit.admitted_at()),
             Origin::Feedback { _permit: permit, .. } => permit.as_ref().map(AdmissionPermit::admitted_at),
             Origin::Hello(_)
+            | Origin::Samples { .. }
             | Origin::Dispatch { .. }
             | Origin::Offline { .. }
             | Origin::Plan

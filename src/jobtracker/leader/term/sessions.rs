@@ -33,6 +33,8 @@ use crate::session_messages::{
 const RECONCILE_EVERY: u64 = 10;
 /// An execution that was pushed within this time may still be in transit.
 const RECONCILE_GRACE: Millis = Millis::from_secs(5);
+/// Applying more samples in one entry would noticeably delay the jobs behind it.
+const HELD_SAMPLES_MAX: usize = 1024;
 
 /// A session's open stream.
 #[derive(Debug)]
@@ -268,7 +270,16 @@ impl LeaderState {
             stats: sample.stats,
         });
         let command = Command::Stats(Stats { trackers: trackers.collect(), ..Stats::default() });
-        self.queues.push(AdmissionQueue::Log, command, Origin::Samples { session, up_to, _permit: permit });
+        self.held_samples.push((command, Origin::Samples { session, up_to, _permit: permit }));
+        if self.held_samples.len() >= HELD_SAMPLES_MAX {
+            self.release_samples();
+        }
+    }
+
+    pub(super) fn release_samples(&mut self) {
+        for (command, origin) in self.held_samples.drain(..) {
+            self.queues.push(AdmissionQueue::Log, command, origin);
+        }
     }
 
     /// Asks the TaskTracker about executions that the tables assign to it but it does not report, once they
@@ -334,6 +345,8 @@ impl LeaderState {
     }
 
     pub(super) fn propose_offline(&mut self, session: SessionId, reason: OfflineReason) {
+        // A TaskTracker that has left cannot resend its last sample to another leader.
+        self.release_samples();
         self.ending.insert(session);
         let command = Command::TrackerOffline(TrackerOffline { session, reason });
         self.queues.push(AdmissionQueue::Completion, command, Origin::Offline { session, reason });

@@ -86,6 +86,13 @@ impl StatsCollector {
         self.due <= now
     }
 
+    /// Whether `now` is in the first third of an interval. TaskTrackers send their samples during that time, each at its own
+    /// offset, and each sample would cost a log entry unless the leader gathered them.
+    pub(super) fn awaits_tracker_samples(&self, now: Timestamp) -> bool {
+        let every = self.every.get().max(1);
+        now.as_millis() % every < every / 3
+    }
+
     /// Returns the statistics for the time since the last call.
     pub(super) fn take_samples(
         &mut self,
