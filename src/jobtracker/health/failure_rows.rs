@@ -58,7 +58,7 @@ impl Problem {
 
 /// Like advice, these details are left out if the disk cannot be read, so that the problem itself is still reported.
 impl Health<'_> {
-    /// Returns a wire form in which only the details are set.
+    /// Returns a wire form in which only the outline and the details are set.
     pub(super) fn details(&self, problem: &Problem) -> pb::Problem {
         let row = problem.run.and_then(|run| self.finished_run(run));
         let overrides = match &row {
@@ -84,7 +84,7 @@ impl Health<'_> {
             last_time: counted.map(|counted| timestamp(counted.last.0)),
             examples: examples.map(|failure| self.example(failure)).collect(),
             failure_selection: problem.failure_selection().map(|it| it.to_string()).unwrap_or_default(),
-            ..pb::Problem::default()
+            ..problem.outline()
         }
     }
 

@@ -259,10 +259,7 @@ impl Health<'_> {
         let advice = self.advice(problem);
         let id = |run: Option<RunId>| run.map(|run| run.to_string()).unwrap_or_default();
         pb::Problem {
-            code: problem.code.to_string(),
-            node_group: problem.spec.node_group.to_string(),
             task_id: problem.spec.task_id.to_string(),
-            job_id: problem.job.to_string(),
             run_id: id(problem.run),
             step: problem.step.clone(),
             child_run_id: id(problem.child),
@@ -271,14 +268,26 @@ impl Health<'_> {
             command: advice.command(),
             remedy: advice.remedy(),
             advice: Some(pb::Advice::from(&advice)),
-            failure_group: problem.failure_group.clone().unwrap_or_default(),
             outcome_unknown: problem.outcome_unknown,
             since_time: Some(timestamp(problem.since)),
             waiting: problem.waiting.clone(),
             error: problem.error.clone(),
             runs: problem.runs,
-            rule: problem.rule.map(|rule| rule.to_string()).unwrap_or_default(),
             ..self.details(problem)
+        }
+    }
+}
+
+impl Problem {
+    /// Returns a wire form that only says what the problem is about. It needs no reads.
+    pub fn outline(&self) -> pb::Problem {
+        pb::Problem {
+            code: self.code.to_string(),
+            node_group: self.spec.node_group.to_string(),
+            job_id: self.job.to_string(),
+            failure_group: self.failure_group.clone().unwrap_or_default(),
+            rule: self.rule.map(|rule| rule.to_string()).unwrap_or_default(),
+            ..pb::Problem::default()
         }
     }
 }

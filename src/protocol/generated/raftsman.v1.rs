@@ -16277,6 +16277,10 @@ pub struct ListProblemsRequest {
     /// The consistency level of the read. Defaults to LINEARIZABLE.
     #[prost(enumeration = "Consistency", tag = "3")]
     pub consistency: i32,
+    /// Describes only this many problems in full, which is much faster if there are many. The later ones have only `code`,
+    /// `node_group`, `job_id`, `rule` and `failure_group`. 0 describes all problems.
+    #[prost(uint32, tag = "4")]
+    pub described_max: u32,
 }
 /// Response message for ScheduleService.ListProblems.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -16293,6 +16297,12 @@ pub struct ListProblemsResponse {
     /// The number of open failures, whatever the requested code is. It is a lower bound if `incomplete` is set.
     #[prost(uint64, tag = "4")]
     pub open_failures: u64,
+    /// The number of problems with the code `awaiting_approval`, including those that are not listed.
+    #[prost(uint32, tag = "5")]
+    pub approvals: u32,
+    /// True if a limit of the search was reached, so that `approvals` is a lower bound. It implies `incomplete`.
+    #[prost(bool, tag = "6")]
+    pub search_incomplete: bool,
 }
 /// Response message for ScheduleService.ListSchedules.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -46,6 +46,11 @@ async fn failures_with_one_origin_are_one_problem_whose_selection_omits_later_on
         schedules.list_problems(pb::ListProblemsRequest::default()).await.expect("the call succeeds");
     let problems = listed.into_inner().problems;
     assert_eq!(Vec::from_iter(problems.iter().map(|problem| problem.runs)), [4, 1]);
+    let request = pb::ListProblemsRequest { described_max: 1, ..Default::default() };
+    let abridged = schedules.list_problems(request).await.expect("the call succeeds").into_inner().problems;
+    let pb::Problem { code, node_group, job_id, rule, failure_group, .. } = problems[1].clone();
+    let outline = pb::Problem { code, node_group, job_id, rule, failure_group, ..Default::default() };
+    assert_eq!(abridged, [problems[0].clone(), outline]);
     let row = &problems[0];
     assert_eq!((row.error_line.as_str(), row.input_preview.as_str()), ("ValueError: bad address ann", "ann"));
     assert_eq!(

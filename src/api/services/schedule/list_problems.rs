@@ -1,7 +1,7 @@
 //! `ScheduleService.ListProblems`: lists what needs a person among the caller's jobs.
 
 use raftsman_domain::NodeGroup;
-use raftsman_jobtracker::health::{Problem, Search};
+use raftsman_jobtracker::health::{Problem, ProblemCode, Search};
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::pb;
 use raftsman_state_machine::{LoadSnapshot, Rows, StateMachine};
@@ -17,7 +17,7 @@ pub(super) async fn list_problems(
     tracker: &JobTracker,
     request: Request<pb::ListProblemsRequest>,
 ) -> Result<pb::ListProblemsResponse, Status> {
-    let pb::ListProblemsRequest { node_group, code, consistency } = request.get_ref();
+    let pb::ListProblemsRequest { node_group, code, consistency, described_max } = request.get_ref();
     let mut scope = CallerContext::scope();
     if !node_group.is_empty() {
         middleware::check_group(tracker, &request, node_group)?;
@@ -32,9 +32,20 @@ pub(super) async fn list_problems(
             !problem.is_consequence && (code.is_empty() || problem.code.as_str() == code)
         };
         let mut listed = found.problems.iter().filter(is_listed);
-        let problems = listed.by_ref().take(PROBLEMS_MAX).map(|problem| health.to_wire(problem)).collect();
+        let to_wire = |(position, problem): (u32, &Problem)| {
+            if *described_max == 0 || position < *described_max { health.to_wire(problem) } else { problem.outline() }
+        };
+        let problems = (0..).zip(listed.by_ref().take(PROBLEMS_MAX)).map(to_wire).collect();
         let incomplete = found.is_incomplete || listed.next().is_some();
-        Ok(pb::ListProblemsResponse { problems, incomplete, open_failures: found.open_failures, read: None })
+        let is_approval = |problem: &&Problem| !problem.is_consequence && problem.code == ProblemCode::AwaitingApproval;
+        Ok(pb::ListProblemsResponse {
+            problems,
+            incomplete,
+            open_failures: found.open_failures,
+            approvals: u32::try_from(found.problems.iter().filter(is_approval).count()).unwrap_or(u32::MAX),
+            search_incomplete: found.is_incomplete,
+            read: None,
+        })
     };
     let (response, read) = read_rows(tracker, *consistency, note, read).await?;
     Ok(pb::ListProblemsResponse { read, ..response })
