@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
+use raftsman_jobtracker::leader::MachineLock;
 use raftsman_state_machine::{BaseError, BaseStore, RawRow, StateMachine, WriteBuffer};
 
 /// The flushed rows. Each write buffer is written as one batch, so a crash never leaves a partial one.
@@ -58,7 +59,7 @@ pub(super) fn open_machine(disk: Arc<Disk>) -> StateMachine {
 #[derive(Debug)]
 pub(super) struct Replica {
     /// The leader shares the state machine of its node, as in a JobTracker.
-    pub(super) machine: Arc<RwLock<StateMachine>>,
+    pub(super) machine: Arc<MachineLock>,
     disk: Arc<Disk>,
     /// The sealed write buffers that wait to be flushed, oldest first.
     sealed: VecDeque<Arc<WriteBuffer>>,
@@ -72,7 +73,7 @@ impl Replica {
 
     fn on(disk: Disk) -> Replica {
         let disk = Arc::new(disk);
-        let machine = Arc::new(RwLock::new(open_machine(Arc::clone(&disk))));
+        let machine = Arc::new(MachineLock::new(open_machine(Arc::clone(&disk))));
         Replica { machine, disk, sealed: VecDeque::new(), up: true }
     }
 

@@ -22,6 +22,7 @@
 //! cluster.
 
 mod apply;
+mod apply_cost;
 pub(crate) mod collections;
 #[cfg(any(test, feature = "test-support"))]
 #[doc(hidden)]
@@ -318,11 +319,7 @@ impl StateMachine {
 
     /// Whether applying the entry may read many rows, however small the entry is.
     pub fn reads_many_rows(&self, entry: &LogEntry) -> bool {
-        const FEW_TIMERS: usize = 32;
-        let has = |wanted: fn(&Command) -> bool| entry.commands.iter().any(wanted);
-        has(|command| matches!(command, Command::Expire | Command::Purge(_)))
-            || has(|command| matches!(command, Command::Tick))
-                && self.tables.indexes().due(entry.at).nth(FEW_TIMERS).is_some()
+        apply_cost::is_slow(&self.tables, entry)
     }
 
     /// The replica digest. It is equal on all replicas at the same log index.

@@ -1,6 +1,8 @@
 //! Runs blocking or long work off the async runtime's worker threads, optionally at a lower CPU priority.
 
+use std::future::poll_fn;
 use std::panic;
+use std::pin::Pin;
 use std::thread;
 
 use tokio::runtime::{Handle, RuntimeFlavor};
@@ -25,6 +27,11 @@ pub fn blocking_in_place<T>(work: impl FnOnce() -> T) -> T {
         RuntimeFlavor::CurrentThread => work(),
         _ => tokio::task::block_in_place(work),
     }
+}
+
+/// Polls a future that computes for a long time between its waits, each time with [`blocking_in_place`].
+pub fn poll_in_place<F: Future + Unpin>(mut future: F) -> impl Future<Output = F::Output> {
+    poll_fn(move |context| blocking_in_place(|| Pin::new(&mut future).poll(context)))
 }
 
 /// The nice value for work that a caller is waiting for. Under CPU contention, threads that handle

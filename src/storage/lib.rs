@@ -44,7 +44,7 @@ use std::sync::Arc;
 
 use engine::{Engines, IoMode, LogEngine};
 
-pub use blocking::{blocking, blocking_in_place, run_low_priority, spawn_low_priority};
+pub use blocking::{blocking, blocking_in_place, poll_in_place, run_low_priority, spawn_low_priority};
 pub use data_dir::{DataDir, DataDirError, DiskSpace, OnLevel, Repair};
 pub use engine::DiskUsage;
 pub use fatal::OnFatal;
@@ -56,8 +56,8 @@ pub use mem::MemBase;
 pub use rocks::{RocksBase, RocksEngines};
 pub use snapshot::{SnapshotChunk, SnapshotData, SnapshotReader, SnapshotReceiver, TransferError};
 pub use state::{
-    AppliedEntry, AppliedOutcome, ApplyTimings, DurableIndex, FlushPolicy, OnApplied, StateCheckpoint,
-    StateError, StateMachineAdapter, StateOptions, StateStore,
+    AppliedEntry, AppliedOutcome, ApplyTimings, DurableIndex, FlushPolicy, MachineLock, OnApplied,
+    StateCheckpoint, StateError, StateMachineAdapter, StateOptions, StateStore,
 };
 pub use types::{
     Applied, Entry, LogId, Membership, Node, NodeId, Payload, Proposal, SnapshotMeta, StoredMembership,

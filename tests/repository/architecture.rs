@@ -80,7 +80,7 @@ const ALLOWED_IMPORTS: &[(&str, &[&str])] = &[
 const LAYERS: &[(&str, &[&str])] = &[
     ("state_machine", &[
         "threshold", "schema", "collections", "index", "tables", "query", "lifecycle", "retention", "apply", "planner",
-        "lib.rs", "invariants", "restore", "fixture", "fuzz",
+        "apply_cost", "lib.rs", "invariants", "restore", "fixture", "fuzz",
     ]),
     ("api", &[
         "common", "forwarding", "auth", "streams", "long_poll", "services", "console", "rest", "lib.rs", "fuzz",

@@ -233,6 +233,16 @@ pub(crate) async fn read_rows<N: Send, T: Send>(
     Ok((value.map_err(|error| storage_error(&error))?, read_mark(consistency, read_index, now)))
 }
 
+/// Makes a linearizable read for a worker. Unlike [`read_rows`], it never queues behind a page or a search.
+pub(crate) async fn read_rows_for_job<N: Send, T: Send>(
+    tracker: &JobTracker,
+    note: impl FnOnce(&StateMachine) -> N,
+    read: impl FnOnce(&Rows<'_>, N) -> Result<T, BaseError> + Send,
+) -> Result<T, Status> {
+    linearize(tracker).await?;
+    tracker.read_rows_for_job(note, read).await.map_err(|error| storage_error(&error))
+}
+
 /// Waits until this node has applied the entry at `index`, then reads the tables. A follower may lag behind
 /// the commit.
 pub(crate) async fn read_after_entry<T>(

@@ -40,6 +40,9 @@ pub use term::{ProposalOutcome, ToLeader};
 // The state machine simulation drives these in place of the loop below.
 #[doc(hidden)]
 pub use term::{InFlightEntry, LeaderState};
+// The simulation shares its state machine with `LeaderState` through this lock.
+#[doc(hidden)]
+pub use raftsman_storage::MachineLock;
 
 /// The maximum number of entries in flight: one is synced while the next is filled. One, three or four are no
 /// faster.

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use parking_lot::RwLock;
+use raftsman_storage::MachineLock;
 use raftsman_dispatch::DispatchConfig;
 use raftsman_domain::{
     Action, BizLogLevel, BizLogLine, Clock, ExecutionId, Identity, JobSpec, Kind, Labels, Millis, NodeGroup,
@@ -55,7 +55,7 @@ impl BaseStore for EmptyBase {
 }
 
 struct Term {
-    machine: Arc<RwLock<StateMachine>>,
+    machine: Arc<MachineLock>,
     state: LeaderState,
     disk_low: Arc<AtomicBool>,
     admission: AdmissionControl,
@@ -70,13 +70,13 @@ impl Term {
     }
 
     fn begin_at(level: u32) -> Term {
-        let machine = Arc::new(RwLock::new(StateMachine::open(Arc::new(EmptyBase)).expect("an empty base")));
+        let machine = Arc::new(MachineLock::new(StateMachine::open(Arc::new(EmptyBase)).expect("an empty base")));
         let mut term = Term::of(machine, Timestamp::from_millis(1_000));
         term.propose(Command::RaiseLevel(RaiseLevel { to: level }));
         term
     }
 
-    fn of(machine: Arc<RwLock<StateMachine>>, at: Timestamp) -> Term {
+    fn of(machine: Arc<MachineLock>, at: Timestamp) -> Term {
         let now = SystemClock.monotonic();
         let timeouts = DispatchConfig {
             reclaim_after: Duration::from_secs(10),

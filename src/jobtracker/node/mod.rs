@@ -26,7 +26,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
 use raftsman_dispatch::DispatchConfig;
 use raftsman_domain::{Clock, JobId, Millis, Timestamp};
 use raftsman_net::listener::ConnectionLimiter;
@@ -43,7 +43,7 @@ use raftsman_state_machine::{BaseError, Rows, StateMachine};
 #[cfg(feature = "server")]
 use raftsman_storage::StateCheckpoint;
 use raftsman_storage::data_dir::DiskMonitor;
-use raftsman_storage::{
+use raftsman_storage::{MachineLock, 
     DataDir, DiskSpace, DiskUsage, LogStore, Node, OnFatal, StateOptions, StateStore, Store, StoreError,
     blocking_in_place,
 };
@@ -109,7 +109,7 @@ struct Shared {
     options: NodeOptions,
     raft: RaftNode,
     node: Node,
-    machine: Arc<RwLock<StateMachine>>,
+    machine: Arc<MachineLock>,
     leader: watch::Receiver<Option<LeaderHandle>>,
     waiters: Arc<Waiters>,
     /// Changes with each entry that is applied here.
@@ -529,6 +529,15 @@ impl JobTracker {
         read: impl FnOnce(&Rows<'_>, N) -> T + Send,
     ) -> T {
         self.shared.state.read_rows(read_indexes, read).await
+    }
+
+    /// Like [`JobTracker::read_rows`], for one page that a job waits for. It never queues behind those reads.
+    pub async fn read_rows_for_job<N: Send, T: Send>(
+        &self,
+        read_indexes: impl FnOnce(&StateMachine) -> N,
+        read: impl FnOnce(&Rows<'_>, N) -> T + Send,
+    ) -> T {
+        self.shared.state.read_rows_for_job(read_indexes, read).await
     }
 
     /// Returns a copy of all rows applied so far, or `None` while another copy is in use.

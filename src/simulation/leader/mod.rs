@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::RwLock;
+use raftsman_jobtracker::leader::MachineLock;
 use raftsman_dispatch::DispatchConfig;
 use raftsman_dispatch::cron_planner::UnplannedJob;
 use raftsman_domain::{ExecutionId, Millis, Timestamp};
@@ -21,7 +21,7 @@ use raftsman_jobtracker::leader::{
     ProposalOutcome, QueueCapacities, ToLeader, weight_of,
 };
 use raftsman_jobtracker::session_messages::{OUTBOX_MESSAGES_MAX, ToTracker};
-use raftsman_state_machine::{Applied, Command, LogEntry, Reply, StateMachine, find_purge};
+use raftsman_state_machine::{Applied, Command, LogEntry, Reply, find_purge};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::tracker::{FromTracker, RECLAIM_AFTER};
@@ -40,7 +40,7 @@ pub(super) struct LeaderTerm {
     pub(super) node: usize,
     pub(super) in_flight: VecDeque<Proposal>,
     state: LeaderState,
-    machine: Arc<RwLock<StateMachine>>,
+    machine: Arc<MachineLock>,
     admission: AdmissionControl,
     streams: BTreeMap<u64, Stream>,
     /// The calls that have no outcome yet. A call that was sent twice appears twice.
@@ -87,7 +87,7 @@ pub(super) struct TermEnd {
 }
 
 impl LeaderTerm {
-    fn recover(term: u64, node: usize, machine: Arc<RwLock<StateMachine>>, now: Instant) -> LeaderTerm {
+    fn recover(term: u64, node: usize, machine: Arc<MachineLock>, now: Instant) -> LeaderTerm {
         let disk_low = Arc::default();
         let state = LeaderState::recover(term, Arc::clone(&machine), TIMEOUTS, STATS_EVERY, disk_low, now);
         LeaderTerm {

@@ -178,15 +178,22 @@ fn burst_of_timers_delays_another_group_only_below_the_level_of_turns() {
 }
 
 #[test]
-fn tick_counts_as_slow_only_if_many_timers_are_due() {
+fn entry_counts_as_slow_only_if_it_has_many_timers_failures_or_schedules() {
     let mut it = Fixture::new().checked_at_the_end();
     let burst: Vec<String> = (0..100).map(|n| format!("t{n} trade at=2000")).collect();
     it.play_and_flush(&format!("at 1 submit first trade at=1000 , {}", burst.join(" , ")));
+    let results = |outcome: &str| {
+        format!("at 1 complete {}", Vec::from_iter((0..100).map(|n| format!("9.{n} {outcome}"))).join(" , "))
+    };
+    let schedules = format!("at 1 submit {}", Vec::from_iter((0..100).map(|n| format!("c{n} trade cron"))).join(" , "));
     for (line, is_slow) in [
         ("at 1000 tick", false),
         ("at 2000 tick", true),
         ("at 2000 submit t trade", false),
         ("at 1 expire", true),
+        (results("success").as_str(), false),
+        (results("failed").as_str(), true),
+        (schedules.as_str(), true),
     ] {
         let entry = it.parse(line);
         assert_eq!(it.machine.reads_many_rows(&entry), is_slow, "{line}");

@@ -8,16 +8,16 @@ use std::sync::Arc;
 use std::thread;
 
 use raftsman_state_machine::{Rows, StateMachine};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
-use super::super::blocking::run_low_priority;
+use super::super::blocking::{blocking_in_place, run_low_priority};
 use super::StateStore;
 use super::flusher::Shared;
 
 /// The upper limit on concurrent large reads.
 const READERS_MAX: usize = 16;
 
-/// Creates the semaphore for large reads. It has one permit per two cores, which leaves the other cores free
+/// Creates the semaphore for one kind of read. It has one permit per two cores, which leaves the other cores free
 /// for writes.
 pub(super) fn read_permits() -> Semaphore {
     let cores = thread::available_parallelism().map_or(1, usize::from);
@@ -33,11 +33,27 @@ impl StateStore {
         capture: impl FnOnce(&StateMachine) -> N,
         read: impl FnOnce(&Rows<'_>, N) -> T + Send,
     ) -> T {
-        let _permit = self.inner.read_permits.acquire().await.expect("the semaphore is never closed");
+        let _permit = self.begin_read(&self.inner.read_permits).await;
+        self.with_view(capture, |rows, captured| run_low_priority(|| read(rows, captured)))
+    }
+
+    /// Like [`StateStore::read_rows`], for one page that a job waits for. It runs at normal priority, and waits only for
+    /// other reads of its kind.
+    pub async fn read_rows_for_job<N: Send, T: Send>(
+        &self,
+        capture: impl FnOnce(&StateMachine) -> N,
+        read: impl FnOnce(&Rows<'_>, N) -> T + Send,
+    ) -> T {
+        let _permit = self.begin_read(&self.inner.job_read_permits).await;
+        self.with_view(capture, |rows, captured| blocking_in_place(|| read(rows, captured)))
+    }
+
+    async fn begin_read<'a>(&self, permits: &'a Semaphore) -> SemaphorePermit<'a> {
+        let permit = permits.acquire().await.expect("the semaphore is never closed");
         let shared = &self.inner.shared;
         // Ignore the error, because the state remains readable after its flusher has stopped.
         let _ = shared.wait_until(|| shared.prepare_for_view()).await;
-        self.with_view(capture, |rows, captured| run_low_priority(|| read(rows, captured)))
+        permit
     }
 
     /// Takes the RocksDB snapshot before locking the tables, because taking it may block. In the rare case

@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use parking_lot::{Condvar, Mutex, RwLock};
+use parking_lot::{Condvar, Mutex};
 use raftsman_fault_injection::failpoint::failpoint;
 use raftsman_state_machine::{BaseError, StateMachine, WriteBuffer};
 use tokio::sync::{Notify, oneshot};
@@ -28,6 +28,7 @@ use super::super::engine::{IoMode, StateEngine};
 use super::super::fatal::OnFatal;
 use super::super::log::FlushedIndex;
 use super::durable_index::DurableIndex;
+use super::machine_lock::MachineLock;
 use super::flush_priority::{FlushPriority, PriorityChooser};
 
 /// How often the flusher checks for shutdown while it waits for the log.
@@ -67,7 +68,7 @@ impl FlushPolicy {
 
 /// The data shared between the flusher and the state store.
 pub(super) struct Shared {
-    pub(super) machine: Arc<RwLock<StateMachine>>,
+    pub(super) machine: Arc<MachineLock>,
     pub(super) log: Arc<FlushedIndex>,
     pub(super) durable: Arc<DurableIndex>,
     pub(super) policy: FlushPolicy,
@@ -131,7 +132,7 @@ impl Shared {
         policy: FlushPolicy,
         on_fatal: OnFatal,
     ) -> Shared {
-        let machine = Arc::new(RwLock::new(machine));
+        let machine = Arc::new(MachineLock::new(machine));
         let target = Target {
             base: Arc::clone(&base),
             generation: 0,

@@ -25,6 +25,7 @@ mod durable_index;
 mod flush_priority;
 mod flusher;
 mod index_builder;
+mod machine_lock;
 mod openraft_adapter;
 pub(super) mod raft_metadata;
 mod snapshots;
@@ -35,7 +36,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Arc;
 
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
 use raftsman_fault_injection::failpoint::failpoint;
 use raftsman_state_machine::{BaseError, Command, StateMachine};
 use tokio::sync::{Semaphore, broadcast};
@@ -64,6 +65,7 @@ pub use checkpoint::StateCheckpoint;
 pub(super) use directory::discard_tables;
 pub use durable_index::DurableIndex;
 pub use flusher::FlushPolicy;
+pub use machine_lock::MachineLock;
 pub use openraft_adapter::{SnapshotBuilder, StateMachineAdapter};
 
 /// Entries above this size are applied as blocking work. An entry of this size takes at most about 8 ms, with small jobs.
@@ -123,6 +125,8 @@ struct Inner {
     timings: RecentTimings,
     /// Limits the number of concurrent large reads.
     read_permits: Semaphore,
+    /// Limits the reads that jobs wait for. They have their own permits, so that they never queue behind a large read.
+    job_read_permits: Semaphore,
     /// Allows only one checkpoint at a time.
     checkpoint_permit: Arc<Semaphore>,
 }
@@ -166,6 +170,7 @@ impl StateStore {
             feed: AppliedFeed::new(),
             timings: RecentTimings::default(),
             read_permits: consistent_read::read_permits(),
+            job_read_permits: consistent_read::read_permits(),
             checkpoint_permit: Arc::new(Semaphore::new(1)),
         };
         Ok(StateStore { inner: Arc::new(inner) })
@@ -173,7 +178,7 @@ impl StateStore {
 
     /// Returns the state machine, for reading a few rows. Holding the lock blocks `apply`, so never hold it
     /// across an await.
-    pub fn machine(&self) -> &Arc<RwLock<StateMachine>> {
+    pub fn machine(&self) -> &Arc<MachineLock> {
         &self.inner.shared.machine
     }
 
@@ -322,7 +327,7 @@ fn raised_level(entry: &Entry) -> Option<u32> {
 }
 
 /// Returns whether applying the entry may take long enough to delay heartbeats on the same thread.
-fn is_slow_to_apply(entry: &Entry, machine: &RwLock<StateMachine>) -> bool {
+fn is_slow_to_apply(entry: &Entry, machine: &MachineLock) -> bool {
     let Payload::Normal(proposal) = &entry.payload else { return false };
     proposal.bytes().len() > SLOW_ENTRY_BYTES || machine.read().reads_many_rows(proposal.entry())
 }

@@ -44,3 +44,32 @@ fn reader_sees_consistent_view_without_blocking_writes() {
         assert_eq!(reading.await.unwrap(), (299, true));
     });
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn read_for_a_job_does_not_wait_for_large_reads() {
+    let dir = tempfile::tempdir().unwrap();
+    let (log, durable) = (Arc::new(FlushedIndex::everything()), Arc::new(DurableIndex::default()));
+    let state = StateStore::open(dir.path(), rocks(), log, durable, options(EAGER)).unwrap();
+    apply(&state, (0..3).map(entry)).await.unwrap();
+    // These are more reads than any host has permits for. Each lasts until its sender is dropped.
+    let (began, mut beginnings) = tokio::sync::mpsc::unbounded_channel();
+    let (senders, large_reads): (Vec<_>, Vec<_>) = (0..20)
+        .map(|_| {
+            let (state, began, (sender, dropped)) = (state.clone(), began.clone(), mpsc::channel::<()>());
+            let read = move |_: &Rows<'_>, ()| {
+                began.send(()).unwrap();
+                dropped.recv().unwrap_err();
+            };
+            (sender, tokio::spawn(async move { state.read_rows(|_| (), read).await }))
+        })
+        .unzip();
+    beginnings.recv().await.unwrap();
+    let reader = state.clone();
+    let job_read = tokio::spawn(async move { reader.read_rows_for_job(|_| (), |rows, ()| rows.meta().applied).await });
+    raftsman_test_kit::wait::until_async("the job's read has finished", async || job_read.is_finished()).await;
+    drop(senders);
+    assert_eq!(job_read.await.unwrap(), 2);
+    for read in large_reads {
+        read.await.unwrap();
+    }
+}

@@ -31,6 +31,9 @@ use routes::{RULES, RouteMatch};
 
 pub(crate) use grpc_call::GrpcServices;
 
+/// A larger response is converted to JSON as blocking work, so that it does not delay heartbeats.
+const INLINE_REPLY_BYTES_MAX: usize = 256 << 10;
+
 /// Whether the path belongs to the HTTP API.
 pub(crate) fn serves(path: &str) -> bool {
     path.strip_prefix("/v1/").is_some_and(|rest| !rest.is_empty())
@@ -81,5 +84,10 @@ async fn transcode(calls: &impl GrpcServices, request: Request) -> Result<Respon
     if rule.call.is_server_streaming() {
         return Ok(sse::response(replies.stream(rule.call.output())));
     }
-    Ok(handling.response(rule, &replies.only().await.map_err(failed)?))
+    let reply = replies.only().await.map_err(failed)?;
+    if reply.len() <= INLINE_REPLY_BYTES_MAX {
+        return Ok(handling.response(rule, &reply));
+    }
+    let converted = tokio::task::spawn_blocking(move || handling.response(rule, &reply)).await;
+    converted.map_err(|error| failed(tonic::Status::internal(error.to_string())))
 }

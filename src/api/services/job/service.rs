@@ -20,6 +20,7 @@ use raftsman_state_machine::{
     BaseError, Command, JobState, JobView, Reply, Rows, RunState, RunView, StateMachine, Tables,
 };
 use tokio_stream::wrappers::ReceiverStream;
+use raftsman_storage::poll_in_place;
 use tonic::{Request, Response, Status};
 
 use super::precondition::Precondition;
@@ -82,7 +83,10 @@ impl JobService for JobHandler {
         request: Request<pb::SubmitRequest>,
     ) -> Result<Response<pb::SubmitResponse>, Status> {
         super::shared_batch::check(&self.0, &request)?;
-        submit::submit(&Planning::new(&self.0, false), request).await.map(Response::new)
+        let (planning, is_slow) = (Planning::new(&self.0, false), submit::is_slow(request.get_ref()));
+        let submitting = submit::submit(&planning, request);
+        let response = if is_slow { poll_in_place(Box::pin(submitting)).await } else { submitting.await };
+        response.map(Response::new)
     }
 
     async fn cancel(

@@ -115,6 +115,15 @@ pub(crate) async fn submit(
     Ok(pb::SubmitResponse { results, committed: commit_info(&done) })
 }
 
+/// Whether checking the request may take long enough to delay heartbeats on the same thread.
+pub(super) fn is_slow(request: &pb::SubmitRequest) -> bool {
+    const PLAIN_JOBS_MAX: usize = 1_000;
+    // Finding the first occurrence of a cron expression can take milliseconds.
+    const COSTLY_JOBS_MAX: usize = 8;
+    let is_costly = |job: &&pb::Job| matches!(job.schedule, Some(pb::job::Schedule::Cron(_))) || !job.steps.is_empty();
+    request.jobs.len() > PLAIN_JOBS_MAX || request.jobs.iter().filter(is_costly).count() > COSTLY_JOBS_MAX
+}
+
 /// Takes the state machine's lock only for a cron job, because most submitted jobs have no schedule.
 fn existing_cron(tracker: &dyn Backend, job: &pb::Job) -> Option<CronSchedule> {
     let Some(pb::job::Schedule::Cron(_)) = &job.schedule else { return None };

@@ -20,7 +20,7 @@ use super::leases::{Changes, Leases, Process};
 use super::prune_jobs::parse_tasks;
 use super::{parse_set, task_key};
 use crate::auth::middleware;
-use crate::common::handler_support::{invalid_argument, propose_command, read_rows, require_level};
+use crate::common::handler_support::{invalid_argument, propose_command, read_rows_for_job, require_level};
 use crate::forwarding::leader_router::{LeaderRouter, Route};
 use crate::forwarding::peer_calls;
 use crate::services::job::service::reply_error;
@@ -86,8 +86,7 @@ impl Declarations {
             }
             Ok((declared, missing, if scans { rows.schedules_of_set(set, scope)? } else { Vec::new() }))
         };
-        let ((declared, missing, members), _) =
-            read_rows(&self.tracker, pb::Consistency::Linearizable.into(), |_| (), read).await?;
+        let (declared, missing, members) = read_rows_for_job(&self.tracker, |_| (), read).await?;
         // The time is taken after the read, so that a stalled leader sees an outage.
         let changes = {
             let mut leases = self.leases.lock();

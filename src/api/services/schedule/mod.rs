@@ -23,6 +23,7 @@ use raftsman_jobtracker::JobTracker;
 use raftsman_protocol::pb;
 use raftsman_protocol::pb::schedule_service_server::ScheduleService;
 use raftsman_state_machine::schema::job_set::JOBS_PER_COMMAND_MAX;
+use raftsman_storage::poll_in_place;
 use tonic::{Request, Response, Status};
 
 use self::declare_schedules::Declarations;
@@ -48,7 +49,9 @@ impl ScheduleService for ScheduleHandler {
     ) -> Result<Response<pb::ApplyJobsResponse>, Status> {
         let right = middleware::check_caller_right(&request, Right::Submit).map_err(|denial| denial.message);
         let deny = |text| middleware::denied(&self.tracker, text);
-        apply_jobs::apply_jobs(&self.tracker, request.into_inner(), right, &deny).await.map(Response::new)
+        // The handler checks thousands of cron expressions.
+        let applying = apply_jobs::apply_jobs(&self.tracker, request.into_inner(), right, &deny);
+        poll_in_place(Box::pin(applying)).await.map(Response::new)
     }
 
     async fn prune_jobs(

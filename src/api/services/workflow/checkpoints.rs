@@ -17,7 +17,7 @@ use tonic::Status;
 
 use super::execution::Claim;
 use super::subject::{Subject, Target};
-use crate::common::handler_support::{invalid_argument, propose_command, read_rows};
+use crate::common::handler_support::{invalid_argument, propose_command, read_rows_for_job};
 use crate::common::pagination::FilterFingerprint;
 use crate::services::job::service::reply_error;
 use crate::services::job::views;
@@ -146,7 +146,7 @@ pub(crate) async fn read(
             execution: request.execution,
         }))
     };
-    read_rows(tracker, pb::Consistency::Linearizable.into(), note, read).await?.0
+    read_rows_for_job(tracker, note, read).await?
 }
 
 pub(super) async fn list(

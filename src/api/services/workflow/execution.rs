@@ -22,7 +22,7 @@ use tonic::Status;
 use super::steps::child_state;
 use crate::auth::tasktracker_scope::TrackerScope;
 use crate::common::handler_support::{
-    invalid_argument, linearize, propose_command, read_rows, rejection_error, require_level, storage_error,
+    invalid_argument, linearize, propose_command, read_rows_for_job, rejection_error, require_level, storage_error,
 };
 use crate::common::pagination::{self, FilterFingerprint};
 use crate::services::job::service::reply_error;
@@ -185,7 +185,7 @@ pub(crate) async fn read_inputs(
             next_page_token: page.next.map(|next| filters.token(&pack_cursor(next))).unwrap_or_default(),
         }))
     };
-    read_rows(tracker, pb::Consistency::Linearizable.into(), note, read).await?.0
+    read_rows_for_job(tracker, note, read).await?
 }
 
 fn pack_cursor((position, index): InputCursor) -> u64 {

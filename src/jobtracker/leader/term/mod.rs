@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
-use parking_lot::RwLock;
+use raftsman_storage::MachineLock;
 use raftsman_dispatch::cron_planner::UnplannedJob;
 use raftsman_dispatch::{DispatchConfig, Dispatcher, Event, ExpectedRuns, Intent};
 use raftsman_domain::{JobId, Millis, NodeGroup, RunId, SessionId, Timestamp};
@@ -30,7 +30,7 @@ use raftsman_state_machine::schema::command::{OfflineReason, Plan, Reclaim, Recl
 use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::limits::PLAN_JOBS_MAX;
 use raftsman_state_machine::schema::reply::Rejection;
-use raftsman_state_machine::{Applied, BaseError, Command, Effect, Reply, StateMachine};
+use raftsman_state_machine::{Applied, BaseError, Command, Effect, Reply};
 
 use self::quarantine_stalls::QuarantineStalls;
 use super::admission::controller::AdmissionQueue;
@@ -60,7 +60,7 @@ const OVERDUE_SLEEP: Duration = Duration::from_millis(1);
 #[derive(Debug)]
 pub struct LeaderState {
     term: u64,
-    machine: Arc<RwLock<StateMachine>>,
+    machine: Arc<MachineLock>,
     dispatcher: Dispatcher,
     queues: CommandQueues<Origin>,
     isolation: GroupIsolation,
@@ -104,7 +104,7 @@ impl LeaderState {
     /// Rebuilds the state for a new term from the tables.
     pub fn recover(
         term: u64,
-        machine: Arc<RwLock<StateMachine>>,
+        machine: Arc<MachineLock>,
         timeouts: DispatchConfig,
         stats_every: Millis,
         disk_low: Arc<AtomicBool>,
