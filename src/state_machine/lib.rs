@@ -84,6 +84,7 @@ pub use schema::reply::Reply;
 pub use schema::row::SKIPPED_BY_RESTORE;
 pub use schema::stats::QueueDepth;
 pub use tables::base_store::{BaseError, BaseStore, EmptyBaseStore, RawRow, RowVisitor};
+pub use tables::bursts::Burst;
 pub use tables::inventory::{Inventory, InventoryBuilder, QueueContent, TableContent};
 pub use tables::row_reader::Rows;
 pub use tables::secondary_index::SecondaryIndex;

@@ -174,11 +174,9 @@ impl<'a> Search<'a> {
         after: Option<RunId>,
         limit: usize,
     ) -> Result<Option<RunId>, BaseError> {
-        let end = RunId::of_whole(JobId::from_u64(u64::MAX));
-        let (from, to) = (Key::Active(after.unwrap_or_default()), Key::Active(end));
         let (rows, mut last) = (self.health.rows, None);
         let mut audiences = BTreeSet::new();
-        for (count, row) in rows.scan(Bound::Excluded(&from), &to).take(limit).enumerate() {
+        for (count, row) in rows.scan_active(after.unwrap_or_default()).take(limit).enumerate() {
             let (Key::Active(run), Row::Active(live)) = row? else { continue };
             let has_waited =
                 live.due < self.health.now || matches!(live.state, ActiveState::Suspended { .. });

@@ -23,6 +23,9 @@ use crate::tables::job_log;
 use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, complete: &Complete) -> Result<Reply, BaseError> {
+    let indexes = change.indexes();
+    let executing = complete.results.iter().filter_map(|result| indexes.execution(result.execution));
+    change.prefetch_ending_runs(executing.map(|(run, _)| run))?;
     let replies = complete.results.iter().map(|result| complete_execution(change, result));
     replies.collect::<Result<_, _>>().map(Reply::Completed)
 }

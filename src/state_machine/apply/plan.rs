@@ -18,6 +18,7 @@ use crate::tables::transaction::Change;
 /// Returns a rejection if the plan of any job was rejected. The leader then rechecks all jobs that need a
 /// plan.
 pub(super) fn apply(change: &mut Change<'_>, plan: &Plan) -> Result<Reply, BaseError> {
+    change.prefetch_schedules(plan.jobs.iter().map(|job| job.job))?;
     let mut rejected = None;
     for job in &plan.jobs {
         if !apply_job_plan(change, job)? {

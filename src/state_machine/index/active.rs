@@ -13,6 +13,7 @@ use raftsman_domain::{
     ExecutionId, Identity, JobId, Millis, NodeGroup, RunId, SessionId, Timestamp, TokenId,
 };
 
+use super::active_ranges::ActiveRanges;
 use super::calendars::CalendarIndex;
 use super::dead_runs::DeadRuns;
 use super::gates::GateIndex;
@@ -81,6 +82,7 @@ pub struct Indexes {
     pins: PinIndex,
     gates: GateIndex,
     calendars: CalendarIndex,
+    active_ranges: ActiveRanges,
 }
 
 /// The feedback of one group of JobClients.
@@ -153,10 +155,39 @@ impl Indexes {
     /// left, so it is no measure of lateness.
     pub fn next_due(&self) -> Option<Timestamp> {
         let becomes_due = self.waiting.first().map(|(at, _, _)| at);
+        becomes_due.into_iter().chain(self.next_timer()).min()
+    }
+
+    /// Like [`Indexes::next_due`], but without the waiting runs and occurrences.
+    pub fn next_timer(&self) -> Option<Timestamp> {
         let expires = self.start_by.first().map(|(start_by, _)| *start_by + Millis::new(1));
         let advances = self.workflows.next_due(&self.paused);
         let gates = self.gates.next_due(&self.paused);
-        [becomes_due, expires, advances, self.pins.next_deadline(), gates].into_iter().flatten().min()
+        [expires, advances, self.pins.next_deadline(), gates].into_iter().flatten().min()
+    }
+
+    /// Whether the group has TaskTrackers, and each of them may take at least `runs_min` ready runs that would start before
+    /// the group's first waiting run or occurrence.
+    pub fn keeps_trackers_busy(&self, group: &NodeGroup, runs_min: usize) -> bool {
+        let Some(ready) = self.ready(group).filter(|ready| ready.len() >= runs_min) else { return false };
+        let Some((at, priority, _)) = self.waiting.first_of(group) else { return false };
+        let is_earlier = |(of_run, due, _): &&ReadyRank| (*of_run, *due) <= (priority, at);
+        let kinds = Vec::from_iter(
+            ready.ranks(None).map(|(kind, ranks)| (kind, ranks.take_while(is_earlier).take(runs_min).count())),
+        );
+        let is_busy = |member: &Member| {
+            kinds.iter().filter(|(kind, _)| member.accepts(kind)).map(|(_, runs)| runs).sum::<usize>() >= runs_min
+        };
+        let members = self.trackers.available(group);
+        !self.is_paused(group) && !members.is_empty() && members.iter().all(|(_, member)| is_busy(member))
+    }
+
+    pub(crate) fn waiting_index(&self) -> &WaitingIndex {
+        &self.waiting
+    }
+
+    pub(crate) fn active_ranges(&self) -> &ActiveRanges {
+        &self.active_ranges
     }
 
     pub fn gates(&self) -> &GateIndex {
@@ -422,6 +453,7 @@ impl Indexes {
             ("trackers", self.trackers == other.trackers),
             ("pins", self.pins == other.pins),
             ("gates", self.gates == other.gates),
+            ("active ranges", self.active_ranges == other.active_ranges),
             ("calendars", self.calendars == other.calendars),
         ];
         same.into_iter().filter(|(_, same)| !same).map(|(name, _)| name).collect()
@@ -449,6 +481,11 @@ impl Indexes {
     pub fn update(&mut self, key: &Key, old: Option<&Row>, new: Option<&Row>) {
         match key {
             Key::Active(run) => {
+                match (old, new) {
+                    (None, Some(_)) => self.active_ranges.insert(run.job),
+                    (Some(_), None) => self.active_ranges.remove(run.job),
+                    (None, None) | (Some(_), Some(_)) => {}
+                }
                 self.workflows.update(*run, active_run(old), active_run(new));
                 self.gates.update_run(*run, active_run(old), active_run(new));
                 if let Some(Row::Active(active)) = old {
@@ -613,6 +650,7 @@ impl Indexes {
     /// Inserts the first runs of many jobs of a group at once.
     pub(crate) fn insert_first_runs(&mut self, group: &NodeGroup, runs: Vec<FirstRun>) {
         self.count_waiting(group, runs.len());
+        runs.iter().for_each(|(_, _, job)| self.active_ranges.insert(*job));
         self.waiting.insert_first_runs(group, runs);
     }
 

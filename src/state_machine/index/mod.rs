@@ -1,6 +1,7 @@
 //! In-memory indexes that are derived from the rows and rebuilt at startup.
 
 pub(crate) mod active;
+pub(crate) mod active_ranges;
 pub(crate) mod calendars;
 pub(crate) mod dead_runs;
 pub(crate) mod gates;

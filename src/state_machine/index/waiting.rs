@@ -65,6 +65,10 @@ impl WaitingIndex {
         self.heads.keys().next().copied()
     }
 
+    pub(crate) fn first_of(&self, group: &NodeGroup) -> Option<WaitingEntry> {
+        self.queues.get(group)?.after(None).next()
+    }
+
     /// Iterates in order over all entries, or over those after `after`. A queue is opened only when its head is reached.
     pub(crate) fn after(&self, after: Option<WaitingEntry>) -> impl Iterator<Item = WaitingEntry> {
         let mut unopened = self.heads.iter().peekable();
@@ -81,6 +85,30 @@ impl WaitingIndex {
             next.extend(open[queue].next().map(|entry| Reverse((entry, queue))));
             Some(entry)
         })
+    }
+
+    /// The node groups whose first entry is due at `now`, each with the time of that entry and with all its entries.
+    pub(crate) fn due_queues(
+        &self,
+        now: Timestamp,
+    ) -> impl Iterator<Item = (&NodeGroup, Timestamp, impl Iterator<Item = WaitingEntry>)> {
+        let heads = self.heads.iter().take_while(move |((at, _, _), _)| *at <= now);
+        heads.map(move |((at, _, _), group)| (group, *at, self.queues[group].after(None)))
+    }
+
+    /// For each node group that begins with an occurrence, returns what has become due since that occurrence's time.
+    pub(crate) fn due_behind_occurrences(&self, now: Timestamp) -> impl Iterator<Item = Waiter> {
+        let heads = self.heads.iter().take_while(move |((at, _, _), _)| *at < now);
+        let heads = heads.filter(|((_, _, waiter), _)| matches!(waiter, Waiter::Occurrence(_)));
+        heads.flat_map(move |((first, _, _), group)| {
+            let later = self.queues[group].after(Some(last_entry_at(*first)));
+            later.take_while(move |(at, _, _)| *at <= now).map(|(_, _, waiter)| waiter)
+        })
+    }
+
+    /// The time of the first entry that is not due at `now`.
+    pub(crate) fn first_later_than(&self, now: Timestamp) -> Option<Timestamp> {
+        self.after(Some(last_entry_at(now))).next().map(|(at, _, _)| at)
     }
 
     /// Returns up to `limit` entries that are due at `now`. If all of them fit, they are in order. Otherwise the groups take
@@ -104,6 +132,11 @@ impl WaitingIndex {
         }
         due
     }
+}
+
+/// Returns an entry that sorts after all others with this time.
+fn last_entry_at(at: Timestamp) -> WaitingEntry {
+    (at, i32::MAX, Waiter::Occurrence(JobId(Position::MAX)))
 }
 
 /// The entries of one node group.

@@ -1,6 +1,7 @@
 //! The tables: write buffers over the base store, scans, transactions, the secondary index and the digest.
 
 pub(crate) mod base_store;
+pub(crate) mod bursts;
 pub(crate) mod deleted_ranges;
 pub(crate) mod digest;
 pub(crate) mod inventory;

@@ -18,6 +18,7 @@ use super::secondary_index::IndexSegment;
 use super::state::decode;
 use super::task_key_bounds::TaskKeyBounds;
 use super::write_buffer::WriteBuffer;
+use crate::index::active_ranges::RunRange;
 use crate::schema::command::JobIdRange;
 use crate::schema::key::Key;
 use crate::schema::row::{MetaRow, Row};
@@ -33,13 +34,16 @@ pub struct Rows<'a> {
     pub(crate) meta: MetaRow,
     /// The secondary index of the jobs on disk, once it has been fully built.
     pub(crate) index_segments: Option<Arc<IndexSegment>>,
+    /// Ranges that contain every active run. Only a snapshot has narrow ones.
+    pub(crate) active_ranges: Vec<RunRange>,
 }
 
 impl Rows<'static> {
     pub(crate) fn new(base: Arc<dyn BaseStore>) -> Rows<'static> {
         let (active, sealed) = (WriteBuffer::default(), VecDeque::new());
         let (task_key_bounds, meta) = (TaskKeyBounds::default(), MetaRow::default());
-        Rows { base, active, sealed, task_key_bounds, meta, index_segments: None }
+        let active_ranges = vec![(RunId::default(), RunId::of_whole(JobId(Position::MAX)))];
+        Rows { base, active, sealed, task_key_bounds, meta, index_segments: None, active_ranges }
     }
 }
 
@@ -50,6 +54,7 @@ impl Rows<'_> {
         &self,
         base: Arc<dyn BaseStore + 'a>,
         index_segments: Option<Arc<IndexSegment>>,
+        active_ranges: Vec<RunRange>,
     ) -> Rows<'a> {
         let (active, sealed) = (self.active.clone_changes(), self.sealed.clone());
         Rows {
@@ -59,6 +64,7 @@ impl Rows<'_> {
             task_key_bounds: TaskKeyBounds::default(),
             meta: self.meta,
             index_segments,
+            active_ranges,
         }
     }
 
@@ -127,6 +133,20 @@ impl Rows<'_> {
         to: &Key,
     ) -> impl Iterator<Item = Result<(Key, Row), BaseError>> + use<'a> {
         self.scan_undecoded(from, to).map(decode_scanned)
+    }
+
+    /// Iterates in key order over the active runs after `after`. On a snapshot, it avoids the tombstones of drained backlogs.
+    pub fn scan_active(&self, after: RunId) -> impl Iterator<Item = Result<(Key, Row), BaseError>> {
+        self.active_ranges.iter().filter(move |(_, end)| after < *end).flat_map(move |(first, end)| {
+            let from = if after < *first { Bound::Included(*first) } else { Bound::Excluded(after) };
+            self.scan(from.map(Key::Active).as_ref(), &Key::Active(*end))
+        })
+    }
+
+    /// Like [`Rows::scan_active`], but in reverse key order over the runs before `before`.
+    pub(crate) fn scan_active_back(&self, before: RunId) -> impl Iterator<Item = Result<(Key, Row), BaseError>> {
+        let ranges = self.active_ranges.iter().rev().filter(move |(first, _)| *first < before);
+        ranges.flat_map(move |(first, end)| self.scan_back(&Key::Active(*first), &Key::Active(before.min(*end))))
     }
 
     /// Like [`Rows::scan`], but without decoding the rows.

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use raftsman_domain::{ExecutionId, Identity, JobId, NodeGroup, Position, Timestamp};
 
 use super::base_store::{BaseError, BaseStore};
+use super::bursts::DeferrableJobs;
 use super::rebuild;
 use super::row_reader::Rows;
 use super::secondary_index::SecondaryIndex;
@@ -36,6 +37,7 @@ pub struct Tables {
     /// No retention record of the job log precedes this position. Scans start here, after the tombstones of purged records.
     pub(crate) log_ages_from: Mutex<Position>,
     pub(crate) indexes: Indexes,
+    pub(super) deferrable_jobs: DeferrableJobs,
     secondary_index: Arc<SecondaryIndex>,
 }
 
@@ -59,6 +61,7 @@ impl Tables {
             retained_runs,
             log_ages_from: Mutex::new(Position::MIN),
             indexes,
+            deferrable_jobs: DeferrableJobs::default(),
             secondary_index,
         };
         match tables.get(&Key::Meta)? {
@@ -109,7 +112,7 @@ impl Tables {
     /// Returns a point-in-time snapshot of the rows. `base` must be a snapshot of the disk at the same
     /// moment.
     pub fn snapshot<'a>(&self, base: Arc<dyn BaseStore + 'a>) -> Rows<'a> {
-        self.rows.snapshot(base, self.secondary_index.complete_snapshot())
+        self.rows.snapshot(base, self.secondary_index.complete_snapshot(), self.indexes.active_ranges().ranges())
     }
 
     /// The secondary index that job listings use. It must be [built](Catalogue::fill) after the state machine
@@ -166,6 +169,7 @@ impl Tables {
         if let Key::Group(group) = &key {
             self.retained_runs.update(group, write.new.as_ref(), self.meta.now);
         }
+        self.deferrable_jobs.observe(&key, write.new.as_ref());
         self.rows.active.put(index, key, write.new, write.is_new);
     }
 
@@ -177,11 +181,13 @@ impl Tables {
 
     /// Deletes all rows in the range `from..to`.
     pub fn delete_range(&mut self, index: u64, from: Key, to: Key) {
+        self.deferrable_jobs.forget(&from, &to);
         self.rows.active.delete_range(index, from, to);
     }
 
     /// Caches a row that was read from disk, until the active write buffer is flushed.
     pub(crate) fn cache(&mut self, key: Key, row: Row) {
+        self.deferrable_jobs.observe(&key, Some(&row));
         self.rows.active.cache(key, row);
     }
 

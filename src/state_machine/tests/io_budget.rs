@@ -2,10 +2,14 @@
 //! cores.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use crate::Key;
+use parking_lot::Mutex;
+use raftsman_domain::{JobId, Position, RunId};
+
 use crate::fixture::Fixture;
 use crate::schema::limits::CLIENT_WINDOW;
+use crate::{BaseError, BaseStore, Key, RawRow, fixture::MemoryBase};
 
 /// The maximum number of keys that belong to one job. Keys that a group or a client session shares are
 /// counted separately.
@@ -128,4 +132,80 @@ fn flushed_run_is_looked_up_only_once() {
     assert_eq!(due.len(), 4, "two jobs and their runs: {due:?}");
     assert_eq!(play("at 5001 dispatch w1 9"), []);
     assert_eq!(play("at 5002 complete 4.0 success , 4.1 success"), []);
+}
+
+#[test]
+fn burst_of_occurrences_reads_its_rows_in_batches() {
+    let mut it = Fixture::new().checked_at_the_end();
+    let jobs = Vec::from_iter((0..100).map(|n| format!("t{n} trade every=1000000 first=1000")));
+    it.play(&format!("at 1 online w1 trade 100 + submit {}", jobs.join(" , ")));
+    let mut single_lookups = |line: &str| {
+        it.flush();
+        it.base.take_single_lookups();
+        it.play(line);
+        let executing = it.machine.tables().indexes().executing_after(None);
+        (it.base.take_single_lookups(), Vec::from_iter(executing.map(|(id, _)| format!("{id} success"))))
+    };
+    let (settling, _) = single_lookups("at 1000 tick");
+    let (starting, results) = single_lookups("at 1000 dispatch w1 100");
+    assert_eq!(results.len(), 100);
+    let (ending, _) = single_lookups(&format!("at 1001 complete {}", results.join(" , ")));
+    assert!(settling.max(starting).max(ending) < 10, "{settling}, {starting} and {ending} single lookups");
+}
+
+/// A base store that records the ranges that are scanned.
+#[derive(Debug)]
+struct RecordedScans(Arc<MemoryBase>, Mutex<Vec<(Vec<u8>, Vec<u8>)>>);
+
+impl BaseStore for RecordedScans {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, BaseError> {
+        self.0.get(key)
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<RawRow>, BaseError> {
+        self.1.lock().push((from.to_vec(), to.to_vec()));
+        self.0.scan(from, to, limit)
+    }
+
+    fn scan_back(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<RawRow>, BaseError> {
+        self.1.lock().push((from.to_vec(), to.to_vec()));
+        self.0.scan_back(from, to, limit)
+    }
+
+    fn snapshot(&self) -> Arc<dyn BaseStore + '_> {
+        Arc::new(self)
+    }
+}
+
+fn active_runs(rows: impl Iterator<Item = Result<(Key, crate::schema::row::Row), BaseError>>) -> Vec<RunId> {
+    rows.map(|row| if let (Key::Active(run), _) = row.unwrap() { run } else { panic!("not an active run") }).collect()
+}
+
+#[test]
+fn scan_of_active_runs_finds_all_of_them_and_avoids_a_drained_backlog() {
+    let mut it = Fixture::new().checked_at_the_end();
+    let mut submit = |task: &str| {
+        it.play(&format!("at 1 submit {task} trade at=9000"));
+        let run = RunId { job: JobId(Position::new(it.machine.applied_index(), 0)), number: 0 };
+        for _ in 0..8 {
+            it.play("at 1 tick");
+        }
+        run
+    };
+    let (first, drained) = (submit("first"), submit("drained"));
+    // These runs need more ranges than a snapshot has.
+    let runs = Vec::from_iter([first].into_iter().chain((0..70).map(|n| submit(&format!("t{n}")))));
+    it.flush();
+    it.play("at 1 cancel trade/drained");
+    it.flush();
+
+    let base = RecordedScans(Arc::clone(&it.base), Mutex::default());
+    let rows = it.machine.tables().snapshot(Arc::new(&base));
+    assert_eq!(active_runs(rows.scan_active(RunId::default())), runs);
+    for (position, run) in runs.iter().enumerate() {
+        assert_eq!(active_runs(rows.scan_active(*run)), runs[position + 1..]);
+        assert!(active_runs(rows.scan_active_back(*run)).iter().eq(runs[..position].iter().rev()));
+    }
+    let tombstone = Key::Active(drained).to_bytes();
+    assert!(!base.1.lock().iter().any(|(from, to)| (from..to).contains(&&tombstone)));
 }

@@ -273,6 +273,23 @@ fn full_rule_reports_failures_in_its_overflow_alarm_until_alarms_have_recovered(
 }
 
 #[test]
+fn batch_of_failures_scans_the_alarms_of_a_full_rule_once() {
+    let mut it = at_level(NEWEST);
+    let submit = |prefix: &str, count: usize| {
+        let jobs = Vec::from_iter((0..count).map(|n| format!("{prefix}{n} trade every=1000000")));
+        format!("at 0 submit {}", jobs.join(" , "))
+    };
+    it.play(&submit("t", 1005));
+    it.execute(0, "failed");
+    it.flush();
+    it.play(&submit("u", 100));
+    it.base.take_rows_read();
+    it.execute(0, "failed");
+    let rows_read = it.base.take_rows_read();
+    assert!(rows_read < 2_000, "{rows_read} rows for 100 failures");
+}
+
+#[test]
 fn full_rule_has_room_for_another_node_group_from_level_17_on() {
     for (level, expected) in [(16, 0), (NEWEST, 20)] {
         let mut it = at_level(level);

@@ -69,6 +69,10 @@ impl GateIndex {
         all.filter(|(_, _, gate)| gate.row().is_some() || gate.usage().active_runs > 0)
     }
 
+    pub(crate) fn has_gates(&self, group: &NodeGroup) -> bool {
+        self.groups.contains_key(group)
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.groups.is_empty()
     }

@@ -201,12 +201,20 @@ fn may_use_reserve(
     let has_room = Rule::GroupsHaveReservedAlarms.applies_at(change.feature_level())
         && (*row_count(change, rule) as usize) < ROWS_MAX + ALARM_SUBJECTS_RESERVED;
     let Some(job) = job.filter(|_| has_room) else { return Ok(false) };
+    let rule_and_group = (rule, job.node_group.clone());
+    if change.groups_with_many_alarms.contains(&rule_and_group) {
+        return Ok(false);
+    }
     // A subject begins with the node group and a slash, and `0` is the next character after the slash.
     let [from, to] = ['/', '0'].map(|end| {
         let subject = AlarmSubject::new(format!("{}{end}", job.node_group));
         Key::Alarm(rule, subject.expect("a subject has room for a node group"))
     });
-    Ok(change.scan(&from, &to, GROUP_ROWS_MIN)?.len() < GROUP_ROWS_MIN)
+    let has_few = change.scan(&from, &to, GROUP_ROWS_MIN)?.len() < GROUP_ROWS_MIN;
+    if !has_few {
+        change.groups_with_many_alarms.push(rule_and_group);
+    }
+    Ok(has_few)
 }
 
 fn has_just_overflowed(change: &Change<'_>, rule: AlarmRule) -> Result<bool, BaseError> {

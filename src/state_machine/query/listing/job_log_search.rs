@@ -231,9 +231,6 @@ impl<F: Fn(&LogView) -> bool> LogSearch<'_, F> {
     }
 
     fn search_active_runs(&mut self) -> Result<bool, BaseError> {
-        let cursor = Key::Active(self.cursor.run);
-        let (first, last) =
-            (Key::Active(RunId::default()), Key::Active(RunId::of_whole(JobId(Position::MAX))));
         let is_wanted = |row: &Row| match row {
             Row::Active(live) => {
                 self.filter.node_group.as_ref().is_none_or(|group| *group == live.node_group)
@@ -242,8 +239,8 @@ impl<F: Fn(&LogView) -> bool> LogSearch<'_, F> {
         };
         let mut runs = Vec::new();
         let rows: Box<dyn Iterator<Item = Result<(Key, Row), BaseError>>> = match self.order {
-            Order::Oldest => Box::new(self.rows.scan(Bound::Excluded(&cursor), &last)),
-            Order::Newest => Box::new(self.rows.scan_back(&first, &cursor)),
+            Order::Oldest => Box::new(self.rows.scan_active(self.cursor.run)),
+            Order::Newest => Box::new(self.rows.scan_active_back(self.cursor.run)),
         };
         let mut reached_end = true;
         for (seen, row) in rows.enumerate() {

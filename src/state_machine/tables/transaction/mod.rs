@@ -78,6 +78,8 @@ pub(crate) struct Change<'a> {
     finished: Option<usize>,
     /// The position in the write set of the most recently changed group counters.
     counters_position: Option<usize>,
+    /// The node groups that this command has found to have many alarms of a rule. Deleting an alarm clears the list.
+    pub(crate) groups_with_many_alarms: Vec<(AlarmRule, NodeGroup)>,
     caller: String,
     caller_token: Option<TokenId>,
 }
@@ -99,6 +101,7 @@ impl<'a> Change<'a> {
             meta: *tables.meta(),
             finished: None,
             counters_position: None,
+            groups_with_many_alarms: Vec::new(),
             caller: String::new(),
             caller_token: None,
         }
@@ -271,6 +274,28 @@ impl<'a> Change<'a> {
         self.prefetch(old.flat_map(|run| [Key::Job(run.job), Key::Active(run)]))
     }
 
+    /// Prefetches the rows that settling or planning the occurrences of these jobs reads.
+    pub(crate) fn prefetch_schedules(&self, jobs: impl Iterator<Item = JobId>) -> Result<(), BaseError> {
+        let old = jobs.filter(|job| self.tables.may_be_on_disk(*job));
+        self.prefetch(old.flat_map(|job| [Key::Job(job), Key::Periodic(job)]))
+    }
+
+    /// Prefetches the rows that ending these runs reads.
+    pub(crate) fn prefetch_ending_runs(&self, runs: impl Iterator<Item = RunId>) -> Result<(), BaseError> {
+        let old = Vec::from_iter(runs.filter(|run| self.tables.may_be_on_disk(run.job)));
+        if old.len() < 2 {
+            return Ok(());
+        }
+        self.prefetch_runs(old.iter().copied())?;
+        let mut keys = Vec::new();
+        for run in old {
+            if self.active_run(run)?.is_some_and(|live| live.periodic) {
+                keys.extend([Key::Periodic(run.job), Key::RunSummary(run.job)]);
+            }
+        }
+        self.prefetch(keys.into_iter())
+    }
+
     /// Prefetches these rows.
     pub(crate) fn prefetch(&self, keys: impl Iterator<Item = Key>) -> Result<(), BaseError> {
         self.read_cache.prefetch(keys)
@@ -316,12 +341,16 @@ impl<'a> Change<'a> {
     }
 
     pub(crate) fn delete(&mut self, key: Key) -> Result<(), BaseError> {
+        if matches!(key, Key::Alarm(..)) {
+            self.groups_with_many_alarms.clear();
+        }
         self.write(key, None)
     }
 
     /// Deletes all rows in the range `from..to`. Both keys must be in the same table, and that table must not
     /// be indexed.
     pub(crate) fn delete_range(&mut self, from: Key, to: Key) {
+        self.groups_with_many_alarms.clear();
         debug_assert!(from.tag() == to.tag() && !Indexes::is_indexed(&from), "{from:?} to {to:?}");
         self.writes.delete_range(from, to);
     }

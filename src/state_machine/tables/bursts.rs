@@ -1,0 +1,97 @@
+//! Finds out whether the leader may delay the ticks of a burst, in which more occurrences are due than one tick settles.
+//!
+//! The answer uses no disk read. It depends on which rows this replica has seen, so `apply` must never use it.
+
+use std::collections::BTreeSet;
+
+use raftsman_domain::{JobId, JobSpec, Millis, NodeGroup, Timestamp};
+
+use super::state::Tables;
+use crate::index::active::Waiter;
+use crate::lifecycle::occurrences::misfires_to_run;
+use crate::schema::key::Key;
+use crate::schema::level::Rule;
+use crate::schema::limits::{BURST_DELAY_MAX, OVERTAKING_MAX};
+use crate::schema::row::Row;
+
+/// Due occurrences that lose nothing if they are settled up to [`BURST_DELAY_MAX`] late.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Burst {
+    /// When the first occurrence was due.
+    pub due: Timestamp,
+    pub occurrences: usize,
+    pub node_groups: Vec<NodeGroup>,
+    /// When the next run or occurrence outside the burst is due.
+    pub next_due: Option<Timestamp>,
+}
+
+/// Whether settling a run or occurrence of this job late can skip it or make it a misfire.
+pub(crate) fn is_time_critical(spec: &JobSpec) -> bool {
+    // The second half is a reserve for a failover.
+    let tolerance_min = Millis::new(2 * BURST_DELAY_MAX.get());
+    spec.start_deadline.is_some() || misfires_to_run(spec.misfire) == 0 || spec.misfire_after < tolerance_min
+}
+
+/// The periodic jobs whose occurrences are known to be able to wait. A job is unknown from the start of the process until a
+/// command writes its row or reads it from disk.
+#[derive(Debug, Default)]
+pub(crate) struct DeferrableJobs(BTreeSet<JobId>);
+
+impl DeferrableJobs {
+    pub(super) fn observe(&mut self, key: &Key, row: Option<&Row>) {
+        let Key::Job(id) = key else { return };
+        // A routed job or a workflow may need TaskTrackers that the rest of the burst leaves idle.
+        let can_wait = |spec: &JobSpec| {
+            spec.is_periodic() && !is_time_critical(spec) && spec.extension.route.is_none() && !spec.is_workflow()
+        };
+        if matches!(row, Some(Row::Job(job)) if can_wait(&job.spec)) {
+            self.0.insert(*id);
+        } else {
+            self.0.remove(id);
+        }
+    }
+
+    pub(super) fn forget(&mut self, from: &Key, to: &Key) {
+        let (Key::Job(from), Key::Job(to)) = (from, to) else { return };
+        for job in Vec::from_iter(self.0.range(from..to.max(from)).copied()) {
+            self.0.remove(&job);
+        }
+    }
+}
+
+impl Tables {
+    /// Returns the waiting occurrences that are due, unless anything would suffer if they were settled later. `is_busy` tells
+    /// whether a node group has enough work without them.
+    pub fn deferrable_burst(&self, is_busy: impl Fn(&NodeGroup) -> bool) -> Option<Burst> {
+        let (now, indexes) = (self.meta.now, &self.indexes);
+        if !Rule::DeadlinesOvertakeBursts.applies_at(self.meta.feature_level) {
+            return None;
+        }
+        let mut burst = Burst { due: now, occurrences: 0, node_groups: Vec::new(), next_due: None };
+        let mut later = 0;
+        for (group, first, entries) in indexes.waiting_index().due_queues(now) {
+            // A gated run cannot overtake the burst.
+            if !is_busy(group) || indexes.gates().has_gates(group) {
+                return None;
+            }
+            for (at, _, waiter) in entries.take_while(|(at, _, _)| *at <= first + BURST_DELAY_MAX) {
+                let can_wait = matches!(waiter, Waiter::Occurrence(job) if self.deferrable_jobs.0.contains(&job));
+                if at == first && can_wait {
+                    burst.occurrences += 1;
+                } else if at > now && later < OVERTAKING_MAX / 2 {
+                    // All of these can overtake the rest of the burst, and so can as many that are submitted meanwhile.
+                    later += 1;
+                } else {
+                    return None;
+                }
+            }
+            burst.due = burst.due.min(first);
+            burst.node_groups.push(group.clone());
+        }
+        if burst.occurrences == 0 {
+            return None;
+        }
+        burst.next_due = indexes.waiting_index().first_later_than(now);
+        Some(burst)
+    }
+}
