@@ -19,9 +19,11 @@ pub(crate) fn is_slow(tables: &Tables, entry: &LogEntry) -> bool {
             Command::Submit(submit) => {
                 submit.jobs.iter().map(|job| weight(job.is_periodic() || job.is_workflow())).sum()
             }
-            Command::Complete(complete) => {
-                complete.results.iter().map(|result| weight(result.outcome.action != Action::ExecuteSuccess)).sum()
-            }
+            Command::Complete(complete) => complete
+                .results
+                .iter()
+                .map(|result| weight(result.outcome.action != Action::ExecuteSuccess))
+                .sum(),
             Command::Reclaim(Reclaim { executions, .. }) | Command::Return(Return { executions, .. }) => {
                 executions.len() * COSTLY
             }

@@ -1,5 +1,6 @@
 //! Tests a leader term without Raft. Each scenario applies or rejects the proposed entries directly.
 
+mod bursts;
 mod delivery;
 mod identities;
 mod isolation;
@@ -12,7 +13,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use raftsman_storage::MachineLock;
 use raftsman_dispatch::DispatchConfig;
 use raftsman_domain::{
     Action, BizLogLevel, BizLogLine, Clock, ExecutionId, Identity, JobSpec, Kind, Labels, Millis, NodeGroup,
@@ -25,6 +25,7 @@ use raftsman_state_machine::schema::command::{
 use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::limits::Limits;
 use raftsman_state_machine::{BaseError, BaseStore, Command, RawRow, Reply, StateMachine};
+use raftsman_storage::MachineLock;
 use tokio::sync::{mpsc, oneshot};
 
 use super::admission::queues;
@@ -70,7 +71,8 @@ impl Term {
     }
 
     fn begin_at(level: u32) -> Term {
-        let machine = Arc::new(MachineLock::new(StateMachine::open(Arc::new(EmptyBase)).expect("an empty base")));
+        let machine =
+            Arc::new(MachineLock::new(StateMachine::open(Arc::new(EmptyBase)).expect("an empty base")));
         let mut term = Term::of(machine, Timestamp::from_millis(1_000));
         term.propose(Command::RaiseLevel(RaiseLevel { to: level }));
         term

@@ -43,9 +43,9 @@ use raftsman_state_machine::{BaseError, Rows, StateMachine};
 #[cfg(feature = "server")]
 use raftsman_storage::StateCheckpoint;
 use raftsman_storage::data_dir::DiskMonitor;
-use raftsman_storage::{MachineLock, 
-    DataDir, DiskSpace, DiskUsage, LogStore, Node, OnFatal, StateOptions, StateStore, Store, StoreError,
-    blocking_in_place,
+use raftsman_storage::{
+    DataDir, DiskSpace, DiskUsage, LogStore, MachineLock, Node, OnFatal, StateOptions, StateStore, Store,
+    StoreError, blocking_in_place,
 };
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;

@@ -11,10 +11,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use raftsman_jobtracker::leader::MachineLock;
 use raftsman_dispatch::DispatchConfig;
 use raftsman_dispatch::cron_planner::UnplannedJob;
 use raftsman_domain::{ExecutionId, Millis, Timestamp};
+use raftsman_jobtracker::leader::MachineLock;
 use raftsman_jobtracker::leader::admission::queues::weight;
 use raftsman_jobtracker::leader::{
     AdmissionControl, AdmissionPermit, AdmissionQueue, IN_FLIGHT_MAX, InFlightEntry, LeaderState,

@@ -173,10 +173,13 @@ impl Indexes {
         let Some((at, priority, _)) = self.waiting.first_of(group) else { return false };
         let is_earlier = |(of_run, due, _): &&ReadyRank| (*of_run, *due) <= (priority, at);
         let kinds = Vec::from_iter(
-            ready.ranks(None).map(|(kind, ranks)| (kind, ranks.take_while(is_earlier).take(runs_min).count())),
+            ready
+                .ranks(None)
+                .map(|(kind, ranks)| (kind, ranks.take_while(is_earlier).take(runs_min).count())),
         );
         let is_busy = |member: &Member| {
-            kinds.iter().filter(|(kind, _)| member.accepts(kind)).map(|(_, runs)| runs).sum::<usize>() >= runs_min
+            kinds.iter().filter(|(kind, _)| member.accepts(kind)).map(|(_, runs)| runs).sum::<usize>()
+                >= runs_min
         };
         let members = self.trackers.available(group);
         !self.is_paused(group) && !members.is_empty() && members.iter().all(|(_, member)| is_busy(member))

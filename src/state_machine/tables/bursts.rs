@@ -4,11 +4,10 @@
 
 use std::collections::BTreeSet;
 
-use raftsman_domain::{JobId, JobSpec, Millis, NodeGroup, Timestamp};
+use raftsman_domain::{JobId, JobSpec, Millis, MisfirePolicy, NodeGroup, Timestamp};
 
 use super::state::Tables;
 use crate::index::active::Waiter;
-use crate::lifecycle::occurrences::misfires_to_run;
 use crate::schema::key::Key;
 use crate::schema::level::Rule;
 use crate::schema::limits::{BURST_DELAY_MAX, OVERTAKING_MAX};
@@ -29,7 +28,8 @@ pub struct Burst {
 pub(crate) fn is_time_critical(spec: &JobSpec) -> bool {
     // The second half is a reserve for a failover.
     let tolerance_min = Millis::new(2 * BURST_DELAY_MAX.get());
-    spec.start_deadline.is_some() || misfires_to_run(spec.misfire) == 0 || spec.misfire_after < tolerance_min
+    let skips_misfires = matches!(spec.misfire, MisfirePolicy::Skip | MisfirePolicy::CatchUp(0));
+    spec.start_deadline.is_some() || skips_misfires || spec.misfire_after < tolerance_min
 }
 
 /// The periodic jobs whose occurrences are known to be able to wait. A job is unknown from the start of the process until a
@@ -42,7 +42,10 @@ impl DeferrableJobs {
         let Key::Job(id) = key else { return };
         // A routed job or a workflow may need TaskTrackers that the rest of the burst leaves idle.
         let can_wait = |spec: &JobSpec| {
-            spec.is_periodic() && !is_time_critical(spec) && spec.extension.route.is_none() && !spec.is_workflow()
+            spec.is_periodic()
+                && !is_time_critical(spec)
+                && spec.extension.route.is_none()
+                && !spec.is_workflow()
         };
         if matches!(row, Some(Row::Job(job)) if can_wait(&job.spec)) {
             self.0.insert(*id);
@@ -75,7 +78,8 @@ impl Tables {
                 return None;
             }
             for (at, _, waiter) in entries.take_while(|(at, _, _)| *at <= first + BURST_DELAY_MAX) {
-                let can_wait = matches!(waiter, Waiter::Occurrence(job) if self.deferrable_jobs.0.contains(&job));
+                let can_wait =
+                    matches!(waiter, Waiter::Occurrence(job) if self.deferrable_jobs.0.contains(&job));
                 if at == first && can_wait {
                     burst.occurrences += 1;
                 } else if at > now && later < OVERTAKING_MAX / 2 {

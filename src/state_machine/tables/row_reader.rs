@@ -144,9 +144,14 @@ impl Rows<'_> {
     }
 
     /// Like [`Rows::scan_active`], but in reverse key order over the runs before `before`.
-    pub(crate) fn scan_active_back(&self, before: RunId) -> impl Iterator<Item = Result<(Key, Row), BaseError>> {
+    pub(crate) fn scan_active_back(
+        &self,
+        before: RunId,
+    ) -> impl Iterator<Item = Result<(Key, Row), BaseError>> {
         let ranges = self.active_ranges.iter().rev().filter(move |(first, _)| *first < before);
-        ranges.flat_map(move |(first, end)| self.scan_back(&Key::Active(*first), &Key::Active(before.min(*end))))
+        ranges.flat_map(move |(first, end)| {
+            self.scan_back(&Key::Active(*first), &Key::Active(before.min(*end)))
+        })
     }
 
     /// Like [`Rows::scan`], but without decoding the rows.

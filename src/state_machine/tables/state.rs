@@ -112,7 +112,11 @@ impl Tables {
     /// Returns a point-in-time snapshot of the rows. `base` must be a snapshot of the disk at the same
     /// moment.
     pub fn snapshot<'a>(&self, base: Arc<dyn BaseStore + 'a>) -> Rows<'a> {
-        self.rows.snapshot(base, self.secondary_index.complete_snapshot(), self.indexes.active_ranges().ranges())
+        self.rows.snapshot(
+            base,
+            self.secondary_index.complete_snapshot(),
+            self.indexes.active_ranges().ranges(),
+        )
     }
 
     /// The secondary index that job listings use. It must be [built](Catalogue::fill) after the state machine

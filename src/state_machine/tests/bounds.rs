@@ -185,7 +185,8 @@ fn entry_counts_as_slow_only_if_it_has_many_timers_failures_or_schedules() {
     let results = |outcome: &str| {
         format!("at 1 complete {}", Vec::from_iter((0..100).map(|n| format!("9.{n} {outcome}"))).join(" , "))
     };
-    let schedules = format!("at 1 submit {}", Vec::from_iter((0..100).map(|n| format!("c{n} trade cron"))).join(" , "));
+    let schedules =
+        format!("at 1 submit {}", Vec::from_iter((0..100).map(|n| format!("c{n} trade cron"))).join(" , "));
     for (line, is_slow) in [
         ("at 1000 tick", false),
         ("at 2000 tick", true),

@@ -178,7 +178,8 @@ impl BaseStore for RecordedScans {
 }
 
 fn active_runs(rows: impl Iterator<Item = Result<(Key, crate::schema::row::Row), BaseError>>) -> Vec<RunId> {
-    rows.map(|row| if let (Key::Active(run), _) = row.unwrap() { run } else { panic!("not an active run") }).collect()
+    rows.map(|row| if let (Key::Active(run), _) = row.unwrap() { run } else { panic!("not an active run") })
+        .collect()
 }
 
 #[test]

@@ -28,8 +28,8 @@ use super::super::engine::{IoMode, StateEngine};
 use super::super::fatal::OnFatal;
 use super::super::log::FlushedIndex;
 use super::durable_index::DurableIndex;
-use super::machine_lock::MachineLock;
 use super::flush_priority::{FlushPriority, PriorityChooser};
+use super::machine_lock::MachineLock;
 
 /// How often the flusher checks for shutdown while it waits for the log.
 const SHUTDOWN_POLL_INTERVAL: Duration = Duration::from_millis(50);

@@ -65,8 +65,10 @@ async fn read_for_a_job_does_not_wait_for_large_reads() {
         .unzip();
     beginnings.recv().await.unwrap();
     let reader = state.clone();
-    let job_read = tokio::spawn(async move { reader.read_rows_for_job(|_| (), |rows, ()| rows.meta().applied).await });
-    raftsman_test_kit::wait::until_async("the job's read has finished", async || job_read.is_finished()).await;
+    let job_read =
+        tokio::spawn(async move { reader.read_rows_for_job(|_| (), |rows, ()| rows.meta().applied).await });
+    raftsman_test_kit::wait::until_async("the job's read has finished", async || job_read.is_finished())
+        .await;
     drop(senders);
     assert_eq!(job_read.await.unwrap(), 2);
     for read in large_reads {

@@ -19,8 +19,8 @@ use raftsman_state_machine::schema::limits::{CLIENT_WINDOW, REASON_CHARS_MAX};
 use raftsman_state_machine::{
     BaseError, Command, JobState, JobView, Reply, Rows, RunState, RunView, StateMachine, Tables,
 };
-use tokio_stream::wrappers::ReceiverStream;
 use raftsman_storage::poll_in_place;
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use super::precondition::Precondition;

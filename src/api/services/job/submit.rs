@@ -120,7 +120,8 @@ pub(super) fn is_slow(request: &pb::SubmitRequest) -> bool {
     const PLAIN_JOBS_MAX: usize = 1_000;
     // Finding the first occurrence of a cron expression can take milliseconds.
     const COSTLY_JOBS_MAX: usize = 8;
-    let is_costly = |job: &&pb::Job| matches!(job.schedule, Some(pb::job::Schedule::Cron(_))) || !job.steps.is_empty();
+    let is_costly =
+        |job: &&pb::Job| matches!(job.schedule, Some(pb::job::Schedule::Cron(_))) || !job.steps.is_empty();
     request.jobs.len() > PLAIN_JOBS_MAX || request.jobs.iter().filter(is_costly).count() > COSTLY_JOBS_MAX
 }
 

@@ -33,11 +33,16 @@ pub(super) async fn list_problems(
         };
         let mut listed = found.problems.iter().filter(is_listed);
         let to_wire = |(position, problem): (u32, &Problem)| {
-            if *described_max == 0 || position < *described_max { health.to_wire(problem) } else { problem.outline() }
+            if *described_max == 0 || position < *described_max {
+                health.to_wire(problem)
+            } else {
+                problem.outline()
+            }
         };
         let problems = (0..).zip(listed.by_ref().take(PROBLEMS_MAX)).map(to_wire).collect();
         let incomplete = found.is_incomplete || listed.next().is_some();
-        let is_approval = |problem: &&Problem| !problem.is_consequence && problem.code == ProblemCode::AwaitingApproval;
+        let is_approval =
+            |problem: &&Problem| !problem.is_consequence && problem.code == ProblemCode::AwaitingApproval;
         Ok(pb::ListProblemsResponse {
             problems,
             incomplete,

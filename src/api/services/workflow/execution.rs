@@ -22,7 +22,8 @@ use tonic::Status;
 use super::steps::child_state;
 use crate::auth::tasktracker_scope::TrackerScope;
 use crate::common::handler_support::{
-    invalid_argument, linearize, propose_command, read_rows_for_job, rejection_error, require_level, storage_error,
+    invalid_argument, linearize, propose_command, read_rows_for_job, rejection_error, require_level,
+    storage_error,
 };
 use crate::common::pagination::{self, FilterFingerprint};
 use crate::services::job::service::reply_error;

@@ -5,6 +5,7 @@
 //! rebuilds from the tables and from the TaskTrackers' hello messages. A push or an acknowledgement is sent
 //! only after its entry is committed and applied.
 
+mod burst_pacing;
 mod cleanup_schedule;
 mod delivery;
 mod entry;
@@ -21,7 +22,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
-use raftsman_storage::MachineLock;
 use raftsman_dispatch::cron_planner::UnplannedJob;
 use raftsman_dispatch::{DispatchConfig, Dispatcher, Event, ExpectedRuns, Intent};
 use raftsman_domain::{JobId, Millis, NodeGroup, RunId, SessionId, Timestamp};
@@ -31,12 +31,14 @@ use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::limits::PLAN_JOBS_MAX;
 use raftsman_state_machine::schema::reply::Rejection;
 use raftsman_state_machine::{Applied, BaseError, Command, Effect, Reply};
+use raftsman_storage::MachineLock;
 
 use self::quarantine_stalls::QuarantineStalls;
 use super::admission::controller::AdmissionQueue;
 use super::admission::isolation::GroupIsolation;
 use super::admission::queues::CommandQueues;
 use crate::session_messages::{SessionRejection, ToTracker};
+use burst_pacing::BurstPacing;
 use cleanup_schedule::CleanupSchedule;
 use delivery::Deliveries;
 use feedback::FeedbackDelivery;
@@ -79,6 +81,7 @@ pub struct LeaderState {
     stalls: QuarantineStalls,
     ticking: bool,
     next_due: Option<Timestamp>,
+    burst_pacing: BurstPacing,
     /// Whether a periodic job may need its next occurrences planned.
     needs_plan: bool,
     /// Whether a plan is being computed or has not been applied yet.
@@ -128,6 +131,7 @@ impl LeaderState {
             stalls: QuarantineStalls::default(),
             ticking: false,
             next_due: None,
+            burst_pacing: BurstPacing::default(),
             needs_plan: true,
             planning: false,
             ending: BTreeSet::new(),
@@ -312,7 +316,9 @@ impl LeaderState {
                 return Ok(());
             }
         };
-        self.isolation.record_commit(now, now.saturating_duration_since(proposed.built));
+        let took = now.saturating_duration_since(proposed.built);
+        self.isolation.record_commit(now, took);
+        let has_tick = proposed.origins.iter().any(|origin| matches!(origin, Origin::Tick));
         for (origin, reply) in proposed.origins.into_iter().zip(replies) {
             self.release_in_flight(now, &origin);
             self.handle_reply(now, origin, index, reply)?;
@@ -325,7 +331,11 @@ impl LeaderState {
             self.break_stream(now, session);
         }
         self.request_labels(now);
-        self.next_due = self.machine.read().tables().indexes().next_due();
+        let machine = self.machine.read();
+        if has_tick {
+            self.burst_pacing.on_tick(machine.tables(), took);
+        }
+        self.next_due = self.burst_pacing.next_tick(machine.tables());
         Ok(())
     }
 
