@@ -32,7 +32,7 @@ pub use read::{
     read_to_string, snake_case,
 };
 pub(crate) use read::{decode_text, delimited_rows};
-pub use reason::{NON_LTS_REASONS, Note, Reason};
+pub use reason::{NON_LTS_REASONS, Note, Reason, Topic};
 pub use shell::{heredoc_script, quoted};
 pub use workflow::WorkflowPlan;
 pub(crate) use workflow::{ChildJob, Features, LinkedRow, link};

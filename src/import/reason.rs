@@ -118,10 +118,27 @@ impl fmt::Display for Reason {
 pub struct Note {
     pub reason: Reason,
     pub message: String,
+    pub topic: Option<Topic>,
+}
+
+/// Identifies a note that affects how other rows or notes are reported. Unlike the reason, it is not shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Topic {
+    /// The existing job does not start all children.
+    MissingSteps,
+    /// The existing job does not send the reports that the import asks for.
+    MissingReports,
+    /// The imported job reports its output.
+    ReportedOutput,
 }
 
 impl Note {
     pub fn new(reason: Reason, message: impl Into<String>) -> Note {
-        Note { reason, message: message.into() }
+        Note { reason, message: message.into(), topic: None }
+    }
+
+    #[must_use]
+    pub fn about(self, topic: Topic) -> Note {
+        Note { topic: Some(topic), ..self }
     }
 }

@@ -4,7 +4,7 @@
 
 use raftsman_client::{JobClient, JobRef};
 use raftsman_domain::shell_command::{EnvValue, ScriptForm, ShellCommand, recover_command};
-use raftsman_import::{Note, Reason};
+use raftsman_import::{Note, Reason, Topic};
 use raftsman_protocol::pb;
 use raftsman_protocol::workflow::uses_workflow_fields;
 
@@ -67,7 +67,7 @@ pub(super) fn difference(stored: &pb::StoredJob, wanted: &pb::Job) -> Option<Not
         debounce: _,
     } = wanted;
     if steps.iter().any(|step| !spec.steps.iter().any(|other| other.name == step.name)) {
-        return Some(Note::new(Reason::ImportedOtherwise, LACKS_STEPS));
+        return Some(Note::new(Reason::ImportedOtherwise, LACKS_STEPS).about(Topic::MissingSteps));
     }
     let (stored_cron, wanted_cron) = (cron(spec), cron(wanted));
     let has_same_steps = spec.steps.len() == steps.len()
@@ -103,7 +103,8 @@ pub(super) fn difference(stored: &pb::StoredJob, wanted: &pb::Job) -> Option<Not
             "the existing job differs in {} and is not changed; to update it, use --to-file and `raftsman apply`",
             names.join(", ")
         );
-        Note::new(Reason::ImportedOtherwise, message)
+        let topic = names.contains(&REPORT_ON).then_some(Topic::MissingReports);
+        Note { topic, ..Note::new(Reason::ImportedOtherwise, message) }
     })
 }
 
@@ -124,16 +125,6 @@ fn crontab_line(payload: &[u8]) -> Option<ShellCommand> {
     }
     line.env.retain(|name, value| name != "SHELL" || *value != EnvValue::Text("/bin/sh".into()));
     Some(line)
-}
-
-/// Returns whether `note` says that the existing job does not start all children.
-pub(super) fn lacks_steps(note: &Note) -> bool {
-    note.message == LACKS_STEPS
-}
-
-/// Returns whether `note` says that the existing job does not send the reports that the import asks for.
-pub(super) fn lacks_reports(note: &Note) -> bool {
-    note.message.contains(REPORT_ON)
 }
 
 /// Compares the same main fields as for a job, including those that select TaskTrackers.

@@ -5,15 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use raftsman_domain::{Clock, SystemClock};
-use raftsman_import::crontab::OUTPUT_IS_REPORTED;
-use raftsman_import::{Disposition, Entry, ImportedJob, Note, Plan, Reason, WorkflowPlan};
+use raftsman_import::{Disposition, Entry, ImportedJob, Note, Plan, Reason, Topic, WorkflowPlan};
 use raftsman_protocol::workflow::uses_workflow_fields;
 use serde_json::{Value, json};
 
 use super::super::GlobalOptions;
 use super::super::common::output::{Column, Format, Row, Shape, column, counted, print_stderr, warn, wide};
 use super::crontab_summary::{next_time_and_command, worker_commands};
-use super::difference::{lacks_reports, lacks_steps};
 
 /// The result of submitting one job.
 #[derive(Clone, Debug)]
@@ -270,8 +268,8 @@ impl Report {
     pub(super) fn outcomes(&mut self, index: usize, job_outcome: JobOutcome) {
         if let JobOutcome::AlreadyExists { note: Some(note), .. } = &job_outcome {
             let notes = &mut self.plan.entries[index].notes;
-            if lacks_reports(note) {
-                notes.retain(|other| !other.message.contains(OUTPUT_IS_REPORTED));
+            if note.topic == Some(Topic::MissingReports) {
+                notes.retain(|other| other.topic != Some(Topic::ReportedOutput));
             }
             notes.push(note.clone());
         }
@@ -316,7 +314,11 @@ impl Report {
     /// Returns why a row that was planned as a step is missing from one of its workflows.
     fn missing_step<'a>(&'a self, index: usize, not_tried: &'a Note) -> Option<&'a Note> {
         self.workflows_by_step.get(&index)?.iter().find_map(|root| match self.outcomes.get(root) {
-            Some(JobOutcome::AlreadyExists { note: Some(note), .. }) if lacks_steps(note) => Some(note),
+            Some(JobOutcome::AlreadyExists { note: Some(note), .. })
+                if note.topic == Some(Topic::MissingSteps) =>
+            {
+                Some(note)
+            }
             _ => self.row_outcome(*root, &self.plan.entries[*root], not_tried).reason,
         })
     }

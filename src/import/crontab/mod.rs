@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 use crate::read_to_string;
 
-pub use plan::{OUTPUT_IS_REPORTED, Options, needs_zone, plan};
+pub use plan::{Options, needs_zone, plan};
 
 /// The largest crontab in bytes.
 pub const BYTES_MAX: usize = 1 << 20;

@@ -11,12 +11,10 @@ use super::schedule::expression;
 use super::script::{Variables, script};
 use super::task_id::{hash, task_id};
 use super::{Crontab, Dialect};
-use crate::{CronZone, Disposition, Entry, ImportedJob, Note, Plan, Reason, cron, description};
+use crate::{CronZone, Disposition, Entry, ImportedJob, Note, Plan, Reason, Topic, cron, description};
 
 /// The largest `RANDOM_DELAY` that is a valid spread for every line, including one that runs each minute.
 const RANDOM_DELAY_MINUTES_MAX: u64 = 60;
-/// The part of the note about `MAILTO` that is false if the job already exists without reports.
-pub const OUTPUT_IS_REPORTED: &str = "output goes to the targets that ask for reports";
 
 /// The import settings that a crontab does not contain.
 #[derive(Clone, Debug)]
@@ -246,11 +244,10 @@ impl Planner<'_> {
 
     /// Adds a note for each variable whose effect is lost or is easily misunderstood.
     fn note_differences(&self, source: &Source<'_>, zone: &str, notes: &mut Vec<Note>) {
-        let mut note = |reason: Reason, message: String| notes.push(Note::new(reason, message));
         if let Some(address) = source.variable("MAILTO") {
             let message = if self.options.report_output {
                 format!(
-                    "MAILTO {address}: {OUTPUT_IS_REPORTED}; add one with `raftsman alarm \
+                    "MAILTO {address}: output goes to the targets that ask for reports; add one with `raftsman alarm \
                      set-target cron --type mail --to ADDRESS --reports`"
                 )
             } else {
@@ -258,8 +255,10 @@ impl Planner<'_> {
                     "MAILTO {address}: output is kept with the run, and failures raise alarms; pass --report-output to send it"
                 )
             };
-            note(Reason::NotCarried, message);
+            let note = Note::new(Reason::NotCarried, message);
+            notes.push(if self.options.report_output { note.about(Topic::ReportedOutput) } else { note });
         }
+        let mut note = |reason: Reason, message: String| notes.push(Note::new(reason, message));
         if let Some(minutes) = source.variable("RANDOM_DELAY").filter(|minutes| *minutes != "0")
             && self.spread(source).is_none()
         {
