@@ -205,7 +205,7 @@ export default {
   'warning.BACKFILL_SENDS_NO_FEEDBACK': '补跑不发送任务的反馈',
   'warning.BACKFILL_CONTINUES': '暂停或取消任务不会停止其补跑',
   'warning.STEP_EXECUTES_NOTHING': '步骤有输入但没有类别，不会执行任何操作',
-  'warning.STEP_WILL_FAIL': '步骤引用了它无法使用的保密参数',
+  'warning.STEP_WILL_FAIL': '步骤引用了它无法使用的保密参数或普通参数',
   'warning.PAYLOAD_IGNORED': '步骤的任务数据将被条目取代',
   'warning.CLEANUP_RUNS_FIRST': '条件为“总是”的步骤没有前置步骤，将最先执行',
   'warning.GATE_KEY_IS_TEXT': '闸门的键按原文使用，不会被解析',

@@ -31,10 +31,12 @@ mod tests {
 - {name: a, kind: sh, shards: 2, only_if: {param: shard.index, equals: x}}
 - {name: b, kind: sh, items_from: a, only_if: {param: item.key, equals: x}}
 - {name: c, items_from: a, steps: [{name: d, kind: sh, shards: 2, only_if: {param: item.key, equals: x}}]}
+- {name: e, kind: sh, shards: 2, only_if: {param: shard.total, equals: x}}
 ";
         let warnings = step_warnings(&parse_steps(text).unwrap().0, None);
         let fields: Vec<&str> = warnings.iter().map(|warning| &*warning.field).collect();
-        assert_eq!(fields, ["steps[0].only_if", "steps[1].only_if"]);
+        assert_eq!(fields, ["steps[0].only_if", "steps[1].only_if", "steps[3].only_if"]);
+        assert!(warnings.iter().all(|warning| warning.code == raftsman_domain::WarningCode::StepWillFail));
     }
 
     #[test]

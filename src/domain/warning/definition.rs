@@ -2,7 +2,7 @@
 
 use super::{Warning, WarningCode};
 use crate::flow_control::on_demand::KEY_PARAM_PREFIX;
-use crate::workflow::{ITEM_KEY_PARAM, Operand, SHARD_INDEX_PARAM};
+use crate::workflow::Operand;
 use crate::{Children, GateHold, GateLimits, JobSpec, OnFailure, When, Workflow};
 
 impl JobSpec {
@@ -87,21 +87,14 @@ impl Workflow {
             }
             if let Some(condition) = &step.only_if
                 && let Operand::Param(param) = &condition.operand
-                && match step.fan_out.children {
-                    Children::One | Children::PlannedTimes(_) => false,
-                    Children::ItemsFrom(_) | Children::EachItem => {
-                        param == ITEM_KEY_PARAM || param == SHARD_INDEX_PARAM
-                    }
-                    Children::Shards(_) | Children::AutoShards | Children::Broadcast => {
-                        param == SHARD_INDEX_PARAM
-                    }
-                }
+                && step.is_param_of_children(param)
+                && !step.params.contains_key(param)
             {
                 let problem = format!(
                     "is evaluated before step {name} has children, so it cannot read their {param}; to test each \
                      child, move the kind and the condition into nested `steps`"
                 );
-                warn(WarningCode::DeclarationIgnored, "only_if", &problem);
+                warn(WarningCode::StepWillFail, "only_if", &problem);
             }
             if step.items_from().is_some() && step.payload.as_ref().is_some_and(|payload| !payload.is_empty())
             {
@@ -148,7 +141,7 @@ impl Workflow {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::workflow::{Comparison, Condition};
+    use crate::workflow::{Comparison, Condition, SHARD_INDEX_PARAM};
     use crate::{FanOut, Step};
 
     #[test]

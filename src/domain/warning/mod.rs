@@ -59,7 +59,7 @@ codes! {
     BackfillSendsNoFeedback "BACKFILL_SENDS_NO_FEEDBACK" "A backfill omits the job's feedback."
     BackfillContinues "BACKFILL_CONTINUES" "Stopping a job does not stop its backfill."
     StepExecutesNothing "STEP_EXECUTES_NOTHING" "A step has input but no kind."
-    StepWillFail "STEP_WILL_FAIL" "A step uses a secret that it cannot use."
+    StepWillFail "STEP_WILL_FAIL" "A step uses a secret or a param that it cannot use."
     PayloadIgnored "PAYLOAD_IGNORED" "Items replace a step's payload."
     CleanupRunsFirst "CLEANUP_RUNS_FIRST" "An `always` step has no predecessor."
     GateKeyIsText "GATE_KEY_IS_TEXT" "A gate key such as `param:env` is not resolved."

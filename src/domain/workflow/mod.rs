@@ -393,6 +393,17 @@ impl Step {
             && self.items_from() == other.items_from()
     }
 
+    /// Whether the step gives this param to each of its children.
+    #[doc(hidden)]
+    pub fn is_param_of_children(&self, name: &str) -> bool {
+        let is_position = name == SHARD_INDEX_PARAM || name == SHARD_TOTAL_PARAM;
+        match self.fan_out.children {
+            Children::One | Children::PlannedTimes(_) => false,
+            Children::Shards(_) | Children::AutoShards | Children::Broadcast => is_position,
+            Children::ItemsFrom(_) | Children::EachItem => is_position || name == ITEM_KEY_PARAM,
+        }
+    }
+
     pub fn has_one_child(&self) -> bool {
         self.fan_out.children == Children::One
     }

@@ -5,8 +5,8 @@
 
 use bytes::Bytes;
 use raftsman_domain::limits::RESULT_BYTES_MAX;
-use raftsman_domain::workflow::{Condition, ITEM_KEY_PARAM, Operand, SHARD_INDEX_PARAM, SHARD_TOTAL_PARAM};
-use raftsman_domain::{Children, Outcome, Step, StepName, Workflow};
+use raftsman_domain::workflow::{Condition, Operand};
+use raftsman_domain::{Outcome, Step, StepName, Workflow};
 
 use super::budget::Budget;
 use super::items::Count;
@@ -110,7 +110,7 @@ impl Progress<'_> {
                     )));
                 }
                 if value.is_none()
-                    && is_param_of_children(step, name)
+                    && step.is_param_of_children(name)
                     && level::Rule::ConditionsCannotReadChildParams.applies_at(change.feature_level())
                 {
                     return Err(NotStarted::Failed(format!(
@@ -260,16 +260,6 @@ impl Progress<'_> {
             }
         }
         Ok(count)
-    }
-}
-
-/// Whether the step gives this param to each of its children.
-fn is_param_of_children(step: &Step, name: &str) -> bool {
-    let is_position = name == SHARD_INDEX_PARAM || name == SHARD_TOTAL_PARAM;
-    match step.fan_out.children {
-        Children::One | Children::PlannedTimes(_) => false,
-        Children::Shards(_) | Children::AutoShards | Children::Broadcast => is_position,
-        Children::ItemsFrom(_) | Children::EachItem => is_position || name == ITEM_KEY_PARAM,
     }
 }
 
