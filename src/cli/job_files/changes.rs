@@ -303,6 +303,13 @@ impl<'a> Changes<'a> {
                 job.task.task_id
             ));
         }
+        for job in self.pruned.iter().filter(|job| job.stops_run && !job.is_declared_suspended) {
+            lines.push(format!(
+                "job {} is suspended, so pruning stops its started runs, and a workflow then runs its cleanup steps; to \
+                 let them finish, resume it before you prune",
+                job.task.task_id
+            ));
+        }
         for step in &self.resources {
             lines.extend(step.warning.iter().map(|text| format!("{}: {text}", step.entry.place)));
         }

@@ -344,6 +344,7 @@ pub(super) struct Obsolete {
     pub(super) job_id: String,
     pub(super) is_active: bool,
     pub(super) is_declared_suspended: bool,
+    pub(super) stops_run: bool,
 }
 
 /// Returns the jobs that `--prune` removes, ordered by set.
@@ -369,6 +370,7 @@ pub(super) async fn obsolete(
                     job_id: member.job_id,
                     is_active: member.active,
                     is_declared_suspended: member.declared_suspended,
+                    stops_run: member.prune_stops_run,
                 });
             }
         }

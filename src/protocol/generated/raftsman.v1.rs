@@ -16117,6 +16117,9 @@ pub struct JobSetMember {
     /// True if the definition that was last applied has `suspended`.
     #[prost(bool, tag = "4")]
     pub declared_suspended: bool,
+    /// True if the job is suspended and has a started run that pruning would stop: a workflow, or a run at a gate.
+    #[prost(bool, tag = "5")]
+    pub prune_stops_run: bool,
 }
 /// Request message for ScheduleService.ListRevisions.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -18,6 +18,7 @@ use crate::schema::row::{
 };
 use crate::schema::workflow::Halt;
 use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
 use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, command: &PruneJobs) -> Result<Reply, BaseError> {
@@ -68,20 +69,37 @@ fn stop_held_runs(change: &mut Change<'_>, id: JobId, member: &SetMemberRow) -> 
         return Ok(());
     }
     for (run, live) in change.active_runs(id)? {
-        if live.parent_state().is_some() && live.stop.is_none() && !live.despite_suspend {
+        if is_held_workflow(&live) {
             halt::begin(
                 change,
                 run,
                 ActiveRun { despite_suspend: true, ..ActiveRun::clone(&live) },
                 Halt::Requested,
             )?;
-        } else if matches!(live.state, ActiveState::Suspended { .. })
-            && (is_declared || live.executions > 0 && live.extension.gate.is_some())
+        } else if is_held_at_gate(&live) || is_declared && matches!(live.state, ActiveState::Suspended { .. })
         {
             cancel_run(change, run, &live)?;
         }
     }
     Ok(())
+}
+
+fn is_held_workflow(run: &ActiveRun) -> bool {
+    run.parent_state().is_some() && run.stop.is_none() && !run.despite_suspend
+}
+
+fn is_held_at_gate(run: &ActiveRun) -> bool {
+    matches!(run.state, ActiveState::Suspended { .. }) && run.executions > 0 && run.extension.gate.is_some()
+}
+
+impl Rows<'_> {
+    /// Whether the job is suspended and has a started run that pruning would stop.
+    pub(crate) fn prune_stops_run(&self, id: JobId, job: &JobRow) -> Result<bool, BaseError> {
+        Ok(job.suspended.is_some()
+            && !job.is_held()
+            && Rule::PruneStopsSuspendedWorkflows.applies_at(self.meta().feature_level)
+            && self.active_rows(id)?.iter().any(|(_, run)| is_held_workflow(run) || is_held_at_gate(run)))
+    }
 }
 
 /// Returns whether the job had a schedule left to end.

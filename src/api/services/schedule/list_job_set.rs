@@ -38,5 +38,6 @@ pub(super) fn member(view: &MemberView) -> pb::JobSetMember {
         job_id: view.job.to_string(),
         active: view.is_active,
         declared_suspended: view.declared_suspended,
+        prune_stops_run: view.prune_stops_run,
     }
 }

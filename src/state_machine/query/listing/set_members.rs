@@ -26,6 +26,8 @@ pub struct MemberView {
     pub job: JobId,
     pub is_active: bool,
     pub declared_suspended: bool,
+    /// Whether the job is suspended and has a started run that pruning would stop.
+    pub prune_stops_run: bool,
 }
 
 impl Rows<'_> {
@@ -56,12 +58,17 @@ impl Rows<'_> {
             }
             let key = MemberKey(group, task);
             if is_member {
+                let prune_stops_run = match &view {
+                    Some(view) => self.prune_stops_run(member.job, &view.row)?,
+                    None => false,
+                };
                 let is_active = view.is_some_and(|view| !matches!(view.state, JobState::Ended(_)));
                 page.rows.push(MemberView {
                     key: key.clone(),
                     job: member.job,
                     is_active,
                     declared_suspended: member.extension.declared_suspended,
+                    prune_stops_run,
                 });
             }
             if is_at_limit || page.rows.len() == limit {

@@ -157,7 +157,10 @@ fn a_suspended_workflow_that_is_pruned_cleans_up() {
         it.succeed();
         let mut suspended = definitions(&[&spec]);
         suspended.jobs[0].extension.suspended = true;
+        let is_announced = |it: &Fixture| it.machine.tables().prune_stops_run(job, &it.job(job)).unwrap();
+        assert!(!is_announced(&it));
         it.run(if is_declared { Command::ApplyJobs(suspended) } else { Command::Suspend(operation(job)) });
+        assert!(is_announced(&it));
         it.prune();
         it.wait(1);
         assert_eq!(it.succeed().spec.kind.as_str(), "unlock");
