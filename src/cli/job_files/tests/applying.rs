@@ -1,6 +1,6 @@
 //! Examples of applying job files to a state machine in memory. `combinations` generates further cases.
 
-use raftsman_domain::{JobId, JobPatch};
+use raftsman_domain::{JobId, JobPatch, Millis};
 use raftsman_protocol::pb;
 
 use super::super::plan::{BATCH_JOBS_MAX, SetFlags};
@@ -316,6 +316,24 @@ fn export_warns_about_stopped_jobs_that_another_cluster_would_start() {
     assert!(it.export().1[0].starts_with("job g/a was suspended manually"));
     it.state().cancel(job);
     assert!(it.export().1[0].starts_with("job g/a has ended"));
+}
+
+#[test]
+fn pruning_warns_only_if_it_stops_a_run_that_was_suspended_by_hand() {
+    for (fields, warnings) in [
+        (
+            "steps: [{name: pause, delay: 1h}, {name: pay, kind: k, after: [pause]}]",
+            "[\"job a is suspended, so",
+        ),
+        ("DAILY", "[]"),
+    ] {
+        let it = cluster();
+        it.expect("", &format!("set: s\njobs: [{{task_id: a, {fields}}}]"), "1 created");
+        it.state().wait(Millis::from_secs(1));
+        let id = it.state().jobs().iter().find(|job| job.parent.is_none()).unwrap().job_id.parse().unwrap();
+        it.state().suspend(id);
+        it.expect("--prune --allow-empty", "set: s", &format!("1 pruned {warnings}"));
+    }
 }
 
 #[test]
