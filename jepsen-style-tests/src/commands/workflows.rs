@@ -29,9 +29,10 @@ use crate::nemesis::{self, Nemesis};
 use crate::workflows::checker::check;
 use crate::workflows::client::{Phase, WorkflowClient};
 use crate::workflows::evidence::{Case, EVIDENCE_FILE, OBSERVATIONS_FILE, Observation, WorkflowEvidence};
-use crate::workflows::log_events::{LogEvent, MergedLog};
+use crate::workflows::log_events::MergedLog;
 use crate::workflows::plan::WorkflowWorkload;
 use crate::workflows::runner::WORKFLOWS_VARIABLE;
+use crate::workflows::upgrade;
 
 /// The workloads share this many clients equally, but each has at least two.
 const CLIENTS_MIN: usize = 12;
@@ -49,9 +50,8 @@ const DEFAULT_NEMESES: [Nemesis; 8] = [
     Nemesis::TrackerPause,
     Nemesis::TrackerCut,
 ];
-/// These need another binary, or the clients of `jst run`.
-const UNSUPPORTED_NEMESES: [Nemesis; 4] =
-    [Nemesis::Upgrade, Nemesis::Failpoint, Nemesis::ClientKill, Nemesis::Permanent];
+/// These need a binary with failpoints, or the clients of `jst run`.
+const UNSUPPORTED_NEMESES: [Nemesis; 3] = [Nemesis::Failpoint, Nemesis::ClientKill, Nemesis::Permanent];
 
 /// The arguments of `jst workflows`.
 #[derive(clap::Args, Debug)]
@@ -76,6 +76,9 @@ pub(crate) struct WorkflowsArgs {
     /// Path of the `raftsman` binary. Default: the release build.
     #[arg(long, env = "JST_BINARY")]
     pub(crate) binary: Option<PathBuf>,
+    /// Path of an older release. The JobTrackers start with it, and are upgraded one at a time between the faults.
+    #[arg(long)]
+    released: Option<PathBuf>,
     /// Directory in which the test run is stored. Default: `runs/workflows-<seed>`.
     #[arg(long)]
     dir: Option<PathBuf>,
@@ -104,10 +107,13 @@ impl WorkflowsArgs {
     async fn record(&self, binary: &Path, seed: u64, dir: &Path) -> anyhow::Result<WorkflowEvidence> {
         let (nemeses, time) = (self.supported_nemeses().await?, Duration::from_secs(self.time));
         let mut faults = self.fault.clone();
+        // The upgrade lasts for the whole test run, so it is not scheduled.
+        let scheduled: Vec<Nemesis> =
+            nemeses.iter().copied().filter(|one| *one != Nemesis::Upgrade).collect();
         if faults.is_empty() {
-            faults = schedule(seed, &nemeses, time);
+            faults = schedule(seed, &scheduled, time);
         }
-        faults.retain(|fault| nemeses.contains(&fault.nemesis));
+        faults.retain(|fault| scheduled.contains(&fault.nemesis));
         fs::write(
             dir.join("schedule.txt"),
             faults.iter().map(|fault| format!("{fault}\n")).collect::<String>(),
@@ -115,7 +121,7 @@ impl WorkflowsArgs {
 
         let sandbox = Sandbox::take()?;
         let (stalls, started) = (StallDetector::start()?, Instant::now());
-        let options = options(binary, seed, &nemeses)?;
+        let options = options(self.released.as_deref().unwrap_or(binary), seed, &nemeses)?;
         // No step writes to the fenced store, so nothing has to listen on its socket.
         let cluster = Cluster::boot(&sandbox, dir, &options, sandbox.dir().join("effects")).await?;
         let exports = LogExports::follow(&cluster, dir)?;
@@ -128,7 +134,12 @@ impl WorkflowsArgs {
 
         let phase = watch::Sender::new(Phase::Submitting);
         let clients = self.start_clients(&cluster, seed, &phase);
-        nemesis::run(&cluster, &faults, time).await;
+        let upgrade = if self.released.is_some() {
+            Some(upgrade::run(&cluster, binary, &faults, time).await?)
+        } else {
+            nemesis::run(&cluster, &faults, time).await;
+            None
+        };
         phase.send_replace(Phase::Draining);
         cluster.heal().await?;
         cluster.admin.await_common_leader(AGREE_TIMEOUT).await?;
@@ -147,36 +158,29 @@ impl WorkflowsArgs {
         summary.count(&lines::<Fault>(&dir.join("nemesis.jsonl"))?);
         println!("  {:.1?} in total; faults: {}", started.elapsed(), summary.faults_text());
         summary.problems.extend(compared.err().map(|error| format!("{error:#}")));
+        let log = merged_log(dir)?;
+        let needs_events = self.workload.iter().any(|workload| workload.reads_log());
         Ok(WorkflowEvidence {
             workloads: self.workload.clone(),
             cases,
             observations: observations(dir)?,
-            log: self.log_events(dir)?,
+            log: if needs_events { log.events()? } else { Vec::new() },
+            digests: log.digests,
+            upgrade,
             cluster_problems: summary.problems,
             // As for the other workloads, the limit is 5% of the test run.
             was_overloaded: Duration::from_millis(stalls.stalled_ms()) > started.elapsed() / 20,
         })
     }
 
-    /// Reads the exported logs if a workload needs them.
-    fn log_events(&self, dir: &Path) -> anyhow::Result<Vec<LogEvent>> {
-        let mut log = MergedLog::default();
-        if self.workload.iter().any(|one| matches!(one, WorkflowWorkload::Gates | WorkflowWorkload::Calendar))
-        {
-            for entry in fs::read_dir(dir.join("nodes"))? {
-                let path = entry?.path().join("log.jsonl");
-                if path.exists() {
-                    log.add(lines(&path)?);
-                }
-            }
-        }
-        log.events()
-    }
-
     /// Returns the requested nemeses that this host supports.
     async fn supported_nemeses(&self) -> anyhow::Result<Vec<Nemesis>> {
         let mut requested = self.nemesis.clone();
         requested.extend(self.fault.iter().map(|fault| fault.nemesis));
+        anyhow::ensure!(
+            self.released.is_some() || !requested.contains(&Nemesis::Upgrade),
+            "the upgrade nemesis needs an older release; pass its binary with --released"
+        );
         if requested.is_empty() {
             requested = DEFAULT_NEMESES.to_vec();
         }
@@ -257,6 +261,19 @@ async fn drain(clients: JoinSet<Vec<Case>>, phase: &watch::Sender<Phase>) -> Vec
     }
     phase.send_replace(Phase::TimedOut);
     finished.await.concat()
+}
+
+/// Reads the exported logs of all JobTrackers.
+fn merged_log(dir: &Path) -> anyhow::Result<MergedLog> {
+    let mut log = MergedLog::default();
+    for entry in fs::read_dir(dir.join("nodes"))? {
+        let entry = entry?;
+        let path = entry.path().join("log.jsonl");
+        if path.exists() {
+            log.add(&entry.file_name().to_string_lossy(), lines(&path)?);
+        }
+    }
+    Ok(log)
 }
 
 /// Reads the observations of all TaskTrackers.

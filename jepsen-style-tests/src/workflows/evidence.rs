@@ -1,6 +1,9 @@
 //! The contents of `workflows.json`, which holds everything that the workflow checker reads. States are named
 //! as in the protocol, without their prefix.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
+
 use serde::{Deserialize, Serialize};
 
 use super::log_events::LogEvent;
@@ -17,13 +20,30 @@ pub(crate) struct WorkflowEvidence {
     pub(crate) workloads: Vec<WorkflowWorkload>,
     pub(crate) cases: Vec<Case>,
     pub(crate) observations: Vec<Observation>,
-    /// Empty unless the workloads include `gates` or `calendar`.
+    /// Empty unless the workloads include `gates`, `calendar` or `schedules`.
     #[serde(default)]
     pub(crate) log: Vec<LogEvent>,
+    /// The digest that each JobTracker exported for each log index.
+    #[serde(default)]
+    pub(crate) digests: BTreeMap<u64, BTreeMap<String, String>>,
+    #[serde(default)]
+    pub(crate) upgrade: Option<Upgrade>,
     /// Unexpected exits of JobTrackers, and digests that differ.
     pub(crate) cluster_problems: Vec<String>,
     /// True if the host stalled so much that a missed deadline proves nothing.
     pub(crate) was_overloaded: bool,
+}
+
+/// The rolling upgrade of a test run that began with an older release.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Upgrade {
+    pub(super) first_node: String,
+    pub(super) last_node: String,
+    /// The entries that the first node applied with the new release, and the last node with the old one.
+    pub(super) mixed_entries: Range<u64>,
+    /// The feature level after the upgrade, and the highest one of the new release.
+    pub(super) level: u32,
+    pub(super) level_max: u32,
 }
 
 /// One workflow or script, as its client saw it.
@@ -116,6 +136,11 @@ pub(crate) enum Event {
     },
     /// A program begins the work that must not be repeated.
     Protected,
+    /// A job of a set runs for this time in milliseconds, with this number in its payload.
+    Scheduled {
+        planned: i64,
+        version: u32,
+    },
 }
 
 impl Case {

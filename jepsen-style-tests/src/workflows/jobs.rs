@@ -2,14 +2,15 @@
 
 use bytes::Bytes;
 use raftsman::protocol::pb;
-use raftsman::protocol::pb::job::Sharding;
+use raftsman::protocol::pb::job::{Schedule, Sharding};
 use raftsman::protocol::pb::step::FanOut;
 
+use super::job_set::{Definition, Member};
 use super::plan::{DagStep, LEAVES, MAPPER, PRODUCER, Plan, REDUCER, When, Work, step_name};
 use super::runner::{Behavior, STEP_KIND};
 use crate::generator::spec::{GROUP, duration_ms};
 
-/// Returns `None` for a script, which has several jobs.
+/// Returns `None` for a script or a job set, which has several jobs.
 pub(super) fn job(task: &str, plan: &Plan) -> Option<pb::Job> {
     let root = pb::Job {
         task_id: task.into(),
@@ -19,7 +20,7 @@ pub(super) fn job(task: &str, plan: &Plan) -> Option<pb::Job> {
         ..pb::Job::default()
     };
     Some(match plan {
-        Plan::Gate { .. } | Plan::Calendar { .. } => return None,
+        Plan::Gate { .. } | Plan::Calendar { .. } | Plan::JobSet(_) => return None,
         Plan::Dag(steps) => {
             let steps = steps.iter().enumerate().map(|(position, planned)| dag_step(position, planned));
             pb::Job { steps: steps.collect(), ..root }
@@ -77,6 +78,43 @@ pub(super) fn job(task: &str, plan: &Plan) -> Option<pb::Job> {
             ..root
         },
     })
+}
+
+/// Returns the job that a definition of a job set stands for.
+pub(super) fn set_member(set: &str, definition: &Definition) -> pb::Job {
+    let &Definition { member, version, period_ms, count } = definition;
+    let job = pb::Job {
+        task_id: member.task_id(set),
+        node_group: GROUP.into(),
+        kind: STEP_KIND.into(),
+        content_type: "application/json".into(),
+        payload: payload(&Behavior::Scheduled { version }),
+        ..pb::Job::default()
+    };
+    match member {
+        Member::Once => job,
+        Member::Cron => {
+            let (expression, time_zone) = (format!("*/{} * * * * ?", period_ms / 1_000), "UTC".into());
+            without_skips(
+                job,
+                Schedule::Cron(pb::CronSchedule { expression, time_zone, ..Default::default() }),
+            )
+        }
+        Member::Counted => {
+            let (interval, count) = (Some(duration_ms(period_ms.into())), Some(count.into()));
+            without_skips(job, Schedule::Repeat(pb::RepeatSchedule { interval, count, ..Default::default() }))
+        }
+    }
+}
+
+/// Gives a job a schedule of which it skips no occurrence, however late it is.
+pub(super) fn without_skips(job: pb::Job, schedule: Schedule) -> pb::Job {
+    pb::Job {
+        schedule: Some(schedule),
+        rely_on_previous_cycle: Some(false),
+        misfire: Some(pb::MisfirePolicy { policy: Some(pb::misfire_policy::Policy::CatchUp(1_000)) }),
+        ..job
+    }
 }
 
 fn dag_step(position: usize, planned: &DagStep) -> pb::Step {

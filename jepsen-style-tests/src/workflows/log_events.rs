@@ -1,5 +1,5 @@
-//! Reduces the exported logs to the events that the rules for gates and calendars need: requests, plans, and the starts and
-//! ends of executions. Unlike run histories, the log also covers jobs that were deleted or have expired.
+//! Reduces the exported logs to the events that the rules for gates, calendars and job sets need: requests, plans, and the
+//! starts and ends of executions. Unlike run histories, the log also covers jobs that were deleted or have expired.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -58,7 +58,11 @@ pub(crate) enum End {
 
 /// Collects the entries of all JobTrackers, and prefers the copies that have replies.
 #[derive(Debug, Default)]
-pub(crate) struct MergedLog(BTreeMap<u64, AppliedEntry>);
+pub(crate) struct MergedLog {
+    entries: BTreeMap<u64, AppliedEntry>,
+    /// The digest that each JobTracker exported for each index.
+    pub(crate) digests: BTreeMap<u64, BTreeMap<String, String>>,
+}
 
 #[derive(Debug, Default)]
 struct Reader {
@@ -71,10 +75,13 @@ struct Reader {
 }
 
 impl MergedLog {
-    pub(crate) fn add(&mut self, entries: Vec<AppliedEntry>) {
+    pub(crate) fn add(&mut self, node: &str, entries: Vec<AppliedEntry>) {
         for entry in entries {
-            if entry.digest.is_some() || !self.0.contains_key(&entry.index) {
-                self.0.insert(entry.index, entry);
+            if let Some(digest) = &entry.digest {
+                self.digests.entry(entry.index).or_default().insert(node.into(), digest.clone());
+            }
+            if entry.digest.is_some() || !self.entries.contains_key(&entry.index) {
+                self.entries.insert(entry.index, entry);
             }
         }
     }
@@ -83,7 +90,7 @@ impl MergedLog {
     /// If a time in the log is malformed.
     pub(crate) fn events(&self) -> anyhow::Result<Vec<LogEvent>> {
         let (mut reader, mut events, mut next, mut at) = (Reader::default(), Vec::new(), 1, 0);
-        for (&index, entry) in &self.0 {
+        for (&index, entry) in &self.entries {
             if index > next {
                 events.extend([next, index - 1].map(|index| LogEvent { index, at, kind: LogEventKind::Gap }));
             }
@@ -211,7 +218,7 @@ mod tests {
             AppliedEntry { index, term: 1, at: AT.into(), digest: None, commands }
         };
         let mut log = MergedLog::default();
-        log.add((1..).zip(commands).map(entry).collect());
+        log.add("n1", (1..).zip(commands).map(entry).collect());
         let start = |id: &str| LogEventKind::Start { task: id.into(), run: id.into(), due: 1_000 };
         let end = |id: &str, end| LogEventKind::End { task: id.into(), end };
         let request = LogEventKind::Request { id: "r".into() };

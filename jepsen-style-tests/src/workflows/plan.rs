@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use fastrand::Rng;
 use serde::{Deserialize, Serialize};
 
+use super::job_set::{self, SetRequest};
 use super::program::Program;
 use super::script::Script;
 
@@ -37,6 +38,8 @@ pub(crate) enum WorkflowWorkload {
     Checkpoints,
     /// Jobs with the at-most-once option or mark, some of which fail or kill their TaskTracker.
     AtMostOnce,
+    /// Job sets with a cron, a repeat and a one-shot job, which are applied, edited and pruned.
+    Schedules,
 }
 
 /// One workflow and the client's actions on it.
@@ -57,6 +60,8 @@ pub(crate) enum Plan {
     Calendar { script: Script, finished_until: i64 },
     /// The client sends one signal for each round. A run that ends dead is retried once.
     Program(Program),
+    /// The client adds the responses.
+    JobSet(Vec<SetRequest>),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -98,7 +103,7 @@ pub(crate) enum Action {
 }
 
 impl WorkflowWorkload {
-    pub(crate) const ALL: [WorkflowWorkload; 8] = [
+    pub(crate) const ALL: [WorkflowWorkload; 9] = [
         Self::Dag,
         Self::Fanout,
         Self::TreeCancel,
@@ -107,11 +112,17 @@ impl WorkflowWorkload {
         Self::Calendar,
         Self::Checkpoints,
         Self::AtMostOnce,
+        Self::Schedules,
     ];
 
     pub(crate) fn name(self) -> String {
         clap::ValueEnum::to_possible_value(&self)
             .map_or_else(String::new, |value| value.get_name().to_owned())
+    }
+
+    /// Returns whether the workload's rules need the events of the log.
+    pub(crate) fn reads_log(self) -> bool {
+        matches!(self, Self::Gates | Self::Calendar | Self::Schedules)
     }
 
     /// `number` counts the client's earlier plans.
@@ -121,6 +132,7 @@ impl WorkflowWorkload {
             Self::AtMostOnce => Plan::Program(Program::at_most_once(number, rng)),
             Self::Gates => Plan::Gate { script: Script::gate(client, rng), permits: None },
             Self::Calendar => Plan::Calendar { script: Script::calendar(client, rng), finished_until: 0 },
+            Self::Schedules => Plan::JobSet(job_set::generate(rng)),
             Self::Dag => random_dag(rng),
             Self::Fanout => {
                 let (producers, items, parallel) = match rng.u8(..10) {
@@ -158,6 +170,7 @@ impl Plan {
             Plan::Calendar { .. } => WorkflowWorkload::Calendar,
             Plan::Program(Program { protected: None, .. }) => WorkflowWorkload::Checkpoints,
             Plan::Program(_) => WorkflowWorkload::AtMostOnce,
+            Plan::JobSet(_) => WorkflowWorkload::Schedules,
         }
     }
 }

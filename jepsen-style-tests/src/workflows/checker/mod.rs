@@ -1,14 +1,18 @@
 //! Evaluates the workflow rules. Like the main checker, it is pure and shares no code with Raftsman. It uses
-//! the TaskTrackers' observations, the acknowledged operations and the final states. Only the rules for gates
-//! and calendars read the log.
+//! the TaskTrackers' observations, the acknowledged operations and the final states. Only the rules for gates,
+//! calendars, job sets and digests read the log.
 
 mod calendar;
 mod dag;
 mod fanout;
 mod gates;
 #[cfg(test)]
+mod job_set_tests;
+mod job_sets;
+#[cfg(test)]
 mod program_tests;
 mod programs;
+mod replicas;
 mod routes;
 #[cfg(test)]
 mod script_tests;
@@ -66,6 +70,8 @@ pub(crate) fn check(evidence: &WorkflowEvidence) -> Vec<(&'static str, &'static 
     findings.extend(RULES.map(|rule| evaluate(rule, |case| case.error.is_none())));
     findings.extend(scripts::check(evidence));
     findings.extend(PROGRAM_RULES.map(|rule| evaluate(rule, |case| matches!(case.plan, Plan::Program(_)))));
+    findings.extend(job_sets::check(evidence, &by_task));
+    findings.extend(replicas::check(evidence));
     findings
 }
 

@@ -1,6 +1,18 @@
 //! A client that submits one workflow after another and follows each to its end. It resends every request
 //! with the same id until a JobTracker responds, so the outcome of each operation is known.
 
+/// Sends a request with `WorkflowClient::call`.
+macro_rules! call {
+    ($client:expr, $service:ident.$method:ident($request:expr)) => {
+        $client
+            .call($request, |channel: Channel, request| async move {
+                $service::new(channel).$method(request).await
+            })
+            .await?
+    };
+}
+
+mod job_sets;
 mod scripts;
 
 use std::time::Duration;
@@ -71,6 +83,7 @@ impl WorkflowClient {
             Plan::Calendar { script, finished_until } => {
                 self.follow_calendar(&case.task, script).await.map(|until| *finished_until = until)
             }
+            Plan::JobSet(requests) => self.follow_job_set(&case.task, requests).await,
             _ => self.follow(&mut case).await,
         };
         case.error = followed.as_ref().err().map(|error| format!("{error:#}"));

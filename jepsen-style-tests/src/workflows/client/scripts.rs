@@ -13,18 +13,8 @@ use tonic::transport::Channel;
 
 use super::{POLL_INTERVAL, Phase, WorkflowClient, idempotency};
 use crate::generator::spec::{self, GROUP, JobBehavior, Kind, duration_ms, in_ms, ns_of};
+use crate::workflows::jobs::without_skips;
 use crate::workflows::script::{Change, Limits, Mode, Rate, Script, request_id};
-
-/// Sends a request with `WorkflowClient::call`.
-macro_rules! call {
-    ($client:expr, $service:ident.$method:ident($request:expr)) => {
-        $client
-            .call($request, |channel: Channel, request| async move {
-                $service::new(channel).$method(request).await
-            })
-            .await?
-    };
-}
 
 impl WorkflowClient {
     /// Sends a gate's script and waits until its runs have ended. If `permits` is set, the jobs are cancelled once they
@@ -240,16 +230,11 @@ fn gate_limits(limits: Limits) -> pb::GateLimits {
     }
 }
 
-/// Returns a job that skips no occurrence, however late it is.
 fn cron_job(task_id: String, calendar: String) -> pb::Job {
     let (expression, time_zone) = ("* * * * * ?".into(), "UTC".into());
     let cron = pb::CronSchedule { expression, time_zone, calendar, ..Default::default() };
-    pb::Job {
-        schedule: Some(pb::job::Schedule::Cron(cron)),
-        rely_on_previous_cycle: Some(false),
-        misfire: Some(pb::MisfirePolicy { policy: Some(pb::misfire_policy::Policy::CatchUp(1_000)) }),
-        ..spec::job(task_id, Kind::Sleep, JobBehavior { ms: 1, failures: 0 })
-    }
+    let job = spec::job(task_id, Kind::Sleep, JobBehavior { ms: 1, failures: 0 });
+    without_skips(job, pb::job::Schedule::Cron(cron))
 }
 
 /// Covers the adjacent dates too, so that a script may run across midnight.

@@ -24,8 +24,10 @@ use crate::host::timestamps::monotonic_ns;
 pub(crate) const STEP_KIND: &str = "step";
 /// If this environment variable is `true`, a test TaskTracker offers labels and executes steps.
 pub(crate) const WORKFLOWS_VARIABLE: &str = "JST_WORKFLOWS";
+/// The duration of a job of a set. Some edits and prunes then arrive during an execution.
+const SCHEDULED_WORK: Duration = Duration::from_millis(200);
 
-/// The payload of a child or a program.
+/// The payload of a child, a program or a job of a set.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Behavior {
@@ -40,6 +42,10 @@ pub(super) enum Behavior {
     /// Reads all inputs.
     Reduce,
     Program(Program),
+    /// Records its scheduled time and this number.
+    Scheduled {
+        version: u32,
+    },
 }
 
 #[derive(Debug)]
@@ -77,6 +83,12 @@ impl StepRunner {
         let parent = || context.parent().context("the job is not a step of a workflow");
         match behavior {
             Behavior::Program(program) => self.run_program(context, &program).await.map(|()| String::new()),
+            Behavior::Scheduled { version } => {
+                let planned = context.planned_time().as_millis().cast_signed();
+                self.record(context, Event::Scheduled { planned, version });
+                sleep(SCHEDULED_WORK).await;
+                Ok(String::new())
+            }
             Behavior::Work(work) => {
                 let parent = parent()?;
                 sleep(Duration::from_millis(work.ms)).await;
