@@ -13,6 +13,7 @@ Usage: make bench NAME=<benchmark> [ARGS="<options>"] [BINARY=<raftsman>] [PROFI
   failover        the gap in processing when the leader is killed, frozen or shut down
   versions        the last three against another binary, or with TLS and tokens
   unfit_leader    the gap in submits when the leader's disk runs low or its loop stops, and elections on disks near their limit
+  dns_failover    the time to replace a killed leader with and without DNS
   cron_lateness   how late cron jobs start at a steady rate and in a burst, also when the leader is killed
   scale           a million waiting jobs and cron jobs, and a large backlog
   sessions        10,000 TaskTrackers
@@ -67,7 +68,7 @@ case $name in
         fi
         run_cargo bench --bench "$name" -- "$@"
         ;;
-    realistic | versions | unfit_leader | cron_lateness | health | http_calls | sdk_peers | workflow_peers | checkpoints | celery_broker)
+    realistic | versions | unfit_leader | dns_failover | cron_lateness | health | http_calls | sdk_peers | workflow_peers | checkpoints | celery_broker)
         script=benches/$name.py
         [ -f "$script" ] || script=benches/$name/run.py
         [ "${1:-}" != --help ] || exec "$script" --help

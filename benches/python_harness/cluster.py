@@ -18,6 +18,7 @@ from typing import Any
 from python_kit import (
     HOST,
     CommandError,
+    FakeDns,
     Process,
     Processes,
     reserve_port,
@@ -40,6 +41,8 @@ class ClusterOptions:
     round_trip_ms: float = 0
     #: Whether the nodes run with the library through which `Cluster.disks` delays their syncs.
     delays_syncs: bool = False
+    #: Whether the nodes advertise host names, whose lookups `Cluster.dns` controls.
+    has_host_names: bool = False
     #: Additional environment variables of every node.
     environment: Mapping[str, str] = field(default_factory=dict)
 
@@ -74,6 +77,9 @@ class Cluster:
         folder.mkdir(exist_ok=True)
         self._config.touch()
         self.disks = [SyncDelay(folder, node.name) for node in self.nodes if options.delays_syncs]
+        self.dns = FakeDns(folder) if options.has_host_names else None
+        if self.dns:
+            self._environment |= self.dns.environment
 
     @property
     def addresses(self) -> str:
@@ -86,7 +92,7 @@ class Cluster:
             routes = [f"{node.advertised_port}:{node.peer_port}" for node in self.nodes]
             proxy = Path(__file__).with_name("delay_proxy.py")
             self.processes.spawn("proxy", sys.executable, proxy, HOST, self.options.round_trip_ms, *routes)
-        join = ",".join(f"{HOST}:{node.advertised_port}" for node in self.nodes)
+        join = ",".join(f"{self._host(node)}:{node.advertised_port}" for node in self.nodes)
         for number, node in enumerate(self.nodes):
             environment = self._environment | dict(self.options.environment) | (self.disks[number].environment if self.disks else {})
             command = [self.binary, "jobtracker", *self._node_arguments(node), "--join", join]
@@ -143,10 +149,15 @@ class Cluster:
         counts = self.run_counts(group)
         return counts["ready"] + counts["executing"] == 0
 
+    def _host(self, node: Node) -> str:
+        return f"{node.name}.test" if self.dns else HOST
+
     def _node_arguments(self, node: Node) -> list[str]:
         arguments = ["--config", str(self._config), "--node-name", node.name, "--data-dir", str(self.folder / node.name)]
         arguments += ["--listen-client", node.address, "--listen-peer", f"{HOST}:{node.peer_port}"]
-        arguments += ["--advertise", f"{HOST}:{node.advertised_port}"]
+        arguments += ["--advertise", f"{self._host(node)}:{node.advertised_port}"]
+        if self.dns:
+            arguments += ["--set", f"node.advertise_client={self._host(node)}:{node.client_port}"]
         return arguments + [word for setting in self.options.settings for word in ("--set", setting)]
 
 
