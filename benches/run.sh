@@ -17,6 +17,7 @@ Usage: make bench NAME=<benchmark> [ARGS="<options>"] [BINARY=<raftsman>] [PROFI
   cron_lateness   how late cron jobs start at a steady rate and in a burst, also when the leader is killed
   scale           a million waiting jobs and cron jobs, and a large backlog
   sessions        10,000 TaskTrackers
+  idle_workers    the log entries that 1,000 idle workers add per minute
   gates           the CPU time of gated jobs, and the memory per key
   purge_cost      the CPU time to purge a run, and disk usage over time
   health          the CPU time of evaluating the health of 100,000 idle schedules
@@ -68,7 +69,7 @@ case $name in
         fi
         run_cargo bench --bench "$name" -- "$@"
         ;;
-    realistic | versions | unfit_leader | dns_failover | cron_lateness | health | http_calls | sdk_peers | workflow_peers | checkpoints | celery_broker)
+    realistic | versions | unfit_leader | dns_failover | cron_lateness | idle_workers | health | http_calls | sdk_peers | workflow_peers | checkpoints | celery_broker)
         script=benches/$name.py
         [ -f "$script" ] || script=benches/$name/run.py
         [ "${1:-}" != --help ] || exec "$script" --help

@@ -19,11 +19,11 @@ from typing import BinaryIO
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-from python_harness import ROOT
 from python_harness.arguments import executable, names_among, positive_int
 from python_harness.cluster import Cluster, ClusterOptions, running_cluster
 from python_harness.figures import Figures, medians, percentile, print_row
-from python_kit import WaitTimeoutError, exit_on_signals, run, wait_until
+from python_harness.go_programs import build_go_program
+from python_kit import WaitTimeoutError, exit_on_signals, wait_until
 
 WORKLOADS = ("steady", "steady-kill", "burst", "burst-kill")
 FAULTS = ("missing", "repeated", "early")
@@ -35,8 +35,6 @@ PERIOD_SECONDS = 10
 SETTLE_SECONDS = 3
 #: A run counts as missing this long after the last occurrence. The time exceeds the default lease and misfire threshold.
 MISSING_AFTER_SECONDS = 120
-#: This allows for installing Go.
-BUILD_TIMEOUT_SECONDS = 600
 
 #: A job's number and a scheduled Unix second.
 Occurrence = tuple[int, int]
@@ -95,7 +93,7 @@ def main() -> None:
     exit_on_signals()
     results: dict[str, list[Figures]] = {name: [] for name in arguments.only}
     with tempfile.TemporaryDirectory(prefix="raftsman-bench-") as folder:
-        worker = build_worker(Path(folder))
+        worker = build_go_program(Path(__file__).resolve().with_name("worker.go"), Path(folder))
         for number in range(arguments.rounds):
             for name, rows in results.items():
                 rows.append(measure(name, worker, arguments))
@@ -112,13 +110,6 @@ def summarise(rounds: list[Figures]) -> Figures:
     """Only the percentiles are medians, because a median would hide one bad round."""
     totals = {name: sum(row[name] for row in rounds) for name in ("runs", *FAULTS)}
     return medians(rounds) | totals | {"max_ms": max(row["max_ms"] for row in rounds)}
-
-
-def build_worker(folder: Path) -> Path:
-    sdk, source = ROOT / "sdk/go", Path(__file__).resolve().with_name("worker.go")
-    tools = Path(run(sdk / "find-go.sh", timeout_seconds=BUILD_TIMEOUT_SECONDS).strip())
-    run(tools / "go", "build", "-o", folder / "worker", source, cwd=sdk, timeout_seconds=BUILD_TIMEOUT_SECONDS)
-    return folder / "worker"
 
 
 def measure(workload: str, worker: Path, arguments: argparse.Namespace) -> Figures:

@@ -11,6 +11,7 @@ check benches/realistic benches/{cron_lateness,sdk_peers}/*.py benches/{dns_fail
 MYPYPATH=sdk/python/src "$tools/mypy" --strict --cache-dir "$tools/../mypy" --no-error-summary --ignore-missing-imports benches/sdk_peers/clients/python
 MYPYPATH=tests:sdk/python/src "$tools/mypy" --strict --cache-dir "$tools/../mypy" --no-error-summary benches/checkpoints
 MYPYPATH=tests:benches "$tools/mypy" --strict --cache-dir "$tools/../mypy" --no-error-summary --ignore-missing-imports tests/http_calls
+check benches/idle_workers/run.py benches/python_harness
 check tests/released/*.py
 check scripts/docs/collect.py
 MYPYPATH=sdk/python/src "$tools/mypy" --strict --cache-dir "$tools/../mypy" --no-error-summary tests/released/values
