@@ -210,6 +210,7 @@ planted: setup ## apply each planted bug and check that it is detected; some nee
 	scripts/test/planted-patches.sh $(ONLY)
 
 soak: build ## run real clusters under faults repeatedly and record the result in runs/soaks.md; needs root (HOURS=)
+	scripts/test/setup-faults.sh
 	$(STATIC) cargo run --release -p jepsen-style-tests -- soak --hours $(or $(HOURS),1) --commit $$(git rev-parse --short HEAD)
 
 fuzz: setup ## fuzz every parser of untrusted input, guided by coverage (SECONDS= per target, TARGETS=)

@@ -20,6 +20,7 @@ use anyhow::Context as _;
 use clap::Parser as _;
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 
+use cluster::language::Language;
 use commands::negative_control::NegativeControl;
 use commands::run::RunConfig;
 use nemesis::Nemesis;
@@ -75,6 +76,10 @@ struct RunArgs {
     /// Nemeses to enable, separated by commas. Default: those of the workload.
     #[arg(long, value_enum, value_delimiter = ',')]
     nemesis: Vec<Nemesis>,
+    /// SDKs that take part, separated by commas. The TaskTrackers take them in turn, and Python and Java also add a client.
+    /// Default: all, or rust with --released.
+    #[arg(long, value_enum, value_delimiter = ',')]
+    languages: Vec<Language>,
     /// Keep a majority healthy, make other disk and network faults last for the whole --time, and require jobs
     /// to run meanwhile. The seed selects the faults.
     #[arg(long, conflicts_with_all = ["nemesis", "explicit_faults"])]
@@ -190,6 +195,11 @@ impl RunArgs {
         }
         let use_defaults = self.nemesis.is_empty() && self.explicit_faults.is_empty();
         let nemeses = if use_defaults { self.workload.nemeses().to_vec() } else { self.nemesis };
+        let languages = match (self.languages.is_empty(), &self.released) {
+            (false, _) => self.languages,
+            (true, Some(_)) => vec![Language::Rust],
+            (true, None) => Language::ALL.to_vec(),
+        };
         let name = format!("{}-{seed}", self.workload.name());
         let pair = |text: &String| {
             let (name, value) = text.split_once('=')?;
@@ -199,6 +209,7 @@ impl RunArgs {
         Ok(RunConfig {
             workload: self.workload,
             nemeses,
+            languages,
             nodes: self.nodes,
             seed,
             time: Duration::from_secs(self.time),

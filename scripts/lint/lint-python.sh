@@ -15,4 +15,5 @@ check benches/idle_workers/run.py benches/python_harness
 check tests/released/*.py
 check scripts/docs/collect.py
 MYPYPATH=sdk/python/src "$tools/mypy" --strict --cache-dir "$tools/../mypy" --no-error-summary tests/released/values
+MYPYPATH=sdk/python/src "$tools/mypy" --strict --cache-dir "$tools/../mypy" --no-error-summary jepsen-style-tests/programs/python
 echo "mypy: ok"

@@ -1,10 +1,10 @@
 #!/bin/sh
-# Installs the tools that the faults of jepsen-style-tests need, or fails.
+# Installs the tools that the faults and the Python and Java programs of jepsen-style-tests need, or fails.
 set -eu
 
 missing() {
     for pair in ip:iproute2 nsenter:util-linux setpriv:util-linux nft:nftables iptables:iptables mkfs.ext4:e2fsprogs \
-        xfs_io:xfsprogs faketime:faketime; do
+        xfs_io:xfsprogs faketime:faketime python3:python3 javac:default-jdk-headless mvn:maven; do
         command -v "${pair%%:*}" > /dev/null || echo "${pair#*:}"
     done
 }

@@ -10,6 +10,12 @@ maven -Plint -pl raftsman,raftsman-spring-boot-starter spotless:check
 maven -Plint -pl raftsman test-compile org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath \
     -DincludeScope=compile -Dmdep.outputFile="$out/libraries"
 
+# The worker and the client of the fault tests.
+programs=../../jepsen-style-tests/programs/java
+maven -f "$programs/pom.xml" spotless:check
+javac -Werror -Xlint:all,-path -proc:none --release 17 -encoding UTF-8 -d "$out/jst" -cp "$out/raftsman/classes:$(cat "$out/libraries")" \
+    "$programs"/src/main/java/jst/*.java
+
 javadoc -quiet -Werror -Xdoclint:all -encoding UTF-8 --release 8 -d "$CACHE/reference" -classpath "$(cat "$out/libraries")" \
     -sourcepath raftsman/src/main/java io.github.raftsman{,.jackson,.logback,.micrometer,.opentelemetry,.testing}
 echo "Java SDK lint: ok; its API reference is $CACHE/reference/index.html"

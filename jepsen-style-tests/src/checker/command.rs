@@ -47,6 +47,16 @@ pub(crate) enum Command {
     },
     /// Affects only sticky keys and broadcasts, which the model does not have.
     TrackerStopping {},
+    Drain {
+        node_group: String,
+        identity: String,
+        /// Whether the process is asked to exit.
+        leave: bool,
+    },
+    Undrain {
+        node_group: String,
+        identity: String,
+    },
     Dispatch {
         session: Id,
         want: u64,

@@ -1,14 +1,16 @@
 //! Rule X1: the test run completed operations, also during faults, executed jobs, and injected the requested
-//! faults. Otherwise it proves nothing, so its verdict is unknown, which counts as a failure.
+//! faults. Each requested language submitted and finished jobs. Otherwise the test run proves nothing, so its
+//! verdict is unknown, which counts as a failure.
 
 use std::collections::BTreeMap;
 
 use super::analysis::Analysis;
 use super::finding::Finding;
-use super::operation::Outcome;
-use super::reply::CompleteResult;
+use super::operation::{OperationResult, Outcome};
+use super::reply::{CompleteResult, SubmitResult};
 use super::trace::End;
-use crate::history::format::FaultOutcome;
+use super::values::Id;
+use crate::history::format::{ExecEvent, FaultOutcome};
 
 /// The host may stall for at most 1/n of the test run.
 const STALLED_ONE_IN: u64 = 20;
@@ -56,8 +58,35 @@ pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
         finding.doubt("nothing was executed");
     }
     faults(analysis, &mut finding, under_faults);
+    check_languages(analysis, &mut finding);
     check_host_stalls(analysis, &mut finding);
     finding
+}
+
+/// Checks that the cluster accepted jobs from the clients of each language, and results from its TaskTrackers.
+fn check_languages(analysis: &Analysis<'_>, finding: &mut Finding) {
+    let is_completed = |execution: u64| {
+        let execution = analysis.trace.by_id.get(&Id(execution)).map(|i| &analysis.trace.executions[*i]);
+        execution.is_some_and(|execution| matches!(execution.ended, Some((_, End::Completed(_)))))
+    };
+    for (language, trackers) in &analysis.evidence.info.languages {
+        let operations =
+            analysis.operations.iter().filter(|operation| operation.language() == language.name());
+        let results = operations.flat_map(|operation| match &operation.result {
+            OperationResult::Submitted(results) => results.as_slice(),
+            _ => &[],
+        });
+        let submitted = results.filter(|result| matches!(result, SubmitResult::Accepted(_))).count();
+        let ends = analysis.evidence.execs.iter().filter(|exec| exec.ev == ExecEvent::End);
+        let executed =
+            ends.filter(|exec| trackers.contains(&exec.tracker) && is_completed(exec.execution)).count();
+        for (verb, jobs) in [("submitted", submitted), ("executed", executed)] {
+            finding.count(format!("{verb} by {}", language.name()), jobs);
+            if jobs == 0 {
+                finding.doubt(format!("no job was {verb} by {}", language.name()));
+            }
+        }
+    }
 }
 
 /// Checks for host stalls. If there were too many, the history reflects the host rather than Raftsman.

@@ -1,5 +1,5 @@
 //! Rule B1: every job whose submit was acknowledged is in the log and can be read at the end. No job exists
-//! that was not submitted.
+//! that was not submitted, or whose submit definitely failed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let last_reads = last_reads(analysis);
     let mut attempted: BTreeSet<String> = BTreeSet::new();
     for operation in &analysis.operations {
-        if !operation.f.starts_with("submit") {
+        if !operation.f.starts_with("submit") || operation.outcome == Outcome::Fail {
             continue;
         }
         attempted.extend(operation.task_ids());
@@ -163,7 +163,8 @@ fn check_unsubmitted_jobs(analysis: &Analysis<'_>, finding: &mut Finding, attemp
     for (id, job) in &analysis.trace.jobs {
         let task = &job.revisions[0].2.task_id;
         if !attempted.contains(task) {
-            finding.violation(format!("{id} ({task}) is in the log, but no client submitted it"));
+            finding
+                .violation(format!("{id} ({task}) is in the log, but it was not submitted or was rejected"));
         }
     }
 }

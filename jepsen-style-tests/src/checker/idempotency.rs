@@ -37,7 +37,28 @@ pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
             }
         }
     }
+    check_jobs_per_submit(analysis, &mut finding);
     finding
+}
+
+/// Checks that a task id has no more jobs than submits. This needs no request ids, so it also covers the keys that an
+/// SDK chooses, and finds a retry under a new key.
+fn check_jobs_per_submit(analysis: &Analysis<'_>, finding: &mut Finding) {
+    let mut submits: BTreeMap<String, usize> = BTreeMap::new();
+    for operation in analysis.operations.iter().filter(|operation| operation.f.starts_with("submit")) {
+        operation.task_ids().into_iter().for_each(|task| *submits.entry(task).or_default() += 1);
+    }
+    for (id, job) in &analysis.trace.jobs {
+        let task = &job.revisions[0].2.task_id;
+        // Rule B1 reports a job without any submit.
+        match submits.get_mut(task) {
+            Some(0) => {
+                finding.violation(format!("{id} is another job of {task}, which has more jobs than submits"))
+            }
+            Some(left) => *left -= 1,
+            None => {}
+        }
+    }
 }
 
 fn is_deduplication_error(reply: &Reply) -> bool {

@@ -12,6 +12,7 @@ mod command;
 mod committed_executions;
 mod coverage;
 mod crashes;
+mod drain;
 mod durability;
 mod evidence;
 mod fail_store;
@@ -192,6 +193,12 @@ pub(crate) const RULES: &[Rule] = &[
         evaluate: failure_detection::evaluate,
     },
     Rule {
+        id: "L6",
+        name: "drain",
+        guarantee: "a draining TaskTracker takes no new jobs, finishes or returns its own, and exits",
+        evaluate: drain::evaluate,
+    },
+    Rule {
         id: "K1",
         name: "cron occurrences",
         guarantee: "every occurrence of a cron job has exactly one final state",
@@ -260,13 +267,13 @@ pub(crate) const RULES: &[Rule] = &[
     Rule {
         id: "X1",
         name: "coverage",
-        guarantee: "the test run performed operations, executions and the requested faults",
+        guarantee: "the test run performed operations and executions in each language, and the requested faults",
         evaluate: coverage::evaluate,
     },
     Rule {
         id: "X2",
         name: "no crashes",
-        guarantee: "no node panics or exits unexpectedly",
+        guarantee: "no process panics or has an uncaught exception, and no node exits unexpectedly",
         evaluate: crashes::evaluate,
     },
 ];

@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::command::Spec;
 use super::reply::{ActionResult, CancelResult, FinalState, SubmitResult};
 use super::values::{Id, RunRef, WallTime};
+use crate::cluster::language::Language;
 use crate::history::format::{Event, EventKind};
 
 #[derive(Clone, Debug)]
@@ -134,6 +135,11 @@ impl Operation {
     pub(crate) fn is_stale_read(&self) -> bool {
         let consistency = self.arguments.get("consistency").and_then(Value::as_str);
         consistency.is_some_and(|name| name.to_ascii_lowercase().ends_with("stale"))
+    }
+
+    /// Returns the name of the client's language.
+    pub(crate) fn language(&self) -> &str {
+        self.arguments.get("language").and_then(Value::as_str).unwrap_or(Language::Rust.name())
     }
 
     /// Returns the node group, if the operation submits a single job.

@@ -54,6 +54,19 @@ impl SharedClientState {
             [0; 7].map(AtomicU64::new);
         SharedClientState { history, processes, requests, acknowledged, rejected, unknown, changes, resent }
     }
+
+    /// Adds an event that a client in another process has recorded. The checker sorts the history by time.
+    pub(crate) fn add(&self, event: &Event) {
+        self.history.append(|_| event);
+        let counter = match event.kind {
+            EventKind::Invoke => return,
+            EventKind::Ok => &self.acknowledged,
+            EventKind::Fail => &self.rejected,
+            EventKind::Info => &self.unknown,
+        };
+        counter.fetch_add(1, Ordering::Relaxed);
+        self.changes.fetch_add(u64::from(event.kind == EventKind::Ok && event.f != "get"), Ordering::Relaxed);
+    }
 }
 
 /// A JobTracker that a client can call, and the gRPC channel to it.

@@ -1,5 +1,5 @@
-//! Controls a JobClient process that has a FailStore. It submits jobs until it is stopped. When the clients
-//! of its host are killed, it is killed too and then restarted on the same directory.
+//! Controls a JobClient process: a Rust one with a FailStore, or the client of another SDK. It submits jobs until it
+//! is stopped. When the clients of its host are killed, it is killed too and then restarted on the same directory.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,8 +8,10 @@ use anyhow::Context as _;
 use rustix::process::Signal;
 use tokio::sync::Mutex;
 
+use crate::cluster::language::{Language, Program};
 use crate::cluster::process::{Process, ProcessSpec};
 use crate::cluster::tasktracker::TrackerEnvironment;
+use crate::generator::spec::GROUP;
 use crate::host::disk::text;
 use crate::host::network::Host;
 
@@ -18,7 +20,8 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
 pub(crate) struct Submitter {
-    name: String,
+    /// The name of its host.
+    pub(crate) name: String,
     spec: ProcessSpec,
     process: Mutex<Option<Process>>,
 }
@@ -47,6 +50,32 @@ impl Submitter {
         let (env, log) = (environment.env.to_vec(), run_dir.join("submitter.log"));
         let spec = ProcessSpec { host, program, args, env, log };
         Ok(Submitter { name, spec, process: Mutex::new(None) })
+    }
+
+    /// Prepares the client of an SDK without starting it. It writes `history.jsonl` in its host's directory.
+    ///
+    /// # Errors
+    /// If its directory cannot be created.
+    pub(crate) fn in_language(
+        language: Language,
+        host: Host,
+        environment: &TrackerEnvironment<'_>,
+    ) -> anyhow::Result<Submitter> {
+        let mut client = Submitter::make(host, environment)?;
+        let spec = &mut client.spec;
+        let history = spec.log.with_file_name("history.jsonl");
+        spec.log.set_file_name("client.log");
+        spec.args.truncate(1);
+        for (flag, value) in [
+            ("--group", GROUP),
+            ("--addresses", &environment.addresses),
+            ("--history", text(&history)),
+            ("--seed", &environment.seed.to_string()),
+        ] {
+            spec.args.extend([flag.to_owned(), value.to_owned()]);
+        }
+        environment.programs.select(language, Program::Client, spec);
+        Ok(client)
     }
 
     /// # Errors

@@ -221,7 +221,10 @@ impl AdminClient {
 }
 
 /// Repeats an idempotent operation until it succeeds or `time_limit` expires.
-async fn repeat_until_ok<T, Trying>(time_limit: Duration, once: impl Fn() -> Trying) -> anyhow::Result<T>
+pub(crate) async fn repeat_until_ok<T, Trying>(
+    time_limit: Duration,
+    once: impl Fn() -> Trying,
+) -> anyhow::Result<T>
 where
     Trying: Future<Output = anyhow::Result<T>>,
 {

@@ -12,6 +12,7 @@ use rustix::process::Signal;
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
+use crate::cluster::language::Programs;
 use crate::cluster::process::{Process, ProcessSpec};
 use crate::cluster::topology::TRACKERS;
 use crate::history::recorder::FaultRecorder;
@@ -83,6 +84,9 @@ pub(crate) struct Options {
     /// The number of JobTrackers, without guests.
     pub(crate) nodes: usize,
     pub(crate) delays_syncs: bool,
+    pub(crate) programs: Programs,
+    /// The seed for the choices of the Python and Java clients.
+    pub(crate) seed: u64,
 }
 
 impl JobTracker {

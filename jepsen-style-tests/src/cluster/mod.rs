@@ -5,6 +5,7 @@ pub(crate) mod binary_info;
 pub(crate) mod fault_injection;
 pub(crate) mod fenced_store;
 pub(crate) mod jobtracker;
+pub(crate) mod language;
 pub(crate) mod process;
 pub(crate) mod tasktracker;
 pub(crate) mod topology;

@@ -10,6 +10,7 @@ use rustix::process::Signal;
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 
+use crate::cluster::language::{Language, Program, Programs};
 use crate::cluster::process::{Process, ProcessSpec};
 use crate::history::recorder::FaultRecorder;
 use crate::host::disk::{Disk, Filesystem, text};
@@ -21,11 +22,14 @@ pub(crate) const KILLED: &str = "tracker-killed";
 pub(crate) const CONCURRENCY: u32 = 16;
 /// The time that SIGSTOP needs to take effect.
 const SIGSTOP_DELAY: Duration = Duration::from_millis(20);
-const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long a shutdown waits for running jobs.
+pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Debug)]
 pub(crate) struct Tracker {
     pub(crate) name: String,
+    pub(crate) language: Language,
     spec: ProcessSpec,
     /// The disk that holds the FailStore.
     disk: Disk,
@@ -41,11 +45,12 @@ struct ProcessState {
     expected: Arc<AtomicBool>,
 }
 
-/// The node group and identity with which a TaskTracker registers.
+/// The node group and identity with which a TaskTracker registers, and the language of its program.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Identity<'a> {
     pub(crate) group: &'a str,
     pub(crate) name: &'a str,
+    pub(crate) language: Language,
 }
 
 /// The addresses, paths and environment variables that a TaskTracker is started with.
@@ -61,6 +66,8 @@ pub(crate) struct TrackerEnvironment<'a> {
     pub(crate) effects: PathBuf,
     pub(crate) faults: Arc<FaultRecorder>,
     pub(crate) env: &'a [(String, String)],
+    pub(crate) programs: &'a Programs,
+    pub(crate) seed: u64,
 }
 
 impl Tracker {
@@ -85,6 +92,7 @@ impl Tracker {
             ("--identity", identity.name),
             ("--addresses", &environment.addresses),
             ("--concurrency", &CONCURRENCY.to_string()),
+            ("--drain-timeout-ms", &DRAIN_TIMEOUT.as_millis().to_string()),
             ("--data-dir", text(&data)),
             ("--exec", text(&exec)),
             ("--effects", text(&environment.effects)),
@@ -93,8 +101,10 @@ impl Tracker {
         }
         let program = std::env::current_exe().context("cannot find the path of the jst binary")?;
         let (env, log) = (environment.env.to_vec(), node.join("tasktracker.log"));
-        let spec = ProcessSpec { host, program, args, env, log };
-        Ok(Tracker { name, spec, disk, state: Mutex::new(None), faults: Arc::clone(&environment.faults) })
+        let (mut spec, language) = (ProcessSpec { host, program, args, env, log }, identity.language);
+        environment.programs.select(language, Program::Worker, &mut spec);
+        let faults = Arc::clone(&environment.faults);
+        Ok(Tracker { name, language, spec, disk, state: Mutex::new(None), faults })
     }
 
     /// Starts the process unless it is running.
@@ -187,9 +197,15 @@ impl Tracker {
         self.end_by(Signal::TERM).await
     }
 
+    /// Hands the process to a caller that will end it. It is not restarted until [`Tracker::start`].
+    pub(crate) async fn release(&self) -> Option<Arc<Process>> {
+        let ProcessState { process, expected } = self.state.lock().await.take()?;
+        expected.store(true, Ordering::SeqCst);
+        Some(process)
+    }
+
     async fn end_by(&self, signal: Signal) -> anyhow::Result<()> {
-        if let Some(ProcessState { process, expected }) = self.state.lock().await.take() {
-            expected.store(true, Ordering::SeqCst);
+        if let Some(process) = self.release().await {
             process.signal(signal);
             anyhow::ensure!(process.end(EXIT_TIMEOUT).await.is_some(), "{} did not exit in time", self.name);
         }

@@ -5,16 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustix::process::Signal;
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
 use tokio::time::sleep;
 
 use crate::clients::submitter::Submitter;
 use crate::cluster::admin::AdminClient;
 use crate::cluster::jobtracker::{JobTracker, Options, Releases};
+use crate::cluster::language::Language;
 use crate::cluster::tasktracker::{Identity, Tracker, TrackerEnvironment};
-use crate::history::format::FaultOutcome;
+use crate::history::format::{Deploy, FaultOutcome};
 use crate::history::recorder::FaultRecorder;
-use crate::host::network::Network;
+use crate::host::network::{Host, Network};
 use crate::host::sandbox::Sandbox;
 
 /// The names of the JobTrackers. Guests take the first unused ones.
@@ -23,9 +24,11 @@ pub(crate) const NODES_DEFAULT: usize = 3;
 /// The number of JobTrackers that the membership nemesis adds temporarily.
 const GUESTS: usize = 2;
 pub(crate) const TRACKERS: [&str; 3] = ["w1", "w2", "w3"];
-/// A second process with the identity `w1`.
-pub(crate) const TWIN: &str = "w1b";
+/// The host on which a second process with the identity of a TaskTracker runs.
+const TWIN: &str = "twin";
 pub(crate) const CLIENTS: [&str; 2] = ["c1", "c2"];
+/// The languages that have their own client process, on the corresponding host of [`CLIENTS`].
+const CLIENT_LANGUAGES: [Language; CLIENTS.len()] = [Language::Python, Language::Java];
 /// How often the harness checks for TaskTrackers that a job has killed.
 const REVIVE_EVERY: Duration = Duration::from_millis(500);
 /// Allows for an election and a log replay on a busy host.
@@ -38,7 +41,9 @@ pub(crate) struct Cluster {
     /// The temporary members, if the test run changes the membership.
     pub(crate) guests: Vec<Arc<JobTracker>>,
     pub(crate) trackers: Vec<Arc<Tracker>>,
-    pub(crate) twin: Arc<Tracker>,
+    /// The duplicate of each TaskTracker, such as `w1b` for `w1`. Only a nemesis starts them.
+    pub(crate) twins: Vec<Tracker>,
+    pub(crate) deploys: Mutex<Vec<Deploy>>,
     pub(crate) admin: AdminClient,
     pub(crate) faults: Arc<FaultRecorder>,
     /// The failpoints of the binary. Empty if it was built without them.
@@ -47,6 +52,8 @@ pub(crate) struct Cluster {
     pub(crate) releases: Option<Releases>,
     /// JobClients with a FailStore, one on each host of [`CLIENTS`]; only some workloads start them.
     pub(crate) submitters: Vec<Submitter>,
+    /// The Python and Java clients, if the test run has these languages.
+    pub(crate) sdk_clients: Vec<Submitter>,
     /// Whether the clients of each of [`CLIENTS`] are dead.
     pub(crate) clients: [watch::Sender<bool>; CLIENTS.len()],
 }
@@ -86,14 +93,22 @@ impl Cluster {
             effects,
             faults: Arc::clone(&faults),
             env: &options.tracker_env,
+            programs: &options.programs,
+            seed: options.seed,
         };
-        let mut trackers = Vec::new();
-        for (name, group) in TRACKERS.into_iter().zip(options.groups) {
-            let identity = Identity { group, name };
+        let (mut trackers, mut twins) = (Vec::new(), Vec::new());
+        for (index, (name, group)) in TRACKERS.into_iter().zip(options.groups).enumerate() {
+            let identity = Identity { group, name, language: options.programs.language_of(index) };
             trackers.push(Arc::new(Tracker::make(network.host(name).clone(), identity, &environment).await?));
+            let host = Host { name: format!("{name}b"), ..network.host(TWIN).clone() };
+            twins.push(Tracker::make(host, identity, &environment).await?);
         }
-        let identity = Identity { group: options.groups[0], name: TRACKERS[0] };
-        let twin = Arc::new(Tracker::make(network.host(TWIN).clone(), identity, &environment).await?);
+        let mut sdk_clients = Vec::new();
+        for (name, language) in CLIENTS.into_iter().zip(CLIENT_LANGUAGES) {
+            if options.programs.languages().contains(&language) {
+                sdk_clients.push(Submitter::in_language(language, network.host(name).clone(), &environment)?);
+            }
+        }
         let submitters = CLIENTS.iter().map(|name| Submitter::make(network.host(name).clone(), &environment));
         let submitters = submitters.collect::<anyhow::Result<Vec<_>>>()?;
         for node in &nodes {
@@ -112,12 +127,14 @@ impl Cluster {
             nodes,
             guests,
             trackers,
-            twin,
+            twins,
+            deploys: Mutex::default(),
             admin,
             faults,
             failpoints,
             releases,
             submitters,
+            sdk_clients,
             clients,
         }))
     }
@@ -135,6 +152,12 @@ impl Cluster {
                 }
             }
         });
+    }
+
+    /// Returns the names of the TaskTrackers in this language.
+    pub(crate) fn trackers_in(&self, language: Language) -> Vec<String> {
+        let trackers = self.trackers.iter().filter(|tracker| tracker.language == language);
+        trackers.map(|tracker| tracker.name.clone()).collect()
     }
 
     /// Returns the leader, or the first JobTracker if there is none.
@@ -182,7 +205,10 @@ impl Cluster {
             tracker.signal(Signal::CONT).await;
             tracker.start().await?;
         }
-        self.twin.stop().await
+        for twin in &self.twins {
+            twin.stop().await?;
+        }
+        Ok(())
     }
 
     /// Stops all processes, JobTrackers last.

@@ -18,6 +18,9 @@ use crate::workflows::evidence::EVIDENCE_FILE;
 /// The first logical process id for submissions through a FailStore.
 const FIRST_SAVE_PROCESS: u64 = 1 << 40;
 
+/// The last one is how Python and Java print an uncaught exception.
+const CRASH_MARKERS: [&str; 4] = ["panicked at", "assertion failed", "Fatal(", "Exception in thread"];
+
 /// The arguments of `jst check`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct CheckArgs {
@@ -162,7 +165,7 @@ fn load(dir: &Path) -> anyhow::Result<Evidence> {
             crashes.extend(crash_markers(node, &of_node.join(name)));
         }
     }
-    for (name, log) in task_trackers(dir) {
+    for (name, log) in program_logs(dir) {
         crashes.extend(crash_markers(&name, &log));
     }
     Ok(Evidence {
@@ -204,11 +207,12 @@ fn as_operations(saves: &[Save]) -> Vec<Event> {
     events.collect()
 }
 
-/// The names and the logs of the TaskTrackers.
-fn task_trackers(dir: &Path) -> Vec<(String, PathBuf)> {
+/// The hosts and the logs of the TaskTrackers, and of the Python and Java clients.
+fn program_logs(dir: &Path) -> Vec<(String, PathBuf)> {
     let entries = fs::read_dir(dir.join("nodes")).into_iter().flatten().flatten();
-    let logs = entries.map(|entry| {
-        (entry.file_name().to_string_lossy().into_owned(), entry.path().join("tasktracker.log"))
+    let logs = entries.flat_map(|entry| {
+        let host = entry.file_name().to_string_lossy().into_owned();
+        ["tasktracker.log", "client.log"].map(|name| (host.clone(), entry.path().join(name)))
     });
     let mut logs: Vec<_> = logs.filter(|(_, log)| log.exists()).collect();
     logs.sort();
@@ -248,8 +252,6 @@ fn lines<T: DeserializeOwned>(path: &Path, missing: IfMissing, unreadable: &mut 
 fn crash_markers(node: &str, path: &Path) -> Vec<CrashMarker> {
     let Ok(bytes) = fs::read(path) else { return Vec::new() };
     let text = String::from_utf8_lossy(&bytes);
-    let marked = text.lines().filter(|line| {
-        line.contains("panicked at") || line.contains("assertion failed") || line.contains("Fatal(")
-    });
+    let marked = text.lines().filter(|line| CRASH_MARKERS.iter().any(|marker| line.contains(marker)));
     marked.map(|line| CrashMarker { node: node.to_owned(), line: line.chars().take(500).collect() }).collect()
 }

@@ -9,6 +9,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use crate::checker::Verdict;
+use crate::cluster::language::Language;
 use crate::generator::schedule::PlannedFault;
 use crate::history::format::Fault;
 use crate::history::summary::Summary;
@@ -21,6 +22,7 @@ pub(crate) struct RunRequest {
     pub(crate) workload: Workload,
     pub(crate) nemeses: Vec<Nemesis>,
     pub(crate) explicit_faults: Vec<PlannedFault>,
+    pub(crate) languages: Vec<Language>,
     pub(crate) nodes: usize,
     pub(crate) seed: u64,
     pub(crate) time: Duration,
@@ -65,6 +67,7 @@ impl RunRequest {
         let mut command = tokio::process::Command::new(program);
         command.args(["run", "--workload", &self.workload.name(), "--seed", &self.seed.to_string()]);
         command.args(["--time", &self.time.as_secs().to_string(), "--nodes", &self.nodes.to_string()]);
+        command.args(["--languages", &Language::list(&self.languages)]);
         if !self.nemeses.is_empty() {
             let nemeses: Vec<String> = self.nemeses.iter().map(|nemesis| nemesis.name()).collect();
             command.args(["--nemesis", &nemeses.join(",")]);

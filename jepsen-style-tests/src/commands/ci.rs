@@ -7,6 +7,7 @@ use std::time::Duration;
 use fastrand::Rng;
 
 use crate::checker::Verdict;
+use crate::cluster::language::Language;
 use crate::cluster::topology::NODES_DEFAULT;
 use crate::commands::child_run::RunRequest;
 use crate::commands::doctor::probe_nemeses;
@@ -16,6 +17,8 @@ use crate::workload::Workload;
 
 /// The duration of fault injection. Startup, draining and the final reads take about as long again.
 const TIME: Duration = Duration::from_secs(25);
+/// Java is left out, because its compiler and its two JVMs need much of a small machine.
+const LANGUAGES: [Language; 2] = [Language::Rust, Language::Python];
 /// With syncs of this duration on all disks, an election and the first jobs fit well within [`TIME`].
 const SLOW_SYNC_MS: u32 = 300;
 /// The workloads of workflows, gates, calendars and checkpoints share one short test run, in which the leader is killed
@@ -84,6 +87,7 @@ impl CiArgs {
             workload,
             nemeses: plan_run(seed, Some(workload), &mut deck).nemeses,
             explicit_faults: Vec::new(),
+            languages: LANGUAGES.to_vec(),
             nodes: NODES_DEFAULT,
             seed,
             time: TIME,
@@ -97,6 +101,7 @@ impl CiArgs {
             workload: Workload::Submit,
             nemeses: Vec::new(),
             explicit_faults: vec![permanent::plan(self.seed, TIME, SLOW_SYNC_MS)],
+            languages: vec![Language::Rust],
             nodes: if Rng::with_seed(self.seed).bool() { 5 } else { 3 },
             seed: self.seed,
             time: TIME,

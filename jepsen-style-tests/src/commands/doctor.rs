@@ -95,6 +95,7 @@ impl TestBed {
             Nemesis::Kill
             | Nemesis::TrackerKill
             | Nemesis::TrackerTwin
+            | Nemesis::TrackerDeploy
             | Nemesis::Rolling
             | Nemesis::Upgrade
             | Nemesis::Snapshot

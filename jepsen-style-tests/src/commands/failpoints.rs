@@ -9,6 +9,7 @@ use fastrand::Rng;
 
 use crate::checker::Verdict;
 use crate::cluster::binary_info;
+use crate::cluster::language::Language;
 use crate::cluster::topology::NODES_DEFAULT;
 use crate::commands::child_run::{RunOutcome, RunRequest};
 use crate::generator::schedule::{FaultTarget, PlannedFault};
@@ -149,6 +150,8 @@ impl FailpointsArgs {
         let explicit_faults = pending.into_iter().enumerate().map(plan).collect();
         let (workload, time) = (Workload::Mixed, Duration::from_secs(time_s));
         RunRequest {
+            // Only the Rust TaskTracker has failpoints.
+            languages: vec![Language::Rust],
             nodes: NODES_DEFAULT,
             workload,
             nemeses: vec![Nemesis::Failpoint],

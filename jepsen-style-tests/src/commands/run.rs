@@ -25,12 +25,13 @@ use crate::clients::probes;
 use crate::cluster::binary_info::failpoints;
 use crate::cluster::fenced_store::FencedStoreServer;
 use crate::cluster::jobtracker::{JobTracker, Options, Releases};
+use crate::cluster::language::{Language, Programs};
 use crate::cluster::topology::{CLIENTS, Cluster};
 use crate::commands::doctor::{ProbeResult, is_root, probe_nemeses};
 use crate::commands::negative_control::NegativeControl;
 use crate::generator::schedule::{PlannedFault, schedule};
 use crate::generator::spec::{GROUP, JobBehavior, Kind, job};
-use crate::history::format::{Exec, Fault, FaultOutcome, RunInfo, Save};
+use crate::history::format::{Event, Exec, Fault, FaultOutcome, RunInfo, Save};
 use crate::history::log_export::{LogExports, digests};
 use crate::history::recorder::Recorder;
 use crate::history::summary::Summary;
@@ -64,6 +65,7 @@ const PAGE_ROWS: i32 = 500;
 pub(crate) struct RunConfig {
     pub(crate) workload: Workload,
     pub(crate) nemeses: Vec<Nemesis>,
+    pub(crate) languages: Vec<Language>,
     /// The number of JobTrackers.
     pub(crate) nodes: usize,
     pub(crate) seed: u64,
@@ -105,7 +107,7 @@ pub(crate) async fn run(config: &RunConfig) -> anyhow::Result<Summary> {
     let run_dir = fs::canonicalize(&config.dir)?;
     let sandbox = Sandbox::take()?;
     let effects = FencedStoreServer::serve(&sandbox.dir().join("effects"), &run_dir.join("effects.jsonl"))?;
-    let options = options(config, &nemeses, failpoints.unwrap_or_default())?;
+    let options = options(config, &nemeses, failpoints.unwrap_or_default()).await?;
     let stalls = StallDetector::start()?;
     let (started_at, started_ns, began) = (wall_text(), monotonic_ns(), Instant::now());
     let cluster = Cluster::boot(&sandbox, &run_dir, &options, sandbox.dir().join("effects")).await?;
@@ -169,6 +171,9 @@ pub(crate) async fn run(config: &RunConfig) -> anyhow::Result<Summary> {
             listeners.push(listener.start(&feedback, listeners_stop.clone())?);
         }
     }
+    for client in &cluster.sdk_clients {
+        client.start().await?;
+    }
     if config.workload.saves() {
         for submitter in &cluster.submitters {
             submitter.start().await?;
@@ -202,8 +207,14 @@ pub(crate) async fn run(config: &RunConfig) -> anyhow::Result<Summary> {
     for client_host in client_threads {
         join(client_host).await?;
     }
-    for submitter in &cluster.submitters {
+    for submitter in cluster.submitters.iter().chain(&cluster.sdk_clients) {
         submitter.stop().await?;
+    }
+    for client in &cluster.sdk_clients {
+        let path = run_dir.join("nodes").join(&client.name).join("history.jsonl");
+        // If the client has failed to start, rules X1 and X2 report that.
+        let events = if path.exists() { lines::<Event>(&path)? } else { Vec::new() };
+        events.into_iter().for_each(|event| shared.add(&event));
     }
     final_phase.end_recurring().await?;
     let mut undrained = final_phase.drain().await?;
@@ -256,6 +267,12 @@ pub(crate) async fn run(config: &RunConfig) -> anyhow::Result<Summary> {
         nodes: cluster.nodes.iter().map(|node| node.name.clone()).collect(),
         guests: cluster.guests.iter().map(|node| node.name.clone()).collect(),
         flood,
+        languages: config
+            .languages
+            .iter()
+            .map(|language| (*language, cluster.trackers_in(*language)))
+            .collect(),
+        deploys: cluster.deploys.lock().await.clone(),
         rerun: config.rerun(),
     };
     fs::write(run_dir.join("run.json"), serde_json::to_string_pretty(&info)?)?;
@@ -311,7 +328,11 @@ pub(super) fn node_environment(nemeses: &[Nemesis]) -> anyhow::Result<Vec<(Strin
     Ok(env)
 }
 
-fn options(config: &RunConfig, nemeses: &[Nemesis], failpoints: Vec<String>) -> anyhow::Result<Options> {
+async fn options(
+    config: &RunConfig,
+    nemeses: &[Nemesis],
+    failpoints: Vec<String>,
+) -> anyhow::Result<Options> {
     let settings = node_settings(nemeses);
     let mut env = config.env.clone();
     if let Some(control) = config.control {
@@ -334,6 +355,8 @@ fn options(config: &RunConfig, nemeses: &[Nemesis], failpoints: Vec<String>) -> 
         groups,
         has_guests,
         nodes: config.nodes,
+        programs: Programs::prepare(&config.languages).await?,
+        seed: config.seed,
         delays_syncs: nemeses.iter().any(|nemesis| nemesis.delays_syncs()),
     })
 }
@@ -660,10 +683,11 @@ impl RunConfig {
         let env: String = self.env.iter().map(|(name, value)| format!(" --env {name}={value}")).collect();
         let explicit_faults: String =
             self.explicit_faults.iter().map(|plan| format!(" --fault {plan}")).collect();
+        let languages = Language::list(&self.languages);
         let control =
             self.control.map_or_else(String::new, |control| format!(" --control {}", control.name()));
         format!(
-            "jst run --workload {}{} --nodes {} --seed {} --time {}{env}{explicit_faults}{control}{}",
+            "jst run --workload {}{} --nodes {} --seed {} --time {} --languages {languages}{env}{explicit_faults}{control}{}",
             self.workload.name(),
             if nemeses.is_empty() { String::new() } else { format!(" --nemesis {}", nemeses.join(",")) },
             self.nodes,

@@ -332,8 +332,9 @@ mod tests {
     use crate::generator::schedule::{FaultTarget, schedule};
 
     #[test]
-    fn six_rounds_cover_every_workload_and_nemesis_deterministically() {
-        let runs = 6 * Workload::SOAKED.len() as u64;
+    fn enough_runs_cover_every_workload_and_nemesis_deterministically() {
+        // A run takes more than two nemeses from the deck on average.
+        let runs = 3 * Nemesis::ALL.len() as u64;
         for first in [1, 1000, 77_777] {
             let drawn = || {
                 let mut deck = NemesisDeck::of(first, Nemesis::ALL.to_vec());

@@ -23,8 +23,6 @@ use crate::workflows::runner::{STEP_KIND, StepRunner, WORKFLOWS_VARIABLE};
 
 /// The interval between a job's writes to the fenced store.
 const WRITE_EVERY: Duration = Duration::from_millis(250);
-/// How long a shutdown waits for running jobs.
-const DRAIN: Duration = Duration::from_secs(5);
 
 /// Runs a TaskTracker for the test harness.
 #[derive(clap::Args, Debug)]
@@ -38,6 +36,9 @@ pub(crate) struct TestTracker {
     addresses: String,
     #[arg(long)]
     concurrency: u32,
+    /// How long a shutdown waits for running jobs.
+    #[arg(long)]
+    drain_timeout_ms: u64,
     /// Directory of the FailStore.
     #[arg(long)]
     data_dir: PathBuf,
@@ -70,7 +71,7 @@ impl TestTracker {
                 .identity(self.identity)
                 .data_dir(self.data_dir)
                 .concurrency(self.concurrency)
-                .drain_timeout(DRAIN);
+                .drain_timeout(Duration::from_millis(self.drain_timeout_ms));
             for kind in Kind::ALL {
                 let runner = Runner { kind, recorder: Arc::clone(&recorder), store: store.clone() };
                 builder = builder.register_raw(kind.name(), runner);

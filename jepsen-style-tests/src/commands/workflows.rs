@@ -12,6 +12,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::checker::Verdict;
 use crate::cluster::jobtracker::Options;
+use crate::cluster::language::Programs;
 use crate::cluster::topology::{Cluster, NODES_DEFAULT, TRACKERS};
 use crate::commands::check::{table_row, verdict_name};
 use crate::commands::doctor::is_root;
@@ -50,8 +51,9 @@ const DEFAULT_NEMESES: [Nemesis; 8] = [
     Nemesis::TrackerPause,
     Nemesis::TrackerCut,
 ];
-/// These need a binary with failpoints, or the clients of `jst run`.
-const UNSUPPORTED_NEMESES: [Nemesis; 3] = [Nemesis::Failpoint, Nemesis::ClientKill, Nemesis::Permanent];
+/// These need a binary with failpoints, or the clients or the rules of `jst run`.
+const UNSUPPORTED_NEMESES: [Nemesis; 4] =
+    [Nemesis::Failpoint, Nemesis::ClientKill, Nemesis::TrackerDeploy, Nemesis::Permanent];
 
 /// The arguments of `jst workflows`.
 #[derive(clap::Args, Debug)]
@@ -247,6 +249,8 @@ fn options(binary: &Path, seed: u64, nemeses: &[Nemesis]) -> anyhow::Result<Opti
         releases: None,
         filesystem: Filesystem::of_run(seed),
         groups: [GROUP; TRACKERS.len()],
+        programs: Programs::rust_only(),
+        seed,
         has_guests: nemeses.contains(&Nemesis::Members),
         nodes: NODES_DEFAULT,
         delays_syncs: nemeses.iter().any(|nemesis| nemesis.delays_syncs()),

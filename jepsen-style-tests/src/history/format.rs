@@ -13,7 +13,11 @@
 //! - `nodes/<name>/log.jsonl`: the log entries that the node applied, from its log export.
 //! - `run.json`: the parameters of the test run.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
+
+use crate::cluster::language::Language;
 
 /// One line of `history.jsonl`: the invocation or completion of an operation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -34,7 +38,8 @@ pub(crate) struct Event {
     /// The node that was called.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) node: Option<String>,
-    /// The arguments (invoke), the result (ok), or the error's `reason` and `retry_after_ms` (fail, info).
+    /// The arguments (invoke), the result (ok), or the error's `reason` and `retry_after_ms` (fail, info). The
+    /// arguments include the client's `language`, unless that is Rust.
     #[serde(default, skip_serializing_if = "serde_json::Value::is_null")]
     pub(crate) v: serde_json::Value,
     /// The log index at which the operation was applied.
@@ -251,8 +256,30 @@ pub(crate) struct RunInfo {
     /// `None` unless the workload is `overload`.
     #[serde(default)]
     pub(crate) flood: Option<Flood>,
+    /// The requested languages, each with the names of its TaskTrackers.
+    #[serde(default)]
+    pub(crate) languages: BTreeMap<Language, Vec<String>>,
+    #[serde(default)]
+    pub(crate) deploys: Vec<Deploy>,
     /// The command that repeats the test run.
     pub(crate) rerun: String,
+}
+
+/// The graceful shutdown of one TaskTracker process by the nemesis `tracker-deploy`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Deploy {
+    pub(crate) tracker: String,
+    pub(crate) pid: u32,
+    pub(crate) drain_timeout_ns: u64,
+    /// The time before the first request.
+    pub(crate) requested_ns: u64,
+    /// When the cluster acknowledged the drain command, if it did.
+    pub(crate) drained_ns: Option<u64>,
+    /// The time just before SIGTERM, if the process got it.
+    pub(crate) signalled_ns: Option<u64>,
+    pub(crate) ended_ns: u64,
+    /// How the process ended, unless it exited cleanly.
+    pub(crate) failure: Option<String>,
 }
 
 /// The node groups that overloaded the cluster, and the JobTrackers' resource usage before and after.

@@ -10,6 +10,7 @@ pub(super) async fn kill(injection: &Injection) {
     let number = injection.variant(CLIENTS.len());
     let clients = &injection.cluster.clients[number];
     let submitter = &injection.cluster.submitters[number];
+    let sdk_client = injection.cluster.sdk_clients.iter().find(|client| client.name == CLIENTS[number]);
     let lived = AtomicBool::new(false);
     let die = async |dead: bool| {
         clients.send_replace(dead);
@@ -18,7 +19,11 @@ pub(super) async fn kill(injection: &Injection) {
         } else if lived.load(Ordering::Relaxed) {
             submitter.start().await?;
         }
-        Ok(())
+        match sdk_client {
+            Some(client) if dead => client.kill().await.map(drop),
+            Some(client) => client.start().await,
+            None => Ok(()),
+        }
     };
     let detail = "the host's clients, during their calls";
     injection.inject(detail.into(), vec![CLIENTS[number].into()], die(true), die(false)).await;

@@ -5,6 +5,7 @@ mod client_kill;
 mod clock;
 mod corrupt;
 mod cpu_starvation;
+mod deploy;
 mod disk;
 pub(crate) mod failpoint;
 mod kill;
@@ -80,6 +81,8 @@ pub(crate) enum Nemesis {
     ClientKill,
     /// Simulate a power loss on a TaskTracker's host, including its FailStore.
     TrackerPower,
+    /// Drain a TaskTracker with SIGTERM or the drain command, and start a new process.
+    TrackerDeploy,
     /// Use small, frequent snapshots and a short log for the whole test run.
     Snapshot,
     /// Make a process panic at a failpoint. Requires a binary built with the `failpoints` feature.
@@ -115,6 +118,7 @@ impl Nemesis {
         Nemesis::Flap,
         Nemesis::ClientKill,
         Nemesis::TrackerPower,
+        Nemesis::TrackerDeploy,
         Nemesis::Snapshot,
         Nemesis::Failpoint,
         Nemesis::SyncDelay,
@@ -147,7 +151,7 @@ impl Nemesis {
             }
             Nemesis::Members | Nemesis::SyncDelay | Nemesis::Permanent => Some(FaultTrack::JobTrackers),
             Nemesis::ClientKill => Some(FaultTrack::Clients),
-            Nemesis::TrackerPower => Some(FaultTrack::TaskTrackers),
+            Nemesis::TrackerPower | Nemesis::TrackerDeploy => Some(FaultTrack::TaskTrackers),
             Nemesis::TrackerKill | Nemesis::TrackerPause | Nemesis::TrackerCut | Nemesis::TrackerTwin => {
                 Some(FaultTrack::TaskTrackers)
             }
@@ -180,6 +184,7 @@ impl Nemesis {
             Nemesis::Flap => (3_000, 8_000),
             Nemesis::ClientKill => (100, 2_000),
             Nemesis::TrackerPower => (0, 6_000),
+            Nemesis::TrackerDeploy => (0, 4_000),
             Nemesis::Rolling | Nemesis::Upgrade | Nemesis::Snapshot | Nemesis::Failpoint => (0, 0),
         }
     }
@@ -267,6 +272,7 @@ impl Injection {
             Nemesis::Flap => partition::flap(self).await,
             Nemesis::ClientKill => client_kill::kill(self).await,
             Nemesis::TrackerPower => tasktracker::power(self).await,
+            Nemesis::TrackerDeploy => deploy::run(self).await,
             Nemesis::SyncDelay => disk::delay_syncs(self).await,
             Nemesis::Permanent => permanent::run(self).await,
             Nemesis::Snapshot => {}

@@ -9,7 +9,6 @@ use rustix::process::Signal;
 use super::partition::{close, open};
 use super::{Injection, error_text, names, outcome};
 use crate::cluster::tasktracker::Tracker;
-use crate::cluster::topology::TWIN;
 use crate::host::network::{both_directions, one_direction};
 
 fn one(injection: &Injection) -> &Arc<Tracker> {
@@ -73,7 +72,7 @@ pub(super) async fn cut(injection: &Injection) {
 }
 
 pub(super) async fn twin(injection: &Injection) {
-    let twin = &injection.cluster.twin;
-    let detail = "a second process with the identity w1";
-    injection.inject(detail.into(), vec![TWIN.into()], twin.start(), twin.stop()).await;
+    let twin = &injection.cluster.twins[injection.variant(injection.cluster.twins.len())];
+    let detail = format!("a second process with the identity {}", one(injection).name);
+    injection.inject(detail, vec![twin.name.clone()], twin.start(), twin.stop()).await;
 }

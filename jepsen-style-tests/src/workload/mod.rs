@@ -236,6 +236,7 @@ impl Workload {
                 Nemesis::TrackerPause,
                 Nemesis::TrackerCut,
                 Nemesis::TrackerTwin,
+                Nemesis::TrackerDeploy,
                 Nemesis::Kill,
             ],
             Workload::Repeat => &[Nemesis::Kill, Nemesis::Partition, Nemesis::Loss, Nemesis::TrackerKill],

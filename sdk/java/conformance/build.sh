@@ -2,19 +2,8 @@
 # Compiles the drivers of the SDK and the LTS layer if an input has changed. Maven only downloads their libraries, once.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-CACHE="${RAFTSMAN_JAVA_CACHE:-$HOME/.cache/raftsman/java}"
-mkdir -p "$CACHE"
-exec 9> "$CACHE/driver.lock"
-flock 9
-
-libraries="$CACHE/driver-libraries"
-cmp -s conformance/pom.xml "$libraries/pom.xml" || {
-    rm -rf "$libraries"
-    # It has its own repository, so that it need not wait for check.sh.
-    MAVEN_OPTS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC" mvn -q -B -Dmaven.repo.local="$CACHE/driver-repository" -f conformance/pom.xml \
-        org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies -DoutputDirectory="$libraries"
-    cp conformance/pom.xml "$libraries"
-}
+# shellcheck source=sdk/java/conformance/libraries.sh
+. conformance/libraries.sh
 
 state="$({
     javac -version

@@ -37,6 +37,8 @@ pub(crate) struct Model {
     /// Returns the active job with this key, or the last job that had it.
     keys: BTreeMap<(String, String), Id>,
     trackers: BTreeMap<(String, String), Tracker>,
+    /// The drained TaskTrackers, and whether their current process was asked to exit.
+    drained: BTreeMap<(String, String), bool>,
     /// The ready runs, ordered by node group, priority, due time and id.
     ready: BTreeSet<(String, i64, i64, RunRef)>,
     waiting: BTreeSet<(i64, i64, RunRef)>,
@@ -307,6 +309,12 @@ impl Model {
                 Reply::Online(self.online((node_group.clone(), identity.clone()), tracker, holds))
             }
             Command::TrackerOffline { session } => self.offline(*session),
+            Command::Drain { node_group, identity, leave } => {
+                self.drain((node_group.clone(), identity.clone()), *leave)
+            }
+            Command::Undrain { node_group, identity } => {
+                self.undrain(&(node_group.clone(), identity.clone()))
+            }
             Command::Dispatch { session, want, only } => self.dispatch(*session, *want, only.as_deref()),
             Command::Return { executions, began } => {
                 executions.iter().for_each(|execution| self.return_execution(*execution, *began));

@@ -231,6 +231,7 @@ impl Model {
         }
         let session = self.ids.make();
         tracker.session = session;
+        self.drained.entry(key.clone()).and_modify(|leaves| *leaves = false);
         let old = self.trackers.insert(key, tracker).filter(|old| old.online);
         if let Some(old) = old {
             for execution in self.of_session(old.session) {
@@ -255,6 +256,25 @@ impl Model {
         Reply::Done {}
     }
 
+    pub(super) fn drain(&mut self, key: (String, String), leave: bool) -> Reply {
+        let Some(tracker) = self.trackers.get(&key) else { return Reply::refused("unknown_tasktracker") };
+        if leave && !tracker.online {
+            return Reply::refused("tasktracker_offline");
+        }
+        let changes = self.drained.get(&key).is_none_or(|leaves| leave && !leaves);
+        *self.drained.entry(key).or_default() |= leave;
+        self.ids.unsure = true;
+        Reply::Switched(changes)
+    }
+
+    pub(super) fn undrain(&mut self, key: &(String, String)) -> Reply {
+        if !self.trackers.contains_key(key) {
+            return Reply::refused("unknown_tasktracker");
+        }
+        self.ids.unsure = true;
+        Reply::Switched(self.drained.remove(key).is_some())
+    }
+
     fn of_session(&self, session: Id) -> Vec<Id> {
         let executing = self.executing.iter();
         executing.filter(|(_, (_, of))| *of == session).map(|(execution, _)| *execution).collect()
@@ -265,9 +285,12 @@ impl Model {
     pub(super) fn dispatch(&mut self, session: Id, want: u64, only: Option<&str>) -> Reply {
         let mut trackers = self.trackers.iter();
         let tracker = trackers.find(|(_, tracker)| tracker.online && tracker.session == session);
-        let Some(((group, _), tracker)) = tracker else {
+        let Some((name @ (group, _), tracker)) = tracker else {
             return Reply::refused("unknown_session");
         };
+        if self.drained.contains_key(name) {
+            return Reply::refused("draining");
+        }
         let class = |at: &RunRef| {
             if self.jobs[&at.job].runs[&at.number].reclaims >= 2 { "suspect" } else { "ordinary" }
         };

@@ -12,9 +12,10 @@ use crate::checker::evidence::Evidence;
 use crate::checker::model::{Model, SettledRange, State};
 use crate::checker::reply::{CancelResult, Push, Reply, SubmitResult};
 use crate::checker::values::{Id, RunRef, WallTime};
+use crate::cluster::language::Language;
 use crate::history::format::{
-    AppliedCommand, AppliedEntry, Effect, Event, EventKind, Exec, ExecEvent, Fault, FaultEdge, FaultOutcome,
-    Flood, PERMANENT, ReceivedFeedback, RunInfo, Save, SaveEvent, Usage,
+    AppliedCommand, AppliedEntry, Deploy, Effect, Event, EventKind, Exec, ExecEvent, Fault, FaultEdge,
+    FaultOutcome, Flood, PERMANENT, ReceivedFeedback, RunInfo, Save, SaveEvent, Usage,
 };
 
 /// The monotonic time at which the fake cluster starts.
@@ -154,6 +155,7 @@ impl FakeCluster {
         let flood = self.flooded();
         self.drain();
         self.cancel_before_delivery();
+        let deploy = self.deploy();
         self.list_real_time();
         let (task, id) = self.any_job();
         for _ in 0..2 {
@@ -173,6 +175,7 @@ impl FakeCluster {
         periodic.iter().for_each(|(task, id)| self.read_run_history(task, *id));
         let mut evidence = self.evidence(quiet, healed, drained);
         evidence.info.flood = Some(flood);
+        evidence.info.deploys.push(deploy);
         evidence
     }
 
@@ -198,6 +201,8 @@ impl FakeCluster {
             nodes: NODES.map(str::to_owned).to_vec(),
             guests: Vec::new(),
             flood: None,
+            languages: [(Language::Rust, TRACKERS.map(str::to_owned).to_vec())].into(),
+            deploys: Vec::new(),
             rerun: "none".into(),
         };
         let saves = saves(&self.history);
@@ -570,6 +575,42 @@ impl FakeCluster {
             self.finish(zombie);
         }
         self.online(tracker, 1);
+    }
+
+    /// Drains a TaskTracker that runs two jobs. One finishes, and the other is returned at the timeout of SIGTERM.
+    fn deploy(&mut self) -> Deploy {
+        let (tracker, session) = (TRACKERS[0], self.sessions[TRACKERS[0]]);
+        for _ in 0..2 {
+            self.submit(&json!({"job_type": "real_time"}));
+        }
+        self.run_background_work();
+        let [short, long]: [Running; 2] =
+            std::mem::take(&mut self.running).into_values().collect::<Vec<_>>().try_into().ok().unwrap();
+        self.ms += 10;
+        let requested_ns = self.t();
+        self.commit(vec![json!({"drain": {"node_group": "g", "identity": tracker, "leave": true}})]);
+        self.finish(&short);
+        self.ms += 100;
+        self.observe(&long, ExecEvent::Interrupted);
+        self.commit(vec![
+            json!({"return": {"executions": [long.push.execution.to_string()], "began": true}}),
+        ]);
+        self.commit(vec![json!({"tracker_offline": {"session": session.to_string(), "reason": "left"}})]);
+        self.sessions.remove(tracker);
+        let (drained_ns, signalled_ns, ended_ns) = (Some(requested_ns), Some(requested_ns), self.t());
+        self.ms += 10;
+        self.drain();
+        let (tracker, drain_timeout_ns) = (tracker.into(), 100_000_000);
+        Deploy {
+            tracker,
+            pid: 7,
+            drain_timeout_ns,
+            requested_ns,
+            drained_ns,
+            signalled_ns,
+            ended_ns,
+            failure: None,
+        }
     }
 
     /// Cancels a long execution, so that its TaskTracker receives an interrupt.

@@ -6,3 +6,4 @@ mod random_mutations;
 mod read_mutations;
 mod reply_json;
 mod scenarios;
+mod worker_mutations;

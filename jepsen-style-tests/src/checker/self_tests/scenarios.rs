@@ -12,7 +12,7 @@ use crate::checker::reply::{ActionResult, CancelResult, CompleteResult, FinalSta
 use crate::checker::values::{Id, RunRef, WallTime};
 
 /// The scenarios that the model does not support. It cannot compare the payloads of repeated requests,
-/// because the log export omits them. It has no job updates, paused groups, drained TaskTrackers or alarms,
+/// because the log export omits them. It has no job updates, paused groups, concurrency overrides or alarms,
 /// because no workload uses them. It also has no job log, audit log, node history, sizes or feedback queue.
 /// `checker/feedback.rs` checks feedback separately.
 const UNSUPPORTED: &[&str] = &[
