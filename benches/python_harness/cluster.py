@@ -15,7 +15,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+import python_kit
 from python_kit import (
+    CONFIG_FILE,
     HOST,
     CommandError,
     FakeDns,
@@ -48,16 +50,13 @@ class ClusterOptions:
 
 
 @dataclass(frozen=True)
-class Node:
-    name: str
-    client_port: int
-    peer_port: int
-    #: The port at which the other nodes reach this one: the proxy's, or else `peer_port`.
-    advertised_port: int
+class Node(python_kit.Node):
+    #: The port of the proxy that delays the traffic from the other nodes, if there is one.
+    proxy_port: int | None = None
 
     @property
-    def address(self) -> str:
-        return f"{HOST}:{self.client_port}"
+    def advertised_port(self) -> int:
+        return self.proxy_port or self.peer_port
 
 
 class Cluster:
@@ -65,17 +64,13 @@ class Cluster:
 
     def __init__(self, binary: Path, folder: Path, options: ClusterOptions) -> None:
         self.binary, self.folder, self.options = binary, folder, options
-        ports = [reserve_port() for _ in range(3 * options.nodes)]
-        clients, peers, proxies = ports[0::3], ports[1::3], ports[2::3]
-        advertised = proxies if options.round_trip_ms else peers
-        self.nodes = [Node(f"n{n}", clients[n], peers[n], advertised[n]) for n in range(options.nodes)]
+        self.nodes = [Node(f"n{n}", proxy_port=reserve_port() if options.round_trip_ms else None) for n in range(options.nodes)]
         self.processes = Processes(folder)
         #: The JobTrackers' processes, in the order of `nodes`.
         self.jobtrackers: list[Process] = []
         self._environment = {name: value for name, value in os.environ.items() if not name.startswith("RAFTSMAN_")}
-        self._config = folder / "empty.toml"
         folder.mkdir(exist_ok=True)
-        self._config.touch()
+        (folder / CONFIG_FILE).touch()
         self.disks = [SyncDelay(folder, node.name) for node in self.nodes if options.delays_syncs]
         self.dns = FakeDns(folder) if options.has_host_names else None
         if self.dns:
@@ -95,7 +90,10 @@ class Cluster:
         join = ",".join(f"{self._host(node)}:{node.advertised_port}" for node in self.nodes)
         for number, node in enumerate(self.nodes):
             environment = self._environment | dict(self.options.environment) | (self.disks[number].environment if self.disks else {})
-            command = [self.binary, "jobtracker", *self._node_arguments(node), "--join", join]
+            flags = ["--advertise", f"{self._host(node)}:{node.advertised_port}", "--join", join]
+            if self.dns:
+                flags += ["--set", f"node.advertise_client={self._host(node)}:{node.client_port}"]
+            command = node.command(self.binary, self.folder, *flags, settings=self.options.settings)
             self.jobtrackers.append(self.processes.spawn(node.name, *command, env=environment))
 
     def initialize(self) -> None:
@@ -155,14 +153,6 @@ class Cluster:
 
     def _host(self, node: Node) -> str:
         return f"{node.name}.test" if self.dns else HOST
-
-    def _node_arguments(self, node: Node) -> list[str]:
-        arguments = ["--config", str(self._config), "--node-name", node.name, "--data-dir", str(self.folder / node.name)]
-        arguments += ["--listen-client", node.address, "--listen-peer", f"{HOST}:{node.peer_port}"]
-        arguments += ["--advertise", f"{self._host(node)}:{node.advertised_port}"]
-        if self.dns:
-            arguments += ["--set", f"node.advertise_client={self._host(node)}:{node.client_port}"]
-        return arguments + [word for setting in self.options.settings for word in ("--set", setting)]
 
 
 @contextlib.contextmanager

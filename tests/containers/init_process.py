@@ -13,6 +13,7 @@ from tempfile import TemporaryDirectory
 from python_kit import (
     TIMEOUT_SECONDS,
     CommandError,
+    Node,
     Process,
     exit_on_signals,
     run,
@@ -29,10 +30,8 @@ def can_create_namespace() -> bool:
 
 
 def check(raftsman: str, folder: Path) -> None:
-    with Process(
-        folder / "container.log", "unshare", "--pid", "--fork", "--mount-proc", "--kill-child", raftsman, "jobtracker",
-        "--data-dir", folder / "data", "--listen-client", "127.0.0.1:0", "--listen-peer", "127.0.0.1:0", "--log-format", "json",
-    ) as container:
+    command = Node("n1").command(raftsman, folder, "--log-format", "json")
+    with Process(folder / "container.log", "unshare", "--pid", "--fork", "--mount-proc", "--kill-child", *command) as container:
         container.wait_for_output('"message":"started"')
         init = int(run("pgrep", "--parent", container.pid))
 

@@ -19,9 +19,11 @@ from pathlib import Path
 from python_kit import (
     CommandError,
     Durations,
+    Node,
     Processes,
     WaitTimeoutError,
     exit_on_signals,
+    join_flag,
     reserve_address,
     run,
     time_limit,
@@ -73,14 +75,10 @@ def close(raftsman, into):
 
 def start_jobtrackers(raftsman, into, processes, count, settings):
     """So many that are to be one cluster. Returns their addresses for clients."""
-    clients, peers = ([reserve_address() for _ in range(count)] for _ in range(2))
-    for number, (client, peer) in enumerate(zip(clients, peers), 1):
-        processes.spawn(
-            f"{into.name}-n{number}", raftsman, "jobtracker", "--node-name", f"n{number}", "--data-dir", into / f"n{number}",
-            "--listen-client", client, "--listen-peer", peer, "--join", ",".join(peers),
-            *(word for setting in settings for word in ("--set", setting)),
-        )
-    return clients
+    nodes = [Node(f"n{number + 1}") for number in range(count)]
+    for node in nodes:
+        processes.spawn(f"{into.name}-{node.name}", *node.command(raftsman, into, join_flag(nodes), settings=settings))
+    return [node.address for node in nodes]
 
 
 def make_tokens(raftsman, into, address, first):

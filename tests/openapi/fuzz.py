@@ -9,7 +9,7 @@ import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from python_kit import Processes, exit_on_signals, reserve_address, run
+from python_kit import Node, Processes, exit_on_signals, run
 
 #: Schemathesis exceeds its time budget while it loads the document and finishes its last requests.
 MARGIN_SECONDS = 600
@@ -30,12 +30,11 @@ OPTIONS = [
 
 def main(raftsman: Path, seconds: int, options: list[str]) -> int:
     with TemporaryDirectory(prefix="raftsman-fuzz-http-") as folder, Processes(Path(folder)) as processes:
-        address = reserve_address()
-        listen = ["--listen-client", address, "--listen-peer", reserve_address()]
-        processes.spawn("jobtracker", raftsman, "jobtracker", "--node-name", "n1", "--data-dir", Path(folder) / "n1", *listen)
-        run(raftsman, "--addr", address, "--request-timeout", "30s", "cluster", "init")
+        node = Node("n1")
+        processes.spawn("jobtracker", *node.command(raftsman, Path(folder)))
+        run(raftsman, "--addr", node.address, "--request-timeout", "30s", "cluster", "init")
         schemathesis = str(Path(sys.executable).with_name("schemathesis"))
-        command = [schemathesis, "run", f"http://{address}/openapi.json", f"--max-time={seconds}", *OPTIONS, *options]
+        command = [schemathesis, "run", f"http://{node.address}/openapi.json", f"--max-time={seconds}", *OPTIONS, *options]
         status = subprocess.run(command, cwd=folder, timeout=seconds + MARGIN_SECONDS, check=False).returncode
         processes.check_running()
         return status

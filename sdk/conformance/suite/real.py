@@ -13,10 +13,12 @@ from pathlib import Path
 from typing import Any, Self
 
 from python_kit import (
+    CONFIG_FILE,
     CommandError,
+    Node,
     Process,
     Processes,
-    reserve_address,
+    join_flag,
     run,
     wait_until,
 )
@@ -31,11 +33,10 @@ class RealCluster:
 
     def __init__(self, raftsman: Path, folder: Path, configuration: str = "# all defaults\n", scheme: str = "https") -> None:
         self.raftsman, self.folder, self.scheme = raftsman, folder, scheme
-        self.clients = [reserve_address() for _ in range(JOBTRACKERS)]
+        self.nodes = [Node(f"n{number + 1}") for number in range(JOBTRACKERS)]
+        self.clients = [node.address for node in self.nodes]
         self.advertised = self.clients
-        self.peers = [reserve_address() for _ in range(JOBTRACKERS)]
-        # An explicit file keeps the JobTrackers from reading the host's configuration.
-        (folder / "raftsman.toml").write_text(configuration)
+        (folder / CONFIG_FILE).write_text(configuration)
         self.token = ""
         self.processes = Processes(folder)
         self.jobtrackers: list[Process] = []
@@ -78,18 +79,16 @@ class RealCluster:
         return run(self.raftsman, *arguments, timeout_seconds=TIMEOUT, env={**os.environ, **self.environment})
 
     def start(self, number: int) -> Process:
-        name = f"n{number + 1}"
-        words = [self.raftsman, "jobtracker", "--config", self.folder / "raftsman.toml", "--node-name", name, "--data-dir", self.folder / name,
-                 "--join", ",".join(self.peers), "--listen-client", self.clients[number], "--listen-peer", self.peers[number],
-                 # The tests must also pass on a nearly full disk.
-                 "--set", "limits.disk_free_min_percent=0", "--set", "auth.mode=token"]
-        words += [f"--set=node.advertise_client={self.advertised[number]}"]
+        # The tests must also pass on a nearly full disk.
+        settings = ["limits.disk_free_min_percent=0", "auth.mode=token", f"node.advertise_client={self.advertised[number]}"]
         tls = {"client_mode": "require", "peer_mode": "require", "ca_file": self.folder / "ca.pem",
                "cert_file": self.folder / "127.0.0.1.pem", "key_file": self.folder / "127.0.0.1-key.pem"}
         if self.scheme == "https":
-            words += [f"--set=tls.{key}={value}" for key, value in tls.items()]
+            settings += [f"tls.{key}={value}" for key, value in tls.items()]
+        node = self.nodes[number]
+        command = node.command(self.raftsman, self.folder, join_flag(self.nodes), settings=settings)
         # Linux shares the CPU between sessions. In a shared one, the JobTrackers would starve while the drivers reconnect.
-        return self.processes.spawn(name, *words, start_new_session=True)
+        return self.processes.spawn(node.name, *command, start_new_session=True)
 
     def stop(self, number: int, how: signal.Signals) -> None:
         self.jobtrackers[number].send_signal(how)
