@@ -15,6 +15,7 @@ Usage: make bench NAME=<benchmark> [ARGS="<options>"] [BINARY=<raftsman>] [PROFI
   unfit_leader    the gap in submits when the leader's disk runs low or its loop stops, and elections on disks near their limit
   dns_failover    the time to replace a killed leader with and without DNS
   cron_lateness   how late cron jobs start at a steady rate and in a burst, also when the leader is killed
+  stalls          the leader's longest stall during a large submit, and the CPU time of the Overview
   scale           a million waiting jobs and cron jobs, and a large backlog
   sessions        10,000 TaskTrackers
   idle_workers    the log entries that 1,000 idle workers add per minute
@@ -69,7 +70,7 @@ case $name in
         fi
         run_cargo bench --bench "$name" -- "$@"
         ;;
-    realistic | versions | unfit_leader | dns_failover | cron_lateness | idle_workers | health | http_calls | sdk_peers | workflow_peers | checkpoints | celery_broker)
+    realistic | versions | unfit_leader | dns_failover | cron_lateness | stalls | idle_workers | health | http_calls | sdk_peers | workflow_peers | checkpoints | celery_broker)
         script=benches/$name.py
         [ -f "$script" ] || script=benches/$name/run.py
         [ "${1:-}" != --help ] || exec "$script" --help

@@ -6,6 +6,7 @@ The output ends with one line of JSON. The exit status is 1 if a run is missing,
 
 import argparse
 import contextlib
+import functools
 import json
 import math
 import os
@@ -21,7 +22,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
 from python_harness.arguments import executable, names_among, positive_int
 from python_harness.cluster import Cluster, ClusterOptions, running_cluster
-from python_harness.figures import Figures, medians, percentile, print_row
+from python_harness.figures import Figures, compared, medians, percentile, print_row
 from python_harness.go_programs import build_go_program
 from python_kit import WaitTimeoutError, exit_on_signals, wait_until
 
@@ -96,7 +97,8 @@ def main() -> None:
         worker = build_go_program(Path(__file__).resolve().with_name("worker.go"), Path(folder))
         for number in range(arguments.rounds):
             for name, rows in results.items():
-                rows.append(measure(name, worker, arguments))
+                run_once = functools.partial(measure, name, worker, arguments)
+                rows.append(compared(run_once, (arguments.binary, arguments.baseline), number, "p50_ms"))
                 print_row(f"round {number + 1}, {name}", rows[-1])
     summary = {name: summarise(rows) for name, rows in results.items()}
     for name, figures in summary.items():
@@ -112,8 +114,8 @@ def summarise(rounds: list[Figures]) -> Figures:
     return medians(rounds) | totals | {"max_ms": max(row["max_ms"] for row in rounds)}
 
 
-def measure(workload: str, worker: Path, arguments: argparse.Namespace) -> Figures:
-    with running_cluster(arguments.binary, ClusterOptions()) as cluster:
+def measure(workload: str, worker: Path, arguments: argparse.Namespace, binary: Path) -> Figures:
+    with running_cluster(binary, ClusterOptions()) as cluster:
         path = cluster.folder / "starts"
         with path.open("wb") as sink, path.open("rb") as output:
             command = (worker, cluster.addresses, GROUP, arguments.slots)
@@ -172,6 +174,7 @@ def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
     add = parser.add_argument
     add("binary", type=executable, help="the raftsman binary")
+    add("--baseline", type=executable, metavar="OLD", help="a binary with whose p50 each round is compared")
     add("--only", type=names_among(WORKLOADS), default=",".join(WORKLOADS), help="the workloads")
     add("--rounds", type=positive_int, default=3, help="the number of runs of each workload")
     add("--rate", type=positive_int, default=1_000, help="the occurrences per second of the steady workloads")

@@ -2,6 +2,8 @@
 
 import math
 import statistics
+from collections.abc import Callable
+from pathlib import Path
 
 Figures = dict[str, float]
 
@@ -12,6 +14,18 @@ def percentile(values: list[float], percent: int) -> float:
 
 def medians(rounds: list[Figures]) -> Figures:
     return {name: round(statistics.median(row[name] for row in rounds), 3) for name in rounds[0]}
+
+
+def compared(measure: Callable[[Path], Figures], binaries: tuple[Path, Path | None], round_number: int, name: str) -> Figures:
+    """Measures a binary, and adds the figure `name` of its baseline and their ratio. The two alternate in going first."""
+    binary, baseline = binaries
+    if baseline is None:
+        return measure(binary)
+    if round_number % 2:
+        new, old = measure(binary), measure(baseline)
+    else:
+        old, new = measure(baseline), measure(binary)
+    return new | {f"baseline_{name}": old[name], "ratio": new[name] / old[name]}
 
 
 def print_row(label: str, figures: Figures) -> None:
