@@ -20,6 +20,7 @@ use anyhow::Context as _;
 use clap::Parser as _;
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 
+use cluster::access::Setup;
 use cluster::language::Language;
 use commands::negative_control::NegativeControl;
 use commands::run::RunConfig;
@@ -88,6 +89,9 @@ struct RunArgs {
     #[arg(long, default_value_t = cluster::topology::NODES_DEFAULT)]
     #[arg(value_parser = PossibleValuesParser::new(["3", "5"]).try_map(|count| count.parse::<usize>()))]
     nodes: usize,
+    /// How the cluster is set up.
+    #[arg(long, value_enum, default_value_t)]
+    setup: Setup,
     /// Seed for all random choices. Default: a random seed.
     #[arg(long)]
     seed: Option<u64>,
@@ -207,6 +211,7 @@ impl RunArgs {
         };
         let env: Option<Vec<_>> = self.environment.iter().map(pair).collect();
         Ok(RunConfig {
+            setup: self.setup,
             workload: self.workload,
             nemeses,
             languages,

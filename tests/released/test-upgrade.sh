@@ -232,7 +232,7 @@ rolling() {
     heading "$release: upgrade, roll back, upgrade again and finish the upgrade, under load"
     released=$("$here/binary.sh" "$release")
     # --time is a minimum: the load continues until the last node has restarted.
-    "$jst" run --workload mixed --fault upgrade:at=500,hold=0,aim=all --time 25 --seed 7 \
+    "$jst" run --workload mixed --fault upgrade:at=500,hold=0,aim=all --time 25 --seed 7 --setup plain \
         --binary "$raftsman" --released "$released" --dir "$work/run-$release" | tee "$work/rolling.log"
     # jst checks the history. It can pass although a fault was skipped or stopped halfway.
     if ! grep -q 'upgraded again, and finished' "$work/rolling.log" || grep -q '^  upgrade: ' "$work/rolling.log"; then

@@ -8,7 +8,7 @@ use super::operation::{self, Operation};
 use super::replay::Replay;
 use super::trace::Trace;
 use super::values::{Id, RunRef};
-use crate::history::format::{Exec, FaultEdge, FaultOutcome};
+use crate::history::format::{Exec, FaultEdge, FaultOutcome, HARMLESS};
 
 /// The evidence of a test run, with the merged log, operations, replay, trace and faults derived from it.
 #[derive(Debug)]
@@ -97,17 +97,24 @@ impl Analysis<'_> {
     }
 
     /// Returns whether a fault was active between `from` and `to`, or ended at most `recovery_ns` before
-    /// `from`.
+    /// `from`. Harmless faults do not count.
     pub(crate) fn is_near_fault(&self, from: u64, to: u64, recovery_ns: u64) -> bool {
         let from = from.saturating_sub(recovery_ns);
-        let mut faults = self.faults.iter().filter(|fault| fault.outcome != FaultOutcome::Skipped);
-        faults.any(|fault| fault.overlaps(from, to))
+        self.disruptive_faults().any(|fault| fault.overlaps(from, to))
+    }
+
+    /// Returns the faults that can explain a delay or a reclaim. A harmless one can only after another fault, because
+    /// a process that restarts while DNS is down knows no addresses.
+    fn disruptive_faults(&self) -> impl Iterator<Item = &FaultWindow> {
+        let injected = self.faults.iter().filter(|fault| fault.outcome != FaultOutcome::Skipped);
+        let others = injected.clone().filter(|fault| !HARMLESS.contains(&fault.kind.as_str()));
+        let first_ns = others.map(|fault| fault.from).min().unwrap_or(u64::MAX);
+        injected.filter(move |fault| fault.to >= first_ns)
     }
 
     /// Returns when the faults around `t` ended. Faults that are at most `recovery_ns` apart count as one.
     pub(crate) fn faults_end_after(&self, t: u64, recovery_ns: u64) -> u64 {
-        let faults = self.faults.iter().filter(|fault| fault.outcome != FaultOutcome::Skipped);
-        faults.fold(t, |faults_end, fault| {
+        self.disruptive_faults().fold(t, |faults_end, fault| {
             let follows = fault.from <= faults_end.saturating_add(recovery_ns);
             if follows && fault.to.saturating_add(recovery_ns) >= t {
                 faults_end.max(fault.to)

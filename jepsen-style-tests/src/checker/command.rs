@@ -88,6 +88,8 @@ pub(crate) enum Command {
     SetJobAlarms(Value),
     AlarmsTold(Value),
     SilenceAlarm(Value),
+    /// Creates a token or records its use.
+    SetToken(Value),
     RaiseLevel(Value),
     /// Writes an audit record for an event that has no command of its own.
     Note(Value),

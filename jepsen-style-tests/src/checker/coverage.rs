@@ -22,7 +22,8 @@ pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let acknowledged: Vec<_> =
         analysis.operations.iter().filter(|operation| operation.outcome == Outcome::Ok).collect();
     let under_faults = acknowledged.iter().filter(|operation| {
-        operation.ended.is_some_and(|ended| analysis.is_near_fault(operation.invoked, ended, 0))
+        let mut faults = analysis.faults.iter().filter(|fault| fault.outcome != FaultOutcome::Skipped);
+        operation.ended.is_some_and(|ended| faults.any(|fault| fault.overlaps(operation.invoked, ended)))
     });
     let under_faults = under_faults.count();
     let unknown =

@@ -1,4 +1,4 @@
-//! Rule V2: while permanent faults leave a healthy majority, new jobs keep being accepted and started, and the
+//! Rule V2: while permanent faults or a failover without DNS leave a healthy majority, new jobs keep being accepted and started, and the
 //! leader rarely changes.
 
 use std::collections::BTreeSet;
@@ -7,7 +7,7 @@ use super::analysis::{Analysis, FaultWindow};
 use super::finding::Finding;
 use super::operation::Outcome;
 use super::values::Id;
-use crate::history::format::{Exec, ExecEvent, FaultOutcome, PERMANENT, SLOW_DISKS};
+use crate::history::format::{DNS_FAILOVER, Exec, ExecEvent, FaultOutcome, PERMANENT, SLOW_DISKS};
 
 /// The longest time without a start: ten seconds, and five more for a shared host.
 const GAP_NS_MAX: u64 = 15_000_000_000;
@@ -19,7 +19,9 @@ const LEADER_CHANGES_MAX: usize = 3;
 
 pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
-    for fault in analysis.faults.iter().filter(|fault| fault.kind == PERMANENT) {
+    for fault in
+        analysis.faults.iter().filter(|fault| [PERMANENT, DNS_FAILOVER].contains(&fault.kind.as_str()))
+    {
         if fault.outcome == FaultOutcome::Installed {
             check(analysis, fault, &mut finding);
         } else {

@@ -23,6 +23,7 @@ pub(crate) struct FeedbackListener {
     pub(crate) namespace: String,
     /// The JobTrackers' addresses, separated by commas.
     pub(crate) addresses: String,
+    pub(crate) access: raftsman::Access,
 }
 
 /// Creates the recorder that all listeners share.
@@ -53,7 +54,10 @@ impl FeedbackListener {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (host, record) = (self.host, Arc::clone(record));
         runtime.block_on(async {
-            let builder = JobClient::builder().addresses(self.addresses).identity(format!("listener-{host}"));
+            let builder = JobClient::builder()
+                .addresses(self.addresses)
+                .access(self.access)
+                .identity(format!("listener-{host}"));
             let listen = builder
                 .open()?
                 .listen(FEEDBACK_GROUP, move |feedback| std::future::ready(handle(host, &record, &feedback)));

@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::checker::unrecovered_resources;
 use crate::clients::logical_client::{Client, NodeChannel, SharedClientState};
+use crate::cluster::access::{Role, Route};
 use crate::cluster::tasktracker::CONCURRENCY;
 use crate::cluster::topology::{CLIENTS, Cluster};
 use crate::commands::run::{RunConfig, join};
@@ -73,7 +74,7 @@ pub(crate) async fn generate_load(
         let callers = FloodHost {
             host,
             namespace: cluster.network.host(host).namespace.clone(),
-            endpoints: cluster.nodes.iter().map(|node| (node.name.clone(), node.client.clone())).collect(),
+            routes: cluster.routes(Role::Submitter)?,
             rng: Rng::with_seed(config.seed.wrapping_mul(89).wrapping_add(number as u64)),
             shared: Arc::clone(shared),
             numbers: Arc::clone(&numbers),
@@ -126,8 +127,7 @@ async fn measure(
     let mut all = Vec::new();
     for node in &cluster.nodes {
         let name = format!("{when}-{}", node.name);
-        let channel = cluster.admin.channel(&node.name);
-        let endpoint = NodeChannel { node: node.name.clone(), address: node.client.clone(), channel };
+        let endpoint = NodeChannel::new(cluster.access.route(&node.name, Role::Submitter)?);
         let mut client = Client::only(Arc::clone(shared), name.clone(), endpoint);
         let mut took = Vec::new();
         for number in 0..PROBES {
@@ -163,8 +163,7 @@ fn memory_bytes(pid: u32) -> anyhow::Result<u64> {
 struct FloodHost {
     host: &'static str,
     namespace: String,
-    /// Names and client addresses of the JobTrackers.
-    endpoints: Vec<(String, String)>,
+    routes: Vec<Route>,
     rng: Rng,
     shared: Arc<SharedClientState>,
     /// A counter that makes the task ids unique.
@@ -181,10 +180,10 @@ impl FloodHost {
             for number in 0..CALLERS {
                 for group in GROUPS {
                     let name = format!("{group}-{}-{number}", self.host);
-                    let (endpoints, rng) = (self.endpoints.clone(), self.rng.fork());
+                    let (routes, rng) = (self.routes.clone(), self.rng.fork());
                     let (shared, numbers) = (Arc::clone(&self.shared), Arc::clone(&self.numbers));
                     callers.spawn(
-                        FloodClient { group, name, endpoints, rng, shared, numbers }.until(self.stop.clone()),
+                        FloodClient { group, name, routes, rng, shared, numbers }.until(self.stop.clone()),
                     );
                 }
             }
@@ -199,7 +198,7 @@ impl FloodHost {
 struct FloodClient {
     group: &'static str,
     name: String,
-    endpoints: Vec<(String, String)>,
+    routes: Vec<Route>,
     rng: Rng,
     shared: Arc<SharedClientState>,
     numbers: Arc<AtomicU64>,
@@ -209,9 +208,8 @@ impl FloodClient {
     async fn until(mut self, mut stop: watch::Receiver<bool>) {
         let mut next = Instant::now();
         loop {
-            let (node, address) = self.endpoints[self.rng.usize(..self.endpoints.len())].clone();
-            let client =
-                Client::only(Arc::clone(&self.shared), self.name.clone(), NodeChannel::new(node, address));
+            let route = self.routes[self.rng.usize(..self.routes.len())].clone();
+            let client = Client::only(Arc::clone(&self.shared), self.name.clone(), NodeChannel::new(route));
             let mut client = client.without_retries();
             let expires = Instant::now() + CLIENT_LIFETIME;
             while next < expires {

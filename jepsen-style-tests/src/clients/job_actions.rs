@@ -4,9 +4,9 @@ use raftsman::protocol::pb;
 use raftsman::protocol::pb::job_service_client::JobServiceClient;
 use serde_json::Value;
 use tonic::Status;
-use tonic::transport::Channel;
 
 use crate::clients::logical_client::{JobHandle, timed};
+use crate::cluster::access::Channel;
 use crate::history::responses;
 
 /// An action that a client can perform on a job.

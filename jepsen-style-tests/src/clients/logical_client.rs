@@ -12,11 +12,10 @@ use raftsman::protocol::{Certainty, LOG_INDEX_TRAILER, Reason, RpcError, pb};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
-use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use crate::clients::job_actions::{ActionKind, ActionOutcome};
-use crate::cluster::admin::channel;
+use crate::cluster::access::{Channel, Route};
 use crate::generator::spec::to_json;
 use crate::history::format::{Event, EventKind};
 use crate::history::recorder::Recorder;
@@ -46,13 +45,25 @@ pub(crate) struct SharedClientState {
     pub(crate) changes: AtomicU64,
     /// The number of requests that were resent because their client was killed while they were in flight.
     pub(crate) resent: AtomicU64,
+    /// The number of calls that failed because of their token, although every client has a sufficient one.
+    pub(crate) denied: AtomicU64,
 }
 
 impl SharedClientState {
     pub(crate) fn new(history: Recorder) -> SharedClientState {
-        let [processes, requests, acknowledged, rejected, unknown, changes, resent] =
-            [0; 7].map(AtomicU64::new);
-        SharedClientState { history, processes, requests, acknowledged, rejected, unknown, changes, resent }
+        let [processes, requests, acknowledged, rejected, unknown, changes, resent, denied] =
+            [0; 8].map(AtomicU64::new);
+        SharedClientState {
+            history,
+            processes,
+            requests,
+            acknowledged,
+            rejected,
+            unknown,
+            changes,
+            resent,
+            denied,
+        }
     }
 
     /// Adds an event that a client in another process has recorded. The checker sorts the history by time.
@@ -72,15 +83,13 @@ impl SharedClientState {
 /// A JobTracker that a client can call, and the gRPC channel to it.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeChannel {
-    pub(crate) node: String,
-    pub(crate) address: String,
-    pub(crate) channel: Channel,
+    route: Route,
+    channel: Channel,
 }
 
 impl NodeChannel {
-    pub(crate) fn new(node: String, address: String) -> NodeChannel {
-        let channel = channel(&address);
-        NodeChannel { node, address, channel }
+    pub(crate) fn new(route: Route) -> NodeChannel {
+        NodeChannel { channel: route.channel(), route }
     }
 }
 
@@ -372,7 +381,7 @@ impl Client {
         let req = format!("{}-{number}", self.name);
         let first = self.rng.usize(..self.endpoints.len());
         self.write(EventKind::Invoke, &op, &req, |event| {
-            event.node = Some(self.endpoints[first].node.clone());
+            event.node = Some(self.endpoints[first].route.node.clone());
             event.v = op.v.clone();
         });
         let ended = self.call_with_retries(&req, first, attempt).await;
@@ -428,7 +437,7 @@ impl Client {
             let error = match tried {
                 Ok(Ok(response)) => {
                     return CallOutcome::Acknowledged {
-                        node: endpoint.node,
+                        node: endpoint.route.node,
                         response: response.into_inner(),
                     };
                 }
@@ -439,6 +448,9 @@ impl Client {
                 Ok(Err(status)) => RpcError::from(status),
                 Err(_) => RpcError::unknown(Reason::DeadlineExceeded, "the call timed out"),
             };
+            if matches!(error.reason, Reason::Unauthenticated | Reason::PermissionDenied) {
+                self.shared.denied.fetch_add(1, Ordering::Relaxed);
+            }
             let definite = error.certainty == Certainty::NotApplied;
             if !error.reason.is_retryable() || Instant::now() >= until {
                 return match unknown {
@@ -460,7 +472,7 @@ impl Client {
         self.shared.resent.fetch_add(1, Ordering::Relaxed);
         self.alive().await;
         for endpoint in &mut self.endpoints {
-            *endpoint = NodeChannel::new(endpoint.node.clone(), endpoint.address.clone());
+            *endpoint = NodeChannel::new(endpoint.route.clone());
         }
     }
 

@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::clients::logical_client::{Client, NodeChannel, SharedClientState};
-use crate::cluster::topology::Cluster;
+use crate::cluster::access::Route;
 use crate::generator::spec::{JobBehavior, Kind, job};
 
 const PAUSE: Duration = Duration::from_millis(500);
@@ -17,11 +17,11 @@ const PAUSE: Duration = Duration::from_millis(500);
 const SUBMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Submits urgent jobs through each JobTracker for `time`. Join the tasks, so that every call is recorded.
-pub(crate) fn start(cluster: &Cluster, shared: &Arc<SharedClientState>, time: Duration) -> JoinSet<()> {
+pub(crate) fn start(routes: &[Route], shared: &Arc<SharedClientState>, time: Duration) -> JoinSet<()> {
     let (mut tasks, end) = (JoinSet::new(), Instant::now() + time);
-    for node in &cluster.nodes {
-        let name = format!("probe-{}", node.name);
-        let endpoint = NodeChannel::new(node.name.clone(), node.client.clone());
+    for route in routes {
+        let name = format!("probe-{}", route.node);
+        let endpoint = NodeChannel::new(route.clone());
         let client = Client::only(Arc::clone(shared), name.clone(), endpoint);
         let mut client = client.without_retries().with_submit_timeout(SUBMIT_TIMEOUT);
         tasks.spawn(async move {

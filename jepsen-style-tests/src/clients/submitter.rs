@@ -8,6 +8,7 @@ use anyhow::Context as _;
 use rustix::process::Signal;
 use tokio::sync::Mutex;
 
+use crate::cluster::access::Role;
 use crate::cluster::language::{Language, Program};
 use crate::cluster::process::{Process, ProcessSpec};
 use crate::cluster::tasktracker::TrackerEnvironment;
@@ -47,7 +48,8 @@ impl Submitter {
             args.extend([flag.to_owned(), value.to_owned()]);
         }
         let program = std::env::current_exe().context("cannot find the path of the jst binary")?;
-        let (env, log) = (environment.env.to_vec(), run_dir.join("submitter.log"));
+        let env = [environment.env, &environment.access.env(Role::Submitter)].concat();
+        let log = run_dir.join("submitter.log");
         let spec = ProcessSpec { host, program, args, env, log };
         Ok(Submitter { name, spec, process: Mutex::new(None) })
     }

@@ -9,44 +9,41 @@ use anyhow::Context as _;
 use raftsman::protocol::pb;
 use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
 use tokio::time::{Instant, sleep, timeout};
-use tonic::transport::{Channel, Endpoint};
 
+use crate::cluster::access::{Access, Channel, Role};
 use crate::cluster::jobtracker::JobTracker;
 
 const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Returns a channel that connects on first use and reconnects after a failure.
-///
-/// # Panics
-/// If the address is invalid. The harness generates only valid ones.
-pub(crate) fn channel(address: &str) -> Channel {
-    Endpoint::from_shared(format!("http://{address}"))
-        .expect("an IP address and a port form a valid URI")
-        .connect_timeout(Duration::from_secs(1))
-        .tcp_nodelay(true)
-        .http2_keep_alive_interval(Duration::from_secs(1))
-        .keep_alive_timeout(Duration::from_secs(2))
-        .keep_alive_while_idle(true)
-        .initial_stream_window_size(4 << 20)
-        .initial_connection_window_size(8 << 20)
-        .connect_lazy()
-}
-
 /// A client for administrative calls, with a channel to each JobTracker.
 #[derive(Debug)]
 pub(crate) struct AdminClient {
+    access: Arc<Access>,
     nodes: Vec<Arc<JobTracker>>,
     channels: BTreeMap<String, Channel>,
 }
 
 impl AdminClient {
-    /// Guests are temporary members. They are queried for the leader, but need not agree on it.
-    pub(crate) fn of(nodes: &[Arc<JobTracker>], guests: &[Arc<JobTracker>]) -> AdminClient {
-        let all = nodes.iter().chain(guests);
-        let channels = all.map(|node| (node.name.clone(), channel(&node.client))).collect();
-        AdminClient { nodes: nodes.to_vec(), channels }
+    /// Initializes a cluster of `nodes`, and creates the tokens for these node groups. Guests are temporary members.
+    /// They are queried for the leader, but need not agree on it.
+    ///
+    /// # Errors
+    /// If a call fails or times out.
+    pub(crate) async fn init(
+        access: Arc<Access>,
+        nodes: &[Arc<JobTracker>],
+        guests: &[Arc<JobTracker>],
+        groups: &[&str],
+    ) -> anyhow::Result<AdminClient> {
+        let (creator, token) = repeat_until_ok(CHANGE_TIMEOUT, || create_cluster(&access, nodes)).await?;
+        access.create_tokens(&token, &creator.client, groups).await?;
+        let mut channels = BTreeMap::new();
+        for node in nodes.iter().chain(guests) {
+            channels.insert(node.name.clone(), access.route(&node.name, Role::Admin)?.channel());
+        }
+        Ok(AdminClient { access, nodes: nodes.to_vec(), channels })
     }
 
     pub(crate) fn channel(&self, node: &str) -> Channel {
@@ -55,19 +52,6 @@ impl AdminClient {
 
     fn cluster(&self, node: &str) -> ClusterServiceClient<Channel> {
         ClusterServiceClient::new(self.channel(node))
-    }
-
-    /// Initializes a cluster of all JobTrackers.
-    ///
-    /// # Errors
-    /// If the call fails or times out.
-    pub(crate) async fn init(&self) -> anyhow::Result<()> {
-        let addresses: Vec<String> = self.nodes.iter().map(|node| node.peer.clone()).collect();
-        let mut first = self.cluster(&self.nodes[0].name);
-        timeout(CHANGE_TIMEOUT, first.init(pb::InitRequest { addresses, ..Default::default() }))
-            .await
-            .context("initializing the cluster timed out")??;
-        Ok(())
     }
 
     /// Returns the status of one JobTracker, or `None` if it does not respond promptly.
@@ -197,7 +181,9 @@ impl AdminClient {
         let leader = self.leader().await.context("no leader")?;
         anyhow::ensure!(leader != node.name, "the new node is still reported as the leader");
         let status = self.status(&leader).await.context("the leader does not respond")?;
-        let own = self.status(&node.name).await.context("the new node does not respond")?.node_id;
+        let mut new = as_local_admin(&self.access, node)?;
+        let own = timeout(CHANGE_TIMEOUT, new.status(pb::StatusRequest {})).await;
+        let own = own.context("the new node does not respond")??.into_inner().node_id;
         let mut cluster = self.cluster(&leader);
         let same_name = |one: &&pb::ClusterNode| one.peer_address == node.peer;
         for old in status.nodes.iter().filter(same_name).filter(|one| one.node_id != own) {
@@ -218,6 +204,31 @@ impl AdminClient {
         timeout(CHANGE_TIMEOUT, promote).await.context("promoting the node timed out")??;
         Ok(())
     }
+}
+
+/// Returns the node that created the cluster, and the first admin token. With tokens, only the node with the lowest id
+/// accepts the call, so each is tried in turn.
+async fn create_cluster<'a>(
+    access: &Access,
+    nodes: &'a [Arc<JobTracker>],
+) -> anyhow::Result<(&'a JobTracker, String)> {
+    let addresses: Vec<String> = nodes.iter().map(|node| node.peer.clone()).collect();
+    let mut errors = Vec::new();
+    for node in nodes {
+        let request = pb::InitRequest { addresses: addresses.clone(), ..Default::default() };
+        let created = timeout(CHANGE_TIMEOUT, as_local_admin(access, node)?.init(request)).await;
+        match created.context("initializing the cluster timed out")? {
+            Ok(response) => return Ok((node, response.into_inner().token)),
+            Err(status) => errors.push(format!("{}: {}", node.name, status.message())),
+        }
+    }
+    anyhow::bail!("cannot initialize the cluster: {}", errors.join("; "))
+}
+
+/// Returns a client that uses the secret in a node's data directory. A node outside the cluster knows no other token.
+fn as_local_admin(access: &Access, node: &JobTracker) -> anyhow::Result<ClusterServiceClient<Channel>> {
+    let secret = node.disk.mount().join("data/admin-token");
+    Ok(ClusterServiceClient::new(access.route_with(&node.name, &secret)?.channel()))
 }
 
 /// Repeats an idempotent operation until it succeeds or `time_limit` expires.

@@ -12,15 +12,14 @@ use rustix::process::Signal;
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
+use crate::cluster::access::{Access, CLIENT_PORT, PEER_PORT, Setup};
 use crate::cluster::language::Programs;
 use crate::cluster::process::{Process, ProcessSpec};
 use crate::cluster::topology::TRACKERS;
 use crate::history::recorder::FaultRecorder;
 use crate::host::disk::{Disk, Filesystem, text};
-use crate::host::network::Host;
+use crate::host::network::{Host, Network};
 
-const CLIENT_PORT: u16 = 5870;
-const PEER_PORT: u16 = 5871;
 /// Longer than the default drain timeout of 25 s.
 const STOP_TIMEOUT: Duration = Duration::from_secs(40);
 const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -31,9 +30,9 @@ const LISTEN_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub(crate) struct JobTracker {
     pub(crate) name: String,
-    /// `ip:port` for clients.
+    /// `host:port` for clients.
     pub(crate) client: String,
-    /// `ip:port` for the other JobTrackers.
+    /// `host:port` for the other JobTrackers.
     pub(crate) peer: String,
     pub(crate) disk: Disk,
     /// The name of the cgroup that throttles the process.
@@ -42,6 +41,7 @@ pub(crate) struct JobTracker {
     pub(crate) clock: Option<std::path::PathBuf>,
     /// Present if a nemesis of the test run delays syncs.
     pub(crate) sync_delay: Option<SyncDelay>,
+    network: Arc<Network>,
     spec: ProcessSpec,
     /// The binary for the next start.
     program: Mutex<PathBuf>,
@@ -67,6 +67,7 @@ pub(crate) struct Releases {
 /// The options that differ between test runs. All other settings have their defaults.
 #[derive(Clone, Debug)]
 pub(crate) struct Options {
+    pub(crate) setup: Setup,
     pub(crate) binary: PathBuf,
     /// The arguments for `--set`, each `KEY=VALUE`.
     pub(crate) settings: Vec<String>,
@@ -99,18 +100,16 @@ impl JobTracker {
         dir: &Path,
         log: &Path,
         options: &Options,
+        access: &Access,
         faults: Arc<FaultRecorder>,
     ) -> anyhow::Result<JobTracker> {
         let disk = Disk::make(dir, &host.name, options.filesystem).await?;
-        let [client, peer] = [CLIENT_PORT, PEER_PORT].map(|port| format!("{}:{port}", host.ip));
-        let mut args = vec!["jobtracker".to_owned(), "--insecure".into()];
+        let [client, peer] = [CLIENT_PORT, PEER_PORT].map(|port| access.address(&host.name, port));
+        access.issue_certificate(&host, &[]).await?;
+        let mut args = vec!["jobtracker".to_owned()];
+        args.extend(access.jobtracker_arguments(&host));
         let data = disk.mount().join("data");
-        for (flag, value) in [
-            ("--node-name", host.name.as_str()),
-            ("--data-dir", text(&data)),
-            ("--listen-client", &client),
-            ("--listen-peer", &peer),
-        ] {
+        for (flag, value) in [("--node-name", host.name.as_str()), ("--data-dir", text(&data))] {
             args.extend([flag.to_owned(), value.to_owned()]);
         }
         for setting in &options.settings {
@@ -131,11 +130,25 @@ impl JobTracker {
             let earlier = env.iter().rfind(|(other, _)| other == name).map(|(_, value)| format!(":{value}"));
             env.push((name.into(), format!("{}{}", text(path), earlier.unwrap_or_default())));
         }
+        let network = Arc::clone(&access.network);
         let throttle = host.namespace.clone();
         let name = host.name.clone();
         let spec = ProcessSpec { host, program: options.binary.clone(), args, env, log: log.to_owned() };
         let (program, state) = (Mutex::new(options.binary.clone()), Mutex::new(None));
-        Ok(JobTracker { name, client, peer, disk, throttle, clock, sync_delay, spec, program, state, faults })
+        Ok(JobTracker {
+            name,
+            client,
+            peer,
+            disk,
+            throttle,
+            clock,
+            sync_delay,
+            network,
+            spec,
+            program,
+            state,
+            faults,
+        })
     }
 
     /// Sets the binary for later starts.
@@ -176,7 +189,8 @@ impl JobTracker {
         *state = Some(ProcessState { process: Arc::clone(&process), expected });
         drop(state);
         let listens = async {
-            while tokio::net::TcpStream::connect(&self.client).await.is_err() && !process.has_ended() {
+            let address = (self.network.ip(&self.name).expect("the node has a host"), CLIENT_PORT);
+            while tokio::net::TcpStream::connect(address).await.is_err() && !process.has_ended() {
                 sleep(Duration::from_millis(20)).await;
             }
         };

@@ -1,5 +1,6 @@
 //! Starts and controls the cluster under test: its JobTrackers, its TaskTrackers and the fenced store.
 
+pub(crate) mod access;
 pub(crate) mod admin;
 pub(crate) mod binary_info;
 pub(crate) mod fault_injection;

@@ -10,6 +10,7 @@ use rustix::process::Signal;
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 
+use crate::cluster::access::{Access, Role};
 use crate::cluster::language::{Language, Program, Programs};
 use crate::cluster::process::{Process, ProcessSpec};
 use crate::history::recorder::FaultRecorder;
@@ -58,6 +59,7 @@ pub(crate) struct Identity<'a> {
 pub(crate) struct TrackerEnvironment<'a> {
     /// The JobTrackers' client addresses, separated by commas.
     pub(crate) addresses: String,
+    pub(crate) access: &'a Access,
     /// The parent of the data directories.
     pub(crate) dir: &'a Path,
     /// The directory for the records of the test run.
@@ -100,7 +102,8 @@ impl Tracker {
             args.extend([flag.to_owned(), value.to_owned()]);
         }
         let program = std::env::current_exe().context("cannot find the path of the jst binary")?;
-        let (env, log) = (environment.env.to_vec(), node.join("tasktracker.log"));
+        let env = [environment.env, &environment.access.env(Role::Worker)].concat();
+        let log = node.join("tasktracker.log");
         let (mut spec, language) = (ProcessSpec { host, program, args, env, log }, identity.language);
         environment.programs.select(language, Program::Worker, &mut spec);
         let faults = Arc::clone(&environment.faults);

@@ -9,12 +9,14 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::sleep;
 
 use crate::clients::submitter::Submitter;
+use crate::cluster::access::{Access, Role, Route, Setup};
 use crate::cluster::admin::AdminClient;
 use crate::cluster::jobtracker::{JobTracker, Options, Releases};
 use crate::cluster::language::Language;
 use crate::cluster::tasktracker::{Identity, Tracker, TrackerEnvironment};
 use crate::history::format::{Deploy, FaultOutcome};
 use crate::history::recorder::FaultRecorder;
+use crate::host::name_server::{DnsBehavior, NameServer};
 use crate::host::network::{Host, Network};
 use crate::host::sandbox::Sandbox;
 
@@ -37,6 +39,9 @@ const AGREE_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub(crate) struct Cluster {
     pub(crate) network: Arc<Network>,
+    /// The plain setup has no name server.
+    pub(crate) name_server: Option<NameServer>,
+    pub(crate) access: Arc<Access>,
     pub(crate) nodes: Vec<Arc<JobTracker>>,
     /// The temporary members, if the test run changes the membership.
     pub(crate) guests: Vec<Arc<JobTracker>>,
@@ -74,6 +79,12 @@ impl Cluster {
         let names = members.iter().copied().chain(TRACKERS).chain([TWIN]).chain(CLIENTS);
         let names: Vec<&str> = names.chain(guests.iter().copied()).collect();
         let network = Network::build(sandbox, &names).await?;
+        let name_server = match options.setup {
+            Setup::Production => Some(NameServer::start(Arc::clone(&network), sandbox.dir()).await?),
+            Setup::Plain => None,
+        };
+        let access = Access::create(options.setup, Arc::clone(&network), sandbox.dir(), &options.binary);
+        let access = Arc::new(access.await?);
         let faults = Arc::new(FaultRecorder::create(&run_dir.join("nemesis.jsonl"))?);
         let mut nodes = Vec::new();
         for name in members.iter().chain(guests) {
@@ -81,13 +92,14 @@ impl Cluster {
             std::fs::create_dir_all(&dir)?;
             let log = dir.join("jobtracker.log");
             let host = network.host(name).clone();
-            let node = JobTracker::make(host, sandbox.dir(), &log, options, Arc::clone(&faults)).await?;
+            let node =
+                JobTracker::make(host, sandbox.dir(), &log, options, &access, Arc::clone(&faults)).await?;
             nodes.push(Arc::new(node));
         }
         let guests = nodes.split_off(members.len());
-        let addresses: Vec<&str> = nodes.iter().map(|node| node.client.as_str()).collect();
         let environment = TrackerEnvironment {
-            addresses: addresses.join(","),
+            addresses: client_addresses(&nodes),
+            access: &access,
             dir: sandbox.dir(),
             run_dir,
             effects,
@@ -114,8 +126,7 @@ impl Cluster {
         for node in &nodes {
             node.start().await?;
         }
-        let admin = AdminClient::of(&nodes, &guests);
-        admin.init().await?;
+        let admin = AdminClient::init(Arc::clone(&access), &nodes, &guests, &options.groups).await?;
         admin.await_common_leader(AGREE_TIMEOUT).await?;
         for tracker in &trackers {
             tracker.start().await?;
@@ -124,6 +135,8 @@ impl Cluster {
         let (failpoints, releases) = (options.failpoints.clone(), options.releases.clone());
         Ok(Arc::new(Cluster {
             network,
+            name_server,
+            access,
             nodes,
             guests,
             trackers,
@@ -137,6 +150,19 @@ impl Cluster {
             sdk_clients,
             clients,
         }))
+    }
+
+    /// Returns the JobTrackers' client addresses as an SDK takes them.
+    pub(crate) fn addresses(&self) -> String {
+        client_addresses(&self.nodes)
+    }
+
+    /// Returns the route to each JobTracker for calls in this role.
+    ///
+    /// # Errors
+    /// If the token cannot be read.
+    pub(crate) fn routes(&self, role: Role) -> anyhow::Result<Vec<Route>> {
+        self.nodes.iter().map(|node| self.access.route(&node.name, role)).collect()
     }
 
     /// Restarts TaskTrackers that a job has killed, until the runtime shuts down.
@@ -179,6 +205,9 @@ impl Cluster {
     /// If something cannot be restored.
     pub(crate) async fn heal(&self) -> anyhow::Result<()> {
         self.network.heal().await?;
+        if let Some(name_server) = &self.name_server {
+            name_server.set(DnsBehavior::Healthy);
+        }
         for clients in &self.clients {
             clients.send_replace(false);
         }
@@ -224,4 +253,8 @@ impl Cluster {
         }
         Ok(())
     }
+}
+
+fn client_addresses(nodes: &[Arc<JobTracker>]) -> String {
+    nodes.iter().map(|node| node.client.as_str()).collect::<Vec<_>>().join(",")
 }

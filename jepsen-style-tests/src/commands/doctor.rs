@@ -40,14 +40,11 @@ pub(crate) fn is_root() -> bool {
 /// # Errors
 /// If the temporary directory cannot be created.
 pub(crate) async fn probe_nemeses(nemeses: Vec<Nemesis>) -> anyhow::Result<Vec<ProbeResult>> {
-    let probing = tokio::task::spawn_blocking(move || {
-        let thread = std::thread::spawn(move || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-            runtime.block_on(probe_all(&nemeses))
-        });
-        thread.join().map_err(|_| anyhow::anyhow!("the probing thread panicked"))?
-    });
-    probing.await?
+    // A thread of the runtime's blocking pool would stay in the machine's namespaces, and could later serve a lookup.
+    let (sender, findings) = tokio::sync::oneshot::channel();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    std::thread::spawn(move || sender.send(runtime.block_on(probe_all(&nemeses))));
+    findings.await.context("the probing thread panicked")?
 }
 
 /// Tries the host features that each nemesis needs.
@@ -117,6 +114,11 @@ impl TestBed {
             }
             Nemesis::Clock => self.clock().await,
             Nemesis::CpuStarve => self.starve().await,
+            Nemesis::DnsDown
+            | Nemesis::DnsSlow
+            | Nemesis::DnsFailover
+            | Nemesis::Move
+            | Nemesis::CertRenewal => self.names().await,
             // Clients are tasks of the harness.
             Nemesis::ClientKill => Ok(()),
         }
@@ -143,7 +145,7 @@ impl TestBed {
         let (from, to) = (self.network.host(HOSTS[0]), self.network.host(HOSTS[1]));
         let namespace = format!("--net=/run/netns/{}", from.namespace);
         let began = Instant::now();
-        connect(&namespace, &to.ip).await?;
+        connect(&namespace, to.ip).await?;
         Ok(began.elapsed())
     }
 
@@ -155,6 +157,11 @@ impl TestBed {
         self.network.open(&directions).await?;
         anyhow::ensure!(closed.is_err(), "packets arrive though they should be dropped");
         self.ping().await.map(drop)
+    }
+
+    /// Checks that a mount namespace can have its own resolver files.
+    async fn names(&self) -> anyhow::Result<()> {
+        run(&["unshare", "--mount", "mount", "--bind", "/dev/null", "/etc/resolv.conf"]).await.map(drop)
     }
 
     async fn loss(&self) -> anyhow::Result<()> {
@@ -241,7 +248,7 @@ impl TestBed {
 }
 
 /// Checks that a host is reachable. A refused connection proves that too.
-async fn connect(namespace: &str, ip: &str) -> anyhow::Result<()> {
+async fn connect(namespace: &str, ip: std::net::Ipv4Addr) -> anyhow::Result<()> {
     let script = format!("exec 3<>/dev/tcp/{ip}/9");
     let tried = run(&["nsenter", namespace, "timeout", "2", "bash", "-c", &script]).await;
     match tried {

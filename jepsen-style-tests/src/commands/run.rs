@@ -22,6 +22,7 @@ use crate::clients::logical_client::{
     CallOutcome, Client, JobHandle, KillSignal, NodeChannel, SharedClientState,
 };
 use crate::clients::probes;
+use crate::cluster::access::{Role, Route, Setup};
 use crate::cluster::binary_info::failpoints;
 use crate::cluster::fenced_store::FencedStoreServer;
 use crate::cluster::jobtracker::{JobTracker, Options, Releases};
@@ -45,6 +46,8 @@ use crate::workload::{AcknowledgedJobs, Workload, WorkloadDriver};
 
 /// The number of clients in each client namespace.
 const CLIENTS_PER_HOST: u64 = 8;
+/// This many of them have the admin token, and the others a scoped one.
+const ADMINS_PER_HOST: u64 = 2;
 const WARM_UP: Duration = Duration::from_secs(3);
 /// The time for electing a leader after healing. It only ends a stuck test run; the checker applies the
 /// guaranteed bound.
@@ -63,6 +66,7 @@ const PAGE_ROWS: i32 = 500;
 /// The parameters of a test run.
 #[derive(Clone, Debug)]
 pub(crate) struct RunConfig {
+    pub(crate) setup: Setup,
     pub(crate) workload: Workload,
     pub(crate) nemeses: Vec<Nemesis>,
     pub(crate) languages: Vec<Language>,
@@ -98,7 +102,7 @@ pub(super) fn empty(directory: &Path) -> io::Result<()> {
 pub(crate) async fn run(config: &RunConfig) -> anyhow::Result<Summary> {
     anyhow::ensure!(is_root(), "a test run needs root for namespaces and mounts; see jst doctor");
     let failpoints = failpoints(&config.binary).await;
-    let (nemeses, skipped) = allowed(&config.all_nemeses(), failpoints.as_ref().err()).await?;
+    let (nemeses, skipped) = allowed(&config.all_nemeses(), config.setup, failpoints.as_ref().err()).await?;
     anyhow::ensure!(
         config.released.is_some() || !nemeses.contains(&Nemesis::Upgrade),
         "the upgrade nemesis needs an older release; pass its binary with --released"
@@ -143,12 +147,14 @@ pub(crate) async fn run(config: &RunConfig) -> anyhow::Result<Summary> {
     let shared = Arc::new(SharedClientState::new(Recorder::create(&run_dir.join("history.jsonl"))?));
     let known = Arc::new(AcknowledgedJobs::default());
     let (stop_sender, stop) = watch::channel(false);
+    let (routes, admin_routes) = (cluster.routes(Role::Submitter)?, cluster.routes(Role::Admin)?);
     let mut client_threads = Vec::new();
     for (number, host) in CLIENTS.into_iter().enumerate() {
         let client_host = ClientHost {
             host,
             namespace: cluster.network.host(host).namespace.clone(),
-            endpoints: cluster.nodes.iter().map(|node| (node.name.clone(), node.client.clone())).collect(),
+            routes: routes.clone(),
+            admin_routes: admin_routes.clone(),
             kill_signal: cluster.clients[number].subscribe(),
             seed: config.seed.wrapping_mul(97).wrapping_add(number as u64),
             workload: config.workload,
@@ -166,8 +172,8 @@ pub(crate) async fn run(config: &RunConfig) -> anyhow::Result<Summary> {
     if config.workload == Workload::Feedback {
         for host in CLIENTS {
             let namespace = cluster.network.host(host).namespace.clone();
-            let addresses: Vec<&str> = cluster.nodes.iter().map(|node| node.client.as_str()).collect();
-            let listener = FeedbackListener { host, namespace, addresses: addresses.join(",") };
+            let access = cluster.access.for_sdk(Role::Submitter);
+            let listener = FeedbackListener { host, namespace, addresses: cluster.addresses(), access };
             listeners.push(listener.start(&feedback, listeners_stop.clone())?);
         }
     }
@@ -190,15 +196,23 @@ pub(crate) async fn run(config: &RunConfig) -> anyhow::Result<Summary> {
             None => Ok(()),
         }
     };
-    let probes = nemeses.contains(&Nemesis::Permanent).then(|| probes::start(&cluster, &shared, config.time));
+    let probes = nemeses
+        .iter()
+        .any(|nemesis| nemesis.requires_progress())
+        .then(|| probes::start(&routes, &shared, config.time));
     tokio::join!(nemesis::run(&cluster, &plans, config.time), flooding).1?;
     cluster.heal().await?;
     let healed_ns = monotonic_ns();
     let agreed = cluster.admin.await_common_leader(AGREE_TIMEOUT).await?;
     println!("  healed; all nodes agree on the leader after {agreed:.1?}");
     // The clients continue briefly, to show that the cluster serves requests again.
-    let mut final_phase =
-        FinalPhase { cluster: &cluster, shared: &shared, exports: &exports, digests: &digest_record };
+    let mut final_phase = FinalPhase {
+        cluster: &cluster,
+        shared: &shared,
+        routes: &admin_routes,
+        exports: &exports,
+        digests: &digest_record,
+    };
     let serves = final_phase.serves_again().await?;
     println!("  all nodes accept writes after {serves:.1?}");
     sleep(WARM_UP).await;
@@ -281,6 +295,9 @@ pub(crate) async fn run(config: &RunConfig) -> anyhow::Result<Summary> {
     cluster.faults.flush()?;
     let faults = gather(&run_dir)?;
     let count = |counter: &std::sync::atomic::AtomicU64| counter.load(std::sync::atomic::Ordering::Relaxed);
+    if count(&shared.denied) > 0 {
+        problems.push(format!("{} calls with a valid token were denied", count(&shared.denied)));
+    }
     let mut summary = Summary {
         acknowledged: count(&shared.acknowledged),
         changes: count(&shared.changes),
@@ -299,8 +316,16 @@ pub(crate) async fn run(config: &RunConfig) -> anyhow::Result<Summary> {
 /// Splits the nemeses into those that this host supports and those that it does not.
 pub(super) async fn allowed(
     nemeses: &[Nemesis],
+    setup: Setup,
     no_failpoints: Option<&anyhow::Error>,
 ) -> anyhow::Result<(Vec<Nemesis>, Vec<ProbeResult>)> {
+    if let Some(nemesis) = nemeses.iter().find(|nemesis| nemesis.needs_production_setup()) {
+        anyhow::ensure!(
+            setup == Setup::Production,
+            "the nemesis {} does not work with --setup plain",
+            nemesis.name()
+        );
+    }
     let mut findings = probe_nemeses(nemeses.to_vec()).await?;
     for finding in findings.iter_mut().filter(|finding| finding.nemesis == Nemesis::Failpoint) {
         finding.problem = finding.problem.take().or(no_failpoints.map(|error| format!("{error:#}")));
@@ -345,6 +370,7 @@ async fn options(
     let binary = releases.as_ref().map_or(&config.binary, |releases| &releases.old).clone();
     let (groups, has_guests) = (config.workload.groups(), nemeses.contains(&Nemesis::Members));
     Ok(Options {
+        setup: config.setup,
         binary,
         settings,
         env,
@@ -365,8 +391,8 @@ async fn options(
 struct ClientHost {
     host: &'static str,
     namespace: String,
-    /// Names and client addresses of the JobTrackers.
-    endpoints: Vec<(String, String)>,
+    routes: Vec<Route>,
+    admin_routes: Vec<Route>,
     seed: u64,
     workload: Workload,
     kill_signal: KillSignal,
@@ -385,10 +411,10 @@ impl ClientHost {
             let mut rng = Rng::with_seed(self.seed);
             let mut drivers = tokio::task::JoinSet::new();
             for number in 0..CLIENTS_PER_HOST {
+                let role = if number < ADMINS_PER_HOST { Role::Admin } else { Role::Submitter };
+                let routes = if role == Role::Admin { &self.admin_routes } else { &self.routes };
                 // Each client has its own connections, as separate processes would.
-                let endpoint =
-                    |(node, address): &(String, String)| NodeChannel::new(node.clone(), address.clone());
-                let endpoints = self.endpoints.iter().map(endpoint).collect();
+                let endpoints = routes.iter().cloned().map(NodeChannel::new).collect();
                 let name = format!("{}{number}", self.host);
                 let client = Client::new(Arc::clone(shared), name, endpoints, rng.fork());
                 let client = client.with_kill_signal(self.kill_signal.clone());
@@ -397,6 +423,7 @@ impl ClientHost {
                     known: Arc::clone(known),
                     workload: self.workload,
                     mix: self.workload.mix(),
+                    role,
                 };
                 let (stop, initial_jobs) =
                     (stop.clone(), if number == 0 { self.workload.initial_jobs() / 2 } else { 0 });
@@ -426,15 +453,15 @@ pub(crate) async fn join(thread: std::thread::JoinHandle<anyhow::Result<()>>) ->
 struct FinalPhase<'a> {
     cluster: &'a Arc<Cluster>,
     shared: &'a Arc<SharedClientState>,
+    routes: &'a [Route],
     exports: &'a LogExports,
     digests: &'a Recorder,
 }
 
 impl FinalPhase<'_> {
     fn client(&self, name: String, node: &JobTracker) -> Client {
-        let channel = self.cluster.admin.channel(&node.name);
-        let endpoint = NodeChannel { node: node.name.clone(), address: node.client.clone(), channel };
-        Client::only(Arc::clone(self.shared), name, endpoint)
+        let route = self.routes.iter().find(|route| route.node == node.name).expect("every node has a route");
+        Client::only(Arc::clone(self.shared), name, NodeChannel::new(route.clone()))
     }
 
     /// Writes through each JobTracker, so that the history shows how long the healed cluster takes to
@@ -687,13 +714,14 @@ impl RunConfig {
         let control =
             self.control.map_or_else(String::new, |control| format!(" --control {}", control.name()));
         format!(
-            "jst run --workload {}{} --nodes {} --seed {} --time {} --languages {languages}{env}{explicit_faults}{control}{}",
+            "jst run --workload {}{} --nodes {} --seed {} --time {} --languages {languages}{env}{explicit_faults}{control}{}{}",
             self.workload.name(),
             if nemeses.is_empty() { String::new() } else { format!(" --nemesis {}", nemeses.join(",")) },
             self.nodes,
             self.seed,
             self.time.as_secs(),
-            if self.write_back { " --write-back" } else { "" }
+            if self.write_back { " --write-back" } else { "" },
+            if self.setup == Setup::Plain { " --setup plain" } else { "" }
         )
     }
 }

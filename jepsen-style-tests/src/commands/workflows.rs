@@ -11,6 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use crate::checker::Verdict;
+use crate::cluster::access::{Role, Route, Setup};
 use crate::cluster::jobtracker::Options;
 use crate::cluster::language::Programs;
 use crate::cluster::topology::{Cluster, NODES_DEFAULT, TRACKERS};
@@ -69,6 +70,9 @@ pub(crate) struct WorkflowsArgs {
     /// repeated.
     #[arg(long)]
     fault: Vec<PlannedFault>,
+    /// How the cluster is set up.
+    #[arg(long, value_enum, default_value_t)]
+    setup: Setup,
     /// Seed for all random choices. Default: a random seed.
     #[arg(long)]
     seed: Option<u64>,
@@ -123,7 +127,7 @@ impl WorkflowsArgs {
 
         let sandbox = Sandbox::take()?;
         let (stalls, started) = (StallDetector::start()?, Instant::now());
-        let options = options(self.released.as_deref().unwrap_or(binary), seed, &nemeses)?;
+        let options = options(self.released.as_deref().unwrap_or(binary), self.setup, seed, &nemeses)?;
         // No step writes to the fenced store, so nothing has to listen on its socket.
         let cluster = Cluster::boot(&sandbox, dir, &options, sandbox.dir().join("effects")).await?;
         let exports = LogExports::follow(&cluster, dir)?;
@@ -135,7 +139,7 @@ impl WorkflowsArgs {
         }
 
         let phase = watch::Sender::new(Phase::Submitting);
-        let clients = self.start_clients(&cluster, seed, &phase);
+        let clients = self.start_clients(&cluster, seed, &phase)?;
         let upgrade = if self.released.is_some() {
             Some(upgrade::run(&cluster, binary, &faults, time).await?)
         } else {
@@ -191,7 +195,7 @@ impl WorkflowsArgs {
         if let Some(nemesis) = requested.iter().find(|nemesis| UNSUPPORTED_NEMESES.contains(nemesis)) {
             anyhow::bail!("the nemesis {} works only with jst run; leave it out", nemesis.name());
         }
-        let (supported, skipped) = allowed(&requested, None).await?;
+        let (supported, skipped) = allowed(&requested, self.setup, None).await?;
         for probe in skipped {
             println!("  {} SKIPPED: {}", probe.nemesis.name(), probe.problem.unwrap_or_default());
         }
@@ -204,20 +208,23 @@ impl WorkflowsArgs {
         cluster: &Cluster,
         seed: u64,
         phase: &watch::Sender<Phase>,
-    ) -> JoinSet<Vec<Case>> {
+    ) -> anyhow::Result<JoinSet<Vec<Case>>> {
         let (mut rng, mut clients) = (Rng::with_seed(seed), JoinSet::new());
         let count = CLIENTS_MIN.max(2 * self.workload.len());
         for (number, workload) in self.workload.iter().cycle().take(count).enumerate() {
+            // A submitter may not change gates or calendars.
+            let is_operator = matches!(workload, WorkflowWorkload::Gates | WorkflowWorkload::Calendar);
+            let role = if is_operator { Role::Admin } else { Role::Submitter };
             let client = WorkflowClient {
                 name: format!("{}-{number}", workload.name()),
                 workload: *workload,
-                channels: cluster.nodes.iter().map(|node| cluster.admin.channel(&node.name)).collect(),
+                channels: cluster.routes(role)?.iter().map(Route::channel).collect(),
                 phase: phase.subscribe(),
                 seed: rng.u64(..),
             };
             clients.spawn(client.run());
         }
-        clients
+        Ok(clients)
     }
 }
 
@@ -239,8 +246,9 @@ pub(crate) fn check_directory(dir: &Path) -> anyhow::Result<Verdict> {
     Ok(verdict)
 }
 
-fn options(binary: &Path, seed: u64, nemeses: &[Nemesis]) -> anyhow::Result<Options> {
+fn options(binary: &Path, setup: Setup, seed: u64, nemeses: &[Nemesis]) -> anyhow::Result<Options> {
     Ok(Options {
+        setup,
         binary: binary.to_owned(),
         settings: node_settings(nemeses),
         env: node_environment(nemeses)?,

@@ -151,7 +151,11 @@ pub(crate) enum SaveEvent {
     Failed,
 }
 
-/// The kind of the fault during which rule V2 requires progress.
+/// The kinds of fault that a cluster must tolerate without any delay or reclaim.
+pub(crate) const HARMLESS: [&str; 3] = ["dns-down", "dns-slow", "cert-renewal"];
+/// The kind of the fault that kills the leader while DNS is down. Rule V2 requires progress during it.
+pub(crate) const DNS_FAILOVER: &str = "dns-failover";
+/// The kind of the other fault during which rule V2 requires progress.
 pub(crate) const PERMANENT: &str = "permanent";
 /// The start of that fault's detail if the disks of the majority are slow too.
 pub(crate) const SLOW_DISKS: &str = "equally slow disks";

@@ -14,8 +14,8 @@ use serde::Serialize;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Code;
-use tonic::transport::Channel;
 
+use crate::cluster::access::Channel;
 use crate::cluster::topology::Cluster;
 use crate::generator::spec::ns_of;
 use crate::history::format::{AppliedCommand, AppliedEntry};

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use anyhow::Context as _;
@@ -12,13 +13,18 @@ use crate::host::sandbox::Sandbox;
 use crate::host::system_command::{run, run_with_stdin};
 
 const ROUTER: &str = "router";
+/// The address at which every host reaches the router itself.
+pub(crate) const ROUTER_IP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 1);
 
 /// A simulated host with its own network namespace.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Host {
     pub(crate) name: String,
     pub(crate) namespace: String,
-    pub(crate) ip: String,
+    /// The address with which the host starts.
+    pub(crate) ip: Ipv4Addr,
+    /// The address to which the host can move.
+    pub(crate) spare_ip: Ipv4Addr,
 }
 
 /// The direction from the first host to the second.
@@ -28,6 +34,8 @@ pub(crate) type Direction = (String, String);
 #[derive(Debug)]
 pub(crate) struct Network {
     hosts: BTreeMap<String, Host>,
+    /// The current address of each host.
+    ips: std::sync::Mutex<BTreeMap<String, Ipv4Addr>>,
     /// The number of faults that block each direction, and the packet loss of each lossy direction in
     /// percent.
     rules: Mutex<FilterRules>,
@@ -52,28 +60,30 @@ impl Network {
         let mut hosts = BTreeMap::new();
         for (number, name) in (1..).zip(names) {
             let namespace = sandbox.namespace(name);
-            let ip = format!("10.77.{number}.2");
+            let [ip, spare_ip] = [77, 78].map(|network| Ipv4Addr::new(10, network, number, 2));
             writeln!(script, "netns add {namespace}")?;
-            hosts.insert((*name).to_owned(), Host { name: (*name).to_owned(), namespace, ip });
+            hosts.insert((*name).to_owned(), Host { name: (*name).to_owned(), namespace, ip, spare_ip });
         }
         run_with_stdin(&["ip", "-batch", "-"], &script).await?;
-        for (number, name) in (1..).zip(names) {
-            let host = &hosts[*name].namespace;
+        for Host { name, namespace, ip, spare_ip } in hosts.values() {
+            let [first, second] = [*ip, *spare_ip].map(gateway);
             let outside = format!(
-                "link add name {name} type veth peer name eth0 netns {host}\n\
-                 addr add 10.77.{number}.1/30 dev {name}\nlink set {name} up\n"
+                "link add name {name} type veth peer name eth0 netns {namespace}\n\
+                 addr add {first}/30 dev {name}\naddr add {second}/30 dev {name}\nlink set {name} up\n"
             );
             run_with_stdin(&["ip", "-n", &router, "-batch", "-"], &outside).await?;
-            let inside = format!(
-                "addr add 10.77.{number}.2/30 dev eth0\nlink set eth0 up\nlink set lo up\n\
-                 route add default via 10.77.{number}.1\n"
-            );
-            run_with_stdin(&["ip", "-n", host, "-batch", "-"], &inside).await?;
+            let inside = format!("link set eth0 up\nlink set lo up\n{}", configure_address(*ip));
+            run_with_stdin(&["ip", "-n", namespace, "-batch", "-"], &inside).await?;
         }
-        run_with_stdin(&["ip", "-n", &router, "-batch", "-"], "link set lo up\n").await?;
+        run_with_stdin(
+            &["ip", "-n", &router, "-batch", "-"],
+            &format!("link set lo up\naddr add {ROUTER_IP}/32 dev lo\n"),
+        )
+        .await?;
         enter(&router)?;
         run(&["sysctl", "-qw", "net.ipv4.ip_forward=1"]).await?;
-        let network = Network { hosts, rules: Mutex::default() };
+        let ips = hosts.values().map(|host| (host.name.clone(), host.ip)).collect();
+        let network = Network { hosts, ips: std::sync::Mutex::new(ips), rules: Mutex::default() };
         network.write(&FilterRules::default()).await?;
         Ok(Arc::new(network))
     }
@@ -82,6 +92,24 @@ impl Network {
     /// If there is no such host.
     pub(crate) fn host(&self, name: &str) -> &Host {
         self.hosts.get(name).expect("the cluster created a host with this name")
+    }
+
+    /// Returns the current address of a host, or `None` if there is no such host.
+    pub(crate) fn ip(&self, name: &str) -> Option<Ipv4Addr> {
+        self.ips.lock().expect("no thread panics while it holds the lock").get(name).copied()
+    }
+
+    /// Moves a host to its other address. Nothing responds at the previous one, and open connections hang.
+    ///
+    /// # Errors
+    /// If the address cannot be changed.
+    pub(crate) async fn move_host(&self, name: &str) -> anyhow::Result<()> {
+        let host = self.host(name);
+        let ip = if self.ip(name) == Some(host.ip) { host.spare_ip } else { host.ip };
+        let script = format!("addr flush dev eth0\n{}", configure_address(ip));
+        run_with_stdin(&["ip", "-n", &host.namespace, "-batch", "-"], &script).await?;
+        self.ips.lock().expect("no thread panics while it holds the lock").insert(name.to_owned(), ip);
+        Ok(())
     }
 
     /// Drops all packets in these directions, including those of open connections.
@@ -146,6 +174,16 @@ impl Network {
         script.push_str(" }\n}\n");
         run_with_stdin(&["nft", "-f", "-"], &script).await.map(drop)
     }
+}
+
+/// Returns the commands of `ip` that give a host this address and a default route.
+fn configure_address(ip: Ipv4Addr) -> String {
+    format!("addr add {ip}/30 dev eth0\nroute replace default via {}\n", gateway(ip))
+}
+
+/// Returns the router's address in the subnet of a host.
+fn gateway(ip: Ipv4Addr) -> Ipv4Addr {
+    Ipv4Addr::from_bits(ip.to_bits() - 1)
 }
 
 /// Moves the calling thread into a namespace, which its new threads and processes inherit.

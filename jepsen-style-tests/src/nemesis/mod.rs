@@ -1,12 +1,14 @@
 //! The nemeses, which inject faults. One future starts, holds and heals each fault, and records when it did
 //! so.
 
+mod certificates;
 mod client_kill;
 mod clock;
 mod corrupt;
 mod cpu_starvation;
 mod deploy;
 mod disk;
+mod dns;
 pub(crate) mod failpoint;
 mod kill;
 mod membership;
@@ -91,6 +93,16 @@ pub(crate) enum Nemesis {
     SyncDelay,
     /// Inject disk and network faults that leave a healthy majority, and require jobs to run; see --liveness.
     Permanent,
+    /// Make the name server fail, deny all names, or stay silent.
+    DnsDown,
+    /// Delay the name server's answers by up to eight seconds.
+    DnsSlow,
+    /// Kill the leader while DNS is down, and require jobs to run before either returns.
+    DnsFailover,
+    /// Move a JobTracker to a new IP address under the same name, with or without a restart.
+    Move,
+    /// Replace the certificate and key of a running JobTracker.
+    CertRenewal,
 }
 
 impl Nemesis {
@@ -123,11 +135,16 @@ impl Nemesis {
         Nemesis::Failpoint,
         Nemesis::SyncDelay,
         Nemesis::Permanent,
+        Nemesis::DnsDown,
+        Nemesis::DnsSlow,
+        Nemesis::DnsFailover,
+        Nemesis::Move,
+        Nemesis::CertRenewal,
     ];
 
     /// Returns the nemeses that need only the shipped binary and can be combined at random.
     pub(crate) fn for_shipped_binary() -> Vec<Nemesis> {
-        let excluded = [Nemesis::Failpoint, Nemesis::Upgrade, Nemesis::Permanent];
+        let excluded = [Nemesis::Failpoint, Nemesis::Upgrade, Nemesis::Permanent, Nemesis::DnsFailover];
         Nemesis::ALL.iter().copied().filter(|nemesis| !excluded.contains(nemesis)).collect()
     }
 
@@ -156,6 +173,8 @@ impl Nemesis {
                 Some(FaultTrack::TaskTrackers)
             }
             Nemesis::Loss | Nemesis::Delay => Some(FaultTrack::Network),
+            Nemesis::DnsDown | Nemesis::DnsSlow => Some(FaultTrack::Network),
+            Nemesis::DnsFailover | Nemesis::Move | Nemesis::CertRenewal => Some(FaultTrack::JobTrackers),
             Nemesis::Snapshot => None,
         }
     }
@@ -181,6 +200,10 @@ impl Nemesis {
             Nemesis::CpuStarve => (3_000, 10_000),
             Nemesis::SyncDelay => (2_000, 10_000),
             Nemesis::Permanent => (60_000, 60_000),
+            Nemesis::DnsDown | Nemesis::DnsSlow => (2_000, 8_000),
+            Nemesis::DnsFailover => (20_000, 20_000),
+            Nemesis::Move => (500, 3_000),
+            Nemesis::CertRenewal => (0, 0),
             Nemesis::Flap => (3_000, 8_000),
             Nemesis::ClientKill => (100, 2_000),
             Nemesis::TrackerPower => (0, 6_000),
@@ -191,7 +214,28 @@ impl Nemesis {
 
     /// Returns whether a fault may affect all JobTrackers at once.
     pub(crate) fn may_hit_all(self) -> bool {
-        matches!(self, Nemesis::Kill | Nemesis::Pause | Nemesis::Power | Nemesis::SyncDelay)
+        matches!(
+            self,
+            Nemesis::Kill
+                | Nemesis::Pause
+                | Nemesis::Power
+                | Nemesis::SyncDelay
+                | Nemesis::Move
+                | Nemesis::CertRenewal
+        )
+    }
+
+    /// Returns whether the fault needs host names or certificates, which the plain setup lacks.
+    pub(crate) fn needs_production_setup(self) -> bool {
+        matches!(
+            self,
+            Nemesis::DnsDown | Nemesis::DnsSlow | Nemesis::DnsFailover | Nemesis::Move | Nemesis::CertRenewal
+        )
+    }
+
+    /// Returns whether rule V2 requires jobs to run during the fault.
+    pub(crate) fn requires_progress(self) -> bool {
+        matches!(self, Nemesis::Permanent | Nemesis::DnsFailover)
     }
 
     /// Returns whether the JobTrackers must be started with the library that delays syncs.
@@ -275,6 +319,11 @@ impl Injection {
             Nemesis::TrackerDeploy => deploy::run(self).await,
             Nemesis::SyncDelay => disk::delay_syncs(self).await,
             Nemesis::Permanent => permanent::run(self).await,
+            Nemesis::DnsDown => dns::down(self).await,
+            Nemesis::DnsSlow => dns::slow(self).await,
+            Nemesis::DnsFailover => dns::failover(self).await,
+            Nemesis::Move => dns::move_nodes(self).await,
+            Nemesis::CertRenewal => certificates::renew(self).await,
             Nemesis::Snapshot => {}
         }
     }

@@ -11,6 +11,7 @@ use tokio::time::timeout;
 use super::{OperationMix, Workload, jobs};
 use crate::clients::job_actions::ActionKind;
 use crate::clients::logical_client::{CallOutcome, Client, JobHandle};
+use crate::cluster::access::Role;
 use crate::generator::spec::GROUP;
 
 /// The maximum number of jobs in a batch.
@@ -74,6 +75,8 @@ pub(crate) struct WorkloadDriver {
     pub(crate) known: Arc<AcknowledgedJobs>,
     pub(crate) workload: Workload,
     pub(crate) mix: OperationMix,
+    /// The role of the client's token. Only an admin may list the jobs of all node groups at once.
+    pub(crate) role: Role,
 }
 
 impl WorkloadDriver {
@@ -289,7 +292,7 @@ impl WorkloadDriver {
     fn filters(&mut self, page_size: i32) -> pb::ListJobsRequest {
         let rng = &mut self.client.rng;
         let mut request = pb::ListJobsRequest { page_size, ..pb::ListJobsRequest::default() };
-        request.node_group = if rng.u8(..4) == 0 { "" } else { GROUP }.into();
+        request.node_group = if rng.bool() && self.role == Role::Admin { "" } else { GROUP }.into();
         if rng.bool() {
             let mut states = STATES;
             rng.shuffle(&mut states);

@@ -348,6 +348,7 @@ impl Model {
                 Reply::Done {}
             }
             Command::AlarmsTold(_) | Command::SilenceAlarm(_) | Command::Note(_) => Reply::Done {},
+            Command::SetToken(_) => recorded.cloned().unwrap_or(Reply::Done {}),
             Command::RaiseLevel(raise) => {
                 let level = raise.get("to").and_then(Value::as_u64).unwrap_or_default();
                 self.is_level_7 |= level >= 7;

@@ -7,7 +7,9 @@ use super::fake_cluster::{NODES, valid_evidence};
 use crate::checker::evidence::{CrashMarker, Evidence, NodeDigest};
 use crate::checker::values::Id;
 use crate::checker::{Analysis, RuleFinding, Verdict, check};
-use crate::history::format::{AppliedEntry, Event, EventKind, Exec, ExecEvent, FaultEdge, PERMANENT};
+use crate::history::format::{
+    AppliedEntry, DNS_FAILOVER, Event, EventKind, Exec, ExecEvent, FaultEdge, HARMLESS, PERMANENT,
+};
 
 pub(super) fn evaluate(evidence: &Evidence) -> (Verdict, Vec<(&'static str, Verdict, String)>) {
     let analysis = Analysis::new(evidence);
@@ -340,6 +342,14 @@ const MUTATIONS: &[Mutation] = &[
         },
     },
     Mutation {
+        description: "a TaskTracker lost its executions only because DNS was down",
+        detected_by: &["L5"],
+        mutate: |evidence| {
+            evidence.faults.iter_mut().for_each(|fault| fault.kind = HARMLESS[0].into());
+            Some(())
+        },
+    },
+    Mutation {
         description: "a healthy TaskTracker lost a cancelled execution that it had started",
         detected_by: &["L5"],
         mutate: |evidence| {
@@ -487,6 +497,17 @@ const MUTATIONS: &[Mutation] = &[
         mutate: |evidence| {
             let end = evidence.end_ns();
             evidence.faults.iter_mut().rfind(|fault| fault.kind == PERMANENT)?.t = end;
+            Some(())
+        },
+    },
+    Mutation {
+        description: "no job started for a long time after the leader died while DNS was down",
+        detected_by: &["V2"],
+        mutate: |evidence| {
+            let end = evidence.end_ns();
+            evidence.faults.iter_mut().rfind(|fault| fault.kind == PERMANENT)?.t = end;
+            let permanent = evidence.faults.iter_mut().filter(|fault| fault.kind == PERMANENT);
+            permanent.for_each(|fault| fault.kind = DNS_FAILOVER.into());
             Some(())
         },
     },

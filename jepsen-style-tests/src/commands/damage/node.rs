@@ -14,7 +14,7 @@ use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
 
-use crate::cluster::admin::channel;
+use crate::cluster::access::plain_channel;
 
 /// The longest wait for any condition. It only matters when a run fails, or the machine is overloaded.
 const WAIT_MAX: Duration = Duration::from_secs(90);
@@ -45,7 +45,7 @@ impl Node {
         Ok(Node {
             data: dir.join(&name),
             log: dir.join(format!("{name}.log")),
-            channel: channel(&client),
+            channel: plain_channel(&client),
             binary: binary.to_owned(),
             settings: settings.to_vec(),
             process: None,

@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use super::Target;
 use super::calls::{self, ResponseCounts};
 use super::frames;
-use crate::cluster::admin::channel;
+use crate::cluster::access::plain_channel;
 
 /// How long to wait for a response. Most attacks get none.
 const LISTEN: Duration = Duration::from_millis(50);
@@ -80,14 +80,14 @@ impl Attack {
             }
             Attack::MalformedMessage => malformed_message(address, method, random).await,
             Attack::Calls => {
-                let channel = channel(address);
+                let channel = plain_channel(address);
                 for method in target.methods {
                     calls::call(channel.clone(), method, random, &mut responses).await;
                 }
             }
             Attack::TooLarge => {
                 let bytes = random.usize(4 << 20..6 << 20);
-                calls::too_large(channel(address), method, bytes, &mut responses).await;
+                calls::too_large(plain_channel(address), method, bytes, &mut responses).await;
             }
             Attack::Streams => streams(address, method).await,
             Attack::Slow => slow(address, method).await,

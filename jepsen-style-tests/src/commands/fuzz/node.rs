@@ -11,7 +11,7 @@ use raftsman::protocol::pb;
 use raftsman::protocol::pb::job_service_client::JobServiceClient;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::cluster::admin::channel;
+use crate::cluster::access::plain_channel;
 
 /// How long a start may take.
 const START_WITHIN: Duration = Duration::from_secs(20);
@@ -65,7 +65,7 @@ impl Node {
     /// If the job does not succeed within [`JOB_WITHIN`].
     pub(super) async fn run_job(&self, task: &str) -> anyhow::Result<Duration> {
         let begun = Instant::now();
-        let mut jobs = JobServiceClient::new(channel(&self.client));
+        let mut jobs = JobServiceClient::new(plain_channel(&self.client));
         let exchange = async {
             let job = pb::Job {
                 task_id: task.into(),

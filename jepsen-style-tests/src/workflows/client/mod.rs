@@ -24,7 +24,6 @@ use raftsman::protocol::pb::job_service_client::JobServiceClient;
 use raftsman::protocol::pb::workflow_service_client::WorkflowServiceClient;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
-use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
 use super::evidence::{Case, EXPIRED, FinishedRun, FinishedStep, Operation};
@@ -32,6 +31,7 @@ use super::jobs::job;
 use super::plan::{Action, Plan, WorkflowWorkload};
 use super::program::{Program, SIGNAL};
 use super::script::{Mode, Script};
+use crate::cluster::access::Channel;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -9,9 +9,9 @@ use raftsman::protocol::pb::calendar_service_client::CalendarServiceClient;
 use raftsman::protocol::pb::gate_service_client::GateServiceClient;
 use raftsman::protocol::pb::job_service_client::JobServiceClient;
 use tokio::time::sleep;
-use tonic::transport::Channel;
 
 use super::{POLL_INTERVAL, Phase, WorkflowClient, idempotency};
+use crate::cluster::access::Channel;
 use crate::generator::spec::{self, GROUP, JobBehavior, Kind, duration_ms, in_ms, ns_of};
 use crate::workflows::jobs::without_skips;
 use crate::workflows::script::{Change, Limits, Mode, Rate, Script, request_id};
