@@ -1,5 +1,5 @@
 // Queues submits and combines them into batches. A submit is sent only when each earlier one with the same order key has ended, or
-// precedes it in the same batch. Nothing waits for a timer, and an idle client has no goroutine.
+// precedes it in the same batch. A lone submit waits for no timer, and an idle client has no goroutine.
 
 package raftsman
 
@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/raftsman/raftsman/sdk/go/internal/flow"
 )
@@ -18,6 +19,9 @@ const (
 	queueBatchesMax = 2
 	// A batch with the maximum number of jobs cannot grow, so it has a higher limit.
 	queueFullBatchesMax = 4
+	// A batch of this size shows that its queue is under load. A second batch then waits for the first, because each request costs the
+	// cluster a log entry. It waits only until batchWaitMax after the start of the first, which may be stalled or on a slow link.
+	loadedJobsMin = 16
 	// Two batches fit into the window.
 	submitBatchBytesMax = 256 << 10
 )
@@ -25,6 +29,7 @@ const (
 type submitQueues struct {
 	client *Client
 	window *flow.Window
+	linger time.Duration
 
 	// The mutex also guards the changing fields of all queues, submits and requests.
 	mutex   sync.Mutex
@@ -50,8 +55,10 @@ type submitQueue struct {
 	feature          feature
 	ready            []*pendingSubmit // The submits that wait for no predecessor.
 	submits, senders int
-	isGathering      bool   // A sender is about to take a batch.
-	lastError        *Error // Why the queue is held up, until one of its requests succeeds.
+	isGathering      bool        // A sender is about to take a batch.
+	peakJobs         int         // The size of the largest recent batch. It halves with each smaller one.
+	lingering        *time.Timer // Set while the latest batch holds the next one back.
+	lastError        *Error      // Why the queue is held up, until one of its requests succeeds.
 }
 
 // pendingSubmit is one job, or the list of a call such as SubmitMany.
@@ -76,7 +83,10 @@ type pendingSubmit struct {
 }
 
 func newSubmitQueues(client *Client) *submitQueues {
-	return &submitQueues{client: client, window: flow.NewWindow(), queues: map[queueName]*submitQueue{}, latest: map[orderKey]*pendingSubmit{}}
+	return &submitQueues{
+		client: client, window: flow.NewWindow(), linger: batchWaitMax,
+		queues: map[queueName]*submitQueue{}, latest: map[orderKey]*pendingSubmit{},
+	}
 }
 
 // orderKeys includes every gate, because only the cluster knows which gates are ordered.
@@ -139,7 +149,7 @@ func (q *submitQueues) makeReady(submit *pendingSubmit) {
 }
 
 func (q *submitQueues) startSender(queue *submitQueue) {
-	hasRoom := queue.senders < queueBatchesMax || len(queue.ready) >= batchItemsMax && queue.senders < queueFullBatchesMax
+	hasRoom := queue.senders < queueBatchesMax && queue.lingering == nil || len(queue.ready) >= batchItemsMax && queue.senders < queueFullBatchesMax
 	if len(queue.ready) > 0 && !queue.isGathering && hasRoom {
 		queue.isGathering = true
 		queue.senders++
@@ -167,7 +177,9 @@ func (q *submitQueues) sendNextBatch(queue *submitQueue) {
 	if queue.submits -= len(batch); queue.submits == 0 {
 		delete(q.queues, queue.name)
 	}
-	queue.senders--
+	if queue.senders--; queue.senders == 0 {
+		queue.stopLingering()
+	}
 	q.startSender(queue)
 }
 
@@ -183,8 +195,32 @@ func (q *submitQueues) gather(queue *submitQueue) []*pendingSubmit {
 	}
 	batch := queue.takeBatch()
 	queue.isGathering = false
+	if queue.peakJobs = max(len(batch), queue.peakJobs/2); queue.peakJobs >= loadedJobsMin {
+		q.startLingering(queue)
+	}
 	q.startSender(queue)
 	return batch
+}
+
+func (q *submitQueues) startLingering(queue *submitQueue) {
+	queue.stopLingering()
+	var timer *time.Timer
+	timer = time.AfterFunc(q.linger, func() {
+		q.mutex.Lock()
+		defer q.mutex.Unlock()
+		if queue.lingering == timer {
+			queue.lingering = nil
+			q.startSender(queue)
+		}
+	})
+	queue.lingering = timer
+}
+
+func (q *submitQueue) stopLingering() {
+	if q.lingering != nil {
+		q.lingering.Stop()
+		q.lingering = nil
+	}
 }
 
 // takeBatch removes the oldest ready submits, each with the successors that wait only for this batch. It returns them in call order.

@@ -13,7 +13,7 @@ import java.util.concurrent.locks.LockSupport;
  * until an attempt of its lane fails.
  */
 final class SubmitBatcher {
-    /** While other batches are in flight, the next one collects jobs for at most this long. */
+    /** While other batches are in flight, the next one collects jobs for at most this long, or twice that under load. */
     private static final Duration LINGER = Duration.ofMillis(5);
     /** How often an interrupted or closing thread checks whether it can stop waiting. */
     private static final long CHECK_NANOS = TimeUnit.MILLISECONDS.toNanos(10);
@@ -77,8 +77,8 @@ final class SubmitBatcher {
     }
 
     private Map<String, Object> perform(SubmitCall call, int level) {
-        long lingerEnd = MonotonicClock.deadlineAfter(linger);
         queue.add(call);
+        long lingerEnd = MonotonicClock.deadlineAfter(call.lane.isLoaded() ? linger.plus(linger) : linger);
         try {
             while (!call.hasLeft) {
                 if (call.isSender) {

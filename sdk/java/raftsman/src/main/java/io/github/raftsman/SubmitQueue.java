@@ -14,8 +14,13 @@ import java.util.concurrent.locks.ReentrantLock;
  * Each lane has its own batches, so a node group that must back off blocks no other.
  */
 final class SubmitQueue {
-    /** Further batches of a lane linger. Two threads never wait for each other, and batches still grow under load. */
+    /** Further batches of a lane linger. Two threads never wait for each other. */
     private static final int IMMEDIATE_BATCHES_MAX = 2;
+    /**
+     * A batch of this size shows that its lane is under load. A second batch then lingers too, because each request
+     * costs the cluster a log entry, and the first threads that a response wakes would form a tiny one.
+     */
+    static final int LOADED_JOBS_MIN = 16;
     /** The unfinished batches of a lane, which are enough to hide the round trip. */
     private static final int BATCHES_MAX = 4;
 
@@ -39,14 +44,21 @@ final class SubmitQueue {
 
         private int calls;
         private int batches;
+        /** The size of the largest recent batch. It halves with each smaller one. */
+        private volatile int peakJobs;
 
         Lane(boolean isShared) {
             this.isShared = isShared;
         }
 
+        boolean isLoaded() {
+            return peakJobs >= LOADED_JOBS_MIN;
+        }
+
         private boolean canStartBatch() {
+            int immediateLimit = isLoaded() ? 1 : IMMEDIATE_BATCHES_MAX;
             int limit = isShared ? BATCHES_MAX : SubmitWindow.REQUESTS_MAX;
-            return !ready.isEmpty() && batches < (ready.element().lingers ? IMMEDIATE_BATCHES_MAX : limit);
+            return !ready.isEmpty() && batches < (ready.element().lingers ? immediateLimit : limit);
         }
     }
 
@@ -177,6 +189,7 @@ final class SubmitQueue {
             while (lane.canStartBatch()) {
                 SubmitBatch batch = new SubmitBatch(lane);
                 lane.batches++;
+                lane.peakJobs = Math.max(batch.members.size(), lane.peakJobs / 2);
                 if (!batch.chooseSender()) {
                     end(batch);
                 }

@@ -105,6 +105,23 @@ class SubmitBatcherTest {
     }
 
     @Test
+    void secondBatchWaitsUnderLoad() throws Exception {
+        CompletableFuture<Void> responds = stallLargeBatch();
+        List<Caller> callers = queue("a", "b");
+        responds.complete(null);
+        assertEquals(Arrays.asList("a", "b"), jobIds(callers));
+        assertEquals(2, Json.objects(server.await("jobs/batch").body, "jobs").size());
+    }
+
+    @Test
+    void stalledBatchUnderLoadHoldsOthersBackOnlyBriefly() throws Exception {
+        batcher = new SubmitBatcher(api, (level, deadline) -> {}, LONG);
+        CompletableFuture<Void> responds = stallLargeBatch();
+        assertEquals("a", new Caller(job("a")).jobId());
+        responds.complete(null);
+    }
+
+    @Test
     void batchIsLimitedInSize() throws Exception {
         fillLane();
         String payload = String.join("", Collections.nCopies(20_000, "x"));
@@ -219,6 +236,23 @@ class SubmitBatcherTest {
             new Caller(job("blocker"));
             server.await("jobs");
         }
+    }
+
+    /** Leaves one large batch in flight, until the returned future is completed. A gate key makes its jobs queue. */
+    private CompletableFuture<Void> stallLargeBatch() throws Exception {
+        CompletableFuture<Void> responds = new CompletableFuture<>();
+        server.on(BATCH, request -> {
+            responds.join();
+            return accept(request);
+        });
+        new Caller(job("blocker").gate("ledger"));
+        server.await("jobs");
+        for (int i = 0; i < SubmitQueue.LOADED_JOBS_MIN; i++) {
+            new Caller(job("member").gate("ledger")).awaitQueued();
+        }
+        released.complete(null);
+        server.await("jobs/batch");
+        return responds;
     }
 
     private List<Caller> queue(String... taskIds) throws InterruptedException {
