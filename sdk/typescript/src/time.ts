@@ -36,8 +36,30 @@ export function formatDuration(duration: Duration): string {
   return typeof duration === "string" ? duration : `${Math.ceil(duration)}ms`;
 }
 
+/**
+ * An `AbortController` and its signal in one, for the SDK's own requests. Creating and observing Node's signals would take a large part
+ * of the time before a request is sent.
+ */
+export class Cancellation {
+  aborted = false;
+  reason: unknown;
+  readonly listeners = new Set<() => void>();
+
+  abort(reason: unknown = new DOMException("This operation was aborted", "AbortError")): void {
+    if (this.aborted) return;
+    [this.aborted, this.reason] = [true, reason];
+    for (const listener of this.listeners) listener();
+  }
+
+  throwIfAborted(): void {
+    if (this.aborted) throw this.reason;
+  }
+}
+
+export type Signal = AbortSignal | Cancellation;
+
 /** Waits, and rejects with the signal's reason as soon as it is aborted. */
-export function pause(ms: number, signal?: AbortSignal): Promise<void> {
+export function pause(ms: number, signal?: Signal): Promise<void> {
   let timer: NodeJS.Timeout;
   const elapsed = new Promise<void>((resolve) => {
     timer = setTimeout(resolve, ms);
@@ -46,7 +68,7 @@ export function pause(ms: number, signal?: AbortSignal): Promise<void> {
 }
 
 /** Settles like `promise`, or rejects with the signal's reason if that comes first. */
-export function abortable<T>(promise: Promise<T>, signal?: AbortSignal): Promise<T> {
+export function abortable<T>(promise: Promise<T>, signal?: Signal): Promise<T> {
   if (!signal) return promise;
   return new Promise((resolve, reject) => {
     const detach = onAbort(signal, () => reject(signal.reason));
@@ -58,14 +80,18 @@ export function abortable<T>(promise: Promise<T>, signal?: AbortSignal): Promise
 const abortListeners = new WeakMap<AbortSignal, Set<() => void>>();
 
 /** Calls `listener` when the signal is aborted, or at once if it already is. Returns a function that removes it. */
-export function onAbort(signal: AbortSignal | undefined, listener: () => void): () => void {
+export function onAbort(signal: Signal | undefined, listener: () => void): () => void {
   if (signal?.aborted) listener();
   if (!signal || signal.aborted) return () => {};
+  // The wrapper keeps two registrations of one function apart.
+  const entry = () => listener();
+  if (signal instanceof Cancellation) {
+    signal.listeners.add(entry);
+    return () => signal.listeners.delete(entry);
+  }
   const listeners = abortListeners.get(signal) ?? new Set();
   if (listeners.size === 0) signal.addEventListener("abort", dispatchAbort);
   abortListeners.set(signal, listeners);
-  // The wrapper keeps two registrations of one function apart.
-  const entry = () => listener();
   listeners.add(entry);
   return () => {
     if (listeners.delete(entry) && listeners.size === 0) signal.removeEventListener("abort", dispatchAbort);

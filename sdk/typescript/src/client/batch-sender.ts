@@ -5,6 +5,7 @@ import type { FeatureLevel } from "../http/levels.js";
 import { BACKOFF_MS_MIN } from "../http/retry.js";
 import type { Request, Transport } from "../http/transport.js";
 import { orderedId } from "../ids.js";
+import { Cancellation } from "../time.js";
 import type { Carrier, PendingSubmit, Queue } from "./pending-submit.js";
 import { Window } from "./window.js";
 
@@ -70,8 +71,8 @@ class BatchRequest implements Request, Carrier {
   requestId = "";
   body?: object;
   isShared = false;
-  readonly #abandoned = new AbortController();
-  readonly signal = this.#abandoned.signal;
+  /** It is aborted when all callers have left. */
+  readonly signal = new Cancellation();
   readonly #deadline: number;
   #callers: number;
   #isInFlight = false;
@@ -104,7 +105,7 @@ class BatchRequest implements Request, Carrier {
   }
 
   onCallerLeft(): void {
-    if (--this.#callers === 0) this.#abandoned.abort();
+    if (--this.#callers === 0) this.signal.abort();
   }
 
   async admit(): Promise<(error?: CallError) => void> {

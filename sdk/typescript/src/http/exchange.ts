@@ -2,7 +2,7 @@
 import * as http from "node:http";
 import * as https from "node:https";
 import { CallError, messageOf } from "../errors.js";
-import { onAbort } from "../time.js";
+import { onAbort, type Signal } from "../time.js";
 import type { Address, Credentials } from "./access.js";
 import { type AttemptLimits, ProgressTimer } from "./progress-timer.js";
 
@@ -16,7 +16,7 @@ export interface Exchange extends AttemptLimits {
   requestId?: string;
   isShared?: boolean;
   submitter?: string;
-  signal: AbortSignal;
+  signal: Signal;
   stream?: EventStream;
   /** Called at intervals while a slow response makes progress. */
   onSlowDownload?: () => void;

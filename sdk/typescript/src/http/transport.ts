@@ -5,7 +5,7 @@ import * as https from "node:https";
 import type { LookupFunction } from "node:net";
 import { CallError, isDenied } from "../errors.js";
 import { Log, type Logger } from "../logger.js";
-import { onAbort, pause } from "../time.js";
+import { Cancellation, onAbort, pause, type Signal } from "../time.js";
 import { Access, type Address, type ConnectionOptions, type Credentials } from "./access.js";
 import { type Cluster, ElectionWatch, SUBSCRIBE_TIMEOUT_MS } from "./election.js";
 import { AttemptTimeout, type Exchange, exchange, type HttpResponse, LEADER_HEADER, SetupError } from "./exchange.js";
@@ -23,7 +23,7 @@ export interface Request extends Call, Pick<Exchange, "onSlowDownload"> {
   /** The time limit, including retries. By default, there is none. */
   timeoutMs?: number;
   attemptTimeoutMs?: number;
-  signal?: AbortSignal;
+  signal?: Signal;
   /** Ends the call once every JobTracker has been tried. */
   isSingleRound?: boolean;
   /** The request has several callers. No rejection replaces an unknown outcome. */
@@ -67,10 +67,10 @@ export class Transport {
   };
   readonly #plain = new http.Agent({ ...AGENT_OPTIONS, lookup: this.#lookup });
   readonly #secure = new https.Agent({ ...AGENT_OPTIONS, lookup: this.#lookup });
-  readonly #calls = new Set<AbortController>();
+  readonly #calls = new Set<Cancellation>();
   readonly #unreachableUntil = new Map<string, number>();
   /** The attempts in flight, each with the index of its address. */
-  readonly #attempts = new Map<AbortController, number>();
+  readonly #attempts = new Map<Cancellation, number>();
   readonly #elections: ElectionWatch;
   /** The addresses at which the mode `prefer` has fallen back to plain text. */
   readonly #plaintextPeers = new Set<Address>();
@@ -110,11 +110,11 @@ export class Transport {
   /** Rejects with a `CallError`, or with the reason of the request's signal. */
   async call<T>(request: Request): Promise<Response<T>> {
     if (this.#isClosed) throw closedError(false);
-    const call = new AbortController();
+    const call = new Cancellation();
     const detach = onAbort(request.signal, () => call.abort(request.signal?.reason));
     this.#calls.add(call);
     try {
-      return await this.#retry<T>(request, call.signal);
+      return await this.#retry<T>(request, call);
     } finally {
       detach();
       this.#calls.delete(call);
@@ -130,7 +130,7 @@ export class Transport {
     this.#secure.destroy();
   }
 
-  async #retry<T>(request: Request, signal: AbortSignal): Promise<Response<T>> {
+  async #retry<T>(request: Request, signal: Signal): Promise<Response<T>> {
     const { addresses } = this.#access;
     const deadline = performance.now() + (request.timeoutMs ?? Infinity);
     const encoded = request.json ?? (request.body && JSON.stringify(request.body));
@@ -147,7 +147,7 @@ export class Transport {
       const index = this.#current;
       const sentAt = performance.now();
       const limits = { timeoutMs, deadline, uploadMs: uploadAllowanceMs(request, body?.length ?? 0, timeouts) };
-      const attempt = new AbortController();
+      const attempt = new Cancellation();
       try {
         signal.throwIfAborted();
         const message = { method, path, body, requestId, isShared, submitter };
@@ -165,7 +165,7 @@ export class Transport {
         error.maybeDone = maybeDone;
         if (maybeDone) firstUnknown ??= error;
         if (error instanceof AttemptTimeout) timeouts++;
-        if (attempt.signal.aborted && error.retryable && performance.now() < deadline) {
+        if (attempt.aborted && error.retryable && performance.now() < deadline) {
           attempts--;
           continue;
         }
@@ -196,14 +196,14 @@ export class Transport {
   /** Makes an attempt that an election can abort through `attempt`. */
   async #watched(
     index: number,
-    attempt: AbortController,
+    attempt: Cancellation,
     request: Omit<Exchange, "address" | "agent" | "credentials">,
   ): Promise<HttpResponse> {
     const detach = onAbort(request.signal, () => attempt.abort());
     const timer = this.#elections.startTimer(index);
     this.#attempts.set(attempt, index);
     try {
-      return await this.#attempt({ ...request, address: this.#access.addresses[index] as Address, signal: attempt.signal });
+      return await this.#attempt({ ...request, address: this.#access.addresses[index] as Address, signal: attempt });
     } finally {
       this.#attempts.delete(attempt);
       clearTimeout(timer);

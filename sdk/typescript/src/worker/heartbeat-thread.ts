@@ -16,8 +16,16 @@ const { workerData: { times, progress, port, origin }, receiveMessageOnPort } = 
 const now = () => Number(process.hrtime.bigint()) / 1e6 - origin;
 const read = (index) => Number(Atomics.load(times, index));
 let announced, progressAt = 0, failures = 0, isSending = false;
+const sleeper = new Int32Array(new SharedArrayBuffer(4));
 
-setInterval(async () => {
+// The thread sleeps outside its event loop. Otherwise each announced poll would wake it, just when a job is about to start.
+(function loop() {
+  if (!isSending) Atomics.wait(sleeper, 0, 0, ${CHECK_INTERVAL_MS});
+  void check();
+  setTimeout(loop, isSending ? ${CHECK_INTERVAL_MS} : 0);
+})();
+
+async function check() {
   for (let next; (next = receiveMessageOnPort(port)); ) announced = next.message;
   if (Atomics.exchange(progress, 0, 0)) progressAt = now();
   const blockedMs = now() - read(${LOOP_TICK});
@@ -33,7 +41,7 @@ setInterval(async () => {
   isSending = false;
   if (!isAcknowledged) failures++;
   else if (canExtend()) Atomics.store(times, ${LEASE_UNTIL}, BigInt(until));
-}, ${CHECK_INTERVAL_MS});
+}
 
 async function send({ scheme, host, port, ips }, { token, tls }, poll, usesLastAnswer) {
   const headers = { "content-type": "application/json", ...(token && { authorization: "Bearer " + token }) };

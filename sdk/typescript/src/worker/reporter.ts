@@ -150,7 +150,9 @@ export class Reporter {
     // The cluster drops lines that arrive after their result, so an execution that ends during the report waits for the next round.
     const ended = executions.filter((execution) => this.#hasEnded(execution));
     const logs = select(this.#dirtyLogs, executions);
-    const inResults = new Map(logs.filter(([execution, log]) => this.unacknowledged.has(execution) && log.fitsInResult(resultLinesBytesMax)));
+    const inResults = new Map(
+      logs.filter(([execution, log]) => this.unacknowledged.has(execution) && log.fitsInResult(resultLinesBytesMax)),
+    );
     const separate = logs.filter(([execution]) => !inResults.has(execution));
     await this.#report(separate, linesMax);
     for (const [execution, log] of separate) if (!log.lines.length && !log.progress) this.#dirtyLogs.delete(execution);

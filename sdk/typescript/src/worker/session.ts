@@ -159,7 +159,10 @@ export class Session {
     const hasLease = performance.now() < this.#lease.renewedAt + this.#lease.ms;
     if (hasLease) for (const push of value.jobs ?? []) this.#accept(push, value.slots || concurrency);
     this.#terminate(value);
-    return this.#nextPoll(poll.poll_number + 1);
+    const next = this.#nextPoll(poll.poll_number + 1);
+    // The new jobs' functions start in promise callbacks, which must not wait while Node prepares a request.
+    if (value.jobs?.length) await new Promise((resolve) => setImmediate(resolve));
+    return next;
   }
 
   #terminate(response: PollResponse): void {
