@@ -137,6 +137,12 @@ class Cluster:
         with urllib.request.urlopen(request, timeout=COMMAND_TIMEOUT_SECONDS) as response:
             return json.load(response)
 
+    def metrics(self, node: Node) -> dict[str, float]:
+        """The values of a node's Prometheus series, by their names with labels."""
+        with urllib.request.urlopen(f"http://{node.address}/metrics", timeout=COMMAND_TIMEOUT_SECONDS) as response:
+            samples = [line.rpartition(" ") for line in response.read().decode().splitlines() if line and not line.startswith("#")]
+        return {series: float(value) for series, _, value in samples}
+
     def leadership(self) -> tuple[Node, int]:
         """Waits for a leader, and returns it with its term."""
         leader = wait_until(lambda: [row for row in self.command("cluster", "status") if row["role"] == "leader"], "a node leads")[0]

@@ -1,7 +1,8 @@
 """Controls a client: a program in clients/ that holds the producers and the worker of one system.
 
-Its arguments are SYSTEM ADDRESS GROUP PRODUCERS CONCURRENCY BACKLOG PAD_BYTES. It prints `ready` once its worker runs, and then reads
-one command per line. Jobs are numbered from 0, and their payload is the JSON object `{"id": 0, "sent": 0, "pad": "..."}`.
+Its arguments are SYSTEM ADDRESS GROUP PRODUCERS CONCURRENCY BACKLOG PAD_BYTES LOG_LINES. It prints `ready` once its worker runs, and
+then reads one command per line. Jobs are numbered from 0, and their payload is the JSON object `{"id": 0, "sent": 0, "pad": "..."}`. With
+Raftsman, each job writes LOG_LINES lines to its log.
 
 load    Starts the producers. Each submits one job per call, while fewer than BACKLOG jobs have yet to start.
 count   Prints the number of job starts.
@@ -31,6 +32,7 @@ class Load:
     concurrency: int = 64
     backlog: int = 1024
     pad_bytes: int = 2048 - len('{"id":12345,"sent":0,"pad":""}')
+    log_lines: int = 0
 
 
 class Client:

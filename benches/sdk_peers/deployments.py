@@ -2,9 +2,11 @@
 
 import contextlib
 import os
+import re
 import signal
 import tempfile
 from collections.abc import Iterator
+from dataclasses import dataclass
 from pathlib import Path
 
 from python_harness import peer_servers
@@ -14,6 +16,18 @@ from python_kit import HOST, Processes, reserve_port, wait_until
 
 from .client import Client, Load
 from .systems import FLOOR, FLOOR_PROGRAM, PEER_OF, RAFTSMAN, RELEASE, System
+
+#: The series that count the requests of producers and workers. The benchmark's own requests have other methods.
+JOB_CALLS = re.compile(r'raftsman_calls_total\{.*method="\w+/(Submit|SubmitJob|Poll|Report|Complete|Return)"')
+
+
+@dataclass(frozen=True)
+class Counts:
+    """What a cluster has served since its start."""
+
+    entries: float
+    requests: float
+    submits: float
 
 
 class Deployment:
@@ -51,6 +65,18 @@ class Deployment:
         # None of the caller's variables may point an SDK at another server or a proxy.
         environment = {"PATH": os.environ["PATH"], "PYTHONDONTWRITEBYTECODE": "1", "PYTHONPATH": str(self.system.python_sdk)}
         return Client(self.clients, (*self.system.command(), address), environment, load)
+
+    def counts(self) -> Counts | None:
+        """Only Raftsman has these counts."""
+        if not self._cluster:
+            return None
+        nodes = [self._cluster.metrics(node) for node in self._cluster.nodes]
+        calls = [(match[1], count) for metrics in nodes for series, count in metrics.items() if (match := JOB_CALLS.match(series))]
+        return Counts(
+            entries=max(metrics["raftsman_raft_commit_index"] for metrics in nodes),
+            requests=sum(count for _, count in calls),
+            submits=sum(count for method, count in calls if method.startswith("Submit")),
+        )
 
     def end_warm_up(self) -> None:
         """Autovacuum starts only after a minute, so PostgreSQL would keep its plans for an empty table."""

@@ -41,7 +41,7 @@ def main() -> None:
     host = describe_host()
     print(host)
     measures: dict[str, Callable[[System], Figures]] = {
-        "speed": functools.partial(workloads.speed, scale=arguments.scale, seconds=arguments.seconds),
+        "speed": functools.partial(workloads.speed, scale=arguments.scale, seconds=arguments.seconds, log_lines=arguments.log_lines),
         "isolation": functools.partial(workloads.isolation, scale=arguments.scale),
         "memory": functools.partial(workloads.memory, scale=arguments.scale),
     }
@@ -110,6 +110,7 @@ def parse_arguments() -> argparse.Namespace:
     add("--rounds", type=positive_int, default=3, help="the number of runs of each system")
     add("--scale", type=positive_float, default=1.0, help="multiplies the durations and job counts")
     add("--seconds", type=positive_float, help=f"the time for which `speed` counts starts, in place of {workloads.THROUGHPUT_SECONDS} times --scale")
+    add("--log-lines", type=positive_int, default=0, help="the number of lines that each job of `speed` logs; the peers' jobs log none")
     add("--copies", type=names_among(("1", "3")), default="1,3", help="the numbers of copies that each system stores")
     add("--sides", type=names_among([side for side in SIDES if side != RELEASE]), default="raftsman,peer,floor", help="the systems")
     add("--release", metavar="COMMIT", help="also measure the server and the SDKs of this release, except in Rust")

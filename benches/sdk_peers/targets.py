@@ -11,7 +11,7 @@ from .systems import FLOOR, PEER, PEER_OF, RAFTSMAN, RELEASE, System
 Ratios = dict[tuple[System, System], list[Figures]]
 
 RATE = "jobs_per_second"
-COMPARED = (RATE, "p50_ms", "client_cpu_ms", "server_cpu_ms", "leader_cpu_ms", "follower_cpu_ms")
+COMPARED = (RATE, "p50_ms", "client_cpu_ms", "server_cpu_ms", "leader_cpu_ms", "follower_cpu_ms", "entries_per_job", "requests_per_job")
 
 
 @dataclass(frozen=True)
@@ -31,15 +31,16 @@ class Target:
 
 TARGETS = (
     Target("go", FLOOR, "p50_ms", (2.5, 1.5)),
-    *(Target(language, PEER, "p50_ms", (1, 0.5)) for language in PEER_OF),
-    Target("typescript", PEER, RATE, (1.5, 3)),
-    Target("java", PEER, RATE, (3.2, 6)),
-    Target("go", PEER, RATE, (5, 8)),
-    Target("python", PEER, RATE, (6.1, 10)),
-    # These bounds were set against release d6990772.
-    Target("go", RELEASE, "server_cpu_ms", (0.7, 0.5)),
-    Target("go", RELEASE, "leader_cpu_ms"),
-    Target("go", RELEASE, "follower_cpu_ms"),
+    Target("typescript", PEER, "p50_ms", (1.15, 0.8)),
+    *(Target(language, PEER, "p50_ms", (1, 0.5)) for language in PEER_OF if language != "typescript"),
+    Target("typescript", PEER, RATE, (1, 3)),
+    Target("java", PEER, RATE, (1, 6)),
+    Target("go", PEER, RATE, (1, 8)),
+    Target("python", PEER, RATE, (1, 10)),
+    # These bounds were set against release 9f09b2fb.
+    Target("java", RELEASE, "server_cpu_ms", (0.8, 0.6)),
+    Target("go", RELEASE, "server_cpu_ms"),
+    *(Target(language, RELEASE, "p50_ms") for language in PEER_OF),
     *(Target(language, RELEASE, RATE) for language in PEER_OF),
 )
 

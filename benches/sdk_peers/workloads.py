@@ -1,14 +1,16 @@
 """The measurements of one round. Each starts new servers, and fails if a job is lost or starts twice."""
 
+import contextlib
 import math
 import random
 import time
+from collections.abc import Iterator
 
 from python_harness.figures import Figures, percentile
 from python_harness.usage import host_cpu_seconds, resident_bytes, tree_cpu_seconds
 
 from .client import Client, Load
-from .deployments import deploy
+from .deployments import Deployment, deploy
 from .systems import FLOOR, System
 
 WARM_UP_SECONDS, THROUGHPUT_SECONDS = 6, 20
@@ -22,11 +24,11 @@ IDLE_SECONDS, FLOOD_SECONDS = 30, 90
 MEMORY_JOBS = (50_000, 500_000)
 
 
-def speed(system: System, scale: float, seconds: float | None = None) -> Figures:
+def speed(system: System, scale: float, seconds: float | None = None, log_lines: int = 0) -> Figures:
     """The time from submit to start on an idle system, and then the sustained throughput. The floor has only the former."""
     seconds = seconds or THROUGHPUT_SECONDS * scale
     with deploy(system) as deployment:
-        client = deployment.start_client(Load())
+        client = deployment.start_client(Load(log_lines=log_lines))
         if system.side == FLOOR:
             return idle_latency(client, scale)
         client.send("load")
@@ -35,18 +37,19 @@ def speed(system: System, scale: float, seconds: float | None = None) -> Figures
         deployment.end_warm_up()
         leader = deployment.leader_pid()
         followers = [pid for pid in deployment.servers.pids if pid != leader]
-        latency = idle_latency(client, scale)
+        with counting(deployment, client) as lone:
+            latency = idle_latency(client, scale)
 
         def read() -> tuple[float, ...]:
             count, now = client.ask("count"), time.monotonic()
             return count, now, *map(tree_cpu_seconds, (deployment.clients.pids, [leader], followers)), host_cpu_seconds()
 
-        client.send("load")
         readings = []
-        for pause in (scale, seconds / 2, seconds / 2):
-            time.sleep(pause)
-            readings.append(read())
-        deployment.verify("bench", client.drain())
+        with counting(deployment, client) as loaded:
+            client.send("load")
+            for pause in (scale, seconds / 2, seconds / 2):
+                time.sleep(pause)
+                readings.append(read())
         if deployment.leader_pid() != leader:
             print("  the leader changed, so the next row attributes CPU time to the wrong roles")
     first, middle, last = readings
@@ -61,7 +64,24 @@ def speed(system: System, scale: float, seconds: float | None = None) -> Figures
         "leader_cpu_ms": 1000 * leader_cpu / max(jobs, 1),
         "follower_cpu_ms": 1000 * followers_cpu / max(jobs * len(followers), 1),
         "other_cores": max(host_cpu - client_cpu - server_cpu, 0) / duration,
+        **loaded,
+        **{f"lone_{name}": lone[name] for name in ("entries_per_job", "requests_per_job") if lone},
     }
+
+
+@contextlib.contextmanager
+def counting(deployment: Deployment, client: Client) -> Iterator[Figures]:
+    """Waits for the jobs of the block, and then fills in the figures of their log entries and requests. A peer has none."""
+    figures: Figures = {}
+    earlier_jobs, before = client.ask("count"), deployment.counts()
+    yield figures
+    submitted = client.drain()
+    deployment.verify("bench", submitted)
+    jobs, after = submitted - earlier_jobs, deployment.counts()
+    if before and after:
+        figures["entries_per_job"] = (after.entries - before.entries) / jobs
+        figures["requests_per_job"] = (after.requests - before.requests) / jobs
+        figures["jobs_per_submit"] = jobs / (after.submits - before.submits)
 
 
 def idle_latency(client: Client, scale: float) -> Figures:

@@ -25,7 +25,6 @@ func main() {
 	// River logs to the standard output.
 	out, origin := os.Stdout, time.Now()
 	os.Stdout = os.Stderr
-	number := func(position int) int { return must(strconv.Atoi(os.Args[position])) }
 	producerCount, concurrency, backlog, padBytes := number(4), number(5), make(chan struct{}, number(6)), number(7)
 	random := make([]byte, 6<<20)
 	must(rand.NewChaCha8([32]byte{}).Read(random))
@@ -83,6 +82,9 @@ func main() {
 		}
 	}
 }
+
+// number returns a numeric argument.
+func number(position int) int { return must(strconv.Atoi(os.Args[position])) }
 
 func check(err error) {
 	if err != nil {

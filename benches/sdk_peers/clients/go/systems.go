@@ -19,11 +19,15 @@ var systems = map[string]func(address, group string, concurrency int, handle fun
 
 func startRaftsman(address, group string, concurrency int, handle func(payload)) func(payload) {
 	ctx, client, ready := context.Background(), raftsman.New(address), make(chan struct{})
+	logLines := number(8)
 	noop := raftsman.Define[payload, struct{}]("noop", raftsman.Options{NodeGroup: group})
 	tracker := raftsman.NewTaskTracker(client, group)
 	tracker.Slots, tracker.Ready = concurrency, func() { close(ready) }
-	raftsman.AddWorker(tracker, noop, func(_ context.Context, _ *raftsman.Execution, job payload) (struct{}, error) {
+	raftsman.AddWorker(tracker, noop, func(_ context.Context, execution *raftsman.Execution, job payload) (struct{}, error) {
 		handle(job)
+		for range logLines {
+			execution.Log("INFO", "a line of the job's log")
+		}
 		return struct{}{}, nil
 	})
 	go func() { check(tracker.Run(ctx)) }()

@@ -35,7 +35,7 @@ public final class Client {
         new Random(0).nextBytes(random);
         noise = Base64.getEncoder().encodeToString(random);
         submit = args[0].equals("raftsman")
-                ? Systems.startRaftsman(args[1], args[2], concurrency, this::handle)
+                ? Systems.startRaftsman(args[1], args[2], concurrency, Integer.parseInt(args[7]), this::handle)
                 : Systems.startDbScheduler(args[1], concurrency, this::handle);
     }
 

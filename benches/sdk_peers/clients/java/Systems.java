@@ -29,7 +29,7 @@ final class Systems {
 
     private Systems() {}
 
-    static Consumer<Payload> startRaftsman(String address, String group, int concurrency, Consumer<Payload> handle)
+    static Consumer<Payload> startRaftsman(String address, String group, int concurrency, int logLines, Consumer<Payload> handle)
             throws InterruptedException {
         JobDefinition<Payload, Void> noop =
                 JobDefinition.of("noop", Payload.class, Void.class).defaults(job -> job.nodeGroup(group));
@@ -38,6 +38,9 @@ final class Systems {
                 .concurrency(concurrency)
                 .runner(noop, (payload, job) -> {
                     handle.accept(payload);
+                    for (int line = 0; line < logLines; line++) {
+                        job.bizLogger().info("a line of the job's log");
+                    }
                     return null;
                 })
                 .start()

@@ -19,7 +19,7 @@ Payload = dict[str, Any]
 Roles = tuple[Callable[[], object], Callable[[Payload], object]]
 
 SYSTEM, ADDRESS, GROUP = sys.argv[1:4]
-PRODUCERS, CONCURRENCY, BACKLOG, PAD_BYTES = map(int, sys.argv[4:])
+PRODUCERS, CONCURRENCY, BACKLOG, PAD_BYTES, LOG_LINES = map(int, sys.argv[4:])
 
 forking = multiprocessing.get_context("fork")
 backlog, started, id_sum = forking.Semaphore(BACKLOG), forking.Value("q"), forking.RawValue("q")
@@ -46,9 +46,15 @@ def handle(job: Any) -> None:
 def raftsman_roles() -> Roles:
     import raftsman
 
+    def handle_and_log(job: Any) -> None:
+        handle(job)
+        if context := raftsman.current_job():
+            for _ in range(LOG_LINES):
+                context.log("INFO", "a line of the job's log")
+
     def work() -> None:
         tracker = raftsman.TaskTracker(GROUP, concurrency=CONCURRENCY, access=raftsman.Access(addresses=ADDRESS))
-        tracker.job("noop")(handle)
+        tracker.job("noop")(handle_and_log)
         tracker.run()
 
     client = raftsman.JobClient(ADDRESS)

@@ -26,6 +26,7 @@ struct Bench {
     group: String,
     noise: String,
     pad_bytes: usize,
+    log_lines: usize,
     backlog: Semaphore,
     is_loading: AtomicBool,
     submitted: AtomicU64,
@@ -50,7 +51,7 @@ impl Bench {
         Ok(())
     }
 
-    fn handle(&self, job: &Noop) -> JobResult<()> {
+    fn handle(&self, context: &JobContext, job: &Noop) -> JobResult<()> {
         if job.sent != 0 {
             println!("{}", (monotonic_ns() - job.sent) as f64 / 1e6);
         }
@@ -58,13 +59,16 @@ impl Bench {
         self.id_sum.fetch_add(job.id, SeqCst);
         self.started.fetch_add(1, SeqCst);
         self.backlog.add_permits(1);
+        for _ in 0..self.log_lines {
+            context.biz_logger().info("a line of the job's log");
+        }
         Ok(())
     }
 }
 
 fn main() -> anyhow::Result<()> {
     let args: Vec<String> = std::env::args().skip(2).collect();
-    let [address, group, producer_count, concurrency, backlog, pad_bytes] = &args[..] else {
+    let [address, group, producer_count, concurrency, backlog, pad_bytes, log_lines] = &args[..] else {
         anyhow::bail!("this is a part of `make bench NAME=sdk_peers`");
     };
     let runtime = raftsman::platform::runtime()?;
@@ -74,6 +78,7 @@ fn main() -> anyhow::Result<()> {
         group: group.clone(),
         noise: std::iter::repeat_with(fastrand::alphanumeric).take(8 << 20).collect(),
         pad_bytes: pad_bytes.parse()?,
+        log_lines: log_lines.parse()?,
         backlog: Semaphore::new(backlog.parse()?),
         is_loading: AtomicBool::new(false),
         submitted: AtomicU64::new(0),
@@ -84,7 +89,7 @@ fn main() -> anyhow::Result<()> {
     let tracker = TaskTracker::builder(group)
         .addresses(address)
         .concurrency(concurrency.parse()?)
-        .register(move |_: JobContext, job: Noop| std::future::ready(runner.handle(&job)));
+        .register(move |context: JobContext, job: Noop| std::future::ready(runner.handle(&context, &job)));
     tokio::spawn(tracker.run_until(std::future::pending()));
 
     let mut producers = JoinSet::new();

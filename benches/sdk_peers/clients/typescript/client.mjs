@@ -4,14 +4,18 @@ import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 
 const [system, address, group, ...numbers] = process.argv.slice(2);
-const [producerCount, concurrency, backlog, padBytes] = numbers.map(Number);
+const [producerCount, concurrency, backlog, padBytes, logLines] = numbers.map(Number);
 
 /** Each function starts a worker, and returns the function that submits a job. */
 const systems = {
   async raftsman(handle) {
     const { defineJob, JobClient, Worker } = await import("raftsman");
     const noop = defineJob("noop", { nodeGroup: group });
-    await new Worker({ addresses: address, concurrency }).handle(noop, async (job) => handle(job.payload)).start();
+    const run = async (job) => {
+      handle(job.payload);
+      for (let line = 0; line < logLines; line++) job.log("a line of the job's log");
+    };
+    await new Worker({ addresses: address, concurrency }).handle(noop, run).start();
     const client = new JobClient({ addresses: address });
     return (payload) => client.submit(noop, payload);
   },
