@@ -167,11 +167,10 @@ impl Indexes {
     }
 
     /// Whether the group has TaskTrackers, and each of them may take at least `runs_min` ready runs that would start before
-    /// the group's first waiting run or occurrence.
-    pub fn keeps_trackers_busy(&self, group: &NodeGroup, runs_min: usize) -> bool {
+    /// a new run with the priority and due time of `rank`.
+    pub fn keeps_trackers_busy(&self, group: &NodeGroup, rank: (i32, Timestamp), runs_min: usize) -> bool {
         let Some(ready) = self.ready(group).filter(|ready| ready.len() >= runs_min) else { return false };
-        let Some((at, priority, _)) = self.waiting.first_of(group) else { return false };
-        let is_earlier = |(of_run, due, _): &&ReadyRank| (*of_run, *due) <= (priority, at);
+        let is_earlier = |(priority, due, _): &&ReadyRank| (*priority, *due) <= rank;
         let kinds = Vec::from_iter(
             ready
                 .ranks(None)

@@ -65,10 +65,6 @@ impl WaitingIndex {
         self.heads.keys().next().copied()
     }
 
-    pub(crate) fn first_of(&self, group: &NodeGroup) -> Option<WaitingEntry> {
-        self.queues.get(group)?.after(None).next()
-    }
-
     /// Iterates in order over all entries, or over those after `after`. A queue is opened only when its head is reached.
     pub(crate) fn after(&self, after: Option<WaitingEntry>) -> impl Iterator<Item = WaitingEntry> {
         let mut unopened = self.heads.iter().peekable();

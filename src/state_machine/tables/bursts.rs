@@ -2,7 +2,7 @@
 //!
 //! The answer uses no disk read. It depends on which rows this replica has seen, so `apply` must never use it.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use raftsman_domain::{JobId, JobSpec, Millis, MisfirePolicy, NodeGroup, Timestamp};
 
@@ -19,7 +19,8 @@ pub struct Burst {
     /// When the first occurrence was due.
     pub due: Timestamp,
     pub occurrences: usize,
-    pub node_groups: Vec<NodeGroup>,
+    /// Each node group with the best priority and the due time of its occurrences.
+    pub node_groups: Vec<(NodeGroup, (i32, Timestamp))>,
     /// When the next run or occurrence outside the burst is due.
     pub next_due: Option<Timestamp>,
 }
@@ -32,10 +33,10 @@ pub(crate) fn is_time_critical(spec: &JobSpec) -> bool {
     spec.start_deadline.is_some() || skips_misfires || spec.misfire_after < tolerance_min
 }
 
-/// The periodic jobs whose occurrences are known to be able to wait. A job is unknown from the start of the process until a
-/// command writes its row or reads it from disk.
+/// The periodic jobs whose occurrences are known to be able to wait, with their priorities. A job is unknown from the start
+/// of the process until a command writes its row or reads it from disk.
 #[derive(Debug, Default)]
-pub(crate) struct DeferrableJobs(BTreeSet<JobId>);
+pub(crate) struct DeferrableJobs(BTreeMap<JobId, i32>);
 
 impl DeferrableJobs {
     pub(super) fn observe(&mut self, key: &Key, row: Option<&Row>) {
@@ -47,25 +48,24 @@ impl DeferrableJobs {
                 && spec.extension.route.is_none()
                 && !spec.is_workflow()
         };
-        if matches!(row, Some(Row::Job(job)) if can_wait(&job.spec)) {
-            self.0.insert(*id);
-        } else {
-            self.0.remove(id);
-        }
+        match row {
+            Some(Row::Job(job)) if can_wait(&job.spec) => self.0.insert(*id, job.spec.priority),
+            Some(_) | None => self.0.remove(id),
+        };
     }
 
     pub(super) fn forget(&mut self, from: &Key, to: &Key) {
         let (Key::Job(from), Key::Job(to)) = (from, to) else { return };
-        for job in Vec::from_iter(self.0.range(from..to.max(from)).copied()) {
+        for job in Vec::from_iter(self.0.range(from..to.max(from)).map(|(job, _)| *job)) {
             self.0.remove(&job);
         }
     }
 }
 
 impl Tables {
-    /// Returns the waiting occurrences that are due, unless anything would suffer if they were settled later. `is_busy` tells
-    /// whether a node group has enough work without them.
-    pub fn deferrable_burst(&self, is_busy: impl Fn(&NodeGroup) -> bool) -> Option<Burst> {
+    /// Returns the waiting occurrences that are due, unless anything would suffer if they were settled later, or one of their
+    /// node groups has fewer than `ready_min` ready runs.
+    pub fn deferrable_burst(&self, ready_min: usize) -> Option<Burst> {
         let (now, indexes) = (self.meta.now, &self.indexes);
         if !Rule::DeadlinesOvertakeBursts.applies_at(self.meta.feature_level) {
             return None;
@@ -74,13 +74,16 @@ impl Tables {
         let mut later = 0;
         for (group, first, entries) in indexes.waiting_index().due_queues(now) {
             // A gated run cannot overtake the burst.
-            if !is_busy(group) || indexes.gates().has_gates(group) {
+            if indexes.ready(group).is_none_or(|ready| ready.len() < ready_min)
+                || indexes.gates().has_gates(group)
+            {
                 return None;
             }
+            let mut best_priority = i32::MAX;
             for (at, _, waiter) in entries.take_while(|(at, _, _)| *at <= first + BURST_DELAY_MAX) {
-                let can_wait =
-                    matches!(waiter, Waiter::Occurrence(job) if self.deferrable_jobs.0.contains(&job));
-                if at == first && can_wait {
+                let is_in_burst = at == first && matches!(waiter, Waiter::Occurrence(_));
+                if is_in_burst {
+                    best_priority = best_priority.min(*self.deferrable_jobs.0.get(&waiter.job())?);
                     burst.occurrences += 1;
                 } else if at > now && later < OVERTAKING_MAX / 2 {
                     // All of these can overtake the rest of the burst, and so can as many that are submitted meanwhile.
@@ -90,7 +93,7 @@ impl Tables {
                 }
             }
             burst.due = burst.due.min(first);
-            burst.node_groups.push(group.clone());
+            burst.node_groups.push((group.clone(), (best_priority, first)));
         }
         if burst.occurrences == 0 {
             return None;

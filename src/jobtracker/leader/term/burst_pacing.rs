@@ -21,7 +21,7 @@ pub(super) struct BurstPacing(Option<Pause>);
 #[derive(Debug)]
 struct Pause {
     until: Timestamp,
-    node_groups: Vec<NodeGroup>,
+    node_groups: Vec<(NodeGroup, (i32, Timestamp))>,
     /// The number of waiting runs and occurrences when the pause began. A change ends it, because a new one may be urgent.
     waiting: usize,
 }
@@ -29,8 +29,7 @@ struct Pause {
 impl BurstPacing {
     /// Decides on a pause after a tick that took this long to commit.
     pub(super) fn on_tick(&mut self, tables: &Tables, took: Duration) {
-        let is_busy = |group: &NodeGroup| tables.indexes().keeps_trackers_busy(group, READY_MIN);
-        self.0 = tables.deferrable_burst(is_busy).map(|burst| {
+        self.0 = tables.deferrable_burst(READY_MIN).map(|burst| {
             let tick_ms = Millis::from(took).get().max(1);
             let pause_end = tables.meta().now + Millis::new(tick_ms * (1 + PAUSE_IN_TICKS));
             // The remaining ticks must end in time, even if they take twice as long as this one.
@@ -50,7 +49,10 @@ impl BurstPacing {
         let indexes = tables.indexes();
         self.0.take_if(|pause| {
             pause.waiting != indexes.waiting()
-                || !pause.node_groups.iter().all(|group| indexes.keeps_trackers_busy(group, READY_MIN))
+                || !pause
+                    .node_groups
+                    .iter()
+                    .all(|(group, rank)| indexes.keeps_trackers_busy(group, *rank, READY_MIN))
         });
         match &self.0 {
             Some(pause) => Some(indexes.next_timer().map_or(pause.until, |timer| timer.min(pause.until))),

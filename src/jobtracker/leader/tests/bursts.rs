@@ -103,6 +103,12 @@ fn burst_does_not_wait_for_ready_runs_with_a_lower_priority() {
 }
 
 #[test]
+fn occurrence_with_a_higher_priority_does_not_wait_for_the_burst() {
+    let important = JobSpec { priority: 1, ..daily("last") };
+    assert_eq!(Scene::at_burst(level::NEWEST, BURST_JOBS, vec![important]).unsettled(), 0);
+}
+
+#[test]
 fn timer_of_another_group_ends_the_pause() {
     let timer = JobSpec {
         node_group: NodeGroup::new("other").unwrap(),
