@@ -47,14 +47,15 @@ const REFRESH_MS = 5000
 
 /** @typedef {{key: string, subject: Content, cause: Content, time: Content, action: Content}} Row */
 
-/** @param {string} node_group @param {AbortSignal} signal */
-async function readProblems(node_group, signal) {
-  const all = await read('/v1/problems', { node_group }, signal)
-  // More urgent problems can push approvals out of an incomplete list.
-  const approvals = all.incomplete
-    ? await read('/v1/problems', { node_group, code: APPROVAL }, signal)
-    : { problems: all.problems.filter(({ code }) => code === APPROVAL), incomplete: false }
-  return { node_group, all, approvals }
+/**
+ * The server describes only the rows that are shown.
+ * @param {string} node_group @param {string} tab @param {boolean} isWhole @param {AbortSignal} signal
+ */
+async function readProblems(node_group, tab, isWhole, signal) {
+  const query = { node_group, described_max: isWhole ? 0 : ROWS_SHOWN }
+  const all = await read('/v1/problems', query, signal)
+  const approvals = tab === 'all' ? undefined : await read('/v1/problems', { ...query, code: APPROVAL }, signal)
+  return { node_group, isWhole, all, approvals }
 }
 
 /** Whether the problems already say what an alarm says. @param {Api<'Alarm'>} alarm @param {Api<'Problem'>[]} problems */
@@ -138,38 +139,27 @@ const alarmRow = (alarm) => ({
 function rowsOf(problems, raised) {
   const alarms = raised.filter((alarm) => !isCovered(alarm, problems))
   return [
-    ...alarms.filter(({ severity }) => severity === 'CRITICAL').map(alarmRow),
-    ...problems.map(problemRow),
-    ...alarms.filter(({ severity }) => severity !== 'CRITICAL').map(alarmRow),
+    ...alarms.filter(({ severity }) => severity === 'CRITICAL'),
+    ...problems,
+    ...alarms.filter(({ severity }) => severity !== 'CRITICAL'),
   ]
 }
 
 export default function Overview() {
   // A restricted user always has a selected node group. It must not hide the problems of the user's other groups.
   const group = isRestricted() ? '' : queryParam('group')
-  const problems = usePolling((signal) => readProblems(group, signal), [group], REFRESH_MS)
+  const tab = queryParam('tab') === 'approvals' ? 'approvals' : 'all'
+  const isWhole = queryParam('rows') === 'all'
+  const problems = usePolling((signal) => readProblems(group, tab, isWhole, signal), [group, tab, isWhole], REFRESH_MS)
   const alarms = usePolling((signal) => read('/v1/alarms', { raised_only: true }, signal), [], REFRESH_MS)
   const found = problems.data?.node_group === group ? problems.data : undefined
-  const isSettled = Boolean((found || problems.error) && (alarms.data || alarms.error))
+  const isSettled = Boolean((found?.[tab] || problems.error) && (alarms.data || alarms.error))
   const isStale = found?.all.read?.consistency === 'STALE'
-  const lists = {
-    all: {
-      rows: rowsOf(found?.all.problems ?? [], alarms.data?.alarms ?? []),
-      error: problems.error ?? alarms.error,
-      incomplete: found?.all.incomplete,
-    },
-    approvals: {
-      rows: found?.approvals.problems.map(problemRow) ?? [],
-      error: problems.error,
-      incomplete: found?.approvals.incomplete,
-    },
-  }
-  const tab = queryParam('tab') === 'approvals' ? 'approvals' : 'all'
-  /** @param {keyof typeof lists} name */
-  const countOf = (name) => {
-    const { rows, error, incomplete } = lists[name]
-    return isSettled && !error && !isStale ? `${number(rows.length)}${incomplete ? '+' : ''}` : undefined
-  }
+  const all = rowsOf(found?.all.problems ?? [], alarms.data?.alarms ?? [])
+  const errors = { all: problems.error ?? alarms.error, approvals: problems.error }
+  /** @param {unknown} error @param {number} count @param {boolean | undefined} incomplete */
+  const countOf = (error, count, incomplete) =>
+    isSettled && !error && !isStale ? `${number(count)}${incomplete ? '+' : ''}` : undefined
   const failed = toLocalInput(lastNight(now.peek()).from)
   return html`<${Heading} title=${t('menu.overview')}>
       <a href=${`/schedules${queryString({ group: queryParam('group'), failed })}`}>${t('schedules.failed')}</a>
@@ -178,23 +168,28 @@ export default function Overview() {
     <//>
     ${!isRestricted() && html`<${OptionalGroupFilter} />`}
     <${Tabs} label=${t('attention.all')} items=${[
-      { value: '', text: t('attention.all'), count: countOf('all') },
-      { value: 'approvals', text: t('attention.approvals'), count: countOf('approvals') },
+      { value: '', text: t('attention.all'), count: countOf(errors.all, all.length, found?.all.incomplete) },
+      {
+        value: 'approvals',
+        text: t('attention.approvals'),
+        count: countOf(errors.approvals, found?.all.approvals ?? 0, found?.all.search_incomplete),
+      },
     ]} />
     ${
       isSettled
-        ? html`<${AttentionList} tab=${tab} isStale=${isStale} ...${lists[tab]} /><${Activity} />`
+        ? html`<${AttentionList} tab=${tab} rows=${tab === 'all' ? all : (found?.approvals?.problems ?? [])} error=${errors[tab]}
+            incomplete=${found?.[tab]?.incomplete} isStale=${isStale} isWhole=${isWhole && found?.isWhole} /><${Activity} />`
         : html`<p class="loading" role="status">${t('attention.loading')}</p>`
     }`
 }
 
 /**
  * An empty list is good news only if it is complete and current.
- * @param {{tab: 'all' | 'approvals', rows: Row[], error?: import('../app/api.js').Failure, incomplete?: boolean,
- *   isStale: boolean}} props
+ * @param {{tab: 'all' | 'approvals', rows: (Api<'Problem'> | Api<'Alarm'>)[], error?: import('../app/api.js').Failure,
+ *   incomplete?: boolean, isStale: boolean, isWhole?: boolean}} props
  */
-function AttentionList({ tab, rows, error, incomplete, isStale }) {
-  const shown = queryParam('rows') === 'all' ? rows : rows.slice(0, ROWS_SHOWN)
+function AttentionList({ tab, rows, error, incomplete, isStale, isWhole }) {
+  const shown = (isWhole ? rows : rows.slice(0, ROWS_SHOWN)).map((it) => ('code' in it ? problemRow(it) : alarmRow(it)))
   /** @type {import('../components/common.js').Column<Row>[]} */
   const columns = [
     { label: t('attention.subject'), class: 'main-cell', cell: (row) => row.subject },
