@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use raftsman::protocol::pb;
 use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
+use raftsman::protocol::pb::node_service_client::NodeServiceClient;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::cluster::access::{Access, Channel, Role};
@@ -132,6 +133,27 @@ impl AdminClient {
             );
             sleep(Duration::from_millis(50)).await;
         }
+    }
+
+    /// Waits until this many TaskTrackers are online. Python and Java need seconds to start on a busy host.
+    ///
+    /// # Errors
+    /// If they are not online within `time_limit`.
+    pub(crate) async fn await_trackers(&self, count: usize, time_limit: Duration) -> anyhow::Result<()> {
+        let are_online = || async {
+            let r#type = pb::NodeType::Tasktracker.into();
+            let request = pb::ListNodesRequest { r#type, online_only: true, ..Default::default() };
+            let mut first = NodeServiceClient::new(self.channel(&self.nodes[0].name));
+            let listed =
+                timeout(CHANGE_TIMEOUT, first.list_nodes(request)).await.context("the list timed out")??;
+            let online = listed.into_inner().nodes.len();
+            anyhow::ensure!(
+                online == count,
+                "{online} of {count} TaskTrackers are online; see tasktracker.log in nodes/"
+            );
+            Ok(())
+        };
+        repeat_until_ok(time_limit, are_online).await
     }
 
     /// Adds a JobTracker with an empty disk to the cluster. Its old node id is removed, and the new one

@@ -101,6 +101,8 @@ impl Programs {
             Language::Rust => return,
             Language::Python => {
                 spec.env.push(("PYTHONPATH".into(), format!("{PACKAGE}/../sdk/python/src")));
+                // Without cached bytecode, every restart would compile the SDK again.
+                spec.env.push(("PYTHONDONTWRITEBYTECODE".into(), String::new()));
                 ("python3", vec![format!("{PACKAGE}/programs/python/{script}")])
             }
             Language::Java => {

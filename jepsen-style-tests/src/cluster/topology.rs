@@ -131,6 +131,7 @@ impl Cluster {
         for tracker in &trackers {
             tracker.start().await?;
         }
+        admin.await_trackers(trackers.len(), AGREE_TIMEOUT).await?;
         let clients = CLIENTS.map(|_| watch::Sender::new(false));
         let (failpoints, releases) = (options.failpoints.clone(), options.releases.clone());
         Ok(Arc::new(Cluster {
