@@ -116,7 +116,7 @@ fn close_repaired_backfills(
             continue;
         };
         let run = RunId { job: other, number: job.next_number.saturating_sub(1) };
-        let Some(row) = repairable(change, run)? else { continue };
+        let Some(row) = repairable_backfill(change, run)? else { continue };
         let children =
             row.extension.workflow.map(|steps| rows.backfill_children(steps)).transpose()?.flatten();
         let Some(children) = children.filter(|it| it.times.len() <= reads_left) else { continue };
@@ -180,7 +180,7 @@ fn dismiss_earlier_backfills(
             continue;
         };
         let run = RunId { job: other, number: job.next_number.saturating_sub(1) };
-        let Some(row) = repairable(change, run)? else { continue };
+        let Some(row) = repairable_backfill(change, run)? else { continue };
         let rows = change.rows_before();
         let earlier =
             row.extension.workflow.map(|steps| rows.backfill_children(steps)).transpose()?.flatten();
@@ -211,6 +211,14 @@ fn repairable(change: &Change<'_>, run: RunId) -> Result<Option<Arc<HistoryRow>>
     Ok(change.history_row(run)?.filter(|row| {
         row.final_state == FinalState::Dead && row.resolution().is_none() && row.extension.overrides.is_none()
     }))
+}
+
+/// Like [`repairable`], but omits a backfill that has died in this command. The index of dead runs does not know it yet, so it
+/// could not be released from the dead-run table.
+fn repairable_backfill(change: &Change<'_>, run: RunId) -> Result<Option<Arc<HistoryRow>>, BaseError> {
+    let is_new = Rule::RepairedBackfillsAreClosed.applies_at(change.feature_level())
+        && change.rows_before().finished_run(run)?.is_none();
+    if is_new { Ok(None) } else { repairable(change, run) }
 }
 
 fn dismiss(

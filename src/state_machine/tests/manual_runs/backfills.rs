@@ -78,6 +78,19 @@ fn repaired_runs_and_backfills_leave_the_dead_queue() {
 }
 
 #[test]
+fn backfill_that_dies_after_its_time_has_succeeded_does_not_dismiss_itself() {
+    let (mut it, job, times) = with_dead_runs(NEWEST);
+    let first = backfill(&mut it, job, &times[..1]);
+    let push = it.only_push();
+    it.advance_ms(1);
+    let second = backfill(&mut it, job, &times[..2]);
+    it.finish(second);
+    it.complete(&push, Action::ExecuteException);
+    it.check();
+    assert!(!it.ended(first).extension.dismissed);
+}
+
+#[test]
 fn backfill_from_before_the_upgrade_repairs_all_its_times() {
     let (mut it, job, times) = with_dead_runs(HISTORY_BYTES);
     let run = backfill(&mut it, job, &times);
