@@ -15,8 +15,8 @@ import java.util.function.IntSupplier;
  * TaskTracker's threads wait on this object for changes.
  */
 final class ExecutionTable {
-    /** The interval at which log lines and progress of running jobs are reported. */
-    private static final long REPORT_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(200);
+    /** How long log lines and progress are collected. The lines of a job that ends sooner travel with its result. */
+    private static final Duration REPORT_DELAY = Duration.ofMillis(200);
     /** Twice the maximum number of executions that the cluster assigns to one TaskTracker at a time. */
     private static final int RECENTLY_ACKNOWLEDGED_MAX = 8_192;
 
@@ -38,7 +38,7 @@ final class ExecutionTable {
     private List<Completion> finished = new ArrayList<>();
 
     private boolean hasUpdate;
-    private long reportedAt = MonotonicClock.now() - REPORT_INTERVAL_NANOS;
+    private long updateDueAt;
     private boolean isClosed;
 
     /** Loads the results of earlier processes from {@code store}, which is null if results are held only in memory. */
@@ -182,6 +182,7 @@ final class ExecutionTable {
         synchronized (this) {
             if (!hasUpdate) {
                 hasUpdate = true;
+                updateDueAt = MonotonicClock.deadlineAfter(REPORT_DELAY);
                 notifyAll();
             }
         }
@@ -191,8 +192,7 @@ final class ExecutionTable {
     synchronized boolean awaitUpdate(long deadline) throws InterruptedException {
         while (!isClosed && finished.isEmpty()) {
             long now = MonotonicClock.now();
-            long nanos =
-                    Math.min(deadline - now, hasUpdate ? reportedAt + REPORT_INTERVAL_NANOS - now : Long.MAX_VALUE);
+            long nanos = Math.min(deadline - now, hasUpdate ? updateDueAt - now : Long.MAX_VALUE);
             if (nanos <= 0) {
                 break;
             }
@@ -201,11 +201,10 @@ final class ExecutionTable {
         return !isClosed;
     }
 
-    /** Returns whether the log lines and progress of running jobs are due, and if so starts the next interval. */
+    /** Returns whether the log lines and progress of running jobs are due. The caller must then report them. */
     synchronized boolean takeUpdate() {
-        boolean isDue = hasUpdate && MonotonicClock.hasPassed(reportedAt + REPORT_INTERVAL_NANOS);
+        boolean isDue = hasUpdate && MonotonicClock.hasPassed(updateDueAt);
         if (isDue) {
-            reportedAt = MonotonicClock.now();
             hasUpdate = false;
         }
         return isDue;
