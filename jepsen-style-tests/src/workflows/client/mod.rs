@@ -109,6 +109,11 @@ impl WorkflowClient {
             for (number, (delay_ms, action)) in actions.into_iter().enumerate() {
                 sleep(Duration::from_millis(delay_ms)).await;
                 let operation = self.act(action, job_id.clone(), format!("{}-{number}", case.task)).await;
+                // A scoped token gets an error instead of an outcome for a tree that has ended and expired.
+                let status = operation.as_ref().err().and_then(|error| error.downcast_ref::<Status>());
+                if status.is_some_and(|status| status.code() == Code::NotFound) {
+                    break;
+                }
                 case.operations.push(operation.with_context(|| format!("{action:?} failed"))?);
             }
         }
