@@ -2,7 +2,7 @@
 
 use super::recurrence::Recurrence;
 use super::{Model, SkipReason, State, Stop, Unsupported};
-use crate::checker::command::{JobActionCommand, JobRef};
+use crate::checker::command::{Command, JobActionCommand, JobRef};
 use crate::checker::reply::{ActionResult, FinalState, Reply};
 use crate::checker::values::{Id, RunRef};
 
@@ -20,6 +20,23 @@ impl Model {
             JobRef::Key { node_group, task_id } => self.by_key(node_group, task_id),
         };
         id.filter(|id| self.jobs.contains_key(id))
+    }
+
+    /// Returns whether the command names a job that does not exist.
+    pub(super) fn lacks_target_of(&self, command: &Command) -> bool {
+        match command {
+            Command::Cancel { job, .. } | Command::Retry { last_dead_of: Some(job), .. } => {
+                self.find(job).is_none()
+            }
+            Command::Terminate { run, .. } | Command::Retry { run: Some(run), .. } => {
+                !self.jobs.contains_key(&run.job)
+            }
+            Command::Suspend(action)
+            | Command::Resume(action)
+            | Command::Trigger(action)
+            | Command::Delete(action) => self.find(&action.job).is_none(),
+            _ => false,
+        }
     }
 
     pub(super) fn apply_action(

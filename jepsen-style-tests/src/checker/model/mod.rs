@@ -249,6 +249,11 @@ impl Model {
         let index = self.ids.index;
         let hints = recorded.map(Reply::ids).unwrap_or_default();
         self.ids.hints = hints.into_iter().filter(|id| id.index() == index).collect();
+        // A scoped token may not learn whether a job exists, so it gets this rejection, which is not remembered.
+        let out_of_scope = Reply::refused("no_job_in_scope");
+        if recorded == Some(&out_of_scope) && self.lacks_target_of(command) {
+            return Ok(out_of_scope);
+        }
         if let Some(reply) = self.requests.cached_reply(command) {
             return Ok(reply);
         }
