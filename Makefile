@@ -37,7 +37,7 @@ unexport MAKEFLAGS
 .PHONY: proto docs package release
 .PHONY: test-all test-image advisories
 .PHONY: test-slow test-combinations test-upgrade-all test-console test-sdk test-celery test-celery-upstream test-examples test-http-calls test-upgrade test-package test-containers test-monitoring test-git long
-.PHONY: jepsen jepsen-long simulation liveness test-damage failpoints planted soak fuzz fuzz-http
+.PHONY: jepsen jepsen-long jepsen-coverage simulation liveness test-damage failpoints planted soak fuzz fuzz-http
 .PHONY: bench
 .PHONY: jepsen-simulated jepsen-clusters dist clippy test-runner jst fault-binaries simulation-binary hurt
 .DEFAULT_GOAL := help
@@ -110,7 +110,7 @@ release: $(if $(RELEASE),build,dist) ## build those, the SDK packages and a whee
 
 # The parts run one at a time, and a failure does not stop the later ones.
 LONG_CHECKS := test-slow test-upgrade-all test-sdk test-celery test-examples test-console test-package test-containers test-image \
-	test-http-calls test-monitoring fuzz-http test-damage jepsen-clusters failpoints
+	test-http-calls test-monitoring fuzz-http test-damage jepsen-clusters jepsen-coverage failpoints
 test-all: build ## run the checks that do not fit into .ci/run; needs root
 	$(MAKE) --keep-going -o build $(LONG_CHECKS) RELEASE=1 RUNS=20
 
@@ -191,6 +191,11 @@ jepsen-clusters: $(if $(BINARY),,build) jst
 jepsen-long: SIMULATION_SEEDS := 500
 jepsen-long: CLUSTER_RUNS := 20
 jepsen-long: jepsen ## run `make jepsen` with more seeds and workloads; 30 min, needs root (SEED=)
+
+jepsen-coverage: $(if $(BINARY),,build) fault-binaries ## run every workload and kind of fault on real clusters; 20 min, needs root (BINARY=, ONLY=cron,lists)
+	scripts/test/setup-faults.sh
+	released=$$(tests/released/binary.sh 9f09b2fb) && $(FAULT_BINARIES)/jst coverage $(if $(ONLY),--only $(ONLY)) \
+		--binary $(or $(BINARY),$(RAFTSMAN)) --failpoints-binary $(FAULT_BINARIES)/raftsman --released "$$released"
 
 simulation: simulation-binary ## simulate whole clusters on virtual time, each seed twice (FROM=, TO= or SECONDS=)
 	$(SIMULATION) --regressions jepsen-style-tests/seeds/regressions.txt --twice --minimise \

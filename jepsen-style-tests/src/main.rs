@@ -22,6 +22,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 
 use cluster::access::Setup;
 use cluster::language::Language;
+use commands::coverage::RunPlan;
 use commands::negative_control::NegativeControl;
 use commands::run::RunConfig;
 use nemesis::Nemesis;
@@ -51,6 +52,8 @@ enum Command {
     Soak(commands::soak::SoakArgs),
     /// Run a seeded sample of cluster tests. Exits with 0 if nothing failed.
     Ci(commands::ci::CiArgs),
+    /// Perform the fixed list of test runs that uses every workload and nemesis. Exits with 0 if nothing failed.
+    Coverage(commands::coverage::CoverageArgs),
     /// Trigger a panic at every failpoint and check the resulting histories.
     Failpoints(commands::failpoints::FailpointsArgs),
     /// Run short tests with a damaged file, a lagging node and a leader restart. Exits with 0 if nothing was
@@ -157,6 +160,10 @@ fn execute(command: Command) -> anyhow::Result<ExitCode> {
             let passed = runtime()?.block_on(ci.run(&product))?;
             Ok(if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
         }
+        Command::Coverage(coverage) => {
+            let passed = runtime()?.block_on(coverage.run())?;
+            Ok(if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+        }
         Command::Failpoints(failpoints) => {
             let product = binary(failpoints.binary.clone())?;
             let outcome = runtime()?.block_on(failpoints.run(&product))?;
@@ -188,22 +195,27 @@ fn execute(command: Command) -> anyhow::Result<ExitCode> {
 }
 
 impl RunArgs {
-    fn into_config(mut self) -> anyhow::Result<RunConfig> {
-        let seed = self.seed.unwrap_or_else(|| fastrand::u64(..1_000_000));
+    /// Returns what the arguments ask for, with the defaults filled in.
+    fn plan(&self) -> RunPlan {
+        let (seed, time) =
+            (self.seed.unwrap_or_else(|| fastrand::u64(..1_000_000)), Duration::from_secs(self.time));
+        let mut explicit_faults = self.explicit_faults.clone();
         if self.liveness {
-            self.explicit_faults.push(nemesis::permanent::plan(
-                seed,
-                Duration::from_secs(self.time),
-                SLOW_SYNC_MS,
-            ));
+            explicit_faults.push(nemesis::permanent::plan(seed, time, SLOW_SYNC_MS));
         }
-        let use_defaults = self.nemesis.is_empty() && self.explicit_faults.is_empty();
-        let nemeses = if use_defaults { self.workload.nemeses().to_vec() } else { self.nemesis };
+        let use_defaults = self.nemesis.is_empty() && explicit_faults.is_empty();
+        let nemeses = if use_defaults { self.workload.nemeses().to_vec() } else { self.nemesis.clone() };
         let languages = match (self.languages.is_empty(), &self.released) {
-            (false, _) => self.languages,
+            (false, _) => self.languages.clone(),
             (true, Some(_)) => vec![Language::Rust],
             (true, None) => Language::ALL.to_vec(),
         };
+        let (setup, workloads, workflow_workloads) = (self.setup, vec![self.workload], Vec::new());
+        RunPlan { setup, workloads, workflow_workloads, languages, nemeses, explicit_faults, seed, time }
+    }
+
+    fn into_config(self) -> anyhow::Result<RunConfig> {
+        let RunPlan { setup, languages, nemeses, explicit_faults, seed, time, .. } = self.plan();
         let name = format!("{}-{seed}", self.workload.name());
         let pair = |text: &String| {
             let (name, value) = text.split_once('=')?;
@@ -211,16 +223,16 @@ impl RunArgs {
         };
         let env: Option<Vec<_>> = self.environment.iter().map(pair).collect();
         Ok(RunConfig {
-            setup: self.setup,
+            setup,
             workload: self.workload,
             nemeses,
             languages,
             nodes: self.nodes,
             seed,
-            time: Duration::from_secs(self.time),
+            time,
             binary: binary(self.binary)?,
             dir: self.dir.unwrap_or_else(|| PathBuf::from("runs").join(name)),
-            explicit_faults: self.explicit_faults,
+            explicit_faults,
             write_back: self.write_back,
             env: env.context("--env takes NAME=VALUE")?,
             control: self.control,

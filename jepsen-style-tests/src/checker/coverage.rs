@@ -12,6 +12,8 @@ use super::trace::End;
 use super::values::Id;
 use crate::history::format::{ExecEvent, FaultOutcome};
 
+/// The label of a count that `jst coverage` reports.
+pub(crate) const REPEATS: &str = "repeats of finished work";
 /// The host may stall for at most 1/n of the test run.
 const STALLED_ONE_IN: u64 = 20;
 /// A test run with fewer acknowledged operations is only a smoke test.
@@ -41,6 +43,7 @@ pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
         ("outcome unknown", unknown),
         ("executions", analysis.trace.executions.len()),
         ("reclaimed", reclaimed),
+        (REPEATS, repeats(analysis)),
         ("stale completions", stale),
         ("leader changes", terms.len().saturating_sub(1)),
         ("commands in the log", analysis.log.commands().count()),
@@ -88,6 +91,20 @@ fn check_languages(analysis: &Analysis<'_>, finding: &mut Finding) {
             }
         }
     }
+}
+
+/// Counts the executions that did their work to the end but were reclaimed, after which their run started again.
+fn repeats(analysis: &Analysis<'_>) -> usize {
+    let executions = &analysis.trace.executions;
+    let observed = |id, event| analysis.observations_of(id).any(|exec| exec.ev == event);
+    let lost = executions.iter().filter(|execution| {
+        matches!(execution.ended, Some((_, End::Reclaimed))) && observed(execution.id, ExecEvent::End)
+    });
+    lost.filter(|lost| {
+        let mut later = executions[lost.position + 1..].iter();
+        later.any(|next| next.run == lost.run && observed(next.id, ExecEvent::Begin))
+    })
+    .count()
 }
 
 /// Checks for host stalls. If there were too many, the history reflects the host rather than Raftsman.

@@ -8,6 +8,9 @@ use super::reply::SubmitResult;
 use super::values::Id;
 use super::{Analysis, Finding};
 
+/// The label of a count that `jst coverage` reports.
+pub(crate) const ACKNOWLEDGED_SUBMITS: &str = "acknowledged submits";
+
 pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     let last_reads = last_reads(analysis);
@@ -101,7 +104,7 @@ fn acknowledged(
 ) {
     let Some(id) = result.job() else { return };
     finding.checked(1);
-    finding.count("acknowledged submits", 1);
+    finding.count(ACKNOWLEDGED_SUBMITS, 1);
     let logged = analysis.trace.jobs.get(&id);
     match logged {
         None if analysis.log.gaps().is_empty() && analysis.log.unreadable.is_empty() => {

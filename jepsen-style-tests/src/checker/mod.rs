@@ -48,6 +48,8 @@ mod trace;
 mod values;
 
 pub(crate) use analysis::Analysis;
+pub(crate) use coverage::REPEATS;
+pub(crate) use durability::ACKNOWLEDGED_SUBMITS;
 pub(crate) use evidence::{CrashMarker, Evidence};
 pub(crate) use finding::{Finding, Verdict};
 pub(crate) use operation::{Operation, Outcome};

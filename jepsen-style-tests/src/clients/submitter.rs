@@ -9,15 +9,19 @@ use rustix::process::Signal;
 use tokio::sync::Mutex;
 
 use crate::cluster::access::Role;
+use crate::cluster::admin::repeat_until_ok;
 use crate::cluster::language::{Language, Program};
 use crate::cluster::process::{Process, ProcessSpec};
 use crate::cluster::tasktracker::TrackerEnvironment;
+use crate::commands::run::lines;
 use crate::generator::spec::GROUP;
+use crate::history::format::{Event, EventKind};
 use crate::host::disk::text;
 use crate::host::network::Host;
 
 /// The process sends its saved jobs before it exits, which takes time.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(60);
+const FIRST_CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
 pub(crate) struct Submitter {
@@ -85,6 +89,24 @@ impl Submitter {
     pub(crate) async fn start(&self) -> anyhow::Result<()> {
         *self.process.lock().await = Some(self.spec.start()?);
         Ok(())
+    }
+
+    /// Waits until the client of an SDK has recorded an acknowledged call. A JVM can need seconds to get that far.
+    ///
+    /// # Errors
+    /// If that does not happen in time.
+    pub(crate) async fn await_first_call(&self) -> anyhow::Result<()> {
+        let history = self.spec.log.with_file_name("history.jsonl");
+        repeat_until_ok(FIRST_CALL_TIMEOUT, || async {
+            let is_acknowledged = |event: &Event| event.kind == EventKind::Ok;
+            anyhow::ensure!(
+                lines(&history)?.iter().any(is_acknowledged),
+                "no call of {} was acknowledged",
+                self.name
+            );
+            Ok(())
+        })
+        .await
     }
 
     /// Sends SIGKILL, and returns whether there was a process.

@@ -3,6 +3,7 @@
 pub(crate) mod check;
 pub(crate) mod child_run;
 pub(crate) mod ci;
+pub(crate) mod coverage;
 pub(crate) mod damage;
 pub(crate) mod doctor;
 pub(crate) mod failpoints;

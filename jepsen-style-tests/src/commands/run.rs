@@ -44,6 +44,8 @@ use crate::host::timestamps::{monotonic_ns, wall_text};
 use crate::nemesis::{self, Nemesis};
 use crate::workload::{AcknowledgedJobs, Workload, WorkloadDriver};
 
+/// The detail in `nemesis.jsonl` of the power loss that ends every test run.
+pub(super) const FINAL_POWER_LOSS: &str = "all, at the end";
 /// The number of clients in each client namespace.
 const CLIENTS_PER_HOST: u64 = 8;
 /// This many of them have the admin token, and the others a scoped one.
@@ -186,6 +188,9 @@ pub(crate) async fn run(config: &RunConfig) -> anyhow::Result<Summary> {
         }
     }
     sleep(WARM_UP).await;
+    for client in &cluster.sdk_clients {
+        client.await_first_call().await?;
+    }
     let mut flood =
         if config.workload.floods() { Some(flood::prepare(&cluster, &shared).await?) } else { None };
     let faults_from_ns = monotonic_ns();
@@ -612,7 +617,7 @@ impl FinalPhase<'_> {
     async fn lose_all_power(&mut self) -> anyhow::Result<()> {
         let nodes = &self.cluster.nodes;
         let names = nodes.iter().map(|node| node.name.clone()).collect();
-        let open = self.cluster.faults.open("power", "all, at the end".into(), names);
+        let open = self.cluster.faults.open("power", FINAL_POWER_LOSS.into(), names);
         for node in nodes {
             node.lose_power().await?;
         }
@@ -763,7 +768,7 @@ fn gather_one<T: serde::Serialize + serde::de::DeserializeOwned>(
 }
 
 /// Reads a file of JSON lines. It skips incomplete lines, which a killed process can leave behind.
-pub(super) fn lines<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::Result<Vec<T>> {
+pub(crate) fn lines<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::Result<Vec<T>> {
     let text = fs::read_to_string(path).with_context(|| path.display().to_string())?;
     let complete = text.lines().filter(|line| line.ends_with('}'));
     complete.map(|line| serde_json::from_str(line).with_context(|| line.to_owned())).collect()

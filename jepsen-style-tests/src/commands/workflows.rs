@@ -16,6 +16,7 @@ use crate::cluster::jobtracker::Options;
 use crate::cluster::language::Programs;
 use crate::cluster::topology::{Cluster, NODES_DEFAULT, TRACKERS};
 use crate::commands::check::{table_row, verdict_name};
+use crate::commands::coverage::RunPlan;
 use crate::commands::doctor::is_root;
 use crate::commands::run::{allowed, empty, lines, node_environment, node_settings};
 use crate::generator::schedule::{PlannedFault, schedule};
@@ -53,8 +54,13 @@ const DEFAULT_NEMESES: [Nemesis; 8] = [
     Nemesis::TrackerCut,
 ];
 /// These need a binary with failpoints, or the clients or the rules of `jst run`.
-const UNSUPPORTED_NEMESES: [Nemesis; 4] =
-    [Nemesis::Failpoint, Nemesis::ClientKill, Nemesis::TrackerDeploy, Nemesis::Permanent];
+const UNSUPPORTED_NEMESES: [Nemesis; 5] = [
+    Nemesis::Failpoint,
+    Nemesis::ClientKill,
+    Nemesis::TrackerDeploy,
+    Nemesis::Permanent,
+    Nemesis::DnsFailover,
+];
 
 /// The arguments of `jst workflows`.
 #[derive(clap::Args, Debug)]
@@ -108,6 +114,23 @@ impl WorkflowsArgs {
         let evidence = self.record(binary, seed, &dir).await?;
         fs::write(dir.join(EVIDENCE_FILE), serde_json::to_vec(&evidence)?)?;
         check_directory(&dir)
+    }
+
+    pub(crate) fn plan(self) -> RunPlan {
+        let uses_defaults = self.nemesis.is_empty() && self.fault.is_empty();
+        RunPlan {
+            setup: self.setup,
+            workflow_workloads: if self.workload.is_empty() {
+                WorkflowWorkload::ALL.to_vec()
+            } else {
+                self.workload
+            },
+            nemeses: if uses_defaults { DEFAULT_NEMESES.to_vec() } else { self.nemesis },
+            explicit_faults: self.fault,
+            seed: self.seed.unwrap_or_default(),
+            time: Duration::from_secs(self.time),
+            ..RunPlan::default()
+        }
     }
 
     async fn record(&self, binary: &Path, seed: u64, dir: &Path) -> anyhow::Result<WorkflowEvidence> {

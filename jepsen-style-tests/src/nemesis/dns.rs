@@ -11,8 +11,8 @@ use crate::host::name_server::DnsBehavior;
 /// The resolver of glibc repeats a query after 5 s and gives up after 10 s.
 const SLOW_MS_MAX: u64 = 8_000;
 const OUTAGES: [DnsBehavior; 3] = [DnsBehavior::Failing, DnsBehavior::Silent, DnsBehavior::Empty];
-/// The time for which DNS is down before the leader is killed.
-const OUTAGE_BEFORE_KILL: Duration = Duration::from_millis(500);
+/// The leader is killed this long after DNS has gone down, for each unit of the fault's measure.
+const OUTAGE_PER_MEASURE: Duration = Duration::from_millis(200);
 /// An outage of DNS may delay the return of a node that has moved.
 const REJOIN_TIMEOUT: Duration = Duration::from_secs(45);
 
@@ -36,7 +36,7 @@ pub(super) async fn failover(injection: &Injection) {
     let behavior = outage(injection);
     let begin = async {
         set(injection, behavior).await?;
-        sleep(OUTAGE_BEFORE_KILL).await;
+        sleep(OUTAGE_PER_MEASURE * (injection.plan.measure + 1)).await;
         leader.kill().await
     };
     let end = async {

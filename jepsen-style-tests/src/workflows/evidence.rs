@@ -1,13 +1,14 @@
 //! The contents of `workflows.json`, which holds everything that the workflow checker reads. States are named
 //! as in the protocol, without their prefix.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
 use super::log_events::LogEvent;
 use super::plan::{Action, Plan, WorkflowWorkload};
+use crate::commands::coverage::Tally;
 
 pub(crate) const EVIDENCE_FILE: &str = "workflows.json";
 /// The file in which each TaskTracker records its observations.
@@ -141,6 +142,25 @@ pub(crate) enum Event {
         planned: i64,
         version: u32,
     },
+}
+
+impl WorkflowEvidence {
+    /// Counts the jobs, the workflows and scripts that did not end, and the executions that followed a success.
+    pub(crate) fn tally(&self) -> Tally {
+        let with = |event: Event| self.observations.iter().filter(move |one| one.event == event);
+        let last_starts = with(Event::Began).fold(BTreeMap::new(), |mut last, start| {
+            let execution: &mut u64 = last.entry(&start.run).or_default();
+            *execution = start.execution.max(*execution);
+            last
+        });
+        let repeated = with(Event::Succeeded).filter(|end| last_starts.get(&end.run) > Some(&end.execution));
+        Tally {
+            jobs: self.observations.iter().map(|one| &one.job).collect::<BTreeSet<_>>().len(),
+            losses: self.cases.iter().filter(|case| case.error.is_some()).count(),
+            repeats: repeated.count(),
+            ..Tally::default()
+        }
+    }
 }
 
 impl Case {
