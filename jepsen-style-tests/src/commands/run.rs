@@ -146,6 +146,13 @@ pub(crate) async fn run(config: &RunConfig) -> anyhow::Result<Summary> {
         plans.iter().map(|plan| format!("{plan:?}\n")).collect::<String>(),
     )?;
 
+    // An interpreter's startup takes much of a small host, so it ends before the main load begins.
+    for client in &cluster.sdk_clients {
+        client.start().await?;
+    }
+    for client in &cluster.sdk_clients {
+        client.await_first_call().await?;
+    }
     let shared = Arc::new(SharedClientState::new(Recorder::create(&run_dir.join("history.jsonl"))?));
     let known = Arc::new(AcknowledgedJobs::default());
     let (stop_sender, stop) = watch::channel(false);
@@ -179,18 +186,12 @@ pub(crate) async fn run(config: &RunConfig) -> anyhow::Result<Summary> {
             listeners.push(listener.start(&feedback, listeners_stop.clone())?);
         }
     }
-    for client in &cluster.sdk_clients {
-        client.start().await?;
-    }
     if config.workload.saves() {
         for submitter in &cluster.submitters {
             submitter.start().await?;
         }
     }
     sleep(WARM_UP).await;
-    for client in &cluster.sdk_clients {
-        client.await_first_call().await?;
-    }
     let mut flood =
         if config.workload.floods() { Some(flood::prepare(&cluster, &shared).await?) } else { None };
     let faults_from_ns = monotonic_ns();

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -14,7 +14,8 @@ use nfq::{Message, Queue, Verdict};
 use crate::host::system_command::run;
 use crate::host::timestamps::monotonic_ns;
 
-const QUEUE: u16 = 0;
+/// Each delay has its own queue. A process that starts meanwhile inherits the socket, which keeps the queue bound.
+static NEXT_QUEUE: AtomicU16 = AtomicU16::new(0);
 /// How long the loop sleeps when it is idle. It must poll, because the queue has neither a receive timeout
 /// nor a file descriptor to wait on. A blocking receive would hold back due packets and miss the stop signal.
 const IDLE_SLEEP: Duration = Duration::from_micros(300);
@@ -41,7 +42,8 @@ impl Delay {
     /// If the host does not support this.
     pub(crate) async fn start(self, hosts: &[String]) -> anyhow::Result<ActiveDelay> {
         let mut queue = Queue::open().context("cannot open the packet queue")?;
-        queue.bind(QUEUE).context("cannot bind the packet queue")?;
+        let number = NEXT_QUEUE.fetch_add(1, Ordering::Relaxed);
+        queue.bind(number).context("cannot bind the packet queue")?;
         queue.set_nonblocking(true);
         let stop = Arc::new(AtomicBool::new(false));
         let ending = Arc::clone(&stop);
@@ -49,7 +51,16 @@ impl Delay {
         let mut delaying = ActiveDelay { stop, rules: Vec::new() };
         for host in hosts {
             for side in ["-i", "-o"] {
-                let rule = ["FORWARD", side, host, "-j", "NFQUEUE", "--queue-num", "0", "--queue-bypass"];
+                let rule = [
+                    "FORWARD",
+                    side,
+                    host,
+                    "-j",
+                    "NFQUEUE",
+                    "--queue-num",
+                    &number.to_string(),
+                    "--queue-bypass",
+                ];
                 let rule: Vec<String> = rule.map(str::to_owned).into();
                 change("-A", &rule).await?;
                 delaying.rules.push(rule);
