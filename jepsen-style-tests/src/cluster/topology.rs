@@ -15,6 +15,7 @@ use crate::cluster::jobtracker::{JobTracker, Options, Releases};
 use crate::cluster::language::Language;
 use crate::cluster::tasktracker::{Identity, Tracker, TrackerEnvironment};
 use crate::history::format::{Deploy, FaultOutcome};
+use crate::history::log_export::LogExports;
 use crate::history::recorder::FaultRecorder;
 use crate::host::name_server::{DnsBehavior, NameServer};
 use crate::host::network::{Host, Network};
@@ -64,7 +65,7 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Creates the network and disks, and starts the JobTrackers and TaskTrackers.
+    /// Creates the network and disks, and starts the JobTrackers.
     ///
     /// # Errors
     /// If the host does not support this, or the cluster does not start.
@@ -128,10 +129,6 @@ impl Cluster {
         }
         let admin = AdminClient::init(Arc::clone(&access), &nodes, &guests, &options.groups).await?;
         admin.await_common_leader(AGREE_TIMEOUT).await?;
-        for tracker in &trackers {
-            tracker.start().await?;
-        }
-        admin.await_trackers(trackers.len(), AGREE_TIMEOUT).await?;
         let clients = CLIENTS.map(|_| watch::Sender::new(false));
         let (failpoints, releases) = (options.failpoints.clone(), options.releases.clone());
         Ok(Arc::new(Cluster {
@@ -166,8 +163,23 @@ impl Cluster {
         self.nodes.iter().map(|node| self.access.route(&node.name, role)).collect()
     }
 
+    /// Starts the TaskTrackers and keeps them alive. It first waits for the log exports, because these contain only
+    /// the replies to later entries, and the checker needs the session ids.
+    ///
+    /// # Errors
+    /// If the TaskTrackers do not come online.
+    pub(crate) async fn start_trackers(self: &Arc<Cluster>, exports: &LogExports) -> anyhow::Result<()> {
+        exports.reach(1, AGREE_TIMEOUT).await;
+        for tracker in &self.trackers {
+            tracker.start().await?;
+        }
+        self.admin.await_trackers(self.trackers.len(), AGREE_TIMEOUT).await?;
+        self.keep_trackers_alive();
+        Ok(())
+    }
+
     /// Restarts TaskTrackers that a job has killed, until the runtime shuts down.
-    pub(crate) fn keep_trackers_alive(self: &Arc<Cluster>) {
+    fn keep_trackers_alive(self: &Arc<Cluster>) {
         let cluster = Arc::clone(self);
         tokio::spawn(async move {
             loop {

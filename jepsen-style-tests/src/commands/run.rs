@@ -119,7 +119,7 @@ pub(crate) async fn run(config: &RunConfig) -> anyhow::Result<Summary> {
     let cluster = Cluster::boot(&sandbox, &run_dir, &options, sandbox.dir().join("effects")).await?;
     let exports = LogExports::follow(&cluster, &run_dir)?;
     let digest_record = Recorder::create(&run_dir.join("digests.jsonl"))?;
-    cluster.keep_trackers_alive();
+    cluster.start_trackers(&exports).await?;
     if config.write_back || config.control.is_some() {
         crate::commands::negative_control::write_back(&cluster);
     }

@@ -154,7 +154,7 @@ impl WorkflowsArgs {
         // No step writes to the fenced store, so nothing has to listen on its socket.
         let cluster = Cluster::boot(&sandbox, dir, &options, sandbox.dir().join("effects")).await?;
         let exports = LogExports::follow(&cluster, dir)?;
-        cluster.keep_trackers_alive();
+        cluster.start_trackers(&exports).await?;
         // A child must not become dead merely because its TaskTrackers were killed often.
         cluster.admin.limit("reclaims_max", 1_000).await?;
         if self.workload.contains(&WorkflowWorkload::Fanout) {
