@@ -9,6 +9,7 @@ use crate::lifecycle::stop::cancel_run;
 use crate::lifecycle::workflow::halt;
 use crate::lifecycle::{end, occurrences, revision_history};
 use crate::query::job_set::applied_job;
+use crate::query::job_set::held_runs::{is_held_at_gate, is_held_workflow};
 use crate::schema::job_set::{PruneJobs, SetMemberRow};
 use crate::schema::key::Key;
 use crate::schema::level::{CHECKPOINTS, COMPOSITION, Rule};
@@ -18,7 +19,6 @@ use crate::schema::row::{
 };
 use crate::schema::workflow::Halt;
 use crate::tables::base_store::BaseError;
-use crate::tables::row_reader::Rows;
 use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, command: &PruneJobs) -> Result<Reply, BaseError> {
@@ -82,24 +82,6 @@ fn stop_held_runs(change: &mut Change<'_>, id: JobId, member: &SetMemberRow) -> 
         }
     }
     Ok(())
-}
-
-fn is_held_workflow(run: &ActiveRun) -> bool {
-    run.parent_state().is_some() && run.stop.is_none() && !run.despite_suspend
-}
-
-fn is_held_at_gate(run: &ActiveRun) -> bool {
-    matches!(run.state, ActiveState::Suspended { .. }) && run.executions > 0 && run.extension.gate.is_some()
-}
-
-impl Rows<'_> {
-    /// Whether the job is suspended and has a started run that pruning would stop.
-    pub(crate) fn prune_stops_run(&self, id: JobId, job: &JobRow) -> Result<bool, BaseError> {
-        Ok(job.suspended.is_some()
-            && !job.is_held()
-            && Rule::PruneStopsSuspendedWorkflows.applies_at(self.meta().feature_level)
-            && self.active_rows(id)?.iter().any(|(_, run)| is_held_workflow(run) || is_held_at_gate(run)))
-    }
 }
 
 /// Returns whether the job had a schedule left to end.

@@ -3,6 +3,7 @@
 
 mod gate_users;
 mod gates;
+pub(crate) mod held_runs;
 mod level_17;
 mod used_count;
 

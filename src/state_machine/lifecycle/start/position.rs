@@ -6,16 +6,14 @@
 
 use std::sync::Arc;
 
-use raftsman_domain::{JobId, JobSpec, Millis, RepeatSchedule, Timestamp};
+use raftsman_domain::{JobId, JobSpec};
 
-use super::first_time;
 use crate::lifecycle::end;
-use crate::query::work::position::{repeat_of, unbounded_work};
+use crate::query::work::position::{repeat_of, time_after, unbounded_work};
 use crate::schema::level::Rule;
 use crate::schema::position::{FinalPosition, SchedulePosition};
 use crate::schema::row::{PeriodicRow, Recurrence};
 use crate::tables::base_store::BaseError;
-use crate::tables::row_reader::Rows;
 use crate::tables::transaction::Change;
 
 /// Whether the periodic row of this job holds a position.
@@ -46,32 +44,6 @@ pub(crate) fn resume(row: &mut PeriodicRow, spec: &JobSpec, position: SchedulePo
     }
     let used = if repeat.count.is_some() { position.used } else { 0 };
     row.extension.position = Some(SchedulePosition { used, ..position });
-}
-
-/// Returns the occurrence that follows `last`, for a schedule that would otherwise continue at `next`.
-fn time_after(last: Timestamp, (spec, repeat): (&JobSpec, &RepeatSchedule), next: Timestamp) -> Timestamp {
-    // A first time or a start decides where the occurrences fall. With a fixed delay, it places only the first of them.
-    let has_own_times =
-        repeat.first.or(spec.extension.start).is_some_and(|time| !spec.extension.fixed_delay || time > last);
-    if has_own_times {
-        repeat.advance_to(next, last + Millis::new(1))
-    } else {
-        next.max(last + repeat.interval)
-    }
-}
-
-impl Rows<'_> {
-    /// Whether a job that is created at `now` would end without a run, only because it continues from `position`.
-    pub(crate) fn is_used_up(&self, spec: &JobSpec, position: SchedulePosition, now: Timestamp) -> bool {
-        let level = self.meta().feature_level;
-        let Some(repeat) = repeat_of(spec) else { return false };
-        let first = first_time::next_at((level, now), spec, None)
-            .unwrap_or_else(|| repeat.first_time(spec.extension.start, now));
-        let next = position.last.map_or(first, |last| time_after(last, (spec, repeat), first));
-        Rule::PositionsAreStored.applies_at(level)
-            && (repeat.count.is_some_and(|count| count <= position.used)
-                || spec.extension.end.is_some_and(|end| first < end && end <= next))
-    }
 }
 
 /// Makes a job that has just been created continue from the position of its predecessor. It may end at once.
