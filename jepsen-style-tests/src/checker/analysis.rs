@@ -52,7 +52,7 @@ impl FaultWindow {
 impl Analysis<'_> {
     pub(crate) fn new(evidence: &Evidence) -> Analysis<'_> {
         let log = AgreedLog::merge(evidence);
-        let (operations, malformed) = operation::pair(&evidence.history);
+        let (mut operations, malformed) = operation::pair(&evidence.history);
         let replay = Replay::run(&log, &operations);
         let trace = Trace::follow(&log, &replay);
         let mut requests: BTreeMap<String, Vec<(u64, usize)>> = BTreeMap::new();
@@ -62,6 +62,11 @@ impl Analysis<'_> {
                     requests.entry(request.name()).or_default().push((entry.index, position));
                 }
             }
+        }
+        // A leader that admits no command, as with a full disk, replays a stored response with its own applied index.
+        for operation in operations.iter_mut().filter(|operation| operation.is_replayed) {
+            let logged_at = requests.get(&operation.req).into_iter().flatten().map(|(index, _)| *index);
+            operation.pos = logged_at.filter(|index| Some(*index) <= operation.pos).max().or(operation.pos);
         }
         let mut execs_of_execution: BTreeMap<Id, Vec<&Exec>> = BTreeMap::new();
         let mut execs_of_job: BTreeMap<Id, Vec<&Exec>> = BTreeMap::new();

@@ -28,6 +28,8 @@ pub(crate) struct Operation {
     pub(crate) result: OperationResult,
     pub(crate) pos: Option<u64>,
     pub(crate) rdx: Option<u64>,
+    /// True if the response is the stored one of an earlier attempt.
+    pub(crate) is_replayed: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Deserialize)]
@@ -206,6 +208,7 @@ pub(crate) fn pair(history: &[Event]) -> (Vec<Operation>, Vec<String>) {
         operation.ended = Some(event.t);
         operation.pos = event.pos;
         operation.rdx = event.rdx;
+        operation.is_replayed = event.v["replayed"] == true;
         operation.node = event.node.clone().or(operation.node.take());
         operation.outcome = match event.kind {
             EventKind::Ok => Outcome::Ok,
@@ -245,6 +248,7 @@ fn invoked(event: &Event) -> Operation {
         result: OperationResult::None,
         pos: None,
         rdx: None,
+        is_replayed: false,
     }
 }
 

@@ -180,7 +180,7 @@ impl Client {
         };
         let encode = |response: &pb::SubmitResponse| {
             let result = response.results.first().map_or(Value::Null, responses::submitted);
-            (json!({ "answer": result }), position(response.committed.as_ref()), None)
+            written(json!({ "answer": result }), response.committed.as_ref())
         };
         let attempt_timeout = self.attempt_timeout;
         self.call(op, encode, |channel, idempotency| {
@@ -196,7 +196,7 @@ impl Client {
         let op = OperationInfo { f: "submit_batch", job: None, v: json!({ "specs": specs }), reads: false };
         let encode = |response: &pb::SubmitResponse| {
             let results: Vec<Value> = response.results.iter().map(responses::submitted).collect();
-            (json!({ "answers": results }), position(response.committed.as_ref()), None)
+            written(json!({ "answers": results }), response.committed.as_ref())
         };
         self.call(op, encode, |channel, idempotency| {
             let request = pb::SubmitRequest { jobs: batch.clone(), idempotency };
@@ -212,7 +212,7 @@ impl Client {
         };
         let op = OperationInfo { f: "cancel", job: Some(&task.task_id), v: task.to_json(), reads: false };
         let encode = |response: &pb::CancelResponse| {
-            (json!({ "answer": responses::cancelled(response) }), position(response.committed.as_ref()), None)
+            written(json!({ "answer": responses::cancelled(response) }), response.committed.as_ref())
         };
         self.call(op, encode, |channel, idempotency| {
             let request =
@@ -230,11 +230,7 @@ impl Client {
         let op =
             OperationInfo { f: "terminate", job: Some(task_id), v: json!({ "run": run_id }), reads: false };
         let encode = |response: &pb::TerminateResponse| {
-            (
-                json!({ "answer": responses::terminated(response) }),
-                position(response.committed.as_ref()),
-                None,
-            )
+            written(json!({ "answer": responses::terminated(response) }), response.committed.as_ref())
         };
         self.call(op, encode, |channel, idempotency| {
             let request = pb::TerminateRequest {
@@ -251,7 +247,7 @@ impl Client {
     pub(crate) async fn retry(&mut self, task_id: &str, run_id: &str) -> CallOutcome<pb::RetryResponse> {
         let op = OperationInfo { f: "retry", job: Some(task_id), v: json!({ "run": run_id }), reads: false };
         let encode = |response: &pb::RetryResponse| {
-            (json!({ "answer": responses::retried(response) }), position(response.committed.as_ref()), None)
+            written(json!({ "answer": responses::retried(response) }), response.committed.as_ref())
         };
         self.call(op, encode, |channel, idempotency| {
             let request = pb::RetryRequest { run_id: run_id.into(), idempotency, ..Default::default() };
@@ -264,7 +260,7 @@ impl Client {
     pub(crate) async fn act(&mut self, act: ActionKind, task: JobHandle) -> CallOutcome<Value> {
         let op = OperationInfo { f: act.name(), job: Some(&task.task_id), v: task.to_json(), reads: false };
         let encode = |response: &ActionOutcome| {
-            (json!({ "answer": response.result }), position(response.committed.as_ref()), None)
+            written(json!({ "answer": response.result }), response.committed.as_ref())
         };
         let ended = self
             .call(op, encode, |channel, idempotency| {
@@ -554,8 +550,12 @@ pub(crate) fn timed<T>(message: T) -> Request<T> {
     request
 }
 
-fn position(committed: Option<&pb::Committed>) -> Option<u64> {
-    committed.map(|committed| committed.log_index).filter(|index| *index > 0)
+/// Returns the history's value and positions for the response to a write.
+fn written(mut value: Value, committed: Option<&pb::Committed>) -> (Value, Option<u64>, Option<u64>) {
+    if committed.is_some_and(|committed| committed.replayed) {
+        value["replayed"] = true.into();
+    }
+    (value, committed.map(|committed| committed.log_index).filter(|index| *index > 0), None)
 }
 
 fn is_not_found(status: &Status) -> bool {
