@@ -16,6 +16,7 @@ use tonic::{Request, Response, Status};
 
 use crate::clients::job_actions::{ActionKind, ActionOutcome};
 use crate::cluster::access::{Channel, Route};
+use crate::generator::spec::GROUP;
 use crate::generator::spec::to_json;
 use crate::history::format::{Event, EventKind};
 use crate::history::recorder::Recorder;
@@ -90,6 +91,18 @@ pub(crate) struct NodeChannel {
 impl NodeChannel {
     pub(crate) fn new(route: Route) -> NodeChannel {
         NodeChannel { channel: route.channel(), route }
+    }
+
+    /// Opens the connection with a read that the history does not record.
+    pub(crate) async fn connect(&self) {
+        let request = pb::ListJobsRequest {
+            node_group: GROUP.into(),
+            page_size: 1,
+            consistency: pb::Consistency::Stale.into(),
+            ..pb::ListJobsRequest::default()
+        };
+        // After a failure, the first recorded call connects.
+        let _ = timeout(ATTEMPT_TIMEOUT, jobs(self.channel.clone()).list_jobs(request)).await;
     }
 }
 

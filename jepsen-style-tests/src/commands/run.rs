@@ -12,7 +12,7 @@ use anyhow::Context as _;
 use fastrand::Rng;
 use raftsman::protocol::pb;
 use raftsman::protocol::pb::job_client_service_client::JobClientServiceClient;
-use tokio::sync::watch;
+use tokio::sync::{Barrier, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::clients::feedback_listener::{self, FeedbackListener};
@@ -157,6 +157,7 @@ pub(crate) async fn run(config: &RunConfig) -> anyhow::Result<Summary> {
     let known = Arc::new(AcknowledgedJobs::default());
     let (stop_sender, stop) = watch::channel(false);
     let (routes, admin_routes) = (cluster.routes(Role::Submitter)?, cluster.routes(Role::Admin)?);
+    let connected = Arc::new(Barrier::new(CLIENTS.len() + 1));
     let mut client_threads = Vec::new();
     for (number, host) in CLIENTS.into_iter().enumerate() {
         let client_host = ClientHost {
@@ -164,6 +165,7 @@ pub(crate) async fn run(config: &RunConfig) -> anyhow::Result<Summary> {
             namespace: cluster.network.host(host).namespace.clone(),
             routes: routes.clone(),
             admin_routes: admin_routes.clone(),
+            connected: Arc::clone(&connected),
             kill_signal: cluster.clients[number].subscribe(),
             seed: config.seed.wrapping_mul(97).wrapping_add(number as u64),
             workload: config.workload,
@@ -175,6 +177,7 @@ pub(crate) async fn run(config: &RunConfig) -> anyhow::Result<Summary> {
                 .spawn(move || client_host.run(&shared, &known, &stop))?,
         );
     }
+    timeout(JOIN_TIMEOUT, connected.wait()).await.context("the clients did not connect")?;
     let (listeners_stop_sender, listeners_stop) = watch::channel(false);
     let feedback = feedback_listener::record(&run_dir)?;
     let mut listeners = Vec::new();
@@ -399,6 +402,8 @@ struct ClientHost {
     namespace: String,
     routes: Vec<Route>,
     admin_routes: Vec<Route>,
+    /// The workload begins when the clients of all hosts have connected.
+    connected: Arc<Barrier>,
     seed: u64,
     workload: Workload,
     kill_signal: KillSignal,
@@ -415,12 +420,16 @@ impl ClientHost {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async {
             let mut rng = Rng::with_seed(self.seed);
-            let mut drivers = tokio::task::JoinSet::new();
+            let mut unstarted = Vec::new();
             for number in 0..CLIENTS_PER_HOST {
                 let role = if number < ADMINS_PER_HOST { Role::Admin } else { Role::Submitter };
                 let routes = if role == Role::Admin { &self.admin_routes } else { &self.routes };
                 // Each client has its own connections, as separate processes would.
-                let endpoints = routes.iter().cloned().map(NodeChannel::new).collect();
+                let endpoints: Vec<NodeChannel> = routes.iter().cloned().map(NodeChannel::new).collect();
+                // Dozens of simultaneous TLS handshakes would delay the first jobs of an unoptimised binary.
+                for endpoint in &endpoints {
+                    endpoint.connect().await;
+                }
                 let name = format!("{}{number}", self.host);
                 let client = Client::new(Arc::clone(shared), name, endpoints, rng.fork());
                 let client = client.with_kill_signal(self.kill_signal.clone());
@@ -433,12 +442,13 @@ impl ClientHost {
                 };
                 let (stop, initial_jobs) =
                     (stop.clone(), if number == 0 { self.workload.initial_jobs() / 2 } else { 0 });
-                drivers.spawn(async move {
+                unstarted.push(async move {
                     driver.submit_initial_jobs(initial_jobs).await;
                     driver.run(stop).await;
                 });
             }
-            drivers.join_all().await;
+            self.connected.wait().await;
+            tokio::task::JoinSet::from_iter(unstarted).join_all().await;
         });
         Ok(())
     }
