@@ -764,11 +764,16 @@ JobTracker. Read them with `raftsman monitor series` or `MonitorService.QuerySer
 The rows are replicated like jobs, so they survive leader changes, and a node group's rows add up to its counters. Durations
 are the exception: the leader collects them in memory, so those of the minute in which it fails are lost.
 
-Each TaskTracker ends its minutes at its own offset, up to 10 s after the full minute. A TaskTracker that was disconnected
-reports up to 500 missed minutes when it reconnects, and one that shuts down reports its unfinished minute.
+Each TaskTracker ends its minutes at its own offset, up to 10 s after the full minute, and the leader writes these rows together
+at 20 s. A TaskTracker that was disconnected reports up to 500 missed minutes when it reconnects, and one that shuts down reports its
+unfinished minute.
 
 Workers of every SDK report these rows. `memoryBytes` is the used heap in Java, the runtime's memory in Go, and otherwise the resident
-size of the process, without Python's child processes. Only Rust and Go report `tasks`.
+size of the process, without Python's child processes. Only Rust and Go report `tasks`. An execution that a worker interrupts and returns,
+for a shutdown or a lost lease, has no outcome and is not counted.
+
+No [alarm rule](../operations/alarms.md) reads a worker's rows, so its memory and its FailStore raise no alarm. The rules use the cluster's
+own records of results and heartbeats, which are the same for every SDK.
 
 Rows are retained for 3 days, up to one million rows. To change that, run for example
 `raftsman cluster limits --set stats_retention=7d --set stats_rows_max=2000000`.
