@@ -22,7 +22,7 @@ pub(super) enum Fault {
     LowDisk,
     HungSync,
     StuckLoop,
-    /// A read keeps the lock of the tables, which soon blocks every thread of the node.
+    /// A read keeps the lock of the tables, so the node responds to its peers but applies nothing.
     HungRead,
 }
 

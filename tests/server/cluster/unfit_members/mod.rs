@@ -34,7 +34,7 @@ fn cluster_works_beside_a_stuck_loop() {
 
 #[test]
 fn cluster_works_beside_a_hung_read() {
-    check_unfit_leader(Fault::HungRead, "does not respond");
+    check_unfit_leader(Fault::HungRead, "its disk has been stalled");
 }
 
 #[test]
