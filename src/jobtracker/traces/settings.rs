@@ -130,7 +130,7 @@ fn parse_pairs(text: &str) -> Option<Vec<(String, String)>> {
 
 fn parse_headers(text: &str) -> Option<HeaderMap> {
     let header = |(name, value): (String, String)| {
-        let mut value = HeaderValue::try_from(value).ok()?;
+        let mut value = HeaderValue::from_bytes(value.as_bytes()).ok()?;
         value.set_sensitive(true);
         Some((HeaderName::try_from(name).ok()?, value))
     };
@@ -181,6 +181,13 @@ mod tests {
         assert_eq!(url("http://configured", &[base, traces]).unwrap(), "http://configured/v1/traces");
         assert_eq!(url("http://configured", &[("OTEL_SDK_DISABLED", "TRUE")]), None);
         assert_eq!(url("", &[base, ("OTEL_TRACES_EXPORTER", "none")]), None);
+    }
+
+    #[test]
+    fn header_value_may_have_characters_outside_ascii() {
+        let variables = [("OTEL_EXPORTER_OTLP_HEADERS", "x-tenant=caf%C3%A9")];
+        let settings = read("http://configured", &variables).unwrap();
+        assert_eq!(settings.headers["x-tenant"].as_bytes(), "café".as_bytes());
     }
 
     #[test]

@@ -26,7 +26,7 @@ impl CredentialHeaders {
             let (name, text) = line.split_once(':').ok_or_else(malformed)?;
             let text = text.trim();
             let name = HeaderName::from_bytes(name.trim().as_bytes()).map_err(|_| malformed())?;
-            let value = HeaderValue::from_str(text).ok().filter(|value| !value.is_empty());
+            let value = HeaderValue::from_bytes(text.as_bytes()).ok().filter(|value| !value.is_empty());
             let value = value.ok_or_else(malformed)?;
             if !may_be_set(&name) {
                 return Err(format!(

@@ -131,7 +131,7 @@ impl Message {
     }
 
     fn set_header(&mut self, name: HeaderName, value: &str, sources: &[&TextSource]) -> Result<(), String> {
-        let header = HeaderValue::from_str(value).map_err(|_| {
+        let header = HeaderValue::from_bytes(value.as_bytes()).map_err(|_| {
             format!("the value of the header {name} has a line break or another control character")
         })?;
         if sources.iter().any(|source| matches!(source, TextSource::Secret(_))) {

@@ -18,7 +18,9 @@ async fn behind_proxy(count: usize, address: &str) -> (Cluster, DynamicClient) {
 /// Describes the caller of a request with these headers, or its rejection.
 async fn caller(mut browser: Browser, headers: &[(&str, &str)]) -> String {
     let add = |get| {
-        headers.iter().fold(get, |get: reqwest::RequestBuilder, (name, value)| get.header(*name, *value))
+        headers
+            .iter()
+            .fold(get, |get: reqwest::RequestBuilder, (name, value)| get.header(*name, value.as_bytes()))
     };
     let page = browser.send(Method::GET, "/v1/access/caller", add).await;
     let body: Value = serde_json::from_str(&page.text).expect("the JSON is valid");

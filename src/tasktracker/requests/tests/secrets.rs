@@ -57,6 +57,18 @@ async fn most_specific_prefix_supplies_the_credentials_and_the_keys() {
 }
 
 #[tokio::test]
+async fn header_values_outside_ascii_are_sent_as_utf8() {
+    let (server, directory) = (Server::start(|_| reply(200, "", "")).await, TempDir::new().unwrap());
+    let credentials = vec![file(&directory, server.url("/"), "X-Key: clé")];
+    let runner = RequestRunner::new(&RequestOptions { credentials, ..allowing(&[server.url("/")]) }).unwrap();
+    let outcome =
+        run(&runner, push(), json!({ "url": server.url("/"), "headers": { "x-team": "值班" } })).await;
+    assert_eq!(outcome.action, Action::ExecuteSuccess, "{}", outcome.error);
+    let received = server.last();
+    assert_eq!((received.header("x-key"), received.header("x-team")), (Some("clé"), Some("值班")));
+}
+
+#[tokio::test]
 async fn no_credential_follows_a_redirect_to_another_origin() {
     let other = Server::start(|_| reply(200, "", "")).await;
     let away = format!("location: {}\r\n", other.url("/"));
