@@ -295,6 +295,10 @@ fn other_runs(
                 "another run or backfill may have done some or all of the work of the scheduled time {time}"
             ),
         ),
+        SameWork::ScheduleMoved(backfill) => plan.warn(
+            started,
+            format!("the job's schedule has changed, and backfill {backfill} may have done {subject} at its new time"),
+        ),
         SameWork::JobReplaced => plan.warn(
             started,
             format!("a job file has replaced the job of run {run}, and the newer job may have done its work"),

@@ -138,7 +138,7 @@ pub(crate) fn has_backfill_name(spec: &JobSpec) -> bool {
 }
 
 /// Returns the scheduled times of a backfill, or `None` for any other job.
-fn planned_times(spec: &JobSpec) -> Option<&Arc<Vec<Timestamp>>> {
+pub(crate) fn planned_times(spec: &JobSpec) -> Option<&Arc<Vec<Timestamp>>> {
     let step = spec.extension.workflow.as_ref()?.steps.first()?;
     if let Children::PlannedTimes(times) = &step.fan_out.children { Some(times) } else { None }
 }

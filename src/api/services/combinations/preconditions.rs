@@ -5,8 +5,9 @@ use raftsman_protocol::pb;
 use raftsman_state_machine::schema::level::{NEWEST, PLANS};
 
 use super::cluster::Disturbance;
+use super::definition::Definition;
 use super::examples::{hourly, pipeline, played};
-use super::history::Action::{RetryJob, Trigger};
+use super::history::Action::{Backfill, BackfillMissing, RetryJob, Trigger};
 use super::history::Event::{Drain, FailAt, NextHour, Send};
 use super::history::{Choice, Source};
 use super::requests::{Mode, Request, Response, block_on};
@@ -102,4 +103,27 @@ fn only_the_step_that_a_retry_names_is_an_expected_repeat() {
     let steps =
         Vec::from_iter(warnings.iter().map(|it| (it.message.rsplit(' ').next().unwrap(), it.expected)));
     assert_eq!(steps, [("a", true), ("b", false)]);
+}
+
+#[test]
+fn safe_retry_is_refused_after_a_backfill_under_a_moved_schedule() {
+    for (fails_in_backfill, is_backfilled) in [(false, false), (false, true), (true, false), (true, true)] {
+        let (mut scenario, mut failed) = with_failure(NEWEST);
+        if fails_in_backfill {
+            scenario.play(&[Send(BackfillMissing(1)), FailAt(0)]);
+            failed = scenario.cluster.runs(*scenario.operator.backfills.first().unwrap())[0].id;
+        }
+        let mut job = Definition { hours: Some(1), ..hourly() }.job();
+        let Some(pb::job::Schedule::Repeat(repeat)) = &mut job.schedule else { unreachable!() };
+        repeat.first_time.as_mut().unwrap().seconds -= 600;
+        assert!(send(&scenario, &Request::apply(job), Mode::Real).is_accepted);
+        if is_backfilled {
+            let call = scenario.operator.prepare(&scenario.cluster, Backfill(1)).unwrap();
+            assert!(send(&scenario, &call.request, Mode::Real).is_accepted);
+            scenario.play(&[Drain]);
+        }
+        let response = send(&scenario, &safe_retry(failed), Mode::Real);
+        let is_right = if is_backfilled { response.outcome == FAILED } else { response.is_accepted };
+        assert!(is_right, "{fails_in_backfill}, {is_backfilled}: {response:?}");
+    }
 }

@@ -2,6 +2,7 @@
 //!
 //! Plans and advice both ask here, so they agree. `apply` does not, so the rules can improve without a feature level.
 
+mod moved_schedule;
 mod substitutes;
 
 use raftsman_domain::{JobId, JobSpec, Millis, RunId, Timestamp};
@@ -27,6 +28,8 @@ pub enum SameWork {
     PartlyDone,
     /// The run is a backfill, and this remaining time has succeeded or was begun elsewhere.
     TimeTaken(Timestamp),
+    /// The job's schedule has changed, and this backfill may have done the work at another time.
+    ScheduleMoved(JobId),
     /// A job file has replaced the run's job with a newer one.
     JobReplaced,
     /// A later run of the one-shot job is no longer retained.
@@ -60,6 +63,8 @@ impl Rows<'_> {
             Some(SameWork::InProgress)
         } else if !covered.partly_done.is_empty() {
             Some(SameWork::PartlyDone)
+        } else if let Some(backfill) = self.backfill_of_moved_schedule((run, original))? {
+            Some(SameWork::ScheduleMoved(backfill))
         } else if let Some(job) =
             self.job_row(run.job)?.filter(|_| time.is_none() && !original.extension.retry_withdrawn)
             && self.run(RunId { number: job.next_number.saturating_sub(1), ..run })?.is_none()
