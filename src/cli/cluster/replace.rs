@@ -53,7 +53,7 @@ impl Replace {
         if let Some(old) = old {
             let swap = async {
                 self.promote(global, &client, &new_id).await?;
-                remove(&client, old).await
+                remove(&client, old, &self.peer_address).await
             };
             swap.await.inspect_err(|_| {
                 print_stderr("the replacement is not complete; run the same command again to resume it");
@@ -186,7 +186,7 @@ impl Replace {
     }
 }
 
-async fn remove(client: &JobClient, old: &pb::ClusterNode) -> CommandResult {
+async fn remove(client: &JobClient, old: &pb::ClusterNode, new_address: &str) -> CommandResult {
     if confirmed_status(client).await?.leader_id == old.node_id {
         let leader = move_leadership(client, None).await?;
         print_stderr(format!("transferred the leadership to {}", leader.name));
@@ -195,7 +195,10 @@ async fn remove(client: &JobClient, old: &pb::ClusterNode) -> CommandResult {
         // After a change of leader, a retry finds that the first attempt has removed the node.
         Err(error) if error.reason() != Some(Reason::NodeNotFound) => Err(error.into()),
         Ok(_) | Err(_) => {
-            print_stderr(format!("removed {} ({}); stop it if it is still running", old.name, old.node_id));
+            // At the same address, the running process is the new voter.
+            let advice =
+                if old.peer_address == new_address { "" } else { "; stop it if it is still running" };
+            print_stderr(format!("removed {} ({}){advice}", old.name, old.node_id));
             Ok(())
         }
     }
