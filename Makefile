@@ -17,7 +17,7 @@ GENERATOR := cargo run --quiet --locked --manifest-path proto/generator/Cargo.to
 PREFIX ?= /usr/local
 RAFTSMAN := "$(CARGO_TARGET_DIR)/release/raftsman"
 SIMULATION := "$(CARGO_TARGET_DIR)/simulation/release/raftsman-simulation"
-# The second package has no tests. It keeps the features of a whole build, so that no dependency is compiled again.
+# The second package has no tests. It keeps the features of a whole build, so that most dependencies are shared.
 PACKAGES = $(if $(CRATE),-p raftsman-$(subst _,-,$(CRATE)) -p raftsman-test-features)
 # Binaries with failpoints are stored apart from the shipped ones.
 FAULT_BINARIES = "$(CARGO_TARGET_DIR)/failpoints"
