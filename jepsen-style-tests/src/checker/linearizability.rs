@@ -98,7 +98,9 @@ type Configuration = (JobLifecycle, u64);
 
 fn search(calls: &[Call]) -> SearchResult {
     let mut edges: Vec<(u64, bool, usize)> = Vec::new();
-    for (i, call) in calls.iter().enumerate() {
+    // Without a submit, a call that has no response cannot have had an effect. Each would still double the search.
+    let may_exist = calls.iter().any(|call| matches!(call.op, Op::Submit { .. }));
+    for (i, call) in calls.iter().enumerate().filter(|(_, call)| may_exist || call.ended.is_some()) {
         edges.push((call.invoked, false, i));
         edges.extend(call.ended.map(|ended| (ended, true, i)));
     }
@@ -215,6 +217,20 @@ mod tests {
             search(&[call(0, None, lost), call(30, 40, cancel(CancelResult::NotFound))]),
             SearchResult::Linearizable
         );
+    }
+
+    #[test]
+    fn lost_responses_do_not_prevent_a_verdict_on_a_job_that_was_never_submitted() {
+        let lost = (0..100).map(|at| call(at, None, Op::Cancel { result: None }));
+        for (result, expected) in [
+            (CancelResult::NotFound, SearchResult::Linearizable),
+            (CancelResult::Cancelled(JOB), SearchResult::None { stuck_at: 100 }),
+        ] {
+            assert_eq!(
+                search(&Vec::from_iter(lost.clone().chain([call(200, 210, cancel(result))]))),
+                expected
+            );
+        }
     }
 
     #[test]
