@@ -85,6 +85,7 @@ impl<'a> StepPlanner<'a> {
                 has_removed_work |= row.succeeded > 0 || children.have_partial_work || children.are_in_doubt;
             }
         }
+        let removed_earlier = old.as_ref().map_or(&[][..], |row| &row.extension.removed_steps);
         for step in &definition.steps {
             let first_item = self.plan.items.len();
             let new = resumed.as_ref().and_then(|row| row.step(&step.name));
@@ -127,12 +128,14 @@ impl<'a> StepPlanner<'a> {
             } else {
                 self.add_children(change, step, (old, new.filter(|_| continues)), work)?;
             }
-            if has_removed_work
+            let is_restored = removed_earlier.contains(&step.name);
+            if (is_restored || has_removed_work)
                 && old.is_none()
                 && step.when == When::Success
                 && self.plan.doubt_from(first_item)
             {
-                self.renamed.push(path(&step.name));
+                let steps = if is_restored { &mut self.repeated } else { &mut self.renamed };
+                steps.push(path(&step.name));
             }
         }
         for row in old.iter().flat_map(|old| &old.steps) {

@@ -13,8 +13,8 @@ use super::definition::{Definition, Edit, NODE_GROUPS};
 use super::history::Action::{
     Backfill, BackfillMissing, BulkRetry, Deploy, RetryJob, RetryRun, Rollback, Trigger, Update,
 };
-use super::history::Choice::Continue;
-use super::history::Event::{Drain, Expire, FailAt, NextHour, Race, Send, Start};
+use super::history::Choice::{Continue, FromStart};
+use super::history::Event::{Drain, End, Expire, FailAt, NextHour, Race, Send, Start};
 use super::history::{Event, Source};
 use super::requests::{Mode, Request, block_on, deny};
 use super::scenario::Scenario;
@@ -50,6 +50,22 @@ fn most_successes(events: &[Event]) -> [usize; 2] {
 fn racing_backfills_run_a_missing_time_once() {
     let race = Race(BackfillMissing(2), BackfillMissing(1));
     assert_eq!(most_successes(&[NextHour, FailAt(0), NextHour, FailAt(0), race, Drain]), [2, 1]);
+}
+
+#[test]
+fn plan_of_a_retry_from_the_start_lists_a_restored_step_as_a_repeat() {
+    let job = Definition { checkpoints: true, at_most_once: true, ..pipeline() };
+    let events = [
+        End(Ending::Snooze),
+        Send(Deploy(Edit::RemoveStep(0))),
+        End(Ending::Failure),
+        Send(Deploy(Edit::AddStep('a', 0))),
+        Send(RetryJob(FromStart)),
+        Drain,
+    ];
+    let report = played(NEWEST, Source::File, &job, &events).report;
+    assert!(report.transcript.iter().any(|line| line.contains("MayRepeat 1x")), "{:#?}", report.transcript);
+    assert!(report.faults.is_empty(), "{:#?}", report.faults);
 }
 
 #[test]
