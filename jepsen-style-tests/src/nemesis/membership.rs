@@ -22,13 +22,6 @@ pub(super) async fn run(injection: &Injection) {
         Ok(())
     };
     let back = async {
-        for node in &leaving {
-            // If the removal failed, the node is still a voter and must keep its data.
-            if !cluster.admin.has(node, CHANGE_TIMEOUT).await? {
-                node.kill().await?;
-                node.disk.empty().await?;
-            }
-        }
         join(injection, &leaving).await?;
         leave(injection, &cluster.guests).await
     };
@@ -37,6 +30,13 @@ pub(super) async fn run(injection: &Injection) {
 }
 
 async fn join(injection: &Injection, nodes: &[Arc<JobTracker>]) -> anyhow::Result<()> {
+    for node in nodes {
+        // A removed node can return only with an empty disk. If its removal failed, it is still a voter and must keep its data.
+        if !injection.cluster.admin.has(node, CHANGE_TIMEOUT).await? {
+            node.kill().await?;
+            node.disk.empty().await?;
+        }
+    }
     for node in nodes {
         node.start().await?;
         injection.cluster.admin.add_node(node, CHANGE_TIMEOUT).await?;
