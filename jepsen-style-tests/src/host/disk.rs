@@ -2,7 +2,6 @@
 //! slow down without affecting other nodes.
 
 use std::fs;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -155,7 +154,7 @@ impl Disk {
     pub(crate) fn slow(&self, group: &str, pid: u32, bytes_per_s: u64) -> anyhow::Result<()> {
         let group = Path::new(THROTTLES).join(group);
         fs::create_dir_all(&group).with_context(|| group.display().to_string())?;
-        let device = fs::metadata(&self.mount)?.dev();
+        let device = rustix::fs::stat(&self.mount)?.st_dev;
         let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
         let limit = format!("{major}:{minor} {bytes_per_s}");
         fs::write(group.join("blkio.throttle.write_bps_device"), limit)
@@ -170,7 +169,7 @@ impl Disk {
     /// If the cgroup cannot be changed.
     pub(crate) fn fast(&self, group: &str) -> anyhow::Result<()> {
         let group = Path::new(THROTTLES).join(group);
-        let device = fs::metadata(&self.mount)?.dev();
+        let device = rustix::fs::stat(&self.mount)?.st_dev;
         let limit = format!("{}:{} 0", rustix::fs::major(device), rustix::fs::minor(device));
         fs::write(group.join("blkio.throttle.write_bps_device"), limit)
             .context("cannot remove the cgroup's limit")?;
