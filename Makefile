@@ -35,7 +35,7 @@ unexport MAKEFLAGS
 .PHONY: help
 .PHONY: dev demo build test lint fix install setup
 .PHONY: proto docs package release
-.PHONY: test-all test-image advisories
+.PHONY: test-all test-image advisories check-targets
 .PHONY: test-slow test-combinations test-upgrade-all test-console test-sdk test-celery test-celery-upstream test-examples test-http-calls test-upgrade test-package test-containers test-monitoring test-git long
 .PHONY: jepsen jepsen-long jepsen-coverage simulation liveness test-damage failpoints planted soak fuzz fuzz-http
 .PHONY: bench
@@ -165,6 +165,9 @@ test-git: setup ## use the last commit as a git dependency and with `cargo insta
 
 advisories: ## check the lock files for known vulnerabilities; needs GitHub (RAFTSMAN_ADVISORY_DB=)
 	scripts/lint/lint-dependencies.sh advisories
+
+check-targets: setup ## type-check the code and tests for macOS and Linux on 64-bit ARM; needs rustup (TARGETS=)
+	scripts/lint/check-targets.sh $(TARGETS)
 
 long: setup ## run the randomized and crash tests for much longer than `make test` (SEEDS=, CYCLES=)
 	RAFTSMAN_SEEDS=$(or $(SEEDS),5000) $(STATIC) cargo test --release $(foreach crate,calendar dispatch simulation state-machine,-p raftsman-$(crate)) \
