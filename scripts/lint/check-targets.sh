@@ -12,7 +12,8 @@ mkdir -p "$CARGO_TARGET_DIR"
 # libproc generates its bindings only on a Mac, so it gets the copy that it ships for its documentation.
 export RUSTC_WRAPPER="$CARGO_TARGET_DIR/rustc-wrapper"
 cat > "$RUSTC_WRAPPER" << 'END'
-#!/bin/sh
+#!/usr/bin/env bash
+# Unlike dash, bash passes on Cargo's variables that have a hyphen in their names.
 [ "${CARGO_CRATE_NAME:-}" != libproc ] || cp "$CARGO_MANIFEST_DIR/docs_rs/osx_libproc_bindings.rs" "$OUT_DIR"
 exec "$@"
 END
