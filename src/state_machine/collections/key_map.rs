@@ -26,13 +26,13 @@ pub(crate) struct KeyMap<V> {
     /// Keyed by node group first, like `finished`, so that group names are compared only once.
     task_keys: BTreeMap<NodeGroup, TaskKeys<V>>,
     active: IdMap<RunId, V>,
+    periodic: IdMap<JobId, V>,
     history: IdMap<RunId, V>,
     finished: BTreeMap<NodeGroup, BTreeMap<FinishedKey, V>>,
-    /// The other tables, in four maps by key order: before the jobs, before the active runs, before the run
-    /// history, and after it.
-    others: [BTreeMap<Key, V>; 5],
-    /// The last table.
+    run_summaries: IdMap<JobId, V>,
     trees: TreeMap<V>,
+    /// The other tables, in one map for each gap between those above.
+    others: [BTreeMap<Key, V>; 5],
 }
 
 type FinishedKey = (Timestamp, RunId);
@@ -231,21 +231,25 @@ impl<V> Default for KeyMap<V> {
             jobs: IdMap::default(),
             task_keys: BTreeMap::new(),
             active: IdMap::default(),
+            periodic: IdMap::default(),
             history: IdMap::default(),
             finished: BTreeMap::new(),
-            others: Default::default(),
+            run_summaries: IdMap::default(),
             trees: TreeMap::default(),
+            others: Default::default(),
         }
     }
 }
 
 impl<V> KeyMap<V> {
     pub(crate) fn len(&self) -> usize {
-        let KeyMap { jobs, task_keys, active, history, finished, others, trees } = self;
+        let KeyMap { jobs, task_keys, active, periodic, history, finished, run_summaries, trees, others } =
+            self;
         let task_keys: usize = task_keys.values().map(TaskKeys::len).sum();
         let finished: usize = finished.values().map(BTreeMap::len).sum();
         let others: usize = others.iter().map(BTreeMap::len).sum();
-        jobs.len() + task_keys + active.len() + history.len() + finished + others + trees.len()
+        let by_id = jobs.len() + active.len() + periodic.len() + history.len() + run_summaries.len();
+        by_id + task_keys + finished + trees.len() + others
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -257,8 +261,10 @@ impl<V> KeyMap<V> {
             Key::Job(job) => self.jobs.get(job),
             Key::TaskKey(group, task) => self.task_keys.get(group)?.get(task),
             Key::Active(run) => self.active.get(run),
+            Key::Periodic(job) => self.periodic.get(job),
             Key::History(run) => self.history.get(run),
             Key::Finished(group, at, run) => self.finished.get(group)?.get(&(*at, *run)),
+            Key::RunSummary(job) => self.run_summaries.get(job),
             Key::Tree(tree, part) => self.trees.get(*tree, part),
             key => self.others[other_map_index(key)].get(key),
         }
@@ -270,10 +276,12 @@ impl<V> KeyMap<V> {
             Key::Job(job) => self.jobs.replace(job, new),
             Key::TaskKey(group, task) => self.task_keys.entry(group).or_default().replace(task, new),
             Key::Active(run) => self.active.replace(run, new),
+            Key::Periodic(job) => self.periodic.replace(job, new),
             Key::History(run) => self.history.replace(run, new),
             Key::Finished(group, at, run) => {
                 replace_in_tree(self.finished.entry(group).or_default().entry((at, run)), new);
             }
+            Key::RunSummary(job) => self.run_summaries.replace(job, new),
             Key::Tree(tree, part) => self.trees.replace(tree, part, new),
             key => replace_in_tree(self.others[other_map_index(&key)].entry(key), new),
         }
@@ -290,7 +298,13 @@ impl<V> KeyMap<V> {
         from: Bound<&Key>,
         to: &Key,
     ) -> impl DoubleEndedIterator<Item = (Key, &'a V)> + use<'a, V> {
-        let job = |key: &Key| if let Key::Job(job) = key { Some(*job) } else { None };
+        let job = |key: &Key| match key {
+            Key::Job(job) | Key::Periodic(job) | Key::RunSummary(job) => Some(*job),
+            _ => None,
+        };
+        let by_job = |rows: &'a IdMap<JobId, V>, table, key: fn(JobId) -> Key| {
+            id_range(rows, within(from, to, table, job)).map(move |(job, v)| (key(*job), v))
+        };
         let run = |key: &Key| if let Key::Active(run) | Key::History(run) = key { Some(*run) } else { None };
         let of_tree = |key: &Key| if let Key::Tree(tree, part) = key { Some((*tree, *part)) } else { None };
         let trees = self.trees.range(within(from, to, tag::TREE, of_tree));
@@ -299,19 +313,21 @@ impl<V> KeyMap<V> {
             tree_range(others, range.filter(is_valid_range)).map(|(key, value)| (key.clone(), value))
         });
         first
-            .chain(id_range(&self.jobs, within(from, to, tag::JOB, job)).map(|(job, v)| (Key::Job(*job), v)))
+            .chain(by_job(&self.jobs, tag::JOB, Key::Job))
             .chain(second)
             .chain(self.task_keys_within(from, to))
             .chain(
                 id_range(&self.active, within(from, to, tag::ACTIVE, run))
                     .map(|(run, v)| (Key::Active(*run), v)),
             )
-            .chain(third)
+            .chain(by_job(&self.periodic, tag::PERIODIC, Key::Periodic))
             .chain(
                 id_range(&self.history, within(from, to, tag::HISTORY, run))
                     .map(|(run, v)| (Key::History(*run), v)),
             )
             .chain(self.finished_within(from, to))
+            .chain(third)
+            .chain(by_job(&self.run_summaries, tag::RUN_SUMMARY, Key::RunSummary))
             .chain(fourth)
             .chain(trees.map(|(tree, part, v)| (Key::Tree(tree, part), v)))
             .chain(last)
@@ -405,8 +421,8 @@ fn other_map_index(key: &Key) -> usize {
     match key.tag() {
         ..tag::JOB => 0,
         tag::JOB..tag::ACTIVE => 1,
-        tag::ACTIVE..tag::HISTORY => 2,
-        tag::HISTORY..tag::TREE => 3,
+        tag::ACTIVE..tag::RUN_SUMMARY => 2,
+        tag::RUN_SUMMARY..tag::TREE => 3,
         tag::TREE.. => 4,
     }
 }
@@ -474,10 +490,28 @@ pub(super) fn id_range<K: Copy + Ord, V>(
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use proptest::prelude::*;
+    use raftsman_domain::Position;
 
     use super::*;
+    use crate::schema::workflow::{TreeId, TreePart};
+
+    /// Applies the changes, each of which stores or removes a key, and then reads the keys between `from` and `to`.
+    pub(crate) fn assert_behaves_as_sorted_map(changes: Vec<(Key, bool)>, from: &Key, to: &Key) {
+        let (mut map, mut model) = (KeyMap::default(), BTreeMap::new());
+        for (at, (key, stays)) in changes.into_iter().enumerate() {
+            map.replace(key.clone(), |_| stays.then_some(at));
+            model.remove(&key);
+            model.extend(stays.then(|| (key.clone(), at)));
+            assert_eq!((map.len(), map.get(&key)), (model.len(), model.get(&key)));
+        }
+        let within = model.iter().filter(|(key, _)| from < *key && *key < to);
+        let mut expected: Vec<_> = within.map(|(key, value)| (key.clone(), value)).collect();
+        assert_eq!(Vec::from_iter(map.range(Bound::Excluded(from), to)), expected);
+        expected.reverse();
+        assert_eq!(Vec::from_iter(map.range(Bound::Excluded(from), to).rev()), expected);
+    }
 
     fn task(number: u8) -> TaskId {
         TaskId::new(format!("t{number:02}")).expect("the task id is valid")
@@ -498,7 +532,35 @@ mod tests {
         assert!(tasks.is_outside(&(Bound::Included(task(0)), Bound::Excluded(task(10)))));
     }
 
+    /// Returns a key of a table that has its own map by job id, or of a table beside one of those.
+    fn key_of_job() -> impl Strategy<Value = Key> {
+        (0..9_usize, 0..5_u64).prop_map(|(table, id)| {
+            let (job, tree) = (JobId::from_u64(id), TreeId(Position::from_u64(id)));
+            let run = RunId { job, number: 0 };
+            let keys = [
+                Key::Meta,
+                Key::Job(job),
+                Key::Active(run),
+                Key::Periodic(job),
+                Key::History(run),
+                Key::Deleted(job),
+                Key::RunSummary(job),
+                Key::UnusedTree(tree),
+                Key::Tree(tree, TreePart::Bytes),
+            ];
+            keys[table].clone()
+        })
+    }
+
     proptest! {
+        #[test]
+        fn rows_of_jobs_behave_as_in_one_sorted_map(
+            changes in prop::collection::vec((key_of_job(), prop::bool::weighted(0.7)), 0..80),
+            (from, to) in (key_of_job(), prop_oneof![key_of_job(), Just(Key::end())]),
+        ) {
+            assert_behaves_as_sorted_map(changes, &from, &to);
+        }
+
         #[test]
         fn task_keys_iterate_in_order_from_both_ends(
             changes in prop::collection::vec((0..30_u8, any::<bool>()), 0..50),

@@ -65,12 +65,10 @@ fn map_index(part: &TreePart) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use std::ops::Bound;
-
     use proptest::prelude::*;
     use raftsman_domain::Position;
 
-    use super::super::key_map::KeyMap;
+    use super::super::key_map::tests::assert_behaves_as_sorted_map;
     use super::*;
     use crate::schema::key::Key;
 
@@ -94,17 +92,7 @@ mod tests {
             changes in prop::collection::vec((key(), prop::bool::weighted(0.7)), 0..80),
             (from, to) in (key(), prop_oneof![key(), Just(Key::end())]),
         ) {
-            let (mut map, mut model) = (KeyMap::default(), BTreeMap::new());
-            for (at, (key, stays)) in changes.into_iter().enumerate() {
-                map.replace(key.clone(), |_| stays.then_some(at));
-                model.remove(&key);
-                model.extend(stays.then(|| (key.clone(), at)));
-                prop_assert_eq!((map.len(), map.get(&key)), (model.len(), model.get(&key)));
-            }
-            let within = model.iter().filter(|(key, _)| from < **key && **key < to);
-            let expected: Vec<_> = within.map(|(key, value)| (key.clone(), value)).collect();
-            prop_assert!(map.range(Bound::Excluded(&from), &to).eq(expected.iter().cloned()));
-            prop_assert!(map.range(Bound::Excluded(&from), &to).rev().eq(expected.iter().rev().cloned()));
+            assert_behaves_as_sorted_map(changes, &from, &to);
         }
     }
 }
