@@ -364,7 +364,13 @@ impl StateMachine {
     /// # Panics
     /// Panics if `buffer` is not the oldest sealed buffer.
     pub fn flushed(&mut self, buffer: &Arc<WriteBuffer>) {
-        self.tables.flushed(buffer);
+        self.tables.flushed(buffer, false);
+    }
+
+    /// Like [`StateMachine::flushed`], but with `retain`, the buffer serves as a cache of the disk until the next flush. Returns the
+    /// previous such buffer, which the caller should drop without holding a lock.
+    pub fn flushed_retaining(&mut self, buffer: &Arc<WriteBuffer>, retain: bool) -> Option<Arc<WriteBuffer>> {
+        self.tables.flushed(buffer, retain)
     }
 }
 

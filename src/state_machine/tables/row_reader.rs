@@ -30,6 +30,8 @@ pub struct Rows<'a> {
     pub(crate) active: WriteBuffer,
     /// Oldest first.
     pub(crate) sealed: VecDeque<Arc<WriteBuffer>>,
+    /// The buffer that was flushed last, if it was retained. It has the same rows as the disk, already decoded.
+    pub(crate) retained: Option<Arc<WriteBuffer>>,
     pub(crate) task_key_bounds: TaskKeyBounds,
     pub(crate) meta: MetaRow,
     /// The secondary index of the jobs on disk, once it has been fully built.
@@ -43,7 +45,16 @@ impl Rows<'static> {
         let (active, sealed) = (WriteBuffer::default(), VecDeque::new());
         let (task_key_bounds, meta) = (TaskKeyBounds::default(), MetaRow::default());
         let active_ranges = vec![(RunId::default(), RunId::of_whole(JobId(Position::MAX)))];
-        Rows { base, active, sealed, task_key_bounds, meta, index_segments: None, active_ranges }
+        Rows {
+            base,
+            active,
+            sealed,
+            retained: None,
+            task_key_bounds,
+            meta,
+            index_segments: None,
+            active_ranges,
+        }
     }
 }
 
@@ -61,6 +72,7 @@ impl Rows<'_> {
             base,
             active,
             sealed,
+            retained: None,
             task_key_bounds: TaskKeyBounds::default(),
             meta: self.meta,
             index_segments,
@@ -90,7 +102,14 @@ impl Rows<'_> {
         {
             return Ok(None);
         }
+        if let Some(row) = self.in_retained(key) {
+            return Ok(row.cloned());
+        }
         self.base.get(&key.to_bytes())?.map(|bytes| decode(key, Bytes::from(bytes))).transpose()
+    }
+
+    fn in_retained(&self, key: &Key) -> Option<Option<&Row>> {
+        self.retained.as_ref()?.get(key)
     }
 
     /// Reads from disk, in one batch, the keys for which no write buffer has an entry.
@@ -98,14 +117,20 @@ impl Rows<'_> {
         &self,
         keys: impl Iterator<Item = Key>,
     ) -> Result<Vec<(Key, Option<Row>)>, BaseError> {
-        let keys: Vec<Key> = keys.filter(|key| self.in_buffers(key).is_none()).collect();
-        let stored = self.base.get_many(keys.iter().map(Key::to_bytes).collect())?;
-        let rows = keys.into_iter().zip(stored);
-        rows.map(|(key, bytes)| {
+        let (mut rows, mut unread) = (Vec::new(), Vec::new());
+        for key in keys.filter(|key| self.in_buffers(key).is_none()) {
+            match self.in_retained(&key) {
+                Some(row) => rows.push((key, row.cloned())),
+                None => unread.push(key),
+            }
+        }
+        let stored = self.base.get_many(unread.iter().map(Key::to_bytes).collect())?;
+        rows.reserve(unread.len());
+        for (key, bytes) in unread.into_iter().zip(stored) {
             let row = bytes.map(|bytes| decode(&key, Bytes::from(bytes))).transpose()?;
-            Ok((key, row))
-        })
-        .collect()
+            rows.push((key, row));
+        }
+        Ok(rows)
     }
 
     /// Returns the rows in the order of `keys`. The rows on disk are read in one batch.

@@ -218,11 +218,11 @@ impl Tables {
         Some(buffer)
     }
 
-    /// Drops the oldest sealed write buffer after it was flushed.
+    /// Removes the oldest sealed write buffer after it was flushed, and returns the buffer that was retained until now.
     ///
     /// # Panics
     /// Panics if `buffer` is not the oldest sealed buffer, because buffers must be flushed in order.
-    pub(crate) fn flushed(&mut self, buffer: &Arc<WriteBuffer>) {
+    pub(crate) fn flushed(&mut self, buffer: &Arc<WriteBuffer>, retain: bool) -> Option<Arc<WriteBuffer>> {
         let oldest = self.rows.sealed.pop_front().expect("a flushed write buffer was sealed before");
         assert!(
             Arc::ptr_eq(&oldest, buffer),
@@ -233,6 +233,7 @@ impl Tables {
         let _ = self.secondary_index.add_buffer(buffer, self.rows.base.as_ref());
         self.flushed = buffer.last_index();
         self.rows.task_key_bounds.flushed(buffer);
+        std::mem::replace(&mut self.rows.retained, retain.then_some(oldest))
     }
 }
 

@@ -153,6 +153,23 @@ fn burst_of_occurrences_reads_its_rows_in_batches() {
     assert!(settling.max(starting).max(ending) < 10, "{settling}, {starting} and {ending} single lookups");
 }
 
+#[test]
+fn retained_write_buffer_spares_lookups_until_the_next_flush() {
+    let mut it = Fixture::new();
+    it.play("at 1000 online w1 trade 9");
+    let mut lookups_after_flush = |line: &str| {
+        let buffer = it.machine.seal().unwrap();
+        it.base.write(&buffer);
+        it.machine.flushed_retaining(&buffer, true);
+        it.base.take_lookups();
+        it.play(line);
+        it.base.take_lookups().iter().filter(|key| matches!(key, Key::Job(_) | Key::Active(_))).count()
+    };
+    lookups_after_flush("at 2000 submit t1 trade at=5000 , t2 trade at=5000 , t3 trade at=6000");
+    assert_eq!(lookups_after_flush("at 5000 tick"), 0);
+    assert_eq!(lookups_after_flush("at 6000 tick"), 2, "the last job is in an older buffer");
+}
+
 /// A base store that records the ranges that are scanned.
 #[derive(Debug)]
 struct RecordedScans(Arc<MemoryBase>, Mutex<Vec<(Vec<u8>, Vec<u8>)>>);

@@ -100,6 +100,7 @@ const REQUIRED_CASES: &[(&str, u64)] = &[
     ("opened from disk", 100),
     ("replayed entries", 500),
     ("read through three write buffers", 100),
+    ("retained a flushed write buffer", 100),
     ("time went back", 50),
     ("time series purged", 100),
     ("range deletes", 20),
@@ -376,7 +377,9 @@ impl Simulation {
             && let Some(buffer) = disk.sealed.pop_front()
         {
             disk.base.write(&buffer);
-            disk.machine.flushed(&buffer);
+            let retain = buffer.last_index() % 2 == 0;
+            disk.machine.flushed_retaining(&buffer, retain);
+            *self.model.coverage.entry("retained a flushed write buffer").or_default() += u64::from(retain);
             *self.model.coverage.entry("range deletes").or_default() +=
                 buffer.deleted_ranges().count() as u64;
         }

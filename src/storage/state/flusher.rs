@@ -497,8 +497,11 @@ impl Worker {
         self.shared.stop_on_error(&mut target, written);
         if is_written {
             self.shared.rows_written.fetch_add(buffer.len() as u64, Ordering::Relaxed);
-            self.shared.machine.write().flushed(buffer);
+            // Under load, many runs in a buffer have yet to end, and would otherwise be read back from disk.
+            let retain = self.shared.policy.is_large(buffer);
+            let previous = self.shared.machine.write().flushed_retaining(buffer, retain);
             self.shared.buffer_written.notify_waiters();
+            drop(previous);
         }
     }
 
