@@ -18,7 +18,7 @@ Usage: make bench NAME=<benchmark> [ARGS="<options>"] [BINARY=<raftsman>] [PROFI
   stalls          the leader's longest stall during a large submit, and the CPU time of the Overview
   scale           a million waiting jobs and cron jobs, and a large backlog
   sessions        10,000 TaskTrackers
-  idle_workers    the log entries that 1,000 idle workers add per minute
+  idle_workers    the log entries, CPU time and memory that 1,000 idle HTTP workers cost
   gates           the CPU time of gated jobs, and the memory per key
   purge_cost      the CPU time to purge a run, and disk usage over time
   health          the CPU time of evaluating the health of 100,000 idle schedules

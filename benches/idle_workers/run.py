@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Counts the log entries that idle workers add per minute, over HTTP and over gRPC.
+"""Counts the log entries that idle workers add per minute, over HTTP and over gRPC, and measures what the HTTP workers cost.
 
 Two single-node clusters run side by side. One has workers of the Go SDK, which share a process. The other has `raftsman
 tasktracker run` processes. Those take 10 MiB each, so there are fewer by default, which only makes the comparison stricter. The
@@ -20,6 +20,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 from python_harness.arguments import executable, positive_int
 from python_harness.cluster import Cluster, ClusterOptions, running_cluster
 from python_harness.go_programs import build_go_program
+from python_harness.usage import cpu_seconds, resident_bytes
 from python_kit import exit_on_signals, wait_until
 
 GROUP = "idle"
@@ -54,10 +55,12 @@ def count_entries(cluster: Cluster, after: int, samples: int) -> int:
 
 
 def measure(given: argparse.Namespace) -> tuple[int, int]:
-    """Returns the entries of the HTTP workers and of the Rust workers."""
+    """Prints the JobTracker's cost per HTTP worker, and returns the entries of the HTTP workers and of the Rust workers."""
     options = ClusterOptions(nodes=1, settings=given.set)
     with running_cluster(given.raftsman, options) as http, running_cluster(given.raftsman, options) as rust:
         fleet = build_go_program(Path(__file__).resolve().with_name("fleet.go"), http.folder)
+        server = http.jobtrackers[0].pid
+        bytes_before = resident_bytes([server])
         http.processes.spawn("fleet", fleet, http.addresses, GROUP, given.http_workers, env={})
         for number in range(given.rust_workers):
             rust.start_tasktracker("--node-group", GROUP, "--identity", f"w{number}", "--runner", "shell", "--command", "true")
@@ -65,7 +68,11 @@ def measure(given: argparse.Namespace) -> tuple[int, int]:
         wait_for_workers(rust, given.rust_workers)
         wait_until(lambda: time.gmtime().tm_sec in QUIET_SECONDS, "the minute's samples have arrived", timeout_seconds=60)
         http_start, rust_start = applied_index(http), applied_index(rust)
+        cpu_before = cpu_seconds(server)
         time.sleep(60 * given.minutes)
+        cores = (cpu_seconds(server) - cpu_before) / (60 * given.minutes)
+        print(f"idle HTTP workers per core: {given.http_workers / cores:,.0f}")
+        print(f"KiB per HTTP worker: {(resident_bytes([server]) - bytes_before) / given.http_workers / 1024:.0f}")
         return (
             count_entries(http, http_start, given.http_workers * given.minutes),
             count_entries(rust, rust_start, given.rust_workers * given.minutes),
