@@ -47,6 +47,8 @@ pub(crate) enum Command {
     },
     /// Affects only sticky keys and broadcasts, which the model does not have.
     TrackerStopping {},
+    /// Has an effect only after a full tick, which the model does not support.
+    Overtake {},
     Drain {
         node_group: String,
         identity: String,

@@ -11,8 +11,8 @@ use raftsman_domain::{
 use raftsman_state_machine::schema::calendar::SetCalendar;
 use raftsman_state_machine::schema::checkpoint::{CheckpointOperation, Signal, WriteCheckpoint};
 use raftsman_state_machine::schema::command::{
-    Complete, Completion, Dispatch, JobOperation, JobRef, Plan, RaiseLevel, RequestKey, Retry, RetryTarget,
-    Return, Submit, TrackerOnline, Update,
+    Complete, Completion, Dispatch, JobOperation, JobRef, Overtake, Plan, RaiseLevel, RequestKey, Retry,
+    RetryTarget, Return, Submit, TrackerOnline, Update,
 };
 use raftsman_state_machine::schema::job_set::{ApplyJobs, ApplyOutcome, JobDefinition};
 use raftsman_state_machine::schema::level::BATCH_PURGE;
@@ -149,7 +149,12 @@ impl World {
             let tables = self.machine.tables();
             let unplanned = tables.indexes().needs_plan().next();
             let command = if tables.indexes().next_due().is_some_and(|due| due <= self.now) {
-                Command::Tick
+                // Without a burst or a timer, both commands must have the same effect.
+                let has_timer = tables.indexes().next_timer().is_some_and(|due| due <= self.now);
+                match has_timer || self.machine.applied_index() % 2 == 0 {
+                    true => Command::Tick,
+                    false => Command::Overtake(Overtake::default()),
+                }
             } else if let Some(job) = unplanned {
                 let unplanned = UnplannedJob::read(tables, job).unwrap().unwrap();
                 Command::Plan(Plan { jobs: Vec::from_iter(cron_planner::plan(&unplanned, self.now)) })

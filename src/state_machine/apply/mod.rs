@@ -97,6 +97,7 @@ fn route(change: &mut Change<'_>, command: &Command) -> Result<Reply, BaseError>
         Command::Reclaim(reclaim) => reclaim::apply(change, reclaim),
         Command::Plan(plan) => plan::apply(change, plan),
         Command::Tick => tick::apply(change),
+        Command::Overtake(it) => tick::overtake(change, it),
         Command::BizLog(log) => biz_log::apply(change, log),
         Command::Expire => super::retention::expire::apply(change, None),
         Command::Purge(plan) => super::retention::expire::apply(change, Some(plan)),

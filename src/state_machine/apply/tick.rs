@@ -2,21 +2,17 @@
 //! TaskTracker is gone, then reopens throttled gates, and then processes the runs and occurrences that are due. The work per command is bounded. A
 //! `Tick` has no payload; it uses the timestamp of its log entry.
 
-use std::collections::BTreeSet;
-
 use raftsman_domain::RunId;
 
 use crate::index::active::Waiter;
 use crate::lifecycle::checkpoints::{deadlines, review};
 use crate::lifecycle::workflow::approval;
 use crate::lifecycle::{due, end, gates, occurrences, routing};
-use crate::schema::key::Key;
-use crate::schema::level::Rule;
-use crate::schema::limits::{DUE_PER_ENTRY_MAX, OVERTAKING_MAX};
+use crate::schema::command::Overtake;
+use crate::schema::limits::DUE_PER_ENTRY_MAX;
 use crate::schema::reply::Reply;
 use crate::schema::row::{ActiveRun, ActiveState};
 use crate::tables::base_store::BaseError;
-use crate::tables::bursts::is_time_critical;
 use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>) -> Result<Reply, BaseError> {
@@ -33,13 +29,18 @@ pub(super) fn apply(change: &mut Change<'_>) -> Result<Reply, BaseError> {
     }
     // Half of the budget is left for runs, even if a million key rows expire at once.
     budget -= gates::expire_timers(change, budget / 2)?;
-    let mut due = change.indexes().due_within(change.now(), budget, change.feature_level());
-    if due.len() == budget && Rule::DeadlinesOvertakeBursts.applies_at(change.feature_level()) {
-        let overtaking = overtaking_waiters(change)?;
-        let moved = BTreeSet::from_iter(overtaking.iter().copied());
-        due.retain(|waiter| !moved.contains(waiter));
-        due = overtaking.into_iter().chain(due).take(budget).collect();
-    }
+    let due = change.indexes().due_within(change.now(), budget, change.feature_level());
+    process_due(change, due, budget)
+}
+
+/// Processes what would otherwise wait for the remaining ticks of paced bursts.
+pub(super) fn overtake(change: &mut Change<'_>, command: &Overtake) -> Result<Reply, BaseError> {
+    let due = change.indexes().waiting_index().due_outside(&command.bursts, change.now());
+    let due = Vec::from_iter(due.take(DUE_PER_ENTRY_MAX));
+    process_due(change, due, DUE_PER_ENTRY_MAX)
+}
+
+fn process_due(change: &mut Change<'_>, due: Vec<Waiter>, mut budget: usize) -> Result<Reply, BaseError> {
     let runs = due.iter().filter_map(|waiter| if let Waiter::Run(run) = waiter { Some(*run) } else { None });
     change.prefetch_runs(runs)?;
     let occurrences = due.iter().filter(|waiter| matches!(waiter, Waiter::Occurrence(_)));
@@ -57,22 +58,6 @@ pub(super) fn apply(change: &mut Change<'_>) -> Result<Reply, BaseError> {
         }
     }
     Ok(Reply::Done)
-}
-
-/// Returns the time-critical runs and occurrences that are due behind earlier occurrences of their node group. A gated job is
-/// not among them, because its gate may be ordered.
-fn overtaking_waiters(change: &Change<'_>) -> Result<Vec<Waiter>, BaseError> {
-    let behind = change.indexes().waiting_index().due_behind_occurrences(change.now());
-    let behind = Vec::from_iter(behind.take(OVERTAKING_MAX));
-    change.prefetch(behind.iter().map(|waiter| Key::Job(waiter.job())))?;
-    let mut overtaking = Vec::new();
-    for waiter in behind {
-        let job = change.job(waiter.job())?;
-        if job.is_some_and(|job| is_time_critical(&job.spec) && job.spec.extension.gate.is_none()) {
-            overtaking.push(waiter);
-        }
-    }
-    Ok(overtaking)
 }
 
 /// Skips a ready run that was not dispatched before its start deadline, or a child that was not approved in time.

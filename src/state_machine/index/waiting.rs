@@ -92,14 +92,22 @@ impl WaitingIndex {
         heads.map(move |((at, _, _), group)| (group, *at, self.queues[group].after(None)))
     }
 
-    /// For each node group that begins with an occurrence, returns what has become due since that occurrence's time.
-    pub(crate) fn due_behind_occurrences(&self, now: Timestamp) -> impl Iterator<Item = Waiter> {
-        let heads = self.heads.iter().take_while(move |((at, _, _), _)| *at < now);
-        let heads = heads.filter(|((_, _, waiter), _)| matches!(waiter, Waiter::Occurrence(_)));
-        heads.flat_map(move |((first, _, _), group)| {
-            let later = self.queues[group].after(Some(last_entry_at(*first)));
-            later.take_while(move |(at, _, _)| *at <= now).map(|(_, _, waiter)| waiter)
+    /// Returns what is due at `now`, one node group after another. In a group with a burst, it starts after the burst's time.
+    pub(crate) fn due_outside<'a>(
+        &'a self,
+        bursts: &'a BTreeMap<NodeGroup, Timestamp>,
+        now: Timestamp,
+    ) -> impl Iterator<Item = Waiter> + 'a {
+        let heads = self.heads.iter().take_while(move |((at, _, _), _)| *at <= now);
+        heads.flat_map(move |(_, group)| {
+            let entries = self.queues[group].after(bursts.get(group).copied().map(last_entry_at));
+            entries.take_while(move |(at, _, _)| *at <= now).map(|(_, _, waiter)| waiter)
         })
+    }
+
+    /// The time of the node group's first entry.
+    pub(crate) fn first_of(&self, group: &NodeGroup) -> Option<Timestamp> {
+        self.queues.get(group)?.after(None).next().map(|(at, _, _)| at)
     }
 
     /// The time of the first entry that is not due at `now`.

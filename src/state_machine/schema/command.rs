@@ -3,6 +3,7 @@
 //! The order of variants and fields is part of the stored format (see `codec`). The constants in `limits`
 //! bound the size of a command, and the API checks them before the command enters the log.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use raftsman_domain::extension::Sparse;
@@ -103,6 +104,7 @@ pub enum Command {
     /// Like `Retry`, but the new run keeps no checkpoints, signals or steps.
     RetryFromStart(Retry),
     Conditional(Conditional),
+    Overtake(Overtake),
 }
 
 /// The idempotency key by which a retry of a mutating request is recognised.
@@ -260,6 +262,13 @@ pub struct PauseQueue {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResumeQueue {
     pub node_group: NodeGroup,
+}
+
+/// Processes the runs and occurrences that are due, except those of the bursts that the leader has paced.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Overtake {
+    /// The due time of each node group's burst.
+    pub bursts: BTreeMap<NodeGroup, Timestamp>,
 }
 
 /// Records whether a TaskTracker is finishing its executions in order to shut down.

@@ -166,6 +166,7 @@ command_table! {
     RetryFromStart     84   CHECKPOINTS No            Request     OwnKey         Yes    Target;
     // `Conditional` is audited if the command that it wraps is.
     Conditional        90   URL_JOBS    No            Request     OwnKey         No     No;
+    Overtake           91   URL_JOBS    No            Completion  Unneeded       No     No;
 }
 
 /// The leader's admission queues, the most urgent first.

@@ -130,8 +130,6 @@ pub enum Rule {
     ConditionsCannotReadChildParams,
     /// Pruning a job that an operator has suspended stops its started workflows with cleanup.
     PruneStopsSuspendedWorkflows,
-    /// A full tick first takes the time-critical jobs that are due behind a burst of occurrences in their node group.
-    DeadlinesOvertakeBursts,
 }
 
 impl Rule {

@@ -15,8 +15,6 @@ use crate::threshold::Threshold;
 /// The maximum number of runs that become ready in one log entry. 100,000 runs that are due in the same
 /// second take 25 entries.
 pub const DUE_PER_ENTRY_MAX: usize = 4096;
-/// How many runs and occurrences behind a burst a full tick examines for time-critical ones, which go first.
-pub const OVERTAKING_MAX: usize = 512;
 /// The leader paces the ticks of a burst so that the last one ends within this time, half of the default `misfire_after`.
 pub const BURST_DELAY_MAX: Millis = Millis::from_secs(30);
 /// The maximum concurrency is also the maximum number of runs that one `Dispatch` may start.

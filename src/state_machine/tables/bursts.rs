@@ -9,8 +9,8 @@ use raftsman_domain::{JobId, JobSpec, Millis, MisfirePolicy, NodeGroup, Timestam
 use super::state::Tables;
 use crate::index::active::Waiter;
 use crate::schema::key::Key;
-use crate::schema::level::Rule;
-use crate::schema::limits::{BURST_DELAY_MAX, OVERTAKING_MAX};
+use crate::schema::level::URL_JOBS;
+use crate::schema::limits::BURST_DELAY_MAX;
 use crate::schema::row::Row;
 
 /// Due occurrences that lose nothing if they are settled up to [`BURST_DELAY_MAX`] late.
@@ -26,7 +26,7 @@ pub struct Burst {
 }
 
 /// Whether settling a run or occurrence of this job late can skip it or make it a misfire.
-pub(crate) fn is_time_critical(spec: &JobSpec) -> bool {
+fn is_time_critical(spec: &JobSpec) -> bool {
     // The second half is a reserve for a failover.
     let tolerance_min = Millis::new(2 * BURST_DELAY_MAX.get());
     let skips_misfires = matches!(spec.misfire, MisfirePolicy::Skip | MisfirePolicy::CatchUp(0));
@@ -63,34 +63,34 @@ impl DeferrableJobs {
 }
 
 impl Tables {
+    /// Whether the node group still has a waiting run or occurrence that is due at `due` or earlier.
+    pub fn has_waiting_until(&self, group: &NodeGroup, due: Timestamp) -> bool {
+        self.indexes.waiting_index().first_of(group).is_some_and(|first| first <= due)
+    }
+
     /// Returns the waiting occurrences that are due, unless anything would suffer if they were settled later, or one of their
     /// node groups has fewer than `ready_min` ready runs.
     pub fn deferrable_burst(&self, ready_min: usize) -> Option<Burst> {
         let (now, indexes) = (self.meta.now, &self.indexes);
-        if !Rule::DeadlinesOvertakeBursts.applies_at(self.meta.feature_level) {
+        // Lower levels have no `Overtake`.
+        if self.meta.feature_level < URL_JOBS {
             return None;
         }
         let mut burst = Burst { due: now, occurrences: 0, node_groups: Vec::new(), next_due: None };
-        let mut later = 0;
         for (group, first, entries) in indexes.waiting_index().due_queues(now) {
-            // A gated run cannot overtake the burst.
+            // A run that overtakes the burst could break the order of a gate.
             if indexes.ready(group).is_none_or(|ready| ready.len() < ready_min)
                 || indexes.gates().has_gates(group)
             {
                 return None;
             }
             let mut best_priority = i32::MAX;
-            for (at, _, waiter) in entries.take_while(|(at, _, _)| *at <= first + BURST_DELAY_MAX) {
-                let is_in_burst = at == first && matches!(waiter, Waiter::Occurrence(_));
-                if is_in_burst {
-                    best_priority = best_priority.min(*self.deferrable_jobs.0.get(&waiter.job())?);
-                    burst.occurrences += 1;
-                } else if at > now && later < OVERTAKING_MAX / 2 {
-                    // All of these can overtake the rest of the burst, and so can as many that are submitted meanwhile.
-                    later += 1;
-                } else {
+            for (at, _, waiter) in entries.take_while(|(at, _, _)| *at <= now) {
+                if at != first || !matches!(waiter, Waiter::Occurrence(_)) {
                     return None;
                 }
+                best_priority = best_priority.min(*self.deferrable_jobs.0.get(&waiter.job())?);
+                burst.occurrences += 1;
             }
             burst.due = burst.due.min(first);
             burst.node_groups.push((group.clone(), (best_priority, first)));

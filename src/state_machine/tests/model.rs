@@ -500,6 +500,7 @@ impl Model {
                 unreachable!("the model has no checkpoints")
             }
             Command::TrackerStopping(_) => unreachable!("the model has no sticky keys or broadcasts"),
+            Command::Overtake(_) => unreachable!("the model has no bursts"),
             Command::SetJobAlarms(_) => unreachable!("the model has no alarms about jobs"),
         }
     }

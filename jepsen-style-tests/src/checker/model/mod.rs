@@ -371,7 +371,9 @@ impl Model {
             | Command::SetCalendar(_) => recorded.cloned().unwrap_or(Reply::Switched(true)),
             Command::Once { action, .. } => self.perform(action, recorded)?,
             // With the default limits, nothing in a test run is old enough to expire.
-            Command::Expire {} | Command::Stats {} | Command::TrackerStopping {} => Reply::Done {},
+            Command::Expire {} | Command::Stats {} | Command::TrackerStopping {} | Command::Overtake {} => {
+                Reply::Done {}
+            }
             Command::SetLimits(limits) => {
                 if let Some(refused @ Reply::Refused(_)) = recorded {
                     return Ok(refused.clone());

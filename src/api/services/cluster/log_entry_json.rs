@@ -129,6 +129,11 @@ fn command(command: &Command) -> Value {
             json!({"plan": {"jobs": jobs}})
         }
         Command::Tick => json!({"tick": {}}),
+        Command::Overtake(args) => {
+            let bursts =
+                args.bursts.iter().map(|(group, due)| json!({"node_group": text(group), "due": text(due)}));
+            json!({"overtake": {"bursts": Vec::from_iter(bursts)}})
+        }
         Command::BizLog(log) => {
             let lines: Vec<Value> = log.lines.iter().map(lines).collect();
             json!({"biz_log": {"executions": lines}})

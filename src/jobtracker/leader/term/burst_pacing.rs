@@ -3,10 +3,12 @@
 //! Ticks that follow each other at once would use the CPU that the first runs need, and the new rows would leave the write
 //! buffer before their runs start. `docs/decisions/schedules.md` explains why the delay skips no run.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use raftsman_domain::{Millis, NodeGroup, Timestamp};
 use raftsman_state_machine::Tables;
+use raftsman_state_machine::schema::command::Overtake;
 use raftsman_state_machine::schema::limits::{BURST_DELAY_MAX, DUE_PER_ENTRY_MAX};
 
 /// A node group with this many ready runs can fill the slots that become free while the next tick is committed.
@@ -16,7 +18,11 @@ const READY_MIN: usize = DUE_PER_ENTRY_MAX / 4;
 const PAUSE_IN_TICKS: u64 = 8;
 
 #[derive(Debug, Default)]
-pub(super) struct BurstPacing(Option<Pause>);
+pub(super) struct BurstPacing {
+    pause: Option<Pause>,
+    /// The due time of each node group's burst that has been delayed and has occurrences left.
+    delayed: BTreeMap<NodeGroup, Timestamp>,
+}
 
 #[derive(Debug)]
 struct Pause {
@@ -29,7 +35,9 @@ struct Pause {
 impl BurstPacing {
     /// Decides on a pause after a tick that took this long to commit.
     pub(super) fn on_tick(&mut self, tables: &Tables, took: Duration) {
-        self.0 = tables.deferrable_burst(READY_MIN).map(|burst| {
+        self.delayed.retain(|group, due| tables.has_waiting_until(group, *due));
+        self.pause = tables.deferrable_burst(READY_MIN).map(|burst| {
+            self.delayed.extend(burst.node_groups.iter().map(|(group, (_, due))| (group.clone(), *due)));
             let tick_ms = Millis::from(took).get().max(1);
             let pause_end = tables.meta().now + Millis::new(tick_ms * (1 + PAUSE_IN_TICKS));
             // The remaining ticks must end in time, even if they take twice as long as this one.
@@ -44,17 +52,22 @@ impl BurstPacing {
         });
     }
 
+    /// Returns the command that must follow each tick, so that nothing waits for the rest of a delayed burst.
+    pub(super) fn overtake(&self) -> Option<Overtake> {
+        (!self.delayed.is_empty()).then(|| Overtake { bursts: self.delayed.clone() })
+    }
+
     /// Returns when to propose the next tick. It must be called after every entry.
     pub(super) fn next_tick(&mut self, tables: &Tables) -> Option<Timestamp> {
         let indexes = tables.indexes();
-        self.0.take_if(|pause| {
+        self.pause.take_if(|pause| {
             pause.waiting != indexes.waiting()
                 || !pause
                     .node_groups
                     .iter()
                     .all(|(group, rank)| indexes.keeps_trackers_busy(group, *rank, READY_MIN))
         });
-        match &self.0 {
+        match &self.pause {
             Some(pause) => Some(indexes.next_timer().map_or(pause.until, |timer| timer.min(pause.until))),
             None => indexes.next_due(),
         }

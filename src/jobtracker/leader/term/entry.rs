@@ -44,6 +44,7 @@ impl LeaderState {
         if !self.ticking && self.next_due.is_some_and(|due| due <= at) {
             self.ticking = true;
             taken.push((Command::Tick, Origin::Tick));
+            taken.extend(self.burst_pacing.overtake().map(|it| (Command::Overtake(it), Origin::Internal)));
         }
         let mut expected = self.predict_ready(now, at, &taken);
         taken.extend(self.dispatches(now, jobs_max));

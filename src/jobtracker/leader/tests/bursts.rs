@@ -1,6 +1,7 @@
 //! The leader paces the ticks of a burst of occurrences, unless that could delay or skip anything else.
 
-use raftsman_domain::MisfirePolicy;
+use raftsman_domain::{GateKey, JobGate, MisfirePolicy};
+use raftsman_state_machine::LogEntry;
 use raftsman_state_machine::schema::limits::DUE_PER_ENTRY_MAX;
 
 use super::*;
@@ -159,6 +160,29 @@ fn time_critical_job_that_is_due_during_a_pause_is_not_skipped() {
     // The first of the two remaining ticks must take the job, because the second is too late.
     scene.term.at = Timestamp::from_millis(DUE_MS + 5);
     assert!(scene.term.commit_entry().unwrap().contains(&Command::Tick));
+    scene.advance_to(DUE_MS + 100);
+    assert_eq!((scene.unsettled(), scene.skipped()), (0, 0));
+}
+
+#[test]
+fn gated_job_that_is_submitted_behind_many_others_during_a_pause_is_not_skipped() {
+    let mut scene = Scene::at_burst(level::NEWEST, 2 * DUE_PER_ENTRY_MAX + 100, Vec::new());
+    let later = |task: &str| JobSpec {
+        schedule: Schedule::TriggerTime(Timestamp::from_millis(DUE_MS + 9)),
+        ..job(task)
+    };
+    let mut urgent =
+        JobSpec { misfire: MisfirePolicy::Skip, misfire_after: Millis::new(1), ..later("urgent") };
+    urgent.extension.gate = Some(Box::new(JobGate::new("db".parse().unwrap(), GateKey::default())));
+    let jobs = (0..1_000).map(|n| later(&format!("other {n}"))).chain([urgent]).map(Arc::new).collect();
+    // The leader's loop would commit the remaining ticks before the clock could advance.
+    let submit = Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() });
+    let index = scene.term.machine.read().applied_index() + 1;
+    scene.term.machine.write().apply(index, &LogEntry { at: scene.term.at, commands: vec![submit] }).unwrap();
+
+    scene.term.at = Timestamp::from_millis(DUE_MS + 9);
+    scene.term.commit_entry().unwrap();
+    assert_eq!(scene.unsettled(), 100, "only the rest of the burst still waits");
     scene.advance_to(DUE_MS + 100);
     assert_eq!((scene.unsettled(), scene.skipped()), (0, 0));
 }

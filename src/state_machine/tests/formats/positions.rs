@@ -8,7 +8,7 @@ use raftsman_domain::{BackfillOrigin, JobSpec, RunId, Timestamp};
 
 use crate::Command;
 use crate::schema::codec::{decode_command, decode_row, encode_command, encode_row};
-use crate::schema::command::{Conditional, RequestKey, Submit};
+use crate::schema::command::{Conditional, Overtake, RequestKey, Submit};
 use crate::schema::gate::{ChangeGate, GateChange};
 use crate::schema::level::URL_JOBS;
 use crate::schema::position::{FinalPosition, SchedulePosition};
@@ -36,6 +36,7 @@ fn golden_bytes_are_unchanged() {
             name: "orders".parse().unwrap(),
             change,
         })),
+        Command::Overtake(Overtake { bursts: [(group(), Timestamp::from_millis(5))].into() }),
     ] {
         let bytes = encode_command(&command);
         text += &format!("command {bytes:x}\n    {command:?}\n");

@@ -259,6 +259,7 @@ fn aborted_job(command: &Command) -> Option<JobId> {
         | C::Reclaim(_)
         | C::Plan(_)
         | C::Tick
+        | C::Overtake(_)
         | C::BizLog(_)
         | C::Expire
         | C::Purge(_)
