@@ -6,10 +6,9 @@ import { onAbort, type Signal } from "../time.js";
 import type { Address, Credentials } from "./access.js";
 import { type AttemptLimits, ProgressTimer } from "./progress-timer.js";
 
+/** Pass it on as it is, because each copy by a spread measurably delays a lone job. */
 export interface Exchange extends AttemptLimits {
   address: Address;
-  agent: http.Agent;
-  credentials: Credentials;
   method: string;
   path: string;
   body?: Buffer;
@@ -57,21 +56,8 @@ const PIECE_BYTES = 64 << 10;
 const SLOW_DOWNLOAD_INTERVAL_MS = 500;
 
 /** Sends the request. It rejects with a `CallError` if there is no complete response. */
-export function exchange({
-  address,
-  agent,
-  credentials,
-  method,
-  path,
-  body,
-  requestId,
-  isShared,
-  submitter,
-  signal,
-  stream,
-  onSlowDownload,
-  ...limits
-}: Exchange): Promise<HttpResponse> {
+export function exchange(message: Exchange, credentials: Credentials, agent: http.Agent): Promise<HttpResponse> {
+  const { address, method, path, body, requestId, isShared, submitter, signal, stream, onSlowDownload } = message;
   const isTls = agent instanceof https.Agent;
   if (credentials.token && !isTls && !address.isLoopback) {
     return Promise.reject(new SetupError(`cannot send a token to ${address.name} in plain text; use TLS (https://, RAFTSMAN_CA_FILE)`));
@@ -120,12 +106,12 @@ export function exchange({
       );
     });
     const onTimeout = (silentMs: number) => {
-      const message = `no response from ${address.name} (timed out after ${Math.round(silentMs)} ms)`;
-      reject(new AttemptTimeout("NO_JOBTRACKER", message, true, wasSent));
+      const problem = `no response from ${address.name} (timed out after ${Math.round(silentMs)} ms)`;
+      reject(new AttemptTimeout("NO_JOBTRACKER", problem, true, wasSent));
       request.destroy();
       dropIdleConnections(agent, address);
     };
-    const timer = new ProgressTimer(limits, onTimeout, { keepsNodeAlive: !stream });
+    const timer = new ProgressTimer(message, onTimeout, { keepsNodeAlive: !stream });
     writeBody(request, body, timer);
     const detach = onAbort(signal, () => fail(new Error("aborted")));
     cleanUp = () => {

@@ -85,8 +85,9 @@ export class Transport {
     this.#elections = new ElectionWatch({
       count: addresses.length,
       subscribe: (index, stream, signal) => {
-        const request = { method: "GET", path: "/v1/leadership", timeoutMs: SUBSCRIBE_TIMEOUT_MS, stream, signal };
-        return this.#send({ ...request, address: addresses[index] as Address, credentials: this.#access.credentials() });
+        const address = addresses[index] as Address;
+        const message = { address, method: "GET", path: "/v1/leadership", timeoutMs: SUBSCRIBE_TIMEOUT_MS, stream, signal };
+        return this.#send(message, this.#access.credentials());
       },
       onLeader: (event) => this.#onLeader(event),
     });
@@ -146,12 +147,24 @@ export class Transport {
       const body = json === undefined ? undefined : Buffer.from(json);
       const index = this.#current;
       const sentAt = performance.now();
-      const limits = { timeoutMs, deadline, uploadMs: uploadAllowanceMs(request, body?.length ?? 0, timeouts) };
+      const [address, uploadMs] = [addresses[index] as Address, uploadAllowanceMs(request, body?.length ?? 0, timeouts)];
       const attempt = new Cancellation();
       try {
         signal.throwIfAborted();
-        const message = { method, path, body, requestId, isShared, submitter };
-        const response = await this.#watched(index, attempt, { ...message, ...limits, signal, onSlowDownload });
+        const response = await this.#watched(index, signal, {
+          address,
+          method,
+          path,
+          body,
+          requestId,
+          isShared,
+          submitter,
+          timeoutMs,
+          deadline,
+          uploadMs,
+          onSlowDownload,
+          signal: attempt,
+        });
         const value = readResponse(request, response) as T;
         this.#current = this.#findLeader(String(response.headers[LEADER_HEADER])) ?? this.#current;
         if (requestId !== undefined) this.#warnings.add(value as Planned);
@@ -193,17 +206,14 @@ export class Transport {
     }
   }
 
-  /** Makes an attempt that an election can abort through `attempt`. */
-  async #watched(
-    index: number,
-    attempt: Cancellation,
-    request: Omit<Exchange, "address" | "agent" | "credentials">,
-  ): Promise<HttpResponse> {
-    const detach = onAbort(request.signal, () => attempt.abort());
+  /** Makes an attempt, which an election or the signal of its call can abort. */
+  async #watched(index: number, call: Signal, message: Exchange & { signal: Cancellation }): Promise<HttpResponse> {
+    const attempt = message.signal;
+    const detach = onAbort(call, () => attempt.abort());
     const timer = this.#elections.startTimer(index);
     this.#attempts.set(attempt, index);
     try {
-      return await this.#attempt({ ...request, address: this.#access.addresses[index] as Address, signal: attempt });
+      return await this.#attempt(message);
     } finally {
       this.#attempts.delete(attempt);
       clearTimeout(timer);
@@ -227,26 +237,26 @@ export class Transport {
     return index >= 0 && isReachable ? index : undefined;
   }
 
-  async #attempt(attempt: Omit<Exchange, "agent" | "credentials">): Promise<HttpResponse> {
+  async #attempt(message: Exchange): Promise<HttpResponse> {
     const credentials = this.#access.credentials();
-    let response = await this.#send({ ...attempt, credentials });
+    let response = await this.#send(message, credentials);
     if (response.status === 401) {
       const rotated = this.#access.reload();
-      if (rotated.token !== credentials.token) response = await this.#send({ ...attempt, credentials: rotated });
+      if (rotated.token !== credentials.token) response = await this.#send(message, rotated);
     }
     return response;
   }
 
-  async #send(attempt: Omit<Exchange, "agent">): Promise<HttpResponse> {
+  async #send(attempt: Exchange, credentials: Credentials): Promise<HttpResponse> {
     const { mode } = this.#access;
     try {
-      const response = await exchange({ ...attempt, agent: mode === "off" ? this.#plain : this.#secure });
+      const response = await exchange(attempt, credentials, mode === "off" ? this.#plain : this.#secure);
       this.#plaintextPeers.delete(attempt.address);
       return response;
     } catch (error) {
       if (mode === "prefer" && error instanceof SetupError && error.isPlaintextPeer) {
         this.#plaintextPeers.add(attempt.address);
-        return exchange({ ...attempt, agent: this.#plain });
+        return exchange(attempt, credentials, this.#plain);
       }
       if (!attempt.signal.aborted && !attempt.stream) this.#unreachableUntil.set(attempt.address.name, performance.now() + UNREACHABLE_MS);
       throw error;

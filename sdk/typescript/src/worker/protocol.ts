@@ -75,6 +75,16 @@ export const DEFAULT_LIMITS: Limits = {
   terminate_grace: "10s",
 };
 
+/** A limit that is missing or zero keeps its value. */
+export function mergeLimits(known: Limits, reported?: Partial<Limits>): Limits {
+  return {
+    result_bytes_max: reported?.result_bytes_max || known.result_bytes_max,
+    error_bytes_max: reported?.error_bytes_max || known.error_bytes_max,
+    biz_log_bytes_max: reported?.biz_log_bytes_max || known.biz_log_bytes_max,
+    terminate_grace: reported?.terminate_grace || known.terminate_grace,
+  };
+}
+
 export interface PollResponse {
   stop_working_after: string;
   jobs?: Push[];

@@ -14,7 +14,7 @@ import type { FailStore } from "./fail-store.js";
 import type { WorkerState } from "./health.js";
 import type { JobLog } from "./job-log.js";
 import { Lease } from "./lease.js";
-import { DEFAULT_LIMITS, type PollResponse, type Push, type ReturnReason } from "./protocol.js";
+import { DEFAULT_LIMITS, mergeLimits, type PollResponse, type Push, type ReturnReason } from "./protocol.js";
 import { Reporter } from "./reporter.js";
 import { Samples } from "./samples.js";
 import { type StepCall, StepChannel } from "./step-channel.js";
@@ -131,8 +131,8 @@ export class Session {
     const { member, runners, concurrency, labels } = this.settings;
     const running = [...this.#running.keys(), ...this.#reporter.returning.keys()];
     const owed = [...this.#reporter.unacknowledged.keys()];
-    const offer = { kinds: [...runners.keys()], capacity: concurrency, labels };
-    const poll = { ...member, ...offer, poll_number: number, running, owed, draining: this.#isDraining, leave: this.#isDrained() };
+    const [kinds, draining, leave] = [[...runners.keys()], this.#isDraining, this.#isDrained()];
+    const poll = { ...member, kinds, capacity: concurrency, labels, poll_number: number, running, owed, draining, leave };
     this.#lease.announce(poll);
     return { ...poll, samples: this.#samples.forPoll(poll.leave) };
   }
@@ -148,7 +148,7 @@ export class Session {
     if (this.#rejection) this.settings.log.write("warn", "the worker's credentials are accepted again");
     this.#rejection = undefined;
     this.#lease.renew(sentAt, milliseconds(value.stop_working_after));
-    this.#limits = { ...this.#limits, ...Object.fromEntries(Object.entries(value.limits ?? {}).filter(([, limit]) => limit)) };
+    this.#limits = mergeLimits(this.#limits, value.limits);
     this.#reporter.setLimits(value.limits);
     this.#samples.applyResponse(value);
     this.#isDrainedByOperator = Boolean(value.drain?.draining);
