@@ -21,6 +21,7 @@ final class ExecutionTable {
     private static final int RECENTLY_ACKNOWLEDGED_MAX = 8_192;
 
     private final ResultStore store;
+    private final IntSupplier slots;
     private final Samples samples;
     private final Map<String, Execution> running = new LinkedHashMap<>();
     private final Map<String, Completion> completions = new LinkedHashMap<>();
@@ -44,7 +45,8 @@ final class ExecutionTable {
     /** Loads the results of earlier processes from {@code store}, which is null if results are held only in memory. */
     ExecutionTable(ResultStore store, IntSupplier slots) {
         this.store = store;
-        this.samples = new Samples(() -> gauges(slots.getAsInt()), System::currentTimeMillis);
+        this.slots = slots;
+        this.samples = new Samples(this::gauges, System::currentTimeMillis);
         if (store != null) {
             for (Completion restored : store.load()) {
                 completions.put(restored.token, restored);
@@ -93,10 +95,10 @@ final class ExecutionTable {
         samples.applyResponse(pollResponse);
     }
 
-    private Map<String, Object> gauges(int slots) {
+    private Map<String, Object> gauges() {
         Map<String, Object> gauges = new LinkedHashMap<>();
         gauges.put("running", running.size());
-        gauges.put("slots", slots);
+        gauges.put("slots", slots.getAsInt());
         gauges.put("fail_store_bytes", store == null ? 0 : store.size());
         return gauges;
     }
@@ -199,6 +201,14 @@ final class ExecutionTable {
             TimeUnit.NANOSECONDS.timedWait(this, nanos);
         }
         return !isClosed;
+    }
+
+    /** Waits until {@code count} more executions have finished, all slots hold results, or the deadline passes. */
+    synchronized void awaitMoreFinished(int count, long deadline) throws InterruptedException {
+        int wanted = Math.min(finished.size() + count, slots.getAsInt());
+        while (!isClosed && finished.size() < wanted && !MonotonicClock.hasPassed(deadline)) {
+            TimeUnit.NANOSECONDS.timedWait(this, deadline - MonotonicClock.now());
+        }
     }
 
     /** Returns whether the log lines and progress of running jobs are due. The caller must then report them. */

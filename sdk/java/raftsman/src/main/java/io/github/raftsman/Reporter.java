@@ -30,6 +30,14 @@ final class Reporter {
     /** How long a result waits for its log lines. The cluster drops lines that arrive after the result. */
     private static final Duration LINES_WAIT_MAX = Duration.ofSeconds(10);
 
+    /**
+     * After a batch of this size, the next one waits briefly for the jobs that took over its slots. The first of them
+     * would otherwise form a tiny batch, and each request costs the cluster a log entry.
+     */
+    private static final int LOADED_RESULTS_MIN = 16;
+
+    private static final Duration LINGER = Duration.ofMillis(5);
+
     private static final Duration LIMITS_CHECK_INTERVAL = Duration.ofMillis(100);
 
     private final ExecutionTable executions;
@@ -60,8 +68,14 @@ final class Reporter {
     }
 
     void run() throws InterruptedException {
+        int previousResults = 0;
         while (executions.awaitUpdate(nextAttemptAt())) {
-            deliverInBatches(takeDeliverable());
+            if (previousResults >= LOADED_RESULTS_MIN) {
+                executions.awaitMoreFinished(previousResults, MonotonicClock.deadlineAfter(LINGER));
+            }
+            List<Completion> finished = takeDeliverable();
+            previousResults = finished.size();
+            deliverInBatches(finished);
             if (!postponed.isEmpty() && MonotonicClock.hasPassed(retryAt) && deliver(postponed.remove())) {
                 backoff.reset();
             }
