@@ -151,7 +151,7 @@ impl World {
             let command = if tables.indexes().next_due().is_some_and(|due| due <= self.now) {
                 // Without a burst or a timer, both commands must have the same effect.
                 let has_timer = tables.indexes().next_timer().is_some_and(|due| due <= self.now);
-                match has_timer || self.machine.applied_index() % 2 == 0 {
+                match has_timer || self.machine.applied_index().is_multiple_of(2) {
                     true => Command::Tick,
                     false => Command::Overtake(Overtake::default()),
                 }

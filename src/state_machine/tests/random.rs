@@ -377,7 +377,7 @@ impl Simulation {
             && let Some(buffer) = disk.sealed.pop_front()
         {
             disk.base.write(&buffer);
-            let retain = buffer.last_index() % 2 == 0;
+            let retain = buffer.last_index().is_multiple_of(2);
             disk.machine.flushed_retaining(&buffer, retain);
             *self.model.coverage.entry("retained a flushed write buffer").or_default() += u64::from(retain);
             *self.model.coverage.entry("range deletes").or_default() +=
