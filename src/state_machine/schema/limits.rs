@@ -12,7 +12,7 @@ use super::extension::LimitsExtension;
 use super::level::{self, Rule};
 use crate::threshold::Threshold;
 
-/// The maximum number of runs that become ready in one log entry. 100,000 runs that are due in the same
+/// The maximum number of runs that become ready in one `Tick` or `Overtake`. 100,000 runs that are due in the same
 /// second take 25 entries.
 pub const DUE_PER_ENTRY_MAX: usize = 4096;
 /// The leader paces the ticks of a burst so that the last one ends within this time, half of the default `misfire_after`.
