@@ -112,7 +112,8 @@ async fn list(global: &GlobalOptions, group: Option<String>, code: String, none:
     }
     if response.incomplete {
         warn(
-            "the list is incomplete, because a limit was reached; choose a node group with -g, or resolve these first",
+            "the list is incomplete, because a limit was reached; choose a node group with -g, resolve these first, \
+             or list every cron and repeat job with `raftsman job schedules --all`",
         );
     } else if response.problems.is_empty() {
         if matches!(output.format, Format::Table | Format::Wide) {

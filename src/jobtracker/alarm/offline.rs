@@ -9,7 +9,7 @@ use raftsman_state_machine::{Command, StateMachine, Tables};
 use super::evaluate::EvaluationTime;
 use super::job_monitor::JobMonitor;
 use super::{AlarmOptions, view};
-use crate::health::{Health, Problem, Search};
+use crate::health::{Found, Health, Problem, Search};
 
 /// A leader's monitor whose monotonic clock follows cluster time.
 #[derive(Debug)]
@@ -49,9 +49,12 @@ impl OfflineMonitor {
 
     /// Returns what `ListProblems` finds.
     pub fn problems(&self, machine: &StateMachine, time: Timestamp) -> Vec<Problem> {
+        self.search(machine, time).problems.into_iter().filter(|problem| !problem.is_consequence).collect()
+    }
+
+    pub(super) fn search(&self, machine: &StateMachine, time: Timestamp) -> Found {
         let search = |health: &Health<'_>| Search::new(health, &Scope::default()).complete();
-        let found = with_health(machine, time, &self.options, search).expect("the tables are in memory");
-        found.problems.into_iter().filter(|problem| !problem.is_consequence).collect()
+        with_health(machine, time, &self.options, search).expect("the tables are in memory")
     }
 }
 

@@ -6,7 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use raftsman_domain::{AlarmRule, JobId, NodeGroup, RunId, Scope, Timestamp};
+use raftsman_domain::{AlarmRule, AlarmSubject, JobId, NodeGroup, RunId, Scope, Timestamp};
+use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use raftsman_state_machine::schema::row::{ActiveState, PeriodicRow, Row};
 use raftsman_state_machine::{BaseError, Key};
 
@@ -78,23 +79,39 @@ impl<'a> Search<'a> {
             )
         });
         self.found.is_incomplete |= workflows.len() > IN_FLIGHT_MAX;
-        self.add_periodic_jobs(None, SCANNED_MAX)?;
+        let mut has_unscanned = self.add_periodic_jobs(None, SCANNED_MAX)?.is_some();
         for run in [workflows, executing].concat() {
             self.add_job(run.job)?;
         }
-        self.add_waiting_runs(None, SCANNED_MAX)?;
+        has_unscanned |= self.add_waiting_runs(None, SCANNED_MAX)?.is_some();
+        let mut raised = BTreeSet::new();
         for rule in AlarmRule::about_jobs() {
             let (from, to) = Key::alarms_of(rule);
             for row in self.health.rows.scan(Bound::Included(&from), &to) {
-                if let (_, Row::Alarm(alarm)) = row?
+                if let (Key::Alarm(_, subject), Row::Alarm(alarm)) = row?
                     && let Some(job) = alarm.extension.job.as_deref().filter(|_| alarm.is_raised())
                 {
                     self.add_job(job.job)?;
+                    raised.insert((rule, subject));
                 }
             }
         }
+        self.found.is_incomplete |= has_unscanned && self.has_alarm_for_unnamed_jobs(&raised);
         self.add_open_failures()?;
         Ok(self.finish())
+    }
+
+    /// Whether a raised alarm stands for several entries of the list. It names only one of their jobs, so only a scan finds the others.
+    fn has_alarm_for_unnamed_jobs(&self, raised: &BTreeSet<(AlarmRule, AlarmSubject)>) -> bool {
+        let is_in_summary = |problem: &Problem| {
+            let summary = problem.summary_subject();
+            summary != problem.subject() && problem.rule.is_some_and(|rule| raised.contains(&(rule, summary)))
+        };
+        // The index of workflows names every approval.
+        let mut scanned =
+            self.causes.values().map(|cause| &cause.first).filter(|it| it.condition != Condition::Approval);
+        raised.iter().any(|(_, subject)| subject.as_str() == AlarmJob::OVERFLOW_SUBJECT)
+            || scanned.any(is_in_summary)
     }
 
     /// Counts the open failures by job and cause. The oldest one is named, unless it belongs to a failing schedule.
