@@ -73,7 +73,9 @@ pub(super) async fn debounce_neither_starves_nor_loses_the_last_event(scenario: 
 
     let first = scenario.client.wait(&format!("{job}/0"), None).await.expect("the run ends").run;
     let first = first.expect("the job has a run");
-    assert!(!first.attempts.is_empty(), "the first run was replaced instead of revised: {first:?}");
+    // A revised run has no attempt if a submit replaced it while a failover was losing its dispatch.
+    let was_kept = first.revision > 1 || !first.attempts.is_empty();
+    assert!(was_kept, "the first run was replaced instead of revised: {first:?}");
     // An execution may repeat after a fault.
     let mut payloads: Vec<Bytes> = scenario.starts("").into_iter().map(|start| start.payload).collect();
     payloads.dedup();
