@@ -188,7 +188,7 @@ class Reporter:
                 is_overdue = len(batch.executions) == 1 and time.monotonic() >= batch.failing_since + _LOG_WAIT
                 if not is_overdue or not (results or returning):
                     raise
-                self._throttled_lines_log.warn("cannot deliver log lines; sending the result first: %s", error)
+                self._throttled_lines_log.warn("cannot deliver log lines; sending the result without them: %s", error)
             if returning:
                 self._return(returning)
             for part in _batches(results):

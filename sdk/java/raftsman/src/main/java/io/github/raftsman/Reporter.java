@@ -46,6 +46,7 @@ final class Reporter {
     private final Poller poller;
     private final LogSender logs = new LogSender(fields -> send(request("report", fields)));
     private final ThrottledLog failureLog = new ThrottledLog(LOG);
+    private final ThrottledLog droppedLinesLog = new ThrottledLog(LOG);
     private final Deque<List<Completion>> postponed = new ArrayDeque<>();
     /** Stored results with an error origin, which wait until a poll has shown whether the cluster accepts that. */
     private final List<Completion> awaitingLimits = new ArrayList<>();
@@ -159,6 +160,7 @@ final class Reporter {
             if (batch.size() > 1 || !batch.get(0).isOlderThan(LINES_WAIT_MAX)) {
                 throw e;
             }
+            droppedLinesLog.warn("cannot deliver log lines; sending the result without them: " + e.getMessage());
         }
     }
 

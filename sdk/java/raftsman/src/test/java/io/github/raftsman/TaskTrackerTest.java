@@ -7,6 +7,9 @@ import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import ch.qos.logback.classic.Logger;
+import ch.qos.logback.classic.spi.ILoggingEvent;
+import ch.qos.logback.core.read.ListAppender;
 import io.github.raftsman.FakeJobTracker.RecordedRequest;
 import io.github.raftsman.FakeJobTracker.Response;
 import java.io.IOException;
@@ -28,6 +31,7 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
+import org.slf4j.LoggerFactory;
 
 @Timeout(60)
 class TaskTrackerTest {
@@ -263,6 +267,28 @@ class TaskTrackerTest {
         });
         assertTrue(reported.size() >= 3);
         assertEquals("{1=INFO eins, 2=INFO zwei 订单, 3=ERROR drei}", lines.toString());
+    }
+
+    @Test
+    void workerWarnsWhenItSendsAResultWithoutItsLogLines() throws InterruptedException {
+        Logger sdk = (Logger) LoggerFactory.getLogger(TaskTracker.class);
+        ListAppender<ILoggingEvent> events = new ListAppender<>();
+        events.start();
+        sdk.addAppender(events);
+        try {
+            jobTracker.on("POST /v1/report", any -> new Response(403, "Forbidden"));
+            jobTracker.push("7", "k", "");
+            run(job -> {
+                job.bizLogger().error("DROP TABLE staging");
+                return null;
+            });
+            jobTracker.await(request -> request.route.equals("POST /v1/complete"));
+        } finally {
+            sdk.detachAppender(events);
+        }
+        synchronized (events) {
+            assertTrue(events.list.stream().anyMatch(event -> event.getMessage().contains("result without them")));
+        }
     }
 
     @Test
