@@ -122,7 +122,7 @@ pub fn bytes_max(call: &MethodDescriptor) -> usize {
 pub(super) fn items_max(field: &FieldDescriptor) -> usize {
     match (field.full_name(), field.kind()) {
         ("raftsman.v1.SubmitRequest.jobs", _) => JOBS_MAX,
-        ("raftsman.v1.ExecutionLines.lines", _) => LINES_MAX,
+        (_, Kind::Message(item)) if item.name() == "BizLogLine" => LINES_MAX,
         ("raftsman.v1.Job.steps" | "raftsman.v1.Step.steps" | "raftsman.v1.Job.may_spawn", _) => STEPS_MAX,
         (_, Kind::Message(_)) => ENTRIES_MAX,
         _ => SCALARS_MAX,
@@ -237,6 +237,19 @@ mod tests {
 
     fn nested(steps: Vec<pb::Step>) -> pb::Step {
         pb::Step { steps, ..Default::default() }
+    }
+
+    #[test]
+    fn lines_in_results_have_the_limit_of_log_lines() {
+        let check_results = |lines_each: usize| {
+            let lines = vec![pb::BizLogLine::default(); lines_each];
+            let results = vec![pb::ExecutionResult { lines, ..Default::default() }; 512];
+            let completed = pb::session_request::Message::Completed(pb::Completed { results, free_slots: 0 });
+            let request = pb::SessionRequest { message: Some(completed) }.encode_to_vec();
+            CallLimits::of("/raftsman.v1.TaskTrackerService/Session").check(&request).map_err(|it| it.reason)
+        };
+        assert_eq!(check_results(LINES_MAX / 512), Ok(()));
+        assert_eq!(check_results(LINES_MAX / 512 + 1), Err(Reason::RequestTooLarge));
     }
 
     #[test]
