@@ -55,6 +55,7 @@ def worker_cases(sdk: Sdk) -> Iterator[Case]:
         token_faults = faults_for("worker", "reload", call, sdk.speaks)
         if call == "register":
             yield registration(name, faults)
+            yield repeated_registration()
         elif call == "declare":
             yield declaration(name, [*(fault for fault in faults if fault.sample), *token_faults])
         elif call == "watch" and sdk.speaks == "http":
@@ -133,6 +134,14 @@ def registration(name: str, faults: list[Fault]) -> Case:
     steps += [start_worker(typed=True, schedules=schedules), EXPECT_FAULTS, READY]
     steps += [delivered("submitted", task_id=f"~{each}") for each in names]
     return worker_case(name, [Part("", steps)])
+
+
+def repeated_registration() -> Case:
+    """A worker finds its schedule on the cluster after a restart, or if the response to its submit was lost."""
+    schedule = {"name": "hourly", "kind": "integer", "value": "1", "every": "3600s"}
+    steps = [{"cluster": {"submit": {"task_id": "hourly", "kind": "other"}}}, start_worker(typed=True, schedules=[schedule]), READY,
+             delivered("submitted", task_id="hourly", kind="integer")]
+    return worker_case("worker registers a schedule that exists", [Part("", steps)])
 
 
 def declaration(name: str, faults: list[Fault]) -> Case:
