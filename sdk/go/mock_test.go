@@ -30,9 +30,13 @@ func TestEveryCallHonoursItsContext(t *testing.T) {
 	t.Parallel()
 	arrived := make(chan struct{})
 	client := raftsman.New(serve(t, func(response http.ResponseWriter, request *http.Request) {
-		// A registration looks up the stored schedule before its submit.
+		// A registration looks up the stored schedule and the feature level before its submit.
 		if strings.Contains(request.URL.Path, "/tasks/") {
 			http.NotFound(response, request)
+			return
+		}
+		if request.URL.Path == "/v1/cluster" {
+			fmt.Fprint(response, `{"nodes":[],"feature_level":18}`)
 			return
 		}
 		_, _ = io.Copy(io.Discard, request.Body)

@@ -236,7 +236,10 @@ describe("a schedule", { concurrency: true }, () => {
   it("is registered once the cluster is available", async (t) => {
     const { newWorker, logged } = fixture(t);
     const isWarned = () => logged.some((line) => line.includes('cannot register the schedule "late"'));
-    const addresses = await fakeJobTracker(t, () => (isWarned() ? { job_id: "1.0", outcome: "ACCEPTED" } : 503));
+    const addresses = await fakeJobTracker(t, ({ method }) => {
+      if (!isWarned()) return 503;
+      return method === "GET" ? "JOB_NOT_FOUND" : { job_id: "1.0", outcome: "ACCEPTED" };
+    });
     const client = new JobClient({ addresses, requestTimeout: "1s" });
     await newWorker({ client }).handle(task, never).schedule("late", task, undefined, { every: "1h" }).start();
     assert.ok(isWarned());

@@ -5,7 +5,6 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.github.raftsman.FakeJobTracker.Response;
 import java.util.concurrent.Semaphore;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -29,10 +28,7 @@ class BlockedJobsTest {
                             return Result.success();
                         })
                         .build()) {
-            cluster.on(
-                    "POST /v1/poll",
-                    poll -> Response.ok("{\"limits\":{\"terminate_grace\":\"10ms\"},"
-                            + cluster.poll(poll).body.substring(1)));
+            cluster.limits = "{\"terminate_grace\":\"10ms\"}";
             tracker.start();
             cluster.push("1", "hang", TIMEOUT);
             assertEquals(
