@@ -86,13 +86,16 @@ fn required(
     let Some(job) = planned.filter(|_| period.was_ended) else { return due };
     let plans =
         job.plans.iter().filter(|(index, plan)| *index < period.to_index && plan.revision == period.number);
-    let ends = plans.flat_map(|(_, plan)| {
+    let ends = plans.flat_map(|(index, plan)| {
+        // A suspension discards the rest of a plan.
+        let later = job.suspensions.iter().map(|it| it.from).filter(|from| from.index >= *index);
+        let discarded_at = later.map(|from| from.at).min().unwrap_or(i64::MAX);
         plan.occurrences
             .iter()
             .copied()
             .chain(plan.skipped.map(|range| range.last))
             .chain(plan.suspended.map(|range| range.last))
-            .map(|at| at.0)
+            .map(move |at| at.0.min(discarded_at))
     });
     let planned_to = ends.max().unwrap_or(i64::MIN);
     // A resumed job must also wait for its plan.
