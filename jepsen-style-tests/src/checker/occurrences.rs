@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::analysis::Analysis;
 use super::calendar::{cron_occurrences, first_occurrence, interval_occurrences, never_fires};
-use super::command::{JobType, SkippedRange, Spec};
+use super::command::{JobPlan, JobType, SkippedRange, Spec};
 use super::finding::Finding;
 use super::operation::{OperationResult, RunHistoryPage};
 use super::reply::CancelResult;
@@ -86,17 +86,7 @@ fn required(
     let Some(job) = planned.filter(|_| period.was_ended) else { return due };
     let plans =
         job.plans.iter().filter(|(index, plan)| *index < period.to_index && plan.revision == period.number);
-    let ends = plans.flat_map(|(index, plan)| {
-        // A suspension discards the rest of a plan.
-        let later = job.suspensions.iter().map(|it| it.from).filter(|from| from.index >= *index);
-        let discarded_at = later.map(|from| from.at).min().unwrap_or(i64::MAX);
-        plan.occurrences
-            .iter()
-            .copied()
-            .chain(plan.skipped.map(|range| range.last))
-            .chain(plan.suspended.map(|range| range.last))
-            .map(move |at| at.0.min(discarded_at))
-    });
+    let ends = plans.filter_map(|(index, plan)| plan_end(*index, plan, &job.suspensions));
     let planned_to = ends.max().unwrap_or(i64::MIN);
     // A resumed job must also wait for its plan.
     let planning_deadline =
@@ -105,6 +95,14 @@ fn required(
     let required = occurrences[..due].partition_point(|at| !excused(*at));
     finding.count("not planned when the job ended", due - required);
     required
+}
+
+/// Returns the last time that the plan at `index` covers. A later suspension discards the rest of the plan.
+fn plan_end(index: u64, plan: &JobPlan, suspensions: &[Suspension]) -> Option<i64> {
+    let ranges = [plan.skipped, plan.suspended].into_iter().flatten();
+    let last = plan.occurrences.iter().copied().chain(ranges.map(|range| range.last)).max()?;
+    let later = suspensions.iter().filter(|it| it.from.index >= index);
+    Some(later.map(|it| it.from.at).fold(last.0, i64::min))
 }
 
 /// Returns the cluster time at which the term of the entry at `index` started.
@@ -322,4 +320,31 @@ fn run_history<'a>(analysis: &'a Analysis<'_>, period: &RevisionPeriod<'_>) -> O
         OperationResult::RunHistoryPage(run_history) if run_history.is_complete => Some(run_history),
         _ => None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::trace::LogPosition;
+    use super::*;
+
+    #[test]
+    fn only_a_later_suspension_shortens_a_plan() {
+        let plan = JobPlan {
+            job: "1.0".parse().unwrap(),
+            revision: 1,
+            after: WallTime(0),
+            resumed: None,
+            suspended: None,
+            skipped: None,
+            occurrences: vec![WallTime(1_000), WallTime(2_000), WallTime(3_000)],
+            ended: false,
+        };
+        let end_after_suspension = |index, at| {
+            let from = LogPosition { index, at, dispatched: 0 };
+            plan_end(10, &plan, &[Suspension { from, to: None, manual_runs: Vec::new() }])
+        };
+        assert_eq!(end_after_suspension(11, 1_500), Some(1_500));
+        assert_eq!(end_after_suspension(11, 3_500), Some(3_000));
+        assert_eq!(end_after_suspension(9, 500), Some(3_000));
+    }
 }
