@@ -35,6 +35,22 @@ def break_link():
 break_link()
 """
 
+#: Settings with which a worker receives SIGTERM while it passes its first task to a process of its pool.
+STOP_AT_HANDOVER = """
+def stop_at_handover():
+    import signal, sys
+    from billiard.connection import Connection
+
+    def send_and_stop(connection, *arguments, send=Connection.send_offset):
+        signal.raise_signal(signal.SIGTERM)
+        return send(connection, *arguments)
+
+    if "worker" in sys.argv:
+        Connection.send_offset = send_and_stop
+
+stop_at_handover()
+"""
+
 
 @contextlib.contextmanager
 def frozen_cluster(site):
@@ -82,6 +98,14 @@ def test_a_warm_shutdown_keeps_a_partly_read_result(site):
     worker, result = site.worker(), stop_worker_within_result.delay()
     assert site.processes.wait_for_exit(worker) == 0
     assert site.job(result.id)["state"] == "SUCCEEDED"
+
+
+@pytest.mark.parametrize("task", [early, pytest.param(late, marks=pytest.mark.quick)], ids=["early", "late"])
+def test_a_warm_shutdown_keeps_the_result_of_a_task_that_is_just_starting(site, task):
+    site.configure(STOP_AT_HANDOVER)
+    worker, result = site.worker(), task.delay("starting")
+    assert site.processes.wait_for_exit(worker) == 0
+    assert (site.job(result.id)["state"], site.starts("starting")) == ("SUCCEEDED", 1)
 
 
 def test_an_expired_lease_stops_only_late_tasks(site):

@@ -264,8 +264,19 @@ def hook_consumer(
 
     consumer.connect, consumer.on_ready, consumer.reset_rate_limits = hooked_connect, hooked_ready, hooked_reset
     consumer.update_strategies = functools.partial(_update_strategies, consumer, consumer.update_strategies, on_request)
+    consumer.blueprint.on_close = functools.partial(_close_consumer, consumer, consumer.blueprint.on_close)
     if consumer.hub:
         consumer.hub.reset = functools.partial(_reset_event_loop, consumer, consumer.hub.reset)
+
+
+def _close_consumer(consumer: Any, close: Callable[[], None]) -> None:
+    """Since Celery 5.6, a shutdown forgets each task that a process has received but not confirmed. The process still runs it."""
+    calls = getattr(getattr(consumer.pool, "_pool", None), "_cache", {})
+    unconfirmed = {key: call for key, call in list(calls.items()) if call._write_to and not call._accepted}
+    try:
+        close()
+    finally:
+        calls.update(unconfirmed)
 
 
 def _reset_event_loop(consumer: Any, reset: Callable[[], None]) -> None:
