@@ -123,7 +123,7 @@ test-combinations: setup ## run the generated tests of feature combinations on m
 test-console: $(if $(BINARY),,build) ## test the console in a browser; up to 10 min (BINARY=, PARTS="common-tasks pages")
 	scripts/test/test-console.sh $(or $(BINARY),$(RAFTSMAN)) $(PARTS)
 
-test-sdk: $(if $(BINARY),,build) setup ## run the conformance tests on every packaged SDK; 15 min (BINARY=, SDK="go rust", QUICK=1)
+test-sdk: $(if $(BINARY),,build) setup ## run the conformance tests on every packaged SDK; 30 CPU min (BINARY=, SDK="go rust", QUICK=1)
 	tests/released/binary.sh 11ab109 > /dev/null
 	scripts/test/test-sdk.sh $(if $(QUICK),--quick) $(or $(BINARY),$(RAFTSMAN)) $(SDK)
 
