@@ -44,6 +44,8 @@ class Listener:
                 with contextlib.suppress(TimeoutError, ConnectionAbortedError):
                     connection, _ = server.accept()
                     self.connections.add(connection)
+                    if server.fileno() < 0:  # `close` has missed this connection.
+                        disconnect(connection)
                     threading.Thread(target=self.run, args=(connection,), daemon=True).start()
 
     def run(self, connection: socket.socket) -> None:

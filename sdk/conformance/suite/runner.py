@@ -398,7 +398,7 @@ class Runner:
     def nodes(self, selection: str | list[int]) -> list[int]:
         every = list(range(1, len(self.listeners) + 1))
         last = [request["node"] for request in self.cluster.requests if request["call"] not in CONNECTION_CALLS][-1:]
-        named = {"all": every, "last used": last, "others": [node for node in every if node not in last]}
+        named = {"all": every, "last used": last, "killed": sorted(self.cluster.down)}
         return named[selection] if isinstance(selection, str) else selection
 
     def do_cluster(self, change: Json) -> None:
