@@ -197,7 +197,7 @@ jepsen-long: jepsen ## run `make jepsen` with more seeds and workloads; 30 min, 
 
 jepsen-coverage: $(if $(BINARY),,build) fault-binaries ## run every workload and kind of fault on real clusters; 20 min, needs root (BINARY=, ONLY=cron,lists)
 	scripts/test/setup-faults.sh
-	released=$$(tests/released/binary.sh 9f09b2fb) && $(FAULT_BINARIES)/jst coverage $(if $(ONLY),--only $(ONLY)) \
+	released=$$(tests/released/binary.sh 32f28c6b) && $(FAULT_BINARIES)/jst coverage $(if $(ONLY),--only $(ONLY)) \
 		--binary $(or $(BINARY),$(RAFTSMAN)) --failpoints-binary $(FAULT_BINARIES)/raftsman --released "$$released"
 
 simulation: simulation-binary ## simulate whole clusters on virtual time, each seed twice (FROM=, TO= or SECONDS=)

@@ -31,7 +31,7 @@
     <dependency>
       <groupId>io.github.raftsman</groupId>
       <artifactId>${raftsman.artifact}</artifactId>
-      <version>0.1.2</version>
+      <version>0.1.3</version>
     </dependency>
     <dependency>
       <groupId>com.xuxueli</groupId>

@@ -4,7 +4,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.github.raftsman</groupId>
   <artifactId>raftsman-parent</artifactId>
-  <version>0.1.2</version>
+  <version>0.1.3</version>
   <packaging>pom</packaging>
   <name>Raftsman for Java</name>
   <description>Submit jobs to a Raftsman cluster and execute them.</description>
