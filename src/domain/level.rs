@@ -25,7 +25,7 @@
 //! | 14 | Tokens with several roles; `ChangeScheduleSet`: pruning the schedules of an application |
 //! | 15 | The alarms about blocked, late and skipped work; the queue of notifications; named approvers and their decisions; `finish_within`; the start and duration of runs with steps |
 //! | 16 | `Checkpoint`, `Signal` and `RetryFromStart`: checkpoints, waits and signals; at-most-once runs; fixed delays |
-//! | 17, 18 | The rules in `src/state_machine/schema/level.rs` |
+//! | 17, 18, 19 | The rules in `src/state_machine/schema/level.rs` |
 
 /// The level of the first release. Every log starts at this level.
 pub const FIRST: u32 = 1;
@@ -71,5 +71,7 @@ pub const CHECKPOINTS: u32 = 16;
 pub const PLANS: u32 = 17;
 /// Jobs may call URLs, and the rules and fields that came with them apply.
 pub const URL_JOBS: u32 = 18;
+/// The rules and fields of release 0.1.3 apply.
+pub const V0_1_3: u32 = 19;
 /// The highest level that this release supports.
-pub const NEWEST: u32 = URL_JOBS;
+pub const NEWEST: u32 = V0_1_3;

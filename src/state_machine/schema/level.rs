@@ -130,6 +130,10 @@ pub enum Rule {
     ConditionsCannotReadChildParams,
     /// Pruning a job that an operator has suspended stops its started workflows with cleanup.
     PruneStopsSuspendedWorkflows,
+
+    // The rules from here on belong to level 19.
+    /// A submit whose task key belongs to a cancelled job that is still executing creates a job that waits for that execution.
+    SubmitsFollowCancelledJobs,
 }
 
 impl Rule {
@@ -141,6 +145,12 @@ impl Rule {
     /// The feature level that introduces the rule.
     pub const fn level(self) -> u32 {
         // The variants are in the order of their levels.
-        if self as u32 >= Rule::FailuresGroupByOrigin as u32 { URL_JOBS } else { PLANS }
+        if self as u32 >= Rule::SubmitsFollowCancelledJobs as u32 {
+            V0_1_3
+        } else if self as u32 >= Rule::FailuresGroupByOrigin as u32 {
+            URL_JOBS
+        } else {
+            PLANS
+        }
     }
 }
