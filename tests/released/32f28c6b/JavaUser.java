@@ -1,0 +1,99 @@
+import io.github.raftsman.*;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.CountDownLatch;
+
+/** A program written against the Java SDK of release 32f28c6b. RAFTSMAN_ADDR names an empty cluster. */
+public class JavaUser {
+    static final Duration MOMENT = Duration.ofMillis(10);
+    static final JobDefinition<Void, Boolean> DECIDE = define("decide");
+    static final JobDefinition<Void, Boolean> PAY = define("pay").defaults(job -> job.atMostOnce(true));
+    static final JobDefinition<Void, Boolean> TICK = define("tick");
+    static final JobDefinition<Void, Boolean> IMPORT = define("import");
+    static final List<String> EFFECTS = new CopyOnWriteArrayList<>();
+    static final CountDownLatch IMPORTING = new CountDownLatch(1);
+
+    public static void main(String[] args) throws InterruptedException {
+        TaskTracker.Builder worker = TaskTracker.builder("default")
+                .enforceAtMostOnce(true)
+                .runner(DECIDE, (none, job) -> decide(job))
+                .runner(PAY, (none, job) -> pay())
+                .runner(TICK, (none, job) -> tick());
+        try (TaskTracker tracker = worker.start();
+                JobClient client = JobClient.builder().build()) {
+            JobHandle order = client.submit(Job.workflow(Step.of(DECIDE)));
+            order.signal("rejected", "too late");
+            order.result().orThrow();
+            expect("rejected: too late");
+
+            client.submit(Job.of("pay").retries(1).retryDelay(MOMENT)).result();
+            expect("paid");
+
+            client.submit(Job.of("tick").repeat(Duration.ofMillis(100), 2).countRuns(true)).result();
+            expect("tick", "tick");
+
+            JobHandle rows;
+            try (TaskTracker old = startImporter("old")) {
+                rows = client.submit(Job.of("import").nodeGroup("imports"));
+                IMPORTING.await();
+            }
+            try (TaskTracker successor = startImporter("new")) {
+                rows.result().orThrow();
+            }
+            expect("row 0 on old", "row 1 on new");
+        }
+        System.out.println("ok: the Java program of 32f28c6b");
+    }
+
+    /** The execution after the wait gets the same winner. */
+    static boolean decide(JobContext job) {
+        ReceivedSignal<String> decision =
+                job.receiveAny(List.of("approved", "rejected"), String.class, Duration.ofHours(1), "decision");
+        job.waitFor("cool-off", MOMENT);
+        return EFFECTS.add(decision.signal() + ": " + decision.payload());
+    }
+
+    static boolean pay() throws IOException {
+        EFFECTS.add("paid");
+        throw new IOException("the bank did not respond");
+    }
+
+    /** Overlaps the next occurrences, which are skipped. */
+    static boolean tick() throws InterruptedException {
+        Thread.sleep(300);
+        return EFFECTS.add("tick");
+    }
+
+    static TaskTracker startImporter(String name) {
+        return TaskTracker.builder("imports").runner(IMPORT, (none, job) -> importRows(name, job)).start();
+    }
+
+    /** The first row lasts until its worker drains. */
+    static boolean importRows(String worker, JobContext job) throws InterruptedException {
+        for (int row = job.load("next", Integer.class).orElse(0); row < 2; row++) {
+            EFFECTS.add("row " + row + " on " + worker);
+            IMPORTING.countDown();
+            while (row == 0 && !job.isDraining()) {
+                Thread.sleep(MOMENT.toMillis());
+            }
+            job.save("next", row + 1);
+            if (job.isDraining()) {
+                job.snooze(Duration.ZERO);
+            }
+        }
+        return true;
+    }
+
+    static JobDefinition<Void, Boolean> define(String kind) {
+        return JobDefinition.of(kind, Void.class, Boolean.class);
+    }
+
+    static void expect(String... expected) {
+        if (!EFFECTS.equals(List.of(expected))) {
+            throw new AssertionError("expected " + List.of(expected) + ", got " + EFFECTS);
+        }
+        EFFECTS.clear();
+    }
+}

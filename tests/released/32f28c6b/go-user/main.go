@@ -1,0 +1,134 @@
+// A program written against the Go SDK of release 32f28c6b. RAFTSMAN_ADDR names an empty cluster.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	raftsman "github.com/raftsman/raftsman/sdk/go"
+)
+
+type none = raftsman.None
+
+const moment = 10 * time.Millisecond
+
+var (
+	decide     = raftsman.Define[none, none]("decide")
+	pay        = raftsman.Define[none, none]("pay", raftsman.Options{AtMostOnce: true})
+	tick       = raftsman.Define[none, none]("tick")
+	importRows = raftsman.Define[none, none]("import", raftsman.Options{NodeGroup: "imports"})
+	effects    = make(chan string, 10)
+)
+
+func main() {
+	ctx := context.Background()
+	client := must(raftsman.NewClient(raftsman.Config{}))
+	defer client.Close()
+	tracker := raftsman.NewTaskTracker(client, "default")
+	tracker.EnforceAtMostOnce = true
+	raftsman.AddWorker(tracker, decide, awaitDecision)
+	raftsman.AddWorker(tracker, pay, failAfterPaying)
+	raftsman.AddWorker(tracker, tick, overlapNextOccurrences)
+	stop := start(tracker)
+
+	order := must(decide.Submit(ctx, client, none{}))
+	must(order.Signal(ctx, "rejected", raftsman.SignalParams{Payload: "too late"}))
+	must(order.Result(ctx))
+	expect("rejected: too late")
+
+	retries := 1
+	byName := raftsman.NewRequest("pay", nil, raftsman.Options{MaxRetries: &retries, Backoff: raftsman.Backoff{Fixed: moment}})
+	must(must(client.SubmitRequest(ctx, byName)).Wait(ctx))
+	expect("paid")
+
+	twice := raftsman.Options{Repeat: &raftsman.Repeat{Interval: 10 * moment, Count: 2, CountRuns: true}}
+	must(must(tick.Submit(ctx, client, none{}, twice)).Wait(ctx))
+	expect("tick", "tick")
+	stop()
+
+	stop = startImporter(client, "old")
+	rows := must(importRows.Submit(ctx, client, none{}))
+	assertEqual("row 0 on old", <-effects)
+	stop()
+	stop = startImporter(client, "new")
+	must(rows.Result(ctx))
+	expect("row 1 on new")
+	stop()
+	fmt.Println("ok: the Go program of 32f28c6b")
+}
+
+// The execution after the wait gets the same winner.
+func awaitDecision(ctx context.Context, job *raftsman.Execution, _ none) (none, error) {
+	params := raftsman.ReceiveParams{Name: "decision", Timeout: time.Hour}
+	decision, err := raftsman.ReceiveAny[string](ctx, job, []string{"approved", "rejected"}, params)
+	if err != nil {
+		return none{}, err
+	}
+	if err := job.Wait(ctx, "cool-off", moment); err != nil {
+		return none{}, err
+	}
+	effects <- decision.Signal + ": " + decision.Payload
+	return none{}, nil
+}
+
+func failAfterPaying(context.Context, *raftsman.Execution, none) (none, error) {
+	effects <- "paid"
+	return none{}, errors.New("the bank did not respond")
+}
+
+func overlapNextOccurrences(context.Context, *raftsman.Execution, none) (none, error) {
+	effects <- "tick"
+	time.Sleep(30 * moment)
+	return none{}, nil
+}
+
+// The first row lasts until its worker drains.
+func startImporter(client *raftsman.Client, name string) (stop func()) {
+	tracker := raftsman.NewTaskTracker(client, "imports")
+	raftsman.AddWorker(tracker, importRows, func(ctx context.Context, job *raftsman.Execution, _ none) (none, error) {
+		next, _, err := raftsman.Load[int](ctx, job, "next")
+		for row := must(next, err); row < 2; row++ {
+			effects <- fmt.Sprintf("row %d on %s", row, name)
+			for row == 0 && !job.Draining() {
+				time.Sleep(moment)
+			}
+			assertEqual(nil, job.Save(ctx, "next", row+1))
+			if job.Draining() {
+				return none{}, job.Snooze(ctx, 0)
+			}
+		}
+		return none{}, nil
+	})
+	return start(tracker)
+}
+
+func start(tracker *raftsman.TaskTracker) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	stopped := make(chan error)
+	go func() { stopped <- tracker.Run(ctx) }()
+	return func() {
+		cancel()
+		assertEqual(nil, <-stopped)
+	}
+}
+
+func expect(expected ...string) {
+	var actual []string
+	for len(effects) > 0 {
+		actual = append(actual, <-effects)
+	}
+	assertEqual(fmt.Sprintf("%q", expected), fmt.Sprintf("%q", actual))
+}
+
+func must[T any](value T, err error) T {
+	assertEqual(nil, err)
+	return value
+}
+
+func assertEqual(expected, actual any) {
+	if expected != actual {
+		panic(fmt.Sprintf("expected %v, got %v", expected, actual))
+	}
+}
