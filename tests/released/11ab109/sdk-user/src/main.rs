@@ -1,9 +1,5 @@
 //! A program written against the Rust SDK of release 11ab109. RAFTSMAN_ADDR names an empty cluster.
 
-#[rustfmt::skip]
-#[path = "../../api/rust.rs"]
-mod api;
-
 use std::time::Duration;
 
 use raftsman::client::{GateLimits, Job, Step, Submit};

@@ -1,9 +1,5 @@
 //! A program written against the Rust SDK of release 9f09b2fb. RAFTSMAN_ADDR names an empty cluster.
 
-#[rustfmt::skip]
-#[path = "../../api/rust.rs"]
-mod api;
-
 use std::sync::Mutex;
 use std::time::Duration;
 

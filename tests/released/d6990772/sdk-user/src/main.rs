@@ -1,9 +1,5 @@
 //! A program written against the Rust SDK of release d6990772. RAFTSMAN_ADDR names an empty cluster.
 
-#[rustfmt::skip]
-#[path = "../../api/rust.rs"]
-mod api;
-
 use std::sync::Mutex;
 use std::time::Duration;
 
