@@ -3,7 +3,8 @@
 #
 #     test-upgrade.sh RAFTSMAN JST [PART...]
 #
-# Without a part, it runs DEFAULT_PARTS. `older` adds the older releases to the parts that check only the newest. `all` runs everything.
+# Without a part, it runs DEFAULT_PARTS. `older` adds the older releases to the parts that check only the two newest.
+# `all` runs everything.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../.." && pwd)
@@ -12,7 +13,7 @@ jst=$(realpath -m "${2:?usage: test-upgrade.sh RAFTSMAN JST [PART...]}")
 target=$(realpath -m "${CARGO_TARGET_DIR:-$root/target}")
 export PYTHONDONTWRITEBYTECODE=1
 
-RELEASES=(e74a56c 6ee1266 11ab109 d6990772 9f09b2fb)
+RELEASES=(e74a56c 6ee1266 11ab109 d6990772 9f09b2fb 32f28c6b)
 NEWEST_RELEASE=${RELEASES[-1]}
 # The releases that have all five SDKs.
 SDK_RELEASES=("${RELEASES[@]:2}")
@@ -34,7 +35,7 @@ main() {
     for part in "${parts[@]}"; do
         [[ " ${DEFAULT_PARTS[*]} ${OTHER_PARTS[*]} " == *" $part "* ]] || fail "unknown part '$part'; use ${DEFAULT_PARTS[*]} ${OTHER_PARTS[*]}"
     done
-    releases=("$NEWEST_RELEASE")
+    releases=("${RELEASES[@]: -2}")
     if selected older; then releases=("${RELEASES[@]}"); fi
     work=$(mktemp -d)
     trap clean_up EXIT
@@ -104,6 +105,11 @@ fixtures_d6990772() {
 fixtures_9f09b2fb() {
     "$here/9f09b2fb/check.py" "$raftsman"
     "$here/9f09b2fb/surface.py" "$raftsman"
+}
+
+fixtures_32f28c6b() {
+    "$here/32f28c6b/check.py" "$raftsman"
+    "$here/32f28c6b/surface.py" "$raftsman"
 }
 
 sdk_rust() {
