@@ -40,6 +40,7 @@ main() {
     work=$(mktemp -d)
     trap clean_up EXIT
     install_tools
+    if selected rust python java go typescript; then previous_server=$("$here/binary.sh" "$NEWEST_RELEASE"); fi
 
     # The checks use different ports and mostly wait, so they run side by side.
     if selected fixtures celery-released; then start fixtures_d6990772; fi
@@ -116,7 +117,7 @@ sdk_rust() {
     local release
     for release in "${releases[@]}"; do
         "$here/rust_program.py" "$here/$release/sdk-user/src/main.rs" "$work/rust-user"
-        with_cluster "$work/rust-user"
+        run_program current "$work/rust-user"
     done
 }
 
@@ -133,7 +134,7 @@ sdk_rust_released() {
         printf '\n[[bin]]\nname = "%s"\npath = "%s"\n' "probe-$version" "$here/values/probe.rs" \
             "user-$version" "$here/${version/current/$NEWEST_RELEASE}/sdk-user/src/main.rs" >> Cargo.toml
         nice cargo build --quiet --target-dir "$target/sdk-user"
-        with_cluster "$target/sdk-user/debug/user-$version"
+        with_cluster "$raftsman" "$target/sdk-user/debug/user-$version"
         probes+=("'$target/sdk-user/debug/probe-$version'")
     done
     "$here/values/compare.py" rust "${probes[@]}"
@@ -148,7 +149,9 @@ sdk_python() {
     fi
     for version in "${SDK_RELEASES[@]}" current; do
         sdk=$(sdk_folder "$version" python "$current")
-        for release in $(programs_for "$version"); do with_cluster env PYTHONPATH="$sdk" python3 "$here/$release/python-user.py"; done
+        for release in $(programs_for "$version"); do
+            run_program "$version" env PYTHONPATH="$sdk" python3 "$here/$release/python-user.py"
+        done
         probes+=("env PYTHONPATH='$sdk' python3 '$here/values/probe.py'")
     done
     "$here/values/compare.py" python "${probes[@]}"
@@ -176,7 +179,7 @@ sdk_java() {
         sdk=$(sdk_folder "$version" java "$work/java"):$jackson
         for release in $(programs_for "$version"); do
             javac -J-XX:TieredStopAtLevel=1 -cp "$sdk" -d "$work/java-$version" "$here/$release/JavaUser.java"
-            with_cluster "${java[@]}" -cp "$sdk:$work/java-$release" JavaUser
+            run_program "$version" "${java[@]}" -cp "$sdk:$work/java-$release" JavaUser
         done
         probes+=("${java[*]} -cp '$sdk:$work/java-probe' Probe")
     done
@@ -196,7 +199,7 @@ sdk_go() {
         sed "s|=> .*|=> \"$sdk\"|" "$here/$NEWEST_RELEASE/go-user/go.mod" > go.mod
         for release in $(programs_for "$version"); do
             go build -o user "$here/$release/go-user/main.go"
-            with_cluster ./user
+            run_program "$version" ./user
         done
         go build -o probe "$here/values/probe.go"
         probes+=("'$PWD/probe'")
@@ -223,7 +226,7 @@ sdk_typescript() {
         cp "$here/values/probe.mts" .
         for release in $(programs_for "$version"); do cp "$here/$release/typescript-user.mts" "$release.mts"; done
         "$package/node_modules/.bin/tsc" --strict --skipLibCheck --target es2022 --module nodenext --types node ./*.mts
-        for release in $(programs_for "$version"); do with_cluster node "$release.mjs"; done
+        for release in $(programs_for "$version"); do run_program "$version" node "$release.mjs"; done
         probes+=("node '$PWD/probe.mjs'")
     done
     "$here/values/compare.py" typescript "${probes[@]}"
@@ -273,20 +276,32 @@ compare_api() {
     done
 }
 
-# Runs a command with RAFTSMAN_ADDR set to a new, empty cluster. Its standard error appears only if it fails, because the programs
-# log jobs that fail on purpose.
+# Usage: run_program SDK_VERSION COMMAND...
+# Runs a program against the new server. Users may upgrade an SDK first, so the current SDK also runs against the previous server.
+run_program() {
+    with_cluster "$raftsman" "${@:2}"
+    if [[ $1 == current ]]; then
+        printf 'server %s: ' "$NEWEST_RELEASE"
+        with_cluster "$previous_server" "${@:2}"
+    fi
+}
+
+# Usage: with_cluster SERVER COMMAND...
+# Runs a command with RAFTSMAN_ADDR set to a new, empty cluster of this binary. Its standard error appears only if it fails, because
+# the programs log jobs that fail on purpose.
 with_cluster() {
-    local directory cluster address deadline=$((SECONDS + PROGRAM_SECONDS_MAX))
+    local server=$1 directory cluster address deadline=$((SECONDS + PROGRAM_SECONDS_MAX))
+    shift
     directory=$(mktemp -d "$work/cluster.XXXXXX")
     : > "$directory/log"
-    "$raftsman" dev --port 0 --data-dir "$directory/data" >> "$directory/log" 2>&1 &
+    "$server" dev --port 0 --data-dir "$directory/data" >> "$directory/log" 2>&1 &
     cluster=$!
     until address=$(awk '$1 == "JobTrackers" { print $NF }' "$directory/log") && [[ -n $address ]]; do
         if ! kill -0 "$cluster" 2> /dev/null || ((SECONDS > deadline)); then fail "raftsman dev did not start: $(cat "$directory/log")"; fi
         sleep 0.1
     done
-    RAFTSMAN_ADDR=$address RAFTSMAN_BINARY=$raftsman timeout --foreground --verbose --kill-after=5 "$PROGRAM_SECONDS_MAX" "$@" \
-        2> "$directory/stderr" || fail "$* exited with status $?: $(cat "$directory/stderr")"
+    RAFTSMAN_ADDR=$address RAFTSMAN_BINARY=$server timeout --foreground --verbose --kill-after=5 "$PROGRAM_SECONDS_MAX" "$@" \
+        2> "$directory/stderr" || fail "$* exited with status $? against $server: $(cat "$directory/stderr")"
     kill "$cluster"
     wait "$cluster" || true
 }
