@@ -1,6 +1,7 @@
 """A program written against the Python SDK of release 32f28c6b. RAFTSMAN_ADDR names an empty cluster."""
 
 import contextlib
+import sys
 import threading
 import time
 from functools import partial
@@ -19,7 +20,7 @@ def decide(ctx: JobContext) -> None:
     signal, comment = ctx.receive_any(["approved", "rejected"], str, name="decision", timeout="1h")
     ctx.wait("cool-off", "10ms")
     effects.append(f"{signal}: {comment}")
-    print("decided")
+    print("decided", file=sys.stderr)
 
 
 @tracker.job("pay", at_most_once=True)
