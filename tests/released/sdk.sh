@@ -9,7 +9,8 @@ here=$(cd "$(dirname "$0")" && pwd)
 commit=${1:?usage: sdk.sh COMMIT LANGUAGE}
 language=${2:?usage: sdk.sh COMMIT LANGUAGE}
 cache=${RAFTSMAN_CACHE:-$HOME/.cache/raftsman}/releases
-directory=$cache/$commit/$language-$(cat "$0" "$here/pom.xml" | cksum | cut -d ' ' -f 1)
+checksum=$(cat "$0" "$here/pom.xml" | cksum | cut -d ' ' -f 1)
+directory=$cache/$commit/$language-$checksum
 
 extract() { git -C "$here/../.." archive "$commit:$1" | tar -x; }
 
@@ -20,9 +21,15 @@ build_typescript() { extract sdk/typescript; ./build.sh package; }
 
 build_java() {
     extract sdk/java/raftsman/src/main/java
-    cp "$here/pom.xml" .
-    MAVEN_OPTS="${MAVEN_OPTS:-} -XX:TieredStopAtLevel=1" mvn -q -B -Dmaven.repo.local="$cache/maven" \
-        org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies -DoutputDirectory=lib
+    # All releases use the same jars, so Maven runs only for the first.
+    local jars=$cache/jars-$checksum
+    if [[ ! -d $jars ]]; then
+        cp "$here/pom.xml" .
+        MAVEN_OPTS="${MAVEN_OPTS:-} -XX:TieredStopAtLevel=1" mvn -q -B -Dmaven.repo.local="$cache/maven" \
+            org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies -DoutputDirectory=lib
+        mv lib "$jars"
+    fi
+    cp -r "$jars" lib
     javac -J-XX:TieredStopAtLevel=1 -encoding UTF-8 -cp 'lib/*' -sourcepath . io/github/raftsman/{.,jackson}/*.java
 }
 
