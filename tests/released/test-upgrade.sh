@@ -40,6 +40,8 @@ main() {
     work=$(mktemp -d)
     trap clean_up EXIT
     install_tools
+    # A missing binary is built from its commit, which must not happen while a cluster runs.
+    if selected rolling; then "$here/binary.sh" 9f09b2fb > /dev/null; fi
     if selected rust python java go typescript; then previous_server=$("$here/binary.sh" "$NEWEST_RELEASE"); fi
 
     # The checks use different ports and mostly wait, so they run side by side.
@@ -50,19 +52,21 @@ main() {
     if selected protocol; then start protocol; fi
     if needs_java; then start compile_java; finish compile_java; fi
     if selected java; then start sdk_java; fi
-    finish fixtures_d6990772 sdk_{rust,python,java,go,typescript} protocol
+    finish sdk_{rust,python,java,go,typescript} protocol
+
+    # These have a single node or long election timeouts. They run at a lower priority, in the time that the clusters below spend waiting.
+    if selected fixtures; then start fixtures_32f28c6b; fi
+    if selected fixtures rolling; then start checks_9f09b2fb; fi
 
     # Each of these runs a cluster with short timeouts, which a busy machine would leave without a leader.
+    finish fixtures_d6990772
     if selected fixtures; then
-        for release in "${RELEASES[@]}"; do
-            if [[ $release != d6990772 ]]; then start "fixtures_$release"; finish "fixtures_$release"; fi
-        done
+        for release in e74a56c 6ee1266 11ab109; do start "fixtures_$release"; finish "fixtures_$release"; done
     fi
+    finish checks_9f09b2fb fixtures_32f28c6b
 
     # A cluster under load shares the machine only with the builds of the released Rust SDKs, which take the longest.
     if selected rolling; then
-        "$here/9f09b2fb/edits.py" "$raftsman" "$("$here/binary.sh" 9f09b2fb)"
-        "$here/9f09b2fb/schedules.py" "$raftsman" "$("$here/binary.sh" 9f09b2fb)"
         for release in "${releases[@]}"; do rolling "$release"; done
     fi
     finish sdk_rust_released
@@ -103,14 +107,23 @@ fixtures_d6990772() {
     fi
 }
 
-fixtures_9f09b2fb() {
-    "$here/9f09b2fb/check.py" "$raftsman"
-    "$here/9f09b2fb/surface.py" "$raftsman"
+# The two parts use the same ports, so they run one after the other.
+checks_9f09b2fb() {
+    local released
+    if selected fixtures; then
+        with_lower_priority "$here/9f09b2fb/check.py" "$raftsman"
+        with_lower_priority "$here/9f09b2fb/surface.py" "$raftsman"
+    fi
+    if selected rolling; then
+        released=$("$here/binary.sh" 9f09b2fb)
+        with_lower_priority "$here/9f09b2fb/edits.py" "$raftsman" "$released"
+        with_lower_priority "$here/9f09b2fb/schedules.py" "$raftsman" "$released"
+    fi
 }
 
 fixtures_32f28c6b() {
-    "$here/32f28c6b/check.py" "$raftsman"
-    "$here/32f28c6b/surface.py" "$raftsman"
+    with_lower_priority "$here/32f28c6b/check.py" "$raftsman"
+    with_lower_priority "$here/32f28c6b/surface.py" "$raftsman"
 }
 
 sdk_rust() {
@@ -314,6 +327,9 @@ selected() {
     for part in all "$@"; do [[ " ${parts[*]} " != *" $part "* ]] || return 0; done
     return 1
 }
+
+# Runs a command at a slightly lower priority. At nice's default of 10, a build on the same machine would nearly stop it.
+with_lower_priority() { nice -n 5 "$@"; }
 
 needs_java() { selected java fixtures; }
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from harness import Sandbox, address, require, sandbox
 
-CLIENT_PORT, PEER_PORT = 27462, 27463
+CLIENT_PORT, PEER_PORT = 27444, 27445
 # The times are long enough that the worker keeps its executions while the node restarts on a slow machine.
 SETTINGS = ["limits.disk_free_min_percent=0", "scheduler.stop_working_after=200s", "scheduler.reclaim_after=240s"]
 BACKFILL = "job backfill yearly --missing --from 2020-01-01 --to"
