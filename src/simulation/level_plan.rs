@@ -4,7 +4,7 @@
 use raftsman_state_machine::schema::level::NEWEST;
 
 /// The highest feature level of each release.
-const RELEASED: [u32; 5] = [1, 6, 11, 16, 17];
+const RELEASED: [u32; 6] = [1, 6, 11, 16, 17, 18];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LevelPlan {
@@ -22,7 +22,11 @@ impl LevelPlan {
         let released: Vec<u32> = released.collect();
         match (number % 5, round.checked_rem(released.len()).map(|index| released[index])) {
             (3, Some(first)) => LevelPlan { first, raise_at_percent: None },
-            (4, Some(first)) => LevelPlan { first, raise_at_percent: Some([50, 25, 75][round % 3]) },
+            (4, Some(first)) => {
+                // The second term gives a level another percentage each time that it comes round.
+                let percent = [50, 25, 75][(round + round / RELEASED.len()) % 3];
+                LevelPlan { first, raise_at_percent: Some(percent) }
+            }
             _ => LevelPlan { first: NEWEST, raise_at_percent: None },
         }
     }
@@ -34,11 +38,11 @@ impl LevelPlan {
 }
 
 #[test]
-fn twenty_five_seeds_keep_and_raise_every_released_level() {
+fn thirty_seeds_keep_and_raise_every_released_level() {
     let levels: Vec<_> =
-        (0..25).map(|seed| LevelPlan::of(seed, 1)).map(|plan| (plan.first, plan.last())).collect();
+        (0..30).map(|seed| LevelPlan::of(seed, 1)).map(|plan| (plan.first, plan.last())).collect();
     for level in RELEASED {
         assert!(levels.contains(&(level, level)) && levels.contains(&(level, NEWEST)), "level {level}");
     }
-    assert!(levels.iter().filter(|(first, _)| *first == NEWEST).count() >= 15);
+    assert!(levels.iter().filter(|(first, _)| *first == NEWEST).count() >= 18);
 }
