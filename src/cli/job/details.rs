@@ -2,7 +2,7 @@
 
 use raftsman_client::JobClient;
 use raftsman_domain::http_request::request_of;
-use raftsman_domain::shell_command::{EnvValue, ScriptForm, recover_command};
+use raftsman_domain::shell_command::{EnvValue, ScriptForm, recover_script};
 use raftsman_protocol::{display_message, pb};
 
 use super::super::common::connect::schedules;
@@ -104,7 +104,7 @@ pub(super) fn lines(job: &pb::StoredJob) -> Vec<(&'static str, String)> {
         let mut of_error = job.problems.iter().filter(|problem| problem.error == error);
         of_error.find_map(|problem| problem.error_origin.as_ref())
     });
-    let [request, command, directory, environment, payload] = input_lines(&spec);
+    let [request, command, shell, directory, environment, payload] = input_lines(&spec);
     // The time of a parked one-shot job is the end of its wait, and not a further run.
     let is_parked = job.run.as_ref().is_some_and(|run| run.parked.is_some());
     let next_time = job.next_time.filter(|_| !is_parked || is_active_periodic(job));
@@ -132,6 +132,7 @@ pub(super) fn lines(job: &pb::StoredJob) -> Vec<(&'static str, String)> {
         ("Notifies:", spec.notify.map(notify_text).unwrap_or_default()),
         request,
         command,
+        shell,
         directory,
         environment,
         payload,
@@ -156,11 +157,11 @@ pub(super) fn lines(job: &pb::StoredJob) -> Vec<(&'static str, String)> {
 }
 
 /// Returns the command as it was written if the payload was compiled from one, and otherwise the payload.
-fn input_lines(spec: &pb::Job) -> [(&'static str, String); 5] {
+fn input_lines(spec: &pb::Job) -> [(&'static str, String); 6] {
     let request = request_of(&spec.kind, &spec.payload).map(|request| request.summary());
-    let written = recover_command(&spec.payload).filter(|(_, form)| !matches!(form, ScriptForm::Plain));
+    let written = recover_script(&spec.payload).filter(|found| found.form != ScriptForm::Plain);
     let payload = if written.is_some() { String::new() } else { preview(&spec.payload, "payload") };
-    let source = written.map(|(source, _)| source).unwrap_or_default();
+    let (source, shell) = written.map(|found| (found.source, found.shell)).unwrap_or_default();
     let variable = |(name, value): (&String, &EnvValue)| match value {
         EnvValue::Text(text) => format!("{name}={text}"),
         EnvValue::Secret(param) => format!("{name} from the secret param {param}"),
@@ -169,6 +170,7 @@ fn input_lines(spec: &pb::Job) -> [(&'static str, String); 5] {
     [
         ("Request:", request.unwrap_or_default()),
         ("Command:", source.command),
+        ("Shell:", shell.map(|shell| shell.name().to_owned()).unwrap_or_default()),
         ("Directory:", source.dir.unwrap_or_default()),
         ("Environment:", environment),
         ("Payload:", payload),

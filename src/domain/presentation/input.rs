@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use super::{shortened, terminal_text};
 use crate::http_request::summary_of;
 use crate::secrets::mask::json_escape;
-use crate::shell_command::{EnvValue, ScriptForm, ShellCommand, recover_command};
+use crate::shell_command::{EnvValue, ScriptForm, ShellCommand, recover_script};
 use crate::{JobSpec, RunOverrides, SecretMask, redact_tokens};
 
 const PREVIEW_CHARS_MAX: usize = 120;
@@ -157,7 +157,7 @@ fn written_command(payload: &[u8]) -> Option<ShellCommand> {
     if !payload.starts_with(b"#!") || payload.len() > SCRIPT_BYTES_MAX {
         return None;
     }
-    recover_command(payload).filter(|(_, form)| !matches!(form, ScriptForm::Plain)).map(|(source, _)| source)
+    recover_script(payload).filter(|found| found.form != ScriptForm::Plain).map(|found| found.source)
 }
 
 /// Returns what the user wrote. The rest of a compiled script would make words such as `exit` match every job.

@@ -1,4 +1,4 @@
-//! The `command`, `env` and `dir` of a job or step, and the script that they become.
+//! The `command`, `shell`, `env` and `dir` of a job or step, and the script that they become.
 //!
 //! The cluster stores only the script, as the payload of a job of the kind [`SHELL_KIND`]. A changed payload is new work,
 //! which runs an ended job again, so the text of a compiled script must never change. `vectors.json` pins it, also for
@@ -6,18 +6,50 @@
 
 mod compile;
 mod recover;
+mod released;
+#[cfg(all(test, unix))]
+mod shell_tests;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 
-pub use compile::{compile_command, quoted, until_output_ends};
-pub use recover::recover_command;
+pub use compile::{compile_script, quoted};
+pub use recover::{RecoveredScript, recover_command, recover_script};
+pub use released::{compile_command, until_output_ends, waits_for_output};
 
 /// The kind of the jobs whose payload is a script.
 pub const SHELL_KIND: &str = "sh";
 
-/// A command for `/bin/sh`, with its environment.
+/// The shell that a command asks for. It stops at the first command that fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Shell {
+    /// The `bash` on the TaskTracker's `PATH`, with `-e` and `pipefail`.
+    Bash,
+    /// `/bin/sh` with `-e`.
+    Sh,
+}
+
+impl Shell {
+    /// Every shell.
+    pub const ALL: &[Shell] = &[Shell::Bash, Shell::Sh];
+
+    /// Returns the value of `shell` that selects it.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Shell::Bash => "bash",
+            Shell::Sh => "sh",
+        }
+    }
+
+    /// Returns the shell with this name.
+    pub fn from_name(name: &str) -> Option<Shell> {
+        Shell::ALL.iter().copied().find(|shell| shell.name() == name)
+    }
+}
+
+/// A shell command with its environment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ShellCommand {
     /// One line or several.
@@ -42,7 +74,7 @@ pub enum EnvValue {
 pub enum ScriptForm {
     /// The script is the command, which has one line. Any short text looks like this, so check the job's kind too.
     Plain,
-    /// [`compile_command`] wrapped the command.
+    /// [`compile_script`] wrapped the command.
     Compiled,
     /// The crontab import wrote the script, for a line with standard input or in an earlier release. The command
     /// has the crontab's spelling of `%`, and is only for display.

@@ -1,30 +1,64 @@
 //! Recovers the command from a script. Only a whole script of a known form is accepted, so that a page never hides a
 //! line that someone has added.
 
-use super::compile::{
-    COMMAND_START, DIR_END, DIR_START, HEADER, HOME, HOME_OR_ROOT, PARAM_PREFIX, WAIT_END, WAIT_START,
-};
-use super::{EnvValue, ScriptForm, ShellCommand, compile_command};
+use super::compile::{DIR_END, DIR_START, HOME, HOME_OR_ROOT, PARAM_PREFIX, shell_lines};
+use super::released::{COMMAND_START, HEADER, WAIT_END, WAIT_START};
+use super::{EnvValue, ScriptForm, Shell, ShellCommand, compile_script};
 
-/// Returns the command of a whole payload as it was written, or `None` for any other script. Unless the form is
-/// [`ScriptForm::Crontab`], compiling the command gives the same payload again.
-pub fn recover_command(payload: &[u8]) -> Option<(ShellCommand, ScriptForm)> {
+/// What a script was made from. Unless the form is [`ScriptForm::Crontab`], [`compile_script`] gives the same script again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecoveredScript {
+    /// The command as it was written.
+    pub source: ShellCommand,
+    /// The shell that it names.
+    pub shell: Option<Shell>,
+    /// How it became the script.
+    pub form: ScriptForm,
+}
+
+/// Returns the command of a whole payload as it was written, or `None` for any other script.
+pub fn recover_script(payload: &[u8]) -> Option<RecoveredScript> {
     let script = std::str::from_utf8(payload).ok()?;
-    let (source, form) = if let Some(rest) = script.strip_prefix(HEADER) {
-        (Cursor(rest).compiled()?, ScriptForm::Compiled)
+    let with_shell = |shell: &Shell| Some((Cursor(script).with_shell(*shell)?, *shell));
+    let (source, shell, form) = if let Some(rest) = script.strip_prefix(HEADER) {
+        (Cursor(rest).released()?, None, ScriptForm::Compiled)
+    } else if let Some((source, shell)) = Shell::ALL.iter().find_map(with_shell) {
+        (source, Some(shell), ScriptForm::Compiled)
     } else if let Some(source) = script.strip_prefix("#!/bin/sh\n").and_then(|rest| Cursor(rest).crontab()) {
-        return Some((source, ScriptForm::Crontab));
+        return Some(RecoveredScript { source, shell: None, form: ScriptForm::Crontab });
     } else {
-        (ShellCommand { command: script.to_owned(), ..ShellCommand::default() }, ScriptForm::Plain)
+        (ShellCommand { command: script.to_owned(), ..ShellCommand::default() }, None, ScriptForm::Plain)
     };
-    compile_command(&source).is_ok_and(|compiled| compiled == script).then_some((source, form))
+    // This also checks the lines that the cursor has not read.
+    let is_whole = compile_script(&source, shell).is_ok_and(|compiled| compiled == script);
+    is_whole.then_some(RecoveredScript { source, shell, form })
+}
+
+/// Like [`recover_script`], but only for a command without `shell`.
+pub fn recover_command(payload: &[u8]) -> Option<(ShellCommand, ScriptForm)> {
+    recover_script(payload).filter(|found| found.shell.is_none()).map(|found| (found.source, found.form))
 }
 
 /// The part of a script that has not been read.
 struct Cursor<'a>(&'a str);
 
 impl<'a> Cursor<'a> {
-    fn compiled(mut self) -> Option<ShellCommand> {
+    fn with_shell(mut self, shell: Shell) -> Option<ShellCommand> {
+        let (start, run) = shell_lines(shell);
+        self.0 = self.0.strip_prefix(&start)?;
+        let source = self.preamble()?;
+        self.0 = self.0.strip_prefix(run)?;
+        Some(ShellCommand { command: self.quoted_before(" ")?, ..source })
+    }
+
+    fn released(mut self) -> Option<ShellCommand> {
+        let source = self.preamble()?;
+        self.until(COMMAND_START)?;
+        Some(ShellCommand { command: self.quoted_before("\n")?, ..source })
+    }
+
+    /// Reads the variables and the directory.
+    fn preamble(&mut self) -> Option<ShellCommand> {
         let mut source = ShellCommand::default();
         while self.skip("export ") {
             let name = self.until("=")?;
@@ -42,9 +76,6 @@ impl<'a> Cursor<'a> {
             let home = if self.skip(HOME) { "~" } else { "" };
             source.dir = Some(format!("{home}{}", self.quoted_before(DIR_END)?));
         }
-        // The caller checks the remaining lines, by compiling the command again.
-        self.until(COMMAND_START)?;
-        source.command = self.quoted_before("\n")?;
         Some(source)
     }
 

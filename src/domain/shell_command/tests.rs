@@ -1,8 +1,11 @@
-//! Checks both directions against `vectors.json`, and runs compiled scripts with `/bin/sh`.
+//! Checks both directions against `vectors.json`, and runs the scripts of commands without `shell` with `/bin/sh`.
 
 use serde_json::Value;
 
-use super::{EnvValue, ScriptForm, ShellCommand, compile_command, recover_command};
+use super::{
+    EnvValue, RecoveredScript, ScriptForm, Shell, ShellCommand, compile_command, compile_script,
+    recover_command, recover_script,
+};
 
 fn vectors(group: &str) -> Vec<Value> {
     let all: Value = serde_json::from_str(include_str!("vectors.json")).unwrap();
@@ -27,6 +30,10 @@ fn source(case: &Value) -> ShellCommand {
     }
 }
 
+fn shell(case: &Value) -> Option<Shell> {
+    case.get("shell").map(|name| Shell::from_name(&text(name)).unwrap())
+}
+
 fn alone(command: &str) -> ShellCommand {
     ShellCommand { command: command.into(), ..ShellCommand::default() }
 }
@@ -35,16 +42,18 @@ fn alone(command: &str) -> ShellCommand {
 fn commands_compile_to_the_pinned_scripts_and_are_recovered_exactly() {
     for case in vectors("compiled") {
         let script = text(&case["script"]);
-        assert_eq!(compile_command(&source(&case)).unwrap(), script, "{}", case["name"]);
+        assert_eq!(compile_script(&source(&case), shell(&case)).unwrap(), script, "{}", case["name"]);
         let form = if case["form"] == "plain" { ScriptForm::Plain } else { ScriptForm::Compiled };
-        assert_eq!(recover_command(script.as_bytes()), Some((source(&case), form)), "{}", case["name"]);
+        let expected = RecoveredScript { source: source(&case), shell: shell(&case), form };
+        assert_eq!(recover_script(script.as_bytes()), Some(expected), "{}", case["name"]);
+        assert_eq!(recover_command(script.as_bytes()).is_some(), shell(&case).is_none(), "{}", case["name"]);
     }
 }
 
 #[test]
 fn invalid_commands_are_rejected_with_their_field() {
     for case in vectors("rejected") {
-        let error = compile_command(&source(&case)).unwrap_err();
+        let error = compile_script(&source(&case), shell(&case)).unwrap_err();
         assert_eq!(error.field, text(&case["field"]), "{}", case["name"]);
     }
     assert!(compile_command(&alone(&"x".repeat(120_000))).is_ok());
@@ -63,7 +72,7 @@ fn imported_crontab_lines_are_recovered() {
 #[test]
 fn other_scripts_have_no_command() {
     for case in vectors("unrecognized") {
-        assert_eq!(recover_command(text(&case["script"]).as_bytes()), None, "{}", case["name"]);
+        assert_eq!(recover_script(text(&case["script"]).as_bytes()), None, "{}", case["name"]);
     }
     assert_eq!(recover_command(b"echo \xff"), None);
 }

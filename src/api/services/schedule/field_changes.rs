@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use prost_reflect::DynamicMessage;
 use raftsman_domain::http_request::{HTTP_KIND, HttpRequest};
-use raftsman_domain::shell_command::{EnvValue, ScriptForm, recover_command};
+use raftsman_domain::shell_command::{EnvValue, RecoveredScript, ScriptForm, recover_script};
 use raftsman_domain::{JobSpec, Workflow};
 use raftsman_protocol::json::{self, Json, PROTOCOL};
 use raftsman_protocol::{pb, truncate_utf8};
@@ -71,17 +71,18 @@ fn differences(old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) -
     differing.flat_map(changes).collect()
 }
 
-/// Compares two payloads that differ. A compiled script is shown as the `command`, `env` and `dir` that were written.
+/// Compares two payloads that differ. A compiled script is shown as the `command`, `shell`, `env` and `dir` that were written.
 fn payload_changes(prefix: &str, before: String, after: String) -> Vec<pb::FieldChange> {
-    let written = [&before, &after].map(|text| recover_command(text.as_bytes()));
-    if !written.iter().flatten().any(|(_, form)| *form == ScriptForm::Compiled) {
+    let written = [&before, &after].map(|text| recover_script(text.as_bytes()));
+    if !written.iter().flatten().any(|found| found.form == ScriptForm::Compiled) {
         return vec![change(format!("{prefix}payload"), before, after)];
     }
     let [old_written, new_written] = written;
     let [old, new] = [(old_written, before), (new_written, after)].map(|(written, text)| {
         let mut fields = BTreeMap::new();
         match written {
-            Some((source, ScriptForm::Compiled | ScriptForm::Plain)) => {
+            Some(RecoveredScript { source, shell, form: ScriptForm::Compiled | ScriptForm::Plain }) => {
+                fields.extend(shell.map(|shell| ("shell".to_owned(), shell.name().to_owned())));
                 fields.insert("command".to_owned(), source.command);
                 fields.extend(source.dir.map(|dir| ("dir".to_owned(), dir)));
                 fields.extend(
@@ -334,15 +335,17 @@ mod tests {
 
     #[test]
     fn compiled_commands_are_compared_as_they_were_written() {
-        use raftsman_domain::shell_command::{ShellCommand, compile_command};
+        use raftsman_domain::shell_command::{Shell, ShellCommand, compile_command, compile_script};
 
         let env = [("KEY".to_owned(), EnvValue::Secret("key".into()))].into();
         let source = ShellCommand { command: "echo 'a'\nmake".into(), env, dir: Some("/srv".into()) };
         let script = compile_command(&source).unwrap();
+        let with_bash = compile_script(&source, Some(Shell::Bash)).unwrap();
         let moved = compile_command(&ShellCommand { dir: Some("/opt".into()), ..source }).unwrap();
         let steps = |payload: &str| BTreeMap::from([("steps[a].payload".to_owned(), payload.to_owned())]);
         let changes = [
             payload_changes("", "make".into(), script.clone()),
+            payload_changes("", script.clone(), with_bash),
             differences(&steps(&script), &steps(&moved)),
         ];
         let lines: Vec<String> = changes
@@ -354,6 +357,7 @@ mod tests {
             command: "make" -> "echo 'a'\nmake"
             dir: "" -> "/srv"
             env.KEY: "" -> "{secret: key}"
+            shell: "" -> "bash"
             steps[a].dir: "/srv" -> "/opt""#]]
         .assert_eq(&lines.join("\n"));
     }

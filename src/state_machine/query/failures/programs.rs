@@ -4,7 +4,7 @@
 //! The keys of alarms hold the result, so a change needs a feature level.
 
 use raftsman_domain::JobSpec;
-use raftsman_domain::shell_command::{SHELL_KIND, ScriptForm, recover_command};
+use raftsman_domain::shell_command::{SHELL_KIND, ScriptForm, recover_script};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::cause::{described_cause, error_cause};
@@ -35,9 +35,9 @@ pub fn script_programs(spec: &JobSpec, row: &HistoryRow) -> Option<u64> {
 
 /// A script that runs no program is identified by its text, like an error.
 fn identity(payload: &[u8]) -> Vec<String> {
-    let recovered = if payload.starts_with(b"#!") { recover_command(payload) } else { None };
+    let recovered = if payload.starts_with(b"#!") { recover_script(payload) } else { None };
     let script = match &recovered {
-        Some((source, ScriptForm::Compiled)) => source.command.as_bytes(),
+        Some(found) if found.form == ScriptForm::Compiled => found.source.command.as_bytes(),
         Some(_) | None => payload,
     };
     identity_of(&String::from_utf8_lossy(&script[..script.len().min(SCRIPT_BYTES_MAX)]), |inline| {
