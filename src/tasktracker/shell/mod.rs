@@ -63,6 +63,8 @@ const GRACE_DEFAULT: Duration = Duration::from_secs(5);
 /// The maximum time between SIGTERM and SIGKILL after the TaskTracker has died. It is short because the
 /// cluster will soon run the job elsewhere.
 const ORPHAN_GRACE_MAX: Duration = Duration::from_secs(1);
+/// The wait status of a shell whose command was ended by SIGTERM, which is the exit code 143.
+const TERMINATED_STATUS: i32 = 143 << 8;
 
 /// Maps exit codes to outcomes. A code that is in none of the lists is `EXECUTE_EXCEPTION`.
 #[derive(Clone, Debug)]
@@ -204,7 +206,7 @@ impl ShellRunner {
             check_params(&context, script).map_err(JobError::fail)?;
         }
         let (program, input) = match &self.script {
-            Script::Command(command) => (Program::command(command), payload),
+            Script::Command(command) => (Program::command(command), payload.clone()),
             Script::Payload => (Program::payload(&payload)?, Bytes::new()),
         };
         let cannot_run = match &program.script {
@@ -226,7 +228,7 @@ impl ShellRunner {
             may_stay: self.background == Background::Stay,
         };
         let started = Processes::start(plan, self.supervisors.as_ref()).await;
-        let mut run = CommandRun::new(started.with_context(|| cannot_run.clone())?, context.clone());
+        let mut run = CommandRun::new(started.with_context(|| cannot_run.clone())?, context.clone(), script);
         let (mut output, logger) = (CapturedOutput::empty(), context.biz_logger());
         let processes = {
             let following = std::pin::pin!(streams.capture(&input, &logger, &mut output));
@@ -242,8 +244,11 @@ impl ShellRunner {
             }
         };
         // Releasing the processes removes the directory, so the files are opened first.
-        let (status, written) = (processes.status(), workflow_files.finish());
+        let (mut status, written) = (processes.status(), workflow_files.finish());
         processes.release();
+        if run.stopped_background_work() && status.is_some_and(|status| status.success()) {
+            status = Some(ExitStatus::from_raw(TERMINATED_STATUS));
+        }
         let result = self.outcome(status, &context, output)?;
         if let Some(written) = written? {
             Box::pin(written.send(&context, self.step_parser)).await?;
@@ -498,6 +503,35 @@ mod tests {
             );
             let (_, took) = stopped(&script, grace).await;
             assert!(alive.is_released() && took >= grace, "{daemon}: {took:?}");
+        }
+    }
+
+    #[tokio::test]
+    #[cfg(target_os = "linux")]
+    async fn stop_fails_a_line_that_waits_only_for_its_background_work() {
+        use raftsman_domain::shell_command::{quoted, until_output_ends};
+
+        // The work announces itself once the foreground command and the subshell that ran it are gone.
+        let work = "(while kill -0 $PPID 2>/dev/null; do sleep 0.01; done; echo begun >&2; sleep 1000)";
+        let handles_stop = "trap 'exit 0' TERM; echo begun; while :; do sleep 0.01; done";
+        for (line, expected) in [
+            (format!("{work} &"), Some("exit code 143")),
+            (format!("{work} > /dev/null &"), Some("exit code 143")),
+            (format!("{work} & exit 3"), Some("exit code 3")),
+            ("echo begun; sleep 1000".to_owned(), Some("exit code 143")),
+            (handles_stop.to_owned(), None),
+            (format!("(sleep 1000 &); {handles_stop}"), None),
+        ] {
+            let script = until_output_ends(&format!("exec /bin/sh -c {}", quoted(&line)));
+            let (context, journal, stop) = context();
+            let running =
+                tokio::spawn(
+                    async move { ShellRunner::script_from_payload().run(context, script.into()).await },
+                );
+            journal.written().await;
+            stop.request_stop(StopCause::TimedOut);
+            let error = running.await.expect("no panic").err().map(|error| error.to_string());
+            assert_eq!(error.as_deref().and_then(|error| error.split(':').next()), expected, "{line}");
         }
     }
 

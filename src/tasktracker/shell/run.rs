@@ -3,6 +3,7 @@
 use std::io;
 use std::time::Duration;
 
+use raftsman_domain::shell_command::waits_for_output;
 use tokio::runtime::Handle;
 
 use super::Background;
@@ -23,12 +24,27 @@ pub(super) struct CommandRun {
     processes: Option<Processes>,
     context: JobContext,
     logger: BizLogger,
+    /// Whether the script waits for its background processes, and then exits with the code of its foreground command.
+    waits_for_output: bool,
+    /// Whether a stop has signalled the background processes for which alone such a script was waiting.
+    stopped_background_work: bool,
 }
 
 impl CommandRun {
-    pub(super) fn new(processes: Processes, context: JobContext) -> CommandRun {
+    pub(super) fn new(processes: Processes, context: JobContext, script: &[u8]) -> CommandRun {
         let logger = context.biz_logger();
-        CommandRun { processes: Some(processes), context, logger }
+        CommandRun {
+            processes: Some(processes),
+            context,
+            logger,
+            waits_for_output: waits_for_output(script),
+            stopped_background_work: false,
+        }
+    }
+
+    /// Whether the script's exit code hides that its work was stopped.
+    pub(super) fn stopped_background_work(&self) -> bool {
+        self.stopped_background_work
     }
 
     /// Waits for the run to end and returns its processes, which the caller must release.
@@ -61,6 +77,14 @@ impl CommandRun {
             handle_background(processes, &self.logger, grace, background).await
         } else {
             output.during(self.context.checkpoints().delay_stop()).await;
+            if self.waits_for_output {
+                let work = output.during(processes.awaited_background_work()).await;
+                if !work.is_empty() {
+                    self.logger
+                        .warn(format_args!("stopped in the background: {}", describe_processes(&work)));
+                    self.stopped_background_work = true;
+                }
+            }
             output.during(processes.stop(grace)).await
         };
         Ok(self.end(&stuck, output).await)
