@@ -64,9 +64,10 @@ pub(super) struct Import {
     /// Job kind for scripts
     #[arg(long, value_name = "KIND", default_value = "sh")]
     kind: String,
-    /// Skip a run that no TaskTracker has started this long after it was due
-    #[arg(long, value_name = "DURATION", default_value = "10m")]
-    start_deadline: Millis,
+    /// Skip a run that no TaskTracker has started this long after it was due. Default: 10m, or just under the
+    /// shortest interval of a line whose intervals are all below that
+    #[arg(long, value_name = "DURATION")]
+    start_deadline: Option<Millis>,
     /// Send what a run prints to the targets that ask for reports, as cron mails it; not for lines under MAILTO=""
     #[arg(long)]
     report_output: bool,

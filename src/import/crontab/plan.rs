@@ -7,7 +7,7 @@ use raftsman_domain::{DstRule, Millis, MisfirePolicy, Schedule, Timestamp};
 use raftsman_protocol::{duration, pb};
 
 use super::line::{self, JobLine, Line};
-use super::schedule::expression;
+use super::schedule::{expression, hourly_intervals};
 use super::script::{Variables, script};
 use super::task_id::{hash, task_id};
 use super::{Crontab, Dialect};
@@ -15,6 +15,8 @@ use crate::{CronZone, Disposition, Entry, ImportedJob, Note, Plan, Reason, Topic
 
 /// The largest `RANDOM_DELAY` that is a valid spread for every line, including one that runs each minute.
 const RANDOM_DELAY_MINUTES_MAX: u64 = 60;
+/// The start deadline of a line that does not run more often.
+const START_DEADLINE_MINUTES: usize = 10;
 
 /// The import settings that a crontab does not contain.
 #[derive(Clone, Debug)]
@@ -30,7 +32,8 @@ pub struct Options {
     /// The time zone of the host, for lines without `CRON_TZ`, and the DST rule.
     pub zone: CronZone,
     /// How long a run waits for a TaskTracker. Without a limit, an outage would end with a burst of overlapping runs.
-    pub start_deadline: Millis,
+    /// The default depends on the line's schedule.
+    pub start_deadline: Option<Millis>,
     /// Whether `RANDOM_DELAY` becomes a spread, which requires feature level 10.
     pub use_spread: bool,
     /// Whether jobs report their output, as cron mails it. It requires feature level 18.
@@ -45,7 +48,7 @@ impl Default for Options {
             user_groups: BTreeMap::new(),
             kind: "sh".into(),
             zone: CronZone { name: None, dst: DstRule::Auto },
-            start_deadline: Millis::from_secs(600),
+            start_deadline: None,
             use_spread: false,
             report_output: false,
         }
@@ -131,6 +134,19 @@ fn is_offset(zone: &str) -> bool {
     !zone.contains('/') && zone.contains(['+', '-']) && zone.contains(|c: char| matches!(c, '1'..='9'))
 }
 
+/// A run of a frequent line expires a second before the next one is due, so that missed runs never start together. A line with
+/// any longer interval keeps the whole deadline, because no other run soon replaces a skipped one.
+fn default_start_deadline(expression: &str) -> Millis {
+    let intervals = hourly_intervals(expression).unwrap_or_default();
+    let seconds = match intervals.iter().min() {
+        Some(shortest) if intervals.iter().all(|minutes| *minutes < START_DEADLINE_MINUTES) => {
+            shortest * 60 - 1
+        }
+        Some(_) | None => START_DEADLINE_MINUTES * 60,
+    };
+    Millis::from_secs(seconds as u64)
+}
+
 /// A line with what stands above it.
 struct Source<'a> {
     line: JobLine<'a>,
@@ -196,6 +212,8 @@ impl Planner<'_> {
             );
             return Err(Note::new(Reason::CronInvalid, message));
         }
+        let start_deadline =
+            self.options.start_deadline.unwrap_or_else(|| default_start_deadline(&expression));
         let schedule =
             cron(expression, &CronZone { name: Some(zone.into()), dst: self.options.zone.dst }, self.now)?;
         let node_group = self.node_group(source.line.user)?;
@@ -214,7 +232,7 @@ impl Planner<'_> {
             // Cron neither waits for the previous run nor makes up for missed ones.
             rely_on_previous_cycle: Some(false),
             misfire: Some(MisfirePolicy::Skip.into()),
-            start_deadline: Some(duration(self.options.start_deadline)),
+            start_deadline: Some(duration(start_deadline)),
             spread: self.spread(source).map(duration),
             notify: self.reports_output(source).then(|| pb::NotifyPolicy {
                 report_on: Some(pb::ReportOn::Output.into()),

@@ -35,6 +35,7 @@ const UNITS: [Unit; 5] = [
 /// A translated field.
 struct Field {
     text: String,
+    values: BTreeSet<usize>,
     is_full: bool,
     /// Whether the original starts with `*`, which decides how cron combines the two day fields.
     is_starred: bool,
@@ -75,6 +76,17 @@ pub(super) fn expression(written: &[&str], seed: u64, notes: &mut Vec<Note>) -> 
     Ok(expression)
 }
 
+/// Returns the minutes between consecutive times of a translated expression, if it fires in every hour of the year.
+pub(super) fn hourly_intervals(expression: &str) -> Option<Vec<usize>> {
+    let fields = UNITS.iter().zip(expression.split(' ')).map(|(unit, text)| unit.field(text, 0).ok());
+    let fields: Vec<Field> = fields.collect::<Option<_>>()?;
+    let (minute, others) = fields.split_first()?;
+    let next_hour = minute.values.first()? + UNITS[0].count;
+    let later = minute.values.iter().copied().skip(1).chain([next_hour]);
+    let intervals = later.zip(&minute.values).map(|(next, time)| next - time);
+    others.iter().all(|field| field.is_full).then(|| intervals.collect())
+}
+
 fn alias(word: &str) -> Result<String, Note> {
     if word == "@reboot" {
         let message =
@@ -111,7 +123,7 @@ impl Unit {
             (false, true) => "*".to_owned(),
             (false, false) => values.iter().map(usize::to_string).collect::<Vec<_>>().join(","),
         };
-        Ok(Field { text: translated, is_full, is_starred: text.starts_with('*') })
+        Ok(Field { text: translated, values, is_full, is_starred: text.starts_with('*') })
     }
 
     /// Returns the first value, the last value and the step of one list item.

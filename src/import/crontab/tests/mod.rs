@@ -63,6 +63,23 @@ fn jobs_overlap_and_skip_missed_runs() {
 }
 
 #[test]
+fn run_of_a_frequent_line_expires_before_the_next_is_due() {
+    for (schedule, seconds) in [
+        ("* * * * *", 59),
+        ("*/5 0-23 * * 0-6", 299),
+        ("*/7 * * * *", 239),
+        ("*/10 * * * *", 600),
+        ("0,5 * * * *", 600),
+        ("* 9-17 * * *", 600),
+        ("* * * * 1", 600),
+        ("@hourly", 600),
+    ] {
+        let entries = entries(USER, &format!("{schedule} true"));
+        assert_eq!(job(&entries[0]).start_deadline, Some(duration(Millis::from_secs(seconds))), "{schedule}");
+    }
+}
+
+#[test]
 fn description_is_the_comment_directly_above() {
     let text = "# Far\n\n####\n# Nightly\n# backup\n@daily a\n@daily b\n# m h dom mon dow command\n@daily c\n\
                 # Old\n#0 1 * * * old\n@daily d\n#TOKEN=hunter2\n@daily e\n\
