@@ -25,10 +25,14 @@ const JOB_COMMANDS: &Sections = &[
 /// The options of `job submit` and `job update`.
 const JOB_OPTIONS: &Sections = &[
     ("Job", "node-group* task-id* file* var var-file kind move-to priority"),
-    ("Input", "payload* payload-file content-type param* clear-params secret-param clear-secret-params"),
+    (
+        "Input",
+        "command shell payload* payload-file content-type param* clear-params secret-param clear-secret-params",
+    ),
     (
         "Calling a URL",
-        "http method header json body data bearer-token basic-auth success follow-redirects send-metadata",
+        "http method header json body data bearer-token basic-auth success retry-statuses expect-body log-response \
+         follow-redirects send-metadata",
     ),
     (
         "Schedule",

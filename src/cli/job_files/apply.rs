@@ -9,6 +9,7 @@ use raftsman_domain::{Clock as _, SystemClock};
 
 use super::changes::Changes;
 use super::plan::{self, MissingSecret, SetFlags, count};
+use super::read::JobFiles;
 use super::resources::contradictions;
 use super::schema::json_schema;
 use crate::GlobalOptions;
@@ -21,7 +22,7 @@ use crate::common::output::{counted, print_stderr, warn, write_raw};
 /// If it is interrupted, run it again. `raftsman help job-files` describes the format.
 ///
 /// Examples:
-///   raftsman apply --check -f jobs.yaml
+///   raftsman apply --check --strict -f jobs.yaml
 ///   raftsman apply -f jobs.yaml --set reports --prune --reason "commit 4f2a9c1"
 ///   raftsman apply --schema > job-file.schema.json
 #[derive(Debug, clap::Args)]
@@ -38,8 +39,11 @@ pub(crate) struct Apply {
     /// Only validate the files. Needs neither a cluster nor the values of secrets
     #[arg(long, conflicts_with = "dry_run")]
     check: bool,
+    /// Fail before any change if the files cause a warning, as --check prints them. Later releases may add warnings
+    #[arg(long)]
+    strict: bool,
     /// Print the JSON Schema of job files, for editors
-    #[arg(long, conflicts_with_all = ["files", "check", "dry_run"])]
+    #[arg(long, conflicts_with_all = ["files", "check", "dry_run", "strict"])]
     schema: bool,
     /// Reason to record with each new revision, such as a commit id
     #[arg(long, value_name = "TEXT")]
@@ -52,15 +56,8 @@ impl Apply {
             return Ok(write_raw(json_schema().as_bytes())?);
         }
         let files = self.flags.read(&self.files)?;
-        if files.definitions.is_empty() && files.resources.is_empty() {
-            warn("the files define no job");
-        }
-        files.definitions.iter().flat_map(super::read::Definition::step_warnings).for_each(warn);
+        self.report_warnings(&files)?;
         if self.check {
-            let now = SystemClock.wall();
-            files.definitions.iter().flat_map(|definition| definition.warnings(now)).for_each(warn);
-            // Only the cluster knows whether the declarations take effect.
-            contradictions(files.definitions.iter()).into_iter().for_each(|(_, line)| warn(line));
             let others = match files.resources.len() {
                 0 => String::new(),
                 number => format!(" and {},", counted(number, "gate or calendar", "gates or calendars")),
@@ -90,5 +87,31 @@ impl Apply {
         let note = if self.dry_run { " (dry run; nothing was changed)" } else { "" };
         print_stderr(format_args!("{}{note}", changes.summary()));
         Ok(())
+    }
+
+    /// Prints the warnings that the files cause, whatever the state of the cluster.
+    fn report_warnings(&self, files: &JobFiles) -> CommandResult {
+        let mut warnings = files.warnings();
+        if files.definitions.is_empty()
+            && files.resources.is_empty()
+            && !(self.strict && self.flags.allow_empty)
+        {
+            warnings.push("the files define no job".into());
+        }
+        // Otherwise the cluster reports these, and only if they take effect.
+        if self.check || self.strict {
+            let now = SystemClock.wall();
+            warnings.extend(files.definitions.iter().flat_map(|definition| definition.warnings(now)));
+            warnings.extend(contradictions(files.definitions.iter()).into_iter().map(|(_, line)| line));
+        }
+        warnings.iter().for_each(warn);
+        if !self.strict || warnings.is_empty() {
+            return Ok(());
+        }
+        let found = count(warnings.len(), "warning");
+        Err(Failure::usage(
+            "--strict",
+            format!("the job files cause {found}, so nothing was changed; correct the lines above"),
+        ))
     }
 }

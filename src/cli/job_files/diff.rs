@@ -44,7 +44,7 @@ impl Diff {
 
     async fn compare(self, global: &GlobalOptions) -> Result<ExitCode, Failure> {
         let files = self.flags.read(&self.files)?;
-        files.definitions.iter().flat_map(super::read::Definition::step_warnings).for_each(warn);
+        files.warnings().iter().for_each(warn);
         let steps = plan::steps(&files, MissingSecret::KeepStored)?;
         let client = global.connect.client().await?;
         plan::require_feature_level(&client, &files, &self.flags).await?;

@@ -12,7 +12,7 @@ use super::convert::{Findings, to_job};
 use super::documents::{misread_payload, only_document, untyped_payload};
 use super::read::{payloads_without_kind, place, read_sources};
 use super::secrets::Secret;
-use super::short_form::{Expansion, SecretSource};
+use super::short_form::{Expansion, SecretSource, literal_references};
 use super::source::{self, Source};
 use super::tree::{Budget, Content, EXPANSION_BYTES_MAX, Entry, Node, Position, Problem};
 use super::variables::{VariableFlags, Variables};
@@ -46,6 +46,12 @@ pub(crate) fn parse_steps(yaml_or_json: &str) -> Result<(Vec<pb::Step>, pb::OnFa
     })
 }
 
+/// Returns the warning that a job file would get for a reference in the body of this compiled request.
+pub(crate) fn request_warning(payload: &[u8]) -> Option<String> {
+    let fields = only_document(Path::new("job.json"), &[b"{\"http\":", payload, b"}"].concat()).ok()??;
+    literal_references(&fields).pop().map(|warning| warning.text)
+}
+
 pub(super) fn read_job(source: &Source, variables: &mut Variables) -> Result<pb::Job, String> {
     let describe = |problems: Vec<Problem>| {
         let lines =
@@ -58,7 +64,7 @@ pub(super) fn read_job(source: &Source, variables: &mut Variables) -> Result<pb:
     let (mut job, secrets) = if document.entry("jobs").is_some() {
         let files = read_sources(std::slice::from_ref(source), None, Budget(EXPANSION_BYTES_MAX), variables);
         let files = files.map_err(|errors| errors.join("\n"))?;
-        files.payload_warning.iter().chain(&files.default_warnings).for_each(warn);
+        files.payload_warning.iter().chain(&files.form_warnings).for_each(warn);
         if files.needs_apply() {
             let text =
                 "a submit cannot apply gates, calendars, renamed_from or suspended; use `raftsman apply`";
@@ -76,7 +82,7 @@ pub(super) fn read_job(source: &Source, variables: &mut Variables) -> Result<pb:
             variables.expand(&source.path, document, &mut Budget(EXPANSION_BYTES_MAX)).map_err(describe)?;
         misread_payload(&source.path, &document).iter().for_each(warn);
         untyped_payload(&source.path, &document).iter().for_each(warn);
-        bare_job(&document).map_err(describe)?
+        bare_job(&source.path, &document).map_err(describe)?
     };
     for secret in secrets {
         let found = secret.value(&source.path).and_then(|value| {
@@ -92,8 +98,11 @@ pub(super) fn read_job(source: &Source, variables: &mut Variables) -> Result<pb:
     Ok(job)
 }
 
-fn bare_job(document: &Node) -> Result<(pb::Job, Vec<Secret>), Vec<Problem>> {
+fn bare_job(path: &Path, document: &Node) -> Result<(pb::Job, Vec<Secret>), Vec<Problem>> {
     let expansion = Expansion::new(document, None, SecretSource::Anywhere);
+    for Problem { at, text } in &expansion.warnings {
+        warn(format_args!("{}: {text}", place(path, *at)));
+    }
     let (job, secrets) = convert(&expansion)?;
     let mut complete = job.clone();
     for name in

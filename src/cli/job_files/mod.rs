@@ -43,7 +43,7 @@ use super::common::failure::CommandResult;
 pub(super) use apply::Apply;
 pub(super) use diff::Diff;
 pub(crate) use export::ExportArgs;
-pub(crate) use fragment::{parse_steps, read_job_file};
+pub(crate) use fragment::{parse_steps, read_job_file, request_warning};
 pub(crate) use variables::VariableFlags;
 pub(super) use write::in_largest_unit;
 pub(crate) use write::{Form, Style, write_jobs};

@@ -89,16 +89,18 @@ pub(super) struct SetFlags {
 }
 
 impl SetFlags {
-    /// Reads and validates the files without contacting the cluster.
+    /// Reads and validates the files without contacting the cluster. The caller prints their warnings.
     pub(super) fn read(&self, paths: &[PathBuf]) -> Result<JobFiles, Failure> {
         if let Some(set) = &self.set {
             JobSet::new(set.as_str()).map_err(|invalid| Failure::usage("--set", invalid.problem))?;
         }
         let mut variables = self.variables.read().map_err(|errors| invalid_files(&errors))?;
         let files = read_paths(paths, self.set.as_deref(), &mut variables);
-        variables.warnings().for_each(warn);
-        let files = files.map_err(|errors| invalid_files(&errors))?;
-        files.payload_warning.iter().chain(&files.default_warnings).for_each(warn);
+        let mut files = files.map_err(|errors| {
+            variables.warnings().for_each(warn);
+            invalid_files(&errors)
+        })?;
+        files.form_warnings.extend(variables.warnings());
         if !self.prune {
             return Ok(files);
         }

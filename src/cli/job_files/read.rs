@@ -14,7 +14,7 @@ use super::documents;
 use super::fields::JOB;
 use super::resources::{self, Resource, ResourceEntry, ResourceId, Uses};
 use super::secrets::Secret;
-use super::short_form::{Defaults, Expansion, SecretSource, with_default_group};
+use super::short_form::{Defaults, Expansion, SecretSource, literal_references, with_default_group};
 use super::source::Source;
 use super::tree::{Budget, EXPANSION_BYTES_MAX, Entry, Node, Position, Problem};
 use super::variables::Variables;
@@ -55,9 +55,18 @@ impl Definition {
             .collect()
     }
 
+    /// Describes what a cluster would report about the job itself, apart from its steps.
+    pub(super) fn warnings(&self, now: Timestamp) -> Vec<String> {
+        let found =
+            parse_job(self.job.clone(), Timestamp::ZERO).map(|spec| spec.warnings(None)).unwrap_or_default();
+        let of_job = found.iter().filter(|warning| !warning.field.starts_with("steps["));
+        let lines = of_job.map(|warning| format!("{}: {warning}", self.place_of(&warning.field)));
+        lines.chain(self.schedule_warnings(now)).collect()
+    }
+
     /// Describes what a cluster accepts only if the stored job already has it: an outdated spelling, or a schedule
     /// with no occurrence after `now`.
-    pub(super) fn warnings(&self, now: Timestamp) -> Vec<String> {
+    fn schedule_warnings(&self, now: Timestamp) -> Vec<String> {
         let Some(pb::job::Schedule::Cron(cron)) = &self.job.schedule else { return Vec::new() };
         let schedule = cron_schedule(cron);
         let mut found = normalize_schedule(&schedule).err().unwrap_or_default();
@@ -83,11 +92,17 @@ pub(super) struct JobFiles {
     pub(super) named_sets: BTreeSet<String>,
     /// The advice for the first structured payload without a content type.
     pub(super) payload_warning: Option<String>,
-    /// The defaults that a job does not get although its author may expect that.
-    pub(super) default_warnings: Vec<String>,
+    /// The warnings about variables and the short form, such as a default that a job does not get.
+    pub(super) form_warnings: Vec<String>,
 }
 
 impl JobFiles {
+    /// Returns the warnings that a cluster does not report.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let found = self.payload_warning.iter().chain(&self.form_warnings).cloned();
+        found.chain(self.definitions.iter().flat_map(Definition::step_warnings)).collect()
+    }
+
     /// Whether the files have gates, calendars, renames or suspensions, which a submit cannot express.
     pub(super) fn needs_apply(&self) -> bool {
         !self.resources.is_empty()
@@ -158,6 +173,11 @@ impl Reader<'_> {
         }
     }
 
+    fn warn(&mut self, path: &Path, warnings: &[Problem]) {
+        let lines = warnings.iter().map(|it| format!("{}: {}", place(path, it.at), it.text));
+        self.files.form_warnings.extend(lines);
+    }
+
     fn report_shape(&mut self, entry: &Entry, expected: &str) {
         self.report(entry.at.problem(format!("{}: {}", entry.key, entry.value.is_not(expected))));
     }
@@ -196,6 +216,7 @@ impl Reader<'_> {
                 key => self.report(entry.at.problem(unknown_key(excerpt(key)))),
             }
         }
+        self.warn(path, &defaults.map(literal_references).unwrap_or_default());
         let (short_defaults, problems) = defaults.map(Defaults::new).unzip();
         problems.into_iter().flatten().for_each(|problem| self.report(problem));
         let defaults = short_defaults.as_ref().map(|defaults| &defaults.expanded);
@@ -219,7 +240,9 @@ impl Reader<'_> {
                 self.budget.charge(defaults, job.at)?;
             }
             if self.problems.len() < ERRORS_MAX {
-                self.job(path, set.clone(), Expansion::new(job, short_defaults.as_ref(), SecretSource::Job));
+                let expansion = Expansion::new(job, short_defaults.as_ref(), SecretSource::Job);
+                self.budget.charge_bytes(expansion.inherited_bytes, job.at)?;
+                self.job(path, set.clone(), expansion);
             }
         }
         Ok(())
@@ -275,8 +298,7 @@ impl Reader<'_> {
             self.report(expansion.respell(&field, problem));
         }
         expansion.problems.drain(..).for_each(|problem| self.report(problem));
-        let warnings = expansion.warnings.iter().map(|it| format!("{}: {}", place(path, it.at), it.text));
-        self.files.default_warnings.extend(warnings);
+        self.warn(path, &expansion.warnings);
         let key = (job.node_group.clone(), job.task_id.clone());
         if let Some(first) = self.places.get(&key) {
             let (group, task_id) = (excerpt(&key.0).escape_debug(), excerpt(&key.1).escape_debug());

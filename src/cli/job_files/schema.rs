@@ -2,6 +2,7 @@
 //! docs/job-file.schema.json is a copy.
 
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
+use raftsman_domain::shell_command::Shell;
 use raftsman_protocol::json::{BASE64, SECRET_PARAMS_FIELD, entry_value, enum_value_names};
 use serde_json::{Map, Value, json};
 
@@ -87,6 +88,10 @@ fn short_schema(short: &ShortField) -> Value {
         ValueType::Text => json!({ "type": ["string", "number", "boolean", "null"] }),
         ValueType::Integer => json!({ "type": ["integer", "string", "null"], "pattern": VARIABLE }),
         ValueType::Boolean => json!({ "type": ["boolean", "string", "null"], "pattern": VARIABLE }),
+        ValueType::Shell => {
+            let names: Vec<&str> = Shell::ALL.iter().map(|shell| shell.name()).collect();
+            json!({ "anyOf": [{ "enum": names }, { "type": ["string", "null"], "pattern": VARIABLE }] })
+        }
         ValueType::Request => request_schema(),
         ValueType::Variables => json!({
             "type": ["object", "null"],
@@ -139,6 +144,13 @@ fn request_schema() -> Value {
             },
             "follow_redirects": option("Follows redirects to the URLs that the TaskTracker allows."),
             "send_metadata": option("Sends the ids and the attempt of the run in x-raftsman-* headers."),
+            "retry_statuses": {
+                "description": "Further statuses to retry, such as [404].",
+                "type": ["array", "string", "integer", "null"],
+                "items": { "type": ["string", "integer"] },
+            },
+            "expect_body": text("Text that a successful response must contain."),
+            "log_response": option("Writes the body of the response to the job's log."),
         },
         "additionalProperties": false,
     })

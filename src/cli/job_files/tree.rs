@@ -161,7 +161,7 @@ impl Budget {
     pub(super) fn charge_bytes(&mut self, bytes: usize, at: Position) -> Result<(), Problem> {
         self.0 = self.0.checked_sub(bytes).ok_or_else(|| {
             at.problem(format!(
-                "aliases, variables and defaults expand to more than {} MiB; repeat less content",
+                "aliases, variables, defaults and inherited settings expand to more than {} MiB; repeat less content",
                 EXPANSION_BYTES_MAX >> 20
             ))
         })?;

@@ -85,10 +85,18 @@ fn build<'a>(
 /// Returns the usual fix for a syntax error at this position, or nothing. It never repeats the text, which may be secret.
 fn advice(text: &str, at: Position) -> &'static str {
     let line = text.lines().nth(at.line.saturating_sub(1)).unwrap_or_default();
+    let before: String = line.chars().take(at.column.saturating_sub(1)).collect();
     match line.chars().nth(at.column.saturating_sub(1)) {
         Some('*') => "; quote a value that starts with *, such as a cron expression",
         Some('@') => "; quote a value that starts with @, such as a cron expression",
         _ if line.contains(OPEN) => "; between brackets or braces, quote a value that contains a variable",
+        Some(':') if before.contains("command: ") => {
+            "; a colon and a space start a mapping, so write `command: |` and the command on the next line"
+        }
+        Some(':') if before.contains(": ") => "; quote a value that contains a colon and a space",
+        _ if line.trim_start_matches([' ', '-']).starts_with("command: ") && before.contains("command: ") => {
+            "; YAML reads the quotes and brackets of a command, unless you write `command: |` and the command on the next line"
+        }
         _ => "",
     }
 }

@@ -1,5 +1,6 @@
 //! Tests `raftsman apply`, `raftsman diff` and `raftsman job export`.
 
+use raftsman_test_kit::Process;
 use serde_json::Value;
 
 use crate::support::{DevCluster, capture, input, raftsman, unused_address, words};
@@ -55,6 +56,48 @@ fn export_then_apply_changes_nothing() {
     }
     let count = |flags: &str| dev.ok(&format!("job export {flags}")).matches("task_id:").count();
     assert_eq!(["-g reports", "--tag finance", "--owner nobody", "--task-id once"].map(count), [3, 1, 0, 1]);
+}
+
+#[test]
+fn strict_apply_changes_nothing_until_the_workflow_has_its_own_shell() {
+    let dev = DevCluster::start();
+    let file = "defaults: {shell: bash}\njobs:\n- {name: a, on_demand: true, OWN steps: [{name: b, command: exit 3 | cat}]}";
+    for line in ["apply --strict", "apply --strict --check"] {
+        check(&dev, line, &file.replace("OWN", ""), (2, "cause 1 warning, so nothing was changed"));
+    }
+    let file = file.replace("OWN", "shell: bash,");
+    let gate_key =
+        file.replace("on_demand: true", "gate: {name: g, key: 'param:x', limits: {concurrency: 2}}");
+    check(&dev, "apply --strict", &gate_key, (2, "gate.key: is used as literal text"));
+    check(&dev, "apply --strict", &file, (0, "1 created"));
+    assert_eq!(dev.run_line("job trigger a --wait").0, 7, "the pipe's first command fails the run");
+    let exported = dev.ok("job export --short");
+    assert!(exported.contains("shell: bash") && !exported.contains("payload"), "{exported}");
+    check(&dev, "diff", &exported, (0, "no differences"));
+    check(&dev, "diff", &exported.replace("shell: bash", "shell: sh"), (1, "steps[b].shell"));
+}
+
+#[test]
+fn advised_worker_runs_a_command() {
+    let dev = DevCluster::start();
+    dev.succeed(&[
+        "job",
+        "submit",
+        "-g",
+        "db1",
+        "--name",
+        "a",
+        "--shell",
+        "bash",
+        "--command",
+        "echo $((6 * 7))",
+    ]);
+    assert!(dev.ok("job get a").lines().any(|line| words(line).first() == Some(&"Shell:")));
+    let advice = dev.ok("job explain a");
+    let command =
+        advice.split('`').find_map(|part| part.strip_prefix("raftsman ")).expect("it has a command");
+    let _worker = Process::spawn("worker", raftsman(&words(command)).env("RAFTSMAN_ADDR", &dev.address));
+    assert_eq!(dev.ok("job wait a --raw").trim(), "42");
 }
 
 #[test]

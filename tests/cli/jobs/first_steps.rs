@@ -19,7 +19,7 @@ fn words_of_other_tools_get_a_tip() {
         ("group suspend trade", "exists: 'pause'"),
         ("job create", "exists: 'submit'"),
         ("job cancle", "'cancel'"),
-        ("job submit sh --name nightly", "use --task-id"),
+        ("job runs --name nightly", "use --task-id"),
         ("job submit sh --schedule=@daily", "use --cron"),
     ] {
         let (code, _, stderr) = offline(&words(line));

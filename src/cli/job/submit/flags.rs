@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::ValueEnum;
 use raftsman_domain::Millis;
+use raftsman_domain::shell_command::Shell;
 use raftsman_protocol::pb;
 
 use super::http_flags::HttpFlags;
@@ -48,6 +49,9 @@ const SET_BY_FILE: [&str; 25] = [
     "debounce",
 ];
 
+/// The other ways to say what runs, which cannot be combined with `--command`.
+const OTHER_WORK: [&str; 5] = ["kind", "file", "payload", "payload_file", "HttpFlags"];
+
 /// Submit a job
 ///
 /// Without a schedule, the job runs as soon as a TaskTracker in its node group has a free slot.
@@ -59,6 +63,7 @@ const SET_BY_FILE: [&str; 25] = [
 ///
 /// Examples:
 ///   raftsman job submit echo --payload '{"hi":1}' --wait
+///   raftsman job submit --name usage --shell bash --command 'df -h | sort' --wait
 ///   raftsman job submit order.ship -g trade --payload-file order.json --retries 5 --backoff 1s..1h
 ///   raftsman job submit report --cron '0 0 2 * * ?' --tz Asia/Shanghai --misfire skip
 ///   raftsman job submit --http http://127.0.0.1:8080/run --json '{"all":true}' --every 1h
@@ -76,9 +81,15 @@ const SET_BY_FILE: [&str; 25] = [
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(in crate::job) struct Submit {
-    /// Job kind, which selects the runner on the TaskTracker. To call a URL, use --http
-    #[arg(required_unless_present_any = ["file", "http"])]
+    /// Job kind, which selects the TaskTracker's runner. Alternatives: --command and --http
+    #[arg(required_unless_present_any = ["file", "http", "command"])]
     pub(super) kind: Option<String>,
+    /// Run this shell command instead of a KIND, like `command` in a job file
+    #[arg(long, value_name = "COMMAND", conflicts_with_all = OTHER_WORK)]
+    pub(super) command: Option<String>,
+    /// Run --command with bash (-e and pipefail) or sh (-e), so that it stops at the first failure
+    #[arg(long, value_name = "SHELL", value_parser = shell, requires = "command", conflicts_with_all = OTHER_WORK)]
+    pub(super) shell: Option<Shell>,
     /// Read the job from this YAML or JSON file
     #[arg(short, long, value_name = "FILE", conflicts_with_all = SET_BY_FILE)]
     pub(super) file: Option<PathBuf>,
@@ -87,8 +98,10 @@ pub(in crate::job) struct Submit {
     /// Node group whose TaskTrackers may run the job
     #[arg(short = 'g', long, value_name = "GROUP", default_value = NODE_GROUP_DEFAULT)]
     pub(super) node_group: String,
-    /// Your own id for the job, unique among the node group's active jobs. Default: generated
-    #[arg(long, value_name = "TASK_ID", allow_negative_numbers = true)]
+    /// Your own id for the job. Default: generated
+    ///
+    /// It must be unique among the node group's active jobs.
+    #[arg(long, visible_alias = "name", value_name = "TASK_ID", allow_negative_numbers = true)]
     pub(super) task_id: Option<String>,
 
     /// Payload as text
@@ -266,6 +279,10 @@ pub(in crate::job) fn secret_param(text: &str) -> Result<(String, String), Strin
 pub(in crate::job) fn name_and_value(text: &str) -> Result<(String, String), String> {
     let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
     Ok((name.into(), value.into()))
+}
+
+fn shell(text: &str) -> Result<Shell, String> {
+    Shell::from_name(text).ok_or_else(|| "expected bash or sh".into())
 }
 
 pub(crate) fn misfire(text: &str) -> Result<Misfire, String> {

@@ -4,6 +4,8 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use raftsman_domain::http_request::HTTP_KIND;
+use raftsman_domain::shell_command::{SHELL_KIND, ShellCommand, compile_script};
 use raftsman_domain::{DstRule, limits};
 use raftsman_protocol::{duration, pb, timestamp};
 
@@ -13,7 +15,7 @@ use crate::common::failure::Failure;
 use crate::common::output::warn;
 use crate::common::time_args::TypedTime;
 use crate::cron::ZONE_DEFAULT;
-use crate::job_files::read_job_file;
+use crate::job_files::{read_job_file, request_warning};
 
 impl Submit {
     pub(super) fn take_payload(&mut self) -> Result<Option<Bytes>, Failure> {
@@ -63,7 +65,15 @@ impl Submit {
         }
         job.params.extend(self.params);
         job.secret_params.extend(self.secret_params);
+        if let Some(command) = self.command {
+            let script = compile_script(&ShellCommand { command, ..ShellCommand::default() }, self.shell);
+            job.payload = script.map_err(|error| Failure::usage("--command", error.problem))?.into();
+            job.kind = SHELL_KIND.into();
+        }
         self.request.apply_to(&mut job)?;
+        if job.kind == HTTP_KIND && self.file.is_none() {
+            request_warning(&job.payload).iter().for_each(warn);
+        }
         if job.kind.starts_with("http://") || job.kind.starts_with("https://") {
             warn("the URL is taken as the job's kind; to call it, write `raftsman job submit --http URL`");
         }

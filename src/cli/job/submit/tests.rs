@@ -38,6 +38,28 @@ fn omitted_flags_use_the_domain_defaults() {
 }
 
 #[test]
+fn command_gives_the_job_of_a_file() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("job.yaml");
+    for (flags, field) in [(&[][..], ""), (&["--shell", "bash"], "shell: bash")] {
+        std::fs::write(&file, format!("name: backup\ncommand: dump | gzip\n{field}")).unwrap();
+        let of_flags = job(&[&["--name", "backup", "--command", "dump | gzip"], flags].concat());
+        let work = |job: pb::Job| (job.task_id, job.kind, job.payload, job.content_type);
+        assert_eq!(work(of_flags), work(job(&["-f", file.to_str().unwrap()])));
+    }
+    for line in [
+        &["sh", "--command", "a"][..],
+        &["sh", "--shell", "bash"],
+        &["--command", "a", "--payload", "b"],
+        &["--command", "a", "--http", "http://localhost"],
+        &["--command", "a", "-f", "job.yaml"],
+    ] {
+        assert!(parse_error(line).contains("cannot be used with"), "{line:?}");
+    }
+    assert!(parse_error(&["--command", "a", "--shell", "zsh"]).contains("expected bash or sh"));
+}
+
+#[test]
 fn every_flag_reaches_its_field() {
     let line = [
         "order.ship",

@@ -13,7 +13,7 @@ use super::{JOB, STEP, Section};
 pub(in crate::job_files) const GUESSES: &[(&str, &str, &str)] = &[
     ("id job job_id job_name task_name title step", "name", ""),
     ("cmd run script exec sh bash commands entrypoint executor_config", "command", ""),
-    ("shell interpreter", "command", "For bash, add `env: {SHELL: /bin/bash}`; for another interpreter, write `kind: sh` and a `payload` with #!"),
+    ("interpreter", "shell", "Write bash or sh; for another interpreter, write `kind: sh` and a `payload` with #!"),
     ("args arguments", "command", "Write the arguments after the program, or pass `params` to a `kind`"),
     ("url uri endpoint webhook request https curl http_target", "http", ""),
     ("method headers json bearer_token basic_auth", "http", "Write it there, beside the `url`"),
@@ -66,7 +66,11 @@ pub(in crate::job_files) const GUESSES: &[(&str, &str, &str)] = &[
 /// Describes a key that `message` does not have.
 pub(in crate::job_files) fn unknown_key_problem(message: &MessageDescriptor, key: &str) -> String {
     let (own, other, elsewhere) = match message.name() {
-        "Job" => (&JOB, &STEP, "a step; to run things in order, list them in the job's `steps`"),
+        "Job" => (
+            &JOB,
+            &STEP,
+            "a step; list those in the job's `steps`, where they run together unless `after` orders them",
+        ),
         "Step" => (&STEP, &JOB, "the whole job, and not to a step"),
         _ => return nested_problem(message, excerpt(key)),
     };

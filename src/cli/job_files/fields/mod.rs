@@ -46,6 +46,8 @@ pub(super) enum ValueType {
     Text,
     Integer,
     Boolean,
+    /// The name of a shell.
+    Shell,
     /// Names with text or references to secrets.
     Variables,
     /// A URL, or the fields of a request.

@@ -2,7 +2,7 @@
 //!
 //! A new field of the protocol needs one `field` line here. Tests apply each example, and fail if a field has none.
 
-use super::ValueType::{Boolean, Integer, Request, Text, Variables};
+use super::ValueType::{Boolean, Integer, Request, Shell, Text, Variables};
 use super::{Field, Section, ShortField, ValueType};
 
 #[rustfmt::skip]
@@ -10,11 +10,13 @@ pub(in crate::job_files) const JOB: Section = Section { message: "Job", fields: 
     short("name", Text, &["task_id"], "name: backup",
         "The job's name, which is unique in its node group: 1 to 64 printable characters."),
     short("command", Text, &[], "command: pg_dump shop > /backup/shop.sql",
-        "A command for `/bin/sh`. Several lines stop at the first that fails. It stands for `kind: sh` and a payload."),
+        "A shell command. Add `shell` if it has a pipe or several lines. It stands for `kind: sh` and a payload."),
+    short("shell", Shell, &[], "shell: bash, command: pg_dump shop | gzip > /backup/shop.sql.gz",
+        "Runs `command` with `bash -eo pipefail` or `sh -e`, so that it stops at the first failure. A workflow passes it to its steps. By default, [other rules](job-files.md#commands-without-shell) apply."),
     short("env", Variables, &[], "env: {PGHOST: db1, PGPASSWORD: {secret: db}}, secret_params: {db: {env: DB_PASSWORD}}",
-        "The environment variables of `command`. A value is text in which nothing is expanded, or `{secret: NAME}` for one of the job's `secret_params`."),
+        "The environment variables of `command`. A value is text in which nothing is expanded, or `{secret: NAME}` for one of the job's `secret_params`. A workflow passes them to its steps."),
     short("dir", Text, &[], "dir: /srv/shop",
-        "The working directory of `command`. A leading `~` is the home directory. Defaults to that of the TaskTracker."),
+        "The working directory of `command`. A leading `~` is the home directory. A workflow passes it to its steps. Defaults to that of the TaskTracker."),
     short("http", Request, &[], r#"http: {method: POST, url: "https://billing.example/run", json: {all: true}}"#,
         "Calls a URL. The value is the URL, or a mapping with the [fields of a request](../guides/call-a-url.md#the-request). It stands for `kind: raftsman.http` and a payload."),
     short("cron", Text, &["cron.expression"], r#"cron: "30 2 * * *""#,
@@ -108,11 +110,13 @@ pub(in crate::job_files) const JOB: Section = Section { message: "Job", fields: 
 pub(in crate::job_files) const STEP: Section = Section { message: "Step", fields: &[
     field("name", "name: test, command: make test"),
     short("command", Text, &[], "name: test, command: make test",
-        "A command for `/bin/sh`. Several lines stop at the first that fails. It stands for `kind: sh` and a payload. It cannot be combined with `payload_from` or items."),
+        "A shell command, as in a job. It cannot be combined with `payload_from` or items."),
+    short("shell", Shell, &[], "name: test, command: make test | tee test.log, shell: bash",
+        "The shell of `command` or of nested steps, as in a job. Defaults to that of the workflow."),
     short("env", Variables, &[], "name: test, command: make test, env: {LANG: C}",
-        "The environment variables of `command`. A value is text in which nothing is expanded, or `{secret: NAME}` for one of the job's `secret_params`."),
+        "The environment variables of `command` or of nested steps, as in a job. They are added to those of the workflow, and null unsets one."),
     short("dir", Text, &[], "name: test, command: make test, dir: /srv/shop",
-        "The working directory of `command`. A leading `~` is the home directory. Defaults to that of the TaskTracker."),
+        "The working directory of `command` or of nested steps, as in a job. Defaults to that of the workflow."),
     short("http", Request, &[], r#"name: refresh, http: "https://shop.example/cache/refresh""#,
         "Calls a URL, as in a job. It cannot be combined with `payload_from` or items."),
     short("group", Text, &["node_group"], "name: test, command: make test, group: builders",

@@ -1,13 +1,15 @@
-//! Replaces the `command`, `env` and `dir` of a job or step with a kind and a payload. No error repeats a value.
+//! Replaces the `command`, `shell`, `env` and `dir` of a job or step with a kind and a payload. No error repeats a value.
 
 use std::collections::BTreeMap;
 
-use raftsman_domain::shell_command::{EnvValue, SHELL_KIND, ShellCommand, compile_command};
+use raftsman_domain::shell_command::{EnvValue, SHELL_KIND, Shell, ShellCommand, compile_script};
 use raftsman_protocol::json::excerpt;
 
 use super::mapping::{Mapping, text_node};
-use crate::job_files::tree::{Entry, Node, Position, Problem};
+use crate::job_files::tree::{Content, Entry, Node, Position, Problem};
 
+/// The fields that say how a command runs. Those of a workflow reach its steps.
+pub(super) const SETTINGS: [&str; 3] = ["shell", "env", "dir"];
 const PAYLOAD_KEYS: [&str; 2] = ["payload", "payload_base64"];
 const VALUE_FORMS: &str = "text, or {secret: NAME} for one of the job's secret_params";
 
@@ -19,6 +21,8 @@ pub(super) struct Scope<'a> {
     /// Its fields without the defaults.
     pub(super) own: &'a Node,
     pub(super) defaults: Option<&'a Node>,
+    /// The [`SETTINGS`] of the workflows around a step.
+    pub(super) inherited: Option<&'a Node>,
     /// The names of the secret params that it receives, if they are known.
     pub(super) secrets: Option<&'a [String]>,
 }
@@ -36,7 +40,8 @@ impl Scope<'_> {
 /// A command stands for a kind and a payload, so it replaces the defaults of both, and each of them replaces that part of
 /// a default command.
 pub(super) fn compile(fields: &mut Mapping, scope: &Scope<'_>, problems: &mut Vec<Problem>) {
-    let [command, env, dir] = ["command", "env", "dir"].map(|key| fields.take(key));
+    let command = fields.take("command");
+    let settings = SETTINGS.map(|key| fields.take(key).or_else(|| scope.inherited?.entry(key).cloned()));
     let is_own = scope.has_own("command");
     // The steps would inherit the payload of a default command.
     let command =
@@ -49,17 +54,20 @@ pub(super) fn compile(fields: &mut Mapping, scope: &Scope<'_>, problems: &mut Ve
         }
     }
     let Some(command) = command.filter(|_| !has_payload) else {
+        if fields.given("steps").is_some_and(|steps| has_command(&steps.value)) {
+            return;
+        }
         let unused =
-            [env, dir].into_iter().flatten().filter(|it| scope.has_own(&it.key) && !it.value.is_null());
-        let text =
-            "applies only together with `command`; write the script as `command`, or pass values in `params`";
+            settings.into_iter().flatten().filter(|it| scope.has_own(&it.key) && !it.value.is_null());
+        let text = "applies only together with `command`, or with steps that have one; write the script as `command`, or \
+                    pass values in `params`";
         problems.extend(unused.map(|entry| scope.problem(entry.at, &entry.key, text)));
         return;
     };
     for key in PAYLOAD_KEYS {
         fields.take(key);
     }
-    match script(&command, env.as_ref(), dir.as_ref(), scope) {
+    match script(&command, &settings, scope) {
         Ok(script) if fields.given("payload_from").is_none() => {
             fields.set("payload", command.at, text_node(command.at, &script));
         }
@@ -67,6 +75,39 @@ pub(super) fn compile(fields: &mut Mapping, scope: &Scope<'_>, problems: &mut Ve
         Ok(_) => {}
         Err(problem) => problems.push(problem),
     }
+}
+
+/// Returns the [`SETTINGS`] that a workflow passes to its steps: its own, over those of the workflows around it.
+pub(super) fn settings_for_steps(scope: &Scope<'_>) -> Result<Node, Problem> {
+    let mut settings = Vec::new();
+    for key in SETTINGS {
+        match scope.own.entry(key) {
+            Some(env) if key == "env" && !env.value.is_null() => settings.push(workflow_env(env, scope)?),
+            Some(own) => settings.push(own.clone()),
+            None => settings.extend(scope.inherited.and_then(|outer| outer.entry(key)).cloned()),
+        }
+    }
+    Ok(Node::new(scope.own.at, Content::Map(settings.into())))
+}
+
+/// Merges a workflow's `env` with the inherited one. The defaults add nothing, but null may still unset one of them.
+fn workflow_env(env: &Entry, scope: &Scope<'_>) -> Result<Entry, Problem> {
+    let default = scope.defaults.and_then(|defaults| defaults.entry("env"));
+    let mut merged = variables(env, &Scope { defaults: None, ..*scope })?;
+    for variable in default.and_then(|default| default.value.entries()).unwrap_or_default() {
+        if merged.get(&*variable.key).is_some_and(|own| own.value.is_null()) {
+            merged.remove(&*variable.key);
+        }
+    }
+    let value = Node::new(env.value.at, Content::Map(merged.into_values().cloned().collect()));
+    Ok(Entry { value, ..env.clone() })
+}
+
+fn has_command(steps: &Node) -> bool {
+    steps.items().unwrap_or_default().iter().any(|step| {
+        step.entry("command").is_some()
+            || step.entry("steps").is_some_and(|nested| has_command(&nested.value))
+    })
 }
 
 /// Describes the field that a command cannot be combined with.
@@ -98,12 +139,8 @@ pub(super) fn payload_source(fields: &Mapping) -> Option<&'static str> {
     ["payload_from", "items_from", "each_item"].into_iter().find(is_set)
 }
 
-fn script(
-    command: &Entry,
-    env: Option<&Entry>,
-    dir: Option<&Entry>,
-    scope: &Scope<'_>,
-) -> Result<String, Problem> {
+fn script(command: &Entry, settings: &[Option<Entry>; 3], scope: &Scope<'_>) -> Result<String, Problem> {
+    let [shell, env, dir] = settings.each_ref().map(Option::as_ref);
     let text = |entry: &Entry, expected: &str| match entry.value.text() {
         Some(text) => Ok(text.to_owned()),
         None => Err(scope.problem(entry.value.at, &entry.key, &entry.value.is_not(expected))),
@@ -124,7 +161,11 @@ fn script(
         env: variables.iter().map(value).collect::<Result<_, _>>()?,
         dir: dir.filter(|dir| !dir.value.is_null()).map(|dir| text(dir, "a directory")).transpose()?,
     };
-    compile_command(&source).map_err(|error| {
+    let shell = shell.filter(|shell| !shell.value.is_null()).map(|shell| {
+        let problem = "must be bash or sh; for another interpreter, write `kind: sh` and a `payload` that starts with #!";
+        shell.value.text().and_then(Shell::from_name).ok_or_else(|| scope.problem(shell.at, "shell", problem))
+    });
+    compile_script(&source, shell.transpose()?).map_err(|error| {
         let entry = match error.field.strip_prefix("env.") {
             Some(name) => variables.get(name).copied().or(env),
             None if error.field == "dir" => dir,
@@ -134,14 +175,14 @@ fn script(
     })
 }
 
-/// Merges the variables of `env` with those of the defaults, which null unsets.
+/// Merges the variables of `env` with those of the defaults or of the enclosing workflows, which null unsets.
 fn variables<'a>(env: &'a Entry, scope: &Scope<'a>) -> Result<BTreeMap<&'a str, &'a Entry>, Problem> {
     let mut variables = BTreeMap::new();
     if env.value.is_null() {
         return Ok(variables);
     }
-    let inherited =
-        scope.defaults.filter(|_| scope.has_own("env")).and_then(|defaults| defaults.entry("env"));
+    let outer = scope.defaults.or(scope.inherited).filter(|_| scope.has_own("env"));
+    let inherited = outer.and_then(|outer| outer.entry("env"));
     for layer in inherited.into_iter().chain([env]).filter(|layer| !layer.value.is_null()) {
         let expected = "a mapping such as {NAME: value}";
         let shape = || scope.problem(layer.at, "env", &layer.value.is_not(expected));

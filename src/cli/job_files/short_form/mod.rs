@@ -1,4 +1,4 @@
-//! The short form of jobs and steps: the words of `job submit`, `command`, `env` and `dir`, and `http`.
+//! The short form of jobs and steps: the words of `job submit`, `command` with its settings, and `http`.
 //!
 //! It is rewritten to the fields of `Job` while it is still a tree, so nothing that compares or applies jobs knows about
 //! it. `words` rewrites a job and its defaults before they are merged. `command` and `http` follow the merge, because
@@ -8,19 +8,20 @@ mod command;
 mod http;
 mod mapping;
 mod shorten;
+mod warnings;
 mod words;
 
 use raftsman_domain::FieldError;
-use raftsman_domain::shell_command::SHELL_KIND;
 
 use super::convert::{job_descriptor, with_defaults};
 use super::fields::{JOB, STEP};
-use super::tree::{Content, Node, Problem};
+use super::tree::{Budget, Content, EXPANSION_BYTES_MAX, Node, Problem};
 use crate::job::NODE_GROUP_DEFAULT;
 use command::Scope;
 use mapping::{Mapping, text_node};
 
 pub(super) use shorten::shortened;
+pub(super) use warnings::literal_references;
 
 /// The `defaults` of a document.
 #[derive(Debug)]
@@ -53,6 +54,8 @@ pub(super) struct Expansion<'a> {
     pub(super) node: Node,
     pub(super) problems: Vec<Problem>,
     pub(super) warnings: Vec<Problem>,
+    /// The size that the settings of workflows have added to their steps.
+    pub(super) inherited_bytes: usize,
     /// The job and then its defaults, as they were written.
     written: Vec<&'a Node>,
 }
@@ -60,9 +63,9 @@ pub(super) struct Expansion<'a> {
 impl<'a> Expansion<'a> {
     pub(super) fn new(job: &'a Node, defaults: Option<&Defaults<'a>>, source: SecretSource) -> Expansion<'a> {
         let written = std::iter::once(job).chain(defaults.map(|defaults| defaults.written)).collect();
-        let (mut problems, mut warnings) = (Vec::new(), Vec::new());
+        let (mut problems, mut warnings) = (Vec::new(), literal_references(job));
         if job.entries().is_none() {
-            return Expansion { node: job.clone(), problems, warnings, written };
+            return Expansion { node: job.clone(), problems, warnings, inherited_bytes: 0, written };
         }
         let own = words::expand(job, &JOB, "", &mut problems).into_node();
         let defaults = defaults.map(|defaults| &defaults.expanded);
@@ -70,18 +73,27 @@ impl<'a> Expansion<'a> {
             Some(defaults) => Mapping::of(&with_defaults(&own, defaults, Some(&job_descriptor()))),
             None => Mapping::of(&own),
         };
-        warnings.extend(defaults.and_then(|defaults| lost_gate_key(&own, defaults, &merged)));
-        warnings.extend(unused_environment(&own, &merged));
+        warnings.extend(defaults.and_then(|defaults| warnings::lost_gate_key(&own, defaults, &merged)));
+        warnings.extend(warnings::unused_settings(&own, defaults, &merged));
+        drop_default_retries(&mut merged, &own);
         problems.extend(words::apply_zone(&mut merged, &own));
         let secrets = (source == SecretSource::Job).then(|| {
             let entries = merged.given("secret_params").and_then(|entry| entry.value.entries());
             entries.unwrap_or_default().iter().map(|entry| entry.key.to_string()).collect::<Vec<_>>()
         });
-        let scope = Scope { path: "", own: &own, defaults, secrets: secrets.as_deref() };
+        let scope = Scope { path: "", own: &own, defaults, inherited: None, secrets: secrets.as_deref() };
         http::compile(&mut merged, &scope, &mut problems);
         command::compile(&mut merged, &scope, &mut problems);
-        expand_steps(&mut merged, &scope, &mut problems);
-        Expansion { node: merged.into_node(), problems, warnings, written }
+        let mut budget = Budget(EXPANSION_BYTES_MAX);
+        let expanded = expand_steps(&mut merged, &scope, &mut budget, &mut problems);
+        if let Err(problem) = expanded {
+            problems.push(problem);
+            // Steps in the short form would cause further errors.
+            merged.take("steps");
+            merged.set("kind", job.at, text_node(job.at, "invalid"));
+        }
+        let inherited_bytes = EXPANSION_BYTES_MAX - budget.0;
+        Expansion { node: merged.into_node(), problems, warnings, inherited_bytes, written }
     }
 
     /// Returns a violation at its position, in the words that the file uses.
@@ -128,25 +140,50 @@ pub(super) fn with_default_group(node: Node) -> Node {
     fields.into_node()
 }
 
-fn expand_steps(parent: &mut Mapping, scope: &Scope<'_>, problems: &mut Vec<Problem>) {
-    let Some(entry) = parent.given("steps").cloned() else { return };
-    let Some(steps) = entry.value.items() else { return };
+/// A workflow and an at-most-once job cannot be retried, so the default number of retries is not meant for them.
+fn drop_default_retries(merged: &mut Mapping, own: &Node) {
+    let retries = |retry: &Node| retry.entry("retries_max")?.value.text()?.parse::<u32>().ok();
+    let is_true = |node: &Node| node.text().is_some_and(|text| text.eq_ignore_ascii_case("true"));
+    let cannot_retry =
+        merged.given("steps").is_some_and(|steps| steps.value.items().is_some_and(|it| !it.is_empty()))
+            || own.entry("at_most_once").is_some_and(|entry| is_true(&entry.value));
+    let has_retries =
+        merged.given("retry").and_then(|retry| retries(&retry.value)).is_some_and(|count| count > 0);
+    if cannot_retry && has_retries {
+        merged.take("retry");
+        own.entry("retry").into_iter().for_each(|retry| merged.push(retry.clone()));
+    }
+}
+
+/// Adds the errors of single steps to `problems`, and returns one that concerns all of them.
+fn expand_steps(
+    parent: &mut Mapping,
+    scope: &Scope<'_>,
+    budget: &mut Budget,
+    problems: &mut Vec<Problem>,
+) -> Result<(), Problem> {
+    let Some(entry) = parent.given("steps").cloned() else { return Ok(()) };
+    let Some(steps) = entry.value.items() else { return Ok(()) };
+    let settings = command::settings_for_steps(scope)?;
+    let inherited = Some(&settings).filter(|settings| settings.entries().is_some_and(|it| !it.is_empty()));
     let expand = |(index, step): (usize, &Node)| {
         if step.entries().is_none() {
-            return step.clone();
+            return Ok(step.clone());
         }
+        budget.charge_bytes(inherited.map_or(0, |settings| settings.bytes), step.at)?;
         let path = format!("{}steps[{index}].", scope.path);
         let mut fields = words::expand(step, &STEP, &path, problems);
         let selected = selected_secrets(step);
-        let scope =
-            Scope { path: &path, own: step, defaults: None, secrets: selected.as_deref().or(scope.secrets) };
+        let secrets = selected.as_deref().or(scope.secrets);
+        let scope = Scope { path: &path, own: step, defaults: None, inherited, secrets };
         http::compile(&mut fields, &scope, problems);
         command::compile(&mut fields, &scope, problems);
-        expand_steps(&mut fields, &scope, problems);
-        fields.into_node()
+        expand_steps(&mut fields, &scope, budget, problems)?;
+        Ok(fields.into_node())
     };
-    let steps = Content::List(steps.iter().enumerate().map(expand).collect());
-    parent.set("steps", entry.at, Node::new(entry.value.at, steps));
+    let steps = steps.iter().enumerate().map(expand).collect::<Result<_, Problem>>()?;
+    parent.set("steps", entry.at, Node::new(entry.value.at, Content::List(steps)));
+    Ok(())
 }
 
 /// Returns the names in a step's `secrets`, or `None` if it receives all secret params.
@@ -154,41 +191,4 @@ fn selected_secrets(step: &Node) -> Option<Vec<String>> {
     let secrets = &step.entry("secrets")?.value;
     let names = secrets.entry("names").map_or(secrets, |names| &names.value).items().unwrap_or_default();
     (!secrets.is_null()).then(|| names.iter().filter_map(Node::text).map(str::to_owned).collect())
-}
-
-/// Warns about a job that names another gate than the default one, and so does not get the default key. Some releases
-/// did give it that key.
-fn lost_gate_key(own: &Node, defaults: &Node, merged: &Mapping) -> Option<Problem> {
-    let key = &defaults.entry("gate")?.value.entry("key")?.value;
-    let gate = &merged.given("gate")?.value;
-    let text = "gate: has another name than the gate in `defaults`, so the job does not get that gate's key; write its \
-                `key` here, or `key: \"\"` if it has none";
-    let is_lost = !key.is_null() && key.text() != Some("") && gate.entry("key").is_none();
-    is_lost.then_some(own.entry("gate")?.at.problem(text))
-}
-
-/// Warns about a default `env` or `dir` that a job's scripts do not get. Other kinds of job are not expected to get it.
-fn unused_environment(own: &Node, merged: &Mapping) -> Option<Problem> {
-    let key =
-        ["env", "dir"].into_iter().find(|key| own.entry(key).is_none() && merged.given(key).is_some())?;
-    let mut has_script = false;
-    let reason = match merged.given("steps") {
-        Some(steps) => {
-            steps.value.visit(&mut |step| {
-                has_script |= step.entry("command").is_some() && step.entry(key).is_none()
-            });
-            "does not reach steps; write it in each step"
-        }
-        None => {
-            let has_command = merged.given("command").is_some();
-            let is_shell =
-                merged.given("kind").map_or(has_command, |kind| kind.value.text() == Some(SHELL_KIND));
-            has_script = is_shell
-                && own.entry("command").is_none()
-                && (!has_command || own.entry("payload").is_some());
-            "does not apply to a payload; write the script as `command`"
-        }
-    };
-    has_script
-        .then(|| own.at.problem(format!("{key} in `defaults` {reason}, or unset it with `{key}: null`")))
 }

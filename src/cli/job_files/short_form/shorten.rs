@@ -3,7 +3,9 @@
 use std::path::Path;
 
 use raftsman_domain::http_request::{HTTP_KIND, HttpRequest};
-use raftsman_domain::shell_command::{EnvValue, SHELL_KIND, ScriptForm, ShellCommand, recover_command};
+use raftsman_domain::shell_command::{
+    EnvValue, RecoveredScript, SHELL_KIND, ScriptForm, ShellCommand, recover_script,
+};
 use raftsman_protocol::json::{Json, Object};
 use raftsman_protocol::pb;
 use serde_json::Value;
@@ -102,11 +104,15 @@ fn backoff_range(exponential: &Json) -> Option<String> {
 }
 
 fn with_command(fields: Object) -> Object {
-    let Some(ShellCommand { command, env, dir }) = command_of(&fields) else { return fields };
+    let Some(RecoveredScript { source, shell, .. }) = command_of(&fields) else { return fields };
+    let ShellCommand { command, env, dir } = source;
     let mut short = fields;
     short.0.retain(|(key, _)| key != "kind" && key != "payload");
     let others = short.0.iter().take_while(|(key, _)| ["name", "group"].contains(&key.as_str())).count();
     let others = short.0.split_off(others);
+    if let Some(shell) = shell {
+        short.add("shell", shell.name().to_owned());
+    }
     short.add("command", command);
     let variable = |(name, value): (String, EnvValue)| match value {
         EnvValue::Text(text) => (name, Json::from(text)),
@@ -141,15 +147,15 @@ fn request_of(fields: &Object) -> Option<Json> {
     if is_request { http::written(payload) } else { None }
 }
 
-fn command_of(fields: &Object) -> Option<ShellCommand> {
+fn command_of(fields: &Object) -> Option<RecoveredScript> {
     let excludes = |key: &&str| member(fields, key).is_some();
     if text(member(fields, "kind")?)? != SHELL_KIND
         || ["steps", "items_from", "each_item"].iter().any(excludes)
     {
         return None;
     }
-    let (command, form) = recover_command(text(member(fields, "payload")?)?.as_bytes())?;
-    (form != ScriptForm::Crontab).then_some(command)
+    recover_script(text(member(fields, "payload")?)?.as_bytes())
+        .filter(|found| found.form != ScriptForm::Crontab)
 }
 
 fn member<'a>(fields: &'a Object, key: &str) -> Option<&'a Json> {

@@ -1,11 +1,11 @@
-//! `command`, `env` and `dir`, and the steps and defaults that would silently do nothing.
+//! `command` with its `shell`, `env` and `dir`, and the steps and defaults that would silently do nothing.
 
-use raftsman_domain::shell_command::{EnvValue, ShellCommand, recover_command};
+use raftsman_domain::shell_command::{EnvValue, Shell, ShellCommand, recover_command, recover_script};
 
 use super::{only_job, read};
 use crate::job_files::fragment::read_job;
-use crate::job_files::parse_steps;
 use crate::job_files::source::Source;
+use crate::job_files::{parse_steps, request_warning};
 
 fn command_of(payload: &[u8]) -> ShellCommand {
     recover_command(payload).unwrap().0
@@ -14,7 +14,7 @@ fn command_of(payload: &[u8]) -> ShellCommand {
 fn warnings(defaults: &str, fields: &str) -> Vec<String> {
     read("a.yaml", format!("defaults: {{{defaults}}}\njobs:\n- {{name: a, {fields}}}"))
         .unwrap()
-        .default_warnings
+        .form_warnings
 }
 
 #[test]
@@ -55,6 +55,75 @@ fn defaults_do_not_reach_steps() {
 }
 
 #[test]
+fn settings_of_a_workflow_reach_its_commands_at_any_depth() {
+    let workflow = "name: a, shell: bash, dir: /srv, env: {A: 1, B: 2, Z: null}, steps: [
+        {name: b, command: make},
+        {name: c, command: make, shell: null, dir: null, env: null},
+        {name: d, kind: report},
+        {name: e, shell: sh, env: {B: 3, C: 4}, steps: [{name: f, steps: [
+            {name: g, command: make, dir: /tmp, env: {A: null, C: 5}}]}]}]";
+    let written_out = "name: a, steps: [
+        {name: b, command: make, shell: bash, dir: /srv, env: {A: 1, B: 2}},
+        {name: c, command: make},
+        {name: d, kind: report},
+        {name: e, steps: [{name: f, steps: [{name: g, command: make, shell: sh, dir: /tmp, env: {B: 3, C: 5}}]}]}]";
+    let job = only_job("env: {Y: 8, Z: 9}", &workflow.replace('\n', "")).unwrap();
+    assert_eq!(job, only_job("", &written_out.replace('\n', "")).unwrap());
+    assert_eq!(recover_script(job.steps[0].payload()).unwrap().shell, Some(Shell::Bash));
+}
+
+#[test]
+fn settings_of_workflows_count_towards_the_limit_on_expansion() {
+    let steps = "{name: b, kind: k}, ".repeat(100);
+    let fields =
+        format!("name: a, env: {{A: {}}}, steps: [{steps}{{name: c, command: d}}]", "x".repeat(1 << 20));
+    let error = only_job("", &fields).unwrap_err();
+    assert!(error.contains("expand to more than 64 MiB") && error.lines().count() == 1, "{error}");
+}
+
+#[test]
+fn default_retries_skip_the_jobs_that_cannot_have_them() {
+    let (defaults, workflow) = ("retries: 3, backoff: 5s", "name: a, steps: [{name: b, command: make}]");
+    for fields in [workflow, "name: a, command: make, at_most_once: true"] {
+        assert_eq!(only_job(defaults, fields).unwrap(), only_job("", fields).unwrap());
+        assert!(only_job(defaults, &format!("{fields}, retries: 1")).unwrap_err().contains("retries"));
+    }
+    assert!(only_job("backoff: 5s", workflow).unwrap().retry.is_some(), "releases have stored this default");
+}
+
+#[test]
+fn text_that_looks_like_a_reference_gets_a_warning() {
+    for (fields, expected) in [
+        ("command: ls, env: {PATH: '/opt/bin:$PATH'}", Some("3:32: env.PATH: refers to a variable")),
+        ("steps: [{name: b, command: ls, env: {A: a, B: '${A}/b'}}]", Some("env.B: refers to a variable")),
+        ("command: ls, env: {PRICE: $5, HASH: $2y$abc, LIBS: $ORIGIN/lib, A: $PATHS}", None),
+        (
+            "http: {url: 'http://a', json: {token: {secret: k}}}",
+            Some("http.json: {secret: NAME} is sent as it is"),
+        ),
+        ("http: {url: 'http://a', json: [{param: k}]}", Some("http.json: {param: NAME}")),
+        ("http: {url: 'http://a', json: {secret: k}}", None),
+        ("http: {url: 'http://a', json: {a: {secret: k, id: 1}}}", None),
+    ] {
+        let found = warnings("", fields);
+        assert_eq!(found.len(), usize::from(expected.is_some()), "{fields}: {found:?}");
+        assert!(found.iter().zip(expected).all(|(line, part)| line.contains(part)), "{found:?}");
+    }
+    assert_eq!(warnings("env: {PATH: '$PATH:/opt'}", "command: ls").len(), 1);
+    assert!(request_warning(br#"{"url":"http://a","json":{"token":{"secret":"k"}}}"#).is_some());
+}
+
+#[test]
+fn command_that_yaml_cannot_read_gets_advice() {
+    for command in ["curl -H 'Accept: text/plain' a", "echo done:", "[ -f a ] && b", "\"$TOOL\" run"] {
+        let errors = read("a.yaml", format!("jobs:\n  - name: a\n    command: {command}\n")).unwrap_err();
+        assert!(errors[0].contains("write `command: |`"), "{command}: {errors:?}");
+    }
+    let errors = read("a.yaml", "jobs:\n  - name: a\n      command: b\n").unwrap_err();
+    assert!(!errors[0].contains(';'), "wrong indentation has another remedy: {errors:?}");
+}
+
+#[test]
 fn misplaced_and_malformed_commands_are_rejected() {
     for (fields, expected) in [
         ("command: a, kind: sh", "3:13: command: stands for `kind: sh` and a payload"),
@@ -64,6 +133,14 @@ fn misplaced_and_malformed_commands_are_rejected() {
         ("command: ''", "command: is empty"),
         ("command: null", "kind: is missing; write a shell `command`"),
         ("kind: k, env: {A: b}", "3:22: env: applies only together with `command`"),
+        ("kind: k, shell: bash", "3:22: shell: applies only together with `command`"),
+        ("dir: /srv, steps: [{name: b, kind: k}]", "dir: applies only together with `command`"),
+        ("env: [A=b], steps: [{name: b, command: c}, {name: d, command: e}]", "3:13: env: is a list"),
+        ("command: a, shell: zsh", "3:25: shell: must be bash or sh"),
+        (
+            "secret_params: {s: }, env: {A: {secret: s}}, steps: [{name: b, secrets: [], command: d}]",
+            "steps[0].env.A: refers to a secret",
+        ),
         ("command: a, env: [A=b]", "env: is a list; expected a mapping"),
         ("command: a, env: {A: }", "env.A: has no value"),
         ("command: a, env: {A-B: c}", "3:31: env.A-B: is not a variable name"),
@@ -130,9 +207,23 @@ fn script_that_does_not_get_the_default_directory_gets_a_warning() {
         ("steps: [{name: b, command: make}]", 1),
         ("steps: [{name: b, command: make, dir: /tmp}]", 0),
         ("dir: null, steps: [{name: b, command: make}]", 0),
+        ("dir: /srv, steps: [{name: b, command: make}]", 0),
+        ("steps: [{name: b, dir: /tmp, steps: [{name: c, command: make}]}]", 0),
+        ("dir: /srv, steps: [{name: b, command: make}, {name: c, kind: sh, payload: make}]", 1),
+        ("dir: /srv, steps: [{name: b, command: make}, {name: c, kind: sh, payload: make, dir: null}]", 0),
         ("command: make", 0),
         ("kind: report", 0),
     ] {
         assert_eq!(warnings("dir: /srv", fields).len(), count, "{fields}");
+    }
+}
+
+#[test]
+fn default_that_does_not_reach_steps_names_the_workflow_as_its_place() {
+    let steps = "steps: [{name: b, command: make}]";
+    let found = warnings("shell: bash", steps);
+    assert!(matches!(&found[..], [only] if only.contains("write `shell` on this workflow")), "{found:?}");
+    for (env, count) in [("{B: 2}", 1), ("{A: 1, B: 2}", 0), ("{A: null}", 0), ("null", 0)] {
+        assert_eq!(warnings("env: {A: 1}", &format!("env: {env}, {steps}")).len(), count, "{env}");
     }
 }

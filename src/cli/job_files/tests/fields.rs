@@ -88,7 +88,7 @@ fn guessed_keys_get_the_right_spelling_and_their_line() {
         ("max_retries", "did you mean retries?"),
         ("max_retrys", "did you mean retries?"),
         ("retires", "did you mean retries?"),
-        ("shell", "did you mean command? For bash, add `env: {SHELL: /bin/bash}`"),
+        ("interpreter", "did you mean shell? Write bash or sh"),
         ("cmd", "did you mean command?"),
         ("Command", "did you mean command?"),
         ("working-directory", "did you mean dir?"),
@@ -101,7 +101,7 @@ fn guessed_keys_get_the_right_spelling_and_their_line() {
         ("calendar", "did you mean `cron: {calendar: ...}`?"),
         ("repeat.count", "did you mean `repeat: {count: ...}`?"),
         ("notify_on_failure", "did you mean `notify: {on_failure: ...}`?"),
-        ("depends_on", "after belongs to a step"),
+        ("depends_on", "after belongs to a step; list those in the job's `steps`, where they run together"),
         ("xylophone", "raftsman help job-fields"),
     ] {
         let error = only_job("name: a, command: b", &format!("{key}: 1")).unwrap_err();

@@ -38,6 +38,16 @@ const WORK: Setting = &[
     (r#"command: "echo '#'\n""#, r#"kind: sh, payload: "echo '#'\n""#),
     ("kind: k#, payload: p", "kind: k#, payload: p"),
 ];
+/// A default `shell` would also reach a job's own command, which has no long form, so only steps get one here.
+const STEP_WORK: Setting = &[
+    WORK[0],
+    WORK[1],
+    WORK[2],
+    (
+        "shell: sh, command: echo #",
+        r#"kind: sh, payload: "\x23!/bin/sh\n\x23 Compiled by Raftsman from command, shell, env and dir.\nexec /bin/sh -e -c -- 'echo #' sh\n""#,
+    ),
+];
 const SCHEDULE: Setting = &[
     ("cron: '# 2 * * *'", "cron: {expression: '# 2 * * *'}"),
     ("cron: '@daily', tz: Etc/GMT+#", "cron: {expression: '@daily', time_zone: Etc/GMT+#}"),
@@ -96,10 +106,10 @@ fn both_forms_give_the_same_job() {
         (Rng::with_seed(seed), 0, String::new(), String::new());
     for _ in 0..CASES {
         let (defaults, own) = if rng.usize(..4) == 0 {
-            let step = fields(&mut rng, &[WORK], &[GROUP, TIMEOUT, RETRY]);
+            let step = fields(&mut rng, &[STEP_WORK], &[GROUP, TIMEOUT, RETRY]);
             let own = fields(&mut rng, &[NAME], &[GROUP, SCHEDULE]);
             let own = [0, 1, 2].map(|form| format!("{}, steps: [{{name: s, {}}}]", own[form], step[form]));
-            (fields(&mut rng, &[], &[GROUP, TIMEOUT]), own)
+            (fields(&mut rng, &[], &[GROUP, TIMEOUT, RETRY]), own)
         } else {
             let settings = [WORK, GROUP, TIMEOUT, RETRY, SCHEDULE, OVERLAP];
             (fields(&mut rng, &settings[..1], &settings[1..]), fields(&mut rng, &[NAME], &settings))
@@ -114,7 +124,7 @@ fn both_forms_give_the_same_job() {
     }
     assert!(valid > CASES / 2, "only {valid} jobs were valid");
     let words: BTreeSet<&str> =
-        JOB.words().chain(STEP.words()).map(|(word, _)| word).chain(["command"]).collect();
+        JOB.words().chain(STEP.words()).map(|(word, _)| word).chain(["command", "shell"]).collect();
     for word in words.iter().map(|word| format!("{word}: ")) {
         assert!(written.contains(&word) && exported.contains(&word), "no valid case has {word}");
     }
@@ -249,7 +259,7 @@ fn released_job_files_give_the_same_jobs_in_the_short_form() {
     assert!(paths.len() >= 5, "{paths:?}");
     for path in paths {
         let files = read("a.yaml", std::fs::read(&path).unwrap()).unwrap();
-        assert_eq!(files.default_warnings, [""; 0], "{path:?}");
+        assert_eq!(files.form_warnings, [""; 0], "{path:?}");
         for job in files.definitions.iter().map(|definition| &definition.job) {
             assert!(export(job, Form::Short).starts_with("jobs:\n  - name: "), "{job:?}");
             assert_eq!(read_export(job, Form::Short), read_export(job, Form::Long), "{path:?}");
