@@ -54,6 +54,7 @@ needs=$(libraries | sed -n 's/^shlibs:Depends=//p')
 architecture=$(dpkg --print-architecture)
 # It needs the users and paths of the package, so the archive does not have it.
 install -m 755 raftsman-setup "$root/usr/bin"
+install -D -m 644 needrestart.conf "$root/etc/needrestart/conf.d/$name.conf"
 mkdir "$root/DEBIAN"
 cp debian/* "$root/DEBIAN"
 (cd "$root" && find etc -type f -printf '/%p\n' | sort) > "$root/DEBIAN/conffiles"

@@ -13,6 +13,11 @@ step "it installs, and starts nothing"
 apt-get install -y --no-install-recommends /raftsman.deb
 systemd-analyze verify --man=no raftsman-jobtracker.service raftsman-tasktracker.service
 test "$(systemctl show --property OOMPolicy --value raftsman-tasktracker)" = continue
+for unit in raftsman-tasktracker raftsman-tasktracker@root; do
+    for target in remote-fs.target nss-user-lookup.target; do
+        systemctl show --property After --value $unit | grep -Fw $target
+    done
+done
 raftsman config validate --config /etc/raftsman/raftsman.toml
 test -s /usr/share/man/man1/raftsman-job-submit.1.gz
 test -s /usr/share/bash-completion/completions/raftsman
@@ -28,6 +33,18 @@ done
 
 step "a job runs through them"
 raftsman job submit echo --payload '{"hi":1}' --wait | grep '{"hi":1}'
+
+step "needrestart restarts other services with an outdated file, but not the TaskTracker"
+main_process() { systemctl show --property MainPID --value "$1"; }
+systemctl start cron
+cron=$(main_process cron) worker=$(main_process raftsman-tasktracker)
+for file in /usr/sbin/cron /usr/bin/raftsman; do
+    cp -p $file $file.new
+    mv $file.new $file
+done
+needrestart -l -r a
+[ "$(main_process cron)" != "$cron" ]
+[ "$(main_process raftsman-tasktracker)" = "$worker" ]
 
 step "a TaskTracker that is stopped lets its job end"
 sed -i "s/^TASKTRACKER_OPTIONS=.*/TASKTRACKER_OPTIONS=\"--node-group default --runner shell --command 'sleep 2; echo slept'\"/" \
@@ -60,3 +77,4 @@ test -s /etc/raftsman/raftsman.toml
 step "a purge takes them"
 apt-get purge -y raftsman
 not ls -d /var/lib/raftsman /var/lib/raftsman-tasktracker /etc/raftsman
+not test -e /etc/needrestart/conf.d/raftsman.conf

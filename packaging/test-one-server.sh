@@ -2,8 +2,8 @@
 # Usage: test-one-server.sh ROOT PACKAGE.deb
 #
 # Runs the shell blocks of the page "Replace cron on one server" as they are written, on a server whose cron runs test.crontab. It checks
-# that the lines have the same effects after the switch, that a failure reaches the alarm target, and that the growth to three servers
-# loses no run. test.sh runs it in namespaces of its own.
+# that the lines have the same effects after the switch, that a failure reaches the alarm target, that a restart of the worker and a
+# tolerated outage stop no command, and that the growth to three servers loses no run. test.sh runs it in namespaces of its own.
 set -euo pipefail
 root=$1
 package=$2
@@ -24,7 +24,7 @@ check() {
 }
 
 # shellcheck disable=SC2016  # The backticks are Markdown.
-commands=$(sed '/^## Grow/,$d' "$page" | sed -n '/^```sh$/,/^```$/p' | grep -cvE '^(#|```)')
+commands=$(sed '/^## Restart/,$d' "$page" | sed -n '/^```sh$/,/^```$/p' | grep -cvE '^(#|```)')
 [ "$commands" -le "$COMMANDS_MAX" ] || fail "the page needs $commands commands for the first job, and the limit is $COMMANDS_MAX"
 
 echo http://10.0.0.254:8080/hook > "$work/url"
@@ -87,6 +87,42 @@ diff -r by-cron by-raftsman
 CHECK
 }
 
+# The command outlasts the 25 seconds for which a plain restart waits.
+before_restart() {
+    check "a long command is running" << 'CHECK'
+sudo systemctl show --property MainPID --value raftsman-tasktracker@admin > old-worker
+raftsman job submit sh -g cron-n1 --task-id backup --at-most-once --payload 'touch ~/backup-started; sleep 32'
+until_true test -e backup-started
+CHECK
+}
+
+after_restart() {
+    check "the restart has waited for the command, and the new worker takes jobs" << 'CHECK'
+raftsman job wait --task-id backup -g cron-n1
+[ "$(sudo systemctl show --property MainPID --value raftsman-tasktracker@admin)" != "$(cat old-worker)" ]
+raftsman job submit sh -g cron-n1 --payload true --wait
+CHECK
+}
+
+# It uses the settings of the page, and then removes them, because the servers that join have the defaults.
+check_outage() {
+    check "with the longer limit, a command outlasts an outage of the JobTracker" << CHECK
+sudo cp /etc/raftsman/raftsman.toml original.toml
+sudo tee -a /etc/raftsman/raftsman.toml << 'SETTINGS'
+$(sed -n '/^```toml$/,/^```$/p' "$page" | grep -v '^```')
+SETTINGS
+sudo systemctl restart raftsman-jobtracker
+raftsman job submit sh -g cron-n1 --task-id outage --at-most-once --payload 'touch ~/outage; until [ -e ~/back ]; do sleep 0.2; done'
+until_true test -e outage
+sudo systemctl stop raftsman-jobtracker
+sleep 12
+sudo cp original.toml /etc/raftsman/raftsman.toml
+sudo systemctl start raftsman-jobtracker
+touch back
+raftsman job wait --task-id outage -g cron-n1
+CHECK
+}
+
 before_growth() {
     check "one job runs each second, and another runs throughout the growth" << 'CHECK'
 raftsman job submit sh -g cron-n1 --cron '* * * * * ?' --allow-overlap --misfire skip --at-most-once \
@@ -108,6 +144,7 @@ for block in "$work"/block.*; do
     case $first in
         "# on n1: the alarms") check_setup && typed 1 "$block" "$work/url" ;;
         "# on n1: the switch") before_switch && typed 1 "$block" && after_switch ;;
+        "# on n1: the restart") before_restart && typed 1 "$block" && after_restart && check_outage ;;
         "# on n1: the certificates") before_growth && typed 1 "$block" ;;
         "# on n1: the new members") typed 1 "$block" && after_growth ;;
         "# on n1"*) typed 1 "$block" ;;

@@ -21,7 +21,7 @@ root=$work/root
 
 # It has no network later, so what the package needs is there before.
 needs=$(for field in Depends Recommends; do dpkg-deb --field "$package" $field; done | sed 's/([^)]*)//g; s/ //g' | paste -sd ,)
-../scripts/test/minimal-debian.sh "$root" --include="systemd,sudo,openssh-server,cron,$needs"
+../scripts/test/minimal-debian.sh "$root" --include="systemd,sudo,openssh-server,cron,needrestart,$needs"
 
 for test in test-one-server.sh test-three.sh; do
     say "running $test"
