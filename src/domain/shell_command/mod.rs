@@ -7,7 +7,8 @@
 mod compile;
 mod recover;
 mod released;
-#[cfg(all(test, unix))]
+#[cfg(test)]
+#[cfg(unix)]
 mod shell_tests;
 #[cfg(test)]
 mod tests;
