@@ -1,7 +1,9 @@
-// Compiles a job's `command`, `env` and `dir` to its script, and recovers them from a script. The result must equal that of job files
+// Compiles a job's `command`, `shell`, `env` and `dir` to its script, and recovers them from a script. The result must equal that of job files
 // byte for byte, so this file mirrors `src/domain/shell_command/`, and both are tested with its `vectors.json`.
+import { ADD_CHECKS, CHECK_BYTES_MAX, COMMAND_START, HEADER, RUN, WAIT_END, WAIT_START } from './released-script.js'
 
-/** @typedef {{command: string, env?: Record<string, string | {secret: string}>, dir?: string}} ShellCommand */
+/** @typedef {keyof typeof SHELL_LINES} Shell */
+/** @typedef {{command: string, shell?: Shell, env?: Record<string, string | {secret: string}>, dir?: string}} ShellCommand */
 /** @typedef {'empty' | 'characters' | 'interpreter' | 'size' | 'name' | 'param' | 'secret'} Reason */
 
 export const SHELL_KIND = 'sh'
@@ -9,55 +11,20 @@ export const SHELL_KIND = 'sh'
 /** The longest script that the shell runner accepts. */
 const SCRIPT_BYTES_MAX = 120_000
 const PARAM_PREFIX = 'RAFTSMAN_PARAM_'
-const HEADER = '#!/bin/sh\n# Compiled by Raftsman from command, env and dir.\n'
 const DIR_START = "CDPATH='' cd -- "
 const DIR_END = " 2>/dev/null || { echo 'the directory in dir is missing or cannot be entered' >&2; exit 2; }\n"
 const HOME = `"\${HOME?}"`
 const HOME_OR_ROOT = `"\${HOME:-/}"`
-const COMMAND_START = 'raftsman_command='
-const ADD_CHECKS = `# Stop at the first line that fails. The shell's parser decides where a check can follow: not in text, where a lone < is valid.
-"$raftsman_shell" -n -c -- "$raftsman_command" || exit
-raftsman_command=$(
-  newline='
-' before='' after=$raftsman_command$newline
-  parses() { "$raftsman_shell" -n -c -- "$before$code$1\${line#"$code"}$newline$after" 2>/dev/null; }
-  turns_off() {
-    [ "$1" = set ] || return
-    while shift; do case "$1 $2" in (' '|'-- '*|*\\;*\\ ?*) return 1 ;; (+*o\\ errexit*) return ;; esac; case $1 in (+*e*) return ;; esac; done
-  }
-  # The stop returns instead of exiting wherever set -e is ignored, such as in a condition. A subshell that stops
-  # signals the main shell, which fails if the exit code was lost, such as in a pipeline.
-  printf %s 'raftsman_stop() { (set -e; (exit "$1"); :); case $? in (0) return "$1"; esac; raftsman_stopped=1; ' \\
-    'echo "line $2 failed with exit code $1" >&2; kill -s URG $$ 2>/dev/null; exit "$1"; }; ' \\
-    'raftsman_lost() { case $1\${raftsman_stopped-} in (0) echo "a line failed in a subshell" >&2; exit 1; esac; }; '
-  # The signal would interrupt a wait for a background job.
-  case $after in (*[!\\&]\\&[[:space:]]*wait*|*wait*[!\\&]\\&[[:space:]]*) ;; (*) printf %s 'trap "raftsman_lost \\$?" URG; '; esac
-  set -f
-  number=0
-  while [ -n "$after" ]; do
-    line=\${after%%"$newline"*} after=\${after#*"$newline"}
-    number=$((number + 1))
-    code=$line check=' case $? in (0) ;; (*) raftsman_stop "$?" '$number'; esac'
-    while [ -n "$code" ] && parses '<'; do
-      case $code in (*[[:blank:]\\;]\\#*) code=\${code%[[:blank:]\\;]\\#*} ;; (*) code=''; esac
-    done
-    words=\${code%"\${code##*[![:blank:]]}"} words=\${words#"\${words%%[![:blank:]]*}"}
-    ! turns_off \${words%\\;} || check=' raftsman_stop() { return "$1"; }'
-    if [ -n "$words" ] && parses ' ; :'; then check=" ;$check"
-    elif [ "$words" = "\${words%\\;}" ] || ! parses ' :'; then check=''; fi
-    printf '%s\\n' "$code$check\${line#"$code"}"
-    before=$before$line$newline
-  done
-) || exit
+const SHELL_HEADER = '#!/bin/sh\n# Compiled by Raftsman from command, shell, env and dir.\n'
+const FIND_BASH = `set -- "$(command -v bash)"
+[ -n "$1" ] || { echo 'bash is not on the PATH of the worker; install it, or use shell: sh' >&2; exit 127; }
 `
-const CHECK_BYTES_MAX = 55
-const RUN = 'exec "$raftsman_shell" -c "$raftsman_command"'
-const WAIT_START = "trap '' TERM\nrun() (trap - TERM; "
-const WAIT_END = `)
-# Like cron, read both outputs until all background processes have closed them.
-exec 3>&1
-exit "$({ { { run 2>&5 3>&- 4>&- 5>&-; echo $? >&4; } | command -p cat >&3; } 5>&1 | command -p cat >&2; } 4>&1)"
-`
+/** For each shell, the text before the variables, and the text before the quoted command. */
+const SHELL_LINES = {
+  bash: { start: SHELL_HEADER + FIND_BASH, run: 'exec "$1" --noprofile --norc -e -o pipefail -c -- ' },
+  sh: { start: SHELL_HEADER, run: 'exec /bin/sh -e -c -- ' },
+}
+export const SHELLS = /** @type {Shell[]} */ (Object.keys(SHELL_LINES))
 
 /** @param {string} text */
 const quoted = (text) => `'${text.replaceAll("'", "'\\''")}'`
@@ -67,21 +34,28 @@ const secretValue = (secret) => `"\${${PARAM_PREFIX}${secret.toUpperCase().repla
 const isOneLine = (command) => !/\n[^\n]/.test(command)
 
 /** Returns the payload that runs a command. `commandProblem` says whether the command is valid. @param {ShellCommand} source */
-export function compileCommand({ command, env = {}, dir }) {
-  const names = Object.keys(env).sort()
-  if (isOneLine(command) && !names.length && dir === undefined) return command
-  let script = HEADER
-  for (const name of names) {
+export function compileCommand(source) {
+  const { command, shell, env = {}, dir } = source
+  if (shell)
+    return `${SHELL_LINES[shell].start}${preamble(source)}${SHELL_LINES[shell].run}${quoted(command)} ${shell}\n`
+  if (isOneLine(command) && !Object.keys(env).length && dir === undefined) return command
+  const hasShell = 'SHELL' in env
+  let script = `${HEADER}${preamble(source)}raftsman_shell=${hasShell ? '"$SHELL"' : '/bin/sh'}\n${COMMAND_START}${quoted(command)}\n`
+  if (!isOneLine(command)) script += ADD_CHECKS
+  return script + (hasShell ? `${WAIT_START}${RUN} </dev/null${WAIT_END}` : `${RUN}\n`)
+}
+
+/** Returns the lines that set the variables and the directory. @param {ShellCommand} source */
+function preamble({ env = {}, dir }) {
+  let script = ''
+  for (const name of Object.keys(env).sort()) {
     const value = env[name]
     script += `export ${name}=${typeof value === 'string' ? quoted(value) : `${secretValue(value.secret)} # ${value.secret}`}\n`
   }
   if (dir === '~') script += DIR_START + HOME_OR_ROOT + DIR_END
   else if (dir !== undefined)
     script += DIR_START + (dir.startsWith('~/') ? HOME + quoted(dir.slice(1)) : quoted(dir)) + DIR_END
-  const hasShell = names.includes('SHELL')
-  script += `raftsman_shell=${hasShell ? '"$SHELL"' : '/bin/sh'}\n${COMMAND_START}${quoted(command)}\n`
-  if (!isOneLine(command)) script += ADD_CHECKS
-  return script + (hasShell ? `${WAIT_START}${RUN} </dev/null${WAIT_END}` : `${RUN}\n`)
+  return script
 }
 
 /**
@@ -89,12 +63,14 @@ export function compileCommand({ command, env = {}, dir }) {
  * @param {ShellCommand} source @returns {{field: string, reason: Reason} | undefined}
  */
 export function commandProblem(source) {
-  const { command, env = {}, dir } = source
+  const { command, shell, env = {}, dir } = source
   const isUnusable = (/** @type {string} */ text) => text.includes('\0') || text.includes('\r\n')
   const script = compileCommand(source)
   if (!/[^ \t\r\n]/.test(command)) return { field: 'command', reason: 'empty' }
   if (isUnusable(command)) return { field: 'command', reason: 'characters' }
-  if (script !== command && command.startsWith('#!')) return { field: 'command', reason: 'interpreter' }
+  const interpreter = command.split('\n')[0].split(/[/ ]/).at(-1)
+  if (script !== command && command.startsWith('#!') && interpreter !== shell)
+    return { field: 'command', reason: 'interpreter' }
   for (const [name, value] of Object.entries(env)) {
     const field = `env.${name}`
     if (!/^[A-Za-z_]\w*$/.test(name)) return { field, reason: 'name' }
@@ -104,7 +80,7 @@ export function commandProblem(source) {
   }
   if (dir === '') return { field: 'dir', reason: 'empty' }
   if (dir && isUnusable(dir)) return { field: 'dir', reason: 'characters' }
-  const checkBytes = isOneLine(command) ? 0 : command.split('\n').length * CHECK_BYTES_MAX
+  const checkBytes = shell || isOneLine(command) ? 0 : command.split('\n').length * CHECK_BYTES_MAX
   if (new TextEncoder().encode(script).length + checkBytes > SCRIPT_BYTES_MAX)
     return { field: 'command', reason: 'size' }
 }
@@ -116,10 +92,11 @@ export function commandProblem(source) {
  */
 export function recoverCommand(script) {
   const cursor = new Cursor(script)
-  const isCompiled = cursor.skip(HEADER)
+  const shell = SHELLS.find((name) => cursor.skip(SHELL_LINES[name].start))
+  const isCompiled = Boolean(shell) || cursor.skip(HEADER)
   try {
     if (!isCompiled && !isOneLine(script)) return { ...readCrontab(cursor), form: 'crontab' }
-    const source = isCompiled ? readCompiled(cursor) : { command: script }
+    const source = isCompiled ? readCompiled(cursor, shell) : { command: script }
     if (compileCommand(source) === script && !commandProblem(source))
       return { ...source, form: isCompiled ? 'compiled' : 'plain' }
   } catch (error) {
@@ -127,8 +104,8 @@ export function recoverCommand(script) {
   }
 }
 
-/** @param {Cursor} cursor @returns {ShellCommand} */
-function readCompiled(cursor) {
+/** @param {Cursor} cursor @param {Shell} [shell] @returns {ShellCommand} */
+function readCompiled(cursor, shell) {
   const variables = []
   while (cursor.skip('export ')) {
     const name = cursor.until('=')
@@ -139,9 +116,9 @@ function readCompiled(cursor) {
   if (cursor.skip(DIR_START + HOME_OR_ROOT + DIR_END)) dir = '~'
   else if (cursor.skip(DIR_START)) dir = (cursor.skip(HOME) ? '~' : '') + cursor.quotedBefore(DIR_END)
   // The caller checks the remaining lines, by compiling the command again.
-  cursor.until(COMMAND_START)
-  const command = cursor.quotedBefore('\n')
-  return { command, env: Object.fromEntries(variables), dir }
+  cursor.until(shell ? SHELL_LINES[shell].run : COMMAND_START)
+  const command = cursor.quotedBefore('')
+  return { command, shell, env: Object.fromEntries(variables), dir }
 }
 
 /** @param {Cursor} cursor @returns {ShellCommand} */

@@ -15,8 +15,12 @@ const EXPLAINED = /** @type {const} */ (['check_outcome', 'review', 'dismiss', '
 
 /** @param {{advice?: Api<'Advice'>}} props */
 export function AdviceText({ advice }) {
-  // The example on the page of TaskTrackers starts a worker that calls no URLs.
-  if (advice?.code === 'start_tasktracker' && advice.command?.includes(' --allow-url '))
+  // The example on the page of TaskTrackers may be for another node group, and starts a worker that calls no URLs.
+  if (
+    advice?.code === 'start_tasktracker' &&
+    advice.command &&
+    (!advice.needs_input || advice.command.includes(' --allow-url '))
+  )
     return html`<p>${t('tasktrackers.start')}</p><${Code} text=${advice.command} />`
   const code = EXPLAINED.find((known) => known === advice?.code)
   return (

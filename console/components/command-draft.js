@@ -1,8 +1,8 @@
 // Converts between the job form's text fields for a command and the job's script.
-import { commandProblem, compileCommand, recoverCommand, SHELL_KIND } from '../app/shell-command.js'
+import { commandProblem, compileCommand, recoverCommand, SHELL_KIND, SHELLS } from '../app/shell-command.js'
 import { t } from '../app/i18n.js'
 
-/** @typedef {{command: string, env: string, dir: string}} CommandDraft `env` holds one `NAME=value` per line */
+/** @typedef {{command: string, shell: string, env: string, dir: string}} CommandDraft `env` holds one `NAME=value` per line */
 /** @typedef {import('../app/shell-command.js').ShellCommand} ShellCommand */
 
 /** A reference to a secret parameter is spelled as in job files. */
@@ -20,13 +20,18 @@ const envLines = (env) => env.split('\n').filter((line) => line.trim())
 const nameOf = (line) => line.split('=')[0].trim()
 
 /** @param {CommandDraft} draft @returns {ShellCommand} */
-function sourceOf({ command, env, dir }) {
+function sourceOf({ command, shell, env, dir }) {
   const variables = envLines(env).map((line) => {
     const value = line.slice(line.indexOf('=') + 1)
     const secret = SECRET_REFERENCE.exec(value)?.[1].trim()
     return [nameOf(line), secret === undefined ? value : { secret }]
   })
-  return { command, env: Object.fromEntries(variables), dir: dir || undefined }
+  return {
+    command,
+    shell: SHELLS.find((name) => name === shell),
+    env: Object.fromEntries(variables),
+    dir: dir || undefined,
+  }
 }
 
 /** @param {CommandDraft} draft */
@@ -40,7 +45,12 @@ export function commandDraftOf(kind, script = '') {
   // A text area would turn a carriage return into a line feed, and an input would drop a line break.
   const source = kind === SHELL_KIND && !script.includes('\r') && recoverCommand(script)
   if (!source || source.dir?.includes('\n')) return undefined
-  const draft = { command: source.command, env: formatEnv(source.env), dir: source.dir ?? '' }
+  const draft = {
+    command: source.command,
+    shell: source.shell ?? '',
+    env: formatEnv(source.env),
+    dir: source.dir ?? '',
+  }
   return scriptOf(draft) === script ? draft : undefined
 }
 

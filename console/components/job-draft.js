@@ -14,7 +14,7 @@ import { EMPTY_REQUEST, requestDraftOf, requestPayloadOf } from './request-draft
 
 /** @typedef {{spec: Api<'Job'>, payload: string | undefined}} Stored an existing job's spec, and its payload if that is text */
 /**
- * @typedef {import('./request-draft.js').RequestDraft & {work: 'command' | 'http' | 'function', command: string, env: string, dir: string,
+ * @typedef {import('./request-draft.js').RequestDraft & {work: 'command' | 'http' | 'function', command: string, shell: string, env: string, dir: string,
  *   task_id: string, node_group: string, kind: string, payload: string, params: string, content_type: string,
  *   when: 'now' | 'at' | 'delay' | 'cron' | 'repeat' | 'on_demand', at: string, delay: string,
  *   expression: string, time_zone: string, dst: string, interval: string, count: string, first: string, fixed_delay: boolean, count_runs: boolean,
@@ -37,6 +37,7 @@ export const SHARDINGS = /** @type {const} */ (['shards', 'auto_shards', 'broadc
 export const emptyDraft = () => ({
   work: 'command',
   command: '',
+  shell: 'bash',
   env: '',
   dir: '',
   ...EMPTY_REQUEST,

@@ -15,6 +15,7 @@ const FILE_KEYS = {
   kind: 'kind',
   command: 'command',
   url: 'http',
+  shell: 'shell',
   env: 'env',
   dir: 'dir',
   'cron.expression': 'cron',

@@ -4,6 +4,7 @@ import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
 import { isRestricted } from '../app/route.js'
 import { enumLabel, t } from '../app/i18n.js'
+import { SHELLS } from '../app/shell-command.js'
 import { Card } from './common.js'
 import { limitInput, limitsOfMode, modeOptions } from './gate.js'
 import { SHARDINGS } from './job-draft.js'
@@ -28,18 +29,22 @@ export const MoreSettings = ({ secrets, ...props }) => html`
   <${AdvancedCard} ...${props} />`
 
 /** @param {SectionProps} props */
-function EnvironmentCard({ controls: { bind, field } }) {
+function EnvironmentCard({ controls: { draft, bind, field } }) {
+  const shells = [...SHELLS, ''].map(
+    (name) => html`<option value=${name} selected=${draft.shell === name}>${name || t('none')}</option>`,
+  )
   return html`<${Card} title=${t('form.environment')}>
     <div class="fields">
       ${field('env', t('env'), html`<textarea ...${bind('env')} rows="2" spellcheck=${false} placeholder="PGHOST=db1"></textarea>`, t('env.hint'))}
       ${field('dir', t('dir'), html`<input ...${bind('dir')} autocomplete="off" spellcheck=${false} placeholder="/srv/shop" />`, t('dir.hint'))}
+      ${field('shell', t('shell'), html`<select ...${bind('shell')}>${shells}</select>`, t('shell.hint'))}
     </div>
   <//>`
 }
 
 /** @param {SectionProps} props */
 function RequestCard({ controls: { bind, field, checkField } }) {
-  /** @param {'bearer_token' | 'user' | 'password' | 'success'} name @param {string} placeholder */
+  /** @param {'bearer_token' | 'user' | 'password' | 'success' | 'retry_statuses' | 'expect_body'} name @param {string} placeholder */
   const input = (name, placeholder) =>
     html`<input ...${bind(name)} autocomplete="off" spellcheck=${false} placeholder=${placeholder} />`
   return html`<${Card} title=${t('request')}>
@@ -54,6 +59,9 @@ function RequestCard({ controls: { bind, field, checkField } }) {
       ${field('user', t('request.user'), input('user', ''))}
       ${field('password', t('request.password'), input('password', '{secret: password}'), t('request.secret.hint'))}
       ${field('success', t('request.success'), input('success', '2xx'), t('request.success.hint'))}
+      ${field('retry_statuses', t('request.retry'), input('retry_statuses', ''), t('request.retry.hint'))}
+      ${field('expect_body', t('request.expect'), input('expect_body', ''), t('request.expect.hint'))}
+      ${checkField('log_response', t('request.log'), bind('log_response'), t('request.log.hint'))}
       ${checkField('follow_redirects', t('request.redirects'), bind('follow_redirects'), t('request.redirects.hint'))}
       ${checkField('send_metadata', t('request.metadata'), bind('send_metadata'), t('request.metadata.hint'))}
     </div>

@@ -71,6 +71,7 @@ function Payload({ kind, payload }) {
   return html`<${Code} text=${source.command} />
     ${env && html`<h3>${t('env')}</h3><${Code} text=${env} />`}
     ${source.dir && html`<h3>${t('dir')}</h3><${Code} text=${source.dir} />`}
+    ${source.shell && html`<h3>${t('shell')}</h3><${Code} text=${source.shell} />`}
     <details class="script"><summary>${t('command.script')}</summary><${Code} text=${payload} /></details>`
 }
 

@@ -21,7 +21,8 @@ export const readRevisions = async (id, signal) => (await read(`${jobPath(id)}/r
 function displayed(field, value = '') {
   const source = field === 'payload' && recoverCommand(value)
   if (!source || source.form === 'plain') return value
-  return [formatEnv(source.env), source.dir && `${t('dir')}: ${source.dir}`, source.command].filter(Boolean).join('\n')
+  const settings = [source.dir && `${t('dir')}: ${source.dir}`, source.shell && `${t('shell')}: ${source.shell}`]
+  return [formatEnv(source.env), ...settings, source.command].filter(Boolean).join('\n')
 }
 
 /** @param {{revisions: Api<'Revision'>[], action?: (revision: Api<'Revision'>) => Content}} props */

@@ -39,7 +39,7 @@ visit('the form gives the same job as a job file, and pages show its command as 
   const { page, click, choose, sees } = reader
   const command = `echo "it's $PLACE in $PWD"\nfalse\necho unreachable`
   const fields = { retries: '2', backoff: '1s..1h', dir: '/usr' }
-  const job = { name: 'from-file', cron: '30 2 29 2 *', tz: 'Europe/Berlin', timeout: '5m', allow_overlap: true, command, env: { PLACE: 'late $HOME' }, ...fields, retries: 2 }
+  const job = { name: 'from-file', cron: '30 2 29 2 *', tz: 'Europe/Berlin', timeout: '5m', allow_overlap: true, shell: 'bash', command, env: { PLACE: 'late $HOME' }, ...fields, retries: 2 }
   const file = scratchFile('short.json', JSON.stringify(job))
   const { job_id } = JSON.parse(execFileSync(process.env.RAFTSMAN, ['job', 'submit', '-f', file, '-o', 'json', '--addr', new URL(url).host]))
 
@@ -56,7 +56,7 @@ visit('the form gives the same job as a job file, and pages show its command as 
 
   const shown = page.getByRole('region', { name: 'Command' }).locator('pre:visible')
   await shown.first().waitFor()
-  assert.deepEqual(await shown.allTextContents(), [command, typed.env, '/usr'])
+  assert.deepEqual(await shown.allTextContents(), [command, typed.env, '/usr', 'bash'])
   await sees(/Feb 29, \d+, 01:30:00 \(Feb 29, \d+, 02:30:00 Europe\/Berlin\)/)
   await page.screenshot({ path: join(SHOTS, 'command.png') })
   await click('Run now')
@@ -89,6 +89,19 @@ visit('an invalid setting is not submitted, and opens the folded settings', clus
   await submitted(reader)
   await sees('the key has arrived', page.getByRole('log'))
   assert.equal((await call('GET', '/v1/jobs?task_id_prefix=sh-')).jobs.length, 1)
+})
+
+visit('an edit gives a command no shell unless the user chooses one', cluster, async (reader, { call }) => {
+  const { page } = reader
+  const { id } = await submit(call, 'plain', { on_demand: true, payload: 'echo a' })
+  for (const [shell, expected] of [[undefined, /^false; echo b$/], ['sh', /sh -e -c -- 'false; echo b' sh\n$/]]) {
+    await page.goto(`/jobs/new?edit=${id}`)
+    await input(page, 'command').fill('false; echo b')
+    if (shell && !(await input(page, 'shell').isVisible())) await page.getByText('More settings').click()
+    if (shell) await input(page, 'shell').selectOption(shell)
+    await submitted(reader, 'Save')
+    assert.match((await specOf(call, id)).payload, expected)
+  }
 })
 
 visit('a script that was not written as a command is edited as it is', cluster, async (reader, { call }) => {
@@ -133,6 +146,7 @@ visit('the form gives the same request as a job file, and pages show it without 
   const { page, click, choose, sees } = reader
   const address = new URL(url).host
   const http = { url: `http://${address}/livez?key=hidden`, json: { b: 1, a: ['x'] }, headers: { 'X-Order': '7' }, success: ['2xx', 405] }
+  Object.assign(http, { retry_statuses: [404], expect_body: 'ok', log_response: true })
   const file = scratchFile('request.json', JSON.stringify({ name: 'request-from-file', http }))
   const { job_id } = JSON.parse(execFileSync(process.env.RAFTSMAN, ['job', 'submit', '-f', file, '-o', 'json', '--addr', address]))
 
@@ -142,7 +156,8 @@ visit('the form gives the same request as a job file, and pages show it without 
   await page.getByText('More settings').click()
   await input(page, 'headers').fill('X-Key: {secret: key}')
   await sees('no secret parameter key')
-  const typed = { url: http.url, body: JSON.stringify(http.json), headers: 'X-Order: 7', success: '405, 2xx' }
+  const typed = { url: http.url, body: JSON.stringify(http.json), headers: 'X-Order: 7', success: '405, 2xx', retry_statuses: '404', expect_body: 'ok' }
+  await input(page, 'log_response').check()
   for (const [name, value] of Object.entries(typed)) await input(page, name).fill(value)
   const id = await submitted(reader)
   const work = async (id) => ({ ...(await specOf(call, id)), task_id: '', on_conflict: '' })

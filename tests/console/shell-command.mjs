@@ -6,7 +6,7 @@ import { compileRequest } from '../../console/app/http-request.js'
 import { commandProblem, compileCommand, recoverCommand } from '../../console/app/shell-command.js'
 
 const vectors = JSON.parse(readFileSync(new URL('../../src/domain/shell_command/vectors.json', import.meta.url), 'utf8'))
-const written = ({ command, env = {}, dir, form = 'crontab' } = {}) => ({ command, env, dir, form })
+const written = ({ command, shell, env = {}, dir, form = 'crontab' } = {}) => ({ command, shell, env, dir, form })
 
 test('a command compiles to the script of a job file, and is recovered from it', () => {
   for (const vector of vectors.compiled) {
