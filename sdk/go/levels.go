@@ -34,10 +34,15 @@ var (
 	plansFeature       = feature{level: 17, name: "dry runs"}
 	reportsFeature     = feature{level: 18, name: "ReportOn"}
 	countRunsFeature   = feature{level: 18, name: "CountRuns"}
+	urlJobsFeature     = feature{level: 18, name: "jobs that call a URL"}
 )
 
 // requiredFeature returns the newest feature that an encoded job or step uses.
 func requiredFeature(job object) feature {
+	// An older leader gives such a job to any worker.
+	if job["kind"] == "raftsman.http" {
+		return urlJobsFeature
+	}
 	if notify, _ := job["notify"].(object); notify["report_on"] != nil && notify["report_on"] != ReportNever {
 		return reportsFeature
 	}

@@ -182,7 +182,10 @@ func TestNewerFieldsWaitForTheFeatureLevel(t *testing.T) {
 				return err
 			},
 		},
-		18: {submit(raftsman.Options{AtMostOnce: true, Notify: &raftsman.Notify{ReportOn: raftsman.ReportOnOutput}})},
+		18: {
+			submit(raftsman.Options{AtMostOnce: true, Notify: &raftsman.Notify{ReportOn: raftsman.ReportOnOutput}}),
+			submit(raftsman.Options{Workflow: &raftsman.Workflow{Steps: []raftsman.Step{{Name: "n", Kind: "raftsman.http"}}}}),
+		},
 	} {
 		level.Store(int32(required - 1))
 		for _, call := range calls {

@@ -30,6 +30,8 @@ from raftsman import (
     OutcomeUnknown,
     RaftsmanError,
     Rejected,
+    Step,
+    Steps,
     TaskTracker,
 )
 from raftsman._api import _access as access
@@ -346,6 +348,11 @@ def test_overrides_are_not_sent_to_a_cluster_that_could_ignore_them() -> None:
             job.trigger(params={"day": "monday"})
         assert job.trigger("as usual") == "TRIGGERED"
         assert tracker.next("/v1/jobs/42.0/trigger").body == {"reason": "as usual"}
+
+
+def test_a_step_that_calls_a_url_is_not_sent_to_a_cluster_that_gives_it_to_any_worker() -> None:
+    with jobtracker(lambda _: {"feature_level": 17}) as tracker, pytest.raises(Conflict, match="call a URL"):
+        JobClient(tracker.address).submit(Steps(Step("raftsman.http")))
 
 
 def test_a_request_id_gives_the_same_task_id_only_to_the_same_job() -> None:

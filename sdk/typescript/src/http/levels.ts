@@ -18,6 +18,7 @@ export const PLANS: Feature = { level: 17, name: "dry runs" };
 const REPORTS: Feature = { level: 18, name: "notify.reportOn" };
 export const POSITIONS: Feature = { level: 18, name: "declared schedules that keep their position" };
 const COUNT_RUNS: Feature = { level: 18, name: "countRuns" };
+const URL_JOBS: Feature = { level: 18, name: "jobs that call a URL" };
 
 export const UPGRADE = "upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`";
 const WORKFLOW_FIELDS = ["steps", "shards", "auto_shards", "broadcast", "parallel", "tolerate", "labels", "sticky_key", "may_spawn"];
@@ -25,6 +26,7 @@ const GATE_FIELDS = ["gate", "debounce", "start_time", "end_time", "spread"];
 
 /** Returns the newest feature that encoded jobs or steps use. */
 export function featureOf(jobs: readonly Fields[]): Feature | undefined {
+  if (jobs.some(callsUrl)) return URL_JOBS;
   if (jobs.some(sendsReports)) return REPORTS;
   if (jobs.some((job) => (job.repeat as Fields | undefined)?.count_runs !== undefined)) return COUNT_RUNS;
   if (jobs.some(usesCheckpoints)) return CHECKPOINTS;
@@ -32,6 +34,11 @@ export function featureOf(jobs: readonly Fields[]): Feature | undefined {
   if (jobs.some(usesComposition)) return COMPOSITION;
   if (jobs.some(usesGates)) return GATES;
   return jobs.some((job) => WORKFLOW_FIELDS.some((field) => field in job)) ? WORKFLOWS : undefined;
+}
+
+/** An older leader gives such a job to any worker. */
+function callsUrl(job: Fields): boolean {
+  return job.kind === "raftsman.http" || Boolean((job.steps as Fields[] | undefined)?.some(callsUrl));
 }
 
 function sendsReports(job: Fields): boolean {

@@ -38,7 +38,7 @@ _PLAIN_FIELDS = frozenset(
 )
 #: The features of each level, for error messages.
 _FEATURES = {
-    URL_JOBS_LEVEL: "count_runs and notify_report_on",
+    URL_JOBS_LEVEL: "jobs that call a URL, count_runs and notify_report_on",
     CHECKPOINTS_LEVEL: "at_most_once, fixed_delay, signal steps and from_start",
     HEALTH_LEVEL: "approvers and notify_finish_within",
     COMPOSITION_LEVEL: "on-demand jobs, step options and stopping with cleanup",
@@ -109,6 +109,8 @@ class FeatureLevel:
 
 
 def _level_of(job: dict[str, Any]) -> int:
+    if calls_url(job):
+        return URL_JOBS_LEVEL
     if _PLAIN_FIELDS.issuperset(job):
         return 0
     if job.get("notify", {}).get("report_on") not in (None, "NEVER") or "count_runs" in job.get("repeat", ()):
@@ -122,6 +124,11 @@ def _level_of(job: dict[str, Any]) -> int:
     if uses_gate_fields(job):
         return GATES_LEVEL
     return 0 if job.keys().isdisjoint(_WORKFLOW_FIELDS) else _WORKFLOWS_LEVEL
+
+
+def calls_url(job: dict[str, Any]) -> bool:
+    """Returns whether an encoded job or step, or a step nested in it, calls a URL. An older leader gives it to any worker."""
+    return job.get("kind") == "raftsman.http" or ("steps" in job and any(map(calls_url, job["steps"])))
 
 
 def uses_checkpoint_fields(job: dict[str, Any]) -> bool:

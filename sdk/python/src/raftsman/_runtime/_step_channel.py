@@ -13,6 +13,8 @@ from .._api._levels import (
     COMPOSITION_LEVEL,
     GATES_LEVEL,
     HEALTH_LEVEL,
+    URL_JOBS_LEVEL,
+    calls_url,
     level_error,
     read_level,
     uses_checkpoint_fields,
@@ -136,6 +138,8 @@ class StepChannel:
             raise level_error("steps with approvers")
         if uses_checkpoint_fields(fields) and response.get("feature_level", 0) < CHECKPOINTS_LEVEL:
             raise level_error("steps with signal or at_most_once")
+        if calls_url(fields) and response.get("feature_level", 0) < URL_JOBS_LEVEL:
+            raise level_error("steps that call a URL")
 
     def _require_gate_support(self) -> None:
         try:

@@ -35,7 +35,14 @@ final class FeatureLevels {
     static boolean usesLevel18Fields(Map<String, Object> job) {
         Object reportOn = Json.object(job, "notify").get("report_on");
         return (reportOn != null && !ReportOn.NEVER.name().equals(reportOn))
-                || Boolean.TRUE.equals(Json.object(job, "repeat").get("count_runs"));
+                || Boolean.TRUE.equals(Json.object(job, "repeat").get("count_runs"))
+                || callsUrl(job);
+    }
+
+    /** Returns whether a job or step, or a step nested in it, calls a URL. An older leader gives it to any worker. */
+    static boolean callsUrl(Map<String, Object> job) {
+        return "raftsman.http".equals(job.get("kind"))
+                || Json.objects(job, "steps").stream().anyMatch(FeatureLevels::callsUrl);
     }
 
     /** Returns whether a job or step, or a step nested in it, requires {@link #CHECKPOINTS}. */

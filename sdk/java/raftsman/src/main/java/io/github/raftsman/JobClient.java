@@ -466,7 +466,7 @@ public final class JobClient implements AutoCloseable {
     private static String featuresOf(int level) {
         switch (level) {
             case FeatureLevels.URL_JOBS:
-                return "countRuns and notifyReportOn";
+                return "jobs that call a URL, countRuns and notifyReportOn";
             case FeatureLevels.CHECKPOINTS:
                 return "atMostOnce, fixedDelay and signal steps";
             case FeatureLevels.HEALTH:

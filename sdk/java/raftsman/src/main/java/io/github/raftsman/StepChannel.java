@@ -171,6 +171,10 @@ final class StepChannel {
                 && Json.number(Json.read(response), "feature_level", 0) < FeatureLevels.CHECKPOINTS) {
             throw FeatureLevels.tooLowFor("steps with signal or atMostOnce");
         }
+        if (FeatureLevels.callsUrl(fields)
+                && Json.number(Json.read(response), "feature_level", 0) < FeatureLevels.URL_JOBS) {
+            throw FeatureLevels.tooLowFor("steps that call a URL");
+        }
     }
 
     private void requireSupport(Map<String, Object> stepFields) {

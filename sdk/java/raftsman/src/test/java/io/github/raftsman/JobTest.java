@@ -62,6 +62,13 @@ class JobTest {
     }
 
     @Test
+    void nestedStepThatCallsAUrlRequiresItsFeatureLevel() {
+        Step nested = Step.nested("outer", Step.of("call", "raftsman.http"));
+        Job job = Job.changes().steps(Collections.singletonList(nested));
+        assertTrue(FeatureLevels.usesLevel18Fields(job.json()));
+    }
+
+    @Test
     void approversAndFinishWithinRequireTheirFeatureLevel() {
         Job restricted = Job.changes()
                 .steps(Collections.singletonList(Step.approval("review").approvers("ann")));
