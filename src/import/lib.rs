@@ -5,6 +5,7 @@
 
 mod at_most_once;
 mod cells;
+mod credentials;
 pub mod crontab;
 mod details;
 pub mod dkron;

@@ -7,6 +7,7 @@
 
 mod job;
 mod plan;
+mod readable;
 mod request;
 mod schedule;
 mod script;

@@ -11,6 +11,7 @@ use raftsman_domain::{Backoff, DstRule, Millis, RepeatSchedule, RetryPolicy, Sch
 use raftsman_protocol::{JSON, duration, pb, timestamp};
 
 use super::job::{FileJobs, Job};
+use super::readable::readable_credentials;
 use super::request::{Call, request};
 use super::schedule::{self, DkronSchedule};
 use super::script::{self, Script};
@@ -200,6 +201,13 @@ fn unscheduled_job(job: &Job, context: Context<'_>, notes: &mut Vec<Note>) -> Re
     let options = context.options;
     let sharding = sharding(job, context, notes)?;
     let work = workload(job, options, notes)?;
+    for setting in readable_credentials(job, &work.kind) {
+        let message = format!(
+            "{setting} seems to contain a credential, which anyone who may read the job can see; export the job to a \
+             file, and move it into `secret_params`"
+        );
+        notes.push(Note::new(Reason::NotCarried, message));
+    }
     let texts = [("displayname", &job.displayname), ("owner", &job.owner)];
     let texts = texts.into_iter().filter(|(_, text)| !text.is_empty());
     let params = texts.map(|(name, text)| (name.to_owned(), text.clone())).chain(job.metadata.clone());

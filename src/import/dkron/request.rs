@@ -70,13 +70,19 @@ pub(super) fn request(config: &Config, job: &str) -> Result<Call, String> {
     Ok(Call { payload: request.compile().map_err(|error| error.to_string())?, timeout, secrets, notes })
 }
 
+pub(super) fn is_credential_header(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    CREDENTIAL_WORDS.iter().any(|word| name.contains(word))
+}
+
 /// Replaces the credentials in the headers with references, and returns them as secret params.
 fn take_secrets(request: &mut HttpRequest, job: &str) -> Result<BTreeMap<String, String>, String> {
     let mut secrets = BTreeMap::new();
     for (header, source) in std::mem::take(&mut request.headers) {
-        let is_credential = CREDENTIAL_WORDS.iter().any(|word| header.contains(*word));
         let value = match &source {
-            TextSource::Text(text) if is_credential && !text.trim().is_empty() => text.trim().to_owned(),
+            TextSource::Text(text) if is_credential_header(&header) && !text.trim().is_empty() => {
+                text.trim().to_owned()
+            }
             _ => {
                 request.headers.insert(header, source);
                 continue;

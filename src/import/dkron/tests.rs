@@ -252,3 +252,39 @@ fn credentials_in_headers_become_secret_params_of_the_job_or_its_workflow() {
     assert!(flow.steps.iter().all(|step| step.secrets.as_ref().is_some_and(|own| own.names.len() == 3)));
     assert!(!format!("{:?}", flow.steps).contains("hunter2"));
 }
+
+#[test]
+fn credentials_that_stay_readable_are_reported_without_their_values() {
+    let is_reported = |executor: &str, (setting, value): (&str, &str), use_http_jobs: bool| {
+        let mut config = match executor {
+            "http" => serde_json::json!({ "method": "POST", "url": "https://a.example/keys?page=2" }),
+            _ => serde_json::json!({ "command": "backup" }),
+        };
+        config[setting] = value.into();
+        let job = serde_json::json!({ "name": "a", "schedule": "@every 1h", "executor": executor, "executor_config": config });
+        let options = Options { check_single_node: true, use_http_jobs, ..options() };
+        let planned = plan(&files(&job.to_string()), &options, NOW);
+        let notes =
+            Vec::from_iter(planned.entries[0].notes.iter().map(|note| note.message.as_str())).join("\n");
+        assert!(!notes.contains("hunter2"), "{notes}");
+        notes.contains("seems to contain a credential")
+    };
+    for (executor, setting) in [
+        ("http", ("url", "https://a.example/?page=2&api_key=hunter2")),
+        ("http", ("url", "https://ann:hunter2@a.example/")),
+        ("http", ("body", "user=ann&password=hunter2")),
+        ("http", ("body", r#"{"logins": [{"token": "hunter2"}]}"#)),
+        ("shell", ("env", "A=1,DB_PASSWORD=hunter2")),
+        ("shell", ("command", "mysqldump -phunter2 shop")),
+        ("nats", ("password", "hunter2")),
+    ] {
+        assert!(is_reported(executor, setting, true) && is_reported(executor, setting, false), "{setting:?}");
+    }
+    let header = ("headers", r#"["X-Api-Key: hunter2"]"#);
+    assert!(is_reported("http", header, false) && !is_reported("http", header, true));
+    for (executor, setting) in
+        [("http", ("body", r#"{"all": "yes"}"#)), ("shell", ("env", "KEY_FILE=/etc/key"))]
+    {
+        assert!(!is_reported(executor, setting, false), "{setting:?}");
+    }
+}
