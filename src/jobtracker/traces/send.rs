@@ -81,7 +81,6 @@ fn body(settings: &ExporterSettings, spans: Vec<Span>) -> Bytes {
 
 async fn export(settings: &ExporterSettings, body: Bytes) -> anyhow::Result<()> {
     let client = client(&settings.url, &settings.trust, ProxyPolicy::Never)?
-        .user_agent(concat!("raftsman/", env!("CARGO_PKG_VERSION")))
         .timeout(settings.request_timeout.min(settings.export_timeout))
         .build()?;
     let deadline = Instant::now() + settings.export_timeout;

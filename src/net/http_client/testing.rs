@@ -23,17 +23,14 @@ pub fn testdata(name: &str) -> PathBuf {
 /// Serves one request with status 200 and the body `ok`. The thread returns whether a request arrived after
 /// the handshake.
 pub fn https_service() -> (SocketAddr, JoinHandle<bool>) {
+    https_service_with("HTTP/1.1 200 OK\r\ncontent-length: 2\r\nconnection: close\r\n\r\nok")
+}
+
+/// Like [`https_service`], but sends this response. It then closes the socket without `close_notify`.
+pub fn https_service_with(response: &'static str) -> (SocketAddr, JoinHandle<bool>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("the listener is bound");
-    let certificate =
-        CertificateDer::from_pem_file(testdata("localhost.pem")).expect("the test certificate exists");
-    let key = PrivateKeyDer::from_pem_file(testdata("localhost.key.pem")).expect("the test key exists");
-    let config = ServerConfig::builder_with_provider(crate::tls::provider())
-        .with_safe_default_protocol_versions()
-        .expect("ring supports the default versions")
-        .with_no_client_auth()
-        .with_single_cert(vec![certificate], key)
-        .expect("the key matches the certificate");
+    let config = server_config();
     let served = std::thread::spawn(move || {
         let (socket, _) = listener.accept().expect("a client connects");
         let session = ServerConnection::new(Arc::new(config)).expect("the configuration is valid");
@@ -45,7 +42,24 @@ pub fn https_service() -> (SocketAddr, JoinHandle<bool>) {
                 Ok(0) | Err(_) => return false,
             }
         }
-        stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\nconnection: close\r\n\r\nok").is_ok()
+        stream.write_all(response.as_bytes()).is_ok()
     });
     (address, served)
+}
+
+/// Returns an acceptor with the same certificate, for a test that scripts its own server.
+pub fn tls_acceptor() -> tokio_rustls::TlsAcceptor {
+    Arc::new(server_config()).into()
+}
+
+fn server_config() -> ServerConfig {
+    let certificate =
+        CertificateDer::from_pem_file(testdata("localhost.pem")).expect("the test certificate exists");
+    let key = PrivateKeyDer::from_pem_file(testdata("localhost.key.pem")).expect("the test key exists");
+    ServerConfig::builder_with_provider(crate::tls::provider())
+        .with_safe_default_protocol_versions()
+        .expect("ring supports the default versions")
+        .with_no_client_auth()
+        .with_single_cert(vec![certificate], key)
+        .expect("the key matches the certificate")
 }
