@@ -4,7 +4,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use axum::body::Bytes;
-use axum::http::{StatusCode, Uri};
+use axum::http::header::USER_AGENT;
+use axum::http::{HeaderMap, StatusCode, Uri};
 use raftsman::protocol::pb::TargetFormat::{Discord, Teams, Telegram};
 use raftsman::protocol::{Reason, RpcError, pb};
 use raftsman_test_kit::wait;
@@ -165,6 +166,29 @@ async fn credential_in_the_url_of_a_chat_is_neither_listed_nor_quoted() {
         assert!(error.contains("has the unknown key") && listed[0].format() == format, "{error}");
         assert!(!format!("{error} {listed:?}").contains(KEY), "{error} {listed:?}");
     }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn message_has_a_user_agent_and_follows_a_group_that_became_a_supergroup() {
+    let cluster = Cluster::of(1).await;
+    let receive = |headers: HeaderMap, body: Bytes| {
+        let has_agent =
+            headers.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"raftsman/"));
+        let is_new_chat =
+            serde_json::from_slice::<Value>(&body).is_ok_and(|body| body["chat_id"] == -1_009_001);
+        let moved = json!({ "ok": false, "parameters": { "migrate_to_chat_id": -1_009_001 } });
+        std::future::ready(match (has_agent, is_new_chat) {
+            (false, _) => (StatusCode::FORBIDDEN, String::new()),
+            (true, false) => (StatusCode::BAD_REQUEST, moved.to_string()),
+            (true, true) => (StatusCode::OK, json!({ "ok": true }).to_string()),
+        })
+    };
+    let url = serve(Telegram, axum::Router::new().fallback(receive)).await;
+    set_target(&cluster, "chat", (Telegram, &url), false).await;
+    let request = pb::TestTargetRequest { target: "chat".into(), idempotency: None };
+    let tested = alarms(&cluster, 0).await.test_target(request).await.expect("the target exists");
+    assert_eq!(tested.into_inner().error, "");
     cluster.stop().await;
 }
 

@@ -50,6 +50,11 @@ pub(super) async fn check(
         String::new()
     } else {
         let body = read_body(response).await.unwrap_or_default();
+        if chat == Some(Chat::Telegram)
+            && let Some(migrated) = chat::telegram::Migrated::of(&body)
+        {
+            return Err(anyhow::Error::from(migrated).into());
+        }
         if matches!(chat, Some(Chat::Discord | Chat::Telegram)) {
             retry_after = retry_after.max(chat::retry_after(&body).unwrap_or_default());
         }

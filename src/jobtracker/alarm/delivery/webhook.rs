@@ -8,9 +8,10 @@ use hmac::{Hmac, Mac as _};
 use raftsman_domain::{Clock as _, SystemClock};
 use raftsman_net::http_client::{ProxyPolicy, Trust, client};
 use reqwest::header::CONTENT_TYPE;
-use reqwest::{Client, NoProxy, Proxy, Url};
+use reqwest::{Client, NoProxy, Proxy, RequestBuilder, Url};
 use sha2::Sha256;
 
+use super::chat::telegram::Migrated;
 use super::chat::{self, Chat, Post};
 use super::notification::WebhookBody;
 use super::{AlarmOptions, ProxyOptions, SendError, pagerduty, response};
@@ -46,28 +47,43 @@ pub(super) async fn post(target: &Target, options: &AlarmOptions, message: Messa
         }
         request.body(body)
     };
-    let (request, chat) = match message {
-        Message::Webhook(body) => {
-            (signed(serde_json::to_vec(&body).context("cannot serialize the webhook body")?), None)
+    let urls: Vec<&Url> = proxy.iter().chain([&url]).collect();
+    let send = |request: RequestBuilder, chat| {
+        let redact = |reason: &str| response::redact(reason, &urls, secret.as_deref());
+        async move {
+            let sent = request.header(CONTENT_TYPE, "application/json").send().await;
+            // The URL may contain a token, so it is removed from errors.
+            response::check(sent.map_err(|error| anyhow!(error.without_url()))?, chat, redact).await
         }
-        Message::Reports(body) => (signed(body.to_string().into_bytes()), None),
+    };
+    match message {
+        Message::Webhook(body) => {
+            send(signed(serde_json::to_vec(&body).context("cannot serialize the webhook body")?), None).await
+        }
+        Message::Reports(body) => send(signed(body.to_string().into_bytes()), None).await,
         Message::PagerDuty(body) => {
             let key = secret
                 .as_deref()
                 .context("the PagerDuty target has no integration key; set it as the target's secret")?;
             let event = pagerduty::event(&String::from_utf8_lossy(key), &body);
-            (client.post(url.clone()).body(event.to_string()), None)
+            send(client.post(url.clone()).body(event.to_string()), None).await
         }
         Message::Chat(chat, post) => {
-            let (url, body) = chat::message(chat, url.clone(), secret.as_deref(), SystemClock.wall(), post);
-            (client.post(url).body(body.to_string()), Some(chat))
+            let (url, mut body) =
+                chat::message(chat, url.clone(), secret.as_deref(), SystemClock.wall(), post);
+            let sent = send(client.post(url.clone()).body(body.to_string()), Some(chat)).await;
+            let Err(SendError::Unavailable { error, .. }) = &sent else { return sent };
+            let Some(&Migrated(chat_id)) = error.downcast_ref() else { return sent };
+            // Telegram keeps naming the new id, so it need not be stored.
+            raftsman_log::warn!(
+                alarm_target = %target.name,
+                chat_id,
+                "the Telegram group has become a supergroup; sending to its new id, which the target's URL should name"
+            );
+            body["chat_id"] = chat_id.into();
+            send(client.post(url).body(body.to_string()), Some(chat)).await
         }
-    };
-    // The URL may contain a token, so it is removed from errors.
-    let sent = request.header(CONTENT_TYPE, "application/json").send().await;
-    let sent = sent.map_err(|error| anyhow!(error.without_url()))?;
-    let urls: Vec<&Url> = proxy.iter().chain([&url]).collect();
-    response::check(sent, chat, |reason| response::redact(reason, &urls, secret.as_deref())).await
+    }
 }
 
 /// Returns a client that reaches the URL directly or through the configured proxy. It ignores the proxies of the environment.

@@ -7,6 +7,19 @@ use serde_json::{Value, json};
 
 use super::SendError;
 
+/// The error for a group that has become a supergroup, with its new id.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("the Telegram group has become the supergroup {0}")]
+pub(in crate::alarm::delivery) struct Migrated(pub(in crate::alarm::delivery) i64);
+
+impl Migrated {
+    pub(in crate::alarm::delivery) fn of(response: &[u8]) -> Option<Migrated> {
+        serde_json::from_slice::<Value>(response).ok()?["parameters"]["migrate_to_chat_id"]
+            .as_i64()
+            .map(Migrated)
+    }
+}
+
 /// Explains what the URL of a Telegram target lacks, without quoting it.
 pub(crate) fn url_problem(url: &Url) -> Option<&'static str> {
     let has_chat = url.query_pairs().any(|(name, value)| name == "chat_id" && !value.is_empty());
