@@ -7,7 +7,7 @@ use raftsman_domain::workflow::Operand;
 use raftsman_domain::{Children, JobId, JobSpec, RunId, Step, StepName, When, Workflow};
 
 use super::{has_other_steps, is_same_step, is_same_work, normal_steps};
-use crate::schema::row::{FinalState, HistoryRow};
+use crate::schema::row::{FinalState, HistoryRow, JobRow};
 use crate::schema::workflow::{ChildRow, Halt, PendingEdit, StepRow, StepState, WorkflowId, WorkflowRow};
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
@@ -72,67 +72,174 @@ impl Rows<'_> {
 
     /// Compares the last run of an ended job with `new`. Returns `None` if there are no steps to continue, or if an operator has
     /// cancelled or dismissed the run.
+    ///
+    /// `apply` acts on the result, so a change to it needs a rule of a new feature level. `tests/job_sets/edited_steps.rs` has
+    /// examples, and the generated tests in `src/api/services/combinations/` check that no success is repeated.
     pub(crate) fn edited_run(&self, id: JobId, new: &JobSpec) -> Result<Option<EditedRun>, BaseError> {
-        let (Some(job), Some(edited)) = (self.job_row(id)?, new.extension.workflow.as_deref()) else {
+        let Some(job) = self.job_row(id)? else { return Ok(None) };
+        let Some(new_steps) = new.extension.workflow.as_deref() else { return Ok(None) };
+        if new.is_periodic() {
             return Ok(None);
+        }
+        let Some(last) = self.last_run_with_steps(id, &job)? else { return Ok(None) };
+
+        // Giving the new job the old steps separates the edit of the steps from that of the input.
+        let level = self.meta().feature_level;
+        let with_old_steps = with_steps(new, &last.definition);
+        let has_same_input = last.had_input_of(level, &with_old_steps);
+        let has_other_steps = has_other_steps(level, &with_old_steps, new);
+
+        let versions = Versions {
+            ran: normal_steps(level, &last.definition),
+            stored: normal_steps(level, job.spec.extension.workflow.as_deref().unwrap_or(&last.definition)),
+            edited: normal_steps(level, new_steps),
         };
+        let doubt = last.doubt();
+        let is_unrelated = match self.done_work(&last, &versions)? {
+            DoneWork::Kept => false,
+            // Removing steps is no new work, and an edit that already waits for a choice keeps waiting.
+            DoneWork::Removed => versions.adds_step() && last.ended.extension.pending_edit.is_none(),
+            // Nothing is lost by starting again, but a correction of only the steps continues the run, as does a doubtful run.
+            DoneWork::Nothing => doubt.is_none() && !(has_same_input && has_other_steps),
+        };
+        Ok(Some(EditedRun {
+            run: last.run,
+            steps: last.steps,
+            effects: self.step_effects(&last, &versions)?,
+            doubt: doubt.or((!has_same_input).then_some("the run had other input than the job has now")),
+            is_unrelated,
+            has_same_input,
+            has_other_steps,
+        }))
+    }
+
+    fn last_run_with_steps(&self, id: JobId, job: &JobRow) -> Result<Option<LastRun>, BaseError> {
         let last = RunId { job: id, number: job.next_number.saturating_sub(1) };
         let Some((run, ended)) = self.progress_owner(last)?.filter(|(_, row)| can_continue(row)) else {
             return Ok(None);
         };
-        let Some(steps) = self.tree_owned_by(run)?.filter(|_| !new.is_periodic()) else { return Ok(None) };
-        let (Some(ran), Some(progress)) = (self.definition(steps)?, self.workflow(steps)?) else {
+        let Some(steps) = self.tree_owned_by(run)? else { return Ok(None) };
+        let (Some(definition), Some(progress)) = (self.definition(steps)?, self.workflow(steps)?) else {
             return Ok(None);
         };
-        let (level, mut used) = (self.meta().feature_level, self.finished_spec(run, &ended)?);
+        let spec = self.finished_spec(run, &ended)?;
         // Shards and returned steps are not the steps of a file.
-        if used.as_ref().unwrap_or(&*job.spec).extension.workflow.is_none() {
-            return Ok(None);
-        }
-        let mut as_it_ran = new.clone();
-        as_it_ran.extension.workflow = Some(Arc::clone(&ran));
-        if let Some(used) = &mut used {
-            used.extension.workflow = Some(Arc::clone(&ran));
-            if ended.final_state != FinalState::Succeeded {
-                // A missing secret may be the cause of the failure.
-                used.secret_params = new.secret_params.clone();
-            }
-        }
-        let has_same_input = used.is_some_and(|used| is_same_work(level, &used, &as_it_ran));
-        let has_other_steps = has_other_steps(level, &as_it_ran, new);
-        let stored = normal_steps(level, job.spec.extension.workflow.as_deref().unwrap_or(&*ran));
-        let (ran, edited) = (normal_steps(level, &ran), normal_steps(level, edited));
-        let (mut effects, mut has_work, mut keeps_work) = (Vec::new(), false, false);
-        let mut judge = Judge { rows: self, children_left: CHILDREN_MAX };
-        for (step, row) in ran.steps.iter().zip(&progress.steps) {
-            if self.step_has_partial_work(steps, step, row)? {
-                (has_work, keeps_work) = (true, keeps_work || remains(step, &edited));
-            }
-            let Some(successor) = step_of(&edited, &step.name) else { continue };
-            let instances = Instances { rows: vec![(steps, row.clone())], are_all: true };
-            let mut effect = judge.step(&instances, step, successor)?;
-            // The change may stem from an earlier edit, about which a person has decided or has yet to decide.
-            if effect > StepEffect::Correction
-                && let Some(earlier) = step_of(&stored, &step.name)
-                && judge.step(&instances, step, earlier)? > StepEffect::Correction
-            {
-                effect = effect.min(match ended.extension.edit_dismissed {
-                    true => judge.step(&instances, earlier, successor)?,
-                    false => StepEffect::NeedsChoice,
-                });
-            }
-            effects.extend((effect > StepEffect::Correction).then(|| (step.name.clone(), effect)));
-        }
-        let doubt = doubt_about(&ended, &progress);
-        let is_unrelated = if has_work {
-            let has_new_step = edited.steps.iter().any(|step| ran.position(&step.name).is_none());
-            !keeps_work && has_new_step && ended.extension.pending_edit.is_none()
-        } else {
-            doubt.is_none() && !(has_same_input && has_other_steps)
-        };
-        let doubt = doubt.or((!has_same_input).then_some("the run had other input than the job has now"));
-        Ok(Some(EditedRun { run, steps, effects, doubt, is_unrelated, has_same_input, has_other_steps }))
+        let has_own_steps = spec.as_ref().unwrap_or(&job.spec).extension.workflow.is_some();
+        Ok(has_own_steps.then_some(LastRun { run, ended, spec, steps, definition, progress }))
     }
+
+    fn done_work(&self, last: &LastRun, versions: &Versions) -> Result<DoneWork, BaseError> {
+        let mut done = DoneWork::Nothing;
+        for (step, row) in versions.ran.steps.iter().zip(&last.progress.steps) {
+            if self.step_has_partial_work(last.steps, step, row)? {
+                if remains(step, &versions.edited) {
+                    return Ok(DoneWork::Kept);
+                }
+                done = DoneWork::Removed;
+            }
+        }
+        Ok(done)
+    }
+
+    /// Returns the top-level steps for which the edit is more than a correction. A removed step has no effect.
+    fn step_effects(
+        &self,
+        last: &LastRun,
+        versions: &Versions,
+    ) -> Result<Vec<(StepName, StepEffect)>, BaseError> {
+        let mut judge = Judge { rows: self, children_left: CHILDREN_MAX };
+        let mut effects = Vec::new();
+        for (ran, row) in versions.ran.steps.iter().zip(&last.progress.steps) {
+            let Some(edited) = step_of(&versions.edited, &ran.name) else { continue };
+            let instances = Instances { rows: vec![(last.steps, row.clone())], are_all: true };
+            let mut effect = judge.step(&instances, ran, edited)?;
+            // An earlier edit may already have changed this step. The new edit does not answer for that change.
+            if effect > StepEffect::Correction
+                && let Some(stored) = step_of(&versions.stored, &ran.name)
+                && judge.step(&instances, ran, stored)? > StepEffect::Correction
+            {
+                let strongest = if last.ended.extension.edit_dismissed {
+                    // A person has accepted the earlier change, so only the difference from it counts.
+                    judge.step(&instances, stored, edited)?
+                } else {
+                    // A person has yet to decide, so the step must not start the job again.
+                    StepEffect::NeedsChoice
+                };
+                effect = effect.min(strongest);
+            }
+            if effect > StepEffect::Correction {
+                effects.push((ran.name.clone(), effect));
+            }
+        }
+        Ok(effects)
+    }
+}
+
+/// The ended run that holds the progress of a one-shot workflow.
+struct LastRun {
+    run: RunId,
+    ended: Arc<HistoryRow>,
+    /// The job as the run executed it, unless that revision is no longer retained.
+    spec: Option<JobSpec>,
+    steps: WorkflowId,
+    definition: Arc<Workflow>,
+    progress: Arc<WorkflowRow>,
+}
+
+impl LastRun {
+    /// Whether the run did the work of `job`, which must have the run's steps.
+    fn had_input_of(&self, level: u32, job: &JobSpec) -> bool {
+        let Some(spec) = &self.spec else { return false };
+        let mut spec = with_steps(spec, &self.definition);
+        if self.ended.final_state != FinalState::Succeeded {
+            // A missing secret may be the cause of the failure.
+            spec.secret_params = job.secret_params.clone();
+        }
+        is_same_work(level, &spec, job)
+    }
+
+    /// Returns why a person must decide whether the run continues, whatever has been edited.
+    fn doubt(&self) -> Option<&'static str> {
+        if self.ended.extension.outcome_unknown {
+            Some("the outcome of the run is unknown")
+        } else if self.progress.halt == Some(Halt::Restore) {
+            Some("a restore stopped the run, and the old cluster may have continued it")
+        } else {
+            (self.ended.final_state == FinalState::Failed).then_some("the run was terminated")
+        }
+    }
+}
+
+/// The three versions of a workflow's steps, with normalized payloads.
+struct Versions {
+    /// The steps that the run executed. They are in the order of its progress.
+    ran: Arc<Workflow>,
+    /// The steps of the job's newest revision, which an earlier edit may have changed since.
+    stored: Arc<Workflow>,
+    /// The steps that are being applied.
+    edited: Arc<Workflow>,
+}
+
+impl Versions {
+    fn adds_step(&self) -> bool {
+        self.edited.steps.iter().any(|step| self.ran.position(&step.name).is_none())
+    }
+}
+
+/// What an edit leaves of the work that a run has completely or partly done.
+enum DoneWork {
+    /// The run has done none.
+    Nothing,
+    /// The edit removes every step that has done work.
+    Removed,
+    /// At least one such step remains.
+    Kept,
+}
+
+fn with_steps(job: &JobSpec, steps: &Arc<Workflow>) -> JobSpec {
+    let mut job = job.clone();
+    job.extension.workflow = Some(Arc::clone(steps));
+    job
 }
 
 fn can_continue(row: &HistoryRow) -> bool {
@@ -140,16 +247,6 @@ fn can_continue(row: &HistoryRow) -> bool {
         FinalState::Succeeded => true,
         FinalState::Failed | FinalState::Dead => row.resolution().is_none(),
         FinalState::Cancelled | FinalState::Skipped { .. } => false,
-    }
-}
-
-fn doubt_about(ended: &HistoryRow, progress: &WorkflowRow) -> Option<&'static str> {
-    if ended.extension.outcome_unknown {
-        Some("the outcome of the run is unknown")
-    } else if progress.halt == Some(Halt::Restore) {
-        Some("a restore stopped the run, and the old cluster may have continued it")
-    } else {
-        (ended.final_state == FinalState::Failed).then_some("the run was terminated")
     }
 }
 
