@@ -10,6 +10,7 @@ use super::examples::{hourly, pipeline, played};
 use super::history::Action::{Backfill, BackfillMissing, RetryJob, Trigger};
 use super::history::Event::{Drain, FailAt, NextHour, Send};
 use super::history::{Choice, Source};
+use super::operator::bulk;
 use super::requests::{Mode, Request, Response, block_on};
 use super::scenario::Scenario;
 
@@ -106,24 +107,47 @@ fn only_the_step_that_a_retry_names_is_an_expected_repeat() {
 }
 
 #[test]
-fn safe_retry_is_refused_after_a_backfill_under_a_moved_schedule() {
+fn safe_and_bulk_retries_are_refused_after_a_backfill_under_a_moved_schedule() {
     for (fails_in_backfill, is_backfilled) in [(false, false), (false, true), (true, false), (true, true)] {
         let (mut scenario, mut failed) = with_failure(NEWEST);
         if fails_in_backfill {
             scenario.play(&[Send(BackfillMissing(1)), FailAt(0)]);
             failed = scenario.cluster.runs(*scenario.operator.backfills.first().unwrap())[0].id;
         }
-        let mut job = Definition { hours: Some(1), ..hourly() }.job();
-        let Some(pb::job::Schedule::Repeat(repeat)) = &mut job.schedule else { unreachable!() };
-        repeat.first_time.as_mut().unwrap().seconds -= 600;
-        assert!(send(&scenario, &Request::apply(job), Mode::Real).is_accepted);
+        move_schedule(&scenario);
         if is_backfilled {
-            let call = scenario.operator.prepare(&scenario.cluster, Backfill(1)).unwrap();
-            assert!(send(&scenario, &call.request, Mode::Real).is_accepted);
-            scenario.play(&[Drain]);
+            backfill_last_hour(&mut scenario);
         }
+        let response = send(&scenario, &bulk(pb::JobAct::Retry, &[failed]).unwrap(), Mode::DryRun);
+        let is_omitted = !response.is_accepted && response.error.contains("may have been backfilled");
+        assert_eq!(is_omitted, is_backfilled, "{fails_in_backfill}: {response:?}");
         let response = send(&scenario, &safe_retry(failed), Mode::Real);
         let is_right = if is_backfilled { response.outcome == FAILED } else { response.is_accepted };
         assert!(is_right, "{fails_in_backfill}, {is_backfilled}: {response:?}");
     }
+}
+
+#[test]
+fn bulk_retry_ignores_the_backfill_of_a_distant_time() {
+    let (mut scenario, failed) = with_failure(NEWEST);
+    scenario.play(&[NextHour, Drain, NextHour, Drain, NextHour, Drain]);
+    move_schedule(&scenario);
+    backfill_last_hour(&mut scenario);
+    assert_eq!(send(&scenario, &safe_retry(failed), Mode::Real).outcome, FAILED);
+    let response = send(&scenario, &bulk(pb::JobAct::Retry, &[failed]).unwrap(), Mode::Real);
+    assert!(response.is_accepted, "{response:?}");
+}
+
+/// Makes the hourly job run ten minutes earlier.
+fn move_schedule(scenario: &Scenario) {
+    let mut job = Definition { hours: Some(1), ..hourly() }.job();
+    let Some(pb::job::Schedule::Repeat(repeat)) = &mut job.schedule else { unreachable!() };
+    repeat.first_time.as_mut().unwrap().seconds -= 600;
+    assert!(send(scenario, &Request::apply(job), Mode::Real).is_accepted);
+}
+
+fn backfill_last_hour(scenario: &mut Scenario) {
+    let call = scenario.operator.prepare(&scenario.cluster, Backfill(1)).unwrap();
+    assert!(send(scenario, &call.request, Mode::Real).is_accepted);
+    scenario.play(&[Drain]);
 }

@@ -1,4 +1,4 @@
-//! Keeps a bulk action from doing more than its caller selected: it does not repeat a retry, run a corrected job's old
+//! Keeps a bulk action from doing more than its caller selected: it does not repeat a retry or a backfill, run a corrected job's old
 //! version, grant an approval, or delete an active job through one of its runs. The guards are reads, so `apply` does not change.
 
 use raftsman_domain::{JobId, RunId};
@@ -22,8 +22,10 @@ const ALREADY_RETRIED: Skipped = Some("ALREADY_RETRIED");
 const ALREADY_DISMISSED: Skipped = Some("ALREADY_DISMISSED");
 /// Is reported as `ALREADY_RETRIED` with its own message, because released clients take any new outcome for a failure.
 pub(crate) const CORRECTED: &str = "CORRECTED";
+/// Is reported as a failed precondition, because the failure stays open until a person decides.
+pub(crate) const BACKFILLED: &str = "BACKFILLED";
 
-/// Retries a run unless it was already retried or dismissed, or a job file has corrected its job.
+/// Retries a run unless it was already retried or dismissed, or other work has taken its place.
 pub(crate) async fn retry(tracker: &dyn Backend, request: pb::RetryRequest) -> Result<Skipped, Status> {
     let mut retry = operations::retry_command(request)?;
     let (job, run) = match retry.target {
@@ -32,11 +34,12 @@ pub(crate) async fn retry(tracker: &dyn Backend, request: pb::RetryRequest) -> R
         RetryTarget::LastDead(JobRef::Key(..)) => unreachable!("a bulk action names jobs by their ids"),
     };
     let feature_level = tracker.with_state(StateMachine::feature_level);
-    // Most jobs have no successor, which a local read shows without a round trip to the followers.
+    let skip_if_replaced =
+        |rows: &Rows<'_>| Ok(skip_if_corrected(rows, job, run)?.or(skip_if_backfilled(rows, job, run)?));
+    // Most runs pass, which a local read shows without a round trip to the followers.
     if Rule::BulkRetriesOmitCorrectedJobs.applies_at(feature_level)
-        && !matches!(tracker.with_state(|machine| skip_if_corrected(machine.tables(), job, run)), Ok(None))
-        && let Some(outcome) =
-            check(tracker, job, &retry.request, |rows| skip_if_corrected(rows, job, run)).await?
+        && !matches!(tracker.with_state(|machine| skip_if_replaced(machine.tables())), Ok(None))
+        && let Some(outcome) = check(tracker, job, &retry.request, skip_if_replaced).await?
     {
         return Ok(Some(outcome));
     }
@@ -116,6 +119,13 @@ fn skip_if_corrected(rows: &Rows<'_>, job: JobId, run: Option<RunId>) -> Result<
     let is_failure =
         rows.finished_run(run)?.is_some_and(|row| row.has_failed() && row.resolution().is_none());
     Ok((is_failure && rows.failure_state(run)? != FailureState::Open).then_some(CORRECTED))
+}
+
+/// Checks whether a backfill may have done the run's work after the schedule has moved. It does not close the failure then.
+fn skip_if_backfilled(rows: &Rows<'_>, job: JobId, run: Option<RunId>) -> Result<Skipped, BaseError> {
+    let run = if run.is_some() { run } else { rows.last_dead_run(job)? };
+    let Some(run) = run else { return Ok(None) };
+    Ok(rows.may_be_backfilled_at_moved_time(run)?.then_some(BACKFILLED))
 }
 
 fn skip_if_job_outlives_run(rows: &Rows<'_>, run: RunId) -> Result<Skipped, BaseError> {

@@ -205,6 +205,11 @@ impl Operation {
                                    the run in `raftsman job retry`";
                     return Ok(rejected("ALREADY_RETRIED", message));
                 }
+                Ok((false, bulk_guards::BACKFILLED)) => {
+                    let message = "may have been backfilled at another time since its schedule changed; dismiss the run, \
+                                   or name it in `raftsman job retry`";
+                    return Ok(rejected(Reason::PreconditionFailed.as_str(), message));
+                }
                 Ok((false, outcome)) => return Ok(rejected(outcome, describe_outcome(outcome))),
                 Err(status) => RpcError::from(status),
             };

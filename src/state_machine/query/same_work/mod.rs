@@ -63,7 +63,9 @@ impl Rows<'_> {
             Some(SameWork::InProgress)
         } else if !covered.partly_done.is_empty() {
             Some(SameWork::PartlyDone)
-        } else if let Some(backfill) = self.backfill_of_moved_schedule((run, original))? {
+        } else if let Some(backfill) =
+            self.backfill_of_moved_schedule((run, original), &moved_schedule::ALL_TIMES)?
+        {
             Some(SameWork::ScheduleMoved(backfill))
         } else if let Some(job) =
             self.job_row(run.job)?.filter(|_| time.is_none() && !original.extension.retry_withdrawn)

@@ -1,19 +1,49 @@
 //! Finds a backfill that may have done the work of a failed time under the job's newer schedule.
 //!
-//! Only a person knows which new time stands for an old one, so every later backfill that lacks the old time counts.
+//! Only a person knows which new time stands for an old one. A plan therefore warns of every later backfill that lacks the old
+//! time, and a bulk retry omits a run if such a backfill has a time next to the run's own.
+
+use std::ops::Range;
 
 use raftsman_domain::{JobId, RunId, Timestamp};
 
+use super::substitutes::neighbouring_times;
 use crate::query::backfills::{named_source, planned_times, shares_scope};
-use crate::schema::row::HistoryRow;
+use crate::schema::row::{FinalState, HistoryRow};
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
 
+pub(super) const ALL_TIMES: Range<Timestamp> = Timestamp::ZERO..Timestamp::MAX;
+
 impl Rows<'_> {
-    /// `original` is an unsuccessful run of a periodic job or of one of its backfills.
+    /// Whether a backfill under a newer schedule may have done the work of an unsuccessful run that is still unresolved. For the
+    /// run of a periodic job, only the times up to its neighbouring occurrences count.
+    ///
+    /// # Errors
+    /// Fails if the disk fails.
+    pub fn may_be_backfilled_at_moved_time(&self, run: RunId) -> Result<bool, BaseError> {
+        let row = self.finished_run(run)?;
+        let Some(row) =
+            row.filter(|row| row.final_state != FinalState::Succeeded && row.resolution().is_none())
+        else {
+            return Ok(false);
+        };
+        // This excludes nearly all runs without reading their neighbours.
+        if self.backfill_of_moved_schedule((run, &row), &ALL_TIMES)?.is_none() {
+            return Ok(false);
+        }
+        if self.job_row(run.job)?.is_some_and(|job| !job.spec.is_periodic()) {
+            return Ok(true);
+        }
+        let nearby = neighbouring_times(self, run, row.planned())?;
+        Ok(self.backfill_of_moved_schedule((run, &row), &nearby)?.is_some())
+    }
+
+    /// `original` is an unsuccessful run of a periodic job or of one of its backfills. Only the work in `range` counts.
     pub(super) fn backfill_of_moved_schedule(
         &self,
         (run, original): (RunId, &HistoryRow),
+        range: &Range<Timestamp>,
     ) -> Result<Option<JobId>, BaseError> {
         let Some(failed) = self.job_row(run.job)? else { return Ok(None) };
         let is_occurrence = (!original.manual || original.extension.planned.is_some())
@@ -33,7 +63,7 @@ impl Rows<'_> {
             return Ok(None);
         };
         let mut found = None;
-        self.visit_backfills((id, &job.spec), &(Timestamp::ZERO..Timestamp::MAX), |other, row, covered| {
+        self.visit_backfills((id, &job.spec), range, |other, row, covered| {
             let has_same_times = planned_times(&row.spec)
                 .is_some_and(|others| times.iter().all(|time| others.binary_search(time).is_ok()));
             let may_have_effect =

@@ -2,7 +2,9 @@
 //!
 //! `apply` counts these as other work, and only a person knows whether they are.
 
-use raftsman_domain::{Action, JobId, JobSpec, RunId, Timestamp, Warning, WarningCode};
+use std::ops::Range;
+
+use raftsman_domain::{Action, JobId, JobSpec, Millis, RunId, Timestamp, Warning, WarningCode};
 
 use super::RUNS_MAX;
 use crate::query::backfills::{named_source, shares_scope};
@@ -103,6 +105,21 @@ fn run_in_same_period(rows: &Rows<'_>, run: RunId, row: &HistoryRow) -> Result<O
         }
     }
     Ok(None)
+}
+
+/// Returns the range from the occurrence before `time` up to and including the one after it. A side without one is open.
+pub(super) fn neighbouring_times(
+    rows: &Rows<'_>,
+    run: RunId,
+    time: Timestamp,
+) -> Result<Range<Timestamp>, BaseError> {
+    let mut nearby = nearby_runs(rows, run, Order::Oldest)?;
+    nearby.extend(nearby_runs(rows, run, Order::Newest)?);
+    let occurrences =
+        || nearby.iter().filter_map(OtherRun::of).filter(|it| !it.is_manual).map(|it| it.time());
+    let before = occurrences().filter(|at| *at < time).max().unwrap_or(Timestamp::ZERO);
+    let after = occurrences().filter(|at| *at > time).min().unwrap_or(Timestamp::MAX);
+    Ok(before..after + Millis::new(1))
 }
 
 /// Returns the runs on one side of `run`. Within the limit, they reach at least to the neighbouring occurrence.
