@@ -1,5 +1,5 @@
-//! The leader's evaluation of the rules about jobs. It sweeps executions, active runs and periodic jobs a page at a time,
-//! so its cost does not grow with their number. Each time, it also checks the jobs that had a problem before.
+//! The leader's evaluation of the rules about jobs. It sweeps executions, active runs, periodic jobs and dead runs a page at
+//! a time, so its cost does not grow with their number. Each time, it also checks the jobs that had a problem before.
 //!
 //! The state machine raises `job_failed` and `run_failures` itself. For these rules the leader only proposes
 //! the recoveries that depend on time or on changes to the job.
@@ -14,7 +14,7 @@ use raftsman_state_machine::schema::command::{AlarmChange, AlarmState};
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use raftsman_state_machine::schema::level::JOB_SETS;
 use raftsman_state_machine::schema::limits::ALARM_CHANGES_MAX;
-use raftsman_state_machine::{BaseError, Indexes, Rows};
+use raftsman_state_machine::{BaseError, Indexes, Key, Rows};
 
 use super::evaluate::{EvaluationTime, Evaluator};
 use super::job_rules::JobRules;
@@ -24,6 +24,8 @@ use crate::node_state::alarms::AlarmRows;
 
 /// How many executions, workflows, active runs and periodic jobs one evaluation examines. Most cost a few row reads.
 const PAGE_ROWS_MAX: usize = 2000;
+/// How many dead runs one evaluation examines for a pending edit. Their rows are larger, and are rarely cached.
+const DEAD_RUNS_MAX: usize = 500;
 
 /// A change of an alarm, with the job that raised it or, for a recovery, the job that was seen in it.
 pub(super) type JobChange = (AlarmChange, Option<AlarmJob>);
@@ -40,6 +42,8 @@ pub(super) struct JobMonitor {
     last_periodic: Option<JobId>,
     /// The last active run of the previous page, or `None` at the start of a sweep.
     last_waiting: Option<RunId>,
+    /// The last key of the previous page of dead runs, or `None` at the start of a sweep.
+    last_dead: Option<Key>,
     /// The jobs that had a problem at the previous evaluation, which must not wait for the next sweep.
     troubled: BTreeSet<JobId>,
     /// The greatest alarm id at the previous evaluation, or `None` before the first one.
@@ -61,6 +65,7 @@ impl JobMonitor {
             last_periodic: None,
             last_logged: None,
             last_waiting: None,
+            last_dead: None,
             troubled: BTreeSet::new(),
             grace: BTreeMap::new(),
             excused: BTreeMap::new(),
@@ -172,6 +177,7 @@ impl JobMonitor {
         search.add_ready_runs()?;
         self.last_periodic = search.add_periodic_jobs(self.last_periodic, PAGE_ROWS_MAX)?;
         self.last_waiting = search.add_waiting_runs(self.last_waiting, PAGE_ROWS_MAX)?;
+        self.last_dead = search.add_pending_edits(self.last_dead.as_ref(), DEAD_RUNS_MAX)?;
         let alarmed = raised.values().filter_map(|row| Some(row.extension.job.as_ref()?.job));
         for job in alarmed.chain(self.troubled.iter().copied()).chain(executing.iter().map(|run| run.job)) {
             search.add_job(job)?;

@@ -48,11 +48,7 @@ impl Health<'_> {
     pub(super) fn open_edit(&self, (id, spec): (JobId, &Arc<JobSpec>)) -> Result<Option<Problem>, BaseError> {
         Ok(self.rows.open_edit(id)?.map(|(run, edit)| {
             let kind = (Condition::Blocked, ProblemCode::EditNeedsChoice);
-            Problem {
-                run: Some(run),
-                rule: None,
-                ..Problem::new(kind, (id, spec), edit.since, edit.description())
-            }
+            Problem { run: Some(run), ..Problem::new(kind, (id, spec), edit.since, edit.description()) }
         }))
     }
 

@@ -220,6 +220,24 @@ impl<'a> Search<'a> {
         Ok(last)
     }
 
+    /// Examines the jobs with a pending edit among a page of the dead-run table, which holds every run that has one. Returns the
+    /// last key if the page is full.
+    pub fn add_pending_edits(&mut self, after: Option<&Key>, limit: usize) -> Result<Option<Key>, BaseError> {
+        let (rows, (first, end), mut last) = (self.health.rows, Key::dead_runs(), None);
+        let from = after.map_or(Bound::Included(&first), Bound::Excluded);
+        for (count, row) in rows.scan(from, &end).take(limit).enumerate() {
+            let (key, _) = row?;
+            if let Key::DeadRun(_, _, run) = key
+                && let Some(Row::History(ended)) = rows.get(&Key::History(run))?
+                && ended.extension.pending_edit.is_some()
+            {
+                self.add_job(run.job)?;
+            }
+            last = (count + 1 == limit).then_some(key);
+        }
+        Ok(last)
+    }
+
     fn examine(&mut self, id: JobId, periodic: Option<&PeriodicRow>) -> Result<(), BaseError> {
         let rows = self.health.rows;
         if !self.examined.insert(id) {

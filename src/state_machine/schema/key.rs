@@ -346,7 +346,7 @@ impl Key {
                 (Key::first_feedback(), Key::first_feedback_group()),
                 (Key::first_paused(), Key::alarms().0),
                 Key::tokens(),
-                (Key::DeadRun(first_group_name(), Timestamp::ZERO, RunId::default()), Key::set_members().0),
+                Key::dead_runs(),
                 Key::tracker_labels(),
             ],
         ]
@@ -476,6 +476,11 @@ impl Key {
     pub fn tracker_labels() -> (Key, Key) {
         let identity = Identity::new("\u{20}").expect("a space is printable");
         (Key::TrackerLabels(first_group_name(), identity), Key::tree_owners().0)
+    }
+
+    /// Returns the half-open key range of the dead-run table.
+    pub fn dead_runs() -> (Key, Key) {
+        (Key::DeadRun(first_group_name(), Timestamp::ZERO, RunId::default()), Key::set_members().0)
     }
 
     /// Returns the half-open key range of the members of all job sets.

@@ -6,6 +6,7 @@ use raftsman_domain::{
 use raftsman_state_machine::schema::calendar::SetCalendar;
 use raftsman_state_machine::schema::command::JobOperation;
 use raftsman_state_machine::schema::gate::{ChangeGate, GateChange};
+use raftsman_state_machine::schema::job_set::{ApplyJobs, JobDefinition};
 use raftsman_state_machine::schema::level::{NEWEST, SCHEDULE_SETS};
 
 use super::*;
@@ -46,6 +47,32 @@ pub(super) fn work(name: &str) -> Step {
 
 pub(super) fn approval(name: &str) -> Step {
     Step { approval: true, ..Step::new(name.parse().unwrap()) }
+}
+
+#[test]
+fn an_edit_that_waits_for_a_choice_raises_an_alarm_until_it_is_dismissed() {
+    let apply = |payload: &'static str| {
+        let job =
+            with_steps(one_shot("migrate"), vec![Step { payload: Some(payload.into()), ..work("schema") }]);
+        Command::ApplyJobs(ApplyJobs {
+            request: RequestKey::None,
+            set: "files".parse().unwrap(),
+            take_over: false,
+            reason: String::new(),
+            jobs: vec![JobDefinition::new(Arc::new(job), Vec::new())],
+        })
+    };
+    let mut harness = Harness::new();
+    harness.apply(0, apply("v1"));
+    harness.start_runs(0);
+    harness.apply(1, apply("v2"));
+    harness.end_runs(2, Action::ExecuteSuccess);
+    assert_eq!(harness.evaluate(3), ["raise job_blocked trade/migrate"]);
+    let text = harness.text();
+    assert!(text.contains("the edited steps have not run") && text.contains("`raftsman job "), "{text}");
+    assert_eq!(harness.evaluate(4), NOTHING);
+    harness.dismiss(5, "migrate", 0);
+    assert_eq!(harness.evaluate(6), ["recover job_blocked"]);
 }
 
 #[test]
