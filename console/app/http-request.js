@@ -7,16 +7,16 @@ export const HTTP_KIND = 'raftsman.http'
 /**
  * @typedef {{method?: string, url: string, headers?: Record<string, TextSource>, bearer_token?: TextSource,
  *   basic_auth?: {user: TextSource, password: TextSource}, body?: string, json?: string, success?: (string | number)[],
- *   follow_redirects?: boolean, send_metadata?: boolean}} HttpRequest `json` is the text of a JSON value, which keeps its digits
+ *   follow_redirects?: boolean, send_metadata?: boolean, retry_statuses?: (string | number)[], expect_body?: string,
+ *   log_response?: boolean}} HttpRequest `json` is the text of a JSON value, which keeps its digits
  */
 
-/** Returns the classes and then the statuses outside them, or undefined for the default. @param {(string | number)[]} patterns */
-function successOf(patterns) {
+/** Returns the classes and then the statuses outside them. @param {(string | number)[]} patterns */
+function sortedStatuses(patterns) {
   const all = [...new Set(patterns.map((pattern) => String(pattern).toLowerCase()))].sort()
   const classes = all.filter((pattern) => !/^\d+$/.test(pattern))
   const statuses = all.filter((pattern) => /^\d+$/.test(pattern) && !classes.includes(`${pattern[0]}xx`))
-  const success = [...classes, ...statuses.map(Number)]
-  return success.some((pattern) => pattern !== '2xx') ? success : undefined
+  return [...classes, ...statuses.map(Number)]
 }
 
 /** Returns the payload of a request. @param {HttpRequest} request */
@@ -26,6 +26,7 @@ export function compileRequest({ method, url, headers = {}, basic_auth, body, js
     name.toLowerCase(),
     typeof value === 'string' ? value.replace(/^[ \t]+|[ \t]+$/g, '') : value,
   ])
+  const [successes, retried] = [success, others.retry_statuses ?? []].map(sortedStatuses)
   const fields = {
     method: text(method?.toUpperCase() || ((body ?? json) === undefined ? 'GET' : 'POST')),
     url: text(url.trim()),
@@ -34,9 +35,12 @@ export function compileRequest({ method, url, headers = {}, basic_auth, body, js
     basic_auth: basic_auth && text({ user: basic_auth.user, password: basic_auth.password }),
     body: text(body ?? undefined),
     json: json && canonicalJson(json),
-    success: text(successOf(success)),
+    success: successes.some((pattern) => pattern !== '2xx') && text(successes),
     follow_redirects: others.follow_redirects && 'true',
     send_metadata: others.send_metadata && 'true',
+    retry_statuses: retried.length > 0 && text(retried),
+    expect_body: text(others.expect_body ?? undefined),
+    log_response: others.log_response && 'true',
   }
   const members = Object.entries(fields).filter(([, value]) => value)
   return `{${members.map(([name, value]) => `"${name}":${value}`).join(',')}}`

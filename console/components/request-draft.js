@@ -5,7 +5,8 @@ import { t } from '../app/i18n.js'
 
 /**
  * @typedef {{method: string, url: string, headers: string, body: string, bearer_token: string, user: string, password: string,
- *   success: string, follow_redirects: boolean, send_metadata: boolean}} RequestDraft `headers` holds one `Name: value` per line
+ *   success: string, follow_redirects: boolean, send_metadata: boolean, retry_statuses: string, expect_body: string,
+ *   log_response: boolean}} RequestDraft `headers` holds one `Name: value` per line
  */
 /** @typedef {import('../app/http-request.js').TextSource} TextSource */
 
@@ -21,6 +22,9 @@ export const EMPTY_REQUEST = {
   success: '',
   follow_redirects: false,
   send_metadata: false,
+  retry_statuses: '',
+  expect_body: '',
+  log_response: false,
 }
 
 /** A reference to a parameter is spelled as in job files. */
@@ -71,6 +75,9 @@ export function requestPayloadOf(draft) {
     success: statusesOf(draft.success),
     follow_redirects,
     send_metadata,
+    retry_statuses: statusesOf(draft.retry_statuses),
+    expect_body: draft.expect_body || undefined,
+    log_response: draft.log_response,
   })
 }
 
@@ -96,9 +103,13 @@ export function requestDraftOf(kind, payload = '') {
       success: request.success?.join(', ') ?? '',
       follow_redirects: Boolean(request.follow_redirects),
       send_metadata: Boolean(request.send_metadata),
+      retry_statuses: request.retry_statuses?.join(', ') ?? '',
+      expect_body: request.expect_body ?? '',
+      log_response: Boolean(request.log_response),
     }
-    // A text area would turn a carriage return into a line feed.
-    return requestPayloadOf(draft) === payload && !draft.body.includes('\r') ? draft : undefined
+    // A text area would turn a carriage return into a line feed, and a text field would drop both.
+    const isEditable = !draft.body.includes('\r') && !/[\r\n]/.test(draft.expect_body)
+    return requestPayloadOf(draft) === payload && isEditable ? draft : undefined
   } catch {
     return undefined
   }
@@ -119,8 +130,9 @@ export function requestErrors(draft, secrets) {
   const names = lines.map(([name]) => name.toLowerCase())
   if (lines.some(([, value], at) => value === undefined || names.indexOf(names[at]) < at))
     errors.headers = t('request.headers.invalid')
-  if (!statusesOf(draft.success).every((status) => /^[2-5](\d\d|xx)$/i.test(status)))
-    errors.success = t('request.success.invalid')
+  for (const field of /** @type {const} */ (['success', 'retry_statuses']))
+    if (!statusesOf(draft[field]).every((status) => /^[2-5](\d\d|xx)$/i.test(status)))
+      errors[field] = t('request.success.invalid')
   const { bearer_token, user, password } = draft
   const values = [
     ...lines.map(([, value = '']) => ['headers', value]),

@@ -216,6 +216,7 @@ export default {
   'cause.not_due': '未到触发时间',
   'cause.retry_wait': '等待重试',
   'cause.earlier_run_active': '之前的实例尚未结束',
+  'cause.cancelled_run_active': '同一任务 ID 的已取消实例尚未停止',
   'cause.suspended': '任务已暂停',
   'cause.held_by_restore': '集群从快照恢复后，任务已暂停以待审核',
   'cause.ancestor_suspended': '上级工作流已暂停',

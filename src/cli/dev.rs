@@ -13,7 +13,7 @@ use futures_util::future::join_all;
 use raftsman_api::services::cluster::init;
 use raftsman_client::JobClient;
 use raftsman_connection::Access;
-use raftsman_domain::http_request::HTTP_KIND;
+use raftsman_domain::http_request::{HTTP_KIND, V2_LABEL};
 use raftsman_jobtracker::{ClientPort, JobTracker, NodeOptions};
 use raftsman_net::tls::{Mode, Trust};
 use raftsman_protocol::pb;
@@ -164,6 +164,7 @@ impl Dev {
             .register_raw("echo", configure(ShellRunner::command("cat")))
             .register_raw("sh", configure(ShellRunner::script_from_payload()).step_parser(parse_steps))
             .register_raw(HTTP_KIND, requests)
+            .label(V2_LABEL.0, V2_LABEL.1)
             .run_until(stop_tasktracker.clone().cancelled_owned());
         let tasktracker = tokio::spawn(tasktracker);
         Ok(DevCluster { tasktracker, stop_tasktracker, nodes, data })

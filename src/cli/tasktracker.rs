@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use clap::{Subcommand, ValueEnum};
-use raftsman_domain::http_request::HTTP_KIND;
-use raftsman_domain::{FieldError, Millis};
+use raftsman_domain::http_request::{HTTP_KIND, V2_FIELD_NAMES, V2_LABEL};
+use raftsman_domain::{FieldError, Millis, Route};
 use raftsman_net::tls::{Mode, Trust};
 use raftsman_platform::log_queue;
 use raftsman_tasktracker::{
@@ -90,6 +90,7 @@ struct Run {
     url: Option<String>,
     /// Trust only the CAs in this PEM file for an https --url or --allow-url. Default: the system's CAs and those of --ca-file
     #[arg(long, env = "RAFTSMAN_URL_CA_FILE", hide_env_values = true, value_name = "FILE")]
+    #[arg(conflicts_with = "url_extra_ca_file")]
     url_ca_file: Option<PathBuf>,
     /// http: for a job that is a step of a workflow, POST its inputs as JSON lines in place of its payload
     #[arg(long)]
@@ -244,6 +245,15 @@ impl Run {
         let ca_file = global.connect.ca_file.as_deref();
         if let Some(requests) = self.requests(ca_file)? {
             builder = builder.register_raw(HTTP_KIND, requests);
+            if self.labels.len() < Route::OFFERED_LABELS_MAX {
+                builder = builder.label(V2_LABEL.0, V2_LABEL.1);
+            } else {
+                raftsman_log::warn!(
+                    "this TaskTracker gets no requests that use {V2_FIELD_NAMES}, because it has no room for the label {}; \
+                     remove a --label",
+                    V2_LABEL.0
+                );
+            }
         }
         let builder = match self.runner() {
             Some(Runner::Shell) => self.register(builder, self.shell()?.supervised())?,
@@ -259,7 +269,8 @@ impl Run {
         let mut connect = global.connect.clone();
         let maybe_for_url = self.url.as_deref().is_some_and(is_https)
             && connect.ca_file.is_some()
-            && self.url_ca_file.is_none();
+            && self.url_ca_file.is_none()
+            && self.urls.url_extra_ca_file.is_none();
         if maybe_for_url && !connect.addr.contains("https://") {
             connect.tls = connect.tls.or(Some(Mode::Prefer));
         }
@@ -389,10 +400,12 @@ impl Run {
         }
         let url =
             self.url.as_deref().ok_or_else(|| Failure::usage("--url", "is required with --runner http"))?;
-        let runner = match (&self.url_ca_file, ca_file) {
-            (Some(own), _) if is_https(url) => HttpRunner::with_ca_file(url, own)
+        let runner = match (&self.url_ca_file, &self.urls.url_extra_ca_file, ca_file) {
+            (Some(own), ..) if is_https(url) => HttpRunner::with_ca_file(url, own)
                 .map_err(|invalid| FieldError { field: "url_ca_file".into(), ..invalid })?,
-            (None, Some(shared)) if is_https(url) => HttpRunner::with_extra_ca_file(url, shared)?,
+            (None, Some(extra), _) if is_https(url) => HttpRunner::with_extra_ca_file(url, extra)
+                .map_err(|invalid| FieldError { field: "url_extra_ca_file".into(), ..invalid })?,
+            (None, None, Some(shared)) if is_https(url) => HttpRunner::with_extra_ca_file(url, shared)?,
             _ => HttpRunner::new(url)?,
         };
         let runner = runner.step_parser(parse_steps);
@@ -456,6 +469,7 @@ mod tests {
         // In the remaining cases the CA file is for the JobTrackers, and a CA file alone implies TLS.
         assert_eq!(tls("--runner http --url https://x/ --addr https://n1:5870"), None);
         assert_eq!(tls("--runner http --url http://x/"), None);
+        assert_eq!(tls("--runner http --url https://x/ --url-extra-ca-file y.pem"), None);
         assert_eq!(tls("--runner shell --command cat"), None);
     }
 

@@ -55,6 +55,7 @@ rare! {
     Cancelled: 10_000 per mille, "cancels that returned CANCELLED";
     CancelRequested: 5_000 per mille, "cancels that returned CANCEL_REQUESTED";
     CancelWhileExecuting: 5_000 per mille, "cancels while executing";
+    SubmittedWhileCancelling: 10 per mille, "submits that took the task id of a cancelled execution";
     CancelBetweenAttempts: 500 per mille, "cancels between attempts";
     AlreadyFinished: 10_000 per mille, "cancels that returned ALREADY_FINISHED";
     NotFound: 2_000 per mille, "cancels that returned NOT_FOUND";

@@ -155,3 +155,27 @@ fn retry_of_a_failed_job_advises_the_command_that_keeps_the_call_id() {
     let (_, _, stderr) = dev.run_line(&format!("job submit {}/200", receiver.origin));
     assert!(stderr.contains("job submit --http URL"), "{stderr}");
 }
+
+#[test]
+fn call_with_expectations_waits_for_a_worker_that_knows_them() {
+    let (receiver, dev) = (Receiver::start(), DevCluster::start());
+    // Like a worker of an older release, this one names the kind without offering the label.
+    let line = "tasktracker run -g calls --runner shell --command cat --kind raftsman.http";
+    let _old = Process::spawn("old worker", &mut dev.command(&words(line)));
+    let submit = |status: u16| format!("job submit -g calls --http {}/{status}", receiver.origin);
+    dev.ok(&format!("{} --wait", submit(200)));
+    let (_, _, warning) =
+        dev.run_line(&format!("{} --task-id a --expect-body done --log-response", submit(200)));
+    assert!(warning.contains("0.1.3 or later"), "{warning}");
+    dev.ok(&format!("{} --wait", submit(200)));
+    let (_, explanation, _) = dev.run_line("job explain -g calls --task-id a");
+    let command = format!("tasktracker run -g calls --allow-url {}/", receiver.origin);
+    assert!(explanation.contains("waits for a worker that knows retry_statuses"), "{explanation}");
+    assert!(explanation.contains(&format!("`raftsman {command}`")), "{explanation}");
+    let _new = Process::spawn("advised worker", &mut dev.command(&words(&command)));
+    assert_eq!(dev.ok("job wait -g calls --task-id a --raw"), "done");
+    assert!(dev.ok("job logs -g calls --task-id a").lines().any(|line| line.ends_with(" done")));
+    receiver.take(1);
+    dev.run_line(&format!("{} --retry-statuses 404 --retries 2 --backoff 10ms --wait", submit(404)));
+    assert_eq!(receiver.ids.lock().len(), 3);
+}

@@ -13,7 +13,7 @@ use super::analysis::Analysis;
 use super::finding::Finding;
 use super::operation::{Operation, OperationResult, Outcome};
 use super::values::seconds;
-use job_state::{JobLifecycle, Op};
+use job_state::{KeyState, Op};
 
 /// The maximum number of configurations that are explored per response. Beyond it, the job's verdict is
 /// unknown.
@@ -94,7 +94,7 @@ enum SearchResult {
 }
 
 /// A possible state, and which of the open operations have taken effect in it.
-type Configuration = (JobLifecycle, u64);
+type Configuration = (KeyState, u64);
 
 fn search(calls: &[Call]) -> SearchResult {
     let mut edges: Vec<(u64, bool, usize)> = Vec::new();
@@ -106,7 +106,7 @@ fn search(calls: &[Call]) -> SearchResult {
     }
     edges.sort_unstable();
     let mut slots: Vec<Option<usize>> = vec![None; OPEN_MAX];
-    let mut configurations: BTreeSet<Configuration> = BTreeSet::from([(JobLifecycle::default(), 0)]);
+    let mut configurations: BTreeSet<Configuration> = BTreeSet::from([(KeyState::default(), 0)]);
     for (_, is_response, i) in edges {
         if !is_response {
             let Some(slot) = slots.iter().position(Option::is_none) else { return SearchResult::TooComplex };
@@ -217,6 +217,26 @@ mod tests {
             search(&[call(0, None, lost), call(30, 40, cancel(CancelResult::NotFound))]),
             SearchResult::Linearizable
         );
+    }
+
+    #[test]
+    fn a_submit_takes_the_key_of_a_stopping_job_and_waits_for_it() {
+        let next = Id::new(9, 0);
+        let again =
+            Op::Submit { periodic: false, replaces: false, result: Some(SubmitResult::Accepted(next)) };
+        let executing = |job| Op::Get { seen: Some(ObservedState::Executing(job)) };
+        for (first, second, expected) in
+            [(JOB, next, SearchResult::Linearizable), (next, JOB, SearchResult::None { stuck_at: 4 })]
+        {
+            let calls = [
+                call(0, 1, submit()),
+                call(2, 3, cancel(CancelResult::CancelRequested(JOB))),
+                call(4, 5, again.clone()),
+                call(6, 7, executing(first)),
+                call(8, 9, executing(second)),
+            ];
+            assert_eq!(search(&calls), expected);
+        }
     }
 
     #[test]

@@ -129,10 +129,7 @@ impl WorkloadDriver {
         if self.client.rng.u8(..100) < 6
             && let Some(taken) = self.known.recent(&mut self.client.rng)
         {
-            // A replacement that changes only the priority or timeout acts as an update. The checker could not recognise
-            // one, because the log export has no payloads.
-            let fresh_name = std::mem::replace(&mut job.task_id, taken.task_id);
-            job.params.insert("submission".into(), fresh_name);
+            reuse_task_id(&mut job, taken.task_id);
             let all = [pb::OnConflict::Ignore, pb::OnConflict::Reject, pb::OnConflict::Replace];
             job.on_conflict = all[self.client.rng.usize(..all.len())].into();
         }
@@ -192,9 +189,16 @@ impl WorkloadDriver {
         } else if self.workload == Workload::Marathon {
             // Cancel a running job, because that requires an interrupt to its TaskTracker.
             if let Some((task_id, job_id)) = self.job_in(pb::JobState::Executing).await {
-                self.client
-                    .cancel(JobHandle { node_group: GROUP.into(), task_id, job_id: Some(job_id) })
-                    .await;
+                let job =
+                    JobHandle { node_group: GROUP.into(), task_id: task_id.clone(), job_id: Some(job_id) };
+                self.client.cancel(job).await;
+                if self.client.rng.bool() {
+                    // The submit often arrives while the cancelled job is still stopping.
+                    let mut again =
+                        jobs::generate(self.workload, &mut self.client.rng, self.known.fresh_name());
+                    reuse_task_id(&mut again, task_id);
+                    self.submit_one(again).await;
+                }
             }
         } else if let Some(job) = self.known.recent(&mut self.client.rng) {
             let by_key = self.client.rng.bool();
@@ -312,6 +316,13 @@ impl WorkloadDriver {
         }
         request
     }
+}
+
+/// Gives a job the task id of another one, and keeps its own as a param. A replacement that changes only the priority or timeout
+/// would act as an update, which the checker could not recognise, because the log export has no payloads.
+fn reuse_task_id(job: &mut pb::Job, task_id: String) {
+    let fresh_name = std::mem::replace(&mut job.task_id, task_id);
+    job.params.insert("submission".into(), fresh_name);
 }
 
 fn task(job: &AcknowledgedJob, by_key: bool) -> JobHandle {

@@ -47,10 +47,12 @@ def test_delayed_prefetched_and_running_tasks_become_revoked(site, task, through
 def test_a_plain_revoke_lets_a_task_finish_but_not_retry(site):
     site.worker()
     finishing, retrying = site.start_held(early, "finishing"), site.start_held(late, "retrying", "retry tomorrow")
+    revoked = site.job(retrying.id)["job_id"]
     site.app.control.revoke([finishing.id, retrying.id], reply=True, timeout=30)
     site.release("finishing", "retrying")
     assert site.ended(finishing.id)["state"] == "SUCCEEDED"
-    assert site.ended(f"{retrying.id}~1")["state"] == "CANCELLED"
+    wait_until(lambda: site.job(retrying.id)["job_id"] != revoked, "the retry takes the task id of the cancelled job")
+    assert (site.ended(retrying.id)["state"], site.starts("retrying")) == ("CANCELLED", 1)
 
 
 def test_a_revoke_finds_a_retry_whose_first_job_is_gone(site, monkeypatch):

@@ -24,22 +24,8 @@ pub(crate) async fn propose_command(tracker: &dyn Backend, command: Command) -> 
     if needed > level::HISTORY_BYTES {
         require_level(tracker, needed, "a field of this request")?;
     }
-    if calls_url(command.innermost()) {
-        require_level(tracker, level::URL_JOBS, raftsman_domain::http_request::HTTP_JOBS)?;
-    }
+    super::request_levels::check(tracker, command.innermost())?;
     tracker.commit(command).await
-}
-
-/// Whether a command brings a job or step that calls a URL. Older releases accept that kind like any other, so it is not
-/// part of [`Command::level`].
-fn calls_url(command: &Command) -> bool {
-    match command {
-        Command::Submit(submit) => submit.jobs.iter().any(|job| job.calls_url()),
-        Command::ApplyJobs(apply) => apply.jobs.iter().any(|job| job.spec.calls_url()),
-        Command::Update(update) => update.patch.as_ref().is_some_and(|patch| patch.calls_url()),
-        Command::Emit(emit) => emit.steps.as_ref().is_some_and(|steps| steps.calls_url()),
-        _ => false,
-    }
 }
 
 /// Waits for a response that depends on a commit. On timeout, the outcome is unknown.

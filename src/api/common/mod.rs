@@ -12,6 +12,7 @@ pub(crate) mod local_operations;
 pub(crate) mod pagination;
 pub(crate) mod planning;
 pub(crate) mod readiness;
+pub(crate) mod request_levels;
 pub(crate) mod request_limits;
 pub(crate) mod require_grpc;
 pub(crate) mod stream_errors;

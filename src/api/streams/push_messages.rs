@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use prost::encoding::message::encoded_len;
 use raftsman_domain::JobSpec;
-use raftsman_domain::http_request::request_of;
+use raftsman_domain::http_request::{BACKOFF_PARAM, request_of};
 use raftsman_protocol::{duration, pb, timestamp};
 use raftsman_state_machine::schema::reply::Push;
 
@@ -34,6 +34,13 @@ fn job_push(push: Push, term: u64) -> pb::JobPush {
     // This is the only place where secret params are sent out.
     let mut params = spec.params.clone();
     params.extend(secrets_to_send(spec));
+    // The worker compares the backoff with the response's `Retry-After`.
+    if spec.has_v2_request()
+        && request_of(spec.kind.as_str(), &spec.payload)
+            .is_some_and(|request| !request.retry_statuses.is_empty())
+    {
+        params.insert(BACKOFF_PARAM.into(), spec.retry.delay(push.run, push.retries + 1).get().to_string());
+    }
     pb::JobPush {
         execution: push.execution.as_u64(),
         execution_id: push.execution.to_string(),
@@ -129,6 +136,19 @@ mod tests {
         };
         assert_eq!(sent("raftsman.http"), ["token"]);
         assert_eq!(sent("k"), ["other", "token"]);
+    }
+
+    #[test]
+    fn request_with_retry_statuses_gets_the_backoff_of_its_next_retry() {
+        let backoff = |payload: &'static str| {
+            let mut push = Push { retries: 2, ..push(1, 0) };
+            let spec = Arc::make_mut(&mut push.spec);
+            (spec.kind, spec.payload) = (Kind::new("raftsman.http").unwrap(), payload.into());
+            spec.retry.backoff = raftsman_domain::Backoff::Fixed(raftsman_domain::Millis::from_secs(7));
+            job_push(push, 3).params.remove(BACKOFF_PARAM)
+        };
+        assert_eq!(backoff(r#"{"url":"http://localhost/","retry_statuses":[404]}"#).as_deref(), Some("7000"));
+        assert_eq!(backoff(r#"{"url":"http://localhost/"}"#), None);
     }
 
     #[test]

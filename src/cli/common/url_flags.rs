@@ -16,6 +16,9 @@ pub(crate) struct UrlFlags {
     /// Sign the calls under PREFIX in the Standard Webhooks format. FILE has one key, or two during a rotation; repeatable
     #[arg(long, value_name = "PREFIX=FILE", value_parser = parse_binding)]
     url_signing_keys: Vec<(String, PathBuf)>,
+    /// Trust the CAs in this PEM file and the system's when calling URLs. It does not affect connections to JobTrackers
+    #[arg(long, value_name = "FILE")]
+    pub(crate) url_extra_ca_file: Option<PathBuf>,
 }
 
 impl UrlFlags {
@@ -27,13 +30,14 @@ impl UrlFlags {
         !self.url_credentials.is_empty() || !self.url_signing_keys.is_empty()
     }
 
+    /// `trust` applies unless the flags name CAs.
     pub(crate) fn options(&self, trust: Trust) -> RequestOptions {
         RequestOptions {
             allowed: self.allowed_urls.clone(),
             allows_loopback: false,
             credentials: self.url_credentials.clone(),
             signing_keys: self.url_signing_keys.clone(),
-            trust,
+            trust: self.url_extra_ca_file.clone().map_or(trust, Trust::SystemAndFile),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Writes the compiled form of a request: fields in a fixed order, sorted keys, no whitespace and no default values
 //! apart from the method.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -31,15 +31,26 @@ pub(super) fn payload(request: &HttpRequest) -> Result<String, FieldError> {
         Some(Body::Json(text)) => fields.push(("json", json(text)?)),
     }
     if request.success.iter().any(|pattern| *pattern != StatusPattern::Class(2)) {
-        let patterns = request.success.iter().map(|pattern| match pattern {
-            StatusPattern::Class(class) => format!("\"{class}xx\""),
-            StatusPattern::Exact(status) => status.to_string(),
-        });
-        fields.push(("success", format!("[{}]", patterns.collect::<Vec<_>>().join(","))));
+        fields.push(("success", statuses(&request.success)));
     }
     let options = [("follow_redirects", request.follow_redirects), ("send_metadata", request.send_metadata)];
     fields.extend(options.into_iter().filter(|(_, is_on)| *is_on).map(|(name, _)| (name, "true".to_owned())));
+    if !request.retry_statuses.is_empty() {
+        fields.push(("retry_statuses", statuses(&request.retry_statuses)));
+    }
+    fields.extend(request.expect_body.as_deref().map(|text| ("expect_body", string(text))));
+    if request.log_response {
+        fields.push(("log_response", "true".to_owned()));
+    }
     Ok(object(fields))
+}
+
+fn statuses(patterns: &BTreeSet<StatusPattern>) -> String {
+    let patterns = patterns.iter().map(|pattern| match pattern {
+        StatusPattern::Class(class) => format!("\"{class}xx\""),
+        StatusPattern::Exact(status) => status.to_string(),
+    });
+    format!("[{}]", patterns.collect::<Vec<_>>().join(","))
 }
 
 /// Rewrites a JSON body. Numbers keep their spelling, so that none loses digits.

@@ -10,10 +10,13 @@ mod parse;
 #[cfg(test)]
 mod tests;
 mod url;
+mod version;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{FieldError, limits};
+
+pub use version::{V2_FIELD_NAMES, V2_LABEL, needs_v2};
 
 /// The kind of the jobs whose payload is a request. Only TaskTrackers that name it receive such jobs.
 pub const HTTP_KIND: &str = "raftsman.http";
@@ -21,8 +24,12 @@ pub const HTTP_KIND: &str = "raftsman.http";
 /// Names such jobs in the error of a cluster whose feature level is too low.
 pub const HTTP_JOBS: &str = "jobs that call a URL";
 
+/// The param in which the cluster tells a worker the backoff before the run's next retry, in milliseconds. Only a request
+/// with `retry_statuses` gets it.
+pub const BACKOFF_PARAM: &str = "raftsman.backoff_ms";
+
 /// The fields of the payload, in the order of the compiled form.
-pub const REQUEST_FIELDS: [&str; 10] = [
+pub const REQUEST_FIELDS: [&str; 13] = [
     "method",
     "url",
     "headers",
@@ -33,6 +40,9 @@ pub const REQUEST_FIELDS: [&str; 10] = [
     "success",
     "follow_redirects",
     "send_metadata",
+    "retry_statuses",
+    "expect_body",
+    "log_response",
 ];
 
 /// An HTTP request, and the responses that count as its success. Its time limit is the timeout of its job.
@@ -51,6 +61,12 @@ pub struct HttpRequest {
     pub follow_redirects: bool,
     /// Whether the job's ids, attempt and times are sent in headers.
     pub send_metadata: bool,
+    /// The statuses to retry in addition to the usual ones. A status that means success is never retried.
+    pub retry_statuses: BTreeSet<StatusPattern>,
+    /// Text that the body of a successful response must contain.
+    pub expect_body: Option<String>,
+    /// Whether the body of the response is written to the job's log.
+    pub log_response: bool,
 }
 
 /// The value of a header or credential.
@@ -114,11 +130,12 @@ impl HttpRequest {
 
     /// Whether a response with this status means that the job succeeded.
     pub fn is_success(&self, status: u16) -> bool {
-        let class = StatusPattern::Class(status / 100);
-        if self.success.is_empty() {
-            return class == StatusPattern::Class(2);
-        }
-        self.success.contains(&class) || self.success.contains(&StatusPattern::Exact(status))
+        if self.success.is_empty() { status / 100 == 2 } else { has_status(&self.success, status) }
+    }
+
+    /// Whether `retry_statuses` asks for a retry after a response with this status.
+    pub fn lists_for_retry(&self, status: u16) -> bool {
+        has_status(&self.retry_statuses, status) && !self.is_success(status)
     }
 
     /// Returns the method and the URL without its query and fragment, such as `POST https://billing.example/run`.
@@ -200,4 +217,8 @@ pub fn summary_of(payload: &[u8]) -> Option<String> {
 /// Returns the request of a job with this kind and payload, if it has a valid one.
 pub fn request_of(kind: &str, payload: &[u8]) -> Option<HttpRequest> {
     if kind == HTTP_KIND { HttpRequest::parse(payload).ok() } else { None }
+}
+
+fn has_status(patterns: &BTreeSet<StatusPattern>, status: u16) -> bool {
+    patterns.contains(&StatusPattern::Class(status / 100)) || patterns.contains(&StatusPattern::Exact(status))
 }

@@ -14,6 +14,8 @@ use crate::{FieldError, nearest_name};
 const HEADERS_MAX: usize = 64;
 /// The longest header value or credential in bytes. Common servers reject longer lines.
 const VALUE_BYTES_MAX: usize = 8 << 10;
+/// The longest `expect_body` in bytes. It bounds the cost of searching a response.
+const EXPECTED_BYTES_MAX: usize = 1 << 10;
 /// The longest method or header name in bytes.
 const NAME_BYTES_MAX: usize = 128;
 /// The headers that address, frame or sign a request, which only the TaskTracker sets.
@@ -40,7 +42,7 @@ pub(super) fn request(payload: &[u8]) -> Result<HttpRequest, FieldError> {
     let url = fields.text("url")?.ok_or_else(missing)?.trim().to_owned();
     url::check(&url).map_err(|problem| FieldError::new("url", problem))?;
     let headers = headers(&fields)?;
-    Ok(HttpRequest {
+    let request = HttpRequest {
         method: method(&fields, body.as_ref())?,
         url,
         credentials: credentials(&fields, &headers)?,
@@ -49,7 +51,12 @@ pub(super) fn request(payload: &[u8]) -> Result<HttpRequest, FieldError> {
         success: success(&fields)?,
         follow_redirects: fields.flag("follow_redirects")?,
         send_metadata: fields.flag("send_metadata")?,
-    })
+        retry_statuses: retry_statuses(&fields)?,
+        expect_body: fields.text("expect_body")?,
+        log_response: fields.flag("log_response")?,
+    };
+    check_expectations(&request)?;
+    Ok(request)
 }
 
 struct Fields<'a>(BTreeMap<String, &'a RawValue>);
@@ -216,27 +223,61 @@ fn source(field: &str, value: &Value) -> Result<TextSource, FieldError> {
 }
 
 fn success(fields: &Fields<'_>) -> Result<BTreeSet<StatusPattern>, FieldError> {
-    let items = match fields.value("success")? {
-        None => return Ok(BTreeSet::new()),
-        Some(Value::Array(items)) => items,
-        Some(one) => vec![one],
+    let Some(value) = fields.value("success")? else { return Ok(BTreeSet::new()) };
+    statuses(value).filter(|patterns| !patterns.is_empty()).ok_or_else(|| {
+        FieldError::new("success", "must list statuses from 200 to 599 or classes, such as [2xx, 404]")
+    })
+}
+
+fn retry_statuses(fields: &Fields<'_>) -> Result<BTreeSet<StatusPattern>, FieldError> {
+    let Some(value) = fields.value("retry_statuses")? else { return Ok(BTreeSet::new()) };
+    statuses(value).ok_or_else(|| {
+        FieldError::new("retry_statuses", "must list statuses from 200 to 599 or classes, such as [404, 5xx]")
+    })
+}
+
+/// Rejects the expectations that can never apply.
+fn check_expectations(request: &HttpRequest) -> Result<(), FieldError> {
+    for pattern in &request.retry_statuses {
+        let mut statuses = match *pattern {
+            StatusPattern::Class(class) => class * 100..=class * 100 + 99,
+            StatusPattern::Exact(status) => status..=status,
+        };
+        if statuses.all(|status| request.is_success(status)) {
+            let problem =
+                "lists a status that means success; remove it, or set `success` to the other statuses";
+            return Err(FieldError::new("retry_statuses", problem));
+        }
+    }
+    let problem = match request.expect_body.as_ref().map(String::len) {
+        Some(0) => "is empty; write the text that a successful response contains".to_owned(),
+        Some(bytes) if bytes > EXPECTED_BYTES_MAX => {
+            format!("has {bytes} bytes, and the limit is {EXPECTED_BYTES_MAX}")
+        }
+        Some(_) if request.method == "HEAD" => {
+            "cannot be met, because a response to HEAD has no body; use GET".into()
+        }
+        Some(_) | None => return Ok(()),
+    };
+    Err(FieldError::new("expect_body", problem))
+}
+
+/// Reads one status or class, or a list of them, and drops the statuses that a listed class includes.
+fn statuses(value: Value) -> Option<BTreeSet<StatusPattern>> {
+    let items = match value {
+        Value::Array(items) => items,
+        one => vec![one],
     };
     let pattern = |item: &Value| match item {
         Value::String(text) => StatusPattern::parse(text),
         other => StatusPattern::parse(&other.to_string()),
     };
-    let patterns: Option<BTreeSet<StatusPattern>> = items.iter().map(pattern).collect();
-    let Some(patterns) = patterns.filter(|patterns| !patterns.is_empty()) else {
-        return Err(FieldError::new(
-            "success",
-            "must list statuses from 200 to 599 or classes, such as [2xx, 404]",
-        ));
-    };
+    let patterns: BTreeSet<StatusPattern> = items.iter().map(pattern).collect::<Option<_>>()?;
     let is_needed = |pattern: &StatusPattern| match *pattern {
         StatusPattern::Class(_) => true,
         StatusPattern::Exact(status) => !patterns.contains(&StatusPattern::Class(status / 100)),
     };
-    Ok(patterns.iter().copied().filter(is_needed).collect())
+    Some(patterns.iter().copied().filter(is_needed).collect())
 }
 
 /// Shortens and escapes the name of an unknown field.

@@ -62,6 +62,14 @@ fn invalid_request_names_the_field_and_not_the_value() {
         (json!({"body": "hunter2", "json": 1}), "json"),
         (json!({"success": []}), "success"),
         (json!({"success": [200, 99]}), "success"),
+        (json!({"retry_statuses": ["hunter2"]}), "retry_statuses"),
+        (json!({"retry_statuses": [202]}), "retry_statuses"),
+        (json!({"retry_statuses": ["4xx"], "success": ["4xx"]}), "retry_statuses"),
+        (json!({"expect_body": ""}), "expect_body"),
+        (json!({"expect_body": ["hunter2"]}), "expect_body"),
+        (json!({"expect_body": "hunter2".repeat(147)}), "expect_body"),
+        (json!({"expect_body": "hunter2", "method": "HEAD"}), "expect_body"),
+        (json!({"log_response": "hunter2"}), "log_response"),
         (json!({"timeout": 30}), "timeout"),
         (json!({"send_metadata": "hunter2"}), "send_metadata"),
         (json!({"header": "hunter2"}), "header"),
@@ -115,4 +123,28 @@ fn requests_of_a_job_and_its_nested_steps_are_validated() {
     job.extension.workflow = workflow(vec![step(), Step { workflow: workflow(vec![call]), ..step() }]);
     assert!(job.calls_url());
     assert_eq!(fields(&job), ["steps[1].steps[0].payload"]);
+}
+
+#[test]
+fn only_a_field_of_the_request_itself_needs_version_2() {
+    for payload in
+        [r#"{"retry_statuses":[404]}"#, "\u{feff}{ \"expect_body\": null }", r#"{"log\u005fresponse":false}"#]
+    {
+        assert!(needs_v2(payload.as_bytes()), "{payload}");
+    }
+    for payload in ["", r#"{"json":{"expect_body":"a"}}"#, r#"{"body":"log_response"}"#] {
+        assert!(!needs_v2(payload.as_bytes()), "{payload}");
+    }
+}
+
+#[test]
+fn call_that_reports_its_output_must_log_the_response() {
+    let warnings = |payload: &'static str| {
+        let mut job =
+            crate::JobSpec::new("g".parse().unwrap(), "t".parse().unwrap(), HTTP_KIND.parse().unwrap());
+        (job.payload, job.extension.report_on) = (payload.into(), Some(crate::ReportOn::Output));
+        Vec::from_iter(job.warnings(None).into_iter().map(|warning| warning.field))
+    };
+    assert_eq!(warnings(r#"{"url":"http://a.example"}"#), ["notify.report_on"]);
+    assert!(warnings(r#"{"url":"http://a.example","log_response":true}"#).is_empty());
 }

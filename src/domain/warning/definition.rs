@@ -2,8 +2,9 @@
 
 use super::{Warning, WarningCode};
 use crate::flow_control::on_demand::KEY_PARAM_PREFIX;
+use crate::http_request::request_of;
 use crate::workflow::Operand;
-use crate::{Children, GateHold, GateLimits, JobSpec, OnFailure, When, Workflow};
+use crate::{Children, GateHold, GateLimits, JobSpec, OnFailure, ReportOn, When, Workflow};
 
 impl JobSpec {
     /// Returns the warnings about this definition. `stored_limits` are those of its gate, if they are known.
@@ -18,6 +19,17 @@ impl JobSpec {
             let problem =
                 "has no effect, because a broadcast runs on every TaskTracker; remove it, or use shards";
             found.push(Warning::of_field(WarningCode::DeclarationIgnored, "sticky_key".into(), problem));
+        }
+        if self.extension.report_on == Some(ReportOn::Output)
+            && request_of(self.kind.as_str(), &self.payload).is_some_and(|request| !request.log_response)
+        {
+            let problem = "is output, but the response of a call is no output, because it can hold secrets; set \
+                           `log_response` in the request to report it, or use success";
+            found.push(Warning::of_field(
+                WarningCode::DeclarationIgnored,
+                "notify.report_on".into(),
+                problem,
+            ));
         }
         let Some(gate) = &self.extension.gate else { return found };
         if !self.is_on_demand() && gate.key.as_str().starts_with(KEY_PARAM_PREFIX) {

@@ -6,7 +6,8 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use raftsman_domain::{Identity, JobSpec, Kind, Labels, NodeGroup, RunId, Timestamp};
+use raftsman_domain::http_request::{V2_FIELD_NAMES, V2_LABEL};
+use raftsman_domain::{Identity, JobSpec, Kind, Labels, NodeGroup, Route, RunId, Timestamp};
 use raftsman_protocol::{pb, timestamp};
 use raftsman_state_machine::schema::checkpoint::RunWait;
 use raftsman_state_machine::schema::level::NEWEST;
@@ -40,6 +41,8 @@ pub enum WaitDetail {
     ShuttingDown,
     Sticky,
     Gate(GateWait),
+    /// This cancelled run of an earlier job with the same task id has not stopped yet.
+    CancelledRun(RunId),
     /// The run snoozes, or waits for a time.
     Parked,
     /// The run waits for the signal with this name.
@@ -127,6 +130,12 @@ impl<'a> WaitExplainer<'a> {
         run: RunId,
         active: &ActiveRun,
     ) -> Result<Option<WaitExplanation>, BaseError> {
+        if let Some(cancelled) = active.extension.awaited_run {
+            let sentence =
+                format!("it starts when the cancelled run {cancelled} with the same task id has stopped");
+            let waiting = WaitExplanation::new(pb::WaitReason::NotDue, sentence);
+            return Ok(Some(waiting.because(WaitDetail::CancelledRun(cancelled))));
+        }
         let suspended_since = view.row.suspended_since().filter(|_| !active.despite_suspend);
         Ok(match (&active.state, suspended_since) {
             (ActiveState::Executing { .. }, _) => None,
@@ -148,7 +157,8 @@ impl<'a> WaitExplainer<'a> {
                     .or_else(|| self.gate_wait(run, active).map(WaitExplanation::of_gate))
             }
             (ActiveState::Ready { .. }, _) => {
-                let reason = self.ready(view, run, active)?;
+                let reason =
+                    self.of_demand(&active.node_group, &active.kind, active.extension.route.as_deref())?;
                 // A gate does not matter while no TaskTracker could take the run.
                 let has_tasktracker = reason.details.reason() == pb::WaitReason::SlotsBusy;
                 Some(match has_tasktracker.then(|| self.gate_wait(run, active)).flatten() {
@@ -181,7 +191,7 @@ impl<'a> WaitExplainer<'a> {
 
     /// Whether a new run of the job would wait for drained TaskTrackers.
     pub(super) fn is_drained(&self, spec: &JobSpec) -> Result<bool, BaseError> {
-        Ok(self.of_demand(&spec.node_group, &spec.kind, spec)?.details.reason() == pb::WaitReason::Drained)
+        Ok(self.of_new_run(spec)?.details.reason() == pb::WaitReason::Drained)
     }
 
     /// Whether a new run of the job, or one of its top-level steps, would find no TaskTracker that can take it.
@@ -193,7 +203,7 @@ impl<'a> WaitExplainer<'a> {
             matches!(why.details.reason(), pb::WaitReason::NoTasktracker | pb::WaitReason::KindNotTaken)
         };
         let Some(workflow) = &spec.extension.workflow else {
-            return self.of_demand(&spec.node_group, &spec.kind, spec).map(is_lacking);
+            return self.of_new_run(spec).map(is_lacking);
         };
         for step in &workflow.steps {
             let Some(kind) = step.kind.clone() else { continue };
@@ -254,19 +264,16 @@ impl<'a> WaitExplainer<'a> {
         }))
     }
 
-    fn ready(&self, view: &JobView, run: RunId, active: &ActiveRun) -> Result<WaitExplanation, BaseError> {
-        let older =
-            if active.revision == view.row.revision { None } else { self.rows.spec_of(run, active)? };
-        self.of_demand(&active.node_group, &active.kind, older.as_ref().unwrap_or(&view.row.spec))
+    fn of_new_run(&self, spec: &JobSpec) -> Result<WaitExplanation, BaseError> {
+        self.of_demand(&spec.node_group, &spec.kind, spec.route_for(&spec.payload).as_deref())
     }
 
     fn of_demand(
         &self,
         group: &NodeGroup,
         kind: &Kind,
-        spec: &JobSpec,
+        route: Option<&Route>,
     ) -> Result<WaitExplanation, BaseError> {
-        let route = spec.extension.route.as_deref();
         self.explain_demand(Demand {
             group: group.clone(),
             kind: kind.clone(),
@@ -442,16 +449,26 @@ fn why_not_taken(
     if capable.is_empty() {
         return Ok(WaitExplanation::new(pb::WaitReason::KindNotTaken, format!("{none} accepts kind {kind}")));
     }
+    // The labels of the job are reported first, because an upgrade would not add them.
+    let (mut own_labels, mut has_old_worker) = (labels.clone(), false);
+    own_labels.remove(V2_LABEL.0);
     if !labels.is_empty() {
         for tracker in std::mem::take(&mut capable) {
             let offered = rows.offered_labels(group, &tracker.identity)?;
-            if labels.iter().all(|(name, value)| offered.get(name) == Some(value)) {
+            let offers =
+                |labels: &Labels| labels.iter().all(|(name, value)| offered.get(name) == Some(value));
+            has_old_worker |= offers(&own_labels);
+            if offers(labels) {
                 capable.push(tracker);
             }
         }
     }
     if capable.is_empty() {
-        let sentence = format!("{none} offers the labels {} for kind {kind}", label_list(labels, ", "));
+        let sentence = if has_old_worker {
+            format!("it waits for a worker that knows {V2_FIELD_NAMES}; node group {group} has none for it")
+        } else {
+            format!("{none} offers the labels {} for kind {kind}", label_list(&own_labels, ", "))
+        };
         let unlabelled = WaitExplanation::new(pb::WaitReason::NoTasktracker, sentence);
         return Ok(unlabelled.because(WaitDetail::LabelsNotOffered(labels.clone())));
     }

@@ -30,11 +30,15 @@ impl Health<'_> {
         let since = match live.state {
             ActiveState::Ready { since } => since,
             ActiveState::Suspended { .. } => live.created,
+            ActiveState::Waiting { .. } if live.extension.awaited_run.is_some() => live.created,
             ActiveState::Waiting { .. } => return Ok(live.parked().map(parked).map(Wait::Ordinary)),
             ActiveState::Executing { .. } | ActiveState::Parent(_) => return Ok(None),
         };
         let Some(view) = self.rows.job_view(run.job)? else { return Ok(None) };
         let Some(why) = self.waits.explain_run(&view, run, live)? else { return Ok(None) };
+        if matches!(why.detail, Some(WaitDetail::CancelledRun(_))) {
+            return Ok(Some(Wait::Ordinary(why)));
+        }
         let why = self.waits.prefer_closed_gate(why, run, live);
         let (group, kind) = (&live.node_group, &live.kind);
         let problem = |condition, code| self.wait_problem(root, (run, live, since), (condition, code), &why);

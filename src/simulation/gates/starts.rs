@@ -246,7 +246,10 @@ impl StartChecker {
                 run.revision
             ));
         }
-        if matches!(run.state, ActiveState::Waiting { .. }) && run.due != expected {
+        if matches!(run.state, ActiveState::Waiting { .. })
+            && !run.awaits_another_run()
+            && run.due != expected
+        {
             return Err(format!("the debounced run {id} is due at {} instead of {expected}", run.due));
         }
         history.counts.add(RareEvent::DebounceMerges, u64::from(run.created < history.now));
@@ -285,7 +288,7 @@ impl StartChecker {
                 GateHold::Run => run.executions > 0,
             };
             let position = gate.position.unwrap_or((run.due, *id));
-            let is_queued = run.state == ActiveState::QUEUED;
+            let is_queued = run.is_queued();
             Some(GatedRun { id: *id, has_same_key: gate.key == used.key, holds, position, is_queued })
         });
         let key_limit = key.limits.concurrency.or(limits.concurrency).or(limits.ordered.then_some(1));

@@ -55,6 +55,8 @@ impl History {
         if let Some(place) = &push.spec.extension.parent {
             self.check_origin(push, place).map_err(|failure| format!("child {run}: {failure}"))?;
             self.child_dispatched(*run, place)?;
+        } else if let Some(other) = self.execution_with_key_of(run.job, &push.spec) {
+            return Err(format!("run {run} was dispatched while run {other} with its task id was executing"));
         }
         if let Some(other) = self.overlaps(*run, &push.spec) {
             return Err(format!("run {run} was dispatched while its previous cycle {other} was executing"));

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use raftsman_domain::{ExecutionId, JobId, JobType, RunId, Schedule};
+use raftsman_domain::{ExecutionId, JobId, JobSpec, JobType, RunId, Schedule};
 use raftsman_state_machine::Reply;
 use raftsman_state_machine::schema::command::{JobRef, RetryTarget, Submit};
 use raftsman_state_machine::schema::level::Rule;
@@ -29,6 +29,9 @@ impl History {
             };
             match response {
                 SubmitReply::Accepted(job) => {
+                    if self.execution_with_key_of(*job, spec).is_some() {
+                        self.count_event(RareEvent::SubmittedWhileCancelling);
+                    }
                     if self.jobs.insert(*job, vec![revision(1)]).is_some() {
                         return Err(format!("job {job} was accepted twice"));
                     }
@@ -45,6 +48,15 @@ impl History {
             }
         }
         Ok(())
+    }
+
+    /// Returns an executing run of another job with the task key of `spec`. No workload moves or renames a job.
+    pub(super) fn execution_with_key_of(&self, job: JobId, spec: &JobSpec) -> Option<RunId> {
+        let has_key = |run: &&RunId| {
+            let other = self.jobs.get(&run.job).and_then(|revisions| revisions.last());
+            other.is_some_and(|it| it.spec.task_id == spec.task_id && it.spec.node_group == spec.node_group)
+        };
+        self.current.keys().filter(|run| run.job != job).find(has_key).copied()
     }
 
     fn replaced(&mut self, job: JobId, mut revision: Revision) -> Result<(), CheckFailure> {

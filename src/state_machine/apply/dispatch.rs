@@ -14,7 +14,7 @@ use raftsman_domain::{ExecutionId, Identity, RunId};
 
 use crate::index::active::{Indexes, ReadyGroup, ReadyRank};
 use crate::lifecycle::checkpoints::waits;
-use crate::lifecycle::start::shard_deadline;
+use crate::lifecycle::start::{resubmission, shard_deadline};
 use crate::lifecycle::workflow::control;
 use crate::lifecycle::{end, gates, revision};
 use crate::schema::command::{Dispatch, RunClass};
@@ -149,7 +149,7 @@ fn start_execution(
         end::skip_after_deadline(change, run, live)?;
         return Ok(None);
     }
-    if !control::admit(change, run, &live)? {
+    if !control::admit(change, run, &live)? || !resubmission::admit(change, run, &live)? {
         return Ok(None);
     }
     let spec = revision::effective_spec(change, run, &live)?;

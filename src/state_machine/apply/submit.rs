@@ -7,7 +7,7 @@ use raftsman_domain::{Debounce, JobId, JobSpec, OnConflict, RunId};
 use super::update;
 use crate::apply::common::{audit_records, idempotency};
 use crate::lifecycle::end::{self, RunEnd};
-use crate::lifecycle::start::position;
+use crate::lifecycle::start::{position, resubmission};
 use crate::lifecycle::workflow::replacement;
 use crate::lifecycle::{
     active, backfill, gates, occurrences, revision, revision_history, run_summary, start, suspension,
@@ -107,6 +107,13 @@ fn submit_job(
 ) -> Result<SubmitReply, BaseError> {
     match active::task_key_holder(change, &spec.node_group, &spec.task_id)? {
         Some(job) => match spec.on_conflict {
+            OnConflict::Ignore if resubmission::can_yield_key(change, job)? => {
+                let reply = accept_unless_taken(change, spec, start)?;
+                if matches!(reply, SubmitReply::Accepted(_)) {
+                    resubmission::yield_key(change, job, spec)?;
+                }
+                Ok(reply)
+            }
             OnConflict::Ignore => Ok(SubmitReply::Exists(job)),
             OnConflict::Reject => Ok(SubmitReply::Conflict(job)),
             OnConflict::Replace => match unchanged_revision(change, job, spec)? {
@@ -114,10 +121,19 @@ fn submit_job(
                 None => replace_or_accept(change, job, spec, start),
             },
         },
-        None => match backfill::submit_conflict(change, spec)? {
-            Some(problem) => Ok(SubmitReply::Refused(Box::new(Rejection::Workflow(problem)))),
-            None => accept(change, spec, start),
-        },
+        None => accept_unless_taken(change, spec, start),
+    }
+}
+
+/// Refuses a backfill of missing times if another request has taken one of them.
+fn accept_unless_taken(
+    change: &mut Change<'_>,
+    spec: &Arc<JobSpec>,
+    start: ScheduleStart,
+) -> Result<SubmitReply, BaseError> {
+    match backfill::submit_conflict(change, spec)? {
+        Some(problem) => Ok(SubmitReply::Refused(Box::new(Rejection::Workflow(problem)))),
+        None => accept(change, spec, start),
     }
 }
 
@@ -172,7 +188,7 @@ fn restores_suspended_schedule(change: &Change<'_>, spec: &JobSpec) -> Result<bo
     Ok(member.extension.pruned_while_suspended && change.task_key(group, task)? == Some(member.job))
 }
 
-/// Creates a job and starts its schedule. No active job may hold its task key.
+/// Creates a job and starts its schedule. No active job may hold its task key, unless it yields the key.
 pub(super) fn create_job(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result<JobId, BaseError> {
     let (job, now) = (JobId(change.new_id()), change.now());
     change.put_new_job(job, start::first_revision(now, Arc::clone(spec)));
@@ -309,6 +325,8 @@ fn drop_overrides(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> 
     let Some(live) = overridden.filter(|_| change.feature_level() >= COMPOSITION) else { return Ok(()) };
     let mut live = ActiveRun::clone(&live);
     live.extension.overrides = None;
+    let spec = change.spec_of(run.job, live.revision)?;
+    crate::lifecycle::routing::follow_request(change, &mut live, &spec);
     change.put_active(run, live)
 }
 

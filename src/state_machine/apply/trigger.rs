@@ -14,8 +14,9 @@ use raftsman_domain::{JobId, JobSpec, RunId, RunOverrides};
 
 use crate::apply::common::{idempotency, job_lookup, planned_run};
 use crate::lifecycle::checkpoints::waits;
+use crate::lifecycle::start::resubmission;
 use crate::lifecycle::workflow::approval;
-use crate::lifecycle::{manual_retry, manual_run};
+use crate::lifecycle::{manual_retry, manual_run, routing};
 use crate::schema::command::JobOperation;
 use crate::schema::effect::Effect;
 use crate::schema::extension::ActiveRunExtension;
@@ -109,6 +110,7 @@ fn trigger_with(
             if let Some(live) = change.active_run(run)? {
                 let mut live = ActiveRun::clone(&live);
                 live.extension.overrides = Some(Arc::clone(overrides));
+                routing::follow_request(change, &mut live, &job.spec);
                 change.put_active(run, live)?;
             }
             Ok(OperationReply::Triggered(run).into())
@@ -209,7 +211,7 @@ fn trigger_existing_run(
             return Ok(OperationReply::AlreadyRunning(run));
         }
         ActiveState::Suspended { .. } => live.despite_suspend = true,
-        ActiveState::Waiting { .. } => {}
+        ActiveState::Waiting { .. } => resubmission::end_wait(now, &mut live),
     }
     live.state = ActiveState::Ready { since: now };
     live.due = live.due.min(now);

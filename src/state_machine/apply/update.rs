@@ -18,7 +18,7 @@ use raftsman_domain::{
 
 use crate::apply::common::{idempotency, job_lookup};
 use crate::lifecycle::active::{self, is_active};
-use crate::lifecycle::start::{first_time, position};
+use crate::lifecycle::start::{first_time, position, resubmission};
 use crate::lifecycle::workflow::correction;
 use crate::lifecycle::{
     backfill, end, fixed_delay, gates, occurrences, revision, revision_history, start, suspension,
@@ -244,7 +244,12 @@ pub(super) fn move_task_key(
     {
         change.delete(Key::SetMember(old.node_group.clone(), old.task_id.clone()))?;
     }
-    change.delete(Key::TaskKey(old.node_group.clone(), TaskId::clone(&old.task_id)))?;
+    // A cancelled job may have yielded the key.
+    if !Rule::SubmitsFollowCancelledJobs.applies_at(change.feature_level())
+        || change.task_key(&old.node_group, &old.task_id)? == Some(id)
+    {
+        change.delete(Key::TaskKey(old.node_group.clone(), TaskId::clone(&old.task_id)))?;
+    }
     change.put_task_key(new, id)
 }
 
@@ -257,6 +262,8 @@ fn revise_run(
     (job, follows_schedule): (&JobRow, bool),
 ) -> Result<(), BaseError> {
     let now = change.now();
+    // The revision may have another task key.
+    resubmission::end_wait(now, &mut live);
     let is_exempt = !follows_schedule && revision::is_exempt_from_deadline(change, run, &live)?;
     if follows_schedule
         && job.spec.job_type() == JobType::TriggerTime
@@ -269,7 +276,7 @@ fn revise_run(
         live.schedule_revision = job.schedule_revision;
     }
     revision::keep_input(change, (run, &mut live), &job.spec)?;
-    revision::adopt(&mut live, &job.spec, job.revision);
+    revision::adopt(change, &mut live, &job.spec, job.revision);
     live.start_by.take_if(|_| is_exempt);
     if matches!(live.state, ActiveState::Ready { .. }) {
         change.effect(Effect::Ready(live.node_group.clone()));

@@ -21,6 +21,7 @@ use super::pins::PinIndex;
 use super::trackers::{Member, TrackerIndex};
 use super::waiting::{FirstRun, WaitingEntry, WaitingIndex};
 use super::workflows::WorkflowIndex;
+use super::yielded_keys::YieldedKeys;
 use crate::collections::id_map::IdMap;
 use crate::schema::key::Key;
 use crate::schema::level;
@@ -83,6 +84,7 @@ pub struct Indexes {
     gates: GateIndex,
     calendars: CalendarIndex,
     active_ranges: ActiveRanges,
+    yielded_keys: YieldedKeys,
 }
 
 /// The feedback of one group of JobClients.
@@ -490,6 +492,7 @@ impl Indexes {
                 }
                 self.workflows.update(*run, active_run(old), active_run(new));
                 self.gates.update_run(*run, active_run(old), active_run(new));
+                self.yielded_keys.update(*run, active_run(old), active_run(new));
                 if let Some(Row::Active(active)) = old {
                     self.remove_active(*run, active);
                 }
@@ -599,6 +602,10 @@ impl Indexes {
             | Key::UnusedTree(_)
             | Key::Tree(..) => {}
         }
+    }
+
+    pub(crate) fn yielded_keys(&self) -> &YieldedKeys {
+        &self.yielded_keys
     }
 
     /// The feature level by which TaskTrackers are matched with runs.

@@ -14,3 +14,4 @@ pub mod routes;
 mod trackers;
 pub(crate) mod waiting;
 pub(crate) mod workflows;
+pub(crate) mod yielded_keys;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use raftsman_domain::JobId;
 
 use super::{AllRows, Violation, workflows};
-use crate::schema::row::{ActiveState, Recurrence};
+use crate::schema::row::{ActiveState, Recurrence, StopReason};
 
 /// Every job is active or is reachable by retention, through a finished run or its own end marker. No job is
 /// retained forever by accident.
@@ -41,8 +41,32 @@ pub(super) fn task_keys_point_at_jobs_and_back(rows: &AllRows, violations: &mut 
     let submitted = rows.jobs.iter().filter(|(_, job)| job.spec.extension.parent.is_none());
     for (id, job) in submitted.filter(|(id, _)| rows.is_active(**id)) {
         let key = rows.task_keys.get(&(job.spec.node_group.clone(), job.spec.task_id.clone()));
-        if key != Some(id) {
+        if key != Some(id) && !has_yielded_its_key(rows, *id) {
             violations.push(Violation::Job(*id, "it is active but does not hold its task key".into()));
+        }
+    }
+}
+
+fn has_yielded_its_key(rows: &AllRows, id: JobId) -> bool {
+    rows.periodic.get(&id).is_none_or(|row| row.recurrence == Recurrence::Stopped { restart: false })
+        && rows.active_runs_of(id).all(|(_, active)| active.extension.yielded_key.is_some())
+}
+
+/// Only a cancelled run yields a task key. A run that awaits one has not started, and the end of that run is going to find it.
+pub(super) fn awaited_runs_have_yielded_the_key(rows: &AllRows, violations: &mut Vec<Violation>) {
+    for (run, active) in &rows.active {
+        if active.extension.yielded_key.is_some() && active.stop != Some(StopReason::Cancel) {
+            violations.push(Violation::Run(*run, "it has yielded a task key but was not cancelled".into()));
+        }
+        let Some(awaited) = active.extension.awaited_run else { continue };
+        let key = rows.active.get(&awaited).and_then(|awaited| awaited.extension.yielded_key.as_deref());
+        if key.and_then(|key| rows.task_keys.get(key)) != Some(&run.job) {
+            let text =
+                format!("it awaits run {awaited}, which is not active or has not yielded its task key");
+            violations.push(Violation::Run(*run, text));
+        }
+        if active.state != ActiveState::QUEUED || active.executions > 0 {
+            violations.push(Violation::Run(*run, format!("it awaits run {awaited} but is not queued")));
         }
     }
 }

@@ -108,6 +108,7 @@ pub(super) fn check(tables: &Tables) -> Result<Vec<Violation>, BaseError> {
         runs::executing_runs_are_on_a_known_session,
         jobs::jobs_are_active_or_reachable_by_retention,
         jobs::task_keys_point_at_jobs_and_back,
+        jobs::awaited_runs_have_yielded_the_key,
         schedules::periodic_rows_count_their_runs,
         jobs::old_specs_count_their_users,
         jobs::suspended_jobs_dispatch_nothing,

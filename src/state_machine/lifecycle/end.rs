@@ -9,6 +9,7 @@ use raftsman_domain::{Action, ErrorOrigin, JobId, RunId};
 use super::checkpoints::{at_most_once, inheritance, signal_reports, waits};
 use super::job_alarms::Intent;
 use super::revision::applied_work;
+use super::start::resubmission;
 use super::{dead_queue, feedback, gates, history_size, job_alarms, manual_retry, revision, start, workflow};
 use crate::lifecycle::workflow::failed_children;
 use crate::schema::effect::Effect;
@@ -150,6 +151,9 @@ pub(crate) fn end_run(
         count_final_state(group, final_state);
     })?;
     change.effect(Effect::Finished(run));
+    if let Some(key) = &live.extension.yielded_key {
+        resubmission::on_run_ended(change, key)?;
+    }
     if let Some(kept) = live.extension.input_revision {
         revision::release_spec(change, run.job, kept)?;
     }

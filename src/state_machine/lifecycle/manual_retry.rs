@@ -135,15 +135,23 @@ fn last_occurrence(change: &Change<'_>, job: JobId) -> Result<Option<Timestamp>,
 }
 
 impl ActiveState {
-    /// The state of a queued retry. Cluster time never reaches this timestamp, so only [`start_next`] ends
-    /// the wait.
+    /// The state of a queued retry, and of a run that awaits a cancelled one. Cluster time never reaches this timestamp, so no
+    /// tick ends the wait.
     pub const QUEUED: ActiveState = ActiveState::Waiting { until: Timestamp::MAX };
 }
 
 impl ActiveRun {
     /// Whether this is a manual retry that waits for the earlier runs of its job.
     pub fn is_queued(&self) -> bool {
-        self.manual && self.executions == 0 && self.state == ActiveState::QUEUED
+        self.manual
+            && self.executions == 0
+            && self.state == ActiveState::QUEUED
+            && self.extension.awaited_run.is_none()
+    }
+
+    /// Whether the end of another run, and not a time, ends the wait of this run.
+    pub fn awaits_another_run(&self) -> bool {
+        self.is_queued() || self.extension.awaited_run.is_some()
     }
 
     /// The scheduled time that the run stands for. It differs from the due time only for a manual retry.

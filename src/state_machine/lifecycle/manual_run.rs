@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, JobSpec, RunId, RunOverrides};
 
-use crate::lifecycle::{active, backfill, gates, start};
+use crate::lifecycle::{active, backfill, gates, routing, start};
 use crate::schema::effect::Effect;
 use crate::schema::extension::ActiveRunExtension;
 use crate::schema::gate::RunGate;
@@ -72,6 +72,7 @@ pub(crate) fn create(
         .map(|new| gate.filter(|original| original.is_same_key(&new)).unwrap_or(new));
     new_run.extension =
         ActiveRunExtension { planned, resolves, overrides, resumption, is_workflow, gate, ..fresh }.into();
+    routing::follow_request(change, &mut new_run, &job.spec);
     new_run.periodic = periodic.is_some();
     new_run.start_by = new_run.start_by.filter(|_| has_start_deadline(&job.spec, &new_run));
     let is_held = job.suspended.is_some() && job.spec.is_on_demand();

@@ -98,7 +98,7 @@ pub(crate) fn adopt_newest(
     let is_exempt = is_exempt_from_deadline(change, run, live)?;
     keep_input(change, (run, live), &job.spec)?;
     release_spec(change, run.job, live.revision)?;
-    adopt(live, &job.spec, job.revision);
+    adopt(change, live, &job.spec, job.revision);
     live.start_by.take_if(|_| is_exempt);
     Ok(())
 }
@@ -117,7 +117,7 @@ pub(crate) fn is_exempt_from_deadline(
 /// Copies the fields that a run caches from a specification. The due time does not change. Neither do the
 /// node group and the gate once the run has executed, so that a run is counted, limited and retried where it was
 /// dispatched.
-pub(crate) fn adopt(live: &mut ActiveRun, spec: &JobSpec, revision: u32) {
+pub(crate) fn adopt(change: &Change<'_>, live: &mut ActiveRun, spec: &JobSpec, revision: u32) {
     live.revision = revision;
     if live.executions == 0 {
         live.node_group = spec.node_group.clone();
@@ -133,6 +133,7 @@ pub(crate) fn adopt(live: &mut ActiveRun, spec: &JobSpec, revision: u32) {
         live.kind = spec.kind.clone();
     }
     live.extension.route.clone_from(&spec.extension.route);
+    super::routing::follow_request(change, live, spec);
     live.priority = spec.priority;
     live.feedback_to = spec.feedback_group().cloned();
     live.start_by = spec

@@ -13,6 +13,20 @@ use crate::schema::row::{ActiveRun, ActiveState, FinalState};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
+/// Makes a run that calls a URL require a worker that knows the fields of its request. Call it whenever the run gets a revision,
+/// which is `spec`, or overrides.
+pub(crate) fn follow_request(change: &Change<'_>, live: &mut ActiveRun, spec: &JobSpec) {
+    if !spec.kind.is_http() || !Rule::RequestsNeedAWorkerOfTheirVersion.applies_at(change.feature_level()) {
+        return;
+    }
+    let overridden = live.extension.overrides.as_ref().and_then(|overrides| overrides.payload.as_ref());
+    let route = spec.route_for(overridden.unwrap_or(&spec.payload));
+    // An assignment would allocate the extension of a plain run.
+    if live.extension.route != route {
+        live.extension.route = route;
+    }
+}
+
 /// Returns the online, undrained TaskTrackers that match the job's labels, pin and kind, sorted by identity. The kind of
 /// a workflow does not matter, because only its steps are executed.
 pub(crate) fn eligible_trackers(change: &Change<'_>, spec: &JobSpec) -> Result<Vec<Identity>, BaseError> {

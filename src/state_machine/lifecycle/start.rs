@@ -2,6 +2,7 @@
 
 pub(crate) mod first_time;
 pub(crate) mod position;
+pub(crate) mod resubmission;
 pub(crate) mod shard_deadline;
 
 use std::collections::VecDeque;
@@ -11,7 +12,7 @@ use raftsman_domain::extension::Sparse;
 use raftsman_domain::{CronSchedule, JobId, JobSpec, JobType, Millis, RunId, Schedule, Timestamp};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::lifecycle::{end, gates, suspension};
+use crate::lifecycle::{end, gates, routing, suspension};
 use crate::schema::effect::Effect;
 use crate::schema::extension::{ActiveRunExtension, PeriodicExtension};
 use crate::schema::position::SchedulePosition;
@@ -159,6 +160,7 @@ fn create_one_shot_run(
     }
     let revisions = (from.revision, from.schedule_revision);
     let mut live = new_run(change.now(), spec, revisions, due, state);
+    routing::follow_request(change, &mut live, spec);
     gates::on_submit(change, run, &mut live)?;
     if run.number > 0 && spec.schedule == Schedule::RealTime {
         gates::on_replacement(change, run, &mut live)?;

@@ -4,6 +4,7 @@ use raftsman_domain::{JobId, RunId};
 
 use crate::lifecycle::checkpoints::deadlines;
 use crate::lifecycle::end::{self, RunEnd};
+use crate::lifecycle::start::resubmission;
 use crate::lifecycle::{due, revision};
 use crate::schema::effect::Effect;
 use crate::schema::row::{ActiveRun, ActiveState, FinalState, SkipReason};
@@ -24,6 +25,7 @@ pub(crate) fn suspend_run(change: &mut Change<'_>, id: RunId, mut live: ActiveRu
     {
         return end_periodic_run(change, id, live);
     }
+    resubmission::end_wait(change.now(), &mut live);
     live.state = suspended_state(&live.state);
     deadlines::stop_if_held(change, id, &mut live)?;
     revision::adopt_newest(change, id, &mut live)?;

@@ -474,6 +474,7 @@ impl Situation {
         let (mut second_copy, mut is_released) = (None, false);
         if let Some(member) = member.as_ref().filter(|row| row.set.is_some() && holder != Some(row.job))
             && let Some(moved) = StoredJob::read(rows, member.job)?.filter(StoredJob::is_active)
+            && !moved.has_yielded_its_key()
         {
             if is_claimed(moved.id) || is_member_elsewhere(rows, (group, task), moved.id, &moved.row)? {
                 is_released = true;
@@ -754,6 +755,11 @@ impl StoredJob {
 
     fn is_being_cancelled(&self) -> bool {
         self.runs.iter().any(|run| run.stop == Some(StopReason::Cancel))
+    }
+
+    /// Whether a submit has taken the task key while the job was being cancelled, and the job has had no other work since.
+    fn has_yielded_its_key(&self) -> bool {
+        !self.is_scheduled() && self.runs.iter().all(|run| run.extension.yielded_key.is_some())
     }
 
     /// Whether a run is due, executing or waiting for a retry.

@@ -26,7 +26,22 @@ pub(super) fn to_stop(tables: &Tables, now: Timestamp) -> Result<Vec<RunId>, Bas
     }
     let stopped =
         parents.into_iter().filter(|(_, root)| stopped_roots.contains(root)).map(|(parent, _)| parent);
-    Ok(indexes.workflows().ready().chain(indexes.gates().ready_workflows()).chain(stopped).collect())
+    let ready = indexes.workflows().ready().chain(indexes.gates().ready_workflows());
+    Ok(ready.chain(awaiting_cancelled_runs(tables)?).chain(stopped).collect())
+}
+
+/// Returns the workflows that become ready when the restore ends a cancelled run.
+fn awaiting_cancelled_runs(tables: &Tables) -> Result<BTreeSet<RunId>, BaseError> {
+    let mut found = BTreeSet::new();
+    for (group, task) in tables.indexes().yielded_keys().keys() {
+        let Some(holder) = tables.find_job(group, task)? else { continue };
+        for (run, live) in tables.active_rows(holder)? {
+            if live.extension.is_workflow && live.extension.awaited_run.is_some() {
+                found.insert(run);
+            }
+        }
+    }
+    Ok(found)
 }
 
 fn is_suspended(tables: &Tables, root: RunId) -> Result<bool, BaseError> {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use raftsman_domain::extension::extension;
 use raftsman_domain::{
-    AlarmTarget, CalendarName, ErrorOrigin, Millis, Position, Route, RunId, RunOverrides, SecretParams,
-    ShiftProgress, Timestamp,
+    AlarmTarget, CalendarName, ErrorOrigin, Millis, NodeGroup, Position, Route, RunId, RunOverrides,
+    SecretParams, ShiftProgress, TaskId, Timestamp,
 };
 
 use super::alarm_delivery::{AlarmOccasion, DeliveryState, Incident, MergedOccasions};
@@ -78,6 +78,10 @@ extension! {
         [tag 51, level 17] rotated_secrets: Option<SecretParams> = None,
         /// If the job counts runs: how many its schedule created before this one.
         [tag 100, level 18] repeated_count: Option<u64> = None,
+        /// For a cancelled run in flight: the task key that a later submit has taken from its job.
+        [tag 110, level 19] yielded_key: Option<Box<(NodeGroup, TaskId)>> = None,
+        /// The cancelled run that keeps this one from starting, because it has yielded the task key of this run's job.
+        [tag 111, level 19] awaited_run: Option<RunId> = None,
     }
 }
 

@@ -134,6 +134,8 @@ pub enum Rule {
     // The rules from here on belong to level 19.
     /// A submit whose task key belongs to a cancelled job that is still executing creates a job that waits for that execution.
     SubmitsFollowCancelledJobs,
+    /// A run whose request has `retry_statuses`, `expect_body` or `log_response` goes only to a TaskTracker that knows them.
+    RequestsNeedAWorkerOfTheirVersion,
 }
 
 impl Rule {

@@ -14,6 +14,7 @@ mod manual_retries;
 mod operations;
 mod positions;
 mod requests;
+mod resubmissions;
 mod time;
 mod trackers;
 mod update;
@@ -168,6 +169,10 @@ pub(super) struct Run {
     pub(super) origin_line: Option<u32>,
     pub(super) retry: manual_retries::RetryState,
     overrides: Option<Arc<RunOverrides>>,
+    /// The task key that a submit has taken from the job of this cancelled run.
+    yielded_key: Option<(NodeGroup, TaskId)>,
+    /// The run was about to start while a run that had yielded its task key was executing.
+    awaits_cancelled: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

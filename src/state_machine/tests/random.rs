@@ -12,6 +12,7 @@ mod job_sets;
 mod jobs;
 mod manual_retries;
 mod plans;
+mod resubmissions;
 mod trackers;
 mod views;
 
@@ -34,7 +35,7 @@ use crate::{Effect, StateMachine, WriteBuffer};
 const SEEDS: u64 = 34;
 /// The seeds from this one on reach all rare cases, whereas the lowest seeds do not.
 const SEED_FIRST: u64 = 33;
-const RELEASED_LEVELS: [u32; 5] = [FIRST, PURGE, HISTORY_BYTES, CHECKPOINTS, 17];
+const RELEASED_LEVELS: [u32; 6] = [FIRST, PURGE, HISTORY_BYTES, CHECKPOINTS, 17, 18];
 const STEPS: usize = 550;
 /// The number of `Expire` commands per entry. The model has no work limit, so the state machine needs several
 /// to keep up.
@@ -155,6 +156,7 @@ enum Mix {
     Retries,
     JobSets,
     ScheduleSets,
+    Resubmissions,
 }
 
 /// Runs the seeds, and checks that the required rare cases were reached.
@@ -284,7 +286,9 @@ impl Simulation {
         self.level =
             if self.memory.log.len() < STEPS / 2 { self.setup.level } else { self.setup.final_level };
         let is_retry = self.setup.mix >= Mix::Retries && self.level >= EXTENSIONS && self.rng.one_in(3);
-        let mut commands = if self.setup.mix >= Mix::JobSets && self.level >= JOB_SETS && self.rng.one_in(5) {
+        let mut commands = if self.setup.mix >= Mix::Resubmissions && self.rng.one_in(5) {
+            self.resubmission()
+        } else if self.setup.mix >= Mix::JobSets && self.level >= JOB_SETS && self.rng.one_in(5) {
             self.job_set_commands()
         } else if is_retry {
             self.retry_commands()

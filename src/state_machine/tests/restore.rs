@@ -18,7 +18,7 @@ use crate::{IdFloor, Inventory, InventoryBuilder, Key, LogEntry, MissedPolicy, R
 const DOWNTIME: Millis = Millis::from_secs(7);
 
 /// Restores the current state of the fixture into another state machine.
-fn restored(old: &mut Fixture, missed: MissedPolicy) -> (StateMachine, Timestamp) {
+pub(super) fn restored(old: &mut Fixture, missed: MissedPolicy) -> (StateMachine, Timestamp) {
     old.reopen();
     let mut machine = StateMachine::open(Arc::clone(&old.base) as _).unwrap();
     let now = machine.now() + DOWNTIME;

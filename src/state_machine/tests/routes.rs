@@ -4,21 +4,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use raftsman_domain::http_request::HTTP_KIND;
+use raftsman_domain::http_request::{HTTP_KIND, V2_LABEL};
 use raftsman_domain::workflow::{SHARD_INDEX_PARAM, SHARD_TOTAL_PARAM};
 use raftsman_domain::{
-    Action, Children, FanOut, Identity, JobSpec, Kind, Labels, Millis, Outcome, Route, RunId, TaskId,
+    Action, Children, FanOut, Identity, JobPatch, JobSpec, Kind, Labels, Millis, Outcome, Route, RunId,
+    RunOverrides, Schedule, TaskId,
 };
 
 use crate::fixture::Fixture;
 use crate::schema::command::{
     Complete, Completion, DeleteGroup, Dispatch, Drain, OfflineReason, RequestKey, Submit, TrackerOffline,
-    TrackerOnline, TrackerOnlineWith,
+    TrackerOnline, TrackerOnlineWith, TriggerWith,
 };
-use crate::schema::level::{PLANS, URL_JOBS};
+use crate::schema::level::{PLANS, URL_JOBS, V0_1_3};
 use crate::schema::reply::{Push, SubmitReply};
 use crate::schema::row::{FinalState, HistoryRow, Row};
-use crate::tests::helpers::group;
+use crate::tests::helpers::{group, operation};
 use crate::{Command, Indexes, Key, Reply};
 
 const MINUTE: Millis = Millis::from_secs(60);
@@ -196,6 +197,69 @@ fn requests_go_only_to_tasktrackers_that_name_their_kind_once_the_level_is_raise
             it.reopen();
         }
         assert_eq!((it.work("all").len(), it.work("calls").len()), (0, 4));
+    }
+}
+
+const V1_REQUEST: &str = r#"{"url":"http://a.example"}"#;
+const V2_REQUEST: &str = r#"{"url":"http://a.example","expect_body":"ok"}"#;
+
+/// Starts the workers `old` and `new`, of which only the second knows version 2 of a request.
+fn with_request_workers(level: u32) -> Fixture {
+    let (mut it, kinds) = (Fixture::at_level(level), vec![Kind::new(HTTP_KIND).unwrap()]);
+    let mut labels = gpu("a100");
+    it.start_tracker_for("old", labels.clone(), kinds.clone());
+    labels.insert(V2_LABEL.0.into(), V2_LABEL.1.into());
+    it.start_tracker_for("new", labels, kinds);
+    it
+}
+
+fn calling(spec: JobSpec, request: &'static str) -> JobSpec {
+    JobSpec { kind: Kind::new(HTTP_KIND).unwrap(), payload: request.into(), ..spec }
+}
+
+#[test]
+fn request_of_version_2_waits_for_a_worker_that_knows_it_once_the_level_is_raised() {
+    let jobs = |request| {
+        let shards = fanned_out(FanOut::of(Children::Shards(2)));
+        [job("plain"), routed("labelled", None), shards].map(|spec| calling(spec, request))
+    };
+    let mut it = with_request_workers(URL_JOBS);
+    it.submit_batch(jobs(V2_REQUEST));
+    assert_eq!(it.work("old").len(), 4);
+
+    it.raise_level(V0_1_3);
+    it.submit_batch(jobs(V1_REQUEST));
+    assert_eq!(it.work("old").len(), 4);
+    it.submit_batch(jobs(V2_REQUEST));
+    it.submit_batch([calling(routed("sticky", Some("key".into())), V2_REQUEST)]);
+    it.reopen();
+    assert_eq!((it.work("old").len(), it.work("new").len()), (0, 5));
+
+    let interval = Millis::from_secs(1);
+    let schedule =
+        Schedule::Repeat(raftsman_domain::RepeatSchedule { interval, count: Some(1), first: None });
+    it.submit_batch([calling(JobSpec { schedule, ..job("repeat") }, V2_REQUEST)]);
+    it.tick_after(interval);
+    assert_eq!((it.work("old").len(), it.work("new").len()), (0, 1));
+}
+
+#[test]
+fn worker_of_a_run_follows_the_request_of_an_update_or_a_trigger() {
+    for (stored, given, to_old) in [(V1_REQUEST, V2_REQUEST, 0), (V2_REQUEST, V1_REQUEST, 1)] {
+        let mut it = with_request_workers(V0_1_3);
+        let updated = it.submit_batch([calling(job("updated"), stored)]).job;
+        it.update(updated, JobPatch { payload: Some(given.into()), ..JobPatch::default() });
+        assert_eq!((it.work("old").len(), it.work("new").len()), (to_old, 1 - to_old));
+
+        let on_demand = calling(job("on demand"), stored).into_on_demand();
+        let later =
+            JobSpec { schedule: Schedule::TriggerTime(it.now + MINUTE), ..calling(job("later"), stored) };
+        for spec in [on_demand, later] {
+            let operation = operation(it.submit_batch([spec]).job);
+            let overrides = Arc::new(RunOverrides { payload: Some(given.into()), ..RunOverrides::default() });
+            it.run(Command::TriggerWith(TriggerWith { operation, overrides }));
+            assert_eq!((it.work("old").len(), it.work("new").len()), (to_old, 1 - to_old));
+        }
     }
 }
 

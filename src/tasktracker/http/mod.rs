@@ -13,7 +13,6 @@ mod workflow;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::Context as _;
 use bytes::Bytes;
 use raftsman_domain::FieldError;
 use raftsman_net::http_client::{ProxyPolicy, Trust, client};
@@ -114,9 +113,12 @@ impl HttpRunner {
         let request = self.client.post(self.url.clone()).headers(headers).body(body);
         // Omit the URL from the error. It may contain a password or token, and the error is visible to
         // everyone who can read the job.
-        let sent = request.send().await.map_err(reqwest::Error::without_url);
-        let describe = || format!("the call to {} failed", self.url.origin().ascii_serialization());
-        let response = sent.with_context(describe)?;
+        let response = request.send().await.map_err(|error| {
+            let error = anyhow::Error::from(error.without_url());
+            let remedy = response::tls_remedy(&error.root_cause().to_string());
+            let remedy = remedy.map(|remedy| format!(" ({remedy})")).unwrap_or_default();
+            error.context(format!("the call to {} failed{remedy}", self.url.origin().ascii_serialization()))
+        })?;
         if workflow::has_output(&response) {
             return workflow::read_output(response).await.map(Body::Output);
         }

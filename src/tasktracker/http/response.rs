@@ -10,6 +10,7 @@ use anyhow::{Context as _, anyhow};
 use bytes::Bytes;
 use jiff::fmt::rfc2822;
 use raftsman_domain::limits;
+use raftsman_net::http_client::next_chunk;
 use reqwest::header::{DATE, HeaderMap, HeaderName, LOCATION, RETRY_AFTER};
 use reqwest::{Response, StatusCode};
 
@@ -52,23 +53,46 @@ fn describe_redirect(status: StatusCode, headers: &HeaderMap) -> String {
 }
 
 /// Parses `Retry-After`, which is either seconds or a date. A date is compared with the response's own `Date`
-/// header, or with `now` if there is none.
+/// header, or with `now` if there is none. Zero and a past date count as no header, so that the job's backoff applies.
+/// Rate limiters round their waits down, and would otherwise get all retries at once.
 pub(crate) fn retry_after(headers: &HeaderMap, now: Option<jiff::Timestamp>) -> Option<Duration> {
     let text = |name: HeaderName| headers.get(name)?.to_str().ok().map(str::trim);
     let value = text(RETRY_AFTER)?;
-    if let Ok(seconds) = value.parse() {
-        return Some(Duration::from_secs(seconds));
-    }
     let parse_date = |date: &str| rfc2822::parse(date).ok().map(|date| date.timestamp());
-    let wait = parse_date(value)?.duration_since(text(DATE).and_then(parse_date).or(now)?);
-    // A date in the past means no delay.
-    Some(wait.try_into().unwrap_or_default())
+    let wait = match value.parse() {
+        Ok(seconds) => Duration::from_secs(seconds),
+        Err(_) => {
+            parse_date(value)?.duration_since(text(DATE).and_then(parse_date).or(now)?).try_into().ok()?
+        }
+    };
+    (!wait.is_zero()).then_some(wait)
+}
+
+/// Describes a request or a response that broke off, with the remedy for common mistakes. It omits the URL, which may contain a
+/// password or token.
+pub(crate) fn root_cause(error: reqwest::Error) -> String {
+    let cause = anyhow::Error::from(error.without_url()).root_cause().to_string();
+    match tls_remedy(&cause) {
+        Some(remedy) => format!("{cause}; {remedy}"),
+        None => cause,
+    }
+}
+
+/// The TLS library's errors arrive wrapped in several I/O errors, which expose only their text.
+pub(super) fn tls_remedy(cause: &str) -> Option<&'static str> {
+    if cause.contains("InvalidContentType") {
+        Some("the port may not speak TLS, so check whether the URL should start with http://")
+    } else if ["UnknownIssuer", "CaUsedAsEndEntity", "BadSignature"].iter().any(|name| cause.contains(name)) {
+        Some("if the server has a private CA, start the worker with --url-extra-ca-file FILE")
+    } else {
+        None
+    }
 }
 
 /// Reads the body and truncates it to `bytes_max`.
 async fn read_body(mut response: Response, bytes_max: usize) -> Result<Bytes, reqwest::Error> {
     let mut body = Excerpt::with_limit(bytes_max);
-    while let Some(chunk) = response.chunk().await? {
+    while let Some(chunk) = next_chunk(&mut response).await? {
         body.add(&chunk);
     }
     Ok(body.into_bytes().into())

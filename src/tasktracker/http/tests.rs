@@ -71,7 +71,7 @@ async fn retry_after_date_is_relative_to_the_date_header() {
         call(&format!("HTTP/1.1 429 x\r\n{date}Content-Length: 0\r\n\r\n")).await.1.retry_after
     };
     assert_eq!(later("Date: Sun, 06 Nov 1994 08:49:07 GMT\r\n").await, Some(Millis::from_secs(30)));
-    assert_eq!(later("Date: Sun, 06 Nov 1994 09:49:07 GMT\r\n").await, Some(Millis::ZERO));
+    assert_eq!(later("Date: Sun, 06 Nov 1994 09:49:07 GMT\r\n").await, None);
     assert_eq!(later("").await, None);
 }
 

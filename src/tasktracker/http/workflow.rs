@@ -3,6 +3,7 @@
 use anyhow::Context as _;
 use bytes::Bytes;
 use raftsman_domain::Item;
+use raftsman_net::http_client::next_chunk;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Response, StatusCode};
 use serde::Deserialize;
@@ -62,7 +63,7 @@ pub(super) fn has_output(response: &Response) -> bool {
 /// Reads the whole body of a response for which [`has_output`] is true.
 pub(super) async fn read_output(mut response: Response) -> JobResult<Bytes> {
     let mut body = Vec::new();
-    while let Some(chunk) = response.chunk().await.context("cannot read the response body")? {
+    while let Some(chunk) = next_chunk(&mut response).await.context("cannot read the response body")? {
         if body.len() + chunk.len() > BODY_BYTES_MAX {
             return Err(JobError::fail(format!(
                 "the response exceeds {BODY_BYTES_MAX} bytes; return fewer or smaller items"

@@ -5,15 +5,19 @@
 //! request is then sent again on a new connection. An at-most-once request always gets a new connection, and is never
 //! sent again.
 
-use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use raftsman_net::http_client::{ProxyPolicy, Trust, client, is_localhost, pooling_client};
+use raftsman_net::http_client::{
+    ProxyPolicy, Trust, client, is_localhost, is_unreadable_response, pooling_client,
+};
 use reqwest::{Client, ClientBuilder, Request, Response, Url};
 use tokio::time::Instant;
-use tower::util::MapRequestLayer;
+use tower::util::MapFutureLayer;
 
 use crate::JobContext;
 
@@ -23,11 +27,16 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// A connection that was already closed fails within a round trip. After this time, the server was probably working.
 const STALE_WITHIN: Duration = Duration::from_secs(3);
-const USER_AGENT: &str = concat!("raftsman/", env!("CARGO_PKG_VERSION"));
 
 tokio::task_local! {
-    /// Whether the pool had no idle connection for the current request.
-    static HAS_CONNECTED: Cell<bool>;
+    static CONNECTION: Arc<Mutex<Connection>>;
+}
+
+/// The connection that the pool has given to a request.
+#[derive(Clone, Copy, Debug)]
+enum Connection {
+    Reused { since: Instant },
+    New,
 }
 
 /// Whether a request may reach its server twice.
@@ -91,12 +100,11 @@ impl Clients {
 impl Sender {
     fn new(url: &Url, trust: &Trust) -> anyhow::Result<Sender> {
         let build = |builder: ClientBuilder| {
-            let builder = builder.connect_timeout(CONNECT_TIMEOUT).user_agent(USER_AGENT);
-            builder.retry(reqwest::retry::never()).build()
+            builder.connect_timeout(CONNECT_TIMEOUT).retry(reqwest::retry::never()).build()
         };
         let pooling = pooling_client(url, trust, ProxyPolicy::Environment)?
             .pool_idle_timeout(IDLE_TIMEOUT)
-            .connector_layer(MapRequestLayer::new(note_connect));
+            .connector_layer(MapFutureLayer::new(watch_connect));
         let connecting = client(url, trust, ProxyPolicy::Environment)?;
         Ok(Sender { pooling: Some(build(pooling)?), connecting: build(connecting)? })
     }
@@ -104,14 +112,14 @@ impl Sender {
     pub(super) async fn send(&self, request: Request, context: &JobContext) -> reqwest::Result<Response> {
         if let Some(pooling) = &self.pooling {
             let copy = request.try_clone().expect("the body is not a stream");
-            let started = Instant::now();
-            let attempt = async {
-                let sent = pooling.execute(copy).await;
-                (sent, HAS_CONNECTED.with(Cell::get))
-            };
-            let (sent, has_connected) = HAS_CONNECTED.scope(Cell::new(false), attempt).await;
-            let is_broken = sent.as_ref().is_err_and(|error| error.is_request() && !error.is_connect());
-            if !is_broken || has_connected || started.elapsed() > STALE_WITHIN {
+            let connection = Arc::new(Mutex::new(Connection::Reused { since: Instant::now() }));
+            let sent = CONNECTION.scope(Arc::clone(&connection), async { pooling.execute(copy).await }).await;
+            let is_closed = sent.as_ref().is_err_and(|error| {
+                error.is_request() && !error.is_connect() && !is_unreadable_response(error)
+            });
+            let may_be_stale =
+                matches!(*connection.lock(), Connection::Reused { since } if since.elapsed() <= STALE_WITHIN);
+            if !(is_closed && may_be_stale) {
                 return sent;
             }
             context
@@ -122,8 +130,24 @@ impl Sender {
     }
 }
 
-/// Runs in the request's own task when the pool starts to open a connection.
-fn note_connect<T>(destination: T) -> T {
-    let _outside_a_request = HAS_CONNECTED.try_with(|has_connected| has_connected.set(true)).is_err();
-    destination
+/// Records which connection a request gets after the pool has started to open one for it. If another connection becomes idle
+/// first, the pool hands that out, and finishes connecting in a task of its own. The change of task therefore tells that, and
+/// when, the request got a reused connection.
+fn watch_connect<F: Future>(connect: F) -> impl Future<Output = F::Output> {
+    let mut waiting = CONNECTION.try_with(Arc::clone).ok();
+    async move {
+        let mut connect = pin!(connect);
+        poll_fn(|context| {
+            let polled = connect.as_mut().poll(context);
+            if CONNECTION.try_with(|_| ()).is_ok() {
+                if let Some(connection) = waiting.take_if(|_| polled.is_ready()) {
+                    *connection.lock() = Connection::New;
+                }
+            } else if let Some(connection) = waiting.take() {
+                *connection.lock() = Connection::Reused { since: Instant::now() };
+            }
+            polled
+        })
+        .await
+    }
 }

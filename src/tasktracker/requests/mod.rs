@@ -4,6 +4,7 @@
 //! target of a redirect, is checked before a connection is opened. The operator's credentials and signatures are chosen
 //! for each URL, and never follow a redirect to another origin.
 
+mod body;
 mod clients;
 mod credentials;
 mod message;
@@ -22,11 +23,12 @@ use anyhow::anyhow;
 use bytes::Bytes;
 use raftsman_domain::http_request::HttpRequest;
 use raftsman_domain::{Clock as _, FieldError, Millis, SystemClock};
-use raftsman_net::http_client::Trust;
+use raftsman_net::http_client::{Trust, is_unreadable_response};
 use reqwest::{Response, Url};
 use tokio::time::Instant;
 
 use super::{JobContext, JobError, JobResult, RawRun, RawRunner};
+use crate::http::response::root_cause;
 use clients::{Clients, Delivery};
 use message::Message;
 use policy::Policy;
@@ -128,7 +130,9 @@ impl RequestRunner {
             let response = client.send(request, call.context).await.map_err(|error| call.failure(error))?;
             let status = response.status();
             let target = response::redirect_target(&call.message.url, &response);
-            let (false, Some(target)) = (call.request.is_success(status.as_u16()), target) else {
+            let is_listed =
+                call.request.is_success(status.as_u16()) || call.request.lists_for_retry(status.as_u16());
+            let (false, Some(target)) = (is_listed, target) else {
                 return Ok(response);
             };
             if call.message.is_ambiguous_redirect(status) {
@@ -198,7 +202,13 @@ impl<'a> Call<'a> {
     /// Returns the error for a request that got no response.
     fn failure(&self, error: reqwest::Error) -> anyhow::Error {
         let (is_invalid, has_connected) = (error.is_builder(), !error.is_connect());
-        let event = if has_connected { "got no response" } else { "could not connect" };
+        let event = if !has_connected {
+            "could not connect"
+        } else if is_unreadable_response(&error) {
+            "got an unreadable response"
+        } else {
+            "got no response"
+        };
         let why = format!("{} {event} after {}: {}", self.describe(), self.elapsed(), root_cause(error));
         if is_invalid {
             JobError::fail(why)
@@ -216,15 +226,5 @@ fn without_query(url: &Url) -> String {
     match url.has_host() && url.origin().is_tuple() {
         true => format!("{}{}", url.origin().ascii_serialization(), url.path()),
         false => format!("a {}: URL", url.scheme()),
-    }
-}
-
-fn root_cause(error: reqwest::Error) -> String {
-    let cause = anyhow::Error::from(error.without_url()).root_cause().to_string();
-    // The TLS library reports this for a response in plain text.
-    if cause.contains("InvalidContentType") {
-        format!("{cause}; the port may not speak TLS, so check whether the URL should start with http://")
-    } else {
-        cause
     }
 }

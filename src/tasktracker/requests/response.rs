@@ -1,27 +1,26 @@
-//! Reads the response of a call within fixed limits, masks its secrets, and maps its status to an outcome.
+//! Maps the response of a call to an outcome, and writes it to the job's log if the request asks for that.
 
 use std::pin::Pin;
 use std::time::Duration;
 
 use anyhow::anyhow;
 use bytes::Bytes;
-use raftsman_domain::{Clock as _, SystemClock, limits};
+use raftsman_domain::http_request::BACKOFF_PARAM;
+use raftsman_domain::{Clock as _, SystemClock};
 use raftsman_protocol::truncate_utf8;
 use reqwest::header::LOCATION;
 use reqwest::{Response, Url};
 
+use super::body::{ResponseBody, START_BYTES_MAX};
 use super::clients::Delivery;
-use super::{Call, root_cause, without_query};
-use crate::excerpt::Excerpt;
-use crate::http::response::retry_after;
+use super::{Call, without_query};
+use crate::http::response::{retry_after, root_cause};
 use crate::{JobError, JobResult};
 
-/// The most that is read of a successful response. Only its two ends are kept in memory.
+/// The most that is read of a response. Only its two ends are kept in memory.
 pub(super) const BODY_BYTES_MAX: usize = 16 << 20;
 /// The length of the start of a body that an error quotes.
 const QUOTED_BYTES_MAX: usize = 2 << 10;
-/// More is read than quoted, so that a secret that begins in the quoted part is recognised.
-const ERROR_BODY_BYTES_MAX: usize = 16 << 10;
 /// The longest delay that a server can ask for. A wrong value, such as a Unix time, must not postpone a run for years.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(24 * 3600);
 
@@ -31,25 +30,44 @@ pub(super) async fn result(
     mut response: Response,
     interruption: Pin<&mut impl Future<Output = String>>,
 ) -> JobResult<Bytes> {
-    let status = response.status();
-    if !call.request.is_success(status.as_u16()) {
-        let mut body = Vec::new();
-        // The status determines the outcome. The body only adds detail, so it may be incomplete.
-        tokio::select! {
-            () = read_start(&mut response, &mut body) => {}
-            _ = interruption => {}
-        }
-        return Err(failure(call, &response, &body));
-    }
-    let why = tokio::select! {
+    let (request, status) = (call.request, response.status());
+    let is_success = request.is_success(status.as_u16());
+    let redirect = if is_success { None } else { redirect_target(&call.message.url, &response) };
+    // The body of a redirect repeats its target with the query.
+    let is_logged = request.log_response && redirect.is_none();
+    let bytes_max = if is_success || is_logged { BODY_BYTES_MAX } else { START_BYTES_MAX };
+    let mut body = ResponseBody::expecting(request.expect_body.as_deref());
+    let read = tokio::select! {
         biased;
-        read = read_result(call, response) => match read {
-            Ok(result) => return Ok(result),
-            Err(error) => format!("broke off after {}: {}", call.elapsed(), root_cause(error)),
-        },
-        why = interruption => why,
+        read = body.read(&mut response, bytes_max) => {
+            read.map_err(|error| format!("broke off after {}: {}", call.elapsed(), root_cause(error)))
+        }
+        why = interruption => Err(why),
     };
-    Err(anyhow!("{} returned {status}, but reading the body {why}", call.describe()))
+    if body.length > BODY_BYTES_MAX {
+        let limit = BODY_BYTES_MAX >> 20;
+        call.context
+            .biz_logger()
+            .warn(format_args!("the response is longer than {limit} MiB; the rest was not read"));
+    }
+    let error = match read {
+        // The status determines the outcome. The body only adds detail, so it may be incomplete.
+        _ if !is_success => Some(failure(call, &response, redirect.as_ref(), &body)),
+        Err(why) => Some(anyhow!("{} returned {status}, but reading the body {why}", call.describe())),
+        Ok(()) if body.lacks_expected_text() => Some(JobError::fail(format!(
+            "{} returned {status} after {}, but without the text of `expect_body`{}",
+            call.describe(),
+            call.elapsed(),
+            quote(call, &String::from_utf8_lossy(&body.start))
+        ))),
+        Ok(()) => None,
+    };
+    let result = body.into_result(&call.message);
+    if is_logged {
+        let text = call.message.masked(String::from_utf8_lossy(&result).into_owned());
+        text.trim_end().lines().for_each(|line| call.context.biz_logger().info(line));
+    }
+    error.map_or(Ok(result), Err)
 }
 
 /// Returns where a response redirects to.
@@ -60,56 +78,46 @@ pub(super) fn redirect_target(url: &Url, response: &Response) -> Option<Url> {
     url.join(std::str::from_utf8(response.headers().get(LOCATION)?.as_bytes()).ok()?).ok()
 }
 
-async fn read_result(call: &Call<'_>, mut response: Response) -> reqwest::Result<Bytes> {
-    let (mut body, mut length) = (Excerpt::with_limit(2 * limits::RESULT_BYTES_MAX), 0);
-    while let Some(chunk) = response.chunk().await? {
-        body.add(&chunk);
-        length += chunk.len();
-        if length > BODY_BYTES_MAX {
-            let limit = BODY_BYTES_MAX >> 20;
-            call.context
-                .biz_logger()
-                .warn(format_args!("the response is longer than {limit} MiB; the rest was not read"));
-            break;
-        }
-    }
-    let mask = if length == 0 { None } else { call.message.result_mask() };
-    let overwrite = |part: Vec<u8>| match &mask {
-        Some(mask) => mask.overwritten(&part),
-        None => part,
-    };
-    Ok(body.narrowed(limits::RESULT_BYTES_MAX, overwrite).into_bytes().into())
-}
-
-async fn read_start(response: &mut Response, body: &mut Vec<u8>) {
-    while body.len() < ERROR_BODY_BYTES_MAX
-        && let Ok(Some(chunk)) = response.chunk().await
-    {
-        body.extend_from_slice(&chunk[..chunk.len().min(ERROR_BODY_BYTES_MAX - body.len())]);
-    }
-}
-
-fn failure(call: &Call<'_>, response: &Response, body: &[u8]) -> anyhow::Error {
+fn failure(
+    call: &Call<'_>,
+    response: &Response,
+    redirect: Option<&Url>,
+    body: &ResponseBody<'_>,
+) -> anyhow::Error {
     let status = response.status();
-    // The body of a redirect repeats its target with the query.
-    let detail = match redirect_target(&call.message.url, response) {
-        Some(target) => format!("the redirect to {} needs `follow_redirects` (-L)", without_query(&target)),
-        None => String::from_utf8_lossy(body).trim().to_owned(),
+    let is_listed = call.request.lists_for_retry(status.as_u16());
+    let detail = match redirect.map(without_query) {
+        Some(target) if is_listed => format!("it redirects to {target}"),
+        Some(target) => format!("the redirect to {target} needs `follow_redirects` (-L)"),
+        None => String::from_utf8_lossy(&body.start).into_owned(),
     };
-    let detail = truncate_utf8(call.message.masked(detail), QUOTED_BYTES_MAX);
-    let separator = if detail.is_empty() { "" } else { ": " };
-    let why = format!("{} returned {status} after {}{separator}{detail}", call.describe(), call.elapsed());
+    let why =
+        format!("{} returned {status} after {}{}", call.describe(), call.elapsed(), quote(call, &detail));
     let now = i64::try_from(SystemClock.wall().as_millis())
         .ok()
         .and_then(|now| jiff::Timestamp::from_millisecond(now).ok());
     let after = retry_after(response.headers(), now).map(|after| after.min(RETRY_AFTER_MAX));
+    // An at-most-once run has no retries, and only an exception records that its outcome is unknown.
+    let can_retry = call.delivery() == Delivery::AtLeastOnce;
     match status.as_u16() {
+        // Without a delay of its own, a retry waits for the backoff.
+        _ if is_listed && can_retry => {
+            JobError::Later { after: after.filter(|after| *after > backoff(call)), why }.into()
+        }
         408 | 409 | 425 | 429 | 503 => JobError::Later { after, why }.into(),
         400..=499 => JobError::fail(why),
-        // An at-most-once run has no retries, and only an exception records that its outcome is unknown.
-        _ if after.is_some() && call.delivery() == Delivery::AtLeastOnce => {
-            JobError::Later { after, why }.into()
-        }
+        _ if after.is_some() && can_retry => JobError::Later { after, why }.into(),
         _ => anyhow!(why),
     }
+}
+
+/// Returns the end of an error: a colon and the masked start of `text`, or nothing if that is blank.
+fn quote(call: &Call<'_>, text: &str) -> String {
+    let text = truncate_utf8(call.message.masked(text.trim().to_owned()), QUOTED_BYTES_MAX);
+    if text.is_empty() { text } else { format!(": {text}") }
+}
+
+fn backoff(call: &Call<'_>) -> Duration {
+    let millis = call.context.params().get(BACKOFF_PARAM).and_then(|millis| millis.parse().ok());
+    Duration::from_millis(millis.unwrap_or(0))
 }

@@ -229,6 +229,37 @@ async fn jobs_that_call_a_url_wait_for_their_level_without_failing_their_batch()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn requests_with_expectations_wait_for_their_level() {
+    let (cluster, api) = start_at(level::URL_JOBS).await;
+    let payload = json!({ "url": "http://127.0.0.1/", "expect_body": "ok" });
+    let call = json!({ "kind": "raftsman.http", "payload": payload });
+    let steps = json!({ "steps": [{ "name": "s", "kind": call["kind"], "payload": payload }] });
+    let plain = json!({ "kind": call["kind"], "payload": { "url": payload["url"] } });
+    let jobs =
+        [job("a", plain), job("other", json!({ "payload": payload })), job("b", call), job("c", steps)];
+    let results = api.ok("Submit", json!({ "jobs": jobs })).await["results"].clone();
+    let is_rejected = |at: usize| results[at]["refusal"].to_string().contains("finish-upgrade");
+    assert_eq!([0, 1, 2, 3].map(is_rejected), [false, false, true, true], "{results}");
+    let update =
+        |name: &str| json!({ "task": task(name), "job": { "payload": payload }, "update_mask": "payload" });
+    api.ok("Update", update("other")).await;
+    let writes = [
+        ("ApplyJobs", request("team", &jobs[2..3])),
+        ("ApplyJobs", request("team", &jobs[3..])),
+        ("Trigger", json!({ "task": task("a"), "overrides": { "payload": payload } })),
+        ("Update", update("a")),
+    ];
+    for (name, request) in writes.clone() {
+        assert_eq!(api.call(name, request).await.expect_err(name).reason, Reason::NodeBehind, "{name}");
+    }
+    api.ok("FinishUpgrade", json!({})).await;
+    for (name, request) in writes {
+        api.ok(name, request).await;
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn below_level_8_reads_work_and_new_writes_name_the_upgrade() {
     let (cluster, api) = start_at(level::JOB_SETS - 1).await;
     let jobs = [job("a", json!({}))];

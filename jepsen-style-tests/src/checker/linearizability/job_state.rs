@@ -60,9 +60,49 @@ impl Op {
     }
 }
 
+/// The state of a task key.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct KeyState {
+    /// The job that holds the key or held it last.
+    holder: JobLifecycle,
+    /// An earlier job that was still stopping when a submit took its key, until it has ended.
+    predecessor: JobLifecycle,
+}
+
+impl KeyState {
+    /// Returns the states that the cluster can reach without a client operation.
+    pub(super) fn steps(self) -> Vec<KeyState> {
+        let is_waiting = self.predecessor != JobLifecycle::Absent;
+        let starts = |next: &JobLifecycle| matches!(next, JobLifecycle::Live { phase: Phase::Executing, .. });
+        let of_holder = self.holder.steps().into_iter().filter(|next| !(is_waiting && starts(next)));
+        let stopped = is_waiting.then_some(KeyState { predecessor: JobLifecycle::Absent, ..self });
+        of_holder.map(|holder| KeyState { holder, ..self }).chain(stopped).collect()
+    }
+
+    /// Returns the possible states after the operation takes effect in this state with its recorded result.
+    pub(super) fn after(self, op: &Op) -> Vec<KeyState> {
+        let mut states =
+            Vec::from_iter(self.holder.after(op).into_iter().map(|holder| KeyState { holder, ..self }));
+        match op {
+            Op::Submit { replaces: false, .. } if self.holder.is_stopping() => {
+                let accepted =
+                    JobLifecycle::Absent.after(op).into_iter().filter(|it| *it != JobLifecycle::Absent);
+                states.extend(accepted.map(|holder| KeyState { holder, predecessor: self.holder }));
+            }
+            // These can name the predecessor by its id.
+            Op::Cancel { result: Some(_) } | Op::Get { .. } => {
+                let stopping = self.predecessor.after(op).into_iter().filter(|it| it.is_stopping());
+                states.extend(stopping.map(|predecessor| KeyState { predecessor, ..self }));
+            }
+            Op::Submit { .. } | Op::Cancel { result: None } => {}
+        }
+        states
+    }
+}
+
 /// The lifecycle state of a job.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum JobLifecycle {
+enum JobLifecycle {
     #[default]
     Absent,
     /// The id is `None` if the submit got no response and no client has seen the job yet.
@@ -72,7 +112,7 @@ pub(super) enum JobLifecycle {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Phase {
+enum Phase {
     /// The job has never been executed.
     Fresh,
     Executing,
@@ -87,8 +127,11 @@ pub(super) enum Phase {
 }
 
 impl JobLifecycle {
-    /// Returns the states that the cluster can reach without a client operation.
-    pub(super) fn steps(self) -> Vec<JobLifecycle> {
+    fn is_stopping(self) -> bool {
+        matches!(self, JobLifecycle::Live { phase: Phase::Stopping | Phase::CyclingStopping, .. })
+    }
+
+    fn steps(self) -> Vec<JobLifecycle> {
         let JobLifecycle::Live { id, phase } = self else { return Vec::new() };
         let live = |phase| JobLifecycle::Live { id, phase };
         let ended = |final_state| JobLifecycle::Ended { id, final_state };
@@ -101,8 +144,7 @@ impl JobLifecycle {
         }
     }
 
-    /// Returns the possible states after the operation takes effect in this state with its recorded result.
-    pub(super) fn after(self, op: &Op) -> Vec<JobLifecycle> {
+    fn after(self, op: &Op) -> Vec<JobLifecycle> {
         match op {
             Op::Submit { periodic, replaces, result } => {
                 self.after_submit(*periodic, *replaces, result.as_ref())

@@ -100,6 +100,7 @@ impl Model {
     /// Stops a run of a suspended job from being dispatched. A one-shot run is held, and a recurring run is
     /// finished.
     pub(super) fn hold(&mut self, at: RunRef) {
+        self.stop_awaiting(at);
         let run = self.run(at).expect("the run exists");
         if run.periodic {
             let final_state = if run.executions == 0 { FinalState::Skipped } else { FinalState::Failed };
@@ -170,7 +171,7 @@ impl Model {
             State::Ready => return Ok(Ok(ActionResult::AlreadyReady(at))),
             State::Executing(_) => return Ok(Ok(ActionResult::AlreadyRunning(at))),
             State::Suspended { .. } => run.ignores_suspension = true,
-            State::Waiting { .. } | State::Ended(_) => {}
+            State::Waiting { .. } | State::Ended(_) => run.awaits_cancelled = false,
         }
         self.unqueue(at);
         let run = self.run(at).expect("the run was just listed");

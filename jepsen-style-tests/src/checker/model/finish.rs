@@ -150,10 +150,12 @@ impl Model {
 
     pub(super) fn finish(&mut self, at: RunRef, final_state: FinalState) {
         self.set_ended(at, final_state);
+        self.end_waits_for(at);
         let job = &self.jobs[&at.job];
         if job.live > 0
             && let Some(number) = job.live_numbers().first().copied()
             && job.runs[&number].state == (State::Waiting { until: QUEUED })
+            && !job.runs[&number].awaits_cancelled
         {
             let next = RunRef { job: at.job, number };
             self.unqueue(next);

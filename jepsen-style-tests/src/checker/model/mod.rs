@@ -11,6 +11,7 @@ mod actions;
 mod deduplication;
 mod finish;
 mod recurrence;
+mod resubmission;
 mod start;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -58,10 +59,12 @@ pub(crate) struct Model {
     is_level_17: bool,
     /// The feature level is 18 or higher: a quarantined TaskTracker can take ordinary runs.
     is_level_18: bool,
+    /// The feature level is 19 or higher: a submit can take the task key of a cancelled job that is still executing.
+    is_level_19: bool,
     ids: IdAllocator,
 }
 
-/// The time until which a queued retry waits: it becomes ready when the earlier runs of its job have ended.
+/// The time until which a run waits if only the end of other runs makes it ready, as it does a queued retry.
 const QUEUED: i64 = i64::MAX;
 
 /// The product's default for how often a run may be reclaimed before it is dead.
@@ -157,6 +160,10 @@ pub(crate) struct Run {
     ignores_suspension: bool,
     /// A manual retry from feature level 7 on. It is dead, not failed, when its attempts are cut short.
     is_retry: bool,
+    /// The run is cancelled but still executing, and a newer job has taken its task key.
+    has_yielded_key: bool,
+    /// The run was about to start while such a run had its task key.
+    awaits_cancelled: bool,
     /// The results that the run's executions reported.
     reported_results: Vec<(Id, super::command::Action)>,
 }
@@ -361,6 +368,7 @@ impl Model {
                 self.is_level_13 |= level >= 13;
                 self.is_level_17 |= level >= 17;
                 self.is_level_18 |= level >= 18;
+                self.is_level_19 |= level >= 19;
                 recorded.cloned().unwrap_or(Reply::Switched(true))
             }
             // No job of these workloads has a gate or a calendar. `jst workflows` checks them.

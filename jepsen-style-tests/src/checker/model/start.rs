@@ -18,6 +18,7 @@ impl Model {
     ) -> Result<SubmitResult, Unsupported> {
         let key = (spec.node_group.clone(), spec.task_id.clone());
         let holder = self.keys.get(&key).copied().filter(|id| self.jobs[id].is_active);
+        let holder = holder.filter(|id| spec.on_conflict != OnConflict::Ignore || !self.yield_key(*id));
         match (holder, spec.on_conflict) {
             (Some(id), OnConflict::Ignore) => return Ok(SubmitResult::Exists(id)),
             (Some(id), OnConflict::Reject) => return Ok(SubmitResult::Conflict(id)),
@@ -324,6 +325,9 @@ impl Model {
                 self.finish(at, FinalState::Skipped);
                 continue;
             }
+            if self.await_cancelled(at) {
+                continue;
+            }
             let execution = self.ids.make();
             self.executing.insert(execution, (at, session));
             self.known.insert(execution, at);
@@ -361,6 +365,8 @@ impl Run {
             is_manual: false,
             ignores_suspension: false,
             is_retry: false,
+            has_yielded_key: false,
+            awaits_cancelled: false,
             reported_results: Vec::new(),
         }
     }

@@ -145,7 +145,7 @@ pub(crate) async fn retry(
     };
     let live = read_after_entry(tracker, done.index, |machine| machine.tables().active_run(run)).await?;
     let state = match live {
-        Some(live) if live.is_queued() => pb::RunState::Waiting,
+        Some(live) if live.awaits_another_run() => pb::RunState::Waiting,
         Some(live) if live.parent_state().is_some() => pb::RunState::Executing,
         Some(live) if views::active_run_state(&live) == pb::RunState::Suspended => pb::RunState::Suspended,
         Some(_) | None => pb::RunState::Ready,

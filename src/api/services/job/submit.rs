@@ -23,6 +23,7 @@ use crate::common::handler_support::{
     commit_info, mismatch_status, propose_command, rejection_error, require_level,
 };
 use crate::common::planning::{Planning, plan_field};
+use crate::common::request_levels;
 
 pub(crate) async fn submit(
     planning: &Planning<'_>,
@@ -54,18 +55,16 @@ pub(crate) async fn submit(
         require_level(tracker, level::GATES, GATE_FIELDS)?;
     }
     let (now, by) = (tracker.now(), submitter(tracker));
-    // Released SDKs do not know that this kind needs a level, and send it in one batch with other jobs. Those must not fail.
-    let http_rejection = if request.jobs.iter().any(pb::Job::calls_url) && !tracker.is_being_created() {
-        require_level(tracker, level::URL_JOBS, raftsman_domain::http_request::HTTP_JOBS).err()
-    } else {
-        None
-    };
     let parsed: Vec<Result<Arc<JobSpec>, Vec<FieldError>>> = request
         .jobs
         .into_iter()
         .map(|job| {
             let spec = parse(existing_cron(tracker, &job).as_ref(), job, now)?;
-            if let Some(rejection) = http_rejection.as_ref().filter(|_| spec.calls_url()) {
+            // Released SDKs do not know that a request needs a level, and send it in one batch with other jobs. Those must not fail.
+            if spec.calls_url()
+                && !tracker.is_being_created()
+                && let Err(rejection) = request_levels::check_job(tracker, &spec)
+            {
                 return Err(vec![FieldError::new("kind", rejection.message())]);
             }
             schedule_check::check(tracker, &spec, now)?;

@@ -105,7 +105,7 @@ pub(crate) fn active_run_state(active: &ActiveRun) -> pb::RunState {
 
 fn active_run(id: RunId, active: &ActiveRun) -> pb::Run {
     let due = match &active.state {
-        ActiveState::Waiting { .. } if active.is_queued() => active.due,
+        ActiveState::Waiting { .. } if active.awaits_another_run() => active.due,
         ActiveState::Waiting { until } => *until,
         ActiveState::Suspended { until } => until.unwrap_or(active.due),
         ActiveState::Ready { .. } | ActiveState::Executing { .. } | ActiveState::Parent(_) => active.due,
@@ -326,7 +326,7 @@ pub(crate) fn counts(final_states: &BTreeMap<&'static str, u64>) -> pb::RunCount
 pub(crate) fn next_time(view: &JobView) -> Option<Timestamp> {
     let waiting = match &view.run {
         Some(RunView { state: RunState::Active(active), .. }) => match active.state {
-            ActiveState::Waiting { until } => Some(until).filter(|_| !active.is_queued()),
+            ActiveState::Waiting { until } => Some(until).filter(|_| !active.awaits_another_run()),
             ActiveState::Ready { .. }
             | ActiveState::Executing { .. }
             | ActiveState::Suspended { .. }

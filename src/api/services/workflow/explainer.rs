@@ -164,6 +164,9 @@ impl<'a> Explainer<'a> {
             }
             WaitDetail::LabelsNotOffered(_) => cause("labels_not_offered", sentence, ""),
             WaitDetail::PinnedUnavailable(_) => cause("pinned_tasktracker_offline", sentence, ""),
+            WaitDetail::CancelledRun(cancelled) => {
+                related_to(Some(cancelled), cause("cancelled_run_active", sentence, ""))
+            }
             WaitDetail::Parked => cause("parked", sentence, ""),
             WaitDetail::Signal(_) => cause("awaiting_signal", sentence, ""),
             WaitDetail::ShuttingDown => cause("no_tasktracker", sentence, ""),

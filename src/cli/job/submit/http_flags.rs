@@ -30,7 +30,8 @@ pub(super) struct HttpFlags {
     /// Send this text as the body, by default as text/plain. It can be @FILE or @-
     #[arg(long, value_name = "TEXT", allow_negative_numbers = true, conflicts_with = "data")]
     body: Option<String>,
-    /// Like --body, but by default sent as a form, such as a=1&b=2
+    /// Like --body, but by default sent as a form, such as a=1&b=2. @FILE keeps the final line break, like curl's
+    /// --data-binary
     #[arg(short = 'd', long, value_name = "TEXT", allow_negative_numbers = true)]
     data: Option<String>,
     /// Send a bearer token. It becomes the secret param NAME, and is read from FILE or from the environment variable NAME
@@ -42,6 +43,15 @@ pub(super) struct HttpFlags {
     /// Statuses that mean success, such as 2xx,404. Default: 2xx
     #[arg(long, value_name = "STATUSES", value_delimiter = ',', value_parser = status)]
     success: Vec<StatusPattern>,
+    /// Further statuses to retry, such as 404. Each waits for the longer of the backoff and Retry-After
+    #[arg(long, value_name = "STATUSES", value_delimiter = ',', value_parser = status)]
+    retry_statuses: Vec<StatusPattern>,
+    /// Fail without a retry if a successful response does not contain this text
+    #[arg(long, value_name = "TEXT", allow_negative_numbers = true)]
+    expect_body: Option<String>,
+    /// Write the body of the response to the job's log
+    #[arg(long)]
+    log_response: bool,
     /// Follow redirects to the URLs that the TaskTracker allows
     #[arg(short = 'L', long)]
     follow_redirects: bool,
@@ -63,6 +73,9 @@ impl HttpFlags {
             success: self.success.iter().copied().collect(),
             follow_redirects: self.follow_redirects,
             send_metadata: self.send_metadata,
+            retry_statuses: self.retry_statuses.iter().copied().collect(),
+            expect_body: self.expect_body.clone(),
+            log_response: self.log_response,
         };
         if request.secret_names().any(|name| !job.secret_params.contains_key(name)) {
             return Err(Failure::usage(
@@ -153,6 +166,8 @@ impl HttpFlags {
             "headers" => "--header",
             "bearer_token" => "--bearer-token",
             "basic_auth" => "--basic-auth",
+            "retry_statuses" => "--retry-statuses",
+            "expect_body" => "--expect-body",
             "body" | "json" => self.body_flag(),
             _ => "--http",
         };

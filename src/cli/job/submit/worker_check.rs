@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::{Either, ready, select};
 use raftsman_client::{ClientError, JobClient};
-use raftsman_domain::http_request::HTTP_KIND;
+use raftsman_domain::http_request::{HTTP_KIND, V2_FIELD_NAMES, V2_LABEL, needs_v2};
 use raftsman_protocol::pb;
 
 use crate::common::connect::nodes;
@@ -25,7 +25,7 @@ pub(super) struct WorkerCheck(BTreeMap<String, BTreeSet<(String, Labels)>>);
 impl WorkerCheck {
     pub(super) fn of(job: &pb::Job) -> WorkerCheck {
         let mut check = WorkerCheck(BTreeMap::new());
-        check.add(&job.node_group, &job.kind, &job.labels, &job.steps);
+        check.add(&job.node_group, (&job.kind, &job.payload), &job.labels, &job.steps);
         check
     }
 
@@ -47,15 +47,24 @@ impl WorkerCheck {
         Ok(response)
     }
 
-    fn add(&mut self, group: &str, kind: &str, labels: &Labels, steps: &[pb::Step]) {
+    fn add(&mut self, group: &str, (kind, payload): (&str, &[u8]), labels: &Labels, steps: &[pb::Step]) {
         // Workflows, timers and plain approvals need no TaskTracker themselves.
         if steps.is_empty() && !kind.is_empty() {
-            self.0.entry(group.into()).or_default().insert((kind.into(), labels.clone()));
+            let mut labels = labels.clone();
+            if kind == HTTP_KIND && needs_v2(payload) {
+                labels.insert(V2_LABEL.0.into(), V2_LABEL.1.into());
+            }
+            self.0.entry(group.into()).or_default().insert((kind.into(), labels));
         }
         for step in steps {
             let step_group = if step.node_group.is_empty() { group } else { &step.node_group };
             let required = if step.labels.is_empty() && step_group == group { labels } else { &step.labels };
-            self.add(step_group, &step.kind, required, &step.steps);
+            self.add(
+                step_group,
+                (&step.kind, step.payload.as_deref().unwrap_or_default()),
+                required,
+                &step.steps,
+            );
         }
     }
 
@@ -97,6 +106,15 @@ fn warning(group: &str, kind: &str, labels: &Labels, online: &[pb::Node]) -> Opt
         ));
     }
     if online.iter().any(|node| accepts(&node)) {
+        let mut own_labels = labels.clone();
+        if own_labels.remove(V2_LABEL.0).is_some() {
+            return warning(group, kind, &own_labels, online).or_else(|| {
+                Some(format!(
+                    "no online TaskTracker in node group {group:?} knows {V2_FIELD_NAMES}, so the job waits for one of \
+                     version 0.1.3 or later"
+                ))
+            });
+        }
         let required: Vec<String> = labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
         return Some(format!(
             "no online TaskTracker in node group {group:?} offers the labels {:?} for kind {kind:?}, so the job \
@@ -144,6 +162,19 @@ mod tests {
         assert_eq!(warning("ci", "build", &Labels::new(), &node(false)), None);
         assert!(warning("ci", "build", &Labels::new(), &node(true)).unwrap().contains("are drained"));
         assert!(warning("ci", HTTP_KIND, &Labels::new(), &node(false)).unwrap().contains("--allow-url"));
+    }
+
+    #[test]
+    fn request_with_expectations_needs_a_worker_that_knows_them() {
+        let job = pb::Job {
+            kind: HTTP_KIND.into(),
+            payload: r#"{"log_response":true}"#.into(),
+            ..Default::default()
+        };
+        let (kind, labels) = WorkerCheck::of(&job).0[""].first().unwrap().clone();
+        let node = |labels| [pb::Node { kinds: vec![HTTP_KIND.into()], labels, ..Default::default() }];
+        assert!(warning("ci", &kind, &labels, &node(Labels::new())).unwrap().contains("0.1.3 or later"));
+        assert_eq!(warning("ci", &kind, &labels, &node(labels.clone())), None);
     }
 
     #[test]

@@ -154,7 +154,7 @@ fn to_json(fields: &Node) -> Result<String, FieldError> {
     for Entry { key, value, .. } in fields.entries().unwrap_or_default() {
         let json = match (&**key, value.text()) {
             ("json", _) => json_body(value)?,
-            ("follow_redirects" | "send_metadata", Some(word))
+            ("follow_redirects" | "send_metadata" | "log_response", Some(word))
                 if ["true", "false"].iter().any(|known| word.eq_ignore_ascii_case(known)) =>
             {
                 word.to_ascii_lowercase()

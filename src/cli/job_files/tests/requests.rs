@@ -104,6 +104,10 @@ fn export_writes_the_request_as_it_would_be_typed() {
             ids:
               - 1
               - "2"
+          retry_statuses:
+            - 404
+          expect_body: "200"
+          log_response: true
       - name: other-spelling
         kind: raftsman.http
         content_type: application/json

@@ -42,6 +42,8 @@ pub enum Action {
     ResumeHeld(JobId),
     Cancel(JobId),
     StartTaskTracker(NodeGroup, Kind, Labels),
+    /// Starts a TaskTracker that runs the payload as a script.
+    StartScriptWorker(NodeGroup, Kind, Labels),
     /// Starts a TaskTracker that calls URLs. It has the prefix to allow, unless the job's request is invalid.
     StartHttpWorker(NodeGroup, Option<String>, Labels),
     Undrain(NodeGroup, Option<Identity>),
@@ -86,7 +88,9 @@ impl Action {
             Action::Backfill(..) => "backfill",
             Action::Resume(_) | Action::ResumeHeld(_) => "resume",
             Action::Cancel(_) => "cancel",
-            Action::StartTaskTracker(..) | Action::StartHttpWorker(..) => "start_tasktracker",
+            Action::StartTaskTracker(..) | Action::StartScriptWorker(..) | Action::StartHttpWorker(..) => {
+                "start_tasktracker"
+            }
             Action::Undrain(..) => "undrain",
             Action::AddSlots(..) => "add_slots",
             Action::ResumeGroup(_) => "resume_group",
@@ -144,6 +148,12 @@ impl Action {
             Action::Cancel(job) => format!("job cancel {job}"),
             Action::StartTaskTracker(group, kind, labels) => format!(
                 "tasktracker run {} {}{} --runner shell --command <your program>",
+                in_group(group),
+                option("--kind", kind.as_str()),
+                offered(labels),
+            ),
+            Action::StartScriptWorker(group, kind, labels) => format!(
+                "tasktracker run {} {}{} --runner shell --script-from-payload",
                 in_group(group),
                 option("--kind", kind.as_str()),
                 offered(labels),
@@ -232,6 +242,7 @@ impl Action {
             | Action::Runs(job)
             | Action::History(job) => pb::Advice { job_id: job.to_string(), ..plain },
             Action::StartTaskTracker(group, ..)
+            | Action::StartScriptWorker(group, ..)
             | Action::StartHttpWorker(group, ..)
             | Action::ResumeGroup(group) => of_group(group, ""),
             Action::Undrain(group, identity) | Action::AddSlots(group, identity) => {
@@ -300,6 +311,7 @@ mod tests {
             (Action::StartHttpWorker(group(), Some("https://a.example/".into()), Labels::default()), false),
             (Action::StartHttpWorker(group(), None, Labels::default()), true),
             (Action::StartTaskTracker(group(), Kind::new("k").unwrap(), Labels::default()), true),
+            (Action::StartScriptWorker(group(), Kind::new("sh").unwrap(), Labels::default()), false),
             (
                 Action::ReleaseKey {
                     group: group(),

@@ -1,7 +1,8 @@
 //! Advice for work that waits.
 
-use raftsman_domain::http_request::HttpRequest;
-use raftsman_domain::{JobId, NodeGroup, RunId};
+use raftsman_domain::http_request::{HttpRequest, V2_LABEL};
+use raftsman_domain::shell_command::{SHELL_KIND, ScriptForm, recover_script};
+use raftsman_domain::{JobId, Kind, NodeGroup, RunId};
 use raftsman_protocol::pb::WaitReason;
 use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState};
@@ -32,8 +33,12 @@ impl Health<'_> {
         let (job, group, spec) = (run.job, live.node_group.clone(), self.rows.spec_of(run, live)?);
         let route = spec.as_ref().and_then(|spec| spec.extension.route.as_deref());
         let pin = route.and_then(|route| route.pin.clone());
+        let is_script = || is_script(&live.kind, spec.as_ref().map_or(&[], |spec| &spec.payload));
         let start_worker = || {
             let labels = route.map(|route| route.labels.clone()).unwrap_or_default();
+            if is_script() {
+                return Action::StartScriptWorker(live.node_group.clone(), live.kind.clone(), labels);
+            }
             if !live.kind.is_http() {
                 return Action::StartTaskTracker(live.node_group.clone(), live.kind.clone(), labels);
             }
@@ -46,6 +51,9 @@ impl Health<'_> {
         Ok(Some(match (&why.detail, why.details.reason()) {
             (Some(WaitDetail::Approval), _) => self.approval_advice(run, live)?,
             (Some(WaitDetail::HeldBy(ancestor)), _) => self.advice_for_suspension(ancestor.job)?,
+            (Some(WaitDetail::CancelledRun(cancelled)), _) => {
+                Advice::new("wait for the cancelled run to stop; see", Action::Explain(*cancelled))
+            }
             (Some(WaitDetail::Gate(wait)), _) => self.gate_advice(&group, wait)?,
             (Some(WaitDetail::Signal(name)), _) => {
                 Advice::new("send the signal with", Action::Signal(run, name.clone()))
@@ -59,11 +67,14 @@ impl Health<'_> {
                 let owner = read_indexes(self.indexes, |indexes| indexes.sticky_owner(live).cloned());
                 Advice::new(add_slots, Action::AddSlots(group, owner))
             }
-            (Some(WaitDetail::Quarantine(_)), _) if live.kind.is_http() => {
+            (Some(WaitDetail::Quarantine(_)), _) if live.kind.is_http() || is_script() => {
                 Advice::new("wait, or start another worker with", start_worker())
             }
             (Some(WaitDetail::Quarantine(_)), _) => {
                 Advice::new("wait, start another SDK worker, or", start_worker())
+            }
+            (Some(WaitDetail::LabelsNotOffered(labels)), _) if labels.contains_key(V2_LABEL.0) => {
+                Advice::new("start a worker of version 0.1.3 or later with", start_worker())
             }
             (_, WaitReason::SlotsBusy) => Advice::new(
                 "wait, start more TaskTrackers, or give one more slots with",
@@ -71,6 +82,9 @@ impl Health<'_> {
             ),
             (_, WaitReason::NoTasktracker | WaitReason::KindNotTaken) if live.kind.is_http() => {
                 Advice::new("start a worker that may call the URL with", start_worker())
+            }
+            (_, WaitReason::NoTasktracker | WaitReason::KindNotTaken) if is_script() => {
+                Advice::new("start a worker that runs commands with", start_worker())
             }
             (_, WaitReason::NoTasktracker | WaitReason::KindNotTaken) => {
                 Advice::new("start your SDK worker, or", start_worker())
@@ -202,4 +216,10 @@ impl Health<'_> {
             Some(_) | None => Advice::new("see what that run waits for with", Action::Explain(run)),
         })
     }
+}
+
+/// An import can give its scripts another kind, so a compiled payload counts too.
+fn is_script(kind: &Kind, payload: &[u8]) -> bool {
+    kind.as_str() == SHELL_KIND
+        || recover_script(payload).is_some_and(|found| found.form != ScriptForm::Plain)
 }

@@ -235,7 +235,7 @@ impl KeyState {
 impl Place {
     /// A queued retry has no place: it waits for other runs of its job, which might in turn wait for it.
     fn of(run: RunId, live: &ActiveRun, lane: Option<&Arc<Lane>>) -> Option<Place> {
-        if live.manual && live.state == (ActiveState::Waiting { until: Timestamp::MAX }) {
+        if live.manual && live.state == ActiveState::QUEUED && live.extension.awaited_run.is_none() {
             return None;
         }
         let position = live.extension.gate.as_ref()?.position.unwrap_or((live.due, run));

@@ -9,7 +9,7 @@ use super::{approvers, control, decision, enabled_steps, graph_edits, output, re
 use crate::lifecycle::checkpoints::{inheritance, waits};
 use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::gates;
-use crate::lifecycle::start::shard_deadline;
+use crate::lifecycle::start::{resubmission, shard_deadline};
 use crate::schema::checkpoint::StoreId;
 use crate::schema::row::{ActiveRun, ActiveState, FinalState};
 use crate::schema::workflow::{
@@ -19,7 +19,7 @@ use crate::schema::workflow::{
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
-/// Starts a ready workflow, unless it is too late or an ancestor forbids it. Returns the bytes of its definition.
+/// Starts a ready workflow, unless it is too late or must wait for another run. Returns the bytes of its definition.
 pub(super) fn from_ready(
     change: &mut Change<'_>,
     run: RunId,
@@ -28,7 +28,7 @@ pub(super) fn from_ready(
     if live.is_too_late(change.now()) {
         return end::skip_after_deadline(change, run, live).map(|()| 0);
     }
-    if !control::admit(change, run, &live)? {
+    if !control::admit(change, run, &live)? || !resubmission::admit(change, run, &live)? {
         return Ok(0);
     }
     output::discard(change, live.extension.output.take().as_deref())?;

@@ -216,6 +216,7 @@ impl Progress<'_> {
             change.effect(Effect::Ready(spec.node_group.clone()));
         }
         let mut live = start::new_run(now, &spec, (1, 1), due, state);
+        crate::lifecycle::routing::follow_request(change, &mut live, &spec);
         live.start_by = live.start_by.or(self.row.extension.start_by);
         live.extension.planned = Some(match &step.fan_out.children {
             Children::PlannedTimes(times) => times[index as usize],

@@ -485,7 +485,7 @@ fn entry_attributes(run: Option<&RunView>, next: Option<Timestamp>) -> EntryAttr
         Some(RunState::Active(live)) => {
             let last = live.attempts.last().map(|attempt| &attempt.tracker);
             let (due, tracker) = match &live.state {
-                ActiveState::Waiting { .. } if live.is_queued() => (live.due, last),
+                ActiveState::Waiting { .. } if live.awaits_another_run() => (live.due, last),
                 ActiveState::Waiting { until } => (*until, last),
                 ActiveState::Executing { tracker, .. } => (live.due, Some(tracker)),
                 ActiveState::Ready { .. } | ActiveState::Suspended { .. } | ActiveState::Parent(_) => {

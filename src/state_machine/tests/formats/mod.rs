@@ -16,6 +16,7 @@ mod on_demand;
 mod positions;
 pub(super) mod released;
 mod released_scenarios;
+mod resubmissions;
 mod step_options;
 mod step_signals;
 mod tracker_stopping;

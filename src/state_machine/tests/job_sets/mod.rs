@@ -8,6 +8,7 @@ mod edited_steps;
 mod later_edits;
 mod overrides;
 mod pruning;
+mod resubmissions;
 mod revisions;
 mod run_reports;
 mod schedule_sets;

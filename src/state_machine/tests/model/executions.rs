@@ -77,6 +77,9 @@ impl Model {
             self.end(id, final_state);
             return None;
         }
+        if self.await_cancelled(id) {
+            return None;
+        }
         let execution = ExecutionId(self.next_id());
         let run = self.run_mut(id)?;
         run.executions += 1;

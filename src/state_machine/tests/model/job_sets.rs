@@ -114,7 +114,9 @@ impl Model {
         }
         let is_active = |id: &JobId| self.jobs.get(id).is_some_and(Job::is_active);
         let mut compared = self.keys.get(&key).copied().filter(|id| self.jobs.contains_key(id));
-        let moved = owned.map(|member| member.job).filter(|id| Some(*id) != compared && is_active(id));
+        let moved = owned
+            .map(|member| member.job)
+            .filter(|id| Some(*id) != compared && is_active(id) && !self.jobs[id].has_yielded_its_key());
         if let Some(moved) = moved.filter(|id| !claimed.contains(id) && self.applied_job(&key).is_some()) {
             if compared.as_ref().is_some_and(is_active) {
                 return invalid();
@@ -178,7 +180,7 @@ impl Model {
         self.members.get(key).is_some_and(|it| {
             self.keys.get(key) != Some(&it.job)
                 && compared != Some(it.job)
-                && self.jobs.get(&it.job).is_some_and(Job::is_active)
+                && self.jobs.get(&it.job).is_some_and(|job| job.is_active() && !job.has_yielded_its_key())
         })
     }
 

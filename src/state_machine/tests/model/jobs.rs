@@ -17,6 +17,8 @@ impl Model {
         let key = (spec.node_group.clone(), spec.task_id.clone());
         let holder =
             self.keys.get(&key).copied().filter(|job| self.jobs.get(job).is_some_and(Job::is_active));
+        let holder =
+            holder.filter(|holder| spec.on_conflict != OnConflict::Ignore || !self.yield_key(*holder, &key));
         match (holder, spec.on_conflict) {
             (None, _) => {
                 let job = JobId(self.next_id());
@@ -206,6 +208,8 @@ impl Model {
             recorded: BTreeSet::new(),
             retry: Default::default(),
             overrides: None,
+            yielded_key: None,
+            awaits_cancelled: false,
         };
         job.runs.insert(job.next_number, run);
         job.next_number += 1;
@@ -236,6 +240,7 @@ impl Model {
             (live.state, live.retry.is_protected) = (State::Ended(final_state, now), is_protected);
         }
         self.create_feedback(run);
+        self.end_waits_for(run);
         if final_state != FinalState::Cancelled && self.has_missed_applied_work(run) {
             let job = self.jobs.get_mut(&run.job).expect("the job of a run exists");
             job.schedule_revision = job.revision;

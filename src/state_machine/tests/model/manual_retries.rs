@@ -185,8 +185,11 @@ impl Model {
                     original.is_protected = false;
                 }
             }
-            if let Some(first) =
-                job.runs.values_mut().find(|run| run.is_active()).filter(|run| run.state == QUEUED)
+            if let Some(first) = job
+                .runs
+                .values_mut()
+                .find(|run| run.is_active())
+                .filter(|run| run.state == QUEUED && !run.awaits_cancelled)
             {
                 first.state = State::Ready;
                 reached.push("queued retry started");

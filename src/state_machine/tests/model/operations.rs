@@ -80,6 +80,7 @@ impl Model {
             let final_state = if run.executions == 0 { skipped } else { FinalState::Failed };
             return self.end(id, final_state);
         }
+        run.stop_awaiting();
         run.state = match run.state {
             State::Waiting(until) => State::Suspended(Some(until)),
             _ => State::Suspended(None),
@@ -152,7 +153,7 @@ impl Model {
                 State::Ready => return Reply::Operation(OperationReply::AlreadyReady(run)),
                 State::Executing(..) => return Reply::Operation(OperationReply::AlreadyRunning(run)),
                 State::Suspended(_) => live.ignores_suspension = true,
-                State::Waiting(_) | State::Ended(..) => {}
+                State::Waiting(_) | State::Ended(..) => live.stop_awaiting(),
             }
             (live.state, live.due, live.start_by) = (State::Ready, live.due.min(now), None);
             self.next_id();

@@ -96,7 +96,7 @@ impl Model {
         }
         let mut reached = vec!["updated"];
         if moved {
-            self.keys.remove(&(old.node_group.clone(), old.task_id.clone()));
+            self.keys.retain(|_, holder| *holder != id);
             self.keys.insert((new.node_group.clone(), new.task_id.clone()), id);
             reached.push("moved to another group");
         }
@@ -106,6 +106,7 @@ impl Model {
                 reached.push("updated while executing");
                 continue;
             }
+            run.stop_awaiting();
             if let (Schedule::TriggerTime(at), true) = (&new.schedule, rescheduled)
                 && run.executions == 0
                 && !run.manual

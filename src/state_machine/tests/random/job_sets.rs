@@ -49,7 +49,7 @@ impl Simulation {
     /// The commands have no request key, so that their replies are never replayed with an explanation.
     pub(super) fn job_set_commands(&mut self) -> Vec<Command> {
         let set = JobSet::new(self.rng.choose(&["a", "a", "a", "a", "b"])).unwrap();
-        if self.setup.mix == Mix::ScheduleSets
+        if self.setup.mix >= Mix::ScheduleSets
             && self.level >= SCHEDULE_SETS
             && !self.rng.one_in(4)
             && let Some(commands) = self.schedule_set_commands(&set)

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use raftsman_domain::limits::RESULT_BYTES_MAX;
-use raftsman_net::http_client::testing::{ca_file, https_service};
+use raftsman_net::http_client::testing::{ca_file, https_service, https_service_with, tls_acceptor};
 
 use super::*;
 use crate::StopCause;
@@ -66,18 +66,19 @@ async fn status_determines_the_outcome() {
 }
 
 #[tokio::test]
-async fn retry_after_sets_the_delay_up_to_a_day() {
+async fn retry_after_sets_a_positive_delay_up_to_a_day() {
     for (header, status, seconds) in [
-        ("retry-after: 7\r\n", "/429", 7),
-        ("retry-after: 7\r\n", "/502", 7),
-        ("retry-after: 1900000000\r\n", "/503", 86_400),
-        ("retry-after: Sun, 06 Nov 1994 08:49:37 GMT\r\n", "/408", 0),
+        ("retry-after: 7\r\n", "/429", Some(7)),
+        ("retry-after: 7\r\n", "/502", Some(7)),
+        ("retry-after: 1900000000\r\n", "/503", Some(86_400)),
+        ("retry-after: Sun, 06 Nov 1994 08:49:37 GMT\r\n", "/408", None),
+        ("retry-after: 0\r\n", "/429", None),
     ] {
         let server = status_server(header).await;
         let outcome = get(&server.runner(), server.url(status)).await;
         assert_eq!(
             (outcome.action, outcome.retry_after),
-            (Action::ExecuteLater, Some(Millis::from_secs(seconds)))
+            (Action::ExecuteLater, seconds.map(Millis::from_secs))
         );
     }
 }
@@ -273,6 +274,85 @@ async fn https_requires_a_trusted_certificate() {
             RequestRunner::new(&RequestOptions { trust, ..allowing(std::slice::from_ref(&url)) }).unwrap();
         let outcome = get(&runner, url).await;
         assert_eq!(outcome.action, action, "{}", outcome.error);
+        assert_eq!(outcome.error.contains("--url-extra-ca-file"), file != "ca.pem", "{}", outcome.error);
         tokio::task::spawn_blocking(|| served.join().unwrap()).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn close_without_close_notify_ends_only_a_body_without_a_length() {
+    for (response, action) in [
+        ("HTTP/1.0 200 OK\r\n\r\nsent", Action::ExecuteSuccess),
+        ("HTTP/1.1 200 OK\r\ncontent-length: 5\r\n\r\nsent", Action::ExecuteException),
+        ("HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n4\r\nsent\r\n", Action::ExecuteException),
+    ] {
+        let url = format!("https://{}/", https_service_with(response).0);
+        let options =
+            RequestOptions { trust: Trust::File(ca_file()), ..allowing(std::slice::from_ref(&url)) };
+        let outcome = get(&RequestRunner::new(&options).unwrap(), url).await;
+        assert_eq!(outcome.action, action, "{response:?}: {}", outcome.error);
+        assert!(action != Action::ExecuteSuccess || outcome.result == "sent");
+    }
+}
+
+#[tokio::test]
+async fn untidy_headers_are_accepted() {
+    let many = "set-cookie: a=1\r\n".repeat(150);
+    for headers in
+        ["x-policy: a;\r\n  b\r\n", "x-a : 1\r\n", "no colon\r\n", "x a: 1\r\n", &many].map(str::to_owned)
+    {
+        let server = Server::start(move |_| reply(200, &headers, "sent")).await;
+        let outcome = get(&server.runner(), server.url("/")).await;
+        assert_eq!(outcome.result, "sent", "{}", outcome.error);
+    }
+}
+
+#[tokio::test]
+async fn unreadable_response_on_a_reused_connection_is_not_sent_again() {
+    let server = Server::start(|request| match request.target.as_str() {
+        "/warm" => reply(200, "", ""),
+        _ => Reply::Text("12 invoices sent\r\n\r\n".into()),
+    })
+    .await;
+    let runner = server.runner();
+    get(&runner, server.url("/warm")).await;
+    tokio::task::yield_now().await;
+    let outcome = get(&runner, server.url("/pay")).await;
+    assert_failure(&outcome, Action::ExecuteException, &["got an unreadable response"]);
+    assert_eq!(Vec::from_iter(server.received().iter().map(|request| request.connection)), [0, 0]);
+}
+
+/// The second call starts to open a connection, whose handshake never ends, and gets that of the first call instead.
+#[tokio::test]
+async fn stale_connection_that_the_pool_hands_out_late_is_replaced() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("https://{}/", listener.local_addr().unwrap());
+    let options = RequestOptions { trust: Trust::File(ca_file()), ..allowing(std::slice::from_ref(&url)) };
+    let runner = RequestRunner::new(&options).unwrap();
+    let has_first = Notify::new();
+    let serve = async {
+        let accept = async || tls_acceptor().accept(listener.accept().await.unwrap().0).await.unwrap();
+        let (ok, mut request) = (b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n", [0; 4096]);
+        let mut reused = accept().await;
+        assert_ne!(reused.read(&mut request).await.unwrap(), 0);
+        has_first.notify_one();
+        let _unanswered = listener.accept().await.unwrap();
+        reused.write_all(ok).await.unwrap();
+        assert_ne!(reused.read(&mut request).await.unwrap(), 0);
+        drop(reused);
+        let mut new = accept().await;
+        assert_ne!(new.read(&mut request).await.unwrap(), 0);
+        new.write_all(ok).await.unwrap();
+        std::future::pending::<()>().await;
+    };
+    let second = async {
+        has_first.notified().await;
+        get(&runner, url.clone()).await
+    };
+    tokio::select! {
+        () = serve => unreachable!("the server does not end"),
+        (_, second) = futures_util::future::join(get(&runner, url.clone()), second) => {
+            assert_eq!(second.action, Action::ExecuteSuccess, "{}", second.error);
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 mod allow_list;
 mod calls;
+mod expectations;
 mod secrets;
 
 use std::collections::BTreeMap;

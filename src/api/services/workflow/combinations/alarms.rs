@@ -37,6 +37,7 @@ fn rule_for(reason: Reason, skips_occurrences: bool) -> Option<AlarmRule> {
         Reason::NotDue
         | Reason::Retry
         | Reason::Parked
+        | Reason::CancelledRun
         | Reason::Signal
         | Reason::NextOccurrence
         | Reason::Planning

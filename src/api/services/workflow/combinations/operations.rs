@@ -28,7 +28,7 @@ dimension!(Operation:
     CancelChild, TerminateChild, SuspendChild, ResumeChild, TriggerChild, DeleteChild, UpdateChild, RetryChild,
     StopGroup, SuspendGroup, CancelSibling,
     Dispatch, Succeed, Throw, Finish, PassDeadline, PassTimeout,
-    Wait, Receive, Signal, SignalChild, RetryFromStart,
+    Wait, Receive, Signal, SignalChild, RetryFromStart, Submit,
 );
 
 impl Cluster {
@@ -74,6 +74,7 @@ impl Cluster {
             Operation::UpdateChild => {
                 update(child.job, JobPatch { priority: Some(1), ..JobPatch::default() })
             }
+            Operation::Submit => submit(JobSpec { on_conflict: OnConflict::Ignore, ..changed }),
             Operation::Replace => submit(JobSpec { on_conflict: OnConflict::Replace, ..changed }),
             Operation::Apply => {
                 let jobs = vec![JobDefinition::new(Arc::new(changed), Vec::new())];

@@ -17,12 +17,12 @@ dimension!(State:
     Ready, Executing, NotDue, RetryDelay, QueuedRetry, Suspended, ChildSuspended, Approval, GroupPaused, Offline,
     OtherKind, Drained, ShuttingDown, Labels, Sticky, GateMissing, GateHalted, GateOrder, GateConcurrency,
     GateTotalConcurrency, GateRate, GateTotalRate, Stopping, Dead, DeadAfterApproval, Succeeded,
-    Parked, AwaitingSignal, SignalStep, OutcomeUnknown,
+    Parked, AwaitingSignal, SignalStep, OutcomeUnknown, Resubmitted,
 );
 dimension!(Reason:
     NotDue, Retry, NextOccurrence, Planning, Suspended, GroupPaused, NoTaskTracker, KindNotAccepted, Drained, SlotsBusy,
     Approval, AncestorSuspended, Labels, PinnedOffline, PinnedBusy, ShuttingDown, Sticky, GateMissing, GateHalted, GateOrder,
-    GateConcurrency, GateTotalConcurrency, GateRate, GateTotalRate, Parked, Signal,
+    GateConcurrency, GateTotalConcurrency, GateRate, GateTotalRate, Parked, Signal, CancelledRun,
 );
 
 impl State {
@@ -104,6 +104,13 @@ impl Cluster {
                 self.connect(Vec::new(), Labels::new());
                 self.finish(Action::ExecuteSuccess);
             }
+            State::Resubmitted => {
+                self.dispatch();
+                self.perform(Operation::Cancel);
+                self.perform(Operation::Submit);
+                self.start_run();
+                self.dispatch();
+            }
             // The job's own fields make it wait.
             State::Ready
             | State::NotDue
@@ -135,15 +142,19 @@ impl Cluster {
         let is_in_code = self.case.operations.contains(&Operation::Undeclare);
         self.perform(if is_in_code { Operation::Replace } else { Operation::Apply });
         assert!(!self.jobs.is_empty(), "the job was refused: {:?}", self.case.job(0).check());
+        self.start_run();
+        if matches!(self.case.shape, Shape::Returned | Shape::ReturnedByStep) {
+            self.dispatch();
+            self.complete(|kind| (kind == "spawn").then_some(Action::ExecuteSuccess));
+        }
+    }
+
+    fn start_run(&mut self) {
         match self.case.timing {
             Timing::Once | Timing::Repeat | Timing::Frequent | Timing::FixedDelay => {
                 _ = self.apply(Command::Tick)
             }
             Timing::Cron | Timing::OnDemand => self.perform(Operation::Trigger),
-        }
-        if matches!(self.case.shape, Shape::Returned | Shape::ReturnedByStep) {
-            self.dispatch();
-            self.complete(|kind| (kind == "spawn").then_some(Action::ExecuteSuccess));
         }
     }
 
@@ -168,6 +179,7 @@ fn reason(explanation: WaitExplanation) -> Reason {
         Some(WaitDetail::PinnedUnavailable(_)) => Reason::PinnedOffline,
         Some(WaitDetail::PinnedBusy) => Reason::PinnedBusy,
         Some(WaitDetail::ShuttingDown) => Reason::ShuttingDown,
+        Some(WaitDetail::CancelledRun(_)) => Reason::CancelledRun,
         Some(WaitDetail::Parked) => Reason::Parked,
         Some(WaitDetail::Signal(_)) => Reason::Signal,
         Some(WaitDetail::Sticky) => Reason::Sticky,
