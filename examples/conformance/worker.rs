@@ -2,15 +2,26 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use raftsman::client::Submit;
-use raftsman::tasktracker::{TaskTrackerBuilder, TaskTrackerHandle};
-use raftsman::{JobClient, TaskTracker};
+use raftsman::tasktracker::{RawRunner as _, TaskTrackerBuilder, TaskTrackerHandle};
+use raftsman::{JobClient, JobContext, JobResult, Payload, TaskTracker};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::line::{duration, emit, text, texts, with_flags};
 use crate::typed_jobs;
 use crate::user_code::{Function, Functions};
+
+/// The payload of a function that is declared at most once. The cases on a real cluster have another kind than those on the mock.
+#[derive(Serialize, Deserialize)]
+struct Protected<const IS_REAL: bool>(String);
+
+impl<const IS_REAL: bool> Payload for Protected<IS_REAL> {
+    const KIND: &'static str = if IS_REAL { "script" } else { "k" };
+    const AT_MOST_ONCE: bool = true;
+}
 
 pub(crate) fn start(line: Value, functions: &Functions) -> TaskTrackerHandle {
     let tracker = configure(&line, functions);
@@ -51,12 +62,34 @@ fn configure(line: &Value, functions: &Functions) -> TaskTrackerBuilder {
     }
     if line["typed"] == true {
         tracker = typed_jobs::register(tracker);
+    } else if line["at_most_once"] == true {
+        for kind in texts(line, "kinds") {
+            tracker = match kind {
+                Protected::<true>::KIND => register_function::<Protected<true>>(tracker, functions),
+                Protected::<false>::KIND => register_function::<Protected<false>>(tracker, functions),
+                unknown => panic!("the kind {unknown:?} is not declared at most once"),
+            };
+        }
     } else {
         for kind in texts(line, "kinds") {
             tracker = tracker.register_raw(kind, Function(functions.clone()));
         }
     }
+    if line["enforce_at_most_once"] == true {
+        tracker = tracker.enforce_at_most_once();
+    }
     if line["retry_undecodable"] == true { tracker.retry_undecodable() } else { tracker }
+}
+
+fn register_function<P: Payload>(tracker: TaskTrackerBuilder, functions: &Functions) -> TaskTrackerBuilder {
+    let functions = functions.clone();
+    tracker.register(move |context: JobContext, _: P| {
+        let function = Function(functions.clone());
+        async move {
+            let result = function.run_raw(context, Bytes::new()).await?;
+            JobResult::Ok(serde_json::from_slice::<Value>(&result).unwrap_or_default())
+        }
+    })
 }
 
 async fn register_and_report_ready(line: &Value, tracker: TaskTrackerHandle) -> anyhow::Result<()> {

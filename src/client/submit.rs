@@ -63,6 +63,7 @@ impl Submit {
             .err()
             .map(|error| FieldError::new("payload", format!("cannot be encoded as JSON: {error}")));
         let submit = Submit::raw(client, P::KIND.into(), json.unwrap_or_default().into());
+        let submit = if P::AT_MOST_ONCE { submit.at_most_once() } else { submit };
         Submit { invalid, order: Some(StableOrder::of::<P>()), ..submit.content_type(JSON) }
     }
 

@@ -635,6 +635,20 @@ async fn gate_fields_are_sent_only_after_the_feature_level_has_risen() {
 }
 
 #[tokio::test]
+async fn payload_that_is_declared_at_most_once_is_submitted_with_that_option() {
+    #[derive(serde::Serialize, serde::Deserialize)]
+    struct Payout;
+    impl raftsman_protocol::Payload for Payout {
+        const KIND: &'static str = "payout";
+        const AT_MOST_ONCE: bool = true;
+    }
+    // A cluster below level 16 would ignore the option, so the client refuses to send only a job that has it.
+    let (_node, jobs, client) = one_leader(&[]).await;
+    jobs.0.lock().feature_level = 15;
+    assert_eq!(client.submit(Payout).await.unwrap_err().reason(), Some(Reason::NodeBehind));
+}
+
+#[tokio::test]
 async fn checkpoint_fields_are_sent_only_after_the_feature_level_has_risen() {
     let (_node, jobs, client) = one_leader(&[]).await;
     jobs.0.lock().feature_level = 15;

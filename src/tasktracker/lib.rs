@@ -60,7 +60,7 @@ mod workflow;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -82,7 +82,7 @@ use health::Lifecycle;
 use journal::Journal;
 use pool::{RunnerPool, Runners};
 use resource_gate::ResourceGate;
-use runner::TypedRunner;
+use runner::{TypedRunner, TypedSettings};
 use session::TaskTrackerInfo;
 use workflow::WorkflowLink;
 
@@ -156,7 +156,7 @@ impl TaskTracker {
             concurrency: CONCURRENCY_DEFAULT,
             labels: Labels::new(),
             runners: Runners::default(),
-            retry_undecodable: Arc::default(),
+            typed_settings: Arc::default(),
             drain_timeout: DRAIN_TIMEOUT_DEFAULT,
             hooks: Hooks::default(),
             thresholds: Thresholds::default(),
@@ -215,8 +215,7 @@ pub struct TaskTrackerBuilder {
     concurrency: u32,
     labels: Labels,
     runners: Runners,
-    /// Shared with the typed runners, which may be registered before it is set.
-    retry_undecodable: Arc<AtomicBool>,
+    typed_settings: Arc<TypedSettings>,
     drain_timeout: Duration,
     hooks: Hooks,
     thresholds: Thresholds,
@@ -295,14 +294,21 @@ impl TaskTrackerBuilder {
     /// Panics if the kind of `P` is already registered or is not 1 to 64 printable characters.
     pub fn register<P: Payload, R: JobRunner<P>>(self, runner: R) -> TaskTrackerBuilder {
         let mut runner = TypedRunner::<P, R>::new(runner);
-        runner.retry_undecodable = Arc::clone(&self.retry_undecodable);
+        runner.settings = Arc::clone(&self.typed_settings);
         self.register_raw(P::KIND, runner)
     }
 
     /// Retries an attempt whose payload cannot be decoded, so that a newer worker can take it during a deploy. The job needs
     /// retries for this. By default the run fails permanently. [`Payload::RETRY_UNDECODABLE`] does the same for one kind.
     pub fn retry_undecodable(self) -> TaskTrackerBuilder {
-        self.retry_undecodable.store(true, Ordering::Relaxed);
+        self.typed_settings.retry_undecodable.store(true, Ordering::Relaxed);
+        self
+    }
+
+    /// Calls [`JobContext::at_most_once`] before each runner whose payload has [`Payload::AT_MOST_ONCE`], if the job was submitted
+    /// without that option. By default such a run only logs a warning, and can start again.
+    pub fn enforce_at_most_once(self) -> TaskTrackerBuilder {
+        self.typed_settings.enforce_at_most_once.store(true, Ordering::Relaxed);
         self
     }
 

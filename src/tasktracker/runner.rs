@@ -104,29 +104,54 @@ pub trait RawRunner: Send + Sync + 'static {
     }
 }
 
+/// The settings of a TaskTracker for its typed runners. They are shared, because a runner may be registered before they are set.
+#[derive(Default)]
+pub(super) struct TypedSettings {
+    pub(super) retry_undecodable: AtomicBool,
+    pub(super) enforce_at_most_once: AtomicBool,
+}
+
 /// Adapts a typed runner to [`RawRunner`] by decoding the payload and encoding the result as JSON.
 pub(super) struct TypedRunner<P, R> {
     runner: R,
-    pub(super) retry_undecodable: Arc<AtomicBool>,
+    pub(super) settings: Arc<TypedSettings>,
     payload: PhantomData<fn(P)>,
 }
 
 impl<P: Payload, R: JobRunner<P>> TypedRunner<P, R> {
     pub(super) fn new(runner: R) -> TypedRunner<P, R> {
-        TypedRunner { runner, retry_undecodable: Arc::default(), payload: PhantomData }
+        TypedRunner { runner, settings: Arc::default(), payload: PhantomData }
     }
 
     async fn run_typed(&self, context: JobContext, payload: Bytes) -> JobResult<Bytes> {
         let payload: P = decode_payload(&payload, context.content_type()).map_err(|error| {
             let why = format!("the payload is not a {}: {error}", P::KIND);
-            let is_retried = P::RETRY_UNDECODABLE || self.retry_undecodable.load(Ordering::Relaxed);
+            let is_retried = P::RETRY_UNDECODABLE || self.settings.retry_undecodable.load(Ordering::Relaxed);
             if is_retried { anyhow::Error::msg(why) } else { JobError::fail(why) }
         })?;
+        if P::AT_MOST_ONCE && !context.push.at_most_once() {
+            self.protect(&context).await?;
+        }
         let output = self.runner.run(context, payload).await?;
         let result = encode(&output)
             .map_err(|error| JobError::fail(format!("the result cannot be written as JSON: {error}")))?;
         // Middleware must see this failure, so it cannot wait for the pool's check.
         within_limit(result.into())
+    }
+
+    /// Handles a run of an at-most-once kind that was submitted without that option.
+    async fn protect(&self, context: &JobContext) -> JobResult {
+        if self.settings.enforce_at_most_once.load(Ordering::Relaxed) {
+            return context.at_most_once().await;
+        }
+        // An older JobTracker does not say whether the job has the option.
+        if context.push.at_most_once == Some(false) {
+            context.biz_logger().warn(
+                "the job is defined as at most once, but was submitted without that option and can start again; to protect \
+                 every run, call enforce_at_most_once on the TaskTracker's builder",
+            );
+        }
+        Ok(())
     }
 }
 

@@ -45,10 +45,8 @@ def checkpoint_cases(sdk: Sdk) -> Iterator[Case]:
     for cause, drain in DRAINS.items():
         yield worker_case(f"checkpoint loop sees {cause}", [drained_loop(drain)], [start_worker(), READY],
                           totals=[{"output": {"event": "asked_to_stop"}, "times": 0}])
-    # A Rust worker cannot read the defaults of a job.
-    if sdk.name != "rust":
-        yield worker_case("checkpoint mark precedes an at-most-once function", list(enforced_marks()),
-                          [start_worker(at_most_once=True, enforce_at_most_once=True), READY], totals=NEVER_LEAVES)
+    yield worker_case("checkpoint mark precedes an at-most-once function", list(enforced_marks()),
+                      [start_worker(at_most_once=True, enforce_at_most_once=True), READY], totals=NEVER_LEAVES)
 
 
 def retried_write(fault: str) -> Part:

@@ -35,4 +35,8 @@ pub trait Payload: Serialize + DeserializeOwned + Send + 'static {
     /// Whether an attempt whose payload cannot be decoded is retried, so that a newer worker can take it. The job needs retries
     /// for this. By default the run fails permanently, unless the TaskTracker has `retry_undecodable`.
     const RETRY_UNDECODABLE: bool = false;
+
+    /// Whether a run of this kind must never start twice. A JobClient submits such jobs as at most once, and a TaskTracker with
+    /// `enforce_at_most_once` also protects those that someone submits by name. It requires feature level 16.
+    const AT_MOST_ONCE: bool = false;
 }
