@@ -106,10 +106,13 @@ CHECK
 
 # It uses the settings of the page, and then removes them, because the servers that join have the defaults.
 check_outage() {
+    local settings
+    # shellcheck disable=SC2016  # The backticks are Markdown.
+    settings=$(sed -n '/^```toml$/,/^```$/p' "$page" | grep -v '^```')
     check "with the longer limit, a command outlasts an outage of the JobTracker" << CHECK
 sudo cp /etc/raftsman/raftsman.toml original.toml
 sudo tee -a /etc/raftsman/raftsman.toml << 'SETTINGS'
-$(sed -n '/^```toml$/,/^```$/p' "$page" | grep -v '^```')
+$settings
 SETTINGS
 sudo systemctl restart raftsman-jobtracker
 raftsman job submit sh -g cron-n1 --task-id outage --at-most-once --payload 'touch ~/outage; until [ -e ~/back ]; do sleep 0.2; done'
