@@ -1,7 +1,7 @@
 //! Runs every fuzz target on its corpus, unchanged and mutated, and checks for panics and excessive memory
 //! use.
 //!
-//! `RAFTSMAN_SEED=7` tries another seed and `RAFTSMAN_SEEDS=100` tries more mutations. A failure prints the
+//! `RAFTSMAN_SEED=7` tries another seed and `RAFTSMAN_SEEDS=100` tries a hundred. A failure prints the
 //! minimized input as the bytes of a regression file.
 
 use std::fs;
@@ -13,6 +13,7 @@ use proptest::collection::vec;
 use proptest::prelude::{Just, Strategy, any, prop_oneof};
 use proptest::sample::{Index, select};
 use proptest::test_runner::{Config, RngAlgorithm, TestCaseError, TestRng, TestRunner};
+use raftsman_test_seeds::Seeds;
 
 use super::{Target, targets};
 
@@ -106,15 +107,15 @@ fn corpus_inputs_pass() {
 
 #[test]
 fn mutated_inputs_pass() {
-    let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
-    let seed = number("RAFTSMAN_SEED").unwrap_or(2535);
-    let times = number("RAFTSMAN_SEEDS").map_or(1, |seeds| u32::try_from(seeds.max(1)).unwrap_or(u32::MAX));
+    Seeds::select(2535..2536).iter().for_each(check_mutations);
+}
+
+fn check_mutations(seed: u64) {
     println!("seed {seed}: replay it with RAFTSMAN_SEED={seed}");
     for target in targets() {
         let mut bytes = [0; 32];
         bytes[..8].copy_from_slice(&seed.to_le_bytes());
-        let config =
-            Config { cases: MUTATIONS.saturating_mul(times), failure_persistence: None, ..Config::default() };
+        let config = Config { cases: MUTATIONS, failure_persistence: None, ..Config::default() };
         let mut runner = TestRunner::new_with_rng(config, TestRng::from_seed(RngAlgorithm::ChaCha, &bytes));
         let inputs = mutated(seeds(target.name).into_iter().map(|(_, data)| data).collect());
         let outcome = runner.run(&inputs, |data| match find_failure(target, &data) {

@@ -1,11 +1,11 @@
 //! Runs the state machine simulation on all cores, checks its coverage, and prints any failing seed.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 use parking_lot::Mutex;
 use raftsman_domain::{Clock, SystemClock};
+use raftsman_test_seeds::Seeds;
 
 use super::coverage::{EventCounts, RareEvent};
 use super::world::World;
@@ -14,8 +14,8 @@ use super::{checkpoints, gates, workflows};
 const STEPS: usize = 500;
 /// The default number of seeds. An unoptimised build is about ten times slower. `make long` runs more seeds.
 const SEEDS_DEFAULT: u64 = if cfg!(debug_assertions) { 40 } else { 400 };
-/// Coverage is required only for runs with at least this many seeds.
-const SEEDS_TO_COUNT: u64 = 40;
+/// A feature, such as workflows, runs one seed for this many seeds of plain jobs.
+const SEEDS_PER_FEATURE_SEED: u64 = 8;
 /// The number of entries between table checks. One check costs as much as twenty entries.
 const CHECK_EVERY: u64 = 151;
 /// The run stops after this many failing seeds.
@@ -67,33 +67,28 @@ fn simulate_and_diagnose(seed: u64) -> Result<SeedResult, String> {
         let earlier =
             if first == seen { String::new() } else { format!("  checking every entry: {first}\n") };
         let again =
-            format!("RAFTSMAN_SEED={seed} cargo test -p raftsman-simulation -- --include-ignored upholds");
+            format!("RAFTSMAN_SEED={seed} cargo test -p raftsman-simulation -- --include-ignored --exact tests::simulation_upholds_the_guarantees");
         format!("seed {seed}, {seen}\n{earlier}  replay: {again}")
     })
-}
-
-fn env_number(name: &str) -> Option<u64> {
-    std::env::var(name).ok().map(|text| text.parse().expect("a number"))
 }
 
 #[test]
 #[ignore = "slow"]
 fn simulation_upholds_the_guarantees() {
-    if let Some(seed) = env_number("RAFTSMAN_SEED") {
-        let result = simulate_and_diagnose(seed).unwrap_or_else(|failure| panic!("{failure}"));
-        println!("seed {seed} passed, digest {:016x}\n{}", result.digest, result.counts.report());
+    let seeds = Seeds::select(0..SEEDS_DEFAULT);
+    if seeds.count() == 1 {
+        for seed in seeds.iter() {
+            let result = simulate_and_diagnose(seed).unwrap_or_else(|failure| panic!("{failure}"));
+            println!("seed {seed} passed, digest {:016x}\n{}", result.digest, result.counts.report());
+        }
         return;
     }
-    let seeds = env_number("RAFTSMAN_SEEDS").unwrap_or(SEEDS_DEFAULT);
     let began = SystemClock.monotonic();
-    let (next, covered, failure) =
-        (AtomicU64::new(0), Mutex::new(EventCounts::default()), Mutex::new(Vec::new()));
+    let (remaining, covered, failure) =
+        (Mutex::new(seeds.iter()), Mutex::new(EventCounts::default()), Mutex::new(Vec::new()));
     let work = || {
-        loop {
-            let seed = next.fetch_add(1, Ordering::Relaxed);
-            if seed >= seeds || failure.lock().len() >= FAILURES_MAX {
-                return;
-            }
+        while failure.lock().len() < FAILURES_MAX {
+            let Some(seed) = remaining.lock().next() else { return };
             match simulate_and_diagnose(seed) {
                 Ok(result) => covered.lock().merge(&result.counts),
                 Err(text) => failure.lock().push(text),
@@ -105,13 +100,14 @@ fn simulation_upholds_the_guarantees() {
     let (covered, failure) = (covered.into_inner(), failure.into_inner());
     assert!(failure.is_empty(), "{}", failure.join("\n"));
     let seconds = SystemClock.monotonic().duration_since(began).as_secs_f64();
+    let count = seeds.count();
     println!(
-        "{seeds} seeds of {STEPS} steps in {seconds:.1} s on {cores} cores covered\n{}",
+        "{count} seeds of {STEPS} steps in {seconds:.1} s on {cores} cores covered\n{}",
         covered.report()
     );
-    let missing = covered.missing(seeds);
+    let missing = covered.missing(count);
     assert!(
-        seeds < SEEDS_TO_COUNT || missing.is_empty(),
+        !seeds.are_complete() || missing.is_empty(),
         "these events were too rare:\n{}",
         missing.join("\n")
     );
@@ -184,18 +180,15 @@ fn simulation_upholds_the_guarantees_of_checkpoints() {
 
 /// Runs the first seeds of a feature's range, which must reach the required events.
 fn simulate_feature(first_seed: u64, required: &[RareEvent]) {
-    // `RAFTSMAN_SEED` replays these seeds through `simulation_upholds_the_guarantees`.
-    if env_number("RAFTSMAN_SEED").is_some() {
-        return;
-    }
-    let seeds = env_number("RAFTSMAN_SEEDS").unwrap_or(SEEDS_DEFAULT).max(SEEDS_TO_COUNT) / 8;
+    let seeds = Seeds::select(first_seed..first_seed + SEEDS_DEFAULT);
+    let count = seeds.count().div_ceil(SEEDS_PER_FEATURE_SEED);
     let mut covered = EventCounts::default();
-    for seed in (first_seed..).take(seeds as usize) {
+    for seed in seeds.iter().take(count as usize) {
         covered.merge(&simulate_and_diagnose(seed).unwrap_or_else(|failure| panic!("{failure}")).counts);
     }
-    println!("{seeds} seeds covered\n{}", covered.report());
+    println!("{count} seeds covered\n{}", covered.report());
     for event in required {
-        assert!(covered.of(*event) >= seeds / 2, "{event:?} was too rare");
+        assert!(!seeds.are_complete() || covered.of(*event) >= count / 2, "{event:?} was too rare");
     }
 }
 

@@ -13,6 +13,7 @@ mod world;
 use std::collections::BTreeSet;
 
 use raftsman_state_machine::schema::level::{CHECKPOINTS, NEWEST};
+use raftsman_test_seeds::Seeds;
 
 use case::Case;
 use world::World;
@@ -23,12 +24,10 @@ const FAILURES_MAX: usize = 30;
 
 #[test]
 fn unrelated_edit_does_not_matter() {
-    let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
-    let all = 0..number("RAFTSMAN_SEEDS").unwrap_or(SEEDS_DEFAULT);
-    let seeds = number("RAFTSMAN_SEED").map_or(all, |seed| seed..seed + 1);
-    let level = number("RAFTSMAN_LEVEL").map_or(NEWEST, |level| u32::try_from(level).unwrap());
+    let seeds = Seeds::select(0..SEEDS_DEFAULT);
+    let level = std::env::var("RAFTSMAN_LEVEL").map_or(NEWEST, |text| text.parse().unwrap());
     let (mut reached, mut failures) = (BTreeSet::new(), Vec::new());
-    for seed in seeds.clone() {
+    for seed in seeds.iter() {
         let case = Case::generate(seed);
         let case = if level >= CHECKPOINTS { case.with_checkpoints() } else { case };
         if difference(&case, level, &mut reached).is_some() {
@@ -39,7 +38,7 @@ fn unrelated_edit_does_not_matter() {
         }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
-    if seeds.end - seeds.start >= SEEDS_DEFAULT && level == NEWEST {
+    if seeds.are_complete() && level == NEWEST {
         let missing: Vec<_> = completeness::required().filter(|state| !reached.contains(state)).collect();
         assert!(missing.is_empty(), "no edit reached {missing:?}");
     }

@@ -55,7 +55,7 @@ fn filters(world: &Fixture) -> Vec<JobFilter> {
 #[test]
 fn indexed_listing_matches_a_full_scan() {
     let mut found = BTreeSet::new();
-    for seed in seeds().take(4) {
+    for seed in seeds().iter().take(4) {
         println!("seed {seed}: replay it with RAFTSMAN_SEED={seed}");
         let mut rng = Rng(seed);
         let mut world = Fixture::for_listings();
@@ -85,7 +85,7 @@ fn indexed_listing_matches_a_full_scan() {
             }
         }
     }
-    assert!(seeds().count() < 2 || found.len() > 20, "only {found:?} matched anything");
+    assert!(!seeds().are_complete() || found.len() > 20, "only {found:?} matched anything");
 }
 
 /// Creates `jobs` finished jobs and returns, for each of several filters, the number of rows that a page of

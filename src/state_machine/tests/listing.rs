@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raftsman_domain::presentation::InputSearch;
 use raftsman_domain::{Identity, JobId, NodeGroup, Position, RunId, TaskId, Timestamp};
+use raftsman_test_seeds::Seeds;
 
 use super::random::Rng;
 use crate::fixture::Fixture;
@@ -163,11 +164,8 @@ fn describe_entry(entry: &ListEntry) -> (JobId, Option<RunId>, String) {
     (entry.view.id, run.map(|run| run.id).filter(|_| entry.is_run), text)
 }
 
-pub(super) fn seeds() -> std::ops::RangeInclusive<u64> {
-    match std::env::var("RAFTSMAN_SEED").ok().and_then(|text| text.parse().ok()) {
-        Some(seed) => seed..=seed,
-        None => 1..=SEEDS,
-    }
+pub(super) fn seeds() -> Seeds {
+    Seeds::select(1..1 + SEEDS)
 }
 
 /// Pages through a queue while it changes. Returns the number of unchanged rows, and how many of them were
@@ -202,7 +200,7 @@ fn pages_under_change(seed: u64, queue: Queue) -> (usize, usize, usize) {
 #[ignore = "slow"]
 fn a_row_that_does_not_change_is_on_exactly_one_page() {
     let mut compared = BTreeMap::<Queue, usize>::new();
-    for seed in seeds() {
+    for seed in seeds().iter() {
         println!("seed {seed}: replay it with RAFTSMAN_SEED={seed}");
         for queue in QUEUES {
             let (unchanged, missed, duplicated) = pages_under_change(seed, queue);
@@ -211,7 +209,7 @@ fn a_row_that_does_not_change_is_on_exactly_one_page() {
         }
     }
     println!("compared: {compared:?}");
-    assert!(seeds().count() < 2 || compared.values().all(|rows| *rows >= 20), "{compared:?}");
+    assert!(!seeds().are_complete() || compared.values().all(|rows| *rows >= 20), "{compared:?}");
 }
 
 #[test]
@@ -219,7 +217,7 @@ fn log_search_misses_no_run_and_returns_unchanged_lines_once() {
     let describe = |line: &LogLine| format!("{:?}", line.view);
     let runs = |lines: &[LogLine]| -> BTreeSet<RunId> { lines.iter().map(|line| line.view.run).collect() };
     let mut compared = 0;
-    for seed in seeds() {
+    for seed in seeds().iter() {
         println!("seed {seed}: replay it with RAFTSMAN_SEED={seed}");
         for order in [Order::Oldest, Order::Newest] {
             let mut rng = Rng(seed);
@@ -253,12 +251,12 @@ fn log_search_misses_no_run_and_returns_unchanged_lines_once() {
         }
     }
     println!("{compared} runs did not change");
-    assert!(compared > 100, "{compared}");
+    assert!(!seeds().are_complete() || compared > 100, "{compared}");
 }
 
 #[test]
 fn log_search_returns_the_same_lines_in_both_orders() {
-    for seed in seeds() {
+    for seed in seeds().iter() {
         let mut rng = Rng(seed);
         let mut fixture = Fixture::for_listings();
         fixture.populate(&mut rng);

@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use raftsman_domain::{ExecutionId, NodeGroup, RunId, Timestamp};
+use raftsman_test_seeds::Seeds;
 
 use self::views::{differing_lines, rows, view_of_machine, view_of_model};
 use super::formats::released;
@@ -161,14 +162,9 @@ enum Mix {
 
 /// Runs the seeds, and checks that the required rare cases were reached.
 fn run_seeds(setup_of: fn(u64) -> Setup, required: &[(&str, u64)]) {
-    let number = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
-    let seeds = match number("RAFTSMAN_SEED") {
-        Some(seed) => seed..=seed,
-        None => SEED_FIRST..=SEED_FIRST + number("RAFTSMAN_SEEDS").unwrap_or(SEEDS) - 1,
-    };
-    let all = seeds.clone().count() as u64 >= SEEDS;
+    let seeds = Seeds::select(SEED_FIRST..SEED_FIRST + SEEDS);
     let mut coverage = BTreeMap::<&str, u64>::new();
-    for seed in seeds {
+    for seed in seeds.iter() {
         println!("seed {seed}: replay it with RAFTSMAN_SEED={seed}");
         let simulation = run_seed(seed, setup_of(seed));
         if let Some(to) = std::env::var_os("RAFTSMAN_RECORD") {
@@ -186,7 +182,7 @@ fn run_seeds(setup_of: fn(u64) -> Setup, required: &[(&str, u64)]) {
         .filter(|(case, least)| coverage.get(case).copied().unwrap_or_default() < *least)
         .collect();
     assert!(
-        !all || missed.is_empty(),
+        !seeds.are_complete() || missed.is_empty(),
         "rare cases were not reached often enough: {missed:?}; reached: {coverage:?}"
     );
 }

@@ -6,6 +6,7 @@ use fastrand::Rng;
 use raftsman_domain::{JobId, Millis, Timestamp};
 use raftsman_protocol::{pb, timestamp};
 use raftsman_state_machine::schema::level::{NEWEST, PLANS};
+use raftsman_test_seeds::Seeds;
 
 use super::cluster::{Cluster, HOUR};
 use super::definition::Definition;
@@ -22,7 +23,8 @@ const HALF_HOUR: Millis = Millis::from_secs(1800);
 #[test]
 fn count_is_the_total_whatever_is_edited() {
     let level = std::env::var("RAFTSMAN_LEVEL").map_or(NEWEST, |text| text.parse().unwrap());
-    let faults = (0..super::seeds()).filter_map(|seed| Some((seed, play(seed, level).err()?)));
+    let seeds = Seeds::select(0..super::SEEDS);
+    let faults = seeds.iter().filter_map(|seed| Some((seed, play(seed, level).err()?)));
     let faults =
         Vec::from_iter(faults.take(super::EXAMPLES_MAX).map(|(seed, fault)| format!("Seed {seed}: {fault}")));
     assert!(faults.is_empty(), "{}", faults.join("\n\n"));

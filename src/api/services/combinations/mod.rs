@@ -9,7 +9,7 @@
 //!
 //! After the same histories, the person `on_call` follows all advice. `counts` keeps the ledger of edited counts.
 //!
-//! `RAFTSMAN_SEEDS=n` runs more cases, and `RAFTSMAN_ONLY=7,42` only those.
+//! `RAFTSMAN_SEEDS=n` runs more cases, and `RAFTSMAN_SEED=7` replays one.
 //! `RAFTSMAN_LEVEL=17` shows the faults of that level. Level 16 runs without plans and warnings.
 
 mod acceptance;
@@ -32,6 +32,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
 use raftsman_state_machine::schema::level::{CHECKPOINTS, NEWEST, PLANS};
+use raftsman_test_seeds::Seeds;
 
 use history::History;
 use scenario::Scenario;
@@ -115,17 +116,11 @@ fn generated_histories_find_the_dropped_edits_of_level_17() {
 /// What happens between the last event of a history and its final checks.
 type Epilogue = fn(&mut Scenario, &History);
 
-fn seeds() -> u64 {
-    std::env::var("RAFTSMAN_SEEDS").map_or(SEEDS, |text| text.parse().unwrap()).max(SEEDS)
-}
-
 fn check_histories(generate: fn(u64) -> History, epilogue: Epilogue, rare_cases: &[&str]) {
     let level = std::env::var("RAFTSMAN_LEVEL").map_or(NEWEST, |text| text.parse().unwrap());
     let (mut reached, mut faults) = (BTreeMap::<String, u32>::new(), BTreeMap::<String, Vec<u64>>::new());
-    let chosen = std::env::var("RAFTSMAN_ONLY")
-        .map(|text| text.split(',').map(|seed| seed.parse().unwrap()).collect());
-    let is_selection = chosen.is_ok();
-    for seed in chosen.unwrap_or_else(|_| Vec::from_iter(0..seeds())) {
+    let seeds = Seeds::select(0..SEEDS);
+    for seed in seeds.iter() {
         let report = run(&generate(seed), level, epilogue);
         report.reached.into_iter().for_each(|case| *reached.entry(case).or_default() += 1);
         report.faults.into_keys().for_each(|title| faults.entry(title).or_default().push(seed));
@@ -142,7 +137,7 @@ fn check_histories(generate: fn(u64) -> History, epilogue: Epilogue, rare_cases:
     println!("The cases have reached: {reached:#?}");
     assert!(faults.is_empty(), "{} kinds of faults are described above", faults.len());
     let missed = Vec::from_iter(rare_cases.iter().filter(|case| !reached.contains_key(**case)));
-    assert!(missed.is_empty() || is_selection, "no case reached {missed:?}");
+    assert!(missed.is_empty() || !seeds.are_complete(), "no case reached {missed:?}");
 }
 
 #[test]

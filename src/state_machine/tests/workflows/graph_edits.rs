@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use raftsman_domain::{Action, Children, Step, When};
+use raftsman_test_seeds::Seeds;
 
 use super::conditions::in_production;
 use super::{fails_if, fan_out, job, name, nested, place, step, step_when, steps_of, workflow};
@@ -276,8 +277,7 @@ fn no_sequence_of_disabling_and_enabling_a_step_repeats_a_child() {
 /// `RAFTSMAN_SEEDS` sets the number of histories.
 #[test]
 fn every_child_succeeds_once_and_in_order_under_generated_edits() {
-    let seeds = std::env::var("RAFTSMAN_SEEDS").map_or(100, |seeds| seeds.parse().unwrap());
-    for seed in 0..seeds {
+    for seed in Seeds::select(0..100).iter() {
         assert_eq!(run_history(NEWEST, seed), Ok(()), "seed {seed}");
     }
     let repeats = |seed| run_history(CHECKPOINTS, seed).is_err_and(|fault| fault.contains("repeated"));

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use raftsman_domain::{Children, Kind, Millis, RunId, SpawnTarget, Step, StepName, When, Workflow};
+use raftsman_test_seeds::Seeds;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::conditions::in_production;
@@ -246,11 +247,14 @@ fn run_seed(seed: u64, level: u32) -> FinalState {
 
 #[test]
 fn random_workflows_match_the_interpreter_and_leave_no_rows() {
-    let seeds = std::env::var("RAFTSMAN_SEEDS").map_or(SEEDS, |text| text.parse().unwrap()).max(SEEDS);
+    let seeds = Seeds::select(0..SEEDS);
     let mut states = Vec::new();
-    for seed in 0..seeds {
+    for seed in seeds.iter() {
         println!("seed {seed}");
         states.push(run_seed(seed, NEWEST));
+    }
+    if !seeds.are_complete() {
+        return;
     }
     assert!(states.contains(&FinalState::Succeeded) && states.contains(&FinalState::Dead), "{states:?}");
     assert!(
@@ -317,10 +321,13 @@ fn correct_repeatedly(seed: u64) -> u64 {
 
 #[test]
 fn retries_with_any_other_steps_keep_the_invariants_and_end() {
-    let seeds = std::env::var("RAFTSMAN_SEEDS").map_or(SEEDS, |text| text.parse().unwrap()).max(SEEDS);
-    let results: Vec<_> =
-        (0..seeds).map(|seed| std::panic::catch_unwind(|| correct_repeatedly(seed)).or(Err(seed))).collect();
+    let seeds = Seeds::select(0..SEEDS);
+    let results: Vec<_> = seeds
+        .iter()
+        .map(|seed| std::panic::catch_unwind(|| correct_repeatedly(seed)).or(Err(seed)))
+        .collect();
     let failed: Vec<u64> = results.iter().filter_map(|result| result.err()).collect();
     assert!(failed.is_empty(), "these seeds failed: {failed:?}");
-    assert!(results.into_iter().flatten().sum::<u64>() >= seeds, "too few retries were accepted");
+    let accepted: u64 = results.into_iter().flatten().sum();
+    assert!(!seeds.are_complete() || accepted >= seeds.count(), "too few retries were accepted");
 }

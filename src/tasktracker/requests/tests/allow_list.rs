@@ -1,5 +1,7 @@
 //! Which URLs a prefix covers, and that no other URL is called.
 
+use raftsman_test_seeds::Seeds;
+
 use super::*;
 use crate::requests::prefix::UrlPrefix;
 
@@ -122,9 +124,7 @@ async fn no_spelling_of_a_url_reaches_a_path_or_server_outside_the_prefix() {
         "%25",
     ];
     const SEPARATORS: [&str; 9] = ["/", "/", "/", "/", "\\", "%2F", "%2f", "%5C", "%252F"];
-    let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
-    let seeds =
-        number("RAFTSMAN_SEED").map_or(0..number("RAFTSMAN_SEEDS").unwrap_or(300), |seed| seed..seed + 1);
+    let seeds = Seeds::select(0..300);
     let location = Arc::new(Mutex::new(String::new()));
     let shared = Arc::clone(&location);
     let server = Server::start(move |request| match request.target.as_str() {
@@ -136,7 +136,7 @@ async fn no_spelling_of_a_url_reaches_a_path_or_server_outside_the_prefix() {
     let runner = RequestRunner::new(&allowing(&[server.url("/api/v1")])).unwrap();
     let (own, foreign) = (server.address, other.address);
     let (mut called, mut refused) = (0, 0);
-    for seed in seeds.clone() {
+    for seed in seeds.iter() {
         let mut random = fastrand::Rng::with_seed(seed);
         let (mut url, is_own) = match random.usize(..12) {
             0 => (format!("http://{foreign}"), false),
@@ -172,6 +172,6 @@ async fn no_spelling_of_a_url_reaches_a_path_or_server_outside_the_prefix() {
             }
         }
     }
-    let enough = (seeds.end - seeds.start) / 8;
+    let enough = if seeds.are_complete() { seeds.count() / 8 } else { 0 };
     assert!(called >= enough && refused >= enough, "{called} were called and {refused} refused");
 }

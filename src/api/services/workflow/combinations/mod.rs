@@ -30,6 +30,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use raftsman_state_machine::Command;
 use raftsman_state_machine::schema::command::{JobRef, RaiseLevel, SetLimits};
 use raftsman_state_machine::schema::level::{CHECKPOINTS, COMPOSITION, HEALTH, HISTORY_BYTES, NEWEST};
+use raftsman_test_seeds::Seeds;
 
 use super::subject::Target;
 use cluster::Cluster;
@@ -81,11 +82,11 @@ fn pick<T: Copy>(all: &[T], number: usize) -> T {
 
 #[test]
 fn every_operation_is_defined_in_every_state() {
-    let seeds = std::env::var("RAFTSMAN_SEEDS").map_or(PAIRS, |text| text.parse().unwrap()).max(PAIRS);
+    let seeds = Seeds::select(0..PAIRS as u64);
     let level = std::env::var("RAFTSMAN_LEVEL").map_or(NEWEST, |text| text.parse().unwrap());
     let states = std::env::var("RAFTSMAN_STATES").ok();
     let (mut reasons, mut faults) = (BTreeSet::new(), BTreeMap::<&str, Vec<String>>::new());
-    for seed in 0..seeds {
+    for seed in seeds.iter().map(|seed| seed as usize) {
         let case = Case::of(seed, level);
         let state = format!("{:?}", case.state);
         if seed >= PAIRS && states.as_ref().is_some_and(|names| names.split(',').all(|name| name != state)) {
@@ -104,7 +105,9 @@ fn every_operation_is_defined_in_every_state() {
         cases.sort_by_key(String::len);
         println!("{} cases break the rule that {rule}: {:#?}", cases.len(), &cases[..cases.len().min(5)]);
     }
-    assert_eq!(Vec::from_iter(reasons), Reason::ALL, "the cases must reach every reason to wait");
+    if seeds.are_complete() {
+        assert_eq!(Vec::from_iter(reasons), Reason::ALL, "the cases must reach every reason to wait");
+    }
     assert!(faults.is_empty(), "broken rules: {:?}", faults.keys());
 }
 

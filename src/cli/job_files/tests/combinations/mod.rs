@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use fastrand::Rng;
 use raftsman_domain::JobPatch;
 use raftsman_protocol::pb::{self, ApplyOutcome};
+use raftsman_test_seeds::Seeds;
 
 use super::super::changes::Changes;
 use super::super::plan::{COMPOSITION_LEVEL, SetFlags};
@@ -45,14 +46,12 @@ const REGRESSIONS: [u64; 2] = [1099, 1451];
 
 #[test]
 fn apply_converges() {
-    let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
-    let seeds =
-        number("RAFTSMAN_SEED").map_or(0..number("RAFTSMAN_SEEDS").unwrap_or(SEEDS), |seed| seed..seed + 1);
-    let (mut faults, reached) = run(seeds.clone(), NEWEST_LEVEL);
+    let seeds = Seeds::select(0..SEEDS);
+    let (mut faults, reached) = run(seeds.iter(), NEWEST_LEVEL);
     faults.extend(run(REGRESSIONS.into_iter(), pb::Job::HEALTH_LEVEL).0);
     assert!(faults.is_empty(), "{}", Vec::from_iter(faults.into_values()).join("\n\n"));
     let missing: Vec<_> = REQUIRED.iter().filter(|state| !reached.contains(**state)).collect();
-    assert!(seeds.end - seeds.start < SEEDS || missing.is_empty(), "no case reached {missing:?}");
+    assert!(!seeds.are_complete() || missing.is_empty(), "no case reached {missing:?}");
 }
 
 /// Shows that the checks can fail.

@@ -11,6 +11,7 @@ mod world;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use raftsman_test_seeds::Seeds;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::schema::level::{HISTORY_BYTES, NEWEST};
@@ -91,16 +92,16 @@ fn run_case(seed: u64, checks: Checks) -> World {
 
 #[test]
 fn no_detour_gives_more_rights() {
-    let cases = std::env::var("RAFTSMAN_SEEDS").map_or(CASES, |text| text.parse().unwrap()).max(CASES);
+    let seeds = Seeds::select(0..CASES);
     let mut reached = BTreeSet::new();
-    for seed in REGRESSIONS.into_iter().chain(0..cases) {
+    for seed in REGRESSIONS.into_iter().chain(seeds.iter()) {
         let world =
             run_case(seed, if seed.is_multiple_of(4) { Checks::DuringUpgrade } else { Checks::Current });
         assert!(world.faults.is_empty(), "seed {seed}: {:?}\n{}", world.faults, world.story.join("\n"));
         reached.extend(world.reached);
     }
     let missing: Vec<_> = coverage::states_to_reach().filter(|state| !reached.contains(state)).collect();
-    assert!(missing.is_empty(), "no case reached {missing:?}");
+    assert!(!seeds.are_complete() || missing.is_empty(), "no case reached {missing:?}");
 }
 
 /// Shows that the cases can find each fault, and that the state machine keeps its old rules below the feature level.

@@ -1,7 +1,7 @@
 //! The shape does not matter: a job behaves the same in every shape, and a workflow behaves the same if a part of it is
 //! wrapped in a group. `differences` lists the exceptions.
 //!
-//! `RAFTSMAN_SEEDS=n` sets the number of cases, `RAFTSMAN_SEED=n` the first seed, and `RAFTSMAN_LEVEL=n` the feature level.
+//! `RAFTSMAN_SEEDS=n` sets the number of cases, `RAFTSMAN_SEED=n` replays one, and `RAFTSMAN_LEVEL=n` sets the feature level.
 
 mod cluster;
 mod differences;
@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 use std::fmt::Debug;
 
 use raftsman_domain::Millis;
+use raftsman_test_seeds::Seeds;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::schema::level::{COMPOSITION, NEWEST};
@@ -50,12 +51,11 @@ fn groups_lose_items_inputs_and_cleanup_steps_below_their_feature_level() {
 }
 
 fn check_seeds(check: Check, default_count: u64, required: impl Iterator<Item = &'static str>) {
-    let variable = |name| std::env::var(name).ok().map(|value| value.parse::<u64>().unwrap());
-    let (first, count) =
-        (variable("RAFTSMAN_SEED").unwrap_or(0), variable("RAFTSMAN_SEEDS").unwrap_or(default_count));
-    let level = variable("RAFTSMAN_LEVEL").map_or(NEWEST, |level| level as u32);
+    let seeds = Seeds::select(0..default_count);
+    let level = std::env::var("RAFTSMAN_LEVEL").map_or(NEWEST, |text| text.parse().unwrap());
     let mut reached = Reached::new();
-    let failures: Vec<String> = (first..first + count)
+    let failures: Vec<String> = seeds
+        .iter()
         .filter_map(|seed| {
             check(seed, level, &mut reached).err().map(|error| format!("seed {seed}: {error}"))
         })
@@ -63,10 +63,15 @@ fn check_seeds(check: Check, default_count: u64, required: impl Iterator<Item = 
     if let Some(shortest) = failures.iter().min_by_key(|failure| failure.len()) {
         let headlines: Vec<&str> =
             failures.iter().filter_map(|failure| failure.lines().next()).take(100).collect();
-        panic!("{} of {count} cases failed:\n{}\n\n{shortest}", failures.len(), headlines.join("\n"));
+        panic!(
+            "{} of {} cases failed:\n{}\n\n{shortest}",
+            failures.len(),
+            seeds.count(),
+            headlines.join("\n")
+        );
     }
     let missed: Vec<&str> = required.filter(|situation| !reached.contains(situation)).collect();
-    assert!(count < default_count || missed.is_empty(), "no case reached {missed:#?}");
+    assert!(!seeds.are_complete() || missed.is_empty(), "no case reached {missed:#?}");
 }
 
 /// Shows the first lines in which two values differ.

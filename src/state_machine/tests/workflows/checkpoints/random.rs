@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use raftsman_domain::{Action, Children, JobId, JobPatch, JobSpec, Millis, OnConflict, RunId, SpawnTarget};
+use raftsman_test_seeds::Seeds;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{Operation, cursor, every_minute, receive, signal, signal_step, wait};
@@ -153,9 +154,9 @@ impl Case {
 
 #[test]
 fn random_operations_keep_checkpoints_deliver_signals_once_and_leave_no_rows() {
-    let cases = std::env::var("RAFTSMAN_SEEDS").map_or(CASES, |text| text.parse().unwrap()).max(CASES);
+    let seeds = Seeds::select(0..CASES);
     let (mut received, mut marked) = (0, 0);
-    for seed in 0..cases {
+    for seed in seeds.iter() {
         println!("seed {seed}");
         let mut case = Case {
             it: Fixture::with_tracker(),
@@ -175,5 +176,8 @@ fn random_operations_keep_checkpoints_deliver_signals_once_and_leave_no_rows() {
         case.clean_up();
         (received, marked) = (received + case.receivers.len(), marked + case.marked.len());
     }
-    assert!(received >= 10 && marked >= 10, "only {received} signals were received and {marked} runs marked");
+    assert!(
+        !seeds.are_complete() || received >= 10 && marked >= 10,
+        "only {received} signals were received and {marked} runs marked"
+    );
 }
