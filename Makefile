@@ -1,4 +1,5 @@
-# Raftsman's build and test commands. Run `make` to list them. Each target is a few plain commands that also work in a shell.
+# Raftsman's build and test commands. `make` lists the common ones, and `make help-all` lists all.
+# Each target is a few plain commands that also work in a shell.
 #
 # `make dev`, `make test` and plain cargo share one unoptimised build. `make build`, `make install`, benchmarks and cluster tests use the
 # `release` profile. Release files use `dist` with profile-guided optimisation, which is the slowest to build and the fastest to run.
@@ -19,6 +20,9 @@ RAFTSMAN := "$(CARGO_TARGET_DIR)/release/raftsman"
 SIMULATION := "$(CARGO_TARGET_DIR)/simulation/release/raftsman-simulation"
 # The second package has no tests. It keeps the features of a whole build, so that most dependencies are shared.
 PACKAGES = $(if $(CRATE),-p raftsman-$(subst _,-,$(CRATE)) -p raftsman-test-features)
+# The list of the tests that `make test` and CI leave out. `make test` does not even compile those of the test tools.
+SUITES := tests/suites.txt
+QUICK_PACKAGES := --workspace $(foreach package,jepsen-style-tests raftsman-fuzz raftsman-simulation,--exclude $(package))
 # Binaries with failpoints are stored apart from the shipped ones.
 FAULT_BINARIES = "$(CARGO_TARGET_DIR)/failpoints"
 # The seed of real cluster tests and of HTTP fuzzing. It is fixed, so that a failure is caused by the commit.
@@ -32,22 +36,29 @@ endif
 # Let each cargo choose its own number of parallel jobs.
 unexport MAKEFLAGS
 
-.PHONY: help
-.PHONY: dev demo build test lint fix install setup
+.PHONY: help help-all
+.PHONY: dev demo build test test-rest lint fix install setup
 .PHONY: proto docs package release
 .PHONY: test-all test-image advisories check-targets
 .PHONY: test-slow test-combinations test-upgrade-all test-console test-sdk test-celery test-celery-upstream test-examples test-http-calls test-upgrade test-package test-containers test-monitoring test-git long
 .PHONY: jepsen jepsen-long jepsen-coverage simulation liveness test-damage failpoints planted soak fuzz fuzz-http
 .PHONY: bench
-.PHONY: jepsen-simulated jepsen-clusters dist clippy test-runner jst fault-binaries simulation-binary hurt
+.PHONY: jepsen-simulated jepsen-clusters dist clippy test-runner debug-binary jst fault-binaries simulation-binary hurt
 .DEFAULT_GOAL := help
 
 # Prints each "##@" heading and each target with a "##" description, in the order of this file.
-help:
-	@awk -F ':.*## ' '/^##@ / { printf "%s%s:\n", gap, substr($$0, 5); gap = "\n" } \
-		/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+LIST_TARGETS = awk -F ':.*\#\# ' -v target=$@ 'target == "help" && /^\# `make help` stops/ { exit } \
+	/^\#\#@ / { printf "%s%s:\n", gap, substr($$0, 5); gap = "\n" } \
+	/^[a-z0-9-]+:.*\#\# / { printf "  make %-21s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-##@ Main targets
+help:
+	@$(LIST_TARGETS)
+	@printf '\n`make help-all` also lists the targets for packages, longer tests and fault injection.\n'
+
+help-all:
+	@$(LIST_TARGETS)
+
+##@ Build and run
 
 dev: setup ## run a cluster in one process with a sample job, until Ctrl-C (ONCE=1: exit after the job)
 	cargo run -- dev $(if $(ONCE),--once,--demo)
@@ -60,9 +71,25 @@ build: ## build an optimised, self-contained binary in target/release
 	scripts/build/setup.sh --no-libraries
 	$(BUILD_RELEASE)
 
-test: test-runner ## run the quick tests, which need no root (ONLY=part of a test name, CRATE=a folder of src)
-	"$(DEBUG)/run-tests" $(ONLY) -- --tests $(PACKAGES)
-	$(if $(ONLY)$(CRATE),,cargo test --doc)
+# It checks the prerequisites before it builds, and installs no system packages.
+install: ## build the binary of `make build` and install it (PREFIX=/usr/local)
+	packaging/install.sh --check "$(DESTDIR)$(PREFIX)"
+	scripts/build/setup.sh --check
+	$(BUILD_RELEASE)
+	packaging/install.sh $(RAFTSMAN) "$(DESTDIR)$(PREFIX)"
+
+setup: ## install missing system packages, and fetch or build RocksDB once for plain cargo
+	scripts/build/setup.sh
+
+##@ Check a change
+
+test: test-runner ## run the quick tests, which need no root (or any others: ONLY=part of a name, CRATE=a folder of src)
+	"$(DEBUG)/run-tests" $(if $(ONLY)$(CRATE),$(ONLY) -- --tests $(PACKAGES),--quick $(SUITES) -- --tests $(QUICK_PACKAGES))
+
+test-rest: test-runner ## run the other Rust tests of CI, and all seeds of the generated tests
+	"$(DEBUG)/run-tests" --rest $(SUITES) -- --tests
+	"$(DEBUG)/run-tests" --rest $(SUITES) --slow --jobs $(or $(JOBS),2) -- --tests
+	cargo test --doc
 
 lint: clippy ## check formatting, lints, generated code, dependencies, the protocol, scripts and SDKs
 	cargo fmt --all --check
@@ -82,23 +109,35 @@ fix: setup proto ## format, apply clippy's fixes, and update generated code and 
 	scripts/lint/lint-console.sh --fix
 	UPDATE_EXPECT=1 cargo test
 
-# It checks the prerequisites before it builds, and installs no system packages.
-install: ## build the binary of `make build` and install it (PREFIX=/usr/local)
-	packaging/install.sh --check "$(DESTDIR)$(PREFIX)"
-	scripts/build/setup.sh --check
-	$(BUILD_RELEASE)
-	packaging/install.sh $(RAFTSMAN) "$(DESTDIR)$(PREFIX)"
-
-setup: ## install missing system packages, and fetch or build RocksDB once for plain cargo
-	scripts/build/setup.sh
-
-##@ Code generation and packaging
-
 proto: ## regenerate the Rust code from the protos
 	$(GENERATOR)
 
 docs: ## build the manual as a searchable site in target/site
 	scripts/docs/build.sh
+
+test-sdk: $(if $(BINARY),,build) setup ## run the conformance tests on every packaged SDK (BINARY=, SDK="go rust", QUICK=1)
+	tests/released/binary.sh 11ab109 > /dev/null
+	scripts/test/test-sdk.sh $(if $(QUICK),--quick) $(or $(BINARY),$(RAFTSMAN)) $(SDK)
+
+test-console: $(if $(BINARY),,build) ## test the console in a browser (BINARY=, PARTS="common-tasks pages")
+	scripts/test/test-console.sh $(or $(BINARY),$(RAFTSMAN)) $(PARTS)
+
+test-upgrade: $(if $(BINARY),,build) jst ## check compatibility with the releases; needs root (BINARY=, PARTS="fixtures rust")
+	scripts/test/setup-faults.sh
+	tests/released/test-upgrade.sh $(or $(BINARY),$(RAFTSMAN)) "$(DEBUG)/jst" $(PARTS)
+
+# The parts run one at a time, and a failure does not stop the later ones.
+LONG_CHECKS := test-slow test-upgrade-all test-sdk test-celery test-examples test-console test-package test-containers test-image \
+	test-http-calls test-monitoring fuzz-http test-damage jepsen-clusters jepsen-coverage failpoints
+test-all: build ## run the checks that do not fit into .ci/run; needs root
+	$(MAKE) --keep-going -o build $(LONG_CHECKS) RELEASE=1 RUNS=20
+
+bench: ## run a benchmark of benches/README.md, or list them (NAME=, ARGS=, BINARY=, PROFILE=)
+	@benches/run.sh "$(NAME)" $(ARGS)
+
+# `make help` stops here.
+
+##@ Packaging
 
 package: $(if $(RELEASE),build,dist) ## build a Debian package and an archive (RELEASE=1: from the binary of `make build`)
 	$(if $(RELEASE),LEVEL=1) packaging/build.sh $(PACKAGED) "$(CARGO_TARGET_DIR)/package"
@@ -108,24 +147,11 @@ release: $(if $(RELEASE),build,dist) ## build those, the SDK packages and a whee
 
 ##@ More tests (times exclude the build)
 
-# The parts run one at a time, and a failure does not stop the later ones.
-LONG_CHECKS := test-slow test-upgrade-all test-sdk test-celery test-examples test-console test-package test-containers test-image \
-	test-http-calls test-monitoring fuzz-http test-damage jepsen-clusters jepsen-coverage failpoints
-test-all: build ## run the checks that do not fit into .ci/run; needs root
-	$(MAKE) --keep-going -o build $(LONG_CHECKS) RELEASE=1 RUNS=20
-
-test-slow: test-runner ## run the Rust tests that `make test` skips because they are slow (ONLY=, CRATE=, JOBS=2)
+test-slow: test-runner ## run all Rust tests that are marked slow (ONLY=, CRATE=, JOBS=2)
 	"$(DEBUG)/run-tests" --slow --jobs $(or $(JOBS),2) $(ONLY) -- --tests $(PACKAGES)
 
 test-combinations: setup ## run the generated tests of feature combinations on many more cases; 20 min (SEEDS=10000)
 	RAFTSMAN_SEEDS=$(or $(SEEDS),10000) cargo test --lib combinations::
-
-test-console: $(if $(BINARY),,build) ## test the console in a browser; up to 10 min (BINARY=, PARTS="common-tasks pages")
-	scripts/test/test-console.sh $(or $(BINARY),$(RAFTSMAN)) $(PARTS)
-
-test-sdk: $(if $(BINARY),,build) setup ## run the conformance tests on every packaged SDK; 30 CPU min (BINARY=, SDK="go rust", QUICK=1)
-	tests/released/binary.sh 11ab109 > /dev/null
-	scripts/test/test-sdk.sh $(if $(QUICK),--quick) $(or $(BINARY),$(RAFTSMAN)) $(SDK)
 
 test-celery: $(if $(BINARY),,build) ## take workers of each supported Celery version through all scenarios; 55 CPU min (BINARY=)
 	RAFTSMAN_BINARY="$$(realpath $(or $(BINARY),$(RAFTSMAN)))" sdk/python/celery_tests/check.sh --full
@@ -138,10 +164,6 @@ test-examples: $(if $(BINARY),,build) ## take the Django, Spring Boot and XXL-JO
 
 test-http-calls: $(if $(BINARY),,build) ## verify signed calls with the Standard Webhooks libraries, and take calls through faults; 1 min (BINARY=, CALLS=10000)
 	scripts/test/test-http-calls.sh $(or $(BINARY),$(RAFTSMAN)) $(if $(CALLS),--calls $(CALLS))
-
-test-upgrade: $(if $(BINARY),,build) jst ## check data, SDKs, protocol and a rolling upgrade against the newest release; needs root (BINARY=, PARTS="fixtures rust")
-	scripts/test/setup-faults.sh
-	tests/released/test-upgrade.sh $(or $(BINARY),$(RAFTSMAN)) "$(DEBUG)/jst" $(PARTS)
 
 test-upgrade-all: PARTS := all
 test-upgrade-all: test-upgrade ## run `make test-upgrade` against all releases; needs root
@@ -227,12 +249,7 @@ fuzz: setup ## fuzz every parser of untrusted input, guided by coverage (SECONDS
 fuzz-http: build ## fuzz the HTTP API from its OpenAPI document; 3 min (SECONDS=, SEED=)
 	SEED=$(SEED) scripts/test/fuzz-http.sh $(RAFTSMAN) $(SECONDS)
 
-##@ Benchmarks (see benches/README.md)
-
-bench: ## run a benchmark; without NAME, list them (NAME=, ARGS=, BINARY=, PROFILE=)
-	@benches/run.sh "$(NAME)" $(ARGS)
-
-# Internal targets, which `make help` does not list.
+# Internal targets, which `make help-all` does not list.
 
 dist:
 	scripts/build/setup.sh --no-libraries
@@ -241,6 +258,9 @@ dist:
 # These are all features but `server`, which would compile jemalloc to check two lines.
 clippy: setup
 	cargo clippy --features raftsman/simulation,raftsman/fuzzing,jepsen-style-tests/failpoints --all-targets -- -D warnings
+
+debug-binary: setup
+	cargo build --bin raftsman
 
 test-runner: setup
 	cargo build --bin run-tests

@@ -7,6 +7,7 @@ mod log;
 pub mod node;
 pub mod ports;
 pub mod process;
+pub mod suites;
 pub mod sync_delay;
 pub mod wait;
 

@@ -6,14 +6,16 @@ use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use rustix::process::Pid;
 pub use rustix::process::Signal;
+use rustix::process::{Pid, WaitId, WaitIdOptions};
 
 use crate::Log;
 use crate::wait::{self, Wait};
 
 /// Checking for an exit is one system call, and tests run thousands of short commands.
 const EXIT_PAUSE_MAX: Duration = Duration::from_millis(5);
+/// The unit of the times in `/proc`, which is the same on all Linux systems that we support.
+const CLOCK_TICK: Duration = Duration::from_millis(10);
 
 /// Like [`Command::output`], but kills the process and panics at the deadline. The caller sets stdin.
 #[track_caller]
@@ -115,6 +117,22 @@ impl Process {
     /// Returns the exit status, or `None` while the process is running.
     pub fn exit_status(&mut self) -> Option<ExitStatus> {
         self.child.try_wait().expect("the status of a child process can be read")
+    }
+
+    /// Returns whether the process has exited. It does not reap it, so [`Process::cpu_time`] still works.
+    pub fn has_exited(&self) -> bool {
+        let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        !matches!(rustix::process::waitid(WaitId::Pid(Pid::from_child(&self.child)), options), Ok(None))
+    }
+
+    /// Returns the CPU time of the process and of the descendants that it has reaped. It returns `None` once
+    /// the process itself is reaped, and on systems without Linux's `/proc`.
+    pub fn cpu_time(&self) -> Option<Duration> {
+        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.id())).ok()?;
+        // These are utime, stime, cutime and cstime. The program's name before them may contain spaces.
+        let times = stat.rsplit_once(") ")?.1.split(' ').skip(11).take(4);
+        let ticks: Option<u32> = times.map(|field| field.parse::<u32>().ok()).sum();
+        Some(CLOCK_TICK * ticks?)
     }
 
     /// Blocks until the process exits.

@@ -31,9 +31,6 @@ fn every_guarantee_names_existing_tests() {
     let known = test_names();
     let page = read("docs/internals/testing.md");
     let (_, section) = page.split_once("## Tests for each guarantee").expect("the section exists");
-    let is_test_name = |name: &&str| {
-        name.contains('_') && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
-    };
     let guarantees = read("docs/reference/guarantees.md");
     let mut untested: BTreeSet<u32> =
         guarantees.lines().filter_map(|line| line.split_once(". **")?.0.parse().ok()).collect();
@@ -69,7 +66,7 @@ fn every_documented_make_target_exists() {
     for (page, text) in pages() {
         let targets =
             code_spans(&text).filter_map(|code| code.strip_prefix("make ")?.split_whitespace().next());
-        let missing = targets.filter(|target| !makefile.contains(&format!("\n{target}: ")));
+        let missing = targets.filter(|target| !makefile.contains(&format!("\n{target}:")));
         unknown.extend(missing.map(|target| format!("{}: make {target}", page.display())));
     }
     assert!(unknown.is_empty(), "make targets that do not exist: {unknown:?}");
@@ -147,7 +144,7 @@ fn every_lts_fault_window_has_a_test_and_most_have_a_planted_bug() {
 }
 
 /// Returns all files below `root` that have this extension.
-fn files(root: &Path, extension: &str) -> Vec<PathBuf> {
+pub(crate) fn files(root: &Path, extension: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(root).into_iter().flatten() {
         let path = entry.expect("the checkout is readable").path();
@@ -196,6 +193,11 @@ fn test_names() -> BTreeSet<String> {
     names
 }
 
+/// Returns whether a code span looks like the name of a test.
+pub(crate) fn is_test_name(name: &&str) -> bool {
+    name.contains('_') && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
+}
+
 /// Returns the values that `jst run --workload` accepts.
 fn workload_names() -> BTreeSet<String> {
     let source = read("jepsen-style-tests/src/workload/mod.rs");
@@ -212,12 +214,12 @@ fn workload_names() -> BTreeSet<String> {
 }
 
 /// Returns the pieces of text that are enclosed in backticks.
-fn code_spans(text: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn code_spans(text: &str) -> impl Iterator<Item = &str> {
     text.split('`').skip(1).step_by(2)
 }
 
 /// Returns the cells of each Markdown table row.
-fn table_rows(text: &str) -> impl Iterator<Item = Vec<&str>> {
+pub(crate) fn table_rows(text: &str) -> impl Iterator<Item = Vec<&str>> {
     let lines = text.lines().filter(|line| line.starts_with("| "));
     lines.map(|line| line.trim_matches('|').split('|').map(str::trim).collect())
 }

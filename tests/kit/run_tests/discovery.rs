@@ -44,6 +44,15 @@ pub(crate) fn build(cargo_arguments: &[String]) -> Result<Vec<TestBinary>> {
 }
 
 impl TestBinary {
+    pub(crate) fn tests_of(&self, wanted: Suite) -> impl Iterator<Item = &str> {
+        self.tests.iter().filter(move |(_, suite)| *suite == wanted).map(|(name, _)| name.as_str())
+    }
+
+    /// Returns `BINARY::MODULE::TEST`.
+    pub(crate) fn full_name(&self, test: &str) -> String {
+        format!("{}::{test}", self.name)
+    }
+
     /// Returns a command that runs in the package's directory, as under `cargo test`.
     pub(crate) fn command(&self) -> Command {
         let mut command = Command::new(&self.executable);

@@ -29,6 +29,8 @@ pub(crate) struct Batch<'a> {
 pub(crate) struct Outcome {
     pub(crate) name: String,
     pub(crate) duration: Duration,
+    /// It includes the processes that the test started. It is zero on systems other than Linux.
+    pub(crate) cpu_time: Duration,
     pub(crate) passed: usize,
     pub(crate) failed: usize,
     /// How the process ended, such as "timed out" or its exit status.
@@ -43,10 +45,11 @@ pub(crate) fn plan<'a>(binaries: &'a [TestBinary], options: &Options) -> Vec<Bat
     let wanted = if options.slow { Suite::Slow } else { Suite::Quick };
     let mut batches = Vec::new();
     for binary in binaries {
-        let in_suite =
-            binary.tests.iter().filter(|(_, suite)| *suite == wanted).map(|(name, _)| name.as_str());
-        let tests: Vec<&str> =
-            in_suite.filter(|name| options.matches(&format!("{}::{name}", binary.name))).collect();
+        let is_selected = |test: &&str| {
+            let name = binary.full_name(test);
+            options.selection.contains(&name, wanted) && options.matches(&name)
+        };
+        let tests: Vec<&str> = binary.tests_of(wanted).filter(is_selected).collect();
         batches.extend(
             tests.chunks(batch_size).map(|tests| Batch { binary, tests: tests.to_vec() }).enumerate(),
         );
@@ -86,7 +89,7 @@ pub(crate) fn run_all(batches: &[Batch<'_>], options: &Options, record: impl FnM
         for sender in std::iter::repeat_n(sender, options.jobs.min(batches.len())) {
             scope.spawn(move || {
                 while let Some(batch) = batches.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    if is_interrupted() || sender.send(run(batch, options.timeout)).is_err() {
+                    if is_interrupted() || sender.send(run(batch, options)).is_err() {
                         break;
                     }
                 }
@@ -97,10 +100,10 @@ pub(crate) fn run_all(batches: &[Batch<'_>], options: &Options, record: impl FnM
 }
 
 #[expect(clippy::disallowed_methods, reason = "the runner reports real durations")]
-fn run(batch: &Batch<'_>, timeout_per_test: Duration) -> Outcome {
+fn run(batch: &Batch<'_>, options: &Options) -> Outcome {
     let count = batch.tests.len();
     let name = match batch.tests[..] {
-        [test] => format!("{}::{test}", batch.binary.name),
+        [test] => batch.binary.full_name(test),
         _ => format!("{} ({count} tests)", batch.binary.name),
     };
     let temporary = tempfile::tempdir().expect("a temporary directory can be created");
@@ -108,12 +111,16 @@ fn run(batch: &Batch<'_>, timeout_per_test: Duration) -> Outcome {
     command.args(["--exact", "--include-ignored"]).args(&batch.tests).env("TMPDIR", temporary.path());
     // Output that the harness captures would be lost at a timeout.
     command.args((count == 1).then_some("--nocapture"));
+    if options.selection.samples(&name) && std::env::var_os("RAFTSMAN_SEEDS").is_none() {
+        command.env("RAFTSMAN_SEEDS", "sample");
+    }
 
     let started = Instant::now();
     let mut test = Process::spawn_group(&name, &mut command);
-    let timeout = timeout_per_test.saturating_mul(count.try_into().unwrap_or(u32::MAX));
+    let timeout = options.timeout.saturating_mul(count.try_into().unwrap_or(u32::MAX));
     let wait = Wait::new(&name).timeout(timeout).pause_max(PAUSE_MAX);
-    let timed_out = wait.until(|| test.exit_status().is_some() || is_interrupted()).is_err();
+    let timed_out = wait.until(|| test.has_exited() || is_interrupted()).is_err();
+    let cpu_time = test.cpu_time().unwrap_or_default();
     let exit_status = test.exit_status();
     if exit_status.is_none() {
         kill_tree(test.id());
@@ -125,7 +132,7 @@ fn run(batch: &Batch<'_>, timeout_per_test: Duration) -> Outcome {
         None if timed_out => (count, "timed out".to_owned()),
         None => (count, "interrupted".to_owned()),
     };
-    Outcome { name, duration: started.elapsed(), passed: count - failed, failed, status, output }
+    Outcome { name, duration: started.elapsed(), cpu_time, passed: count - failed, failed, status, output }
 }
 
 /// Kills a process, its descendants, and the process groups that they lead.

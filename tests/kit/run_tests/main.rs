@@ -7,11 +7,13 @@ mod discovery;
 mod execution;
 mod options;
 mod report;
+mod selection;
 
 use std::process::ExitCode;
 
 use options::{Options, USAGE};
 use report::Report;
+use selection::Selection;
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
@@ -37,11 +39,16 @@ fn main() -> ExitCode {
 
 fn run(options: &Options) -> Result<ExitCode> {
     let binaries = discovery::build(&options.cargo_arguments)?;
+    options.selection.check_lines(&binaries)?;
     let batches = execution::plan(&binaries, options);
     let Some(first) = batches.first() else {
         return Err("no test matched; check the filters, and note that slow tests need --slow".into());
     };
-    let file_name = if options.slow { "slow-test-durations.tsv" } else { "test-durations.tsv" };
+    let file_name = match options.selection {
+        _ if options.slow => "slow-test-durations.tsv",
+        Selection::Rest(_) => "rest-test-durations.tsv",
+        Selection::All | Selection::Quick(_) => "test-durations.tsv",
+    };
     let durations_path = first.binary.profile_directory().join(file_name);
     let selected = batches.iter().map(|batch| batch.tests.len()).sum();
     let mut report = Report::new(selected, binaries.iter().map(|binary| binary.tests.len()).sum());

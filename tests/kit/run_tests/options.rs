@@ -3,12 +3,17 @@
 use std::num::NonZero;
 use std::time::Duration;
 
+use raftsman_test_kit::suites::Suites;
+
 use crate::Result;
+use crate::selection::Selection;
 
 pub(crate) const USAGE: &str = "\
-Usage: run-tests [--slow] [--jobs N] [--timeout SECONDS] [FILTER...] [-- CARGO ARGUMENTS]
+Usage: run-tests [--quick LIST | --rest LIST] [--slow] [--jobs N] [--timeout SECONDS] [FILTER...] [-- CARGO ARGUMENTS]
 
   FILTER             Run only tests whose name, BINARY::MODULE::TEST, contains one of the filters
+  --quick LIST       Leave out or sample the tests that the list names, as in tests/suites.txt
+  --rest LIST        Run what --quick leaves out or samples; with --slow, the slow tests outside [test-all]
   --slow             Run only the tests that are marked #[ignore = \"slow\"]
   --jobs N           Number of tests to run at a time (default: twice the number of cores)
   --timeout SECONDS  Kill a test and its children after this time (default: 600; 1800 with --slow)
@@ -25,6 +30,7 @@ const JOBS_PER_CORE: usize = 2;
 
 #[derive(Default)]
 pub(crate) struct Options {
+    pub(crate) selection: Selection,
     pub(crate) slow: bool,
     pub(crate) jobs: usize,
     pub(crate) timeout: Duration,
@@ -41,6 +47,8 @@ impl Options {
         while let Some(argument) = arguments.next() {
             match argument.as_str() {
                 "-h" | "--help" => return Ok(None),
+                "--quick" => options.selection = Selection::Quick(suites(&argument, arguments.next())?),
+                "--rest" => options.selection = Selection::Rest(suites(&argument, arguments.next())?),
                 "--slow" => options.slow = true,
                 "--jobs" => options.jobs = positive(&argument, arguments.next())?,
                 "--timeout" => {
@@ -58,6 +66,12 @@ impl Options {
     pub(crate) fn matches(&self, name: &str) -> bool {
         self.filters.is_empty() || self.filters.iter().any(|filter| name.contains(filter))
     }
+}
+
+fn suites(flag: &str, path: Option<String>) -> Result<Suites> {
+    let path = path.ok_or_else(|| format!("{flag} needs the path of a list"))?;
+    let text = std::fs::read_to_string(&path).map_err(|error| format!("cannot read {path}: {error}"))?;
+    Ok(Suites::parse(&text).map_err(|error| format!("{path}: {error}"))?)
 }
 
 fn positive(flag: &str, value: Option<String>) -> Result<usize> {

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::io::{IsTerminal as _, Write as _, stdout};
 use std::path::Path;
+use std::time::Duration;
 
 use crate::execution::Outcome;
 
@@ -44,12 +45,18 @@ impl Report {
 
     /// Prints the summary. Every test that was not started counts as skipped.
     pub(crate) fn finish(&mut self, durations_path: &Path) {
-        self.outcomes.sort_by_key(|outcome| Reverse(outcome.duration));
-        println!("\nSlowest tests:");
+        self.outcomes.sort_by_key(|outcome| Reverse((outcome.cpu_time, outcome.duration)));
+        println!("\nSlowest tests (CPU time, wall time):");
         for outcome in self.outcomes.iter().take(SLOWEST_SHOWN) {
-            println!("{:8.1} s  {}", outcome.duration.as_secs_f64(), outcome.name);
+            let (cpu, wall) = (outcome.cpu_time.as_secs_f64(), outcome.duration.as_secs_f64());
+            println!("{cpu:8.1} s {wall:8.1} s  {}", outcome.name);
         }
-        let row = |outcome: &Outcome| format!("{:.3}\t{}\n", outcome.duration.as_secs_f64(), outcome.name);
+        let total: Duration = self.outcomes.iter().map(|outcome| outcome.cpu_time).sum();
+        println!("All tests took {:.0} s of CPU time", total.as_secs_f64());
+        let row = |outcome: &Outcome| {
+            let (cpu, wall) = (outcome.cpu_time.as_secs_f64(), outcome.duration.as_secs_f64());
+            format!("{cpu:.2}\t{wall:.3}\t{}\n", outcome.name)
+        };
         match std::fs::write(durations_path, self.outcomes.iter().map(row).collect::<String>()) {
             Ok(()) => println!("All durations are in {}\n", durations_path.display()),
             Err(error) => eprintln!("warning: cannot write {}: {error}", durations_path.display()),

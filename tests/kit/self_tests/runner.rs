@@ -22,7 +22,10 @@ fn record(id: u32) {
 }
 
 #[test] fn passes() { record(process::id()); println!("hidden output"); }
-#[test] fn passes_too() { record(process::id()); }
+#[test] fn passes_too() {
+    record(process::id());
+    std::fs::write("seeds", std::env::var("RAFTSMAN_SEEDS").unwrap_or("all".into())).unwrap();
+}
 #[test] fn fails() { record(process::id()); panic!("failure details"); }
 #[test] #[ignore = "slow"] fn passes_slowly() { record(process::id()); }
 #[test] #[ignore = "slow"] #[should_panic] fn panics_slowly() { record(process::id()); panic!(); }
@@ -52,6 +55,48 @@ fn slow_suite_contains_only_tests_that_are_marked_slow() {
     let output = package.run("--slow", 0);
     assert!(output.ends_with("\n2 passed, 0 failed, 5 skipped\n"), "{output}");
     assert_eq!(package.runs_and_processes(), (2, 2));
+}
+
+#[test]
+fn rest_runs_what_quick_leaves_out_or_samples() {
+    let package = Package::new(SOURCE);
+    package.write_list(
+        "[sampled]\nsample::passes_too\n[rest]\nsample::\n!sample::passes\n!sample::passes_too\n\
+         [test-all]\nsample::panics_slowly",
+    );
+    package.run("--quick list", 0);
+    assert_eq!(package.tests_in("test-durations.tsv"), ["passes", "passes_too"]);
+    assert_eq!(package.file("seeds").text(), "sample");
+
+    package.run("--rest list passes fails", 1);
+    assert_eq!(package.tests_in("rest-test-durations.tsv"), ["fails", "passes_too"]);
+    assert_eq!(package.file("seeds").text(), "all");
+
+    package.run("--rest list --slow", 0);
+    assert_eq!(package.tests_in("slow-test-durations.tsv"), ["passes_slowly"]);
+}
+
+#[test]
+fn rest_rejects_lines_that_match_no_test_of_their_kind() {
+    let package = Package::new(SOURCE);
+    package.write_list("[rest]\nsample::fails\n!sample::pass\n[test-all]\nsample::passes");
+    let output = package.run("--rest list", 1);
+    assert!(output.ends_with(":\nsample::pass\nsample::passes\n"), "{output}");
+    package.write_list("[slow]\nsample::fails");
+    assert!(package.run("--quick list", 2).contains("but found \"[slow]\""));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn cpu_time_includes_child_processes() {
+    let package = Package::new(
+        r#"#[test] fn spins() {
+            std::process::Command::new("sh").args(["-c", "ulimit -t 1; while :; do :; done"]).status().unwrap();
+        }"#,
+    );
+    package.run("", 0);
+    let row = package.file("target/debug/test-durations.tsv").text();
+    assert!(row.split('\t').next().unwrap().parse::<f64>().unwrap() >= 0.5, "{row}");
 }
 
 #[test]
@@ -117,11 +162,29 @@ impl Package {
 
     fn command(&self, arguments: &str) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_run-tests"));
-        command.args(arguments.split_whitespace()).args(["--", "--offline", "--manifest-path"]);
+        let list = self.0.path().join("list");
+        command.args(
+            arguments
+                .split_whitespace()
+                .map(|word| if word == "list" { list.as_path() } else { word.as_ref() }),
+        );
+        command.args(["--", "--offline", "--manifest-path"]);
         command.arg(self.0.path().join("Cargo.toml")).env("CARGO_TARGET_DIR", self.0.path().join("target"));
         // A separate home avoids waiting for the package cache's lock while another Cargo command runs.
         command.env("CARGO_HOME", self.0.path().join("home")).env_remove("UPDATE_EXPECT");
+        command.env_remove("RAFTSMAN_SEEDS");
         command
+    }
+
+    fn write_list(&self, text: &str) {
+        fs::write(self.0.path().join("list"), text).expect("the directory is writable");
+    }
+
+    /// Returns the sorted names in a file of durations.
+    fn tests_in(&self, file: &str) -> Vec<String> {
+        let rows = self.file(&format!("target/debug/{file}")).text();
+        let names = rows.lines().filter_map(|row| Some(row.rsplit_once("::")?.1.to_owned()));
+        Vec::from_iter(BTreeSet::from_iter(names))
     }
 
     fn file(&self, name: &str) -> Log {
