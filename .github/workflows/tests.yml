@@ -1,4 +1,4 @@
-# Runs all tests: `make test-all` holds the checks that .ci/run leaves out.
+# Runs the stages of .ci/run side by side. `make test-all` holds the checks that they leave out.
 name: Tests
 
 on:
@@ -14,13 +14,42 @@ concurrency:
   group: tests-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
+defaults:
+  run:
+    shell: bash
+
 jobs:
+  prepare:
+    name: List the stages and build the released servers
+    runs-on: ubuntu-24.04
+    container: rust:1.95-bookworm
+    timeout-minutes: 360
+    outputs:
+      commands: ${{ steps.list.outputs.commands }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # Earlier releases are built from their commits.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+      - id: list
+        run: echo "commands=[$(.ci/run --list | sed 's|.*|".ci/run &", |' | tr -d '\n')\"make test-all\"]" >> "$GITHUB_OUTPUT"
+      - uses: actions/cache@v5
+        with:
+          path: ~/.cache/raftsman/releases
+          key: releases-bookworm-${{ hashFiles('tests/released/versions.txt') }}
+          restore-keys: releases-bookworm-
+      - name: Build the released servers once, outside the time limit of .ci/run
+        run: awk '!/^#/ { print $1 }' tests/released/versions.txt | xargs -n 1 tests/released/binary.sh
+
   test:
     name: ${{ matrix.command }}
+    needs: prepare
     strategy:
       fail-fast: false
       matrix:
-        command: [.ci/run, make test-all]
+        command: ${{ fromJSON(needs.prepare.outputs.commands) }}
     runs-on: ubuntu-24.04
     container:
       # The packaging tests reject a binary that was linked against the runner's newer libraries.
@@ -28,28 +57,15 @@ jobs:
       # The tests run as root, create namespaces and mount file systems. The init process reaps the orphans of killed processes.
       options: --privileged --init
     timeout-minutes: 360
-    defaults:
-      run:
-        shell: bash
     steps:
       - uses: actions/checkout@v5
         with:
-          # The upgrade tests build earlier releases from their commits.
+          # The upgrade tests build earlier SDKs from their commits.
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/setup
-      - id: releases
-        uses: actions/cache/restore@v5
+      - uses: actions/cache/restore@v5
         with:
           path: ~/.cache/raftsman/releases
           key: releases-bookworm-${{ hashFiles('tests/released/versions.txt') }}
-          restore-keys: releases-bookworm-
-      - name: Build the released servers, outside the time limit of .ci/run
-        run: awk '!/^#/ { print $1 }' tests/released/versions.txt | xargs -n 1 tests/released/binary.sh
-      - name: Cache them now, because a failing test would prevent it later
-        if: steps.releases.outputs.cache-hit != 'true'
-        uses: actions/cache/save@v5
-        with:
-          path: ~/.cache/raftsman/releases
-          key: ${{ steps.releases.outputs.cache-primary-key }}
       - run: ${{ matrix.command }}

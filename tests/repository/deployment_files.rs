@@ -6,8 +6,8 @@ use crate::{read, repository_path};
 
 /// The first major version of each action that runs on Node 24. GitHub has retired Node 20.
 const FIRST_CURRENT_VERSIONS: [(&str, u32); 11] = [
+    ("actions/cache", 5),
     ("actions/cache/restore", 5),
-    ("actions/cache/save", 5),
     ("actions/checkout", 5),
     ("actions/configure-pages", 6),
     ("actions/deploy-pages", 5),

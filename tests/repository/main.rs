@@ -1,6 +1,7 @@
 //! Checks the repository itself: its layers, documentation, monitoring files and released Rust names.
 
 mod architecture;
+mod ci;
 mod deployment_files;
 mod docs;
 mod monitoring;
