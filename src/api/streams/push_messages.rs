@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use prost::encoding::message::encoded_len;
 use raftsman_domain::JobSpec;
-use raftsman_domain::http_request::{BACKOFF_PARAM, request_of};
+use raftsman_domain::http_request::request_of;
 use raftsman_protocol::{duration, pb, timestamp};
 use raftsman_state_machine::schema::reply::Push;
 
@@ -34,13 +34,9 @@ fn job_push(push: Push, term: u64) -> pb::JobPush {
     // This is the only place where secret params are sent out.
     let mut params = spec.params.clone();
     params.extend(secrets_to_send(spec));
-    // The worker compares the backoff with the response's `Retry-After`.
-    if spec.has_v2_request()
+    let has_retry_statuses = spec.has_v2_request()
         && request_of(spec.kind.as_str(), &spec.payload)
-            .is_some_and(|request| !request.retry_statuses.is_empty())
-    {
-        params.insert(BACKOFF_PARAM.into(), spec.retry.delay(push.run, push.retries + 1).get().to_string());
-    }
+            .is_some_and(|request| !request.retry_statuses.is_empty());
     pb::JobPush {
         execution: push.execution.as_u64(),
         execution_id: push.execution.to_string(),
@@ -67,6 +63,7 @@ fn job_push(push: Push, term: u64) -> pb::JobPush {
         checkpoint_scope: push.checkpoint_scope,
         repeated_count: push.repeated_count,
         at_most_once: Some(spec.extension.at_most_once),
+        retry_backoff: has_retry_statuses.then(|| duration(spec.retry.delay(push.run, push.retries + 1))),
     }
 }
 
@@ -145,9 +142,9 @@ mod tests {
             let spec = Arc::make_mut(&mut push.spec);
             (spec.kind, spec.payload) = (Kind::new("raftsman.http").unwrap(), payload.into());
             spec.retry.backoff = raftsman_domain::Backoff::Fixed(raftsman_domain::Millis::from_secs(7));
-            job_push(push, 3).params.remove(BACKOFF_PARAM)
+            job_push(push, 3).retry_backoff.map(|backoff| backoff.seconds)
         };
-        assert_eq!(backoff(r#"{"url":"http://localhost/","retry_statuses":[404]}"#).as_deref(), Some("7000"));
+        assert_eq!(backoff(r#"{"url":"http://localhost/","retry_statuses":[404]}"#), Some(7));
         assert_eq!(backoff(r#"{"url":"http://localhost/"}"#), None);
     }
 

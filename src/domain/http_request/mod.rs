@@ -24,10 +24,6 @@ pub const HTTP_KIND: &str = "raftsman.http";
 /// Names such jobs in the error of a cluster whose feature level is too low.
 pub const HTTP_JOBS: &str = "jobs that call a URL";
 
-/// The param in which the cluster tells a worker the backoff before the run's next retry, in milliseconds. Only a request
-/// with `retry_statuses` gets it.
-pub const BACKOFF_PARAM: &str = "raftsman.backoff_ms";
-
 /// The fields of the payload, in the order of the compiled form.
 pub const REQUEST_FIELDS: [&str; 13] = [
     "method",

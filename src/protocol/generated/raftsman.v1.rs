@@ -953,7 +953,8 @@ impl DstRule {
 pub enum OnConflict {
     /// Unspecified. Treated as IGNORE.
     Unspecified = 0,
-    /// Keeps the existing job. The response has the outcome EXISTS and the id of that job.
+    /// Keeps the existing job. The response has the outcome EXISTS and the id of that job. If that job is cancelled and
+    /// only its execution is still stopping, the submit creates a new job instead, which starts after that execution.
     Ignore = 1,
     /// Applies the new specification to the existing job as its next revision.
     Replace = 2,
@@ -18202,6 +18203,10 @@ pub struct JobPush {
     /// at 0 again when a submit replaces the schedule.
     #[prost(uint64, optional, tag = "30")]
     pub repeated_count: ::core::option::Option<u64>,
+    /// The job's backoff before the next retry. Set only for a request with `retry_statuses`, whose TaskTracker compares
+    /// it with the `Retry-After` of the response.
+    #[prost(message, optional, tag = "31")]
+    pub retry_backoff: ::core::option::Option<::prost_types::Duration>,
 }
 /// Reports the results of executions.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use bytes::Bytes;
-use raftsman_domain::http_request::BACKOFF_PARAM;
 use raftsman_domain::{Clock as _, SystemClock};
 use raftsman_protocol::truncate_utf8;
 use reqwest::header::LOCATION;
@@ -118,6 +117,5 @@ fn quote(call: &Call<'_>, text: &str) -> String {
 }
 
 fn backoff(call: &Call<'_>) -> Duration {
-    let millis = call.context.params().get(BACKOFF_PARAM).and_then(|millis| millis.parse().ok());
-    Duration::from_millis(millis.unwrap_or(0))
+    call.context.push.retry_backoff.and_then(|backoff| backoff.try_into().ok()).unwrap_or_default()
 }

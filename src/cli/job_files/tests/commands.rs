@@ -12,9 +12,7 @@ fn command_of(payload: &[u8]) -> ShellCommand {
 }
 
 fn warnings(defaults: &str, fields: &str) -> Vec<String> {
-    read("a.yaml", format!("defaults: {{{defaults}}}\njobs:\n- {{name: a, {fields}}}"))
-        .unwrap()
-        .form_warnings
+    read("a.yaml", format!("defaults: {{{defaults}}}\njobs:\n- {{name: a, {fields}}}")).unwrap().form_warnings
 }
 
 #[test]

@@ -1,6 +1,5 @@
 //! `retry_statuses`, `expect_body` and `log_response`.
 
-use raftsman_domain::http_request::BACKOFF_PARAM;
 use raftsman_domain::limits::RESULT_BYTES_MAX;
 
 use super::*;
@@ -29,7 +28,8 @@ async fn listed_status_waits_for_the_longer_of_the_backoff_and_retry_after() {
         ("/403/3", Action::ExecuteFailed, None),
         ("/501/3", Action::ExecuteSuccess, None),
     ] {
-        let outcome = run(&runner, with_params(&[(BACKOFF_PARAM, "10000")]), request(path)).await;
+        let retry_backoff = Some(raftsman_protocol::duration(Millis::from_secs(10)));
+        let outcome = run(&runner, pb::JobPush { retry_backoff, ..push() }, request(path)).await;
         assert_eq!((outcome.action, outcome.retry_after), (action, seconds.map(Millis::from_secs)), "{path}");
     }
     // Only an exception records that the outcome of an at-most-once run is unknown.
