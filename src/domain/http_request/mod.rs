@@ -24,8 +24,8 @@ pub const HTTP_KIND: &str = "raftsman.http";
 /// Names such jobs in the error of a cluster whose feature level is too low.
 pub const HTTP_JOBS: &str = "jobs that call a URL";
 
-/// The fields of the payload, in the order of the compiled form.
-pub const REQUEST_FIELDS: [&str; 13] = [
+/// The fields of the first version of the payload. [`request_fields`] has all.
+pub const REQUEST_FIELDS: [&str; 10] = [
     "method",
     "url",
     "headers",
@@ -36,10 +36,12 @@ pub const REQUEST_FIELDS: [&str; 13] = [
     "success",
     "follow_redirects",
     "send_metadata",
-    "retry_statuses",
-    "expect_body",
-    "log_response",
 ];
+
+/// Returns the fields of the payload, in the order of the compiled form.
+pub fn request_fields() -> impl Iterator<Item = &'static str> {
+    REQUEST_FIELDS.into_iter().chain(version::V2_FIELDS)
+}
 
 /// An HTTP request, and the responses that count as its success. Its time limit is the timeout of its job.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-use super::{Body, Credentials, HttpRequest, REQUEST_FIELDS, StatusPattern, TextSource, canonical, url};
+use super::{Body, Credentials, HttpRequest, StatusPattern, TextSource, canonical, request_fields, url};
 use crate::{FieldError, nearest_name};
 
 /// The most headers of a request. Many servers accept 100, and the TaskTracker adds its own.
@@ -67,13 +67,16 @@ impl<'a> Fields<'a> {
         let fields: BTreeMap<String, &RawValue> = serde_json::from_slice(payload).map_err(|_| {
             FieldError::new("", r#"is not a JSON object such as {"url": "https://shop.example/refresh"}"#)
         })?;
-        if let Some(unknown) = fields.keys().find(|name| !REQUEST_FIELDS.contains(&name.as_str())) {
-            let problem = match nearest_name(unknown, REQUEST_FIELDS) {
+        if let Some(unknown) = fields.keys().find(|name| !request_fields().any(|field| field == *name)) {
+            let problem = match nearest_name(unknown, request_fields()) {
                 _ if unknown == "timeout" => {
                     "is not a field of a request; set the timeout of the job".to_owned()
                 }
                 Some(name) => format!("is not a field of a request; did you mean {name}?"),
-                None => format!("is not a field of a request; the fields are {}", REQUEST_FIELDS.join(", ")),
+                None => format!(
+                    "is not a field of a request; the fields are {}",
+                    Vec::from_iter(request_fields()).join(", ")
+                ),
             };
             return Err(FieldError::new(shown(unknown), problem));
         }

@@ -15,7 +15,7 @@ pub const V2_LABEL: (&str, &str) = ("raftsman.http.v2", "true");
 /// Names the fields of version 2 in messages.
 pub const V2_FIELD_NAMES: &str = "retry_statuses, expect_body and log_response";
 
-const V2_FIELDS: [&str; 3] = ["retry_statuses", "expect_body", "log_response"];
+pub(super) const V2_FIELDS: [&str; 3] = ["retry_statuses", "expect_body", "log_response"];
 
 /// Whether the payload has a field of version 2. Its value does not matter, because older workers reject the name.
 pub fn needs_v2(payload: &[u8]) -> bool {

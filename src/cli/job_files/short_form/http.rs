@@ -1,7 +1,7 @@
 //! Replaces the `http` of a job or step with a kind and a payload, and the other way for exports. No error repeats a value.
 
 use raftsman_domain::FieldError;
-use raftsman_domain::http_request::{HTTP_KIND, HttpRequest, REQUEST_FIELDS};
+use raftsman_domain::http_request::{HTTP_KIND, HttpRequest, request_fields};
 use raftsman_protocol::JSON;
 use raftsman_protocol::json::{Json, Object};
 use serde_json::Value;
@@ -51,8 +51,7 @@ pub(super) fn written(payload: &str) -> Option<Json> {
     if fields.len() == 1 {
         return Some(request.url.into());
     }
-    let members =
-        REQUEST_FIELDS.iter().filter_map(|name| Some(((*name).to_owned(), tree(fields.remove(*name)?))));
+    let members = request_fields().filter_map(|name| Some((name.to_owned(), tree(fields.remove(name)?))));
     Some(Object(members.collect()).into())
 }
 
