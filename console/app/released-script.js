@@ -1,6 +1,7 @@
 // The parts of the script of a command without `shell`. They mirror `src/domain/shell_command/released.rs`, and never change.
 
 export const HEADER = '#!/bin/sh\n# Compiled by Raftsman from command, env and dir.\n'
+export const DIR_END = " 2>/dev/null || { echo 'the directory in dir is missing or cannot be entered' >&2; exit 2; }\n"
 export const COMMAND_START = 'raftsman_command='
 export const ADD_CHECKS = `# Stop at the first line that fails. The shell's parser decides where a check can follow: not in text, where a lone < is valid.
 "$raftsman_shell" -n -c -- "$raftsman_command" || exit

@@ -1,10 +1,19 @@
 // Compiles a job's `command`, `shell`, `env` and `dir` to its script, and recovers them from a script. The result must equal that of job files
 // byte for byte, so this file mirrors `src/domain/shell_command/`, and both are tested with its `vectors.json`.
-import { ADD_CHECKS, CHECK_BYTES_MAX, COMMAND_START, HEADER, RUN, WAIT_END, WAIT_START } from './released-script.js'
+import {
+  ADD_CHECKS,
+  CHECK_BYTES_MAX,
+  COMMAND_START,
+  DIR_END,
+  HEADER,
+  RUN,
+  WAIT_END,
+  WAIT_START,
+} from './released-script.js'
 
 /** @typedef {keyof typeof SHELL_LINES} Shell */
 /** @typedef {{command: string, shell?: Shell, env?: Record<string, string | {secret: string}>, dir?: string}} ShellCommand */
-/** @typedef {'empty' | 'characters' | 'interpreter' | 'size' | 'name' | 'param' | 'secret'} Reason */
+/** @typedef {'empty' | 'characters' | 'interpreter' | 'background' | 'size' | 'name' | 'param' | 'secret'} Reason */
 
 export const SHELL_KIND = 'sh'
 
@@ -12,7 +21,6 @@ export const SHELL_KIND = 'sh'
 const SCRIPT_BYTES_MAX = 120_000
 const PARAM_PREFIX = 'RAFTSMAN_PARAM_'
 const DIR_START = "CDPATH='' cd -- "
-const DIR_END = " 2>/dev/null || { echo 'the directory in dir is missing or cannot be entered' >&2; exit 2; }\n"
 const HOME = `"\${HOME?}"`
 const HOME_OR_ROOT = `"\${HOME:-/}"`
 const SHELL_HEADER = '#!/bin/sh\n# Compiled by Raftsman from command, shell, env and dir.\n'
@@ -30,6 +38,8 @@ export const SHELLS = /** @type {Shell[]} */ (Object.keys(SHELL_LINES))
 const quoted = (text) => `'${text.replaceAll("'", "'\\''")}'`
 /** @param {string} secret */
 const secretValue = (secret) => `"\${${PARAM_PREFIX}${secret.toUpperCase().replace(/[-.]/g, '_')}?}"`
+/** Returns the text after the path of `dir`. @param {Shell} [shell] */
+const dirEnd = (shell) => (shell ? ' || exit 2\n' : DIR_END)
 /** @param {string} command */
 const isOneLine = (command) => !/\n[^\n]/.test(command)
 
@@ -46,15 +56,15 @@ export function compileCommand(source) {
 }
 
 /** Returns the lines that set the variables and the directory. @param {ShellCommand} source */
-function preamble({ env = {}, dir }) {
+function preamble({ shell, env = {}, dir }) {
   let script = ''
   for (const name of Object.keys(env).sort()) {
     const value = env[name]
     script += `export ${name}=${typeof value === 'string' ? quoted(value) : `${secretValue(value.secret)} # ${value.secret}`}\n`
   }
-  if (dir === '~') script += DIR_START + HOME_OR_ROOT + DIR_END
+  if (dir === '~') script += DIR_START + HOME_OR_ROOT + dirEnd(shell)
   else if (dir !== undefined)
-    script += DIR_START + (dir.startsWith('~/') ? HOME + quoted(dir.slice(1)) : quoted(dir)) + DIR_END
+    script += DIR_START + (dir.startsWith('~/') ? HOME + quoted(dir.slice(1)) : quoted(dir)) + dirEnd(shell)
   return script
 }
 
@@ -71,6 +81,7 @@ export function commandProblem(source) {
   const interpreter = command.split('\n')[0].split(/[/ ]/).at(-1)
   if (script !== command && command.startsWith('#!') && interpreter !== shell)
     return { field: 'command', reason: 'interpreter' }
+  if (shell && /(?<!\\)&[ \t\n]*$/.test(command)) return { field: 'command', reason: 'background' }
   for (const [name, value] of Object.entries(env)) {
     const field = `env.${name}`
     if (!/^[A-Za-z_]\w*$/.test(name)) return { field, reason: 'name' }
@@ -113,8 +124,8 @@ function readCompiled(cursor, shell) {
     variables.push([name, isSecret ? { secret: cursor.until('\n') } : cursor.quotedBefore('\n')])
   }
   let dir
-  if (cursor.skip(DIR_START + HOME_OR_ROOT + DIR_END)) dir = '~'
-  else if (cursor.skip(DIR_START)) dir = (cursor.skip(HOME) ? '~' : '') + cursor.quotedBefore(DIR_END)
+  if (cursor.skip(DIR_START + HOME_OR_ROOT + dirEnd(shell))) dir = '~'
+  else if (cursor.skip(DIR_START)) dir = (cursor.skip(HOME) ? '~' : '') + cursor.quotedBefore(dirEnd(shell))
   // The caller checks the remaining lines, by compiling the command again.
   cursor.until(shell ? SHELL_LINES[shell].run : COMMAND_START)
   const command = cursor.quotedBefore('')

@@ -7,8 +7,8 @@ use crate::FieldError;
 const SCRIPT_BYTES_MAX: usize = 120_000;
 pub(super) const PARAM_PREFIX: &str = "RAFTSMAN_PARAM_";
 pub(super) const DIR_START: &str = "CDPATH='' cd -- ";
-pub(super) const DIR_END: &str =
-    " 2>/dev/null || { echo 'the directory in dir is missing or cannot be entered' >&2; exit 2; }\n";
+/// The shell's own error names the directory.
+pub(super) const DIR_END: &str = " || exit 2\n";
 pub(super) const HOME: &str = "\"${HOME?}\"";
 /// The home directory as the whole of `dir`. As for cron, it is the root directory if the TaskTracker has none.
 pub(super) const HOME_OR_ROOT: &str = "\"${HOME:-/}\"";
@@ -27,9 +27,11 @@ pub fn compile_script(source: &ShellCommand, shell: Option<Shell>) -> Result<Str
     let Some(shell) = shell else { return compile_command(source) };
     check_command(&source.command)?;
     check_interpreter(&source.command, shell)?;
+    check_last_command(&source.command)?;
     let (start, run) = shell_lines(shell);
     // The last argument becomes `$0`, with which the shell's errors begin.
-    let script = format!("{start}{}{run}{} {}\n", preamble(source)?, quoted(&source.command), shell.name());
+    let script =
+        format!("{start}{}{run}{} {}\n", preamble(source, DIR_END)?, quoted(&source.command), shell.name());
     check_size(script.len())?;
     Ok(script)
 }
@@ -49,8 +51,8 @@ pub fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\'', r"'\''"))
 }
 
-/// Returns the lines that set the variables and the directory.
-pub(super) fn preamble(source: &ShellCommand) -> Result<String, FieldError> {
+/// Returns the lines that set the variables and the directory. `dir_end` follows the path.
+pub(super) fn preamble(source: &ShellCommand, dir_end: &str) -> Result<String, FieldError> {
     let mut script = String::new();
     for (name, value) in &source.env {
         script.push_str(&export(name, value)?);
@@ -65,7 +67,7 @@ pub(super) fn preamble(source: &ShellCommand) -> Result<String, FieldError> {
             Some(rest) => format!("{HOME}{}", quoted(rest)),
             None => quoted(dir),
         };
-        script.push_str(&format!("{DIR_START}{path}{DIR_END}"));
+        script.push_str(&format!("{DIR_START}{path}{dir_end}"));
     }
     Ok(script)
 }
@@ -117,6 +119,15 @@ fn check_interpreter(command: &str, shell: Shell) -> Result<(), FieldError> {
         "starts with a #! line that {name} would ignore; remove it, or write the script as `payload` with `kind: sh`"
     );
     Err(FieldError::new("command", problem))
+}
+
+/// Nothing can wait for a last command in the background, so the run would succeed while the worker kills its work.
+fn check_last_command(command: &str) -> Result<(), FieldError> {
+    let command = command.trim_end_matches([' ', '\t', '\n']);
+    if !command.ends_with('&') || command.ends_with("\\&") {
+        return Ok(());
+    }
+    Err(FieldError::new("command", "ends with &, but the run would end before that work; remove the &"))
 }
 
 pub(super) fn check_size(bytes: usize) -> Result<(), FieldError> {

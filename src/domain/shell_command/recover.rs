@@ -2,7 +2,7 @@
 //! line that someone has added.
 
 use super::compile::{DIR_END, DIR_START, HOME, HOME_OR_ROOT, PARAM_PREFIX, shell_lines};
-use super::released::{COMMAND_START, HEADER, WAIT_END, WAIT_START};
+use super::released::{self, COMMAND_START, HEADER, WAIT_END, WAIT_START};
 use super::{EnvValue, ScriptForm, Shell, ShellCommand, compile_script};
 
 /// What a script was made from. Unless the form is [`ScriptForm::Crontab`], [`compile_script`] gives the same script again.
@@ -46,19 +46,19 @@ impl<'a> Cursor<'a> {
     fn with_shell(mut self, shell: Shell) -> Option<ShellCommand> {
         let (start, run) = shell_lines(shell);
         self.0 = self.0.strip_prefix(&start)?;
-        let source = self.preamble()?;
+        let source = self.preamble(DIR_END)?;
         self.0 = self.0.strip_prefix(run)?;
         Some(ShellCommand { command: self.quoted_before(" ")?, ..source })
     }
 
     fn released(mut self) -> Option<ShellCommand> {
-        let source = self.preamble()?;
+        let source = self.preamble(released::DIR_END)?;
         self.until(COMMAND_START)?;
         Some(ShellCommand { command: self.quoted_before("\n")?, ..source })
     }
 
     /// Reads the variables and the directory.
-    fn preamble(&mut self) -> Option<ShellCommand> {
+    fn preamble(&mut self, dir_end: &str) -> Option<ShellCommand> {
         let mut source = ShellCommand::default();
         while self.skip("export ") {
             let name = self.until("=")?;
@@ -70,11 +70,11 @@ impl<'a> Cursor<'a> {
             };
             source.env.insert(name.to_owned(), value);
         }
-        if self.skip(&format!("{DIR_START}{HOME_OR_ROOT}{DIR_END}")) {
+        if self.skip(&format!("{DIR_START}{HOME_OR_ROOT}{dir_end}")) {
             source.dir = Some("~".into());
         } else if self.skip(DIR_START) {
             let home = if self.skip(HOME) { "~" } else { "" };
-            source.dir = Some(format!("{home}{}", self.quoted_before(DIR_END)?));
+            source.dir = Some(format!("{home}{}", self.quoted_before(dir_end)?));
         }
         Some(source)
     }

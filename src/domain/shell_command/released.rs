@@ -6,6 +6,8 @@ use super::compile::{check_command, check_size, preamble, quoted};
 use crate::FieldError;
 
 pub(super) const HEADER: &str = "#!/bin/sh\n# Compiled by Raftsman from command, env and dir.\n";
+pub(super) const DIR_END: &str =
+    " 2>/dev/null || { echo 'the directory in dir is missing or cannot be entered' >&2; exit 2; }\n";
 pub(super) const COMMAND_START: &str = "raftsman_command=";
 /// Adds a check of the exit code to the end of each line of a command, also inside compound commands. It asks `sh -n`
 /// where a command ends, because only the shell knows. No line is added, so errors keep the command's line numbers.
@@ -81,7 +83,7 @@ pub fn compile_command(source: &ShellCommand) -> Result<String, FieldError> {
         let checks = if is_one_line { "" } else { ADD_CHECKS };
         format!(
             "{HEADER}{}raftsman_shell={shell}\n{COMMAND_START}{}\n{checks}{run}",
-            preamble(source)?,
+            preamble(source, DIR_END)?,
             quoted(command)
         )
     };

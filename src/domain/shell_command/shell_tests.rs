@@ -133,3 +133,24 @@ fn longest_command_runs() {
     assert_eq!(effects(&mut compiled(&command(room), Shell::Bash)).1, "a\n");
     assert!(compile_script(&command(room + 1), Some(Shell::Bash)).is_err());
 }
+
+#[test]
+fn missing_directory_is_named_and_nothing_runs() {
+    for shell in Shell::ALL {
+        let source = ShellCommand { dir: Some("/no such directory".into()), ..alone("echo ran") };
+        let script = compile_script(&source, Some(*shell)).unwrap();
+        let output = Command::new("/bin/sh").arg("-c").arg(script).output().unwrap();
+        assert_eq!((output.status.code(), &output.stdout[..]), (Some(2), &b""[..]));
+        assert!(String::from_utf8_lossy(&output.stderr).contains("/no such directory"), "{output:?}");
+    }
+}
+
+#[test]
+fn last_command_in_the_background_is_rejected_only_with_a_shell() {
+    for (command, is_valid) in
+        [("backup &", false), ("a\nb >log 2>&1 &\n", false), ("a & wait", true), (r"echo \&", true)]
+    {
+        assert_eq!(compile_script(&alone(command), Some(Shell::Bash)).is_ok(), is_valid, "{command}");
+        assert!(compile_script(&alone(command), None).is_ok(), "{command}");
+    }
+}
