@@ -167,6 +167,16 @@ fn call_with_expectations_waits_for_a_worker_that_knows_them() {
     let (_, _, warning) =
         dev.run_line(&format!("{} --task-id a --expect-body done --log-response", submit(200)));
     assert!(warning.contains("0.1.3 or later"), "{warning}");
+    let file = tempfile::NamedTempFile::with_suffix(".yaml").unwrap();
+    for (fields, is_warned) in [("", false), (", log_response: true", true)] {
+        let job = format!(
+            "{{name: b, group: calls, cron: '0 0 1 1 *', http: {{url: '{}/200'{fields}}}}}",
+            receiver.origin
+        );
+        std::fs::write(&file, format!("jobs: [{job}]")).unwrap();
+        let (code, _, stderr) = dev.run(&["apply", "-f", file.path().to_str().unwrap()]);
+        assert_eq!((code, stderr.contains("0.1.3 or later")), (0, is_warned), "{stderr}");
+    }
     dev.ok(&format!("{} --wait", submit(200)));
     let (_, explanation, _) = dev.run_line("job explain -g calls --task-id a");
     let command = format!("tasktracker run -g calls --allow-url {}/", receiver.origin);

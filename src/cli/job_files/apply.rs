@@ -15,6 +15,7 @@ use super::schema::json_schema;
 use crate::GlobalOptions;
 use crate::common::failure::{CommandResult, Failure};
 use crate::common::output::{counted, print_stderr, warn, write_raw};
+use crate::job::submit::WorkerCheck;
 
 /// Create and update jobs, gates and calendars so that they match job files
 ///
@@ -75,6 +76,9 @@ impl Apply {
         changes.check_refusals()?;
         let warnings = if self.dry_run { changes.warnings() } else { changes.unexpected_warnings() };
         warnings.iter().for_each(warn);
+        let workers =
+            WorkerCheck::of_new_requests(files.definitions.iter().map(|definition| &definition.job));
+        workers.warnings(&client).await.iter().for_each(warn);
         if !self.dry_run {
             changes.check_rights()?;
             let incomplete =

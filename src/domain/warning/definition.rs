@@ -4,7 +4,7 @@ use super::{Warning, WarningCode};
 use crate::flow_control::on_demand::KEY_PARAM_PREFIX;
 use crate::http_request::request_of;
 use crate::workflow::Operand;
-use crate::{Children, GateHold, GateLimits, JobSpec, OnFailure, ReportOn, When, Workflow};
+use crate::{Children, GateHold, GateLimits, JobSpec, Kind, OnFailure, ReportOn, When, Workflow};
 
 impl JobSpec {
     /// Returns the warnings about this definition. `stored_limits` are those of its gate, if they are known.
@@ -31,6 +31,10 @@ impl JobSpec {
                 problem,
             ));
         }
+        if !self.is_workflow() && self.retry.retries_max == 0 && has_retry_statuses(&self.kind, &self.payload)
+        {
+            found.push(Warning::of_field(WarningCode::DeclarationIgnored, "retry".into(), NO_RETRIES));
+        }
         let Some(gate) = &self.extension.gate else { return found };
         if !self.is_on_demand() && gate.key.as_str().starts_with(KEY_PARAM_PREFIX) {
             found.push(Warning::of_field(WarningCode::GateKeyIsText, "gate.key".into(), KEY_IS_TEXT));
@@ -50,6 +54,11 @@ impl JobSpec {
     }
 }
 
+fn has_retry_statuses(kind: &Kind, payload: &[u8]) -> bool {
+    request_of(kind.as_str(), payload).is_some_and(|request| !request.retry_statuses.is_empty())
+}
+
+const NO_RETRIES: &str = "allows no retries, so `retry_statuses` has no effect; set `retries`";
 const KEY_IS_TEXT: &str = "is used as literal text, because only an on-demand job's own gate takes its key from a param; write the value itself";
 
 impl Workflow {
@@ -116,6 +125,11 @@ impl Workflow {
                 );
                 warn(WarningCode::PayloadIgnored, "payload", &problem);
             }
+            if let (Some(kind), Some(payload), 0) = (&step.kind, &step.payload, step.retry.retries_max)
+                && has_retry_statuses(kind, payload)
+            {
+                warn(WarningCode::DeclarationIgnored, "retry", NO_RETRIES);
+            }
             if step.when == When::Always && self.steps.len() > 1 && step.predecessors().next().is_none() {
                 let problem = format!(
                     "is always, but step {name} follows no step, so it runs first; name them in `after`"
@@ -155,6 +169,20 @@ mod tests {
     use super::*;
     use crate::workflow::{Comparison, Condition, SHARD_INDEX_PARAM};
     use crate::{FanOut, Step};
+
+    #[test]
+    fn retry_statuses_without_retries_cause_a_warning() {
+        let kind: Kind = "raftsman.http".parse().unwrap();
+        let payload = bytes::Bytes::from_static(br#"{"url":"http://localhost/","retry_statuses":[404]}"#);
+        for (retries_max, expected) in [(0, 1), (1, 0)] {
+            let mut job = JobSpec::new("calls".parse().unwrap(), "a".parse().unwrap(), kind.clone());
+            (job.payload, job.retry.retries_max) = (payload.clone(), retries_max);
+            let mut step = Step::new("call".parse().unwrap());
+            (step.kind, step.payload, step.retry) = (Some(kind.clone()), Some(payload.clone()), job.retry);
+            let workflow = Workflow { steps: vec![step], on_failure: OnFailure::Continue };
+            assert_eq!((job.warnings(None).len(), workflow.warnings(None).len()), (expected, expected));
+        }
+    }
 
     #[test]
     fn condition_on_a_param_of_the_children_is_said_to_be_unable_to_read_it() {

@@ -25,7 +25,7 @@ use crate::common::failure::{CommandResult, Failure};
 use crate::common::json::enum_name;
 use crate::common::output::{print_stderr, warn};
 use output::{Submitted, explain_outcome};
-use worker_check::WorkerCheck;
+pub(crate) use worker_check::WorkerCheck;
 
 pub(crate) use flags::{Backoff, JITTER_PERCENT_DEFAULT, Misfire, backoff, misfire};
 pub(super) use flags::{Submit, name_and_value, secret_param};

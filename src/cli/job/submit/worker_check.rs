@@ -20,12 +20,23 @@ const GRACE_PERIOD: Duration = Duration::from_millis(500);
 type Labels = BTreeMap<String, String>;
 
 /// The kinds that a job needs, each with its labels, by node group.
-pub(super) struct WorkerCheck(BTreeMap<String, BTreeSet<(String, Labels)>>);
+pub(crate) struct WorkerCheck(BTreeMap<String, BTreeSet<(String, Labels)>>);
 
 impl WorkerCheck {
     pub(super) fn of(job: &pb::Job) -> WorkerCheck {
         let mut check = WorkerCheck(BTreeMap::new());
         check.add(&job.node_group, (&job.kind, &job.payload), &job.labels, &job.steps);
+        check
+    }
+
+    /// Checks only the calls that older workers cannot make, because one new field can take a working schedule away from them.
+    pub(crate) fn of_new_requests<'a>(jobs: impl Iterator<Item = &'a pb::Job>) -> WorkerCheck {
+        let mut check = WorkerCheck(BTreeMap::new());
+        jobs.for_each(|job| check.add(&job.node_group, (&job.kind, &job.payload), &job.labels, &job.steps));
+        check.0.retain(|_, needs| {
+            needs.retain(|(_, labels)| labels.contains_key(V2_LABEL.0));
+            !needs.is_empty()
+        });
         check
     }
 
@@ -68,7 +79,7 @@ impl WorkerCheck {
         }
     }
 
-    async fn warnings(&self, client: &JobClient) -> Vec<String> {
+    pub(crate) async fn warnings(&self, client: &JobClient) -> Vec<String> {
         let mut warnings = Vec::new();
         for (group, needs) in &self.0 {
             let request = pb::ListNodesRequest {

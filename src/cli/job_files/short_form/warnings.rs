@@ -23,11 +23,14 @@ pub(super) fn lost_gate_key(own: &Node, defaults: &Node, merged: &Mapping) -> Op
 /// Warns about a `shell`, `env` or `dir` that a job's scripts do not get. Other kinds of job are not expected to get it.
 pub(super) fn unused_settings(own: &Node, defaults: Option<&Node>, merged: &Mapping) -> Vec<Problem> {
     let steps = merged.given("steps").map(|steps| &steps.value);
-    let lost_default = SETTINGS.into_iter().find_map(|key| {
+    let lost_defaults = SETTINGS.into_iter().filter_map(|key| {
         let default = defaults?.entry(key).filter(|entry| !entry.value.is_null())?;
         let reason = match steps {
-            Some(steps) if misses_steps(default, own, steps) => {
-                format!("does not reach steps; write `{key}` on this workflow, which passes it to its steps")
+            Some(steps) if has_command_without(key, steps) => {
+                let missing = missing_from_workflow(default, own)?;
+                format!(
+                    "does not reach steps; write `{missing}` on this workflow, which passes it to its steps"
+                )
             }
             None if own.entry(key).is_none() && has_payload_script(own, merged) => {
                 "does not apply to a payload; write the script as `command`".to_owned()
@@ -36,24 +39,19 @@ pub(super) fn unused_settings(own: &Node, defaults: Option<&Node>, merged: &Mapp
         };
         Some(own.at.problem(format!("{key} in `defaults` {reason}, or unset it with `{key}: null`")))
     });
-    let mut found = Vec::from_iter(lost_default);
+    let mut found = Vec::from_iter(lost_defaults);
     if let Some(steps) = steps {
         add_payload_steps(own, steps, &[], &mut found);
     }
     found
 }
 
-/// Whether a command step is left without a default setting, or without one of the default variables.
-fn misses_steps(default: &Entry, workflow: &Node, steps: &Node) -> bool {
-    let is_covered = match workflow.entry(&default.key).map(|own| own.value.entries()) {
-        Some(Some(variables)) => {
-            let names: BTreeSet<&str> = variables.iter().map(|variable| &*variable.key).collect();
-            default.value.entries().unwrap_or_default().iter().all(|variable| names.contains(&*variable.key))
-        }
-        Some(None) => true,
-        None => false,
-    };
-    !is_covered && has_command_without(&default.key, steps)
+/// Returns the key of a default setting that a workflow lacks. If the workflow has an `env`, it is the first missing variable.
+fn missing_from_workflow(default: &Entry, workflow: &Node) -> Option<String> {
+    let Some(own) = workflow.entry(&default.key) else { return Some(default.key.to_string()) };
+    let names: BTreeSet<&str> = own.value.entries()?.iter().map(|variable| &*variable.key).collect();
+    let missing = default.value.entries()?.iter().find(|variable| !names.contains(&*variable.key))?;
+    Some(format!("{}.{}", default.key, excerpt(&missing.key).escape_debug()))
 }
 
 fn has_command_without(key: &str, steps: &Node) -> bool {
@@ -91,6 +89,7 @@ fn add_payload_steps(workflow: &Node, steps: &Node, outer: &[&'static str], foun
 pub(in crate::job_files) fn literal_references(fields: &Node) -> Vec<Problem> {
     let inner = |node: &'_ Node, key: &str| node.entry(key).map(|entry| entry.value.clone());
     let mut found = inner(fields, "env").map(|env| unexpanded_variables(&env)).unwrap_or_default();
+    found.extend(fields.entry("dir").and_then(unexpanded_directory));
     found.extend(inner(fields, "http").and_then(|http| reference_in_json(&inner(&http, "json")?)));
     let steps = fields.entry("steps").and_then(|steps| steps.value.items());
     found.extend(steps.unwrap_or_default().iter().flat_map(literal_references));
@@ -117,6 +116,11 @@ fn unexpanded_variables(env: &Node) -> Vec<Problem> {
         ))
     };
     variables.iter().filter(has_reference).map(warning).collect()
+}
+
+fn unexpanded_directory(dir: &Entry) -> Option<Problem> {
+    let text = "dir: begins with a variable, which is not expanded; write the whole path, or ~ for the home directory";
+    dir.value.text()?.starts_with('$').then(|| dir.at.problem(text))
 }
 
 /// The whole body is not checked, because `{secret: text}` is a usual one.

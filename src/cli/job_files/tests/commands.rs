@@ -94,6 +94,8 @@ fn text_that_looks_like_a_reference_gets_a_warning() {
     for (fields, expected) in [
         ("command: ls, env: {PATH: '/opt/bin:$PATH'}", Some("3:32: env.PATH: refers to a variable")),
         ("steps: [{name: b, command: ls, env: {A: a, B: '${A}/b'}}]", Some("env.B: refers to a variable")),
+        ("command: ls, dir: $HOME/shop", Some("dir: begins with a variable")),
+        ("command: ls, dir: /srv/c$", None),
         ("command: ls, env: {PRICE: $5, HASH: $2y$abc, LIBS: $ORIGIN/lib, A: $PATHS}", None),
         (
             "http: {url: 'http://a', json: {token: {secret: k}}}",
@@ -109,6 +111,16 @@ fn text_that_looks_like_a_reference_gets_a_warning() {
     }
     assert_eq!(warnings("env: {PATH: '$PATH:/opt'}", "command: ls").len(), 1);
     assert!(request_warning(br#"{"url":"http://a","json":{"token":{"secret":"k"}}}"#).is_some());
+}
+
+#[test]
+fn workflow_is_warned_about_each_default_that_its_steps_miss() {
+    let found =
+        warnings("shell: bash, dir: /srv, env: {A: a}", "env: {B: b}, steps: [{name: b, command: ls}]");
+    assert_eq!(found.len(), 3, "{found:?}");
+    for (line, missing) in found.iter().zip(["shell", "env.A", "dir"]) {
+        assert!(line.contains(&format!("write `{missing}` on this workflow")), "{found:?}");
+    }
 }
 
 #[test]
