@@ -91,16 +91,20 @@ CHECK
 before_restart() {
     check "a long command is running" << 'CHECK'
 sudo systemctl show --property MainPID --value raftsman-tasktracker@admin > old-worker
+raftsman job submit sh -g cron-n1 --wait \
+    --payload 'cd; nohup sh -c "until [ -e restarted ]; do sleep 0.2; done; touch survived" > /dev/null 2>&1 &'
 raftsman job submit sh -g cron-n1 --task-id backup --at-most-once --payload 'touch ~/backup-started; sleep 32'
 until_true test -e backup-started
 CHECK
 }
 
 after_restart() {
-    check "the restart has waited for the command, and the new worker takes jobs" << 'CHECK'
+    check "the restart has waited for the command and spared detached work, and the new worker takes jobs" << 'CHECK'
 raftsman job wait --task-id backup -g cron-n1
 [ "$(sudo systemctl show --property MainPID --value raftsman-tasktracker@admin)" != "$(cat old-worker)" ]
 raftsman job submit sh -g cron-n1 --payload true --wait
+touch restarted
+until_true test -e survived
 CHECK
 }
 

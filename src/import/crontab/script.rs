@@ -55,6 +55,11 @@ pub(super) fn script(
                        its exit code, and write >FILE 2>&1 instead of &>FILE";
         notes.push(Note::new(Reason::CronAsItRan, message));
     }
+    if has_pipe(&command) {
+        let message = "as in cron, only the last command of a pipe can fail the run; to notice the others, give the job \
+                       `shell: bash` after the import";
+        notes.push(Note::new(Reason::CronAsItRan, message));
+    }
     if is_guarded(&command) {
         let message = "when the condition before && is false, the command exits 1, so the run fails and raises an alarm; \
                        write `if CONDITION; then COMMAND; fi` instead";
@@ -131,6 +136,20 @@ fn starts_background_process(command: &str, variables: &Variables<'_>) -> bool {
             _ => {}
         }
         previous = c;
+    }
+    false
+}
+
+/// Looks for the operator `|` outside quotes.
+fn has_pipe(command: &str) -> bool {
+    let (mut chars, mut quote) = (command.chars().peekable(), None);
+    while let Some(c) = chars.next() {
+        match c {
+            '\\' if quote != Some('\'') => drop(chars.next()),
+            '"' | '\'' if quote.is_none_or(|open| open == c) => quote = quote.xor(Some(c)),
+            '|' if quote.is_none() && chars.next_if_eq(&'|').is_none() => return true,
+            _ => {}
+        }
     }
     false
 }

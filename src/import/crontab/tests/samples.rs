@@ -27,7 +27,7 @@ PATH=/usr/local/sbin:/usr/local/bin:/sbin:/bin:/usr/sbin:/usr/bin
 30 2 * * * pg_dump shop | gzip > /backup/shop-$(date +\%F).gz
 MAILTO=''
 0 3 * * * tar czf /backup/www-$(date +%F).tgz /var/www
-", &["default/pg_dump 30 2 * * * UTC NOT_CARRIED", "default/tar 0 3 * * * UTC CRON_AS_IT_RAN"]),
+", &["default/pg_dump 30 2 * * * UTC CRON_AS_IT_RAN NOT_CARRIED", "default/tar 0 3 * * * UTC CRON_AS_IT_RAN"]),
     ("flock", USER, "*/10 8-18 * * 1-5 /usr/bin/flock -n /tmp/sync.lock nice -n 19 /opt/sync.sh\n",
         &["default/sync */10 8-18 * * 1-5 UTC"]),
     ("whenever", USER, "\

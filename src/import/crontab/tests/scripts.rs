@@ -74,6 +74,20 @@ fn script_ends_after_the_background_processes_that_hold_its_output() {
 }
 
 #[test]
+fn line_with_a_pipe_gets_a_note() {
+    for (command, has_note) in
+        [("dump | gzip", true), ("a || b|c", true), ("a || b", false), (r"grep 'a|b' c\|d", false)]
+    {
+        let entries = entries(USER, &format!("@daily {command}"));
+        assert_eq!(
+            entries[0].notes.iter().any(|note| note.message.contains("`shell: bash`")),
+            has_note,
+            "{command}"
+        );
+    }
+}
+
+#[test]
 fn script_waits_for_the_background_work_of_a_script_that_the_line_calls() {
     let home = tempfile::tempdir().unwrap();
     std::fs::write(home.path().join("nightly.sh"), "(sleep 0.2; echo done) > log &").unwrap();
