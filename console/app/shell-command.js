@@ -13,7 +13,7 @@ import {
 
 /** @typedef {keyof typeof SHELL_LINES} Shell */
 /** @typedef {{command: string, shell?: Shell, env?: Record<string, string | {secret: string}>, dir?: string}} ShellCommand */
-/** @typedef {'empty' | 'characters' | 'interpreter' | 'background' | 'size' | 'name' | 'param' | 'secret'} Reason */
+/** @typedef {'empty' | 'characters' | 'interpreter' | 'size' | 'name' | 'param' | 'secret'} Reason */
 
 export const SHELL_KIND = 'sh'
 
@@ -81,7 +81,6 @@ export function commandProblem(source) {
   const interpreter = command.split('\n')[0].split(/[/ ]/).at(-1)
   if (script !== command && command.startsWith('#!') && interpreter !== shell)
     return { field: 'command', reason: 'interpreter' }
-  if (shell && /(?<!\\)&[ \t\n]*$/.test(command)) return { field: 'command', reason: 'background' }
   for (const [name, value] of Object.entries(env)) {
     const field = `env.${name}`
     if (!/^[A-Za-z_]\w*$/.test(name)) return { field, reason: 'name' }

@@ -700,7 +700,6 @@ export default {
   'env.no.secret': 'The job has no secret parameter {name}. Add it below.',
   'command.invalid.empty': 'Write a shell command.',
   'command.invalid.characters': 'Remove the NUL characters and Windows line endings.',
-  'command.invalid.background': 'The run would end before the work in the background. Remove the last &.',
   'command.invalid.interpreter': 'The shell would ignore the #! line. Remove it, or choose a worker’s function with the kind sh.',
   'command.invalid.size': 'The script exceeds 120,000 bytes. Move it to a file on the worker’s host.',
   'command.invalid.name': '“{name}” is not a variable name. Use letters, digits and _, and do not start with a digit.',

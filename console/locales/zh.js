@@ -702,7 +702,6 @@ export default {
   'env.no.secret': '任务没有保密参数 {name}，请在下方添加。',
   'command.invalid.empty': '请输入 shell 命令。',
   'command.invalid.characters': '请删除 NUL 字符和 Windows 换行符。',
-  'command.invalid.background': '运行会在后台工作完成之前结束。请删除末尾的 &。',
   'command.invalid.interpreter': 'Shell 会忽略 #! 行。请删除该行，或选择“Worker 中的函数”，并使用类别 sh。',
   'command.invalid.size': '脚本超过 120,000 字节，请将其放到 Worker 主机上的文件中。',
   'command.invalid.name': '“{name}”不是有效的变量名。请使用字母、数字和 _，且不要以数字开头。',

@@ -27,13 +27,17 @@ pub fn compile_script(source: &ShellCommand, shell: Option<Shell>) -> Result<Str
     let Some(shell) = shell else { return compile_command(source) };
     check_command(&source.command)?;
     check_interpreter(&source.command, shell)?;
-    check_last_command(&source.command)?;
     let (start, run) = shell_lines(shell);
     // The last argument becomes `$0`, with which the shell's errors begin.
     let script =
         format!("{start}{}{run}{} {}\n", preamble(source, DIR_END)?, quoted(&source.command), shell.name());
     check_size(script.len())?;
     Ok(script)
+}
+
+/// Whether [`compile_script`] made this script for a command with a `shell`.
+pub fn names_shell(script: &[u8]) -> bool {
+    script.starts_with(HEADER.as_bytes())
 }
 
 /// Returns the text before the variables, and the text before the quoted command.
@@ -119,15 +123,6 @@ fn check_interpreter(command: &str, shell: Shell) -> Result<(), FieldError> {
         "starts with a #! line that {name} would ignore; remove it, or write the script as `payload` with `kind: sh`"
     );
     Err(FieldError::new("command", problem))
-}
-
-/// Nothing can wait for a last command in the background, so the run would succeed while the worker kills its work.
-fn check_last_command(command: &str) -> Result<(), FieldError> {
-    let command = command.trim_end_matches([' ', '\t', '\n']);
-    if !command.ends_with('&') || command.ends_with("\\&") {
-        return Ok(());
-    }
-    Err(FieldError::new("command", "ends with &, but the run would end before that work; remove the &"))
 }
 
 pub(super) fn check_size(bytes: usize) -> Result<(), FieldError> {

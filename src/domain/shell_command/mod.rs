@@ -15,7 +15,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-pub use compile::{compile_script, quoted};
+pub use compile::{compile_script, names_shell, quoted};
 pub use recover::{RecoveredScript, recover_command, recover_script};
 pub use released::{compile_command, until_output_ends, waits_for_output};
 

@@ -144,13 +144,3 @@ fn missing_directory_is_named_and_nothing_runs() {
         assert!(String::from_utf8_lossy(&output.stderr).contains("/no such directory"), "{output:?}");
     }
 }
-
-#[test]
-fn last_command_in_the_background_is_rejected_only_with_a_shell() {
-    for (command, is_valid) in
-        [("backup &", false), ("a\nb >log 2>&1 &\n", false), ("a & wait", true), (r"echo \&", true)]
-    {
-        assert_eq!(compile_script(&alone(command), Some(Shell::Bash)).is_ok(), is_valid, "{command}");
-        assert!(compile_script(&alone(command), None).is_ok(), "{command}");
-    }
-}

@@ -58,7 +58,7 @@ fn has_retry_statuses(kind: &Kind, payload: &[u8]) -> bool {
     request_of(kind.as_str(), payload).is_some_and(|request| !request.retry_statuses.is_empty())
 }
 
-const NO_RETRIES: &str = "allows no retries, so `retry_statuses` has no effect; set `retries`";
+const NO_RETRIES: &str = "allows no retries, so `retry_statuses` has no effect; set `retries` (--retries)";
 const KEY_IS_TEXT: &str = "is used as literal text, because only an on-demand job's own gate takes its key from a param; write the value itself";
 
 impl Workflow {

@@ -33,6 +33,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use bytes::Bytes;
+use raftsman_domain::shell_command::names_shell;
 
 use super::environment::{ambiguous_variables, check_params, environment};
 use super::workflow::parse_json_steps;
@@ -250,6 +251,13 @@ impl ShellRunner {
             status = Some(ExitStatus::from_raw(TERMINATED_STATUS));
         }
         let result = self.outcome(status, &context, output)?;
+        // Other scripts succeed in this case, and released jobs may rely on that.
+        if run.killed_output_holders() && names_shell(script) {
+            anyhow::bail!(
+                "the command ended before its background processes, which were killed; `wait` for them, or redirect their \
+                 output to leave them running"
+            );
+        }
         if let Some(written) = written? {
             Box::pin(written.send(&context, self.step_parser)).await?;
         }
@@ -532,6 +540,23 @@ mod tests {
             stop.request_stop(StopCause::TimedOut);
             let error = running.await.expect("no panic").err().map(|error| error.to_string());
             assert_eq!(error.as_deref().and_then(|error| error.split(':').next()), expected, "{line}");
+        }
+    }
+
+    #[tokio::test]
+    #[cfg(target_os = "linux")]
+    async fn command_with_a_shell_fails_if_its_background_work_is_killed() {
+        use raftsman_domain::shell_command::{Shell, ShellCommand, compile_script};
+
+        for (command, expected) in [
+            ("(sleep 1000 &) # nightly", Action::ExecuteException),
+            ("sleep 0.01 & wait", Action::ExecuteSuccess),
+            ("sleep 1000 & trap 'kill $!' EXIT", Action::ExecuteSuccess),
+            ("sleep 2 > /dev/null 2>&1 &", Action::ExecuteSuccess),
+        ] {
+            let source = ShellCommand { command: command.into(), ..ShellCommand::default() };
+            let script = compile_script(&source, Some(Shell::Bash)).unwrap();
+            assert_eq!(run(ShellRunner::script_from_payload(), &script).await.0, expected, "{command}");
         }
     }
 

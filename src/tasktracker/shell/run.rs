@@ -28,6 +28,8 @@ pub(super) struct CommandRun {
     waits_for_output: bool,
     /// Whether a stop has signalled the background processes for which alone such a script was waiting.
     stopped_background_work: bool,
+    /// Whether background processes were killed because they kept the output open after the command had ended.
+    killed_output_holders: bool,
 }
 
 impl CommandRun {
@@ -39,12 +41,17 @@ impl CommandRun {
             logger,
             waits_for_output: waits_for_output(script),
             stopped_background_work: false,
+            killed_output_holders: false,
         }
     }
 
     /// Whether the script's exit code hides that its work was stopped.
     pub(super) fn stopped_background_work(&self) -> bool {
         self.stopped_background_work
+    }
+
+    pub(super) fn killed_output_holders(&self) -> bool {
+        self.killed_output_holders
     }
 
     /// Waits for the run to end and returns its processes, which the caller must release.
@@ -72,7 +79,7 @@ impl CommandRun {
                 output.during(self.context.checkpoints().settle()).await;
             }
             if !output.closes_within(OUTPUT_CLOSE_TIMEOUT).await {
-                kill_output_holders(processes, &self.logger).await;
+                self.killed_output_holders = kill_output_holders(processes, &self.logger).await;
             }
             handle_background(processes, &self.logger, grace, background).await
         } else {
@@ -114,8 +121,8 @@ impl CommandRun {
     }
 }
 
-/// Kills the main process group if it keeps the output open, because that output would not be read.
-async fn kill_output_holders(processes: &mut Processes, logger: &BizLogger) {
+/// Kills the main process group if it keeps the output open, because that output would not be read. Returns whether it did.
+async fn kill_output_holders(processes: &mut Processes, logger: &BizLogger) -> bool {
     let group = processes.group().map(|group| group.as_raw_nonzero().get());
     let mut holders = processes.remaining().await;
     holders.retain(|process| Some(process.group) == group);
@@ -126,6 +133,7 @@ async fn kill_output_holders(processes: &mut Processes, logger: &BizLogger) {
             describe_processes(&holders)
         ));
     }
+    !holders.is_empty()
 }
 
 /// Leaves or stops the background processes, according to `background`. Returns those that cannot be killed.
