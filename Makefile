@@ -277,8 +277,8 @@ fault-binaries: setup
 # It has its own target directory, because its RUSTFLAGS would invalidate everything in the shared one. It is incremental, because
 # each planted bug needs a rebuild.
 simulation-binary:
-	CARGO_TARGET_DIR="$(CARGO_TARGET_DIR)/simulation" RUSTFLAGS="--cfg tokio_unstable" CARGO_PROFILE_RELEASE_OPT_LEVEL=2 CARGO_INCREMENTAL=1 \
-		CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 cargo build --release -p raftsman-simulation --features simulation
+	CARGO_TARGET_DIR="$(CARGO_TARGET_DIR)/simulation" RUSTFLAGS="--cfg tokio_unstable" CARGO_PROFILE_RELEASE_OPT_LEVEL=2 \
+		CARGO_INCREMENTAL=$(or $(CARGO_INCREMENTAL),1) CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 cargo build --release -p raftsman-simulation --features simulation
 
 # The former name of `fault-binaries`.
 hurt: fault-binaries
