@@ -83,7 +83,7 @@ setup: ## install missing system packages, and fetch or build RocksDB once for p
 
 ##@ Check a change
 
-test: test-runner ## run the quick tests, which need no root (or any others: ONLY=part of a name, CRATE=a folder of src)
+test: test-runner ## run the quick tests, which need no root (or chosen ones: ONLY=part of a name, CRATE=a folder of src)
 	"$(DEBUG)/run-tests" $(if $(ONLY)$(CRATE),$(ONLY) -- --tests $(PACKAGES),--quick $(SUITES) -- --tests $(QUICK_PACKAGES))
 
 test-rest: test-runner ## run the other Rust tests of CI, and all seeds of the generated tests
