@@ -33,13 +33,15 @@ class JobOptions(TypedDict, total=False):
     node_group: str
     """The node group whose TaskTrackers may run the job. Defaults to the client's node group."""
     task_id: str
-    """Your own id for the job, unique among the active jobs of its node group. Defaults to a generated id."""
+    """Your own id of up to 256 characters, unique among the active jobs of its node group. Defaults to a generated id."""
     on_conflict: Literal["IGNORE", "REPLACE", "REJECT"]
     """The behaviour if an active job has the same task id: keep that job (the default), replace it, or fail the call."""
     params: dict[str, str]
     """String parameters. Unlike the payload, they are shown in lists and logs."""
     secret_params: dict[str, str]
     """Parameters that only the executing job receives, in `ctx.params`. The cluster never returns them to a reader."""
+    secret_payload: bool
+    """Whether only the executing job receives the payload. The cluster never returns it to a reader. Steps inherit this."""
     traceparent: str
     """The W3C trace context. Inside a job, it defaults to that job's; an empty string sends none."""
     tracestate: str
@@ -260,6 +262,8 @@ def encode_options(options: JobOptions, kind: object = None) -> dict[str, Any]:
         if "every" not in values or values["count_runs"] is not True:
             raise Rejected("count_runs is a flag of every; pass every=INTERVAL and count_runs=True", reason="INVALID_ARGUMENT")
         job["repeat"]["count_runs"] = True
+    if has_secret_payload(options):
+        job["secret_payload"] = True
     job.update(_workflow(values))
     job.update(_gate(values))
     job.update(_timing(values))
@@ -284,11 +288,22 @@ def encode_update(options: JobOptions) -> dict[str, Any]:
     job = encode_options({**options, "fixed_delay": False, "count_runs": False})
     if "at_most_once" in options:
         job["at_most_once"] = options["at_most_once"]
+    if "secret_payload" in options:
+        job["secret_payload"] = options["secret_payload"]
     if "fixed_delay" in options:
         job.setdefault("repeat", {})["fixed_delay"] = options["fixed_delay"]
     if "count_runs" in options:
         job.setdefault("repeat", {})["count_runs"] = options["count_runs"]
     return job
+
+
+def has_secret_payload(options: Mapping[str, Any]) -> bool:
+    """@private A step cannot be secret by itself, so a function that is declared secret makes its whole workflow secret."""
+    if "secret_payload" in options:
+        return bool(options["secret_payload"])
+    if "steps" in options and options["steps"]._has_secret_payload:
+        return True
+    return any(has_secret_payload(resolve_kind(target)[1]) for target in options.get("may_spawn", ()) if callable(target))
 
 
 _PASS_THROUGH = (

@@ -11,7 +11,16 @@ from ._encoding._time_format import Duration, format_duration
 from .arguments import BoundJob, prepare_payload
 from .errors import Rejected
 from .gates import Gate
-from .options import Kind, SpawnTarget, check_option_names, encode_options, merge_options, resolve_kind, write_payload
+from .options import (
+    Kind,
+    SpawnTarget,
+    check_option_names,
+    encode_options,
+    has_secret_payload,
+    merge_options,
+    resolve_kind,
+    write_payload,
+)
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -122,6 +131,8 @@ class Step:
         self.name: str = values.pop("name", None) or values.get("signal") or _default_name(kind)
         key_from_item = values.pop("gate_key_from_item", False)
         self._fields = {"name": self.name, **_encode_links(values), **_encode_work(kind, values)}
+        defaults = {"steps": kind} if isinstance(kind, Steps) else resolve_kind(kind)[1] if kind else {}
+        self._has_secret_payload = self._fields.pop("secret_payload", False) or has_secret_payload(defaults)
         gate = self._fields.pop("gate", None) or {}
         if key_from_item and "gate_key" not in options:
             gate.pop("key", None)
@@ -188,6 +199,10 @@ class Steps:
         source: StepOptions = {"items_from": main[-1]} if main else {"each_item": True}
         linked: StepOptions = {**options, **source, "after": after}
         return self.add(kind, **linked)
+
+    @property
+    def _has_secret_payload(self) -> bool:
+        return any(step._has_secret_payload for step in self._steps)
 
     def _main_steps(self) -> list[Step]:
         return [step for step in self._steps if step._fields.get("when") != "FAILURE"]

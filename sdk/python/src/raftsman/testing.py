@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast, overload
 
 from ._api import _submit
-from ._api._levels import URL_JOBS_LEVEL
+from ._api._levels import V0_1_3_LEVEL
 from ._api._request import Request
 from ._api._transport import Transport
 from ._encoding import _serialization
@@ -216,4 +216,4 @@ class _MemoryChannel(StepChannel):
         if request.target == "/v1/checkpoints/write":
             return self._memory.write(request.body or {})
         self._emitted.append(request.body or {})
-        return {"feature_level": URL_JOBS_LEVEL}
+        return {"feature_level": V0_1_3_LEVEL}

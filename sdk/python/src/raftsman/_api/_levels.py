@@ -29,6 +29,8 @@ CHECKPOINTS_LEVEL = 16
 PLANS_LEVEL = 17
 #: The feature level that introduced jobs that call URLs, `count_runs` and `notify_report_on`.
 URL_JOBS_LEVEL = 18
+#: The feature level of release 0.1.3, which introduced secret payloads, breakers, log cursors and `cancel_waiting`.
+V0_1_3_LEVEL = 19
 #: The reasons with which a JobTracker rejects a call that it, or its cluster, is too old for.
 UNSUPPORTED_REASONS = ("PATH_UNKNOWN", "NODE_BEHIND")
 UPGRADE_ADVICE = "upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`"
@@ -38,6 +40,7 @@ _PLAIN_FIELDS = frozenset(
 )
 #: The features of each level, for error messages.
 _FEATURES = {
+    V0_1_3_LEVEL: "secret_payload and breakers",
     URL_JOBS_LEVEL: "jobs that call a URL, count_runs and notify_report_on",
     CHECKPOINTS_LEVEL: "at_most_once, fixed_delay, signal steps and from_start",
     HEALTH_LEVEL: "approvers and notify_finish_within",
@@ -89,6 +92,11 @@ class FeatureLevel:
         """An older leader would store a workflow as a plain job."""
         return self._require(_WORKFLOWS_LEVEL)
 
+    def require_v0_1_3(self, feature: str) -> Operation[None]:
+        """An older leader would ignore the request's field for `feature`."""
+        if not (yield from self.has(V0_1_3_LEVEL)):
+            raise level_error(feature)
+
     def require_overrides(self) -> Operation[None]:
         """An older leader would ignore the overrides of a trigger."""
         try:
@@ -99,21 +107,24 @@ class FeatureLevel:
         if level < _OVERRIDES_LEVEL:
             raise level_error("run overrides")
 
-    def _require(self, level: int) -> Operation[None]:
+    def has(self, level: int) -> Operation[bool]:
         """The level never decreases, so it is read again only while it is too low."""
         if self._known < level:
             current = yield from read_level()
             self._known = max(self._known, current)
-        if self._known < level:
+        return self._known >= level
+
+    def _require(self, level: int) -> Operation[None]:
+        if not (yield from self.has(level)):
             raise level_error(_FEATURES[level])
 
 
 def _level_of(job: dict[str, Any]) -> int:
-    if calls_url(job):
-        return URL_JOBS_LEVEL
     if _PLAIN_FIELDS.issuperset(job):
-        return 0
-    if job.get("notify", {}).get("report_on") not in (None, "NEVER") or "count_runs" in job.get("repeat", ()):
+        return URL_JOBS_LEVEL if calls_url(job) else 0
+    if "secret_payload" in job or declares_breaker(job):
+        return V0_1_3_LEVEL
+    if calls_url(job) or job.get("notify", {}).get("report_on") not in (None, "NEVER") or "count_runs" in job.get("repeat", ()):
         return URL_JOBS_LEVEL
     if uses_checkpoint_fields(job):
         return CHECKPOINTS_LEVEL
@@ -124,6 +135,11 @@ def _level_of(job: dict[str, Any]) -> int:
     if uses_gate_fields(job):
         return GATES_LEVEL
     return 0 if job.keys().isdisjoint(_WORKFLOW_FIELDS) else _WORKFLOWS_LEVEL
+
+
+def declares_breaker(job: dict[str, Any]) -> bool:
+    """Returns whether an encoded job or step, or a step nested in it, declares a gate with a breaker."""
+    return "breaker" in ((job.get("gate") or {}).get("limits") or ()) or any(map(declares_breaker, job.get("steps", ())))
 
 
 def calls_url(job: dict[str, Any]) -> bool:

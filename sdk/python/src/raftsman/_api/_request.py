@@ -42,6 +42,8 @@ class Request(NamedTuple):
     required_level: RequiredLevel | None = None
     #: Identifies the execution that sends a submit, if there is one.
     submitter: str | None = None
+    #: Identifies the process of the TaskTracker that sends a poll, and is otherwise 0.
+    process_number: int = 0
     #: The body as JSON, if it has been encoded already.
     encoded: bytes | None = None
     #: Whether the request carries the submits of several callers.
@@ -74,4 +76,6 @@ class Request(NamedTuple):
             headers["X-Raftsman-Shared"] = "1"
         if self.submitter:
             headers["X-Raftsman-Submitter"] = self.submitter
+        if self.process_number:
+            headers["X-Raftsman-Process"] = str(self.process_number)
         return headers

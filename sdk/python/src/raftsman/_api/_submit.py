@@ -144,7 +144,10 @@ def _resolve_with_task_id(given: Job, node_group: str, request_id: str | None, i
     if request_id and isinstance(job.options["task_id"], _GeneratedId):
         content = ""
         with contextlib.suppress(Rejected, TypeError, ValueError):  # Middleware may yet correct the job.
-            content = json.dumps({**encode_job(job), "task_id": None, "secret_params": None, "trace": None}, sort_keys=True)
+            fields = {**encode_job(job), "task_id": None, "secret_params": None, "trace": None}
+            if "secret_payload" in fields:  # A reader could test guesses of the payload against the task id.
+                fields.update(payload=None, payload_base64=None, steps=None)
+            content = json.dumps(fields, sort_keys=True)
         name = f"{index} {request_id_text(request_id)} {content}"
         job.options["task_id"] = _GeneratedId(uuid.uuid5(_TASK_ID_NAMESPACE, name).hex)
     return job

@@ -9,6 +9,7 @@ import time
 import urllib.parse
 from typing import Any, NamedTuple
 
+from .._support._ids import process_number
 from ..errors import Rejected
 from ._access import Access, ConnectionSetupError
 from ._batching import Batcher
@@ -180,7 +181,8 @@ def _close_interrupted(connection: Connection, request: Request) -> None:
 def long_poll(route: str, body: dict[str, Any], *, has_connected: bool) -> Request:
     """Returns the poll of a TaskTracker or listener."""
     sender = Sender.CONNECTED if has_connected else Sender.CONNECTING
-    return Request("POST", f"/v1/{route}", body, attempt_timeout=LONG_POLL_TIMEOUT, sender=sender)
+    number = process_number() if route == "poll" else 0
+    return Request("POST", f"/v1/{route}", body, attempt_timeout=LONG_POLL_TIMEOUT, sender=sender, process_number=number)
 
 
 def path(*parts: str) -> str:

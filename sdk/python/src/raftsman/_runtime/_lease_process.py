@@ -22,6 +22,7 @@ from typing import Any, Callable
 
 from .._api._access import Access
 from .._api._transport import Transport, long_poll
+from .._support._ids import process_number
 from ..errors import RaftsmanError
 from ._lifeline import ChildProcess, die_with_parent
 
@@ -40,7 +41,7 @@ class LeaseProcess:
         self._stopped = threading.Event()
         self._child: ChildProcess | None = None
         if sys.platform == "linux" and not getattr(sys, "frozen", False):  # A bundled program has no interpreter to start.
-            program = f"from {__name__} import main; main({os.getpid()}, float('{time_limit or math.inf}'))"
+            program = f"from {__name__} import main; main({os.getpid()}, {process_number()}, float('{time_limit or math.inf}'))"
             try:
                 self._child = ChildProcess(program, [], os.environ, stdin=subprocess.PIPE, bufsize=0)
             except OSError as error:
@@ -75,7 +76,7 @@ class LeaseProcess:
             logger.warning("the heartbeat process has failed, so a task that holds the GIL can run twice: %s", error)
 
 
-def main(worker_pid: int, time_limit: float) -> None:
+def main(worker_pid: int, worker_number: int, time_limit: float) -> None:
     """The entry point of the process."""
     die_with_parent()
     signal.signal(signal.SIGTERM, signal.SIG_IGN)  # A service manager signals every process at the start of a warm shutdown.
@@ -91,8 +92,9 @@ def main(worker_pid: int, time_limit: float) -> None:
             has_given_up = True
         elif not _is_suspended(worker_pid):
             for identity in json.loads(line):
+                heartbeat = long_poll("poll", {**identity, "heartbeat_only": True}, has_connected=True)
                 with contextlib.suppress(RaftsmanError):  # The worker's next poll reports a lasting problem.
-                    transport.send(long_poll("poll", {**identity, "heartbeat_only": True}, has_connected=True), _REQUEST_TIMEOUT)
+                    transport.send(heartbeat._replace(process_number=worker_number), _REQUEST_TIMEOUT)
 
 
 def _is_suspended(pid: int) -> bool:

@@ -14,7 +14,9 @@ from .._api._levels import (
     GATES_LEVEL,
     HEALTH_LEVEL,
     URL_JOBS_LEVEL,
+    V0_1_3_LEVEL,
     calls_url,
+    declares_breaker,
     level_error,
     read_level,
     uses_checkpoint_fields,
@@ -140,6 +142,8 @@ class StepChannel:
             raise level_error("steps with signal or at_most_once")
         if calls_url(fields) and response.get("feature_level", 0) < URL_JOBS_LEVEL:
             raise level_error("steps that call a URL")
+        if declares_breaker(fields) and response.get("feature_level", 0) < V0_1_3_LEVEL:
+            raise level_error("steps whose gate has a breaker")
 
     def _require_gate_support(self) -> None:
         try:

@@ -49,3 +49,12 @@ def new_id() -> str:
 def new_uuid() -> uuid.UUID:
     """Like `new_id`, as a `UUID`."""
     return uuid.UUID(new_id())
+
+
+_process_numbers: dict[int, int] = {}
+
+
+def process_number() -> int:
+    """Returns the random, nonzero 63-bit number by which the cluster recognizes the TaskTrackers of this process."""
+    pid = os.getpid()
+    return _process_numbers.get(pid) or _process_numbers.setdefault(pid, int.from_bytes(os.urandom(8), "big") >> 1 or 1)
