@@ -150,6 +150,7 @@ pub fn result_to_wire(execution: ExecutionId, outcome: Outcome) -> pb::Execution
         resent: false,
         error_origin: None,
         lines: Vec::new(),
+        dismissed: false,
     }
 }
 

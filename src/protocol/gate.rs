@@ -75,6 +75,7 @@ pub fn gate_limits_to_pb(limits: &GateLimits) -> pb::GateLimits {
         hold: hold.into(),
         ordered: limits.ordered,
         halt_on_failure: limits.halt_on_failure,
+        breaker: Default::default(),
     }
 }
 

@@ -83,6 +83,7 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
         end_time: _,
         spread: _,
         sharding: _,
+        secret_payload: _,
     } = job;
     let content_type =
         if content_type.is_empty() { Ok(octet_stream()) } else { ContentType::new(content_type) };

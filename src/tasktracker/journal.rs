@@ -146,7 +146,12 @@ impl Journal {
                 updates.lines.push((execution, std::mem::take(&mut log.lines)));
             }
             if let Some((done, total)) = log.progress.take() {
-                updates.progress.push(pb::ExecutionProgress { execution: execution.as_u64(), done, total });
+                updates.progress.push(pb::ExecutionProgress {
+                    execution: execution.as_u64(),
+                    done,
+                    total,
+                    message: String::new(),
+                });
             }
         }
         updates
@@ -279,7 +284,10 @@ mod tests {
         journal.open(execution);
         journal.progress(execution, 1, 10);
         journal.progress(execution, 2, 10);
-        assert_eq!(journal.fetch().progress, [pb::ExecutionProgress { execution: 7, done: 2, total: 10 }]);
+        assert_eq!(
+            journal.fetch().progress,
+            [pb::ExecutionProgress { execution: 7, done: 2, total: 10, message: String::new() }]
+        );
         assert!(journal.fetch().progress.is_empty());
     }
 }

@@ -84,6 +84,7 @@ impl GateService for GateHandler {
             overridden_keys: statuses(&top.overridden),
             key: key.as_ref().map(key_status),
             read,
+            tripped_keys: Default::default(),
         }))
     }
 
@@ -228,6 +229,7 @@ pub(super) fn gate(group: &NodeGroup, name: &GateName, state: &GateState) -> pb:
         halted_keys: usage.halted_keys,
         overridden_keys: usage.overridden_keys,
         throttled_until_time: usage.throttled_until.map(timestamp),
+        tripped_keys: Default::default(),
     }
 }
 
@@ -242,5 +244,6 @@ fn key_status(status: &KeyStatus) -> pb::GateKeyStatus {
         halted_by_run_id: status.halted_by.map(|run| run.to_string()).unwrap_or_default(),
         throttled_until_time: status.throttled_until.map(timestamp),
         limits: (!status.limits.is_empty()).then(|| key_limits_to_pb(&status.limits)),
+        breaker: Default::default(),
     }
 }

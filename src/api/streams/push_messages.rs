@@ -64,6 +64,8 @@ fn job_push(push: Push, term: u64) -> pb::JobPush {
         repeated_count: push.repeated_count,
         at_most_once: Some(spec.extension.at_most_once),
         retry_backoff: has_retry_statuses.then(|| duration(spec.retry.delay(push.run, push.retries + 1))),
+        retries_left: None,
+        secret_payload: None,
     }
 }
 

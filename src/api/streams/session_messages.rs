@@ -224,6 +224,8 @@ pub(crate) fn to_tracker(message: ToTracker, params: &SessionParams) -> Vec<pb::
                 } else {
                     0
                 },
+                accepts_dismissed_results: false,
+                progress_message_bytes_max: 0,
             }),
             leader: params.leader.clone(),
             accepts_heartbeat_polls: params.accepts_heartbeat_polls,

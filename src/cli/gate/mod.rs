@@ -133,6 +133,7 @@ async fn release(
         key: key.into(),
         halted_by_run_id: halted_by.map(|run| run.to_string()).unwrap_or_default(),
         idempotency: new_idempotency(),
+        breaker: Default::default(),
     };
     let response =
         client.call(request, async |via, request| gates(via).release_gate_key(request).await).await?;

@@ -232,6 +232,7 @@ impl Set {
             halt_on_failure: self
                 .on_failure
                 .map_or(current.halt_on_failure && keeps_order, |action| action == OnFailure::Halt),
+            breaker: Default::default(),
         }
     }
 

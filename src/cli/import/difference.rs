@@ -65,6 +65,7 @@ pub(super) fn difference(stored: &pb::StoredJob, wanted: &pb::Job) -> Option<Not
         may_spawn: _,
         gate: _,
         debounce: _,
+        secret_payload: _,
     } = wanted;
     if steps.iter().any(|step| !spec.steps.iter().any(|other| other.name == step.name)) {
         return Some(Note::new(Reason::ImportedOtherwise, LACKS_STEPS).about(Topic::MissingSteps));

@@ -162,6 +162,7 @@ fn values(resource: &Resource) -> BTreeMap<String, String> {
                 hold,
                 ordered,
                 halt_on_failure,
+                breaker: _,
             } = gate.limits.clone().unwrap_or_default();
             let number = |count: Option<i32>| count.map(|count| count.to_string()).unwrap_or_default();
             let hold = if ordered || hold == i32::from(pb::GateHold::Run) { "RUN" } else { "EXECUTION" };

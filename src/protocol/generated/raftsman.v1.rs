@@ -243,6 +243,10 @@ pub struct Job {
     /// outcome. The job can neither have retries nor wait. Steps and shards inherit it. Requires feature level 16.
     #[prost(bool, optional, tag = "51")]
     pub at_most_once: ::core::option::Option<bool>,
+    /// If true, only the executing TaskTracker receives the payload, and no read returns or searches it. Steps, shards,
+    /// retries and backfills inherit that. Requires feature level 19.
+    #[prost(bool, optional, tag = "52")]
+    pub secret_payload: ::core::option::Option<bool>,
     /// The schedule. Defaults to `real_time`.
     #[prost(oneof = "job::Schedule", tags = "8, 9, 10, 11, 12")]
     pub schedule: ::core::option::Option<job::Schedule>,
@@ -337,6 +341,25 @@ pub struct GateLimits {
     /// released.
     #[prost(bool, tag = "9")]
     pub halt_on_failure: bool,
+    /// The circuit breaker of each key. If unset, the gate keeps the breaker that it has. Requires feature level 19.
+    #[prost(message, optional, tag = "10")]
+    pub breaker: ::core::option::Option<Breaker>,
+}
+/// A circuit breaker, which holds back the runs of a gate's key while its executions keep failing.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Breaker {
+    /// How many executions of a key must fail in a row to trip it. 0 removes the breaker.
+    #[prost(int32, optional, tag = "1")]
+    pub failures: ::core::option::Option<i32>,
+    /// The delay before the first probe, which doubles with each further one. Defaults to 10 seconds.
+    #[prost(message, optional, tag = "2")]
+    pub probe_initial: ::core::option::Option<::prost_types::Duration>,
+    /// The longest delay between probes. Defaults to 5 minutes.
+    #[prost(message, optional, tag = "3")]
+    pub probe_max: ::core::option::Option<::prost_types::Duration>,
+    /// How long after the trip the key's runs start and use their retries again. Defaults to 24 hours.
+    #[prost(message, optional, tag = "4")]
+    pub give_up_after: ::core::option::Option<::prost_types::Duration>,
 }
 /// Delays a job until its submits pause.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1709,6 +1732,9 @@ pub struct RetryRequest {
     /// taken on the work since. Like `if_safe`, it needs feature level 18.
     #[prost(string, tag = "11")]
     pub planned_run_id: ::prost::alloc::string::String,
+    /// If true, `job_id` and `task` select the most recent run that is FAILED or DEAD. Requires feature level 19.
+    #[prost(bool, tag = "12")]
+    pub include_failed: bool,
     /// Selects the most recent dead run of a job, as an alternative to `run_id`.
     #[prost(oneof = "retry_request::LastDeadOf", tags = "4, 5")]
     pub last_dead_of: ::core::option::Option<retry_request::LastDeadOf>,
@@ -1757,6 +1783,9 @@ pub struct DismissRunRequest {
     /// A human-readable reason, recorded in the job log and the audit log. At most 256 printable characters.
     #[prost(string, tag = "3")]
     pub reason: ::prost::alloc::string::String,
+    /// If true, `job_id` and `task` select the most recent run that is FAILED or DEAD. Requires feature level 19.
+    #[prost(bool, tag = "6")]
+    pub include_failed: bool,
     /// Selects the most recent dead run of a job, as an alternative to `run_id`.
     #[prost(oneof = "dismiss_run_request::LastDeadOf", tags = "4, 5")]
     pub last_dead_of: ::core::option::Option<dismiss_run_request::LastDeadOf>,
@@ -2772,6 +2801,9 @@ pub struct Run {
     /// The origin of the error that ended the run. Unset while the run is active, and if the TaskTracker reported none.
     #[prost(message, optional, tag = "36")]
     pub error_origin: ::core::option::Option<ErrorOrigin>,
+    /// The runner's short text about its current work, which it reported with `progress`. Empty if there is none.
+    #[prost(string, tag = "37")]
+    pub progress_message: ::prost::alloc::string::String,
 }
 /// The progress that a runner reports.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2905,6 +2937,10 @@ pub struct GetLogsRequest {
     /// even if more pages follow.
     #[prost(bool, tag = "7")]
     pub include_children: bool,
+    /// Returns only the entries that were written after this `cursor` of an earlier response. `start` begins at the first
+    /// entry. Requires feature level 19.
+    #[prost(string, tag = "8")]
+    pub after: ::prost::alloc::string::String,
     /// The job or run whose log to read.
     #[prost(oneof = "get_logs_request::Target", tags = "1, 2")]
     pub target: ::core::option::Option<get_logs_request::Target>,
@@ -2958,6 +2994,12 @@ pub struct GetLogsResponse {
     /// Set if the request has `include_children`.
     #[prost(message, optional, tag = "5")]
     pub child_gaps: ::core::option::Option<ChildLogGaps>,
+    /// Set if the request has `after`: the value of `after` for the next request.
+    #[prost(string, tag = "6")]
+    pub cursor: ::prost::alloc::string::String,
+    /// Set if the request has `after`: true if the job or run has finished, and all its entries have been returned.
+    #[prost(bool, tag = "7")]
+    pub ended: bool,
 }
 /// Selects job log entries. An entry must match every field that is set.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11234,6 +11276,9 @@ pub struct Gate {
     /// True if an operator has set the limits, and they are not those that a job set last applied.
     #[prost(bool, tag = "14")]
     pub overridden: bool,
+    /// The number of keys whose breaker has tripped.
+    #[prost(uint64, tag = "15")]
+    pub tripped_keys: u64,
 }
 /// The limits of one key that differ from those of its gate. An unset field keeps the gate's value.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11281,6 +11326,28 @@ pub struct GateKeyStatus {
     /// The key's override. Unset if it has none.
     #[prost(message, optional, tag = "9")]
     pub limits: ::core::option::Option<KeyLimits>,
+    /// The state of the key's breaker. Unset unless it has tripped.
+    #[prost(message, optional, tag = "10")]
+    pub breaker: ::core::option::Option<BreakerStatus>,
+}
+/// The state of a breaker that has tripped.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BreakerStatus {
+    /// The time at which it tripped.
+    #[prost(message, optional, tag = "1")]
+    pub trip_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The earliest start of the next probe. Unset while a probe executes, and after the breaker has given up.
+    #[prost(message, optional, tag = "2")]
+    pub next_probe_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The run that executes as a probe. Empty if there is none.
+    #[prost(string, tag = "3")]
+    pub probe_run_id: ::prost::alloc::string::String,
+    /// True if the breaker has given up, so that the key's runs start and use their retries.
+    #[prost(bool, tag = "4")]
+    pub gave_up: bool,
+    /// The line of the most recent error that says what went wrong.
+    #[prost(string, tag = "5")]
+    pub last_error: ::prost::alloc::string::String,
 }
 /// Request message for GateService.ListGates.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11345,6 +11412,9 @@ pub struct GetGateResponse {
     /// The position in the log at which the state was read.
     #[prost(message, optional, tag = "7")]
     pub read: ::core::option::Option<ReadMark>,
+    /// The keys whose breaker has tripped, sorted by key.
+    #[prost(message, repeated, tag = "8")]
+    pub tripped_keys: ::prost::alloc::vec::Vec<GateKeyStatus>,
 }
 /// Request message for GateService.SetGate.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11431,6 +11501,10 @@ pub struct ReleaseGateKeyRequest {
     /// level 18 or later, because an older JobTracker may ignore the field in a gRPC request and act.
     #[prost(string, tag = "5")]
     pub halted_by_run_id: ::prost::alloc::string::String,
+    /// If true, the call resets the key's breaker instead, and never lifts a halt. Send it only at feature level 19 or later,
+    /// because an older JobTracker may ignore the field in a gRPC request and lift a halt.
+    #[prost(bool, tag = "6")]
+    pub breaker: bool,
 }
 /// Response message for GateService.ReleaseGateKey.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -18031,6 +18105,10 @@ pub struct Hello {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// A random nonzero number that all TaskTrackers of one operating system process share, so that a quarantine covers the
+    /// whole process. A TaskTracker that polls over HTTP sends it in the header `x-raftsman-process`. 0 if unknown.
+    #[prost(uint64, tag = "16")]
+    pub process_number: u64,
 }
 /// Confirms that the session is attached to the stream.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -18085,6 +18163,12 @@ pub struct SessionLimits {
     /// and 32 bytes. It is 0 below feature level 18, where a result must have no lines.
     #[prost(uint32, tag = "7")]
     pub result_lines_bytes_max: u32,
+    /// The maximum size of a progress message in bytes. It is 0 below feature level 19, where progress must have no message.
+    #[prost(uint32, tag = "8")]
+    pub progress_message_bytes_max: u32,
+    /// Whether a result may have `dismissed`. It is false below feature level 19.
+    #[prost(bool, tag = "9")]
+    pub accepts_dismissed_results: bool,
 }
 /// Rejects a Hello. The session is not attached.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -18207,6 +18291,12 @@ pub struct JobPush {
     /// it with the `Retry-After` of the response.
     #[prost(message, optional, tag = "31")]
     pub retry_backoff: ::core::option::Option<::prost_types::Duration>,
+    /// The number of retries that remain if this execution fails. Older JobTrackers leave it unset.
+    #[prost(uint32, optional, tag = "32")]
+    pub retries_left: ::core::option::Option<u32>,
+    /// True if the job has `secret_payload`, which the steps that this execution returns then inherit.
+    #[prost(bool, optional, tag = "33")]
+    pub secret_payload: ::core::option::Option<bool>,
 }
 /// Reports the results of executions.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -18258,6 +18348,10 @@ pub struct ExecutionResult {
     /// an overloaded cluster can drop them. If a Complete call with lines fails, report the lines separately.
     #[prost(message, repeated, tag = "11")]
     pub lines: ::prost::alloc::vec::Vec<BizLogLine>,
+    /// With EXECUTE_FAILED: if true, the failure was expected, so the run ends FAILED and already dismissed, without an alarm.
+    /// Send it only while `SessionLimits.accepts_dismissed_results` is true.
+    #[prost(bool, tag = "12")]
+    pub dismissed: bool,
 }
 /// Acknowledges results that were committed or that arrived too late.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -18334,7 +18428,7 @@ pub struct Progress {
     pub executions: ::prost::alloc::vec::Vec<ExecutionProgress>,
 }
 /// The progress of one execution.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExecutionProgress {
     /// The execution id.
     #[prost(uint64, tag = "1")]
@@ -18345,6 +18439,9 @@ pub struct ExecutionProgress {
     /// The total number of units of work. 0 if unknown.
     #[prost(uint64, tag = "3")]
     pub total: u64,
+    /// A short text about the current work. Send it only while `SessionLimits.progress_message_bytes_max` is above 0.
+    #[prost(string, tag = "4")]
+    pub message: ::prost::alloc::string::String,
 }
 /// Shows that a TaskTracker is alive.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -321,6 +321,7 @@ impl Session {
             stream_number: self.streams,
             pid: self.info.pid,
             labels: self.info.labels.clone(),
+            process_number: 0,
         })));
     }
 

@@ -215,7 +215,7 @@ fn new_stream_keeps_executions_and_resends_unacknowledged_results() {
 fn progress_is_sent_once_per_stream_and_dropped_with_its_execution() {
     let mut scenario = Scenario::attached(2);
     let progress = |done| {
-        let output = |n| pb::ExecutionProgress { execution: e(n), done, total: 10 };
+        let output = |n| pb::ExecutionProgress { execution: e(n), done, total: 10, message: String::new() };
         Event::Progress(vec![output(5), output(6)])
     };
     scenario.push(5, 1);

@@ -223,6 +223,7 @@ impl JsonGate {
             }),
             ordered: limits.ordered,
             halt_on_failure: limits.halt_on_failure,
+            breaker: Default::default(),
         });
         pb::JobGate { name: self.name, key: self.key, limits, key_from_item: self.key_from_item }
     }

@@ -104,7 +104,7 @@ impl Poller {
             identity: self.request.identity.clone(),
             start_number: self.request.start_number,
             logs: vec![pb::ExecutionLines { execution, lines: numbered_lines(numbers) }],
-            progress: vec![pb::ExecutionProgress { execution, done: 1, total: 2 }],
+            progress: vec![pb::ExecutionProgress { execution, done: 1, total: 2, message: String::new() }],
         };
         self.call_any_node(request, async |mut client, request| client.report(request).await).await;
     }

@@ -227,6 +227,7 @@ fn gate_limits(limits: Limits) -> pb::GateLimits {
         hold: hold.into(),
         ordered: limits.mode == Mode::Ordered,
         halt_on_failure: limits.mode == Mode::Ordered,
+        breaker: Default::default(),
     }
 }
 

@@ -102,6 +102,8 @@ async fn get_page(tracker: &JobTracker, request: pb::GetLogsRequest) -> Result<p
             at_end: page.next.is_none(),
             read,
             child_gaps: Some(page.gaps),
+            cursor: String::new(),
+            ended: false,
         });
     }
     let after: Option<LogCursor> = filters.parse_cursor(&request.page_token)?;
@@ -118,7 +120,15 @@ async fn get_page(tracker: &JobTracker, request: pb::GetLogsRequest) -> Result<p
     let next_page_token = found.next.map(|cursor| filters.token(&cursor)).unwrap_or_default();
     let at_end = next_page_token.is_empty();
     let entries = found.rows.iter().map(entry).collect();
-    Ok(pb::GetLogsResponse { entries, next_page_token, at_end, read: mark, child_gaps: None })
+    Ok(pb::GetLogsResponse {
+        entries,
+        next_page_token,
+        at_end,
+        read: mark,
+        child_gaps: None,
+        cursor: String::new(),
+        ended: false,
+    })
 }
 
 /// A parsed filter for log lines.

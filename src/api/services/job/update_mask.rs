@@ -29,8 +29,7 @@ macro_rules! mask_paths {
             pb::Job {
                 $($($($field: if path == stringify!($field) { Clone::clone(&values.$field) } else { job.$field },)?)*)*
                 schedule: job.schedule,
-                sharding: job.sharding,
-            }
+                sharding: job.sharding, secret_payload: None,}
         }
     };
 }
