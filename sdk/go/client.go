@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"log/slog"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -46,6 +47,8 @@ type Config struct {
 	Middleware []SubmitMiddleware
 	// Logger receives warnings, and is the default logger of TaskTrackers and Listeners. Default: [slog.Default].
 	Logger *slog.Logger
+	// Recorder is for tests. The client then checks submits and adds them to it, connects to nothing, and fails every other call.
+	Recorder *Recorder
 }
 
 // Client submits and manages jobs. It connects on first use and is safe for concurrent use. A request is retried on the next JobTracker
@@ -63,9 +66,12 @@ type Client struct {
 
 // NewClient returns a client, or an error if a setting is invalid or a file cannot be read. It does not contact the cluster.
 func NewClient(config Config) (*Client, error) {
-	access, err := newAccess(config)
-	if err != nil {
-		return nil, err
+	access := &access{}
+	if config.Recorder == nil {
+		var err error
+		if access, err = newAccess(config); err != nil {
+			return nil, err
+		}
 	}
 	client := &Client{
 		transport:      newTransport(access, config.Logger),
@@ -75,6 +81,9 @@ func NewClient(config Config) (*Client, error) {
 		logger:         config.Logger,
 	}
 	client.submits = newSubmitQueues(client)
+	if client.transport.recorder = config.Recorder; config.Recorder != nil {
+		client.featureLevel.Store(math.MaxInt32)
+	}
 	return client, nil
 }
 

@@ -115,6 +115,13 @@ func AddWorker[P, R any](tracker *TaskTracker, definition Definition[P, R], work
 		tracker.Handlers = map[string]Handler{}
 	}
 	tracker.Handlers[definition.Kind] = definition.Handler(work)
+	handledKinds.Store(handledKind{tracker.NodeGroup, definition.Kind}, true)
+	if nodeGroup := definition.Defaults.NodeGroup; nodeGroup != "" {
+		if tracker.definedGroups == nil {
+			tracker.definedGroups = map[string]string{}
+		}
+		tracker.definedGroups[definition.Kind] = nodeGroup
+	}
 }
 
 // Handle is a [JobHandle] that knows the type of the job's result.

@@ -1,4 +1,4 @@
-// The origin of a panic, by which the cluster groups failures. A returned error has no stack, and therefore no origin.
+// The origin of a failure, by which the cluster groups failures. A returned error has no stack, so it has an origin only if the job names it.
 
 package raftsman
 
@@ -22,13 +22,28 @@ type errorOrigin struct {
 	Line     int    `json:"line"`
 }
 
+// WithCause wraps err with a name for its cause, such as "card declined". The cluster shows the failures of a kind that have the same
+// cause as one problem, even if their messages differ. It returns nil if err is nil.
+func WithCause(err error, cause string) error {
+	if err == nil {
+		return nil
+	}
+	return &typedError{err, cause}
+}
+
+type typedError struct {
+	error
+	name string
+}
+
+func (e *typedError) Unwrap() error { return e.error }
+
 // within returns the origin as the cluster accepts it, or nil if the cluster would reject the field.
 func (o errorOrigin) within(bytesMax int) *errorOrigin {
 	if bytesMax <= 0 {
 		return nil
 	}
-	cut := func(text string) string { return strings.ToValidUTF8(text[:min(len(text), bytesMax)], "") }
-	return &errorOrigin{Type: cut(o.Type), File: cut(o.File), Function: cut(o.Function), Line: o.Line}
+	return &errorOrigin{Type: cutAt(o.Type, bytesMax), File: cutAt(o.File, bytesMax), Function: cutAt(o.Function, bytesMax), Line: o.Line}
 }
 
 func callers() []uintptr {

@@ -51,7 +51,8 @@ type Error struct {
 	retryAfter       time.Duration
 	cause            error
 
-	fieldsWithoutOccurrence int // How many of the Fields have the reason NO_OCCURRENCE.
+	requiredRoles           string // The roles that may make the call, separated by commas. Older JobTrackers do not send them.
+	fieldsWithoutOccurrence int    // How many of the Fields have the reason NO_OCCURRENCE.
 }
 
 // Error returns the reason and the message.

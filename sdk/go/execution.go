@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"time"
 )
 
@@ -35,6 +36,8 @@ type Execution struct {
 	ContentType string `json:"content_type"`
 	// Retries is the number of retries that failures have caused.
 	Retries int
+	// RetriesLeft is the number of retries that remain if this execution fails. It is nil if the JobTracker is older than version 0.1.3.
+	RetriesLeft *int `json:"retries_left"`
 	// PlannedTime is the run's scheduled time.
 	PlannedTime time.Time `json:"planned_time"`
 	// Trace is the trace context of the submit.
@@ -53,6 +56,7 @@ type Execution struct {
 	log         logBuffer
 	steps       stepChannel
 	checkpoints checkpointState
+	failureHook sync.Once
 }
 
 type executionKey struct{}
@@ -84,8 +88,11 @@ func (e *Execution) appLogger() *slog.Logger {
 }
 
 // Progress reports how many units of work are done. A total of 0 means unknown.
-func (e *Execution) Progress(done, total int) {
-	e.log.setProgress(Progress{Done: max(done, 0), Total: max(total, 0)})
+func (e *Execution) Progress(done, total int) { e.ProgressWithMessage(done, total, "") }
+
+// ProgressWithMessage is like [Execution.Progress], with a short text about the current work. The cluster keeps its first 256 bytes.
+func (e *Execution) ProgressWithMessage(done, total int, message string) {
+	e.log.setProgress(progressReport{Progress{Done: max(done, 0), Total: max(total, 0)}, message})
 }
 
 // WhyStopped returns a human-readable reason once the job was asked to stop. [context.Cause] returns it as an error.

@@ -2,7 +2,9 @@ package raftsman
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
+	"time"
 )
 
 // Gate names the gate that decides when a job's runs may start.
@@ -24,6 +26,34 @@ type GateLimits struct {
 	Hold             GateHold `json:"hold,omitempty"`              // Default: [HoldExecution], or [HoldRun] if Ordered is set.
 	Ordered          bool     `json:"ordered,omitempty"`           // Whether the runs of a key start one at a time, in order.
 	HaltOnFailure    bool     `json:"halt_on_failure,omitempty"`   // With Ordered: whether a failed run closes its key.
+	Breaker          *Breaker `json:"breaker,omitempty"`           // The circuit breaker of each key. If it is nil, the gate keeps the one that it has.
+}
+
+// Breaker holds back the runs of a key while its executions keep failing, so that an outage uses up no retries.
+type Breaker struct {
+	Failures     int           // How many executions of a key must fail in a row to trip it. 0 removes the breaker.
+	ProbeInitial time.Duration // The delay before the first probe, which doubles with each further one. Default: 10 seconds.
+	ProbeMax     time.Duration // The longest delay between probes. Default: 5 minutes.
+	GiveUpAfter  time.Duration // After this time, the key's runs start and use their retries again. Default: 24 hours.
+}
+
+// MarshalJSON writes a Breaker of the HTTP API.
+func (b Breaker) MarshalJSON() ([]byte, error) {
+	return json.Marshal(object{"failures": b.Failures}.set("probe_initial", b.ProbeInitial).set("probe_max", b.ProbeMax).
+		set("give_up_after", b.GiveUpAfter))
+}
+
+// UnmarshalJSON reads a Breaker of the HTTP API.
+func (b *Breaker) UnmarshalJSON(data []byte) error {
+	var read struct {
+		Failures     int
+		ProbeInitial duration `json:"probe_initial"`
+		ProbeMax     duration `json:"probe_max"`
+		GiveUpAfter  duration `json:"give_up_after"`
+	}
+	err := json.Unmarshal(data, &read)
+	*b = Breaker{read.Failures, time.Duration(read.ProbeInitial), time.Duration(read.ProbeMax), time.Duration(read.GiveUpAfter)}
+	return err
 }
 
 // GateHold is how long a run holds a gate's permit.
@@ -45,13 +75,14 @@ type KeyLimits struct {
 
 // GateInfo is a gate with its current use.
 type GateInfo struct {
-	Name       string     // The gate's name.
-	Limits     GateLimits // The current limits.
-	Revision   int        // A counter that increases with each change.
-	Declared   bool       // Whether jobs declared the limits, as opposed to an operator.
-	Permits    int        // The permits in use.
-	ReadyRuns  int        `json:"ready_runs"`  // The runs that are due but have not started.
-	HaltedKeys int        `json:"halted_keys"` // The keys that a failure has closed.
+	Name        string     // The gate's name.
+	Limits      GateLimits // The current limits.
+	Revision    int        // A counter that increases with each change.
+	Declared    bool       // Whether jobs declared the limits, as opposed to an operator.
+	Permits     int        // The permits in use.
+	ReadyRuns   int        `json:"ready_runs"`   // The runs that are due but have not started.
+	HaltedKeys  int        `json:"halted_keys"`  // The keys that a failure has closed.
+	TrippedKeys int        `json:"tripped_keys"` // The keys whose breaker has tripped.
 }
 
 // Gates manages the gates of one node group.
@@ -75,8 +106,13 @@ func (g Gates) Get(ctx context.Context, name string) (GateInfo, error) {
 	return response.Gate, err
 }
 
-// Set creates a gate or replaces all its limits. From then on, the limits that jobs declare are ignored.
+// Set creates a gate or replaces its limits. From then on, the limits that jobs declare are ignored.
 func (g Gates) Set(ctx context.Context, name string, limits GateLimits) error {
+	if limits.Breaker != nil {
+		if err := g.client.require(ctx, breakersFeature); err != nil {
+			return err
+		}
+	}
 	return g.client.request(ctx, post(g.path(name), object{"limits": limits}, "changed"), &None{})
 }
 
@@ -88,6 +124,14 @@ func (g Gates) Override(ctx context.Context, name, key string, limits *KeyLimits
 // Release reopens a key that a failure has halted.
 func (g Gates) Release(ctx context.Context, name, key string) error {
 	return g.client.request(ctx, post(g.path(name, "release"), object{"key": key}, "changed"), &None{})
+}
+
+// ResetBreaker lets the runs of a tripped key start, and returns false if the key had not tripped. It never reopens a halted key.
+func (g Gates) ResetBreaker(ctx context.Context, name, key string) (bool, error) {
+	if err := g.client.require(ctx, breakersFeature); err != nil {
+		return false, err
+	}
+	return g.client.change(ctx, g.path(name, "release"), object{"key": key, "breaker": true})
 }
 
 // Delete deletes a gate that has no active runs and no halted keys.

@@ -5,6 +5,7 @@ package raftsman
 import (
 	"context"
 	"errors"
+	"net/http"
 	"time"
 )
 
@@ -97,6 +98,8 @@ type RetryParams struct {
 	RerunSteps []string // Steps of a workflow that run again although they succeeded.
 	SkipSteps  []string // Failed steps of a workflow that count as successful.
 	FromStart  bool     // Whether the new run discards the checkpoints, signals and finished steps.
+	// IncludeFailed also selects a run that has failed permanently. Otherwise only a run that has used up its retries is retried.
+	IncludeFailed bool
 }
 
 // Retry runs the job's last dead run again, and returns ACCEPTED or NOT_DEAD. The new run keeps the checkpoints, and a
@@ -107,12 +110,33 @@ func (j *JobHandle) Retry(ctx context.Context, params RetryParams) (string, erro
 	if params.FromStart {
 		needed = checkpointsFeature
 	}
+	if body.set("include_failed", params.IncludeFailed); params.IncludeFailed {
+		needed = includeFailedFeature
+	}
 	if len(body) > 0 {
 		if err := j.client.require(ctx, needed); err != nil {
 			return "", err
 		}
 	}
 	return j.perform(ctx, j.path("retry"), body.set("reason", params.Reason))
+}
+
+// Dismiss closes the job's last failure without running it again, and returns DISMISSED or NOT_DEAD. Below feature level 19, it finds
+// only a run that has used up its retries.
+func (j *JobHandle) Dismiss(ctx context.Context, reason string) (string, error) {
+	err := j.client.require(ctx, includeFailedFeature)
+	if err != nil && !hasReason(err, "NODE_BEHIND") {
+		return "", err
+	}
+	return j.perform(ctx, j.path("dismiss"), object{}.set("include_failed", err == nil).set("reason", reason))
+}
+
+// Delete removes the job with its runs and its log, and returns DELETED. While a run executes, it returns EXECUTING and changes nothing.
+func (j *JobHandle) Delete(ctx context.Context, reason string) (string, error) {
+	var response struct{ Outcome string }
+	path := withQuery(apiPath("jobs", j.ID), object{}.set("reason", reason))
+	err := j.client.request(ctx, call{method: http.MethodDelete, path: path, field: "outcome"}, &response)
+	return response.Outcome, err
 }
 
 // TriggerParams are the optional settings of [JobHandle.Trigger].

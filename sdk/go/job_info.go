@@ -21,6 +21,7 @@ type JobInfo struct {
 	CreateTime      time.Time `json:"create_time"`      // The time of the submit.
 	EndTime         time.Time `json:"end_time"`         // Zero while the job is active.
 	NextTime        time.Time `json:"next_time"`        // When the next run is due, or zero.
+	SuspendTime     time.Time `json:"suspend_time"`     // Zero unless the job is suspended.
 	WhyWaiting      string    `json:"why_waiting"`      // A human-readable reason why the job is not running.
 	Run             *RunInfo  // The active or last run, if there is one.
 	Parent          *Parent   // Set for the child of a workflow.
@@ -28,18 +29,20 @@ type JobInfo struct {
 
 // JobSpec has the main fields of a job's stored specification. Secret params are never returned.
 type JobSpec struct {
-	TaskID      string            `json:"task_id"`    // The application's name for the job.
-	NodeGroup   string            `json:"node_group"` // The TaskTrackers that may run the job.
-	Kind        string            // The job's kind.
-	Payload     []byte            `json:"payload_base64"` // The job's input. Lists omit it.
-	ContentType string            `json:"content_type"`   // The payload's media type.
-	Params      map[string]string // The string parameters.
-	Priority    int               // Smaller numbers run first.
-	Cron        *CronSchedule     // Set for a cron job.
-	Description string            // What the job is for.
-	Owner       string            // Who is responsible for the job.
-	Tags        []string          // The labels for searching.
-	Raw         json.RawMessage   `json:"-"` // All fields, as the HTTP API returned them.
+	TaskID        string            `json:"task_id"`    // The application's name for the job.
+	NodeGroup     string            `json:"node_group"` // The TaskTrackers that may run the job.
+	Kind          string            // The job's kind.
+	Payload       []byte            `json:"payload_base64"` // The job's input. Lists omit it, and it is empty if it is secret.
+	ContentType   string            `json:"content_type"`   // The payload's media type.
+	Params        map[string]string // The string parameters.
+	Priority      int               // Smaller numbers run first.
+	Cron          *CronSchedule     // Set for a cron job.
+	Interval      time.Duration     `json:"-"`              // Set for a repeat job.
+	SecretPayload bool              `json:"secret_payload"` // Whether reads omit the payload.
+	Description   string            // What the job is for.
+	Owner         string            // Who is responsible for the job.
+	Tags          []string          // The labels for searching.
+	Raw           json.RawMessage   `json:"-"` // All fields, as the HTTP API returned them.
 }
 
 // UnmarshalJSON reads a Job of the HTTP API.
@@ -47,10 +50,15 @@ func (s *JobSpec) UnmarshalJSON(data []byte) error {
 	type plain JobSpec
 	var spec struct {
 		plain
-		Shown json.RawMessage `json:"payload"`
+		Shown    json.RawMessage `json:"payload"`
+		OnDemand bool            `json:"on_demand"`
+		Repeat   struct{ Interval duration }
 	}
 	err := json.Unmarshal(data, &spec)
 	*s = JobSpec(spec.plain)
+	if !spec.OnDemand {
+		s.Interval = time.Duration(spec.Repeat.Interval)
+	}
 	s.Payload, s.Raw = shownBytes(spec.Shown, spec.Payload), append(json.RawMessage(nil), data...)
 	return err
 }
@@ -74,6 +82,8 @@ type RunInfo struct {
 	Result      Bytes     // The value that the job returned.
 	Error       string    // The error, if the run did not succeed.
 	Progress    Progress  // The last reported progress.
+
+	ProgressMessage string `json:"progress_message"` // The text that came with Progress.
 
 	Parked         *Parked // Set while the run snoozes or waits for a time or a signal.
 	Parks          int     // How many executions ended with a wait. They count as neither retries nor reclaims.
@@ -149,4 +159,21 @@ func (j *JobHandle) Runs() *Pager[RunInfo] {
 // Logs lists the job's events and the lines that its code logged.
 func (j *JobHandle) Logs() *Pager[LogEntry] {
 	return list[LogEntry](j.client, j.path("logs"), "entries", object{"page_size": defaultPageSize})
+}
+
+// LogPage holds the entries that a job's log has gained.
+type LogPage struct {
+	Entries []LogEntry // The new entries, oldest first. A long log takes several pages.
+	Cursor  string     // The argument of the next call.
+	Ended   bool       // Whether the job has finished and no entries remain.
+}
+
+// LogsAfter returns the entries that were written after the cursor of an earlier page. An empty cursor starts at the first entry.
+func (j *JobHandle) LogsAfter(ctx context.Context, cursor string) (page LogPage, err error) {
+	if err := j.client.require(ctx, logCursorFeature); err != nil {
+		return page, err
+	}
+	path := withQuery(j.path("logs"), object{"after": firstOf(cursor, "start")})
+	err = j.client.request(ctx, get(path, "cursor"), &page)
+	return page, err
 }

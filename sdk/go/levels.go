@@ -35,16 +35,23 @@ var (
 	reportsFeature     = feature{level: 18, name: "ReportOn"}
 	countRunsFeature   = feature{level: 18, name: "CountRuns"}
 	urlJobsFeature     = feature{level: 18, name: "jobs that call a URL"}
+
+	putScheduleFeature   = feature{level: 19, name: "Schedules.Put"}
+	secretPayloadFeature = feature{level: 19, name: "SecretPayload"}
+	breakersFeature      = feature{level: 19, name: "breakers"}
+	cancelWaitingFeature = feature{level: 19, name: "CancelWaiting"}
+	logCursorFeature     = feature{level: 19, name: "LogsAfter"}
+	includeFailedFeature = feature{level: 19, name: "IncludeFailed"}
 )
 
 // requiredFeature returns the newest feature that an encoded job or step uses.
 func requiredFeature(job object) feature {
-	// An older leader gives such a job to any worker.
-	if job["kind"] == "raftsman.http" {
-		return urlJobsFeature
+	if _, isUsed := job["secret_payload"]; isUsed {
+		return secretPayloadFeature
 	}
-	if notify, _ := job["notify"].(object); notify["report_on"] != nil && notify["report_on"] != ReportNever {
-		return reportsFeature
+	gate, _ := job["gate"].(object)
+	if limits, _ := gate["limits"].(*GateLimits); limits != nil && limits.Breaker != nil {
+		return breakersFeature
 	}
 	var newest feature
 	if cron, ok := job["cron"].(*CronSchedule); ok && (cron.Calendar != "" || cron.Shift != 0) {
@@ -60,6 +67,13 @@ func requiredFeature(job object) feature {
 		if _, isUsed := repeat["count_runs"]; isUsed {
 			newest = countRunsFeature
 		}
+	}
+	if notify, _ := job["notify"].(object); notify["report_on"] != nil && notify["report_on"] != ReportNever {
+		newest = reportsFeature
+	}
+	// An older leader gives such a job to any worker.
+	if job["kind"] == "raftsman.http" {
+		newest = urlJobsFeature
 	}
 	steps, _ := job["steps"].([]object)
 	for _, step := range steps {
@@ -125,6 +139,9 @@ func lacksCall(err error) bool {
 	case "PATH_UNKNOWN", "UNSUPPORTED", "NODE_BEHIND":
 		return true
 	case "PERMISSION_DENIED":
+		if failure.requiredRoles != "" {
+			return failure.requiredRoles == "admin"
+		}
 		return strings.Contains(failure.Message, "requires a token that has the role admin")
 	}
 	return false

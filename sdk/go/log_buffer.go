@@ -37,6 +37,11 @@ func newLogLine(level, text string) logLine {
 	return logLine{Time: time.Now().UTC().Truncate(time.Millisecond), Level: level, Text: truncateMiddle(text, lineBytesMax)}
 }
 
+type progressReport struct {
+	Progress
+	message string
+}
+
 type logBuffer struct {
 	bytesMax int
 	changed  chan struct{}
@@ -44,7 +49,7 @@ type logBuffer struct {
 	mutex                            sync.Mutex
 	lines, tail                      []logLine
 	count, bytes, tailBytes, dropped int
-	progress, latest                 *Progress // Only latest remains after the progress was sent.
+	progress, latest                 *progressReport // Only latest remains after the progress was sent.
 	isClosed                         bool
 }
 
@@ -69,7 +74,7 @@ func (b *logBuffer) add(level, text string) {
 	}
 }
 
-func (b *logBuffer) setProgress(progress Progress) {
+func (b *logBuffer) setProgress(progress progressReport) {
 	b.mutex.Lock()
 	defer b.mutex.Unlock()
 	b.progress, b.latest = &progress, &progress
@@ -113,7 +118,7 @@ func (b *logBuffer) linesForResult(bytesMax int) []logLine {
 }
 
 // takeProgress returns the progress if it has changed since the last call.
-func (b *logBuffer) takeProgress() *Progress {
+func (b *logBuffer) takeProgress() *progressReport {
 	b.mutex.Lock()
 	defer b.mutex.Unlock()
 	progress := b.progress
@@ -124,7 +129,7 @@ func (b *logBuffer) takeProgress() *Progress {
 func (b *logBuffer) lastProgress() Progress {
 	b.mutex.Lock()
 	defer b.mutex.Unlock()
-	return *firstOf(b.latest, &Progress{})
+	return firstOf(b.latest, &progressReport{}).Progress
 }
 
 func (b *logBuffer) acknowledge(upTo int) {

@@ -3,9 +3,11 @@ package raftsman_test
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"log/slog"
+	"net/http"
 	"os"
 	"reflect"
 	"strings"
@@ -130,6 +132,14 @@ func receive[T any](t *testing.T, channel <-chan T) T {
 		t.Fatal("timed out waiting for a channel")
 		panic("unreachable")
 	}
+}
+
+// getJSON reads a route of the HTTP API for which the SDK has no call.
+func getJSON(path string, target any) {
+	address, _, _ := strings.Cut(cluster.Addresses, ",")
+	response := must(http.Get("http://" + address + path))
+	defer response.Body.Close()
+	check(json.NewDecoder(response.Body).Decode(target))
 }
 
 var echo = raftsman.Define[string, string]("echo")

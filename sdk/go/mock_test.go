@@ -228,7 +228,10 @@ func serveJobs(t *testing.T, jobs string) (*raftsman.TaskTracker, <-chan string)
 func TestBlockedJobsFailAndStopTheTaskTracker(t *testing.T) {
 	tracker, reports := serveJobs(t, `{"execution":"1","kind":"echo","run_timeout":"1ms"},{"execution":"2","kind":"echo","run_timeout":"1ms"}`)
 	tracker.BlockedMax = 1
+	causes := make(chan raftsman.FailureCause, 2)
+	tracker.OnFailure = func(_ context.Context, failure raftsman.Failure) { causes <- failure.Cause }
 	equal(t, errors.Is(tracker.Run(testContext(t)), raftsman.ErrTooManyBlockedJobs), true)
+	equal(t, receive(t, causes), raftsman.CauseTimeout)
 	// The two results may share a request.
 	var all string
 	for strings.Count(all, `"action"`) < 2 {

@@ -12,10 +12,12 @@ const NoDuration time.Duration = -1
 // cluster's. A field that is set replaces the default as a whole, even if it is a map, a slice or a pointer to a struct.
 type Options struct {
 	// TaskID is the application's name for the job, which is unique among the active jobs of its node group. Default: a time-ordered id.
+	// It has at most 256 characters. Other libraries call it job_id, jobId or UniqueOpts.
 	TaskID string
-	// NodeGroup selects the TaskTrackers that may run the job. Default: [Config.NodeGroup].
+	// NodeGroup selects the TaskTrackers that may run the job. Other libraries call it Queue. Default: [Config.NodeGroup].
 	NodeGroup string
-	// IdempotencyKey makes identical submits within 24 hours create one job, even if that job has finished. At most 64 characters.
+	// IdempotencyKey makes identical submits within 24 hours create one job, even if that job has finished. At most 256 characters.
+	// The other SDKs call it a request id.
 	IdempotencyKey string
 	// OnConflict applies if an active job has the same task id. Default: [ConflictIgnore].
 	OnConflict OnConflict
@@ -25,6 +27,9 @@ type Options struct {
 	Params map[string]string
 	// SecretParams are parameters that only the executing TaskTracker receives, merged into [Execution.Params].
 	SecretParams Secrets
+	// SecretPayload hides the payload from every read, so that only the executing TaskTracker receives it. Results, errors and logs stay
+	// visible. Steps and shards inherit the option, and a workflow has it if the definition of one of its steps does.
+	SecretPayload bool
 	// Priority orders ready jobs; smaller numbers run first. Default: 100.
 	Priority *int
 	// Trace is the W3C trace context. Default: that of the submit's context.
@@ -32,7 +37,7 @@ type Options struct {
 
 	// Delay runs the job once after this time. Delay, RunAt, Cron and Repeat exclude each other, and each replaces the others' defaults.
 	Delay time.Duration
-	// RunAt runs the job once, no earlier than this time.
+	// RunAt runs the job once, no earlier than this time. Other libraries call it ScheduledAt or eta.
 	RunAt time.Time
 	// Cron runs the job at each occurrence of a cron expression.
 	Cron *Cron
@@ -59,11 +64,12 @@ type Options struct {
 	// Debounce merges the submits that have the same TaskID into one run.
 	Debounce *Debounce
 
-	// MaxRetries is the number of retries after the first execution. Default: 0.
+	// MaxRetries is the number of retries after the first execution. Default: 0. River's MaxAttempts and BullMQ's attempts also count the
+	// first execution, so they are one more.
 	MaxRetries *int
 	// Backoff is the delay before each retry. Default: a fixed 30 seconds.
 	Backoff Backoff
-	// Timeout ends the context of each execution after this time. Default: no limit.
+	// Timeout ends the context of each execution after this time. Other libraries call it JobTimeout or time_limit. Default: no limit.
 	Timeout time.Duration
 	// StartDeadline skips a run that has not started this long after it became due. Default: no limit.
 	StartDeadline time.Duration
@@ -233,7 +239,7 @@ func (o Options) encode() (object, error) {
 		set("start_deadline", o.StartDeadline).set("labels", o.Labels).set("sticky_key", o.StickyKey).set("may_spawn", o.MaySpawn).
 		set("need_feedback", o.FeedbackGroup != "").set("submit_node_group", firstOf(o.FeedbackGroup, o.SubmitterGroup)).
 		set("description", o.Description).set("owner", o.Owner).set("tags", o.Tags).set("on_demand", o.OnDemand).
-		set("at_most_once", o.AtMostOnce)
+		set("at_most_once", o.AtMostOnce).set("secret_payload", o.SecretPayload || o.Workflow.hasSecretStep())
 	cron := CronSchedule{DST: o.DST, Calendar: o.Calendar, Shift: o.Shift}
 	if o.Cron != nil {
 		cron.Cron = *o.Cron

@@ -64,6 +64,8 @@ type limits struct {
 	SamplesPerPoll int `json:"samples_per_poll_max"`
 	// ResultLinesBytes is 0 if the cluster would reject log lines in a result.
 	ResultLinesBytes int `json:"result_lines_bytes_max"`
+	// ProgressMessageBytes is 0 if the cluster would reject a progress message.
+	ProgressMessageBytes int `json:"progress_message_bytes_max"`
 }
 
 var defaultLimits = limits{ResultBytes: 64 << 10, ErrorBytes: 8 << 10, LogBytes: 64 << 10, Grace: duration(10 * time.Second)}
@@ -84,7 +86,7 @@ type executionResult struct {
 	Lines  []logLine    `json:"lines,omitempty"`
 }
 
-// execute runs a job with its middleware, sends its items and steps, and logs a failure. It also returns the job's error.
+// execute runs a job with its middleware, sends its items and steps, and reports a failure. It also returns the job's error.
 func (t *TaskTracker) execute(job *Execution, handler Handler, limits limits) (executionResult, error) {
 	job.tracker, job.decoding = t, t.Decoding
 	if decoding, ok := t.DecodingByKind[job.Kind]; ok {
@@ -116,9 +118,11 @@ func (t *TaskTracker) execute(job *Execution, handler Handler, limits limits) (e
 	result := job.result(data, err, limits)
 	if panicked := (*PanicError)(nil); errors.As(err, &panicked) {
 		result.Origin = originOfPanic(panicked.Value, panicStack)
+	} else if typed := (*typedError)(nil); errors.As(err, &typed) {
+		result.Origin = &errorOrigin{Type: typed.name}
 	}
 	if err != nil && !errors.Is(err, ErrParked) {
-		job.logFailure(result.Action, err)
+		t.reportFailure(job, result.Action, err)
 	}
 	return result, err
 }
@@ -176,30 +180,4 @@ func innermostCause(err error) error {
 		err = inner
 	}
 	return err
-}
-
-func (e *Execution) logFailure(action string, err error) {
-	attributes := []any{"action", action, "error", err}
-	if stack := stackOf(err); stack != "" {
-		attributes = append(attributes, "stack", stack)
-		e.Log("ERROR", err.Error()+"\n"+stack)
-	}
-	if action == ActionLater {
-		e.appLogger().Info("job postponed", attributes...)
-	} else {
-		e.appLogger().Error("job failed", attributes...)
-	}
-}
-
-// stackOf returns the stack of a panic, or the details that an error library prints for %+v. Ordinary errors have neither.
-func stackOf(err error) string {
-	var panicked *PanicError
-	if errors.As(err, &panicked) {
-		return panicked.Stack
-	}
-	var detailed fmt.Formatter
-	if errors.As(err, &detailed) {
-		return fmt.Sprintf("%+v", detailed)
-	}
-	return ""
 }

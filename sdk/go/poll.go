@@ -40,6 +40,7 @@ type push struct {
 	HasCheckpoints  bool     `json:"has_checkpoints"`
 	CheckpointScope string   `json:"checkpoint_scope"`
 	IsAtMostOnce    *bool    `json:"at_most_once"`
+	IsSecret        bool     `json:"secret_payload"`
 }
 
 // decode is like json.Unmarshal, which would scan each JSON payload twice. Until the rest is decoded, a payload's place holds its index.

@@ -149,10 +149,11 @@ type linesAck struct {
 	UpTo int `json:"up_to"`
 }
 
-func (s *session) sendLines(ctx context.Context, execution string, log *logBuffer, lines []logLine, progress *Progress) bool {
+func (s *session) sendLines(ctx context.Context, execution string, log *logBuffer, lines []logLine, progress *progressReport) bool {
 	body := object{}
 	if progress != nil {
-		body["progress"] = []object{{"execution": execution, "done": progress.Done, "total": progress.Total}}
+		report := object{"execution": execution, "done": progress.Done, "total": progress.Total}
+		body["progress"] = []object{report.set("message", cutAt(progress.message, s.currentLimits().ProgressMessageBytes))}
 	}
 	if len(lines) == 0 {
 		if progress != nil {
@@ -201,9 +202,13 @@ func (s *session) originBytesMax() int {
 	case <-s.connected:
 	case <-s.ctx.Done():
 	}
+	return s.currentLimits().OriginBytes
+}
+
+func (s *session) currentLimits() limits {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
-	return s.limits.OriginBytes
+	return s.limits
 }
 
 func (s *session) complete(result executionResult) error {
@@ -230,9 +235,7 @@ func (s *session) complete(result executionResult) error {
 
 // completeWithLines sends a result together with its last log lines if they fit, and reports whether that succeeded. It does not retry.
 func (s *session) completeWithLines(result executionResult, log *logBuffer) bool {
-	s.mutex.Lock()
-	limits := s.limits
-	s.mutex.Unlock()
+	limits := s.currentLimits()
 	if result.Lines = log.linesForResult(limits.ResultLinesBytes); len(result.Lines) == 0 {
 		return false
 	}

@@ -82,6 +82,7 @@ func clusterError(text []byte) *Error {
 			Message string
 			Details []struct {
 				Domain, Reason  string
+				Metadata        map[string]any
 				FieldViolations []violation `json:"field_violations"`
 			}
 		}
@@ -91,6 +92,7 @@ func clusterError(text []byte) *Error {
 	for _, detail := range body.Error.Details {
 		if detail.Domain == "raftsman" {
 			failure.Reason = detail.Reason
+			failure.requiredRoles, _ = detail.Metadata["required_roles"].(string)
 		}
 		failure.addViolations(detail.FieldViolations)
 	}

@@ -195,6 +195,7 @@ func (s *session) pollUntilLeft() error {
 		s.apply(response, sent)
 		if !hasConnected {
 			close(s.connected)
+			s.tracker.warnOfUnservedKinds()
 			if s.tracker.Ready != nil {
 				s.tracker.Ready()
 			}
@@ -315,7 +316,7 @@ func (s *session) accept(job *push, slots int) {
 func (s *session) start(pushed *push, handler Handler) {
 	job, limits := &runningJob{Execution: &pushed.Execution, acceptedAt: time.Now(), verdict: make(chan verdict, 1)}, s.limits
 	job.worker, job.isDraining = &s.who, s.hasBegunToDrain
-	job.steps.backend = clusterSteps{s, job.ID}
+	job.steps.backend, job.steps.isSecret = clusterSteps{s, job.ID}, pushed.IsSecret
 	job.checkpoints.needsRead, job.checkpoints.scope = pushed.HasCheckpoints, pushed.CheckpointScope
 	job.checkpoints.order.runTimeout = time.Duration(pushed.RunTimeout)
 	job.checkpoints.mayRestart = pushed.IsAtMostOnce != nil && !*pushed.IsAtMostOnce
@@ -327,8 +328,7 @@ func (s *session) start(pushed *push, handler Handler) {
 		defer release()
 		result, _ := s.tracker.execute(job.Execution, handler, limits)
 		end := verdict{result: result}
-		cause := context.Cause(job.ctx)
-		if result.Action == ActionException && (cause == ErrDisconnected || cause == ErrShutdown) {
+		if job.isInterrupted(result.Action) {
 			end.returnReason = returnInterrupted
 		}
 		if !s.settle(job, end) {

@@ -34,6 +34,8 @@ type SimulationResult struct {
 	Items        []Item        // The emitted items.
 	Continuation *Workflow     // The argument of [Execution.Continue].
 
+	ProgressMessage string // The message of the last reported progress.
+
 	Checkpoints []Checkpoint   // The checkpoints of the run, oldest first.
 	Signals     []UnreadSignal // The signals that the run has not received.
 	Parked      *Parked        // Set if the execution ended with a wait or a snooze.
@@ -58,7 +60,7 @@ func (t *TaskTracker) Simulate(ctx context.Context, simulation Simulation) (Simu
 		ID: "1", RunID: "1.0/0", JobID: "1.0", TaskID: firstOf(request.TaskID, "test"), Kind: request.Kind,
 		NodeGroup: firstOf(request.NodeGroup, t.NodeGroup), Params: ownCopy(request.Params), Exact: request.Payload,
 		ContentType: request.ContentType, Attempt: attempt, Retries: attempt - 1, PlannedTime: time.Now(),
-		Trace: firstOf(request.Trace, TraceFrom(ctx)),
+		Trace: firstOf(request.Trace, TraceFrom(ctx)), RetriesLeft: Ptr(max(*firstOf(request.MaxRetries, Ptr(0))-(attempt-1), 0)),
 	}
 	maps.Copy(job.Params, request.SecretParams)
 	backend := &localSteps{inputs: simulation.Inputs}
@@ -69,6 +71,7 @@ func (t *TaskTracker) Simulate(ctx context.Context, simulation Simulation) (Simu
 		job.PlannedTime, job.checkpoints.needsRead = firstOf(previous.plannedTime, job.PlannedTime), true
 	}
 	job.steps.backend, job.checkpoints.hasAtMostOnceOption = backend, request.AtMostOnce
+	job.steps.isSecret = request.SecretPayload
 	job.isDraining = func() bool { return simulation.Draining }
 	defer job.begin(ctx, t.logger(), request.Timeout, defaultLimits)()
 	result, err := t.execute(job, handler, defaultLimits)
@@ -81,7 +84,7 @@ func (t *TaskTracker) Simulate(ctx context.Context, simulation Simulation) (Simu
 		simulated.Items, simulated.Continuation = backend.items, job.steps.continuation
 	}
 	if progress := job.log.takeProgress(); progress != nil {
-		simulated.Progress = *progress
+		simulated.Progress, simulated.ProgressMessage = progress.Progress, progress.message
 	}
 	for _, line := range job.log.pendingLines() {
 		simulated.Logs = append(simulated.Logs, LogEntry{Time: line.Time, Level: line.Level, Type: "BIZ", Text: line.Text, RunID: job.RunID})

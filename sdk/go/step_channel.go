@@ -115,7 +115,8 @@ type stepBackend interface {
 }
 
 type stepChannel struct {
-	backend stepBackend
+	backend  stepBackend
+	isSecret bool // Whether the job has a secret payload, which its steps inherit.
 
 	mutex            sync.Mutex
 	batch            []Item
@@ -132,6 +133,9 @@ func (s *stepChannel) finish(ctx context.Context, jobError error) error {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 	s.flush(ctx)
+	if s.continuation.hasSecretStep() && !s.isSecret {
+		return Failed("a returned step has a secret payload, but would be stored readable; set SecretPayload on the job that returns it")
+	}
 	if s.continuation != nil && s.failure == nil {
 		fields := object{"first": s.sent}
 		if s.failure = Permanent(s.continuation.encodeInto(fields)); s.failure == nil {

@@ -180,6 +180,9 @@ func (c *Client) enqueue(ctx context.Context, batch *Batch, submit *pendingSubmi
 	if submit.body, err = json.Marshal(body); err != nil {
 		return nil, err
 	}
+	if recorder := c.transport.recorder; recorder != nil {
+		return recorder.record(batch.Requests), nil
+	}
 	var needed feature
 	for _, job := range jobs {
 		if used := requiredFeature(job); used.level > needed.level {

@@ -31,7 +31,7 @@ type TaskTracker struct {
 	NodeGroup string
 	// Identity is a name that is unique in the node group. By default, it is generated from the host name and the process id.
 	Identity string
-	// Slots is the maximum number of simultaneous executions. 0 means 1.
+	// Slots is the maximum number of simultaneous executions, which River calls MaxWorkers. 0 means 1.
 	Slots int
 	// Handlers are the job functions by kind. [AddWorker] adds typed ones.
 	Handlers map[string]Handler
@@ -41,6 +41,9 @@ type TaskTracker struct {
 	Fallback Handler
 	// Middleware wraps every execution. The first one is outermost.
 	Middleware []Middleware
+	// OnFailure is called once for each execution that fails or times out, for example to report it to an error tracker. It is not
+	// called for a job that was cancelled, interrupted or parked. The result waits up to five seconds for it.
+	OnFailure func(ctx context.Context, failure Failure)
 	// Labels make the TaskTracker eligible for the jobs that require them.
 	Labels map[string]string
 	// DrainTimeout is how long running jobs may continue after the context of Run has ended. Their contexts then end, and they are
@@ -79,6 +82,8 @@ type TaskTracker struct {
 	runError      atomic.Pointer[error]
 	// lossyKinds holds the kinds about whose payloads the TaskTracker has warned.
 	lossyKinds sync.Map
+	// definedGroups holds the node group of each definition that names one, by kind.
+	definedGroups map[string]string
 }
 
 // Who identifies a TaskTracker or Listener in each of its requests.

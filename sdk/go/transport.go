@@ -44,6 +44,8 @@ type transport struct {
 	logger           *slog.Logger
 	// retriesSetupErrors treats a TLS problem like an outage, as the first release did.
 	retriesSetupErrors bool
+	// recorder receives the submits in place of a cluster, and all other calls fail.
+	recorder *Recorder
 }
 
 var (
@@ -101,6 +103,9 @@ func post(path string, body any, field string) call {
 
 // send retries until a JobTracker responds or ctx ends. It returns the time at which the last attempt was sent.
 func (t *transport) send(ctx context.Context, request call, response any) (time.Time, error) {
+	if t.recorder != nil {
+		return time.Time{}, recordingError(request)
+	}
 	body, isEncoded := request.body.(json.RawMessage)
 	if request.body != nil && !isEncoded {
 		var err error
@@ -234,6 +239,9 @@ func (t *transport) attempt(parent context.Context, index int, request call, bod
 	}
 	if request.isShared && !request.isIndivisible {
 		message.Header.Set("X-Raftsman-Shared", "1")
+	}
+	if _, isPoll := request.body.(pollRequest); isPoll {
+		message.Header.Set("X-Raftsman-Process", processNumber())
 	}
 	if request.submitter != "" {
 		message.Header.Set("X-Raftsman-Submitter", request.submitter)

@@ -120,6 +120,11 @@ func inspectable(err error) (safe error) {
 	return err
 }
 
+// cutAt returns the valid UTF-8 in the first bytesMax bytes.
+func cutAt(text string, bytesMax int) string {
+	return strings.ToValidUTF8(text[:min(len(text), bytesMax)], "")
+}
+
 // truncateMiddle returns valid UTF-8 of at most bytesMax bytes. It keeps both ends, because the cause is often at the end.
 func truncateMiddle(text string, bytesMax int) string {
 	const markerBytes = 40

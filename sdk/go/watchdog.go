@@ -27,8 +27,11 @@ func (s *session) watch() {
 		}
 		for _, job := range overdue {
 			// A retry would run concurrently with the blocked goroutine.
-			result := job.result(nil, Failed("did not stop after its run timeout"), limits)
-			s.abandon(job, verdict{result: result}, "job did not stop after its run timeout and is abandoned")
+			err := Failed("did not stop after its run timeout")
+			if s.abandon(job, verdict{result: job.result(nil, err, limits)}, "job did not stop after its run timeout and is abandoned") {
+				execution := job.Execution
+				s.spawn(func() { s.tracker.callFailureHook(execution, err) })
+			}
 		}
 		if err := s.checkBlocked(); err != nil {
 			s.drain(s.tracker.DrainTimeout, err)
@@ -59,13 +62,16 @@ func (s *session) stopExpiredJobs(now time.Time) (unstoppable, overdue []*runnin
 	return unstoppable, overdue, s.limits
 }
 
-func (s *session) abandon(job *runningJob, end verdict, message string) {
-	if s.settle(job, end) {
-		job.appLogger().Error(message)
-		s.mutex.Lock()
-		defer s.mutex.Unlock()
-		s.blocked++
+// abandon reports false if the job had already ended.
+func (s *session) abandon(job *runningJob, end verdict, message string) bool {
+	if !s.settle(job, end) {
+		return false
 	}
+	job.appLogger().Error(message)
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	s.blocked++
+	return true
 }
 
 func (s *session) checkBlocked() error {

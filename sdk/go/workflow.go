@@ -55,6 +55,9 @@ type Step struct {
 	Gate            *Gate  // Default: the workflow's gate, if that is held per execution.
 	GateKey         string // The key at the gate.
 	GateKeyFromItem bool   // Whether each child uses the key of its item instead.
+
+	// isSecret is set if the step's definition has a secret payload, which only the whole workflow can have.
+	isSecret bool
 }
 
 // Condition compares a param or a result with a fixed text. Set either Param or ResultOf.
@@ -138,6 +141,10 @@ func (w *Workflow) encodeInto(target object) error {
 	return nil
 }
 
+func (w *Workflow) hasSecretStep() bool {
+	return w != nil && slices.ContainsFunc(w.Steps, func(step Step) bool { return step.isSecret || step.Workflow.hasSecretStep() })
+}
+
 func (s Step) encode() (object, error) {
 	payload, contentType, err := encodePayload(s.Payload)
 	if err != nil {
@@ -180,6 +187,7 @@ func (s Step) withDefaults(kind string, defaults Options) Step {
 	s.Kind, s.NodeGroup, s.Params, s.Priority, s.MaxRetries, s.Backoff = kind, o.NodeGroup, o.Params, o.Priority, o.MaxRetries, o.Backoff
 	s.Timeout, s.StartDeadline, s.Labels, s.MaySpawn = o.Timeout, o.StartDeadline, o.Labels, slices.Clone(o.MaySpawn)
 	s.Gate, s.GateKey, s.FanOut, s.AtMostOnce = o.Gate, o.GateKey, o.FanOut, s.AtMostOnce || o.AtMostOnce
+	s.isSecret = s.isSecret || o.SecretPayload
 	if s.Workflow = firstOf(s.Workflow, o.Workflow); s.Workflow != nil {
 		s.Name, s.Kind = firstOf(s.Name, kind), ""
 	}

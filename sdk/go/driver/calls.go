@@ -24,8 +24,14 @@ type job struct {
 	OnConflict    raftsman.OnConflict `json:"on_conflict"`
 	AtMostOnce    bool                `json:"at_most_once"`
 	FixedDelay    bool                `json:"fixed_delay"`
+	SecretPayload bool                `json:"secret_payload"`
+	TimeZone      string              `json:"time_zone"`
 	Every         duration
-	Steps         []struct {
+	Gate          *struct {
+		Name, Key string
+		Breaker   *raftsman.Breaker
+	}
+	Steps []struct {
 		Name, Kind, Signal string
 		AtMostOnce         bool `json:"at_most_once"`
 	}
@@ -36,9 +42,13 @@ func (j job) request() raftsman.Request {
 		TaskID: j.TaskID, NodeGroup: j.NodeGroup, Params: j.Params, Priority: j.Priority, Delay: time.Duration(j.Delay),
 		MaxRetries: j.MaxRetries, Backoff: raftsman.Backoff{Fixed: time.Duration(j.RetryDelay)}, FeedbackGroup: j.FeedbackGroup,
 		OnConflict: j.OnConflict, Trace: raftsman.TraceContext{Traceparent: j.Traceparent}, AtMostOnce: j.AtMostOnce,
+		SecretPayload: j.SecretPayload,
+	}
+	if gate := j.Gate; gate != nil {
+		options.Gate, options.GateKey = &raftsman.Gate{Name: gate.Name, Limits: &raftsman.GateLimits{Breaker: gate.Breaker}}, gate.Key
 	}
 	if j.Cron != "" {
-		options.Cron = &raftsman.Cron{Expression: j.Cron}
+		options.Cron = &raftsman.Cron{Expression: j.Cron, TimeZone: j.TimeZone}
 	}
 	if j.Every != 0 {
 		options.Repeat = &raftsman.Repeat{Interval: time.Duration(j.Every), FixedDelay: j.FixedDelay}
@@ -79,6 +89,7 @@ func (d *driver) call(ctx context.Context, line command) (object, error) {
 		if line.Do == "submit_typed" {
 			request = typedJobs[line.Kind].request(line.Kind, line.Value, raftsman.Options{NodeGroup: line.NodeGroup, TaskID: line.TaskID})
 		}
+		request.IdempotencyKey = line.RequestID
 		handle, err := d.client.SubmitRequest(ctx, request)
 		if err != nil {
 			return nil, err
@@ -95,6 +106,8 @@ func (d *driver) call(ctx context.Context, line command) (object, error) {
 			jobs = append(jobs, submitted(result))
 		}
 		return object{"jobs": jobs}, err
+	case "call":
+		return d.callByName(ctx, line)
 	case "submit_burst":
 		return d.submitBurst(ctx, line), nil
 	case "submit_examples":

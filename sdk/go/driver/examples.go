@@ -23,6 +23,7 @@ var (
 	exponential = r.Backoff{Initial: time.Second, Max: time.Minute, JitterPercent: 10}
 	limitedGate = &r.Gate{Name: "limited", Limits: &r.GateLimits{
 		Concurrency: 2, TotalConcurrency: r.Ptr(9), Rate: "5/s", Burst: 3, TotalRate: "50/s", TotalBurst: 7, Hold: r.HoldRun,
+		Breaker: &r.Breaker{Failures: 5, ProbeInitial: time.Second, ProbeMax: time.Minute, GiveUpAfter: time.Hour},
 	}}
 	orderedGate = &r.Gate{Name: "ordered", Limits: &r.GateLimits{Ordered: true, HaltOnFailure: true}}
 )
@@ -40,7 +41,7 @@ func exampleOptions(nodeGroup string) map[string]r.Options {
 		},
 		"delay":     {Delay: time.Hour, MaxRetries: r.Ptr(2), Backoff: exponential, Gate: orderedGate},
 		"manual":    {OnDemand: true},
-		"timed":     {RunAt: tomorrow},
+		"timed":     {RunAt: tomorrow, SecretPayload: true},
 		"debounced": {Debounce: &r.Debounce{Delay: time.Minute, MaxWait: time.Hour}},
 		"cron": {
 			Cron: &r.Cron{Expression: "0 2 * * *", TimeZone: "Europe/Berlin"},

@@ -33,35 +33,40 @@ func (d *duration) UnmarshalText(text []byte) error {
 type command struct {
 	Do, Level, Text, Action, Error, Identity, Execution, Group, Reason, Name, Type, Order, Place string
 
-	Call, Percent, Slots int
-	Count, Keys          int
-	Done, Total          int
-	Close, Panic         bool
-	Timeout              duration
-	Kinds, Items, Causes []string
-	Kind                 string
-	Value                json.RawMessage
-	Typed                bool
-	Schedules            []extendedSchedule
-	Calls                []scriptCall
-	Job                  job
-	Jobs                 []job
-	JobID                string   `json:"job_id"`
-	RunID                string   `json:"run_id"`
-	NodeGroup            string   `json:"node_group"`
-	ResultsDir           string   `json:"results_dir"`
-	Result               []byte   `json:"result_base64"`
-	RetryAfter           duration `json:"retry_after"`
-	DrainTimeout         duration `json:"drain_timeout"`
-	TaskID               string   `json:"task_id"`
-	ScheduleSet          string   `json:"schedule_set"`
-	PruneAfter           duration `json:"prune_after"`
-	RetryUndecodable     bool     `json:"retry_undecodable"`
-	RejectMissingFields  bool     `json:"reject_missing_fields"`
-	IdempotencyKey       string   `json:"idempotency_key"`
-	FromStart            bool     `json:"from_start"`
-	AtMostOnce           bool     `json:"at_most_once"`
-	EnforceAtMostOnce    bool     `json:"enforce_at_most_once"`
+	Call, Percent, Slots                  int
+	Count, Keys                           int
+	Done, Total                           int
+	Close, Panic                          bool
+	Timeout                               duration
+	Kinds, Items, Causes                  []string
+	Kind, Message, Cron, Gate, Key, After string
+	Also                                  *command
+	TimeZone                              string `json:"time_zone"`
+	AfterMs                               int64  `json:"after_ms"`
+	RequestID                             string `json:"request_id"`
+	IncludeFailed                         bool   `json:"include_failed"`
+	Value                                 json.RawMessage
+	Typed                                 bool
+	Schedules                             []extendedSchedule
+	Calls                                 []scriptCall
+	Job                                   job
+	Jobs                                  []job
+	JobID                                 string   `json:"job_id"`
+	RunID                                 string   `json:"run_id"`
+	NodeGroup                             string   `json:"node_group"`
+	ResultsDir                            string   `json:"results_dir"`
+	Result                                []byte   `json:"result_base64"`
+	RetryAfter                            duration `json:"retry_after"`
+	DrainTimeout                          duration `json:"drain_timeout"`
+	TaskID                                string   `json:"task_id"`
+	ScheduleSet                           string   `json:"schedule_set"`
+	PruneAfter                            duration `json:"prune_after"`
+	RetryUndecodable                      bool     `json:"retry_undecodable"`
+	RejectMissingFields                   bool     `json:"reject_missing_fields"`
+	IdempotencyKey                        string   `json:"idempotency_key"`
+	FromStart                             bool     `json:"from_start"`
+	AtMostOnce                            bool     `json:"at_most_once"`
+	EnforceAtMostOnce                     bool     `json:"enforce_at_most_once"`
 }
 
 type driver struct {
@@ -95,12 +100,10 @@ func (d *driver) dispatch(line command) {
 	switch line.Do {
 	case "client": // An HTTP client has no identity.
 	case "submit", "submit_many", "submit_burst", "submit_examples", "submit_typed", "result", "result_typed", "cancel", "terminate",
-		"signal", "checkpoints", "retry", "run":
+		"signal", "checkpoints", "retry", "run", "call":
 		go d.respond(line)
 	case "tasktracker":
-		d.trackers.Add(1)
-		d.latest = d.newTracker(line)
-		go d.runTracker(d.latest)
+		d.startTrackers(line)
 	case "health":
 		health := d.latest.Health()
 		d.emit(object{"answer": line.Call, "live": health.Live, "ready": health.Ready, "reason": health.Reason})
@@ -148,10 +151,32 @@ func (d *driver) listen(group string) {
 	}
 }
 
+func (d *driver) startTrackers(line command) {
+	d.latest = d.newTracker(line)
+	trackers := []*raftsman.TaskTracker{d.latest}
+	if also := line.Also; also != nil {
+		line.NodeGroup, line.Identity = also.NodeGroup, also.Identity
+		trackers = append(trackers, d.newTracker(line))
+	}
+	var connected atomic.Int32
+	d.trackers.Add(int32(len(trackers)))
+	for _, tracker := range trackers {
+		tracker.Ready = func() {
+			if int(connected.Add(1)) == len(trackers) {
+				d.emit(object{"event": "ready"})
+			}
+		}
+		go d.runTracker(tracker)
+	}
+}
+
 func (d *driver) newTracker(line command) *raftsman.TaskTracker {
 	tracker := raftsman.NewTaskTracker(d.client, line.NodeGroup)
 	tracker.Identity, tracker.Slots, tracker.ResultsDir = line.Identity, line.Slots, line.ResultsDir
-	tracker.Ready = func() { d.emit(object{"event": "ready"}) }
+	tracker.OnFailure = func(_ context.Context, failure raftsman.Failure) {
+		d.emit(object{"event": "failed", "execution": failure.Job.ID, "cause": failure.Cause, "error": failure.Err.Error(),
+			"retries_left": failure.Job.RetriesLeft})
+	}
 	if line.DrainTimeout != 0 {
 		tracker.DrainTimeout = time.Duration(line.DrainTimeout)
 	}
@@ -189,7 +214,10 @@ func (d *driver) work(ctx context.Context, job *raftsman.Execution, payload []by
 	inbox := d.openInbox(job.ID)
 	defer d.emit(object{"event": "returned", "execution": job.ID})
 	began := object{"event": "began", "execution": job.ID, "fencing_token": job.ID, "run_id": job.RunID, "task_id": job.TaskID,
-		"kind": job.Kind, "params": job.Params, "payload_base64": payload, "attempt": job.Attempt}
+		"kind": job.Kind, "params": job.Params, "payload_base64": payload, "attempt": job.Attempt, "node_group": job.NodeGroup}
+	if job.RetriesLeft != nil {
+		began["retries_left"] = job.RetriesLeft
+	}
 	if trace := raftsman.TraceFrom(ctx); trace.Traceparent != "" {
 		began["traceparent"] = trace.Traceparent
 	}
@@ -207,7 +235,7 @@ func (d *driver) work(ctx context.Context, job *raftsman.Execution, payload []by
 				if line.Total == 0 {
 					line.Done, line.Total = line.Percent, 100
 				}
-				job.Progress(line.Done, line.Total)
+				job.ProgressWithMessage(line.Done, line.Total, line.Message)
 			case "emit", "inputs":
 				response, err := callStep(ctx, job, line)
 				d.reply(line, response, err)
