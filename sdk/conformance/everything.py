@@ -28,7 +28,7 @@ from suite.driver import Sdk
 SDKS_AT_A_TIME = 3
 # The parts that run on real clusters, each with the texts that select its cases.
 ALL_PARTS: dict[str, list[str]] = {part: [] for part in real_cluster.PARTS}
-QUICK_PARTS = {"values": [], "checkpoints": [": sdk"], "failover": [], "log_entries": []}
+QUICK_PARTS = {"values": [], "checkpoints": [": sdk"], "failover": [], "log_entries": [], "calls": []}
 
 
 def main() -> int:

@@ -14,6 +14,7 @@ from pathlib import Path
 import kit_path  # noqa: F401
 from cluster_cases import (
     bursts,
+    calls,
     checkpoints,
     connections,
     deploys,
@@ -26,6 +27,7 @@ from cluster_cases import (
     restarts,
     samples,
     schedules,
+    shared_process,
     slow_download,
     values,
 )
@@ -35,7 +37,8 @@ from suite.driver import Sdk
 # These parts have one case for each complete SDK.
 SCENARIOS = {"connections": connections.run, "failover": failover.run, "restarts": restarts.run, "bursts": bursts.run,
              "frozen_follower": frozen_follower.run, "headroom": headroom.run, "slow_download": slow_download.run,
-             "deploys": deploys.run, "failure_groups": failure_groups.run, "samples": samples.run, "log_entries": log_entries.run}
+             "deploys": deploys.run, "failure_groups": failure_groups.run, "samples": samples.run, "log_entries": log_entries.run,
+             "calls": calls.run, "shared_process": shared_process.run}
 PARTS = ("values", "schedules", "checkpoints", *SCENARIOS)
 # Each part takes at most a few minutes on an idle host.
 PART_SECONDS_MAX = 900

@@ -58,6 +58,8 @@ def decode(method: str, target: str, headers: Message, body: str) -> tuple[str, 
         request["key"] = headers.get("idempotency-key")
     if "x-raftsman-shared" in headers:
         request["is_shared"] = True
+    if process_number := headers.get("x-raftsman-process"):
+        request["process_number"] = int(process_number)
     if token := headers.get("authorization"):
         request["token"] = token.removeprefix("Bearer ")
     return call, request

@@ -72,7 +72,7 @@ class Session:
 
     def poll(self) -> Json:
         return self.call("poll", {"capacity": self.hello["capacity"], "kinds": self.hello.get("kinds", []), "running": sorted(self.held),
-                                  "draining": self.draining})
+                                  "draining": self.draining, "process_number": self.hello.get("process_number")})
 
     def call(self, call: str, request: Json) -> Json:
         return self.stream.call(call, {**self.sender, **request})

@@ -144,6 +144,8 @@ class Trackers:
         return {"answers": answers}
 
     def report(self, request: Json) -> Json:
+        if any(each.get("message") for each in request.get("progress", [])) and not self.limits.get("progress_message_bytes_max"):
+            raise ApiError(400, "INVALID_ARGUMENT", "progress.message: unknown field")
         lines = [(log["execution"], log["lines"]) for log in request.get("logs", []) if log.get("lines")]
         return {"logs": [{"execution": execution, "up_to": each[-1]["number"]} for execution, each in lines]}
 
@@ -176,6 +178,6 @@ def push(job: Job, execution: Execution) -> Json:
         "node_group": spec.get("node_group", ""), "kind": spec.get("kind", ""), "content_type": "application/octet-stream",
         "payload": job.payload, "params": spec.get("params", {}), "attempt": job.attempt, "retries": job.retries,
         "reclaims": job.attempt - 1 - job.retries, "planned_time": "2031-04-05T06:07:08.009Z", "due_time": "2031-04-05T06:07:08.009Z",
-        "term": 1, **{name: spec[name] for name in ("run_timeout", "trace", "parent", "at_most_once") if name in spec},
+        "term": 1, **{name: spec[name] for name in ("run_timeout", "trace", "parent", "at_most_once", "retries_left") if name in spec},
         **({"has_checkpoints": True} if spec.get("checkpoints") else {}),
     }
