@@ -4,8 +4,10 @@
 # `check.sh --quick` runs the QUICK_TESTS.
 set -euo pipefail
 cd "$(dirname "$0")"
-QUICK_TESTS=(arguments batching checkpoints client error-origin package run-job values)
+QUICK_TESTS=(admin arguments batching checkpoints client error-origin failures package run-job values)
 if [ "${1:-}" = --quick ]; then set -- "${QUICK_TESTS[@]}"; fi
+# shellcheck source=sdk/typescript/tools.sh
+. ./tools.sh
 sdk=$PWD
 tsc=$sdk/node_modules/.bin/tsc
 work=$(mktemp -d)
@@ -42,7 +44,8 @@ awk '/^```ts$/ { getline; file = "guide/" ($0 ~ /^\/\/ [a-z]+\.ts$/ ? $2 : "bloc
 compile --skipLibCheck
 tests=(node tests/run.js "$@")
 if [[ $# == 0 || " $* " == *" recipes "* ]]; then tests=("$sdk/../../scripts/test/with-postgres.sh" "${tests[@]}"); fi
-SDK_DIRECTORY=$sdk PROJECTS_DIRECTORY=$work "${tests[@]}"
+if [[ $# == 0 || " $* " == *" sentry "* ]]; then sentry=$(install_packages @sentry/node@11.27.0); fi
+SENTRY_MODULES=${sentry:-} SDK_DIRECTORY=$sdk PROJECTS_DIRECTORY=$work "${tests[@]}"
 
 if [ $# = 0 ]; then
     "$sdk/reference.sh" "$work/reference"

@@ -9,6 +9,7 @@ import {
   type Feedback,
   JobClient,
   type JobContext,
+  type JobFailure,
   type JobOptions,
   Later,
   prepareJob,
@@ -16,6 +17,7 @@ import {
   step,
   Worker,
 } from "../src/index.js";
+import { namedCalls } from "./calls.js";
 import { type Command, checkpointCalls, runScript } from "./checkpoints.js";
 import { submitExamples } from "./examples.js";
 import { PLACES } from "./places.js";
@@ -43,6 +45,10 @@ function chain(message?: string, ...causes: string[]): Error {
   return new Error(message, causes.length ? { cause: chain(...causes) } : {});
 }
 
+function toBreaker({ failures, probe_initial: initial, probe_max: max, give_up_after: giveUpAfter }: Command) {
+  return { failures, probe: { initial, max }, giveUpAfter };
+}
+
 function toArguments(job: Command) {
   const options: JobOptions = {
     taskId: job.task_id,
@@ -50,7 +56,10 @@ function toArguments(job: Command) {
     params: job.params,
     priority: job.priority,
     delay: job.delay,
-    cron: job.cron,
+    secretPayload: job.secret_payload,
+    cron: job.cron && { expression: job.cron, timeZone: job.time_zone },
+    gate: job.gate && (job.gate.breaker ? { name: job.gate.name, breaker: toBreaker(job.gate.breaker) } : job.gate.name),
+    gateKey: job.gate?.key,
     every: job.every && { interval: job.every, fixedDelay: job.fixed_delay },
     atMostOnce: job.at_most_once,
     steps: job.steps?.map(({ name, kind, signal, at_most_once }: Command) =>
@@ -71,9 +80,10 @@ function submitted(job: Pick<SubmittedJob, "id" | "outcome"> | Error): object {
 
 const calls: Record<string, (command: Command) => Promise<object>> = {
   ...checkpointCalls(client),
-  async submit({ job, timeout }) {
+  call: async (command) => namedCalls(client, toArguments)[command.name]?.(command) ?? Promise.reject(new Error("unknown call")),
+  async submit({ job, timeout, request_id: requestId }) {
     const [definition, payload, options] = toArguments(job);
-    return submitted(await client.submit(definition, payload, { ...options, requestTimeout: timeout }));
+    return submitted(await client.submit(definition, payload, { ...options, requestId, requestTimeout: timeout }));
   },
   async submit_burst({ job, count, keys = 1, order, close, timeout }) {
     const [definition, payload, options] = toArguments(job);
@@ -142,6 +152,8 @@ function work(job: JobContext<Uint8Array>): Promise<Uint8Array> {
     execution,
     fencing_token: execution,
     ...details,
+    node_group: job.nodeGroup,
+    retries_left: job.retriesLeft,
     payload_base64: base64(job.payload),
     traceparent: job.trace?.traceparent,
   });
@@ -152,7 +164,7 @@ function work(job: JobContext<Uint8Array>): Promise<Uint8Array> {
     const follow = async (command: Command) => {
       if (command.do === "script") await runScript(job, command.calls, write);
       else if (command.do === "log") job.log(command.text, command.level);
-      else if (command.do === "progress") job.progress(command.done ?? command.percent, command.total);
+      else if (command.do === "progress") job.progress(command.done ?? command.percent, command.total, command.message);
       else if (command.place) PLACES[command.place]?.(command.error);
       else if (command.do === "throw" || command.action === "EXECUTE_EXCEPTION") reject(chain(command.error, ...(command.causes ?? [])));
       else if (command.action === "EXECUTE_FAILED") reject(new Failed(command.error));
@@ -168,6 +180,10 @@ function work(job: JobContext<Uint8Array>): Promise<Uint8Array> {
   }).finally(() => write({ event: "returned", execution }));
 }
 
+function onFailure({ job, error, cause }: JobFailure): void {
+  write({ event: "failed", execution: String(job.fencingToken), cause, error: (error as Error).message, retries_left: job.retriesLeft });
+}
+
 function handleFeedback({ runId, success, attempt, result }: Feedback): Promise<void> {
   write({ event: "feedback", run_id: runId, success, attempt, result_base64: base64(result) });
   return new Promise((resolve, reject) => {
@@ -179,16 +195,28 @@ async function runWorker(command: Command): Promise<void> {
   const { node_group: nodeGroup, identity, slots: concurrency, results_dir: resultsDir, drain_timeout: drainTimeout } = command;
   // The validators of the typed jobs always reject missing fields.
   const { schedule_set: scheduleSet, prune_after: pruneAfter, retry_undecodable: retryUndecodable } = command;
-  const options = { scheduleSet, pruneAfter, retryUndecodable, enforceAtMostOnce: command.enforce_at_most_once };
+  const options = { scheduleSet, pruneAfter, retryUndecodable, enforceAtMostOnce: command.enforce_at_most_once, onFailure };
   const worker = new Worker({ nodeGroup, identity, concurrency, resultsDir, drainTimeout, ...options });
   latestWorker = worker;
   for (const schedule of command.schedules ?? [])
     addSchedule(worker, schedule, { job: { atMostOnce: schedule.at_most_once }, every: { fixedDelay: schedule.fixed_delay } });
   if (command.typed) serveTypedJobs(worker, write);
   else for (const kind of command.kinds) worker.handle(rawJob(kind, command.at_most_once), work);
-  const ready = worker.start().then(() => shutdown.signal.aborted || write({ event: "ready" }));
+  const workers = [worker];
+  if (command.also) {
+    const second = new Worker({
+      nodeGroup: command.also.node_group,
+      identity: command.also.identity,
+      concurrency,
+      drainTimeout,
+      onFailure,
+    });
+    for (const kind of command.kinds) second.handle(rawJob(kind, command.at_most_once), work);
+    workers.push(second);
+  }
+  const ready = Promise.all(workers.map((each) => each.start())).then(() => shutdown.signal.aborted || write({ event: "ready" }));
   try {
-    await Promise.all([ready, worker.run({ signal: shutdown.signal, processSignals: [] })]);
+    await Promise.all([ready, ...workers.map((each) => each.run({ signal: shutdown.signal, processSignals: [] }))]);
     write({ event: "left" });
   } catch (error) {
     write({ event: "left", ...toError(error) });

@@ -5,13 +5,14 @@ export async function submitExamples(client: JobClient, nodeGroup: string): Prom
   const job = defineJob<{ id: number }, { id: number }>("example", { nodeGroup });
   const inDays = (days: number) => new Date(Date.now() + days * 86_400_000);
   const limits = { concurrency: 2, totalConcurrency: 4, rate: "10/s", burst: 2, totalRate: "100/s", totalBurst: 20 };
+  const breaker = { failures: 5, probe: { initial: "1s", max: "1m" }, giveUpAfter: "1h" };
   const ordered = { name: "ordered", ordered: true, haltOnFailure: true, hold: "RUN" } as const;
   const exponential = { initial: "1s", max: "1m", jitterPercent: 20 };
   const maySpawn = [{ kind: "child", nodeGroup }];
 
   const first = step("first", job, {
     ...{ payload: { id: 1 }, params: { a: "b" }, priority: 5, retries: 2, backoff: "5s", timeout: "1m", startDeadline: "1h" },
-    ...{ labels: { zone: "a" }, maySpawn, needFeedback: true, gate: { name: "steps", ...limits, hold: "RUN" }, gateKey: "acme" },
+    ...{ labels: { zone: "a" }, maySpawn, needFeedback: true, gate: { name: "steps", ...limits, breaker, hold: "RUN" }, gateKey: "acme" },
   });
   const steps = [
     first,
@@ -40,11 +41,18 @@ export async function submitExamples(client: JobClient, nodeGroup: string): Prom
         labels: { zone: "a" },
         stickyKey: "acme",
       },
-      ...{ description: "An example.", owner: "billing", tags: ["eu"], maySpawn, gate: { name: "limited", ...limits }, gateKey: "acme" },
+      ...{
+        description: "An example.",
+        owner: "billing",
+        tags: ["eu"],
+        maySpawn,
+        gate: { name: "limited", ...limits, breaker },
+        gateKey: "acme",
+      },
       trace: { traceparent: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01", tracestate: "shop=1" },
     },
     { at: inDays(1), retries: 3, backoff: exponential, gate: ordered },
-    { taskId: "delay", delay: "1h" },
+    { taskId: "delay", delay: "1h", secretPayload: true },
     { taskId: "debounced", debounce: { delay: "1m", maxWait: "5m" } },
     {
       cron: { expression: "0 0 2 * * ?", timeZone: "Asia/Shanghai", dst: "SKIP_FIRST", calendar: "office", shift: 1 },

@@ -96,6 +96,14 @@ export class ValueType<Input, Output> {
     return this.codec.contentType;
   }
 
+  get isJson(): boolean {
+    return this.codec === jsonCodec;
+  }
+
+  get isPlainJson(): boolean {
+    return this.isJson && !this.validator;
+  }
+
   encode(value: Input): Buffer {
     try {
       const bytes = this.codec.encode(value);

@@ -24,6 +24,10 @@ export interface JobDefinition<Payload = undefined, Result = unknown, Input = Pa
 /** The members are properties and not methods, so that the compiler checks their parameters strictly. */
 interface ValueFormat<Input, Output> {
   readonly contentType: string;
+  /** Whether it has the default codec. */
+  readonly isJson: boolean;
+  /** Whether it has the default codec and no validator, so that decoded values are plain data. */
+  readonly isPlainJson: boolean;
   readonly encode: (value: Input) => Buffer;
   readonly encodeValid: (value: Input) => Promise<Buffer>;
   readonly decode: (bytes: Buffer, contentType?: string) => Promise<Output>;

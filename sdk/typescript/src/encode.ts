@@ -1,13 +1,16 @@
 /** Converts options to the fields of the API's `Job` and `Step`. `null` is passed on, because it resets a field in an update. */
 import { invalidArgument } from "./errors.js";
 import { type Fields, snakeCase } from "./http/json.js";
-import { EXCLUSIVE_OPTIONS, type JobOptions } from "./options.js";
+import { type Breaker, EXCLUSIVE_OPTIONS, type GateLimits, hasSecretSteps, type JobOptions } from "./options.js";
 import { formatDuration } from "./time.js";
 
 /** One function for each option, which returns the fields that the option sets. */
 export type Encoders<Options> = { [Name in keyof Options]-?: (value: NonNullable<Options[Name]>) => Fields };
 
-const DURATION_FIELDS = ["interval", "initial", "max", "delay", "max_wait", "running_longer_than", "no_success_for", "finish_within"];
+const DURATION_FIELDS = [
+  ...["interval", "initial", "max", "delay", "max_wait", "running_longer_than", "no_success_for", "finish_within"],
+  ...["probe_initial", "probe_max", "give_up_after"],
+];
 
 const JOB_ENCODERS: Encoders<JobOptions> = {
   nodeGroup: (node_group) => ({ node_group }),
@@ -15,6 +18,7 @@ const JOB_ENCODERS: Encoders<JobOptions> = {
   onConflict: (on_conflict) => ({ on_conflict }),
   params: (params) => ({ params }),
   secretParams: (secret_params) => ({ secret_params }),
+  secretPayload: (secret_payload) => (secret_payload ? { secret_payload } : {}),
   priority: (priority) => ({ priority }),
   contentType: (content_type) => ({ content_type }),
   at: (time) => ({ trigger_time: timestamp(time) }),
@@ -44,7 +48,7 @@ const JOB_ENCODERS: Encoders<JobOptions> = {
     if (typeof gate === "string") return { gate: { name: gate, limits: null } };
     if (gate === null) return { gate };
     const { name, ...limits } = gate;
-    return { gate: { name, limits: message(limits) } };
+    return { gate: { name, limits: encodeGateLimits(limits) } };
   },
   gateKey: (key) => ({ gate: { key } }),
   debounce: (debounce) => ({ debounce: message(typeof debounce === "object" ? debounce : { delay: debounce }) }),
@@ -91,14 +95,33 @@ export function encodeOptions<Extra = object>(options: object, extra?: Encoders<
   return fields;
 }
 
+/** Encodes the options of a job, as opposed to those of a step. */
+export function encodeJob(options: JobOptions): Fields {
+  const fields = encodeOptions(options);
+  if (hasSecretSteps(options)) fields.secret_payload = true;
+  return fields;
+}
+
 /** Encodes an update. Unlike a submit, which an older cluster must understand, it also names the options that it switches off. */
 export function encodeChanges(changes: { [Name in keyof JobOptions]?: JobOptions[Name] | null }): Fields {
-  const fields = encodeOptions(changes);
+  const fields = encodeJob(changes as JobOptions);
+  if (changes.secretPayload !== undefined) fields.secret_payload ??= false;
   const { fixedDelay, countRuns } = Object(changes.every);
   if (changes.atMostOnce !== undefined) fields.at_most_once = Boolean(changes.atMostOnce);
   if (fixedDelay !== undefined) (fields.repeat as Fields).fixed_delay = Boolean(fixedDelay);
   if (countRuns !== undefined) (fields.repeat as Fields).count_runs = Boolean(countRuns);
   return fields;
+}
+
+export function encodeGateLimits({ breaker, ...limits }: GateLimits): Fields {
+  return { ...message(limits), breaker: breaker == null ? undefined : encodeBreaker(breaker) };
+}
+
+function encodeBreaker(breaker: number | Breaker): Fields {
+  if (typeof breaker === "number") return { failures: breaker };
+  const { failures, probe, giveUpAfter } = breaker;
+  const { initial, max } = typeof probe === "object" ? (probe ?? {}) : { initial: probe, max: probe };
+  return { failures, ...message({ probeInitial: initial, probeMax: max, giveUpAfter }) };
 }
 
 /** Encodes an object whose members have the names of the API's fields in camel case. */

@@ -9,6 +9,8 @@ export class CallError extends Error {
   fields: string[] = [];
   /** @internal The reason of each invalid field, which is empty if it has none. */
   fieldReasons: string[] = [];
+  /** For `PERMISSION_DENIED`: the roles that may make the call, if the cluster names them. */
+  requiredRoles?: string[];
   /** How long the cluster asked the caller to wait, in milliseconds. */
   retryAfter = 0;
   /** The HTTP status, or 0 if the error has no response of its own. */
@@ -145,17 +147,11 @@ export function redact(text: string): string {
   return text.replace(/rft_[a-z0-9]+_[0-9a-f]{64}/g, "[token]");
 }
 
+/** A subclass follows its parent. */
+export const ERROR_TYPES = { CallError, JobFailedError, InvalidValueError, Failed, Later, Parked, SignalTimeout, Stopped };
+
 // An application can load both the ESM and the CommonJS build. These brands make `instanceof` work across the two.
-for (const [name, type] of Object.entries({
-  CallError,
-  JobFailedError,
-  InvalidValueError,
-  Failed,
-  Later,
-  Parked,
-  SignalTimeout,
-  Stopped,
-})) {
+for (const [name, type] of Object.entries(ERROR_TYPES)) {
   Object.defineProperty(type.prototype, "name", { value: name, writable: true, configurable: true });
   const brand = Symbol.for(`raftsman.${name}`);
   Object.defineProperty(type.prototype, brand, { value: true });

@@ -5,9 +5,18 @@
  */
 export type { CallOptions, ChangeOptions, PageOptions } from "./client/api.js";
 export type { Calendar, CalendarDay, CalendarDays, Calendars } from "./client/calendars.js";
-export { type ClientOptions, JobClient, type JobFilter, prepareJob, type SubmitOptions, type SubmittedJob } from "./client/client.js";
+export {
+  type ClientOptions,
+  type ClientTransport,
+  JobClient,
+  type JobFilter,
+  prepareJob,
+  type SubmitOptions,
+  type SubmittedJob,
+} from "./client/client.js";
 export type { Feedback, FeedbackHandler, Listener, ListenOptions } from "./client/feedback.js";
-export type { GateDetails, GateKeyStatus, GateStatus, Gates, KeyLimits } from "./client/gates.js";
+export type { BreakerStatus, GateDetails, GateKeyStatus, GateStatus, Gates, KeyLimits } from "./client/gates.js";
+export type { GroupCounts, GroupInfo, NodeGroup, WorkerInfo } from "./client/groups.js";
 export type { JobChanges, JobHandle, OperationOptions, RunOption, WaitOptions } from "./client/handle.js";
 export type {
   Checkpoint,
@@ -20,11 +29,14 @@ export type {
   JobState,
   LogEntry,
   LogLevel,
+  LogPage,
   Page,
+  Progress,
   RunInfo,
   StepStatus,
   UnreadSignal,
 } from "./client/records.js";
+export type { CronPreview, PutOptions, ScheduleInfo, Schedules } from "./client/schedules.js";
 export type { PreparedJob } from "./client/submit.js";
 export { bytesCodec, type Codec, jsonCodec, type StandardSchema, textCodec, type Validator } from "./codecs.js";
 export { type AnyJobDefinition, type DefinitionOptions, defineJob, type JobDefinition, type PayloadArguments } from "./definition.js";
@@ -35,7 +47,16 @@ export { Client, type Ended, type Job, sleep } from "./legacy/client.js";
 export { type Execution, type Handler, TaskTracker } from "./legacy/tasktracker.js";
 export type { Logger } from "./logger.js";
 export type { ExecutionMiddleware, Submission, SubmitMiddleware, SubmitResult } from "./middleware.js";
-export type { CronSchedule, ExponentialBackoff, GateLimits, JobOptions, NotifyPolicy, RepeatSchedule, TraceContext } from "./options.js";
+export type {
+  Breaker,
+  CronSchedule,
+  ExponentialBackoff,
+  GateLimits,
+  JobOptions,
+  NotifyPolicy,
+  RepeatSchedule,
+  TraceContext,
+} from "./options.js";
 export {
   type Condition,
   type Continuation,
@@ -49,6 +70,7 @@ export {
 export type { Duration } from "./time.js";
 export type { CheckpointOptions, RaceOptions, ReceiveOptions } from "./worker/checkpoints.js";
 export { currentJob, type JobContext, type JobHandler, type StepInput } from "./worker/context.js";
+export type { FailureHook, JobFailure } from "./worker/failures.js";
 export { type Health, healthHandler } from "./worker/health.js";
 export type { Action } from "./worker/protocol.js";
 export type { Received } from "./worker/receive-any.js";

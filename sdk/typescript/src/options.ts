@@ -7,7 +7,7 @@ import type { Duration } from "./time.js";
 export interface JobOptions {
   /** The node group whose workers may run the job. Defaults to the client's node group. */
   nodeGroup?: string;
-  /** Your own id for the job, unique among the active jobs of its node group. By default, a time-ordered UUID is generated. */
+  /** Your own id for the job, of at most 256 characters and unique among the active jobs of its node group. By default, a time-ordered UUID is generated. */
   taskId?: string;
   /** The behaviour if an active job has the same task id: keep that job (the default), replace it, or fail the call. */
   onConflict?: "IGNORE" | "REPLACE" | "REJECT";
@@ -15,6 +15,11 @@ export interface JobOptions {
   params?: Record<string, string>;
   /** Parameters that only the executing worker receives, merged into `params`. Reads never return them. */
   secretParams?: Record<string, string>;
+  /**
+   * Whether only the executing worker receives the payload. Reads never return it, but results, errors and logs stay visible. Steps
+   * inherit the option, and a workflow gets it if the definition of one of its steps has it.
+   */
+  secretPayload?: boolean;
   /** Jobs with a smaller number run first. Defaults to 100. */
   priority?: number;
   /** The payload's media type. Defaults to that of the codec. */
@@ -155,6 +160,18 @@ export interface GateLimits {
   ordered?: boolean;
   /** Only with `ordered`: whether a failed run closes its key until the run is retried or the key is released. */
   haltOnFailure?: boolean;
+  /** The circuit breaker of each key, or its number of failures. If it is not set, the gate keeps its breaker, and 0 removes it. */
+  breaker?: number | Breaker;
+}
+
+/** A circuit breaker, which holds back the runs of a gate's key while its executions keep failing. */
+export interface Breaker {
+  /** How many executions of a key must fail in a row to trip it. 0 removes the breaker. */
+  failures: number;
+  /** The delay between probes, which doubles from `initial` (10 seconds by default) to `max` (5 minutes). One duration fixes it. */
+  probe?: Duration | { initial?: Duration; max?: Duration };
+  /** How long after the trip the key's runs start and use their retries again. Defaults to 24 hours. */
+  giveUpAfter?: Duration;
 }
 
 /** The conditions that raise an alarm for a job. */
@@ -179,6 +196,11 @@ export interface NotifyPolicy {
 export interface TraceContext {
   traceparent: string;
   tracestate?: string;
+}
+
+/** Whether a step of the job, at any depth, has a definition with `secretPayload`. */
+export function hasSecretSteps({ steps }: { steps?: readonly Step[] | null }): boolean {
+  return steps?.some((step) => step.hasSecretPayload) ?? false;
 }
 
 /** Options that exclude each other. Setting one of them replaces a default for any other. */

@@ -5,7 +5,7 @@ import * as is from "./checks/values.js";
 import type { JobDefinition } from "./definition.js";
 import { type Encoders, encodeOptions, message } from "./encode.js";
 import type { Fields } from "./http/json.js";
-import { type JobOptions, withDefaults } from "./options.js";
+import { hasSecretSteps, type JobOptions, withDefaults } from "./options.js";
 import type { Duration } from "./time.js";
 
 /** A template for the child jobs of a workflow. Create one with {@link step}. */
@@ -13,6 +13,8 @@ export interface Step<Result = unknown> {
   readonly name: string;
   /** @internal */
   readonly fields: Fields;
+  /** @internal Whether its definition or a descendant has `secretPayload`, which a step can only inherit from its workflow. */
+  readonly hasSecretPayload?: boolean;
   /** @internal */
   readonly decodeResult?: (bytes: Buffer) => Promise<Result>;
 }
@@ -125,12 +127,14 @@ export function step<Payload, Result, Input>(
   const { payload, ...given } = options;
   const defaults = Object.fromEntries(SHARED_OPTIONS.map((option) => [option, job?.defaults[option]]));
   if (given.gateKeyFromItem) defaults.gateKey = undefined;
-  const fields: Fields = { name, ...encodeOptions(withDefaults<object>(defaults, given), LINK_ENCODERS) };
-  if (!job) return { name, fields };
+  const merged = withDefaults<object>(defaults, given);
+  const fields: Fields = { name, ...encodeOptions(merged, LINK_ENCODERS) };
+  const hasSecretPayload = Boolean(job?.defaults.secretPayload) || hasSecretSteps(merged);
+  if (!job) return { name, fields, hasSecretPayload };
   if (!fields.steps) fields.kind = job.kind;
   if ("payload" in options) fields.payload_base64 = job.payloadType.encode(payload as Input).toString("base64");
   if ("payload" in options || given.payloadFrom || given.itemsFrom || given.eachItem) fields.content_type ??= job.payloadType.contentType;
-  return { name, fields, decodeResult: (bytes) => job.resultType.decode(bytes) };
+  return { name, fields, hasSecretPayload, decodeResult: (bytes) => job.resultType.decode(bytes) };
 }
 
 /** The brand is a registered symbol, so that the ESM and CommonJS builds agree on it. */
@@ -141,13 +145,19 @@ export interface Continuation {
   readonly steps: readonly Step[];
   /** @internal */
   readonly continuationFields: Fields;
+  /** @internal */
+  readonly hasSecretPayload?: boolean;
 }
 
 /** Return this from a job to continue its run with steps. The job's `maySpawn` must list their kinds. */
 export function continueWith(steps: readonly Step[], options: Pick<JobOptions, "onFailure"> = {}): Continuation {
   JOB_CHECKS.steps(steps, "steps");
   is.checkOptions(options, jobChecks(["onFailure"]));
-  return Object.assign({ steps, continuationFields: encodeOptions({ ...options, steps }) }, { [CONTINUATION]: true });
+  return toContinuation({ steps, continuationFields: encodeOptions({ ...options, steps }), hasSecretPayload: hasSecretSteps({ steps }) });
+}
+
+export function toContinuation(members: Continuation): Continuation {
+  return Object.assign({ ...members }, { [CONTINUATION]: true });
 }
 
 export function isContinuation(value: unknown): value is Continuation {

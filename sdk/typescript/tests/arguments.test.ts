@@ -48,6 +48,32 @@ describe("an option of BullMQ is rejected with its equivalent", () => {
   rejects("gate.max", () => step("s", echo, untyped({ gate: { name: "g", max: 1 } })), /totalRate/);
 });
 
+describe("an option of another SDK or library is rejected with our spelling and unit", () => {
+  rejects("queue", () => defineJob("a", untyped({ queue: "mail" })), /use nodeGroup/);
+  rejects("job_id", ({ client }) => client.submit(echo, 1, untyped({ job_id: "a" })), /use taskId/);
+  rejects("maxRetries", () => defineJob("a", untyped({ maxRetries: 3 })), /use retries/);
+  rejects("MaxAttempts", () => defineJob("a", untyped({ MaxAttempts: 3 })), /use retries, which does not count the first/);
+  rejects("time_limit", () => step("s", echo, untyped({ time_limit: 3 })), /use timeout, in milliseconds/);
+  rejects("start_deadline", () => defineJob("a", untyped({ start_deadline: 3 })), /use startDeadline, in milliseconds/);
+  rejects("slots", () => new Worker(untyped({ slots: 3 })), /use concurrency/);
+  rejects("slots", () => new JobClient(untyped({ slots: 3 })), /the options are/);
+  rejects("after", ({ job }) => job.logs(untyped({ after: "c" })).next(), /use logPage/);
+  rejects("timeZone", ({ client }) => client.schedules.put(echo, 1, untyped({ taskId: "a", cron: "@daily", timeZone: "UTC" })), /cron: {/);
+  rejects(
+    "gate.breaker.probeMax",
+    () => defineJob("a", untyped({ gate: { name: "g", breaker: { failures: 1, probeMax: 1 } } })),
+    /probe: {/,
+  );
+});
+
+describe("an incomplete schedule, breaker or isolation is rejected", () => {
+  rejects("taskId", ({ client }) => client.schedules.put(echo, 1, untyped({ cron: "@daily" })));
+  rejects("cron", ({ client }) => client.schedules.put(echo, 1, { taskId: "a" }), /does not repeat/);
+  rejects("breaker.failures", ({ client }) => client.gates().set("g", untyped({ breaker: { probe: "1s" } })));
+  rejects("module", ({ worker }) => worker.handleIsolated(echo, untyped(noop)), /new URL/);
+  rejects("childMemoryMaxMiB", () => new Worker({ childMemoryMaxMiB: 512 << 20 }), /a number of MiB/);
+});
+
 describe("an unknown option is rejected", () => {
   const typo = untyped({ typo: 1 });
   rejects("node_group", () => new Worker(untyped({ node_group: "a" })), /use nodeGroup/);

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import { setTimeout } from "node:timers/promises";
 import { defineJob } from "raftsman";
-import { fixture, run, until, untilAborted } from "./support.js";
+import { type Body, collect, fakeJobTracker, fixture, run, until, untilAborted } from "./support.js";
 
 const task = defineJob("task");
 const block = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
@@ -24,7 +24,7 @@ it("keeps its lease through short blocks of jobs that resume together", async (t
   assert.equal(starts, jobs.length);
 });
 
-// The test runner has promise hooks of its own, which would hide a late start of the SDK's hook.
+// The thread starts while the event loop is already blocked.
 it("keeps its lease through short blocks of the first jobs of a process", async (t) => {
   const { client, nodeGroup } = fixture(t);
   await Promise.all(Array.from({ length: 16 }, () => client.submit(task)));
@@ -41,10 +41,54 @@ it("keeps its lease through short blocks of the first jobs of a process", async 
   for await (const job of client.list({ nodeGroup })) assert.equal(job.state, "SUCCEEDED");
 });
 
-it("loses its lease in one long block, and logs the reason", async (t) => {
+it("keeps the jobs of all its workers through one long block with one thread, and takes no new job meanwhile", async (t) => {
+  const [first, second] = [fixture(t), fixture(t)];
+  let starts = 0;
+  let hasBlocked = false;
+  const patient = second.newWorker().handle(task, async () => {
+    starts++;
+    await until(() => hasBlocked);
+  });
+  await patient.start();
+  const jobs = [await second.client.submit(task)];
+  await until(() => starts);
+  const threads = () => Object(process.report?.getReport()).workers.length;
+  await until(threads);
+  // This job becomes due in the middle of the block.
+  const delayed = await second.client.submit(defineJob("task"), undefined, { delay: "7s" });
+  let blockEnd = 0;
+  const blocker = first.newWorker().handle(task, () => {
+    starts++;
+    block(12_000);
+    [hasBlocked, blockEnd] = [true, Date.now()];
+  });
+  await blocker.start();
+  jobs.push(await first.client.submit(task), delayed);
+  for (const job of jobs) assert.equal((await job.wait()).attempts, 1);
+  assert.deepEqual([starts, threads(), first.logged, second.logged], [3, 1, [], []]);
+  const sent = (await collect(delayed.logs())).find(({ type }) => type === "SENT");
+  assert.ok(Number(sent?.time) >= blockEnd, "the job was dispatched to the blocked process");
+});
+
+it("gives a job that timed out during a block its grace periods afterwards", async (t) => {
+  const results: NonNullable<Body["results"]> = [];
+  const jobs = [{ execution: "1", run_id: "1.0/0", kind: "task", attempt: 1, run_timeout: "1ms" }];
+  const addresses = await fakeJobTracker(t, (_, body) => {
+    results.push(...(body.results ?? []));
+    return setTimeout(20, { stop_working_after: "1h", limits: { terminate_grace: "100ms" }, jobs, answers: [{}] });
+  });
+  const worker = fixture(t)
+    .newWorker({ addresses, blockedMax: 0 })
+    .handle(task, ({ signal }) => block(500) && untilAborted(signal));
+  await worker.start();
+  await until(() => results.length);
+  assert.deepEqual([results[0]?.error, worker.health.live], ["ran longer than its run timeout", true]);
+});
+
+it("loses its lease in a block beyond eventLoopBlockMax, stops its jobs and logs the reason", async (t) => {
   const { client, newWorker, logged } = fixture(t);
   const codes: string[] = [];
-  const worker = newWorker().handle(task, async ({ signal }) => {
+  const worker = newWorker({ eventLoopBlockMax: "1s" }).handle(task, async ({ signal }) => {
     if (codes.length > 0) return;
     block(12_000);
     await untilAborted(signal).catch((reason) => codes.push(reason.code));
@@ -53,5 +97,5 @@ it("loses its lease in one long block, and logs the reason", async (t) => {
   await worker.start();
   await until(() => codes.length);
   assert.deepEqual(codes, ["DISCONNECTED"]);
-  assert.match(logged.join("\n"), /event loop was blocked for \d+ ms, so the worker lost its lease/);
+  assert.match(logged.join("\n"), /event loop was blocked for \d+ ms, so the worker lost its lease.*eventLoopBlockMax/);
 });

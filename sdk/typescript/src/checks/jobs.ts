@@ -1,5 +1,14 @@
 /** Checks of job options and definitions. They cover names and types; the cluster checks ranges and the words of enumerations. */
-import type { CronSchedule, ExponentialBackoff, GateLimits, JobOptions, NotifyPolicy, RepeatSchedule, TraceContext } from "../options.js";
+import type {
+  Breaker,
+  CronSchedule,
+  ExponentialBackoff,
+  GateLimits,
+  JobOptions,
+  NotifyPolicy,
+  RepeatSchedule,
+  TraceContext,
+} from "../options.js";
 import * as is from "./values.js";
 
 /** These look at the structure, because the value may come from the other build (ESM or CommonJS) of the package. */
@@ -15,6 +24,11 @@ export const checkValidator = is.satisfying(
 );
 export const checkHandler = is.satisfying("a function", (value) => typeof value === "function", "import the function and pass it");
 
+const checkBreaker = is.objectOf<Breaker>(
+  { failures: is.integer, probe: is.objectOf({ initial: is.duration, max: is.duration }, is.duration), giveUpAfter: is.duration },
+  is.integerFrom(0),
+);
+
 export const GATE_CHECKS: is.Checks<GateLimits> = {
   concurrency: is.integer,
   totalConcurrency: is.integer,
@@ -25,6 +39,10 @@ export const GATE_CHECKS: is.Checks<GateLimits> = {
   hold: is.string,
   ordered: is.boolean,
   haltOnFailure: is.boolean,
+  breaker(value, field) {
+    checkBreaker(value, field);
+    if (typeof value === "object") is.integerFrom(0)((value as Breaker).failures, `${field}.failures`);
+  },
 };
 
 const spawnTarget = is.objectOf({ kind: is.string, nodeGroup: is.string }, checkDefinition);
@@ -36,6 +54,7 @@ export const JOB_CHECKS: is.Checks<JobOptions> = is.allNullable({
   onConflict: is.string,
   params: is.stringMap,
   secretParams: is.stringMap,
+  secretPayload: is.boolean,
   priority: is.integer,
   contentType: is.string,
   at: is.date,

@@ -2,9 +2,9 @@
 
 import * as is from "../checks/values.js";
 import { type Fields, path, query, toRecord } from "../http/json.js";
-import { type Feature, FeatureLevel, PLANS } from "../http/levels.js";
+import { type Feature, FeatureLevel, featureOf, PLANS } from "../http/levels.js";
 import type { Planned } from "../http/plans.js";
-import type { Request, Transport } from "../http/transport.js";
+import type { Caller, Request } from "../http/transport.js";
 import { orderedId } from "../ids.js";
 import { type Duration, milliseconds } from "../time.js";
 import { Batcher } from "./batcher.js";
@@ -20,7 +20,7 @@ export interface CallOptions {
 
 /** The options of a call that changes something. */
 export interface ChangeOptions extends CallOptions {
-  /** The idempotency key. For 24 hours, a call with the same key returns the first response and changes nothing. */
+  /** The idempotency key, of at most 256 characters. For 24 hours, a call with the same key returns the first response and changes nothing. */
   requestId?: string;
 }
 
@@ -46,7 +46,7 @@ export class Api {
   readonly #batcher: Batcher;
 
   constructor(
-    readonly transport: Transport,
+    readonly transport: Caller,
     private readonly requestTimeoutMs: number,
   ) {
     this.#level = new FeatureLevel(transport);
@@ -77,7 +77,18 @@ export class Api {
   async planSubmit(body: Fields, options: CallOptions): Promise<Planned | undefined> {
     const limits = this.limits(options);
     if (!(await this.#level.supports(PLANS, limits))) return undefined;
+    await this.#level.require(featureOf([body]), limits);
     return this.#call({ method: "POST", path: path("jobs") + query({ dryRun: true }), body, ...limits });
+  }
+
+  /** Throws unless the cluster supports the feature. */
+  require(feature: Feature, options: CallOptions): Promise<void> {
+    return this.#level.require(feature, this.limits(options));
+  }
+
+  /** Sends a POST that changes nothing. */
+  async ask<T>(path: string, body: Fields, options: CallOptions): Promise<T> {
+    return this.#call({ method: "POST", path, body, ...this.limits(options) });
   }
 
   /** Returns whether the cluster is known to support the feature. */

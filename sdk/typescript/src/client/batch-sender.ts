@@ -3,7 +3,7 @@ import { CallError } from "../errors.js";
 import { type Fields, path } from "../http/json.js";
 import type { FeatureLevel } from "../http/levels.js";
 import { BACKOFF_MS_MIN } from "../http/retry.js";
-import type { Request, Transport } from "../http/transport.js";
+import type { Caller, Request } from "../http/transport.js";
 import { orderedId } from "../ids.js";
 import { Cancellation } from "../time.js";
 import type { Carrier, PendingSubmit, Queue } from "./pending-submit.js";
@@ -13,7 +13,7 @@ export class BatchSender {
   readonly #window = new Window();
 
   constructor(
-    private readonly transport: Transport,
+    private readonly transport: Caller,
     private readonly level: FeatureLevel,
   ) {}
 

@@ -7,7 +7,7 @@
 import * as timers from "node:timers";
 import type { Fields } from "../http/json.js";
 import { type FeatureLevel, featureOf } from "../http/levels.js";
-import type { Transport } from "../http/transport.js";
+import type { Caller } from "../http/transport.js";
 import { BatchSender } from "./batch-sender.js";
 import { orderKeys } from "./order.js";
 import { type Content, type Limits, PendingSubmit, type Queue } from "./pending-submit.js";
@@ -30,7 +30,7 @@ export class Batcher {
   readonly #sender: BatchSender;
   #submits = 0;
 
-  constructor(transport: Transport, level: FeatureLevel) {
+  constructor(transport: Caller, level: FeatureLevel) {
     this.#sender = new BatchSender(transport, level);
   }
 

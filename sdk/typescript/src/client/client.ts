@@ -5,7 +5,7 @@ import * as is from "../checks/values.js";
 import { type AnyJobDefinition, defineJob, type JobDefinition, type PayloadArguments } from "../definition.js";
 import { CONNECTION_CHECKS, type ConnectionOptions } from "../http/access.js";
 import { path } from "../http/json.js";
-import { Transport } from "../http/transport.js";
+import { type Caller, Transport } from "../http/transport.js";
 import { Log, type Logger } from "../logger.js";
 import type { SubmitMiddleware, SubmitResult } from "../middleware.js";
 import type { JobOptions } from "../options.js";
@@ -14,8 +14,10 @@ import { Api, CALL_CHECKS, type CallOptions, CHANGE_CHECKS, type ChangeOptions, 
 import { Calendars } from "./calendars.js";
 import { type FeedbackHandler, Listener, type ListenOptions } from "./feedback.js";
 import { Gates } from "./gates.js";
+import { type GroupInfo, listGroups, NodeGroup } from "./groups.js";
 import { JobHandle } from "./handle.js";
-import type { JobInfo, JobState, Page } from "./records.js";
+import { type JobInfo, type JobState, type Page, withProgress } from "./records.js";
+import { Registrations } from "./registrations.js";
 import { Schedules } from "./schedules.js";
 import { type PreparedJob, Submitter } from "./submit.js";
 
@@ -29,6 +31,14 @@ export interface ClientOptions extends ConnectionOptions {
   middleware?: readonly SubmitMiddleware[];
   /** Receives the cluster's warnings and the failures of feedback listeners. Defaults to `console`. */
   logger?: Logger;
+  /** A `RecordingTransport` of `raftsman/testing`, which replaces the cluster in tests. */
+  transport?: ClientTransport;
+}
+
+/** A replacement for a client's connections. */
+export interface ClientTransport {
+  /** @internal */
+  connect(): Caller;
 }
 
 /** The options of a job and of the call that submits it. */
@@ -60,6 +70,7 @@ const CLIENT_CHECKS: is.Checks<ClientOptions> = {
   requestTimeout: is.timeLimit,
   middleware: is.listOf(is.callable),
   logger: is.logger,
+  transport: is.satisfying("a RecordingTransport", (value) => is.hasMethods(value, "connect")),
 };
 
 const SUBMIT_CHECKS: is.Checks<SubmitOptions> = { ...JOB_CHECKS, ...CHANGE_CHECKS };
@@ -117,14 +128,19 @@ export class JobClient {
   constructor(options: ClientOptions = {}) {
     is.checkOptions(options, CLIENT_CHECKS);
     this.nodeGroup = options.nodeGroup ?? "default";
-    this.#api = new Api(new Transport(options), milliseconds(options.requestTimeout ?? "30s"));
+    this.#api = new Api(options.transport?.connect() ?? new Transport(options), milliseconds(options.requestTimeout ?? "30s"));
     this.#submitter = new Submitter(this.#api, this.nodeGroup, [...(options.middleware ?? [])]);
     this.#log = new Log(options.logger);
   }
 
   /** @internal */
+  get registrations(): Registrations {
+    return new Registrations(this.#api, this.#submitter);
+  }
+
+  /** The periodic jobs, for schedules that the application's users edit. */
   get schedules(): Schedules {
-    return new Schedules(this.#api, this.#submitter);
+    return new Schedules(this, this.#api, this.#submitter);
   }
 
   /** Submits a job. Its options override the defaults of the definition. */
@@ -167,13 +183,26 @@ export class JobClient {
   /** Iterates over jobs, and fetches pages as needed. Without `nodeGroup`, it lists the jobs of all groups. */
   async *list(filter: JobFilter = {}): AsyncGenerator<JobInfo, void> {
     is.checkOptions(filter, FILTER_CHECKS);
-    yield* this.#api.items<JobInfo>(path("jobs"), "jobs", filter);
+    for await (const job of this.#api.items<JobInfo>(path("jobs"), "jobs", filter)) yield withProgress(job);
   }
 
   /** Returns one page of jobs. */
   async listPage(filter: JobFilter = {}): Promise<Page<JobInfo>> {
     is.checkOptions(filter, FILTER_CHECKS);
-    return this.#api.page(path("jobs"), "jobs", filter);
+    const page = await this.#api.page<JobInfo>(path("jobs"), "jobs", filter);
+    return { ...page, items: page.items.map(withProgress) };
+  }
+
+  /** Returns a node group, by default the client's, without contacting the cluster. */
+  group(name: string = this.nodeGroup): NodeGroup {
+    is.nonEmptyString(name, "name");
+    return new NodeGroup(this.#api, name);
+  }
+
+  /** Returns all node groups, sorted by name. The token must not be limited to some of them. */
+  async groups(options: CallOptions = {}): Promise<GroupInfo[]> {
+    is.checkOptions(options, CALL_CHECKS);
+    return listGroups(this.#api, options);
   }
 
   /** Returns the gates of a node group, by default the client's. */

@@ -4,7 +4,7 @@ import { messageOf } from "../errors.js";
 import { path, toRecord } from "../http/json.js";
 import { isOutage } from "../http/response.js";
 import { persist } from "../http/retry.js";
-import { isCredentialError, LONG_POLL_TIMEOUT_MS, type Transport } from "../http/transport.js";
+import { type Caller, isCredentialError, LONG_POLL_TIMEOUT_MS } from "../http/transport.js";
 import type { Log } from "../logger.js";
 import { checkCloseOptions, DRAIN_TIMEOUT_MS, generateIdentity, LEAVE_TIMEOUT_MS, type Member, newMember, Recent } from "../member.js";
 import { type Duration, milliseconds, onAbort, TIMER_MS_MAX } from "../time.js";
@@ -55,7 +55,7 @@ const ERROR_BYTES_MAX = 1000;
 export class Listener {
   /** Resolves when the listener has closed, and rejects if the cluster rejected it. That failure is also logged. */
   readonly closed: Promise<void>;
-  readonly #transport: Transport;
+  readonly #transport: Caller;
   readonly #log: Log;
   readonly #handler: FeedbackHandler;
   readonly #member: Member;
@@ -73,7 +73,7 @@ export class Listener {
   #failure?: unknown;
 
   /** @internal */
-  constructor(transport: Transport, log: Log, handler: FeedbackHandler, options: ListenOptions & { group: string }) {
+  constructor(transport: Caller, log: Log, handler: FeedbackHandler, options: ListenOptions & { group: string }) {
     this.#transport = transport;
     this.#log = log;
     this.#handler = handler;

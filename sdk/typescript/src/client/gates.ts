@@ -2,10 +2,10 @@
 
 import { GATE_CHECKS } from "../checks/jobs.js";
 import * as is from "../checks/values.js";
-import { message } from "../encode.js";
+import { encodeGateLimits } from "../encode.js";
 import { invalidArgument } from "../errors.js";
 import { type Fields, path, query } from "../http/json.js";
-import { GATES } from "../http/levels.js";
+import { BREAKERS, GATES } from "../http/levels.js";
 import type { GateLimits } from "../options.js";
 import { type Api, CALL_CHECKS, type CallOptions, CHANGE_CHECKS, type ChangeOptions } from "./api.js";
 
@@ -21,6 +21,8 @@ export interface GateStatus {
   readyRuns: number;
   activeRuns: number;
   activeKeys: number;
+  /** The number of keys whose breaker has tripped. */
+  trippedKeys?: number;
 }
 
 /** The limits of one key that differ from those of its gate. */
@@ -40,6 +42,19 @@ export interface GateKeyStatus {
   haltedByRunId?: string;
   /** The key's override. */
   limits?: KeyLimits;
+  /** Set while the key's breaker is tripped. */
+  breaker?: BreakerStatus;
+}
+
+/** The state of a breaker that has tripped. */
+export interface BreakerStatus {
+  tripTime: Date;
+  /** The earliest start of the next probe. It is undefined while a probe executes, and after the breaker has given up. */
+  nextProbeTime?: Date;
+  /** The run that executes as a probe, if there is one. */
+  probeRunId?: string;
+  gaveUp?: boolean;
+  lastError?: string;
 }
 
 /** A gate with its most notable keys. */
@@ -50,6 +65,7 @@ export interface GateDetails {
   busiestKeys?: GateKeyStatus[];
   mostDelayedKeys?: GateKeyStatus[];
   haltedKeys?: GateKeyStatus[];
+  trippedKeys?: GateKeyStatus[];
   overriddenKeys?: GateKeyStatus[];
 }
 
@@ -69,22 +85,25 @@ export class Gates {
   /** Returns the gates, sorted by name. */
   async list(options: CallOptions = {}): Promise<GateStatus[]> {
     is.checkOptions(options, CALL_CHECKS);
-    return (await this.#api.read<{ gates?: GateStatus[] }>(this.#path(), options)).gates ?? [];
+    const { gates = [] } = await this.#api.read<{ gates?: GateStatus[] }>(this.#path(), options);
+    return gates.map(withBreakerOption);
   }
 
   /** Returns a gate with up to `keysMax` keys in each list, and with the state of `key`. */
   async get(name: string, options: CallOptions & { key?: string; keysMax?: number } = {}): Promise<GateDetails> {
     is.nonEmptyString(name, "name");
     is.checkOptions(options, { ...CALL_CHECKS, key: is.string, keysMax: is.integer });
-    return this.#api.read(this.#path(name) + query({ key: options.key, keysMax: options.keysMax }), options);
+    const details = await this.#api.read<GateDetails>(this.#path(name) + query({ key: options.key, keysMax: options.keysMax }), options);
+    return { ...details, gate: withBreakerOption(details.gate) };
   }
 
-  /** Creates a gate or replaces all its limits, and returns whether that changed it. Declarations in jobs are then ignored. */
+  /** Creates a gate or replaces its limits, and returns whether that changed it. An omitted breaker stays. Jobs' declarations are then ignored. */
   async set(name: string, limits: GateLimits, options: ChangeOptions & { expectedRevision?: number } = {}): Promise<boolean> {
     is.nonEmptyString(name, "name");
     is.checkOptions(limits, GATE_CHECKS);
     is.checkOptions(options, { ...CHANGE_CHECKS, expectedRevision: is.integer });
-    return this.#change(this.#path(name), { limits: message(limits), expected_revision: options.expectedRevision }, options);
+    const body = { limits: encodeGateLimits(limits), expected_revision: options.expectedRevision };
+    return this.#change(this.#path(name), body, options, limits.breaker === undefined ? GATES : BREAKERS);
   }
 
   /** Replaces the override of one key, or removes it if `limits` is `null`. Returns whether that changed it. */
@@ -105,6 +124,14 @@ export class Gates {
     return this.#change(this.#path(name, "release"), { key }, options);
   }
 
+  /** Resets the tripped breaker of a key, which is empty in a gate without keys. Returns false if it had not tripped. */
+  async reset(name: string, key: string, options: ChangeOptions = {}): Promise<boolean> {
+    is.nonEmptyString(name, "name");
+    is.string(key, "key");
+    is.checkOptions(options, CHANGE_CHECKS);
+    return this.#change(this.#path(name, "release"), { key, breaker: true }, options, BREAKERS);
+  }
+
   /** Deletes a gate that has no active runs and no halted keys. */
   async delete(name: string, options: ChangeOptions = {}): Promise<void> {
     is.nonEmptyString(name, "name");
@@ -112,7 +139,15 @@ export class Gates {
     await this.#change(this.#path(name), undefined, options);
   }
 
-  async #change(target: string, body: Fields | undefined, options: ChangeOptions): Promise<boolean> {
-    return (await this.#api.change<{ changed?: boolean }>(target, body, options, GATES)).changed ?? false;
+  async #change(target: string, body: Fields | undefined, options: ChangeOptions, feature = GATES): Promise<boolean> {
+    return (await this.#api.change<{ changed?: boolean }>(target, body, options, feature)).changed ?? false;
   }
+}
+
+/** Gives the API's breaker the form of the option, so that the limits can be passed back to `set`. */
+function withBreakerOption(gate: GateStatus): GateStatus {
+  const stored = gate.limits?.breaker as { failures: number; probeInitial?: string; probeMax?: string; giveUpAfter?: string } | undefined;
+  if (!stored) return gate;
+  const { failures, probeInitial: initial, probeMax: max, giveUpAfter } = stored;
+  return { ...gate, limits: { ...gate.limits, breaker: { failures, probe: { initial, max }, giveUpAfter } } };
 }

@@ -8,24 +8,37 @@ import type { AnyJobDefinition } from "../definition.js";
 import { encodeChanges } from "../encode.js";
 import { CallError, JobFailedError } from "../errors.js";
 import { type Fields, path, query, toRecord } from "../http/json.js";
-import { CHECKPOINTS, COMPOSITION, explainOldCluster, type Feature, featureOf, OVERRIDES, WORKFLOWS } from "../http/levels.js";
+import {
+  CHECKPOINTS,
+  COMPOSITION,
+  explainOldCluster,
+  FAILED_RUNS,
+  type Feature,
+  featureOf,
+  LOG_CURSORS,
+  OVERRIDES,
+  UPGRADE,
+  WORKFLOWS,
+} from "../http/levels.js";
 import { ATTEMPT_TIMEOUT_MS } from "../http/transport.js";
 import type { JobOptions } from "../options.js";
 import { type StepRef, stepName } from "../steps.js";
 import { type Duration, milliseconds } from "../time.js";
 import { type Api, CALL_CHECKS, type CallOptions, CHANGE_CHECKS, type ChangeOptions, PAGE_CHECKS, type PageOptions } from "./api.js";
-import type {
-  Checkpoint,
-  CheckpointList,
-  Child,
-  Explanation,
-  FinalState,
-  FinishedJob,
-  JobInfo,
-  LogEntry,
-  LogLevel,
-  RunInfo,
-  StepStatus,
+import {
+  type Checkpoint,
+  type CheckpointList,
+  type Child,
+  type Explanation,
+  type FinalState,
+  type FinishedJob,
+  type JobInfo,
+  type LogEntry,
+  type LogLevel,
+  type LogPage,
+  type RunInfo,
+  type StepStatus,
+  withProgress,
 } from "./records.js";
 
 /** The options of a call that waits for a job. */
@@ -79,7 +92,7 @@ export class JobHandle<Input = unknown, Result = unknown> {
   /** Returns the job's current state. */
   async get(options: CallOptions = {}): Promise<JobInfo> {
     is.checkOptions(options, CALL_CHECKS);
-    return (await this.#api.read<{ job: JobInfo }>(path("jobs", this.id), options)).job;
+    return withProgress((await this.#api.read<{ job: JobInfo }>(path("jobs", this.id), options)).job);
   }
 
   /** Waits for the job and returns its decoded result. Throws `JobFailedError` if it did not succeed. */
@@ -120,7 +133,22 @@ export class JobHandle<Input = unknown, Result = unknown> {
   /** Iterates over the job log, which holds the job's events and the lines that its code logged. */
   async *logs(options: PageOptions & { levelMin?: LogLevel } = {}): AsyncGenerator<LogEntry, void> {
     is.checkOptions(options, { levelMin: is.string, ...PAGE_CHECKS });
-    yield* this.#api.items<LogEntry>(path("jobs", this.id, "logs"), "entries", options);
+    for await (const entry of this.#api.items<LogEntry>(path("jobs", this.id, "logs"), "entries", options)) yield withText(entry);
+  }
+
+  /** Returns the entries that were written after the `cursor` of an earlier page. Without `after`, it begins at the first entry. */
+  async logPage(options: CallOptions & { after?: string; levelMin?: LogLevel; pageSize?: number } = {}): Promise<LogPage> {
+    is.checkOptions(options, { after: is.nullable(is.string), levelMin: is.string, pageSize: is.integer, ...CALL_CHECKS });
+    await this.#api.require(LOG_CURSORS, options);
+    const { levelMin, pageSize } = options;
+    for (let after = options.after || "start"; ; ) {
+      type Response = { entries: LogEntry[]; cursor?: string; atEnd?: boolean; ended?: boolean };
+      const target = path("jobs", this.id, "logs") + query({ after, levelMin, pageSize });
+      const { entries, cursor, atEnd, ended = false } = await this.#api.read<Response>(target, options);
+      if (!cursor) throw new CallError("NODE_BEHIND", `the response has no cursor; ${UPGRADE}`, false, false);
+      if (entries.length > 0 || atEnd || ended) return { lines: entries.map(withText), cursor, ended };
+      after = cursor;
+    }
   }
 
   /** Cancels the job. `CANCEL_REQUESTED` means that a running execution was asked to stop. */
@@ -188,6 +216,13 @@ export class JobHandle<Input = unknown, Result = unknown> {
     return this.#api.change(target, { overrides: { ...(await this.#encodePayload(payload)), params }, reason }, options, OVERRIDES);
   }
 
+  /** Like the other forms. With `includeFailed`, it retries the job's last run that is `FAILED` or `DEAD`. */
+  retry(
+    options: OperationOptions & { includeFailed?: boolean } & (
+        | { fromStart?: boolean }
+        | { rerun?: readonly StepRef[]; skip?: readonly StepRef[] }
+      ),
+  ): Promise<"ACCEPTED" | "NOT_DEAD" | "NOT_FOUND">;
   /** Retries the job's last dead run. With `fromStart`, the new run keeps no checkpoints, signals or finished steps. */
   retry(options: OperationOptions & { fromStart?: boolean }): Promise<"ACCEPTED" | "NOT_DEAD" | "NOT_FOUND">;
   /**
@@ -198,12 +233,33 @@ export class JobHandle<Input = unknown, Result = unknown> {
     options?: OperationOptions & { rerun?: readonly StepRef[]; skip?: readonly StepRef[] },
   ): Promise<"ACCEPTED" | "NOT_DEAD" | "NOT_FOUND">;
   async retry(
-    options: OperationOptions & { rerun?: readonly StepRef[]; skip?: readonly StepRef[]; fromStart?: boolean } = {},
+    options: OperationOptions & {
+      rerun?: readonly StepRef[];
+      skip?: readonly StepRef[];
+      fromStart?: boolean;
+      includeFailed?: boolean;
+    } = {},
   ): Promise<"ACCEPTED" | "NOT_DEAD" | "NOT_FOUND"> {
-    is.checkOptions(options, { ...OPERATION_CHECKS, rerun: is.listOf(checkStepRef), skip: is.listOf(checkStepRef), fromStart: is.boolean });
-    const { rerun, skip, fromStart } = options;
+    const steps = is.listOf(checkStepRef);
+    is.checkOptions(options, { ...OPERATION_CHECKS, rerun: steps, skip: steps, fromStart: is.boolean, includeFailed: is.boolean });
+    const { rerun, skip, fromStart, includeFailed } = options;
     const fields = { rerun_steps: rerun?.map(stepName), skip_steps: skip?.map(stepName), from_start: fromStart || undefined };
-    return this.#perform(path("jobs", this.id, "retry"), options, fields, fromStart ? CHECKPOINTS : rerun || skip ? WORKFLOWS : undefined);
+    const feature = includeFailed ? FAILED_RUNS : fromStart ? CHECKPOINTS : rerun || skip ? WORKFLOWS : undefined;
+    return this.#perform(path("jobs", this.id, "retry"), options, { ...fields, include_failed: includeFailed || undefined }, feature);
+  }
+
+  /** Marks the job's last failed or dead run as handled, without running it again. Below feature level 19, the run must be dead. */
+  async dismiss(options: OperationOptions = {}): Promise<"DISMISSED" | "ALREADY_DISMISSED" | "ALREADY_RETRIED" | "NOT_DEAD" | "NOT_FOUND"> {
+    is.checkOptions(options, OPERATION_CHECKS);
+    const includesFailed = await this.#api.supports(FAILED_RUNS, options);
+    return this.#perform(path("jobs", this.id, "dismiss"), options, { include_failed: includesFailed || undefined });
+  }
+
+  /** Deletes the job with its history. `EXECUTING` means that nothing changed because a run is executing; cancel the job first. */
+  async delete(options: OperationOptions = {}): Promise<"DELETED" | "EXECUTING" | "NOT_FOUND"> {
+    is.checkOptions(options, OPERATION_CHECKS);
+    const target = path("jobs", this.id) + query({ reason: options.reason });
+    return (await this.#api.change<{ outcome: "DELETED" | "EXECUTING" | "NOT_FOUND" }>(target, undefined, options)).outcome;
   }
 
   /**
@@ -240,6 +296,8 @@ export class JobHandle<Input = unknown, Result = unknown> {
     is.checkOptions(changes, { payload: is.anything, ...JOB_CHECKS });
     is.checkOptions(options, { ...OPERATION_CHECKS, expectedRevision: is.integer });
     const { payload, ...settings } = changes;
+    if (payload !== undefined && this.#definition.defaults.secretPayload && settings.secretPayload === undefined)
+      settings.secretPayload = true;
     const job = { ...(await this.#encodePayload(payload)), ...encodeChanges(settings) };
     return this.#perform(path("jobs", this.id, "update"), options, { job, expected_revision: options.expectedRevision }, featureOf([job]));
   }
@@ -367,6 +425,11 @@ export class JobHandle<Input = unknown, Result = unknown> {
   async #perform<Outcome>(target: string, options: OperationOptions, fields: Fields = {}, feature?: Feature): Promise<Outcome> {
     return (await this.#api.change<{ outcome: Outcome }>(target, { ...fields, reason: options.reason }, options, feature)).outcome;
   }
+}
+
+/** The API omits the text of an event that has none. */
+function withText(entry: LogEntry): LogEntry {
+  return { ...entry, text: entry.text ?? "" };
 }
 
 function explainMissingCheckpoints(error: unknown): never {

@@ -16,7 +16,7 @@ export interface JobInfo {
   /** A counter that starts at 1 and increases with each change. */
   revision: number;
   jobType: "REAL_TIME" | "TRIGGER_TIME" | "CRON" | "REPEAT";
-  /** The specification. Its other members are the fields of the API's `Job` in camel case. */
+  /** The specification. Its other members are the fields of the API's `Job` in camel case. A secret payload is left out. */
   spec: { taskId: string; nodeGroup: string; kind: string; params?: Record<string, string>; payload?: Buffer; [field: string]: unknown };
   secretParamNames?: string[];
   createTime: Date;
@@ -25,10 +25,26 @@ export interface JobInfo {
   endTime?: Date;
   /** The active run, or otherwise the last one. */
   run?: RunInfo;
+  /** The latest progress of `run`, if it has reported any. */
+  progress?: Progress;
   /** A sentence that explains why the job is not running. */
   whyWaiting?: string;
   /** Why the job is not running. `gate` is set if a gate holds it back. */
   waiting?: { reason: string; gate?: { name: string; key: string; code: string; runIds: string[] } };
+}
+
+/** What a job has reported with `JobContext.progress`. */
+export interface Progress {
+  done: number;
+  total: number;
+  message?: string;
+}
+
+/** Adds the members that the API has elsewhere. */
+export function withProgress(job: JobInfo): JobInfo {
+  const { progress, progressMessage } = job.run ?? {};
+  if (progress || progressMessage) job.progress = { done: 0, total: 0, ...progress, ...(progressMessage && { message: progressMessage }) };
+  return job;
 }
 
 /** One occurrence of a job, with its attempts. */
@@ -42,6 +58,7 @@ export interface RunInfo {
   /** The payload and params that a trigger gave to this run. */
   overrides?: Record<string, unknown>;
   progress?: { done: number; total: number };
+  progressMessage?: string;
   /** Set while the run snoozes or waits. A snooze has no `name`, and only a wait for a signal has `signal`. */
   parked?: { name?: string; signal?: string; sinceTime: Date; untilTime: Date };
   /** How many executions ended with a wait. They count as neither retries nor reclaims. */
@@ -114,6 +131,15 @@ export interface LogEntry {
   type: string;
   text: string;
   runId?: string;
+}
+
+/** The entries of a job log that follow a cursor. */
+export interface LogPage {
+  lines: LogEntry[];
+  /** Pass it as `after` in the next call, even if there were no lines. */
+  cursor: string;
+  /** Whether the job has finished and all its entries have been returned. */
+  ended: boolean;
 }
 
 /** The progress of a workflow's step. The numbers count its children. */

@@ -4,7 +4,7 @@ import { createHash } from "node:crypto";
 import { JOB_CHECKS } from "../checks/jobs.js";
 import { checkOptions } from "../checks/values.js";
 import type { AnyJobDefinition } from "../definition.js";
-import { encodeOptions } from "../encode.js";
+import { encodeJob, encodeOptions } from "../encode.js";
 import { CallError, invalidArgument, invalidFields, messageOf, type Violation } from "../errors.js";
 import type { Fields } from "../http/json.js";
 import { orderedId } from "../ids.js";
@@ -119,7 +119,7 @@ export class Submitter {
         task_id: taskId,
         content_type: contentType,
         payload_base64: bytes.toString("base64"),
-        ...encodeOptions(options),
+        ...encodeJob(options),
       });
     };
     const defaults = withDefaults<JobOptions>({ nodeGroup: this.nodeGroup, trace: currentJob()?.trace }, definition.defaults);

@@ -2,6 +2,7 @@
 import * as http from "node:http";
 import * as https from "node:https";
 import { CallError, messageOf } from "../errors.js";
+import { PROCESS_HEADER, processNumber } from "../process.js";
 import { onAbort, type Signal } from "../time.js";
 import type { Address, Credentials } from "./access.js";
 import { type AttemptLimits, ProgressTimer } from "./progress-timer.js";
@@ -67,6 +68,7 @@ export function exchange(message: Exchange, credentials: Credentials, agent: htt
   if (requestId) headers["idempotency-key"] = requestId;
   if (isShared) headers["x-raftsman-shared"] = "1";
   if (submitter) headers["x-raftsman-submitter"] = submitter;
+  if (path === "/v1/poll") headers[PROCESS_HEADER] = processNumber();
   if (credentials.token) headers.authorization = `Bearer ${credentials.token}`;
   let cleanUp = () => {};
   return new Promise<HttpResponse>((resolve, reject) => {

@@ -1,11 +1,13 @@
 /** Feature levels. During an upgrade, a JobTracker may forward a request to an older leader, which ignores newer fields. */
 import { CallError, isDenied } from "../errors.js";
 import { type Fields, path } from "./json.js";
-import type { Request, Transport } from "./transport.js";
+import type { Caller, Request } from "./transport.js";
 
 export interface Feature {
   level: number;
   name: string;
+  /** Whether a request must not be sent unless the level is known. */
+  isStrict?: boolean;
 }
 
 export const OVERRIDES: Feature = { level: 8, name: "run overrides" };
@@ -19,6 +21,12 @@ const REPORTS: Feature = { level: 18, name: "notify.reportOn" };
 export const POSITIONS: Feature = { level: 18, name: "declared schedules that keep their position" };
 const COUNT_RUNS: Feature = { level: 18, name: "countRuns" };
 const URL_JOBS: Feature = { level: 18, name: "jobs that call a URL" };
+const SECRET_PAYLOADS: Feature = { level: 19, name: "secret payloads", isStrict: true };
+export const BREAKERS: Feature = { level: 19, name: "breakers" };
+export const EDITED_SCHEDULES: Feature = { level: 19, name: "calls of schedules.put" };
+export const CANCEL_WAITING: Feature = { level: 19, name: "calls of cancelWaiting" };
+export const LOG_CURSORS: Feature = { level: 19, name: "log pages" };
+export const FAILED_RUNS: Feature = { level: 19, name: "retries with includeFailed" };
 
 export const UPGRADE = "upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`";
 const WORKFLOW_FIELDS = ["steps", "shards", "auto_shards", "broadcast", "parallel", "tolerate", "labels", "sticky_key", "may_spawn"];
@@ -26,6 +34,8 @@ const GATE_FIELDS = ["gate", "debounce", "start_time", "end_time", "spread"];
 
 /** Returns the newest feature that encoded jobs or steps use. */
 export function featureOf(jobs: readonly Fields[]): Feature | undefined {
+  if (jobs.some((job) => job.secret_payload !== undefined)) return SECRET_PAYLOADS;
+  if (jobs.some(hasBreaker)) return BREAKERS;
   if (jobs.some(callsUrl)) return URL_JOBS;
   if (jobs.some(sendsReports)) return REPORTS;
   if (jobs.some((job) => (job.repeat as Fields | undefined)?.count_runs !== undefined)) return COUNT_RUNS;
@@ -34,6 +44,10 @@ export function featureOf(jobs: readonly Fields[]): Feature | undefined {
   if (jobs.some(usesComposition)) return COMPOSITION;
   if (jobs.some(usesGates)) return GATES;
   return jobs.some((job) => WORKFLOW_FIELDS.some((field) => field in job)) ? WORKFLOWS : undefined;
+}
+
+function hasBreaker(job: Fields): boolean {
+  return Boolean((job.gate as { limits?: Fields } | undefined)?.limits?.breaker || (job.steps as Fields[] | undefined)?.some(hasBreaker));
 }
 
 /** An older leader gives such a job to any worker. */
@@ -69,7 +83,7 @@ function usesGates(job: Fields): boolean {
 export class FeatureLevel {
   #level = 0;
 
-  constructor(private readonly transport: Transport) {}
+  constructor(private readonly transport: Caller) {}
 
   /** Returns whether the feature needs no further check. */
   has(feature: Feature | undefined): boolean {
@@ -97,7 +111,7 @@ export class FeatureLevel {
       this.#level = Math.max(this.#level, value.feature_level ?? 0);
     } catch (error) {
       // A worker's token may do neither. The JobTracker still rejects a field that it does not support.
-      if (isDenied(error)) return;
+      if (isDenied(error) && !feature.isStrict) return;
       throw error;
     }
     checkLevel(feature, this.#level);
@@ -119,6 +133,7 @@ export function explainOldCluster(feature: Feature, error: unknown): unknown {
 
 /** Whether the JobTracker or its leader is too old for a call. An old leader restricts unknown calls to admins. */
 export function lacksCall(error: unknown): boolean {
+  if (isDenied(error) && error.requiredRoles) return error.requiredRoles.join() === "admin";
   if (isDenied(error)) return error.message.includes("requires a token that has the role admin");
   return error instanceof CallError && ["PATH_UNKNOWN", "UNSUPPORTED", "NODE_BEHIND"].includes(error.reason);
 }

@@ -16,7 +16,7 @@ export interface Call {
 
 interface ErrorBody {
   message: string;
-  details: ({ domain?: string; reason?: string; field_violations?: Violation[] } | null)[];
+  details: ({ domain?: string; reason?: string; metadata?: Record<string, string>; field_violations?: Violation[] } | null)[];
 }
 
 const RETRYABLE_STATUSES = [408, 429, 503, 504];
@@ -40,7 +40,8 @@ const REQUIRED_FIELDS = Object.entries({
   "POST checkpoints/(read|write)": "execution",
   [`GET ${RUN}/result`]: "done",
   [`GET (${JOB}|groups/[^/]+/tasks/[^/]+)`]: "job",
-  [`POST ${RUN}/(cancel|terminate|suspend|resume|retry|trigger|update)`]: "outcome",
+  [`POST ${RUN}/(cancel|terminate|suspend|resume|retry|dismiss|trigger|update)`]: "outcome",
+  [`DELETE ${JOB}`]: "outcome",
   [`POST ${JOB}/backfill`]: "planned_times",
   [`GET ${JOB}/runs`]: "runs",
   [`GET ${RUN}/logs`]: "entries",
@@ -52,6 +53,11 @@ const REQUIRED_FIELDS = Object.entries({
   [`GET (jobs|calendars.*|${GATES}.*)`]: "read",
   [`POST (calendars|${GATES})/.*`]: "changed",
   [`DELETE (calendars|${GATES})/.*`]: "committed",
+  "GET (groups|nodes|schedules)": "read",
+  "GET jobs/counts": "total",
+  "POST groups/[^/]+/(pause|resume)": "changed",
+  "POST groups/[^/]+/cancel-waiting": "cancelled",
+  "POST crons/preview": "instants",
   "GET cluster": "nodes",
   "POST clients": "client_id",
   "POST job-sets/[^/]+/declare": "renew_after",
@@ -64,7 +70,7 @@ export function readResponse(call: Call, { status, headers, text }: HttpResponse
   const rejection = body?.error as ErrorBody | undefined;
   const details = Array.isArray(rejection?.details) ? rejection.details : [];
   // Other products use the same error format, but with their own domain.
-  const reason = details.find((detail) => detail?.domain === "raftsman")?.reason;
+  const { reason, metadata } = details.find((detail) => detail?.domain === "raftsman") ?? {};
   const isCut = !body && text.startsWith("{");
   const isProxyFailure = !reason && (status >= 500 || (status < 300 && (isCut || !call.isFirstPoll)));
   const retryable = RETRYABLE_STATUSES.includes(status) || reason === "STREAM_REPLACED" || isProxyFailure;
@@ -73,6 +79,7 @@ export function readResponse(call: Call, { status, headers, text }: HttpResponse
   throw Object.assign(new CallError(reason ?? "INTERNAL", message, retryable, maybeDone), {
     status,
     foreign: !reason,
+    ...(metadata?.required_roles && { requiredRoles: String(metadata.required_roles).split(",") }),
     ...invalidFields(reason ? details.flatMap((detail) => detail?.field_violations ?? []) : []),
     retryAfter: Math.min(1000 * Number(headers["retry-after"]) || 0, RETRY_AFTER_MS_MAX),
   });

@@ -41,6 +41,9 @@ export interface Response<T> {
   sentAt: number;
 }
 
+/** What a client needs of a transport. */
+export type Caller = Pick<Transport, "call" | "close" | "hasTokenFile">;
+
 /** After this time without progress, the next JobTracker is tried. */
 export const ATTEMPT_TIMEOUT_MS = 5000;
 /** Long polls return within one second. Their limit is short, so that a frozen leader is detected quickly. */
@@ -276,6 +279,6 @@ function uploadAllowanceMs(request: Request, bytes: number, timeouts: number): n
   return isUpload ? UPLOAD_MS * 2 ** Math.min(timeouts, UPLOAD_DOUBLINGS_MAX) + transferMs : 0;
 }
 
-function closedError(maybeDone: boolean): CallError {
+export function closedError(maybeDone: boolean): CallError {
   return new CallError("CLIENT_CLOSED", "the client is closed; create a new one", false, maybeDone);
 }

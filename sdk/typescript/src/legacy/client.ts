@@ -4,6 +4,7 @@ import { CallError, isDenied } from "../errors.js";
 import { bytes } from "../http/json.js";
 import { type Call, isOutage, readResponse } from "../http/response.js";
 import { orderedId } from "../ids.js";
+import { PROCESS_HEADER, processNumber } from "../process.js";
 
 /** A job for the untyped {@link Client}, with the field names and defaults of the HTTP API. */
 export interface Job {
@@ -89,6 +90,7 @@ export class Client {
   async call(method: string, path: string, ask?: object, timeout = Infinity): Promise<{ answer: any; sent: number }> {
     const until = Date.now() + timeout;
     const headers: Record<string, string> = { "content-type": "application/json", "idempotency-key": orderedId() };
+    if (path === "/v1/poll") headers[PROCESS_HEADER] = processNumber();
     const request = { method, headers, body: ask && JSON.stringify(ask) };
     let maybeDone = false;
     let lastResponse: CallError | undefined;

@@ -4,4 +4,5 @@
  * @module raftsman/testing
  */
 export { type ClusterOptions, startCluster, type TestCluster } from "./cluster.js";
+export { type RecordedJob, RecordingTransport } from "./recording.js";
 export { type JobRun, type RunJobOptions, runJob } from "./run-job.js";

@@ -10,16 +10,18 @@ import type { ExecutionMiddleware } from "../middleware.js";
 import { type JobOptions, withDefaults } from "../options.js";
 import { isContinuation, type Step } from "../steps.js";
 import { milliseconds, onAbort, TIMER_MS_MAX } from "../time.js";
-import type { JobHandler } from "../worker/context.js";
-import { execute, type Runner } from "../worker/execute.js";
+import type { JobContext, JobHandler } from "../worker/context.js";
+import { ExecutionScope, execute, type Runner } from "../worker/execute.js";
 import { JobLog } from "../worker/job-log.js";
 import { type Action, DEFAULT_LIMITS, type Push } from "../worker/protocol.js";
 import { type StepCall, StepChannel } from "../worker/step-channel.js";
 import { LocalCheckpoints } from "./local-checkpoints.js";
 
 /** The circumstances of a test execution. The job options default to those of the definition. */
-export interface RunJobOptions extends Pick<JobOptions, "params" | "secretParams" | "taskId" | "nodeGroup" | "trace" | "timeout"> {
-  /** The attempt number. Defaults to 1. */
+export interface RunJobOptions
+  extends Pick<JobOptions, "params" | "secretParams" | "taskId" | "nodeGroup" | "trace" | "timeout">,
+    Pick<JobOptions, "retries" | "secretPayload"> {
+  /** The attempt number. Defaults to 1. With `retries`, it determines `JobContext.retriesLeft`. */
   attempt?: number;
   /** The worker's middleware. */
   middleware?: readonly ExecutionMiddleware[];
@@ -49,6 +51,8 @@ export interface JobRun<Result> {
   retryAfter?: string;
   logs: { level: LogLevel; text: string }[];
   progress?: { done: number; total: number };
+  /** The message of the last progress report, if it had one. */
+  progressMessage?: string;
   /** The emitted items, encoded. */
   items: { key: string; payload: Buffer }[];
   /** The steps that the job returned. */
@@ -65,7 +69,7 @@ export interface JobRun<Result> {
 const states = new WeakMap<object, LocalCheckpoints>();
 
 const RUN_JOB_CHECKS: is.Checks<RunJobOptions> = {
-  ...jobChecks(["params", "secretParams", "taskId", "nodeGroup", "trace", "timeout"]),
+  ...jobChecks(["params", "secretParams", "taskId", "nodeGroup", "trace", "timeout", "retries", "secretPayload"]),
   attempt: is.integerFrom(1),
   middleware: is.listOf(is.callable),
   inputs: is.listOf(is.objectOf({ step: is.string, result: is.anything, state: is.string, key: is.string, error: is.string })),
@@ -92,11 +96,16 @@ export async function runJob<Payload, Result, Input>(
     nodeGroup = "default",
     trace,
     timeout,
+    retries,
+    secretPayload,
   } = withDefaults<JobOptions>(definition.defaults, options);
   const state = prepareCheckpoints(definition.defaults, options);
+  const { attempt = 1 } = options;
   const push: Push = {
     ...{ execution: "1", job_id: "1.0", run_id: "1.0/0", task_id: taskId, node_group: nodeGroup, kind: definition.kind, trace },
-    attempt: options.attempt ?? 1,
+    attempt,
+    retries_left: Math.max((retries ?? 0) - (attempt - 1), 0),
+    secret_payload: secretPayload,
     params: { ...params, ...secretParams },
     planned_time: state.plannedTime.toISOString(),
     has_checkpoints: state.stored.size > 0,
@@ -109,9 +118,10 @@ export async function runJob<Payload, Result, Input>(
   const detach = onAbort(options.signal, () => stop.abort(new Stopped("TERMINATED")));
   const log = new JobLog(DEFAULT_LIMITS.biz_log_bytes_max);
   const channel = new StepChannel(localStepCall(options.inputs ?? [], items, state));
-  const runner = { definition, handler, middleware: options.middleware ?? [] } as Runner;
+  const runner: Runner = { definition, handler: (job) => handler(job as JobContext<Payload>), middleware: options.middleware ?? [] };
   const isDraining = () => options.draining ?? false;
-  const { outcome, value } = await execute(runner, push, { signal: stop.signal, log, channel, limits: DEFAULT_LIMITS, isDraining });
+  const environment = { signal: stop.signal, log, channel, limits: DEFAULT_LIMITS, isDraining };
+  const { outcome, value } = await execute(runner, new ExecutionScope(push, environment));
   clearTimeout(timer);
   detach();
   log.close();
@@ -122,10 +132,11 @@ export async function runJob<Payload, Result, Input>(
     error: outcome.error,
     retryAfter: outcome.retry_after,
     logs: log.lines.map(({ level, text }) => ({ level, text })),
-    progress: log.progress,
+    progress: log.progress && { done: log.progress.done, total: log.progress.total },
     items,
     steps: isContinuation(value) ? value.steps : [],
   };
+  if (log.progress?.message) run.progressMessage = log.progress.message;
   if (state.stored.size) run.checkpoints = [...state.stored.values()];
   if (state.parked) run.parked = state.parked;
   if (state.isAtMostOnce) run.atMostOnce = true;

@@ -13,7 +13,7 @@ import { CallError, Failed, messageOf, Parked, SignalTimeout } from "../errors.j
 import { type Fields, toRecord } from "../http/json.js";
 import { CHECKPOINTS, explainOldCluster, lacksCall, UPGRADE } from "../http/levels.js";
 import { type Duration, formatDuration, onAbort } from "../time.js";
-import type { JobLog } from "./job-log.js";
+import type { LogWriter } from "./job-log.js";
 import { checkSignals, defaultName, isMember, LEVEL_PROBE, RECEIVE_ANY_LEVEL, type Received, toWait } from "./receive-any.js";
 import type { StepCall } from "./step-channel.js";
 import { flatten, HEAD_START_MS, IDLE_WARNING, RACE_ADVICE, TICK_MS, WaitOrder } from "./wait-order.js";
@@ -95,7 +95,7 @@ export class Checkpoints {
   constructor(
     private needsRead: boolean,
     private readonly call: StepCall,
-    private readonly log: JobLog,
+    private readonly log: LogWriter,
     private readonly signal: AbortSignal,
     runTimeoutMs: number,
   ) {

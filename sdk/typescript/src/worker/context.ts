@@ -5,14 +5,15 @@ import { checkCodec } from "../checks/jobs.js";
 import * as is from "../checks/values.js";
 import type { JobState, LogLevel } from "../client/records.js";
 import { type Codec, isTruncated, TRUNCATED, ValueType } from "../codecs.js";
-import { InvalidValueError, textOf } from "../errors.js";
+import { type Failed, InvalidValueError, type Parked, textOf } from "../errors.js";
 import { toRecord } from "../http/json.js";
 import type { Member } from "../member.js";
 import type { TraceContext } from "../options.js";
+import { shared } from "../process.js";
 import { type Continuation, type StepRef, stepName } from "../steps.js";
 import { type Duration, milliseconds } from "../time.js";
 import { type CheckpointOptions, Checkpoints, type RaceOptions, type ReceiveOptions } from "./checkpoints.js";
-import type { JobLog } from "./job-log.js";
+import type { LogWriter } from "./job-log.js";
 import type { Push } from "./protocol.js";
 import type { Received } from "./receive-any.js";
 import type { StepChannel } from "./step-channel.js";
@@ -55,6 +56,8 @@ export class JobContext<Payload = unknown> {
   readonly kind: string;
   /** The attempt number within the run, starting at 1. */
   readonly attempt: number;
+  /** The retries that remain if this execution fails. It is undefined if the cluster is too old to report it. */
+  readonly retriesLeft?: number;
   /** The run's scheduled time. It stays the same across retries. */
   readonly plannedTime?: Date;
   /** The W3C trace context of the submit, if it had one. */
@@ -63,7 +66,7 @@ export class JobContext<Payload = unknown> {
   readonly step: string;
   readonly #push: Push;
   readonly #member?: Member;
-  readonly #log: JobLog;
+  readonly #log: LogWriter;
   readonly #channel: StepChannel;
   readonly #isDraining: () => boolean;
   #checkpoints?: Checkpoints;
@@ -75,7 +78,7 @@ export class JobContext<Payload = unknown> {
     readonly payload: Payload,
     /** Aborted after a cancellation, the run timeout, a lost connection or the drain timeout. Its reason is a `Stopped`. */
     readonly signal: AbortSignal,
-    output: { log: JobLog; channel: StepChannel; member?: Member; isDraining(): boolean },
+    output: { log: LogWriter; channel: StepChannel; member?: Member; isDraining(): boolean },
   ) {
     this.#member = output.member;
     this.jobId = push.job_id;
@@ -84,6 +87,7 @@ export class JobContext<Payload = unknown> {
     this.nodeGroup = push.node_group;
     this.kind = push.kind;
     this.attempt = push.attempt;
+    this.retriesLeft = push.retries_left ?? undefined;
     this.plannedTime = push.planned_time ? new Date(push.planned_time) : undefined;
     this.trace = push.trace?.traceparent ? push.trace : undefined;
     this.step = push.parent?.step ?? "";
@@ -132,12 +136,13 @@ export class JobContext<Payload = unknown> {
     this.#log.add(level, textOf(text));
   }
 
-  /** Reports that `done` of `total` units are finished. Without a total, `done` is a percentage. */
-  progress(done: number, total = 100): void {
+  /** Reports that `done` of `total` units are finished. Without a total, `done` is a percentage. `message` is cut at 256 bytes. */
+  progress(done: number, total = 100, message?: string): void {
     is.number(done, "done");
     is.number(total, "total");
+    if (message !== undefined) is.string(message, "message");
     const count = (value: number) => Math.min(Math.max(Math.round(value) || 0, 0), Number.MAX_SAFE_INTEGER);
-    this.#log.setProgress(count(done), count(total));
+    this.#log.setProgress({ done: count(done), total: count(total), message });
   }
 
   /**
@@ -248,6 +253,11 @@ export class JobContext<Payload = unknown> {
     return this.#checkpoints?.halt;
   }
 
+  /** @internal Adopts the error that has ended the execution in a child process. */
+  haltWith(error: Parked | Failed): void {
+    this.#openCheckpoints().halt ??= error;
+  }
+
   /** @internal */
   checkCanSucceed(): void {
     this.#checkpoints?.checkCanSucceed();
@@ -265,11 +275,7 @@ export class JobContext<Payload = unknown> {
   }
 }
 
-/** The storage is global, so that the ESM and CommonJS builds share it. */
-const globals = globalThis as Record<symbol, AsyncLocalStorage<JobContext> | undefined>;
-const STORAGE = Symbol.for("raftsman.currentJob");
-globals[STORAGE] ??= new AsyncLocalStorage();
-export const jobStorage: AsyncLocalStorage<JobContext> = globals[STORAGE];
+export const jobStorage = shared("currentJob", () => new AsyncLocalStorage<JobContext>());
 
 /** Returns the context of the job that is calling, or `undefined` outside a job. */
 export function currentJob(): JobContext | undefined {

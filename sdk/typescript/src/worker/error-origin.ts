@@ -1,4 +1,5 @@
 /** Finds the type of an error and the place where the application threw it. The cluster groups failures by them. */
+import { cutEnd } from "./job-log.js";
 import type { ErrorOrigin } from "./protocol.js";
 
 interface Frame {
@@ -14,7 +15,7 @@ const FRAME_CHARS_MAX = 2048;
 const LINE_MAX = 2 ** 32 - 1;
 
 /** The SDK is outside `node_modules` if it is linked. In a bundle, it has no directory of its own. */
-const SDK_DIRECTORY = /^(.*[/\\])worker[/\\]error-origin\.[jt]s$/.exec(framesOf(new Error())[0]?.location ?? "")?.[1];
+export const SDK_DIRECTORY = /^(.*[/\\])worker[/\\]error-origin\.[jt]s$/.exec(framesOf(new Error())[0]?.location ?? "")?.[1];
 
 /** Returns the innermost frame of the application, if the stack has one. */
 export function applicationOrigin(thrown: unknown): ErrorOrigin | undefined {
@@ -28,10 +29,7 @@ export function originOf(thrown: unknown): ErrorOrigin | undefined {
 
 /** Cuts each string at a character boundary. */
 export function limitOrigin(origin: ErrorOrigin, bytesMax: number): ErrorOrigin {
-  const cut = (text: string) => {
-    const buffer = Buffer.alloc(Math.min(bytesMax, Buffer.byteLength(text)));
-    return buffer.toString("utf8", 0, new TextEncoder().encodeInto(text, buffer).written);
-  };
+  const cut = (text: string) => cutEnd(text, bytesMax);
   return { type: cut(origin.type), file: cut(origin.file), function: cut(origin.function), line: origin.line };
 }
 

@@ -1,4 +1,5 @@
 /** Runs a job's function: decodes the payload, applies middleware, and maps the return value or exception to an outcome. */
+import { AsyncResource } from "node:async_hooks";
 import { bytesCodec, textCodec } from "../codecs.js";
 import type { AnyJobDefinition } from "../definition.js";
 import { Failed, Later, messageOf, Parked } from "../errors.js";
@@ -8,15 +9,17 @@ import type { ExecutionMiddleware } from "../middleware.js";
 import { isContinuation } from "../steps.js";
 import { milliseconds } from "../time.js";
 import { describe, summarize } from "./causes.js";
-import { JobContext, type JobHandler, jobStorage } from "./context.js";
+import { JobContext, jobStorage } from "./context.js";
 import { applicationOrigin, originOf } from "./error-origin.js";
+import { ChildCrashed } from "./isolation/child.js";
 import { type JobLog, truncate } from "./job-log.js";
 import type { ErrorOrigin, Limits, Outcome, Push } from "./protocol.js";
 import type { StepChannel } from "./step-channel.js";
 
 export interface Runner {
   definition: AnyJobDefinition;
-  handler: JobHandler<unknown, unknown>;
+  /** The application's function must get only the first argument. */
+  handler: (job: JobContext, push: Push, environment: Environment) => unknown;
   middleware: readonly ExecutionMiddleware[];
   /** The worker's setting, which the definition can override. */
   retryUndecodable?: boolean;
@@ -39,14 +42,51 @@ export interface Completion {
   /** The exception, unless the execution succeeded. */
   thrown?: unknown;
   origin?: ErrorOrigin;
+  /** Whether the function is still pending long after its run timeout. */
+  hasIgnoredTimeout?: boolean;
+}
+
+/** The job of an execution, and the asynchronous context that its middleware has set up, for reporting a failure later. */
+export class ExecutionScope {
+  #job?: JobContext;
+  #innermost?: AsyncResource;
+
+  constructor(
+    readonly push: Push,
+    readonly environment: Environment,
+  ) {}
+
+  /** The job has no payload unless that was decoded. */
+  get job(): JobContext {
+    return this.#job ?? this.createJob(undefined);
+  }
+
+  createJob(payload: unknown): JobContext {
+    this.#job = new JobContext(this.push, payload, this.environment.signal, this.environment);
+    return this.#job;
+  }
+
+  /** Remembers the caller's context. */
+  capture(): void {
+    this.#innermost = new AsyncResource("raftsman.execution");
+  }
+
+  run(action: () => void): void {
+    if (this.#innermost) this.#innermost.runInAsyncScope(action);
+    else action();
+  }
 }
 
 const UNPROTECTED_WARNING =
   "the job is defined as at most once, but was submitted without that option and can start again;" +
   " to protect every run, set the worker's option enforceAtMostOnce";
 
+const EXPOSED_STEP =
+  "a returned step has secretPayload, but steps inherit that option and this job lacks it; submit this job with secretPayload: true";
+
 /** Never rejects, because an execution without an outcome would hang. */
-export async function execute(runner: Runner, push: Push, environment: Environment): Promise<Completion> {
+export async function execute(runner: Runner, scope: ExecutionScope): Promise<Completion> {
+  const { push, environment } = scope;
   const { definition, handler, middleware } = runner;
   const { signal, channel, limits } = environment;
   let context: JobContext | undefined;
@@ -55,7 +95,7 @@ export async function execute(runner: Runner, push: Push, environment: Environme
     const { payloadType } = definition;
     const decoding = push.parent?.step ? payloadType.decodeForStep(data, contentType) : payloadType.decode(data, contentType);
     const payload = await ((definition.retryUndecodable ?? runner.retryUndecodable) ? decoding : decoding.catch(failPermanently));
-    const job = new JobContext(push, payload, signal, environment);
+    const job = scope.createJob(payload);
     context = job;
     if (job.step && definition.payloadType.contentType === textCodec.contentType) warnOfQuotes(job);
     if (definition.defaults.atMostOnce && !push.at_most_once) {
@@ -64,10 +104,12 @@ export async function execute(runner: Runner, push: Push, environment: Environme
     }
     const dispatch = async (depth: number): Promise<unknown> => {
       const wrapper = middleware[depth];
-      return wrapper ? callMiddleware(wrapper, job, () => dispatch(depth + 1)) : handler(job);
+      scope.capture();
+      return wrapper ? callMiddleware(wrapper, job, () => dispatch(depth + 1)) : handler(job, push, environment);
     };
     const value = await jobStorage.run(job, dispatch, 0);
     job.checkCanSucceed();
+    if (isContinuation(value) && value.hasSecretPayload && !push.secret_payload) throw new Failed(EXPOSED_STEP);
     const result = isContinuation(value) ? Buffer.alloc(0) : await definition.resultType.encodeValid(value).catch(failPermanently);
     if (result.length > limits.result_bytes_max) {
       throw new Failed(`the result has ${result.length} bytes; at most ${limits.result_bytes_max} are allowed`);
@@ -149,5 +191,5 @@ function failure(thrown: unknown, signal: AbortSignal): Outcome & { error: strin
   // Node's own APIs wrap the signal's reason in an AbortError, whose message hides it.
   const wasStopped = signal.aborted && [thrown, (thrown as Error | undefined)?.cause].includes(signal.reason);
   if (wasStopped) return { action: "EXECUTE_EXCEPTION", error: messageOf(signal.reason) };
-  return { action: "EXECUTE_EXCEPTION", error: describe(thrown), origin: originOf(thrown) };
+  return { action: "EXECUTE_EXCEPTION", error: describe(thrown), origin: originOf(thrown instanceof ChildCrashed ? thrown.cause : thrown) };
 }

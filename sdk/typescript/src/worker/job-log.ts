@@ -2,7 +2,7 @@
  * Buffers the log lines and progress of one execution. Lines are numbered from 1 and limited in total size. Near the limit,
  * only the most recent lines are retained, because they usually explain a failure. They are sent when the execution ends.
  */
-import type { LogLevel } from "../client/records.js";
+import type { LogLevel, Progress } from "../client/records.js";
 import type { Line } from "./protocol.js";
 
 /** How long a result waits for its log lines, which a proxy may never let through. */
@@ -15,13 +15,16 @@ const RESULT_LINE_OVERHEAD = 32;
 /** This share of the limit is reserved for the most recent lines. */
 const TAIL_SHARE = 0.25;
 
+/** The part of a log that a job uses. */
+export type LogWriter = Pick<JobLog, "add" | "setProgress" | "lastProgress">;
+
 export class JobLog {
   /** The lines that the cluster has not acknowledged. */
   lines: Line[] = [];
   /** The latest progress, until it is acknowledged. */
-  progress?: { done: number; total: number };
+  progress?: Progress;
   /** The latest progress, which each checkpoint stores. */
-  lastProgress?: { done: number; total: number };
+  lastProgress?: Progress;
   readonly #tail: Omit<Line, "number">[] = [];
   #number = 0;
   #bytes = 0;
@@ -53,9 +56,9 @@ export class JobLog {
     }
   }
 
-  setProgress(done: number, total: number): void {
+  setProgress(progress: Progress): void {
     if (this.#isClosed) return;
-    this.progress = { done, total };
+    this.progress = progress;
     this.lastProgress = this.progress;
     this.onWrite();
   }
@@ -78,13 +81,19 @@ export class JobLog {
     this.lines = this.lines.filter((line) => line.number > upTo);
   }
 
-  acknowledgeProgress(sent: { done: number; total: number }): void {
-    if (this.progress?.done === sent.done && this.progress.total === sent.total) this.progress = undefined;
+  acknowledgeProgress(sent: Progress): void {
+    if (this.progress === sent) this.progress = undefined;
   }
 
   #append(line: Omit<Line, "number">): void {
     this.lines.push({ number: ++this.#number, ...line });
   }
+}
+
+/** Cuts text at a character boundary. It also replaces lone surrogates. */
+export function cutEnd(text: string, bytesMax: number): string {
+  const buffer = Buffer.alloc(Math.min(bytesMax, Buffer.byteLength(text)));
+  return buffer.toString("utf8", 0, new TextEncoder().encodeInto(text, buffer).written);
 }
 
 /** Shortens text to `bytesMax` bytes by removing its middle. It also replaces lone surrogates, which the cluster rejects. */

@@ -26,6 +26,8 @@ export interface Push {
   has_checkpoints?: boolean;
   at_most_once?: boolean;
   checkpoint_scope?: string;
+  retries_left?: number;
+  secret_payload?: boolean;
 }
 
 export interface Outcome {
@@ -91,6 +93,11 @@ export interface PollResponse {
   stop?: { execution: string; reason?: string }[];
   drain?: { draining?: boolean; leave?: boolean };
   slots?: number;
-  limits?: Partial<Limits> & { error_origin_bytes_max?: number; samples_per_poll_max?: number; result_lines_bytes_max?: number };
+  limits?: Partial<Limits> & {
+    error_origin_bytes_max?: number;
+    samples_per_poll_max?: number;
+    result_lines_bytes_max?: number;
+    progress_message_bytes_max?: number;
+  };
   samples_acknowledged?: number;
 }

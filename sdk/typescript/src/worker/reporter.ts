@@ -11,7 +11,7 @@ import type { Log } from "../logger.js";
 import { pause } from "../time.js";
 import { limitOrigin } from "./error-origin.js";
 import type { FailStore } from "./fail-store.js";
-import { JobLog, LINES_WAIT_MS_MAX, truncate } from "./job-log.js";
+import { cutEnd, JobLog, LINES_WAIT_MS_MAX, truncate } from "./job-log.js";
 import type { ErrorOrigin, ExecutionResult, PollResponse, ReturnReason } from "./protocol.js";
 
 /** How long log lines wait to be batched. They are sent at once if an execution has ended. */
@@ -34,6 +34,7 @@ export class Reporter {
   /** It is 0 if the cluster accepts no error origins, and unknown until the first poll has returned. */
   #originBytesMax?: number;
   #resultLinesBytesMax = 0;
+  #progressMessageBytesMax = 0;
 
   /** `send` tries each JobTracker once. */
   constructor(
@@ -58,6 +59,7 @@ export class Reporter {
     const isFirst = this.#originBytesMax === undefined;
     this.#originBytesMax = limits?.error_origin_bytes_max ?? 0;
     this.#resultLinesBytesMax = limits?.result_lines_bytes_max ?? 0;
+    this.#progressMessageBytesMax = limits?.progress_message_bytes_max ?? 0;
     if (isFirst) this.#wake();
   }
 
@@ -175,17 +177,20 @@ export class Reporter {
   }
 
   async #report(logs: [string, JobLog][], linesMax: number): Promise<void> {
-    let progress = logs.flatMap(([execution, log]) => (log.progress ? [{ execution, ...log.progress }] : []));
+    let latest = logs.flatMap(([execution, { progress }]) => (progress ? [{ execution, progress }] : []));
     const byExecution = new Map(logs);
     let pending = logs.map(([execution, log]) => ({ execution, lines: [...log.lines] }));
     for (;;) {
       pending = pending.filter(({ lines }) => lines.length);
-      if (!pending.length && !progress.length) return;
+      if (!pending.length && !latest.length) return;
+      const progress = latest.map(({ execution, progress: { done, total, message = "" } }) => {
+        return { execution, done, total, message: cutEnd(message, this.#progressMessageBytesMax) || undefined };
+      });
       const [batch = []] = batches(pending.map(({ execution, lines }) => ({ execution, lines: lines.slice(0, linesMax) })));
       const response = await this.#call<{ logs: { execution: string; up_to: number }[] }>("report", { logs: batch, progress });
       const acknowledged = response instanceof CallError ? [] : response.logs;
-      for (const sent of progress) byExecution.get(sent.execution)?.acknowledgeProgress(sent);
-      progress = [];
+      for (const sent of latest) byExecution.get(sent.execution)?.acknowledgeProgress(sent.progress);
+      latest = [];
       let isBehind = false;
       for (const entry of pending.slice(0, batch.length)) {
         // Lines that the response does not mention were rejected, and a retry would be rejected too.

@@ -1,6 +1,6 @@
 /** A worker's schedules: it registers them, and then keeps declaring them so that the cluster can prune the others of their set. */
 import type { JobClient } from "../client/client.js";
-import type { TaskKey } from "../client/schedules.js";
+import type { TaskKey } from "../client/registrations.js";
 import type { PreparedJob } from "../client/submit.js";
 import { CallError, messageOf } from "../errors.js";
 import { isOutage } from "../http/response.js";
@@ -25,16 +25,16 @@ export class Registrar {
 
   /** Submits each schedule, and retries while the cluster is unavailable. The cluster ignores a schedule that has not changed. */
   async register(jobs: Iterable<PreparedJob>, signal: AbortSignal): Promise<void> {
-    const { schedules } = this.client;
+    const { registrations } = this.client;
     for (const job of jobs) {
       const onError = (cause: unknown) => {
         const message = describeFailure(job, cause);
         if (!(cause instanceof CallError)) throw new Error(message, { cause });
-        if (!isOutage(cause) && !schedules.mayBeRotation(cause))
+        if (!isOutage(cause) && !registrations.mayBeRotation(cause))
           throw Object.assign(new CallError(cause.reason, message, false, false), { fields: cause.fields, status: cause.status });
         this.log.retrying(message);
       };
-      const { task, skipped, jobSet } = await persist(() => schedules.register(job, signal), onError, signal);
+      const { task, skipped, jobSet } = await persist(() => registrations.register(job, signal), onError, signal);
       if (task) this.#registered.push({ ...task, job });
       const subject = `the schedule "${job.options.taskId}"`;
       if (skipped) this.log.write("warn", `${subject} is skipped because it has no occurrence left (${skipped}); ${STORED_IS_UNCHANGED}`);
@@ -47,7 +47,11 @@ export class Registrar {
     for (let [delay, interval] = [0, DECLARE_DELAY_MS_MAX]; !signal.aborted; ) {
       try {
         await pause(delay, signal);
-        const { pruned = [], missing = [], renewAfter } = await this.client.schedules.declare(set, this.#registered, pruneAfter, signal);
+        const {
+          pruned = [],
+          missing = [],
+          renewAfter,
+        } = await this.client.registrations.declare(set, this.#registered, pruneAfter, signal);
         interval = Math.max(milliseconds(renewAfter), BACKOFF_MS_MIN);
         delay = interval;
         for (const { taskId, nodeGroup } of pruned)

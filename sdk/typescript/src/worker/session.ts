@@ -2,14 +2,14 @@
 import { setMaxListeners } from "node:events";
 import { CallError, Failed, isDenied, messageOf, type StopCode, Stopped } from "../errors.js";
 import { type Fields, path } from "../http/json.js";
-import { COMPOSITION, checkLevel, FeatureLevel, featureOf, GATES, lacksCall } from "../http/levels.js";
+import { BREAKERS, COMPOSITION, checkLevel, FeatureLevel, featureOf, GATES, lacksCall } from "../http/levels.js";
 import { exceedsProxyLimit, isOutage } from "../http/response.js";
 import { persist } from "../http/retry.js";
 import { isCredentialError, LONG_POLL_TIMEOUT_MS, type Response, type Transport } from "../http/transport.js";
 import type { Log } from "../logger.js";
 import { LEAVE_TIMEOUT_MS, type Member, Recent } from "../member.js";
 import { milliseconds } from "../time.js";
-import { type Completion, execute, type Runner } from "./execute.js";
+import { type Completion, ExecutionScope, execute, type Runner } from "./execute.js";
 import type { FailStore } from "./fail-store.js";
 import type { WorkerState } from "./health.js";
 import type { JobLog } from "./job-log.js";
@@ -26,19 +26,23 @@ export interface SessionSettings {
   concurrency: number;
   labels?: Record<string, string>;
   blockedMax: number;
+  eventLoopBlockMsMax: number;
   store?: FailStore;
   log: Log;
   onConnected(): void;
-  onCompleted(push: Push, completion: Completion): void;
+  onCompleted(scope: ExecutionScope, completion: Completion): void;
   onFailure(error: Error): void;
 }
 
 interface Execution {
   push: Push;
+  scope: ExecutionScope;
   stop: AbortController;
   log: JobLog;
   startTime: string;
   timeoutAt: number;
+  /** When the worker noticed the timeout. A blocked event loop delays that. */
+  timedOutAt?: number;
   /** True once it is so far past its run timeout that it no longer occupies a slot. */
   isBlocked: boolean;
 }
@@ -49,7 +53,6 @@ interface Poll {
   samples?: object[];
 }
 
-const TICK_MS = 100;
 /** How long jobs have to stop after the drain timeout. They are then returned to the cluster although they still run. */
 const DRAIN_GRACE_MS = 2000;
 /** How long a drain waits for the first poll, whose response may have jobs to return. The cluster responds within a second. */
@@ -92,7 +95,7 @@ export class Session {
       (await transport.call<T>({ method: "POST", path: path(route), body: { ...member, ...fields }, signal, isSingleRound: true })).value;
     this.#reporter = new Reporter(send, signal, log, store);
     this.#level = new FeatureLevel(transport);
-    this.#lease = new Lease(transport, log);
+    this.#lease = new Lease(transport, log, settings.eventLoopBlockMsMax, () => this.#enforceDeadlines());
     this.#samples = new Samples(() => ({ running: this.#running.size, slots: settings.concurrency, fail_store_bytes: store?.size() ?? 0 }));
   }
 
@@ -104,7 +107,7 @@ export class Session {
 
   /** Polls until the session has drained. Rejects if the cluster rejects the worker. */
   async run(): Promise<void> {
-    const ticker = setInterval(() => this.#enforceDeadlines(), TICK_MS);
+    this.#lease.open();
     try {
       this.#reporter.resendStored();
       for (let poll: Poll | undefined = this.#nextPoll(1); poll; ) poll = await this.#poll(poll);
@@ -113,7 +116,6 @@ export class Session {
       const cause = this.#rejection ?? "no JobTracker responded";
       if (this.#hasConnected) this.settings.log.write("error", `${cause} during shutdown, so results may be unreported`);
     } finally {
-      clearInterval(ticker);
       this.#lease.close();
       this.#closed.abort();
       for (const execution of this.#running.values()) stop(execution, "DISCONNECTED");
@@ -166,7 +168,12 @@ export class Session {
   }
 
   #terminate(response: PollResponse): void {
-    for (const request of response.stop ?? []) stop(this.#running.get(request.execution), "TERMINATED", request.reason);
+    for (const request of response.stop ?? []) {
+      const execution = this.#running.get(request.execution);
+      // After a block, this response can arrive before the timer has noticed the timeout.
+      if (execution && performance.now() >= execution.timeoutAt) stop(execution, "TIMED_OUT");
+      else stop(execution, "TERMINATED", request.reason);
+    }
   }
 
   /** Returns a function that renews the lease while a poll's response is downloading, unless a heartbeat is in flight or was rejected. */
@@ -260,21 +267,16 @@ export class Session {
     this.#lease.watchEventLoop();
     const log = this.#reporter.openLog(push.execution, this.#limits.biz_log_bytes_max);
     const timeoutAt = performance.now() + milliseconds(push.run_timeout || Infinity);
-    const execution = { push, log, timeoutAt, stop: new AbortController(), startTime: new Date().toISOString(), isBlocked: false };
-    const { signal } = execution.stop;
+    const stop = new AbortController();
+    const { signal } = stop;
     // A job may pass its signal to any number of concurrent calls.
     setMaxListeners(0, signal);
-    this.#running.set(push.execution, execution);
     const channel = new StepChannel(this.#stepCall(push.execution, signal));
     const isDraining = () => this.#isDraining || this.#isDrainedByOperator;
-    const completion = await execute(runner, push, {
-      signal,
-      log,
-      channel,
-      limits: this.#limits,
-      member: this.settings.member,
-      isDraining,
-    });
+    const scope = new ExecutionScope(push, { signal, log, channel, limits: this.#limits, member: this.settings.member, isDraining });
+    const execution = { push, scope, log, timeoutAt, stop, startTime: new Date().toISOString(), isBlocked: false };
+    this.#running.set(push.execution, execution);
+    const completion = await execute(runner, scope);
     if (this.#abandoned.delete(execution)) return;
     const wasInterrupted = ["DISCONNECTED", "DRAINING"].includes((signal.reason as Stopped | undefined)?.code ?? "");
     if (wasInterrupted && completion.outcome.action === "EXECUTE_EXCEPTION") this.#interrupt(execution);
@@ -285,7 +287,7 @@ export class Session {
     const { node_group, identity } = this.settings.member;
     const send: StepCall = async (route, fields, signal) => {
       const feature = route === "emit" ? featureOf([fields]) : undefined;
-      if (feature === GATES) await this.#level.require(GATES, { signal });
+      if (feature === GATES || feature === BREAKERS) await this.#level.require(feature, { signal });
       const request = { method: "POST", path: `/v1/${route}`, body: { node_group, identity, execution, ...fields }, signal } as const;
       const { value } = await this.settings.transport.call<Fields>({ ...request, isSingleRound: true });
       // An older leader ignores the options of a step. Failing the execution discards the steps.
@@ -302,7 +304,7 @@ export class Session {
     };
   }
 
-  #complete({ push, log, startTime }: Execution, completion: Completion): void {
+  #complete({ push, scope, log, startTime }: Execution, completion: Completion): void {
     const { execution, run_id } = push;
     this.#running.delete(execution);
     this.#ended.set(execution, undefined);
@@ -312,7 +314,7 @@ export class Session {
       completion.origin,
       log,
     );
-    this.settings.onCompleted(push, completion);
+    this.settings.onCompleted(scope, completion);
   }
 
   #interrupt({ push, log, stop }: Execution): void {
@@ -327,7 +329,7 @@ export class Session {
   }
 
   #enforceDeadlines(): void {
-    this.#lease.tick();
+    if (this.#running.size === 0 && !this.#isDraining) return;
     const now = performance.now();
     const grace = milliseconds(this.#limits.terminate_grace);
     for (const execution of this.#running.values()) {
@@ -335,7 +337,8 @@ export class Session {
       else if (now >= this.#drainUntil) stop(execution, "DRAINING");
       else if (now >= execution.timeoutAt) stop(execution, "TIMED_OUT");
       execution.isBlocked ||= now >= execution.timeoutAt + GRACES_UNTIL_FREE * grace;
-      if (now >= execution.timeoutAt + GRACES_UNTIL_FAILED * grace) this.#failBlocked(execution);
+      if (now >= execution.timeoutAt) execution.timedOutAt ??= now;
+      if (now >= (execution.timedOutAt ?? Infinity) + GRACES_UNTIL_FAILED * grace) this.#failBlocked(execution);
       else if (now >= this.#drainUntil + DRAIN_GRACE_MS) {
         this.#abandoned.add(execution);
         this.#interrupt(execution);
@@ -350,7 +353,7 @@ export class Session {
   #failBlocked(execution: Execution): void {
     const thrown = new Failed("did not stop after its run timeout");
     this.#abandoned.add(execution);
-    this.#complete(execution, { outcome: { action: "EXECUTE_FAILED", error: thrown.message }, thrown });
+    this.#complete(execution, { outcome: { action: "EXECUTE_FAILED", error: thrown.message }, thrown, hasIgnoredTimeout: true });
     const { blockedMax, onFailure } = this.settings;
     if (this.#abandoned.size <= blockedMax || this.#isDraining) return;
     const problem = `${this.#abandoned.size} jobs are blocked past their run timeout (blockedMax = ${blockedMax})`;

@@ -1,11 +1,11 @@
 /** The Worker, which is the SDK's TaskTracker: its handlers, schedules and lifecycle. */
 
 import { EventEmitter } from "node:events";
-import { checkDefinition, checkHandler, JOB_CHECKS } from "../checks/jobs.js";
+import { checkDefinition, JOB_CHECKS } from "../checks/jobs.js";
 import * as is from "../checks/values.js";
 import { JobClient } from "../client/client.js";
 import type { PreparedJob } from "../client/submit.js";
-import type { JobDefinition } from "../definition.js";
+import type { AnyJobDefinition, JobDefinition } from "../definition.js";
 import { invalidArgument, messageOf, Parked } from "../errors.js";
 import { CONNECTION_CHECKS, type ConnectionOptions } from "../http/access.js";
 import { Transport } from "../http/transport.js";
@@ -15,12 +15,15 @@ import type { ExecutionMiddleware } from "../middleware.js";
 import { type JobOptions, withDefaults } from "../options.js";
 import { type Duration, milliseconds, onAbort } from "../time.js";
 import { describe } from "./causes.js";
-import type { JobHandler } from "./context.js";
-import type { Completion, Runner } from "./execute.js";
+import type { JobContext, JobHandler } from "./context.js";
+import type { Completion, ExecutionScope, Runner } from "./execute.js";
 import { FailStore } from "./fail-store.js";
+import { type FailureHook, Failures } from "./failures.js";
 import { type Health, healthOf } from "./health.js";
-import type { Action, Push } from "./protocol.js";
+import { ChildPool, thisProcess } from "./isolation/pool.js";
+import type { Action } from "./protocol.js";
 import { Registrar } from "./schedules.js";
+import { addServedKinds, checkServedKindsSoon } from "./served-kinds.js";
 import { Session } from "./session.js";
 
 /** The settings of a {@link Worker}. */
@@ -39,6 +42,12 @@ export interface WorkerOptions extends ConnectionOptions {
   drainTimeout?: Duration;
   /** The worker fails if more jobs than this have ignored their run timeout and are still pending. Defaults to `concurrency`. */
   blockedMax?: number;
+  /** How long the worker keeps its jobs while the event loop is blocked. Defaults to 10 minutes. */
+  eventLoopBlockMax?: Duration;
+  /** The resident memory above which the child process of an isolated job is killed, in MiB. Defaults to 1,024. */
+  childMemoryMaxMiB?: number;
+  /** Receives each failed execution, including timeouts and crashes, in the asynchronous context of its middleware. */
+  onFailure?: FailureHook;
   /** Wraps every execution. The first one is outermost. */
   middleware?: readonly ExecutionMiddleware[];
   /** Receives failed executions and connection problems. Defaults to `console`. */
@@ -77,6 +86,10 @@ export interface WorkerEvents {
   parked: [execution: ExecutionEvent];
 }
 
+/** Node itself needs about half of the minimum. A number above the maximum is probably in bytes. */
+const CHILD_MEMORY_MIB_MIN = 128;
+const CHILD_MEMORY_MIB_MAX = 1 << 20;
+
 const WORKER_CHECKS: is.Checks<WorkerOptions> = {
   ...CONNECTION_CHECKS,
   nodeGroup: is.string,
@@ -86,6 +99,12 @@ const WORKER_CHECKS: is.Checks<WorkerOptions> = {
   resultsDir: is.string,
   drainTimeout: is.timeLimit,
   blockedMax: (value, field) => value === Infinity || is.integerFrom(0)(value, field),
+  eventLoopBlockMax: is.timeLimit,
+  childMemoryMaxMiB: is.satisfying(
+    `a number of MiB from ${CHILD_MEMORY_MIB_MIN} to ${CHILD_MEMORY_MIB_MAX}`,
+    (value) => Number.isInteger(value) && (value as number) >= CHILD_MEMORY_MIB_MIN && (value as number) <= CHILD_MEMORY_MIB_MAX,
+  ),
+  onFailure: is.callable,
   middleware: is.listOf(is.callable),
   logger: is.logger,
   registerSchedules: is.boolean,
@@ -102,6 +121,12 @@ const WORKER_CHECKS: is.Checks<WorkerOptions> = {
 
 const { taskId: _taskId, onConflict: _onConflict, at: _at, delay: _delay, debounce: _debounce, ...SCHEDULE_CHECKS } = JOB_CHECKS;
 
+const checkJobHandler = is.satisfying(
+  "a function",
+  (value) => typeof value === "function",
+  "import the function and pass it, or pass its module to handleIsolated",
+);
+
 const CONSTRUCTOR_HINT = "write new Worker({ nodeGroup }).handle(definition, handler)";
 
 /**
@@ -115,6 +140,8 @@ export class Worker extends EventEmitter<WorkerEvents> {
   readonly #options: WorkerOptions;
   readonly #transport: Transport;
   readonly #log: Log;
+  readonly #failures: Failures;
+  readonly #children: ChildPool;
   readonly #drainTimeoutMs: number;
   readonly #runners = new Map<string, Runner>();
   readonly #schedules = new Map<string, PreparedJob>();
@@ -135,6 +162,8 @@ export class Worker extends EventEmitter<WorkerEvents> {
     this.#options = { ...options };
     this.#transport = new Transport(options);
     this.#log = new Log(options.logger);
+    this.#failures = new Failures(this.#log, options.onFailure);
+    this.#children = new ChildPool(options.childMemoryMaxMiB ?? 1024, this.#log);
     this.#drainTimeoutMs = milliseconds(options.drainTimeout ?? DRAIN_TIMEOUT_MS);
   }
 
@@ -156,18 +185,22 @@ export class Worker extends EventEmitter<WorkerEvents> {
   ): this {
     this.#requireUnstarted("handle");
     checkDefinition(definition, "definition");
-    checkHandler(handler, "handler");
-    if (this.#runners.has(definition.kind))
-      throw invalidArgument("kind", `"${definition.kind}" already has a handler; register each kind once`);
-    const { middleware = [], retryUndecodable, enforceAtMostOnce } = this.#options;
-    this.#runners.set(definition.kind, {
-      definition,
-      handler: handler as Runner["handler"],
-      middleware,
-      retryUndecodable,
-      enforceAtMostOnce,
-    });
-    return this;
+    checkJobHandler(handler, "handler");
+    return this.#addRunner(definition, (job) => handler(job as JobContext<Payload>));
+  }
+
+  /**
+   * Like `handle`, but each job runs in a child process, so that a crash, a leak or an endless loop fails only that job. The default
+   * export of `module` is the handler. A relative path starts at the working directory.
+   *
+   * ```ts
+   * worker.handleIsolated(thumbnail, new URL("./thumbnail.js", import.meta.url));
+   * ```
+   */
+  handleIsolated<Payload, Result, Input>(definition: JobDefinition<Payload, Result, Input>, module: string | URL): this {
+    this.#requireUnstarted("handleIsolated");
+    checkDefinition(definition, "definition");
+    return this.#addRunner(definition, this.#children.handler(definition, module));
   }
 
   /** Declares a periodic job, which `start` creates or replaces. `name` is its task id, so it must stay the same across releases. */
@@ -245,9 +278,19 @@ export class Worker extends EventEmitter<WorkerEvents> {
     this.#log.write("error", `an event listener failed: ${describe(error)}`);
   }
 
+  #addRunner(definition: AnyJobDefinition, handler: Runner["handler"]): this {
+    if (this.#runners.has(definition.kind))
+      throw invalidArgument("kind", `"${definition.kind}" already has a handler; register each kind once`);
+    const { middleware = [], retryUndecodable, enforceAtMostOnce } = this.#options;
+    this.#runners.set(definition.kind, { definition, handler, middleware, retryUndecodable, enforceAtMostOnce });
+    return this;
+  }
+
   #launch(): Promise<void> {
+    if (thisProcess.isChild)
+      throw new Error("cannot start a worker in the child process of an isolated job; give the handler a module that starts no worker");
     if (this.#runners.size === 0) throw invalidArgument("handlers", "the worker has none; call handle before starting it");
-    const { resultsDir, concurrency = 1, blockedMax = concurrency, labels } = this.#options;
+    const { resultsDir, concurrency = 1, blockedMax = concurrency, labels, eventLoopBlockMax = "10m" } = this.#options;
     const nodeGroup = this.#nodeGroup();
     const store = resultsDir ? new FailStore(resultsDir, this.#options.identity, this.#log) : undefined;
     const member = newMember(nodeGroup, store?.identity ?? this.#options.identity ?? generateIdentity());
@@ -255,10 +298,13 @@ export class Worker extends EventEmitter<WorkerEvents> {
     const connected = new Promise<void>((resolve) => {
       onConnected = resolve;
     });
+    void connected.then(checkServedKindsSoon);
+    const definitions = [...this.#runners.values()].map((runner) => runner.definition);
+    const removeServedKinds = addServedKinds({ nodeGroup, definitions, log: this.#log });
     const onFailure = (error: unknown) => this.#fail(error);
-    const onCompleted = (push: Push, completion: Completion) => this.#announce(push, completion);
+    const onCompleted = (scope: ExecutionScope, completion: Completion) => this.#announce(scope, completion);
     const settings = { transport: this.#transport, log: this.#log, runners: this.#runners, member, concurrency, labels, blockedMax, store };
-    this.#session = new Session({ ...settings, onConnected, onCompleted, onFailure });
+    this.#session = new Session({ ...settings, eventLoopBlockMsMax: milliseconds(eventLoopBlockMax), onConnected, onCompleted, onFailure });
     const ended = this.#session
       .run()
       .catch(onFailure)
@@ -266,6 +312,8 @@ export class Worker extends EventEmitter<WorkerEvents> {
         this.#hasEnded = true;
         this.#closing.abort();
         this.#transport.close();
+        removeServedKinds();
+        return Promise.all([this.#children.close(), this.#failures.flush()]);
       });
     const registered = this.#register(nodeGroup, ended).catch((error) => this.#closing.signal.aborted || onFailure(error));
     this.#closed = Promise.all([ended, registered]).then(() => {});
@@ -306,12 +354,12 @@ export class Worker extends EventEmitter<WorkerEvents> {
     if (scheduleSet) void registrar.keepDeclaring(scheduleSet, pruneAfter, stopped.signal);
   }
 
-  #announce({ kind, job_id: jobId, run_id: runId, attempt }: Push, { outcome: { action }, value, thrown }: Completion): void {
+  #announce(scope: ExecutionScope, completion: Completion): void {
+    const { kind, job_id: jobId, run_id: runId, attempt } = scope.push;
+    const { outcome, value, thrown } = completion;
+    const { action } = outcome;
     const execution = { kind, jobId, runId, attempt, outcome: action };
-    if (action !== "EXECUTE_SUCCESS" && !(thrown instanceof Parked)) {
-      const message = `${kind} ${runId} attempt ${attempt} ended as ${action}: ${describe(thrown)}`;
-      this.#log.write(action === "EXECUTE_LATER" ? "warn" : "error", message, execution);
-    }
+    this.#failures.report(scope, completion, execution);
     try {
       if (action === "EXECUTE_SUCCESS") this.emit("completed", execution, value);
       else if (thrown instanceof Parked) this.emit("parked", execution);

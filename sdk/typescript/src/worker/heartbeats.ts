@@ -1,0 +1,109 @@
+/**
+ * The timer and the heartbeat thread that all workers of a process share.
+ *
+ * The timer shows that the event loop is running. While it is blocked, the thread repeats each worker's current poll, and ignores the jobs
+ * in the response, which the cluster delivers again. The thread starts with the first job, and ends with the last worker.
+ */
+import { clearInterval, setInterval } from "node:timers";
+import { MessageChannel, type MessagePort, Worker as Thread } from "node:worker_threads";
+import { messageOf } from "../errors.js";
+import type { Log } from "../logger.js";
+import { processNumber, shared } from "../process.js";
+import { HEARTBEAT_THREAD } from "./heartbeat-thread.js";
+
+/** A worker's part in the heartbeats. */
+export interface Subscriber {
+  /** The monotonic time at which its lease ends, which the thread can extend. */
+  readonly sharedUntil: BigInt64Array;
+  /** The thread gives up on a block that lasts longer. */
+  readonly blockMsMax: number;
+  /** Returns the poll to repeat and how to send it, as JSON, if there is one. */
+  announcement(): string | undefined;
+  /** Gets the monotonic times of the previous tick and of this one. */
+  onTick(previous: number, now: number): void;
+}
+
+const TICK_MS = 100;
+
+/** A thread of the SDK must not load the application's preloaded modules and loaders again. */
+export function withoutPreloads(): { execArgv: string[]; env: NodeJS.ProcessEnv } {
+  return { execArgv: [], env: { ...process.env, NODE_OPTIONS: "" } };
+}
+
+/** Returns a time in milliseconds that threads can share. */
+export function sharedTime(): BigInt64Array {
+  return new BigInt64Array(new SharedArrayBuffer(8));
+}
+
+class Heartbeats {
+  readonly #ids = new Map<Subscriber, number>();
+  readonly #loopTick = sharedTime();
+  #lastId = 0;
+  #ticker?: NodeJS.Timeout;
+  #thread?: Thread;
+  #port?: MessagePort;
+  #hasStarted = false;
+
+  add(subscriber: Subscriber): void {
+    this.#ids.set(subscriber, ++this.#lastId);
+    this.#introduce(subscriber);
+    if (this.#ticker) return;
+    Atomics.store(this.#loopTick, 0, BigInt(Math.floor(performance.now())));
+    this.#ticker = setInterval(() => this.#tick(), TICK_MS);
+  }
+
+  remove(subscriber: Subscriber): void {
+    this.#port?.postMessage({ id: this.#ids.get(subscriber) });
+    this.#ids.delete(subscriber);
+    if (this.#ids.size > 0) return;
+    clearInterval(this.#ticker);
+    this.#stopThread();
+    [this.#ticker, this.#hasStarted] = [undefined, false];
+  }
+
+  /** Gives the thread the subscriber's current poll. */
+  announce(subscriber: Subscriber): void {
+    const announced = this.#port && subscriber.announcement();
+    if (announced) this.#port?.postMessage({ id: this.#ids.get(subscriber), announced });
+  }
+
+  /** Starts the thread once. */
+  startThread(log: Log): void {
+    if (this.#hasStarted) return;
+    this.#hasStarted = true;
+    const fail = (error: unknown) => {
+      log.write("warn", `the heartbeat thread cannot run (${messageOf(error)}), so a blocked event loop loses its jobs within seconds`);
+      this.#stopThread();
+    };
+    const { port1, port2: port } = new MessageChannel();
+    const origin = Number(process.hrtime.bigint()) / 1e6 - performance.now();
+    const workerData = { loopTick: this.#loopTick, port, origin, processNumber: processNumber() };
+    this.#port = port1;
+    try {
+      this.#thread = new Thread(HEARTBEAT_THREAD, { eval: true, workerData, transferList: [port], ...withoutPreloads() });
+      this.#thread.on("error", fail).unref();
+      for (const subscriber of this.#ids.keys()) this.#introduce(subscriber);
+    } catch (error) {
+      fail(error);
+    }
+  }
+
+  #introduce(subscriber: Subscriber): void {
+    this.#port?.postMessage({ id: this.#ids.get(subscriber), until: subscriber.sharedUntil, blockMsMax: subscriber.blockMsMax });
+    this.announce(subscriber);
+  }
+
+  #stopThread(): void {
+    void this.#thread?.terminate();
+    this.#port?.close();
+    [this.#thread, this.#port] = [undefined, undefined];
+  }
+
+  #tick(): void {
+    const now = Math.floor(performance.now());
+    const previous = Number(Atomics.exchange(this.#loopTick, 0, BigInt(now)));
+    for (const subscriber of this.#ids.keys()) subscriber.onTick(previous, now);
+  }
+}
+
+export const heartbeats = shared("heartbeats", () => new Heartbeats());

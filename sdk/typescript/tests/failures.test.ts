@@ -1,0 +1,113 @@
+import assert from "node:assert/strict";
+import { AsyncLocalStorage } from "node:async_hooks";
+import { once } from "node:events";
+import { describe, it } from "node:test";
+import { setTimeout } from "node:timers/promises";
+import { Worker as Thread } from "node:worker_threads";
+import { Client, defineJob, type ExecutionMiddleware, Failed, type JobFailure, Later, TaskTracker } from "raftsman";
+import { fakeJobTracker, fixture, until, untilAborted } from "./support.js";
+
+const task = defineJob<string>("task", { validate: (value) => (typeof value === "string" ? value : assert.fail("not a string")) });
+
+describe("a failure", { concurrency: true }, () => {
+  it("reaches the hook and the log once, in the context of its middleware", async (t) => {
+    const { client, newWorker } = fixture(t);
+    const requestId = new AsyncLocalStorage<string>();
+    const [hooked, logged]: [unknown[], unknown[]] = [[], []];
+    const worker = newWorker({
+      middleware: [(job, next) => requestId.run(job.taskId, next)],
+      logger: { warn: () => logged.push(["warn", requestId.getStore()]), error: () => logged.push(["error", requestId.getStore()]) },
+      onFailure: ({ job, error, cause }) => hooked.push([requestId.getStore(), job.payload, job.retriesLeft, (error as Error).name, cause]),
+    });
+    let isWaiting = false;
+    await worker
+      .handle(task, async (job) => {
+        if (job.payload === "throws") throw new RangeError("no");
+        if (job.payload === "later") throw new Later("busy");
+        if (job.payload === "waits") return job.wait("pause", 1);
+        isWaiting = job.payload === "cancelled";
+        return untilAborted(job.signal);
+      })
+      .start();
+    for (const [taskId, options] of Object.entries({ throws: { retries: 1, backoff: 1 }, later: {}, waits: {}, slow: { timeout: 1 } }))
+      await (await client.submit(task, taskId, { taskId, ...options })).wait();
+    await (await client.submit(defineJob<number>("task"), 7)).wait();
+    const cancelled = await client.submit(task, "cancelled", { taskId: "cancelled" });
+    await until(() => isWaiting);
+    await cancelled.cancel();
+    await cancelled.wait();
+    assert.deepEqual(hooked, [
+      ["throws", "throws", 1, "RangeError", "error"],
+      ["throws", "throws", 0, "RangeError", "error"],
+      ["later", "later", 0, "Later", "error"],
+      ["slow", "slow", 0, "Stopped", "timeout"],
+      [undefined, undefined, 0, "Failed", "error"],
+    ]);
+    const levels = ["error", "error", "warn", "error", "error", "warn"];
+    assert.deepEqual(
+      logged,
+      ["throws", "throws", "later", "slow", undefined, "cancelled"].map((id, index) => [levels[index], id]),
+    );
+  });
+
+  it("of a child process has the cause crash, and the next job gets a new child", async (t) => {
+    const { client, newWorker } = fixture(t);
+    const causes: string[] = [];
+    const worker = newWorker({ onFailure: ({ cause }) => causes.push(cause) });
+    await worker.handleIsolated(task, new URL("./isolated/handlers.js", import.meta.url)).start();
+    await assert.rejects((await client.submit(task, "exits")).result(), /child process exited with code 3/);
+    assert.notEqual(await (await client.submit(task, "pid")).result(), process.pid);
+    assert.deepEqual(causes, ["crash"]);
+  });
+
+  it("is not reported if middleware recovers, and its result does not depend on the hook", async (t) => {
+    const { client, newWorker, logged } = fixture(t);
+    const recover: ExecutionMiddleware = (job, next) => (job.payload === "recovers" ? next().catch(() => "ok") : next());
+    const seen: unknown[] = [];
+    let release = () => {};
+    const onFailure = async ({ job }: JobFailure) => {
+      if (job.payload === "throws") throw new Error("broken hook");
+      await new Promise<void>((resolve) => (release = resolve));
+      seen.push(job.payload);
+    };
+    const worker = newWorker({ middleware: [recover], onFailure }).handle(task, () => Promise.reject(new Failed("no")));
+    await worker.start();
+    const states = [];
+    for (const payload of ["throws", "hangs", "recovers"]) states.push((await (await client.submit(task, payload)).wait()).state);
+    release();
+    await worker.close();
+    assert.deepEqual([states, seen], [["FAILED", "FAILED", "SUCCEEDED"], ["hangs"]]);
+    assert.match(logged.join(), /the onFailure hook failed: Error: broken hook/);
+  });
+});
+
+describe("a process", { concurrency: true }, () => {
+  it("warns once about a handler whose node group none of its workers serves", async (t) => {
+    const { newWorker, logged, nodeGroup } = fixture(t);
+    const [served, unserved] = [defineJob("served", { nodeGroup: `${nodeGroup}-a` }), defineJob("unserved", { nodeGroup: "elsewhere" })];
+    const workers = [nodeGroup, `${nodeGroup}-a`].map((name) => newWorker({ nodeGroup: name }));
+    await Promise.all(workers.map((worker) => worker.handle(served, String).handle(unserved, String).handle(task, String).start()));
+    await until(() => logged.length);
+    assert.equal(logged.length, 1);
+    assert.match(logged.join(), /"unserved" belongs to the node group "elsewhere"/);
+  });
+
+  it("sends one number in the polls of all its threads and APIs", async (t) => {
+    const numbers = new Map<unknown, unknown>();
+    const addresses = await fakeJobTracker(t, ({ headers }, body) => {
+      numbers.set(Object(body).node_group, headers["x-raftsman-process"]);
+      return setTimeout(20, { stop_working_after: "1h", jobs: [], stop: [] });
+    });
+    await fixture(t).newWorker({ addresses }).handle(task, String).start();
+    const untyped = new TaskTracker(new Client(addresses), "untyped", {});
+    untyped.drain();
+    await untyped.run();
+    const program = `
+      const { defineJob, Worker } = require("raftsman");
+      const worker = new Worker({ addresses: "${addresses}", nodeGroup: "thread" }).handle(defineJob("task"), String);
+      worker.start().then(() => worker.close());`;
+    await once(new Thread(program, { eval: true }), "exit");
+    assert.deepEqual([numbers.size, new Set(numbers.values()).size], [3, 1]);
+    assert.match(String(numbers.get("thread")), /^[1-9]\d*$/);
+  });
+});
