@@ -22,6 +22,7 @@ from typing import Any, Callable
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).parent / "src"))
 
+import conformance_calls  # noqa: E402
 import conformance_checkpoints  # noqa: E402
 import conformance_values  # noqa: E402
 from conformance_examples import submit_examples  # noqa: E402
@@ -29,12 +30,14 @@ from conformance_places import PLACES  # noqa: E402
 
 from raftsman import (  # noqa: E402
     AsyncJobClient,
+    Breaker,
     Failed,
     Feedback,
     Gate,
     Job,
     JobClient,
     JobContext,
+    JobFailure,
     JobHandle,
     Later,
     RaftsmanError,
@@ -47,7 +50,7 @@ stdout_lock = threading.Lock()
 has_drained = threading.Event()
 #: Command queues for running job functions and feedback handlers, by execution id or run id.
 inboxes: dict[str, queue.SimpleQueue[dict[str, Any]]] = {}
-trackers: queue.SimpleQueue[TaskTracker | None] = queue.SimpleQueue()
+trackers: queue.SimpleQueue[list[TaskTracker] | None] = queue.SimpleQueue()
 client_options: dict[str, Any] = {}
 
 
@@ -76,9 +79,18 @@ def job(line: dict[str, Any]) -> Job:
     options = {name: value for name, value in line.items() if name not in ("kind", "payload_base64", "feedback_group")}
     if "feedback_group" in line:
         options["feedback"] = line["feedback_group"]
+    if gate := options.pop("gate", None):
+        options.update(gate=Gate(gate["name"], breaker=breaker(gate.get("breaker"))), gate_key=gate.get("key", ""))
     if "steps" in options:
         return Job(Steps(*(Step(step.pop("kind", None), **step) for step in options.pop("steps"))), **options)
     return Job(line.get("kind", ""), base64.b64decode(line.get("payload_base64", "")), **options)
+
+
+def breaker(fields: dict[str, Any] | None) -> Breaker | None:
+    """Converts a breaker from the suite's format."""
+    if fields is None:
+        return None
+    return Breaker(fields["failures"], fields.get("probe_initial"), fields.get("probe_max"), fields.get("give_up_after"))
 
 
 def submitted(handle: JobHandle | RaftsmanError) -> dict[str, Any]:
@@ -91,7 +103,7 @@ def submitted(handle: JobHandle | RaftsmanError) -> dict[str, Any]:
 def submit(client: JobClient, line: dict[str, Any]) -> dict[str, Any]:
     """Submits one job."""
     spec = job(line["job"])
-    return submitted(client.submit(spec.kind, spec.payload, **spec.options))
+    return submitted(client.submit(spec.kind, spec.payload, request_id=line.get("request_id"), **spec.options))
 
 
 def submit_many(client: JobClient, line: dict[str, Any]) -> dict[str, Any]:
@@ -141,6 +153,7 @@ CALLS: dict[str, Callable[[JobClient, dict[str, Any]], dict[str, Any]]] = {
     "submit_many": submit_many,
     "submit_examples": lambda client, line: submit_examples(client, line["node_group"]),
     "submit_typed": conformance_values.submit_typed,
+    "call": lambda client, line: conformance_calls.call(client, line, job),
     "result": result,
     "result_typed": conformance_values.result_typed,
     "cancel": cancel,
@@ -205,6 +218,7 @@ def work(ctx: JobContext) -> bytes | None:
     payload = base64.b64encode(ctx.payload).decode()
     if traceparent := ctx.trace.get("traceparent"):
         details["traceparent"] = traceparent
+    details.update(node_group=ctx.node_group, **retries_left(ctx))
     emit(event="began", execution=execution, fencing_token=execution, payload_base64=payload, **details)
     # `interrupt=False` keeps injected exceptions out of this loop, but `save` must behave as it does in an ordinary job.
     ctx._is_interruptible = True
@@ -220,7 +234,7 @@ def work(ctx: JobContext) -> bytes | None:
         if command["do"] == "log":
             ctx.log(command.get("level", "INFO"), command["text"])
         elif command["do"] == "progress":
-            ctx.progress(command.get("done", command.get("percent", 0)), command.get("total", 100))
+            ctx.progress(command.get("done", command.get("percent", 0)), command.get("total", 100), command.get("message", ""))
         elif command["do"] == "script":
             conformance_checkpoints.Script(ctx, emit).run(command["calls"])
         elif command["do"] in ("emit", "inputs"):
@@ -228,6 +242,17 @@ def work(ctx: JobContext) -> bytes | None:
         else:
             emit(event="returned", execution=execution)
             return finish(command)
+
+
+def retries_left(ctx: JobContext) -> dict[str, Any]:
+    """Returns the field of an event, unless the number is unknown."""
+    return {} if ctx.retries_left is None else {"retries_left": ctx.retries_left}
+
+
+def report_failure(failure: JobFailure) -> None:
+    """The failure hook."""
+    execution = str(failure.job.fencing_token)
+    emit(event="failed", execution=execution, cause=failure.cause, error=str(failure.error), **retries_left(failure.job))
 
 
 def call_in_job(ctx: JobContext, command: dict[str, Any]) -> dict[str, Any]:
@@ -270,6 +295,7 @@ def create_tracker(line: dict[str, Any]) -> TaskTracker:
     options = {name: line[name] for name in (*names, "enforce_at_most_once") if name in line}
     options.update(concurrency=line.get("slots", 4), drain_timeout=seconds(line.get("drain_timeout"), 25))
     tracker = TaskTracker(line["node_group"], **options)
+    tracker.on_failure(report_failure)
     if line.get("typed"):
         conformance_values.register(tracker, emit)
     else:
@@ -288,10 +314,12 @@ def create_tracker(line: dict[str, Any]) -> TaskTracker:
     return tracker
 
 
-def run_tracker(tracker: TaskTracker) -> None:
-    """Runs a TaskTracker until it shuts down."""
+def run_tracker(tracker: TaskTracker, *others: TaskTracker) -> None:
+    """Runs a TaskTracker until it shuts down, and any others in the background."""
 
     def report_ready() -> None:
+        for other in others:
+            other.start()
         tracker.wait_until_ready()
         emit(event="ready")
 
@@ -301,6 +329,9 @@ def run_tracker(tracker: TaskTracker) -> None:
     except RaftsmanError as failure:
         emit(event="left", error=error(failure))
         return
+    finally:
+        for other in others:
+            other.stop()
     emit(event="left")
     has_drained.set()
 
@@ -316,7 +347,8 @@ def read_commands() -> None:
             listeners.append(JobClient(**client_options).listen(line["group"], handle_feedback))
         elif line["do"] == "tasktracker":
             tracker = create_tracker(line)
-            trackers.put(tracker)
+            others = [create_tracker({"slots": line.get("slots", 4), **line["also"]})] if "also" in line else []
+            trackers.put([tracker, *others])
         elif line["do"] == "health":
             emit(answer=line["call"], **vars(tracker.health))
         elif line["do"] == "submit_burst":
@@ -333,8 +365,8 @@ def main() -> None:
 
     signal.signal(signal.SIGTERM, lambda *_: trackers.put(None))
     threading.Thread(target=read_commands, daemon=True).start()
-    while tracker := trackers.get():
-        run_tracker(tracker)
+    while group := trackers.get():
+        run_tracker(*group)
         if has_drained.is_set():
             return
 

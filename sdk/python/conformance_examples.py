@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
-from raftsman import Condition, Gate, Job, JobClient, Rejected, Step, Steps
+from raftsman import Breaker, Condition, Gate, Job, JobClient, Rejected, Step, Steps
 
 
 def submit_examples(client: JobClient, node_group: str) -> dict[str, Any]:
@@ -45,6 +45,8 @@ def _plain_jobs() -> list[Job]:
             gate_key="acme",
         ),
         Job("backoff", max_retries=2, retry_delay=2, retry_delay_max=90, retry_jitter_percent=35),
+        Job("secret", {"link": "example"}, secret_payload=True),
+        Job("hook", gate=Gate("webhooks", breaker=Breaker(5, probe_delay=2, probe_delay_max=90, give_up_after="1h"))),
         Job("risky", at_most_once=True),
         Job("ordered", gate=Gate("ledger", ordered=True, halt_on_failure=True), gate_key="acme"),
         Job("debounced", task_id="debounced", debounce=600, debounce_max_wait=900),

@@ -21,4 +21,6 @@ RAFTSMAN = {
     # A checkpoint is not atomic with the database, so a job must not store one inside a transaction.
     "CHECKPOINTS_IN_TRANSACTION": "reject",
     "ENFORCE_AT_MOST_ONCE": True,
+    # During a deploy, an old worker leaves a job with a new argument to a newer worker.
+    "RETRY_UNDECODABLE": True,
 }

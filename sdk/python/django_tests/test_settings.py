@@ -8,9 +8,10 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.management import call_command
 from django.test import override_settings
 
-from raftsman.django import get_client, get_tracker, load_trackers
+from library import hooks
+from raftsman.django import get_client, get_tracker, load_trackers, submit_on_commit
 from raftsman.django._settings import KEYS
-from raftsman.testing import run_job
+from raftsman.testing import RecordingTransport, run_job
 
 
 def messages():
@@ -26,6 +27,7 @@ def test_project_passes_the_checks_and_needs_no_migration():
     ("setting", "expected"),
     [
         ({"CONCURENCY": 2}, "E001 RAFTSMAN has the unknown key 'CONCURENCY'. Did you mean 'CONCURRENCY'?"),
+        ({"QUEUES": ["a"]}, "Use WORKER_NODE_GROUPS."),
         ({"node_group": "a"}, "Did you mean 'NODE_GROUP'?"),
         ({"CONCURRENCY": "4"}, "E002 RAFTSMAN['CONCURRENCY'] has an invalid value of type str. Use an integer"),
         ({"POOL": "prefork"}, "Use 'threads' or 'processes'."),
@@ -113,3 +115,17 @@ def test_at_most_once_is_enforced_for_a_task_that_is_submitted_by_name(unique):
         [tracker] = load_trackers([unique])
     assert run_job(tracker, "library.tasks.pay").at_most_once
     assert not run_job(tracker, "library.tasks.add", {"args": [1]}).at_most_once
+
+
+def test_failure_hook_is_registered_once(unique):
+    with override_settings(RAFTSMAN={"ON_FAILURE": ["library.hooks.on_failure"]}):
+        tracker, _ = load_trackers([unique]) + load_trackers([unique])
+    tracker.job("divide")(lambda: 1 / 0)
+    run_job(tracker, "divide")
+    assert [(failure.job.kind, failure.cause) for failure in hooks.failures] == [("divide", "error")]
+
+
+def test_recorder_captures_the_submits_of_the_project():
+    with RecordingTransport() as recorder:
+        submit_on_commit("greet", "Ann")
+    assert [job.payload for job in recorder.jobs("greet")] == ["Ann"]

@@ -8,6 +8,7 @@ from datetime import timedelta
 
 import pytest
 from django.db import transaction
+from django.test import override_settings
 from django.utils import timezone
 
 import raftsman
@@ -225,3 +226,15 @@ def test_outbox_backend_follows_the_transaction():
 def test_failure_names_its_origin_in_the_task():
     origin = job_of(finished(tasks.fail.enqueue("custom"))).info().run.all["error_origin"]
     assert (origin["type"], origin["file"], origin["function"]) == ("library.tasks.OutOfStock", "library/tasks.py", "fail")
+
+
+def test_result_of_a_task_with_a_secret_payload_has_no_arguments(unique):
+    backend = {
+        "BACKEND": "raftsman.django.tasks.RaftsmanBackend",
+        "QUEUES": [],
+        "OPTIONS": {"JOB_OPTIONS": {"secret_payload": True}},
+    }
+    with override_settings(TASKS={"default": backend}):
+        result = tasks.add.using(queue_name=unique).enqueue(2, 3)
+        stored = tasks.add.get_result(result.id)
+    assert (result.args, stored.args, stored.task.queue_name, stored.status) == ([2, 3], [], unique, "READY")

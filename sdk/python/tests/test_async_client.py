@@ -33,7 +33,7 @@ def calls(kind: type) -> dict[str, list[tuple[str, Any, Any]]]:
     }
 
 
-@pytest.mark.parametrize("name", ["JobClient", "JobHandle", "Gates", "Calendars", "Listener"])
+@pytest.mark.parametrize("name", ["JobClient", "JobHandle", "Gates", "Calendars", "Listener", "Group", "Schedules"])
 def test_both_clients_have_the_same_calls(name: str) -> None:
     awaitable = calls(getattr(raftsman, f"Async{name}"))
     awaitable.pop("call", None)
@@ -49,6 +49,7 @@ USES: dict[str, dict[str, Callable[[Any], Any]]] = {
         "task": lambda client: client.task("t", "g"),
         "signal_task": lambda client: client.signal_task("t", "go", 1, node_group="g", request_id="r"),
         "jobs": lambda client: client.jobs(newest_first=True),
+        "groups": lambda client: client.groups(),
     },
     "JobHandle": {
         "result": lambda job: job.result(),
@@ -69,7 +70,9 @@ USES: dict[str, dict[str, Callable[[Any], Any]]] = {
         "resume": lambda job: job.resume("why"),
         "trigger": lambda job: job.trigger("why", payload=1, params={"a": "b"}),
         "start_run": lambda job: job.start_run("why", payload=1, params={"a": "b"}, request_id="r"),
-        "retry": lambda job: job.retry("why", rerun=["a"], skip=["b"]),
+        "retry": lambda job: job.retry("why", include_failed=True, rerun=["a"], skip=["b"]),
+        "dismiss": lambda job: job.dismiss("why"),
+        "delete": lambda job: job.delete("why"),
         "update": lambda job: job.update(payload=1, expected_revision=2, reason="why", priority=3),
     },
     "Gates": {
@@ -79,7 +82,21 @@ USES: dict[str, dict[str, Callable[[Any], Any]]] = {
         "set": lambda gates: gates.set(Gate("g", 1), expected_revision=2),
         "set_key": lambda gates: gates.set_key("g", "k", None),
         "release": lambda gates: gates.release("g", "k"),
+        "reset": lambda gates: gates.reset("g", "k"),
         "delete": lambda gates: gates.delete("g"),
+    },
+    "Group": {
+        "counts": lambda group: group.counts(),
+        "workers": lambda group: group.workers(),
+        "pause": lambda group: group.pause("why"),
+        "resume": lambda group: group.resume(),
+        "cancel_waiting": lambda group: group.cancel_waiting("why"),
+    },
+    "Schedules": {
+        "put": lambda schedules: schedules.put("k", 1, task_id="t", every=60),
+        "list": lambda schedules: schedules.list("g"),
+        "delete": lambda schedules: schedules.delete("t", "g"),
+        "preview": lambda schedules: schedules.preview("@daily", "Asia/Shanghai", 3, NOW),
     },
     "Calendars": {
         "list": lambda calendars: calendars.list(),
@@ -89,7 +106,13 @@ USES: dict[str, dict[str, Callable[[Any], Any]]] = {
     },
 }
 RUN = {"run_id": "1.0/0", "result": "7"}
-STORED = {"job_id": "1.0", "state": "READY", "revision": 1, "spec": {"task_id": "t", "node_group": "g", "kind": "k"}, "run": RUN}
+STORED = {
+    "job_id": "1.0",
+    "state": "READY",
+    "revision": 1,
+    "spec": {"task_id": "t", "node_group": "g", "kind": "k", "cron": {"expression": "@daily"}},
+    "run": RUN,
+}
 #: One response that is valid for every request.
 UNIVERSAL = {
     **ACCEPTED,
@@ -104,6 +127,13 @@ UNIVERSAL = {
     "steps": [{"step": {"name": "s", "approval": True}}],
     "calendar": {"name": "c"},
     **{name: [] for name in ("calendars", "causes", "checkpoints", "gates", "runs", "signals")},
+    "node_groups": [{"name": "g"}],
+    "total": {"ready": 3},
+    "nodes": [{"identity": "w1"}],
+    "cancelled": 2,
+    "schedules": [{"job": STORED, "health": "HEALTHY"}],
+    "instants": [{"time": "2031-01-02T00:00:00Z"}],
+    "description": "daily",
     "exists": False,
     "changed": True,
     "committed": {},
@@ -115,24 +145,24 @@ UNIVERSAL = {
 
 @pytest.mark.parametrize("name", USES)
 def test_both_clients_send_the_same_requests_and_return_the_same_values(name: str) -> None:
-    assert USES[name].keys() == calls(getattr(raftsman, name)).keys() - {"job", "gates", "calendars", "listen", "close"}
+    assert USES[name].keys() == calls(getattr(raftsman, name)).keys() - {"job", "gates", "group", "calendars", "listen", "close"}
     seen: list[Any] = []
 
     def respond(request: Request) -> Any:
         seen.append((request.method, request.path, request.body, "Idempotency-Key" in request.headers))
-        return {**UNIVERSAL, "next_page_token": "" if "page_token" in request.path else "next"}
+        is_last = "page_token" in request.path or (request.body or {}).get("page_token")
+        return {**UNIVERSAL, "next_page_token": "" if is_last else "next"}
 
     def comparable(value: Any) -> Any:
         if isinstance(value, raftsman.Backfill):
             return comparable(value.job), value.count
-        if isinstance(value, list) or inspect.isgenerator(value):
+        if isinstance(value, (list, tuple)) or inspect.isgenerator(value):
             return [comparable(item) for item in value]
         return value.job if isinstance(value, raftsman.AsyncJobHandle) else value
 
     def subject(client: Any) -> Any:
-        return {"JobClient": client, "JobHandle": client.job("1.0"), "Gates": client.gates(), "Calendars": client.calendars()}[
-            name
-        ]
+        parts = {"Gates": client.gates(), "Calendars": client.calendars(), "Group": client.group(), "Schedules": client.schedules}
+        return {"JobClient": client, "JobHandle": client.job("1.0"), **parts}[name]
 
     async def use_async(address: str, use: Callable[[Any], Any]) -> Any:
         async with AsyncJobClient(address) as client:

@@ -15,7 +15,7 @@ import pytest
 import raftsman
 from raftsman import JobClient, NotApplied, Rejected, TaskTracker
 from raftsman.dev import DevCluster
-from raftsman.testing import run_job
+from raftsman.testing import RecordingTransport, run_job
 from workers import TIMEOUT
 
 DOCS = Path(__file__).parent.parent / "docs"
@@ -34,7 +34,36 @@ def execute(code: list[str], **given: Any) -> dict[str, Any]:
 def test_testing_guide(raftsman_cluster: DevCluster) -> None:
     guide = execute(blocks("testing.md"))
     guide["test_halve"]()
+    with RecordingTransport() as recorder:
+        guide["test_submit"](recorder)
     guide["test_halve_on_a_cluster"](raftsman_cluster)
+
+
+def test_admin_calls_guide(raftsman_cluster: DevCluster, capsys: pytest.CaptureFixture[str]) -> None:
+    tracker, client = TaskTracker("admin-guide"), JobClient(node_group="admin-guide")
+    client.submit("campaign", node_group="mail", delay="1h")
+    guide = execute(["from __future__ import annotations", *blocks("admin-calls.md")], tracker=tracker, client=client)
+    assert (guide["created"], guide["deleted"], guide["cancelled"], len(guide["preview"].times)) == (True, True, 1, 3)
+    assert "digest-7 0 8 * * 1" in capsys.readouterr().out
+    job = client.submit(guide["import_rows"], 2)
+    first = guide["status"](job.id)
+    assert (first["lines"], first["ended"], first["progress"]) == ([], False, None)
+    with tracker:
+        job.result(TIMEOUT)
+    second = guide["status"](job.id, first["cursor"])
+    assert (second["lines"], second["ended"]) == (["imported row 1", "imported row 2"], True)
+    assert guide["status"](job.id, second["cursor"])["lines"] == []
+
+
+def test_failures_guide() -> None:
+    """`test_sentry.py` runs the Sentry recipe."""
+    tracker, messages = TaskTracker("failures-guide"), list[str]()
+    execute(blocks("failures.md")[:1], tracker=tracker, notify_support=messages.append)
+    divide = tracker.job("divide", max_retries=1)(lambda: 1 / 0)
+    first = run_job(tracker, divide)
+    assert messages == []
+    run_job(tracker, divide, resume=first)
+    assert messages == ["divide has failed for good (error): division by zero"]
 
 
 def test_values_guide() -> None:

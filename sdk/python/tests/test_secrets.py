@@ -1,4 +1,4 @@
-"""Stored results are private, and tokens are never printed."""
+"""Stored results and secret payloads are private, and tokens are never printed."""
 
 from __future__ import annotations
 
@@ -9,8 +9,10 @@ from typing import Any
 
 import pytest
 
-from raftsman import Access, JobClient, Rejected
+from jobtracker import Leader, jobtracker
+from raftsman import Access, Conflict, JobClient, Rejected, Step, Steps, TaskTracker
 from raftsman._runtime._fail_store import FailStore
+from raftsman.testing import RecordingTransport, run_job
 
 SECRET = "0123456789abcdef" * 4
 
@@ -39,3 +41,35 @@ def test_a_token_in_the_wrong_setting_is_not_printed(setting: str) -> None:
         JobClient(access=Access(**settings))
     printed = "".join(traceback.format_exception(raised.type, raised.value, raised.tb))
     assert SECRET not in f"{printed} {raised.value.fields} {Access(**settings)}"
+
+
+def test_a_secret_step_makes_its_workflow_secret_or_fails_it(raftsman_recorder: RecordingTransport) -> None:
+    tracker, client = TaskTracker("secrets"), JobClient()
+    reset = tracker.job("reset", secret_payload=True)(lambda link: None)
+    plan = tracker.job("plan", may_spawn=[reset])(lambda: Steps(Step(reset, SECRET)))
+    for kind in (Steps(Step(Steps(Step(reset, SECRET)), name="nested")), plan, Steps(Step(plan)), Steps(Step("other"))):
+        client.submit(kind)
+    assert [job.all.get("secret_payload") for job in raftsman_recorder.jobs()] == [True, True, True, None]
+    assert "secret_payload" not in raftsman_recorder.jobs()[0].all["steps"][0]
+    assert len(run_job(tracker, plan).steps) == 1
+    by_name = run_job(tracker, "plan")
+    assert (by_name.outcome, by_name.steps) == ("EXECUTE_FAILED", []) and "secret_payload=True" in by_name.error
+
+
+def test_a_derived_task_id_reveals_nothing_about_a_secret_payload(raftsman_recorder: RecordingTransport) -> None:
+    for is_secret in (True, False):
+        for pin in ("1234", "5678"):
+            JobClient().submit("k", pin, request_id="r", secret_payload=is_secret)
+    ids = [job.task_id for job in raftsman_recorder.jobs()]
+    assert ids[0] == ids[1] and ids[2] != ids[3]
+
+
+def test_a_declared_secret_schedule_is_not_sent_to_an_old_cluster() -> None:
+    leader = Leader()
+    leader.scripted["cluster"] = [{"feature_level": 18}]
+    with jobtracker(leader.respond) as server:
+        tracker = TaskTracker("secrets", access=Access(server.address))
+        tracker.cron(tracker.job("k")(lambda: None), "@daily", SECRET, secret_payload=True)
+        with pytest.raises(Conflict, match="secret_payload"):
+            tracker.start(20)
+    assert not any(SECRET in str(server.requests.get().body) for _ in range(server.requests.qsize()))

@@ -27,12 +27,16 @@ from .errors import (
     UnreadableValue,
     WorkerSetupError,
 )
+from .failures import JobFailure
 from .feedback import AsyncListener, Feedback, Listener
-from .gates import AsyncGates, Gate, GateKeyStatus, Gates, GateStatus, GateWait, KeyLimits
+from .gates import AsyncGates, Breaker, BreakerStatus, Gate, GateKeyStatus, Gates, GateStatus, GateWait, KeyLimits
+from .groups import AsyncGroup, Group, GroupCounts, GroupInfo, GroupPause, WorkerInfo
 from .items import Input, Item
+from .job_info import LogPage, Progress
 from .middleware import Middleware
 from .options import Job, JobOptions, SubmitOptions
 from .progress import Backfill, Cause, Child, Explanation, StepStatus
+from .schedules import AsyncSchedules, CronPreview, ScheduleInfo, Schedules
 from .steps import Condition, Step, StepOptions, Steps
 from .tasktracker import TaskTracker
 
@@ -47,11 +51,15 @@ __all__ = [
     "Access",
     "AsyncCalendars",
     "AsyncGates",
+    "AsyncGroup",
     "AsyncJobClient",
     "AsyncJobHandle",
     "AsyncListener",
+    "AsyncSchedules",
     "Backfill",
     "BoundJob",
+    "Breaker",
+    "BreakerStatus",
     "Calendar",
     "Calendars",
     "Cause",
@@ -59,6 +67,7 @@ __all__ = [
     "Child",
     "Condition",
     "Conflict",
+    "CronPreview",
     "Ended",
     "Explanation",
     "Failed",
@@ -68,6 +77,10 @@ __all__ = [
     "GateStatus",
     "GateWait",
     "Gates",
+    "Group",
+    "GroupCounts",
+    "GroupInfo",
+    "GroupPause",
     "Health",
     "Input",
     "Item",
@@ -75,6 +88,7 @@ __all__ = [
     "JobClient",
     "JobContext",
     "JobFailed",
+    "JobFailure",
     "JobHandle",
     "JobInfo",
     "JobOptions",
@@ -84,6 +98,7 @@ __all__ = [
     "Later",
     "Listener",
     "LogLine",
+    "LogPage",
     "Middleware",
     "NotAllowed",
     "NotApplied",
@@ -93,11 +108,14 @@ __all__ = [
     "OutcomeUnknown",
     "Parked",
     "ParkedWait",
+    "Progress",
     "RaftsmanError",
     "Refused",
     "Rejected",
     "RunCheckpoints",
     "RunInfo",
+    "ScheduleInfo",
+    "Schedules",
     "SignalTimeout",
     "Step",
     "StepOptions",
@@ -110,6 +128,7 @@ __all__ = [
     "UnreadSignal",
     "UnreadableValue",
     "Worker",
+    "WorkerInfo",
     "WorkerSetupError",
     "bind",
     "current_job",

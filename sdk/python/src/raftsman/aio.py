@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import concurrent.futures
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Coroutine, Iterable, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Callable, Literal, TypeVar, overload
 
 from ._api import _job_operations, _submit
 from ._api._async_transport import AsyncTransport
 from ._api._job_operations import NOT_GIVEN
-from ._api._operation import Operation, Pages, perform_async
+from ._api._operation import Operation, Pages, perform, perform_async
 from ._support._typing import AsyncReturns, Generic, Payload, Plain, Result, Returns, Typed, Value
 from .arguments import rebind
 from .calendars import AsyncCalendars
@@ -21,9 +21,11 @@ from .context import JobContext
 from .errors import Rejected
 from .feedback import AsyncListener, Feedback
 from .gates import AsyncGates
-from .job_info import JobInfo, JobResult, LogLine
+from .groups import AsyncGroup, GroupInfo, list_groups
+from .job_info import JobInfo, JobResult, LogLine, LogPage
 from .options import Job, JobOptions, Kind, SubmitOptions
 from .progress import Backfill, Child, Explanation, StepStatus
+from .schedules import AsyncSchedules
 from .steps import StepRef, Steps
 
 if TYPE_CHECKING:
@@ -145,6 +147,19 @@ class AsyncJobClient(Generic[Typed]):
         """See `JobClient.jobs`. Use it with `async for`."""
         return self._iterate(_job_operations.jobs(filters))
 
+    def group(self, name: str | None = None) -> AsyncGroup:
+        """See `JobClient.group`."""
+        return AsyncGroup(self, self.client.node_group if name is None else name)
+
+    async def groups(self) -> list[GroupInfo]:
+        """See `JobClient.groups`."""
+        return await self._perform(list_groups())
+
+    @property
+    def schedules(self) -> AsyncSchedules:
+        """See `JobClient.schedules`."""
+        return AsyncSchedules(self)
+
     def gates(self, node_group: str | None = None) -> AsyncGates:
         """See `JobClient.gates`."""
         return AsyncGates(self, node_group or self.client.node_group)
@@ -179,6 +194,8 @@ class AsyncJobClient(Generic[Typed]):
         return AsyncJobHandle(self, self.client._handle_for(kind, result))
 
     async def _perform(self, operation: Operation[T]) -> T:
+        if recorder := self.client._recorder:
+            return perform(operation, recorder._respond)
         router, timeout = self.client._transport.router, self.client.request_timeout
         return await perform_async(operation, lambda request: self._transport.call(router, request, timeout))
 
@@ -219,9 +236,15 @@ class AsyncJobHandle(Generic[Result, Typed]):
         """See `JobHandle.info`."""
         return await self._client._perform(_job_operations.info(self.id))
 
-    def logs(self) -> AsyncIterator[LogLine]:
-        """See `JobHandle.logs`. Use it with `async for`."""
-        return self._client._iterate(_job_operations.logs(self.id))
+    @overload
+    def logs(self) -> AsyncIterator[LogLine]: ...
+    @overload
+    def logs(self, *, after: str | None) -> Coroutine[Any, Any, LogPage]: ...
+    def logs(self, *, after: str | None = NOT_GIVEN) -> AsyncIterator[LogLine] | Coroutine[Any, Any, LogPage]:
+        """See `JobHandle.logs`. Use it with `async for`, or await it if you pass `after`."""
+        if after is NOT_GIVEN:
+            return self._client._iterate(_job_operations.logs(self.id))
+        return self._client._perform(_job_operations.logs_after(self.job.client._level, self.id, after))
 
     async def steps(self, *, run_id: str | None = None) -> dict[str, StepStatus]:
         """See `JobHandle.steps`."""
@@ -329,12 +352,28 @@ class AsyncJobHandle(Generic[Result, Typed]):
         )
 
     async def retry(
-        self, reason: str = "", *, rerun: Sequence[StepRef] = (), skip: Sequence[StepRef] = (), from_start: bool = False
+        self,
+        reason: str = "",
+        *,
+        include_failed: bool = False,
+        rerun: Sequence[StepRef] = (),
+        skip: Sequence[StepRef] = (),
+        from_start: bool = False,
     ) -> str:
         """See `JobHandle.retry`."""
         return await self._client._perform(
-            _job_operations.retry(self.job.client._level, self.id, reason, rerun, skip, from_start=from_start)
+            _job_operations.retry(
+                self.job.client._level, self.id, reason, rerun, skip, from_start=from_start, include_failed=include_failed
+            )
         )
+
+    async def dismiss(self, reason: str = "") -> str:
+        """See `JobHandle.dismiss`."""
+        return await self._client._perform(_job_operations.dismiss(self.job.client._level, self.id, reason))
+
+    async def delete(self, reason: str = "") -> str:
+        """See `JobHandle.delete`."""
+        return await self._client._perform(_job_operations.delete_job(self.id, reason))
 
     async def update(
         self, *, payload: Any = NOT_GIVEN, expected_revision: int = 0, reason: str = "", **options: Unpack[JobOptions]

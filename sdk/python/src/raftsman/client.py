@@ -13,8 +13,9 @@ from ._api._access import Access
 from ._api._job_operations import NOT_GIVEN
 from ._api._levels import FeatureLevel
 from ._api._operation import Operation, Pages, perform
+from ._api._recording import RecordingTransport, unsupported_call
 from ._api._transport import Transport
-from ._support import _aliases
+from ._support import _aliases, _guesses
 from ._support._typing import AsyncReturns, Generic, Payload, Plain, Result, Returns, Typed, Value
 from .arguments import BoundJob, rebind
 from .calendars import Calendars
@@ -23,12 +24,15 @@ from .context import JobContext
 from .errors import Rejected
 from .feedback import Feedback, Listener
 from .gates import Gates
+from .groups import Group, GroupInfo, list_groups
 from .job_info import JobInfo as JobInfo  # noqa: PLC0414 (the released location of the class)
 from .job_info import JobResult as JobResult  # noqa: PLC0414
 from .job_info import LogLine as LogLine  # noqa: PLC0414
+from .job_info import LogPage
 from .middleware import Middleware, check_middleware
 from .options import Job, JobOptions, Kind, SubmitOptions
 from .progress import Backfill, Child, Explanation, StepStatus
+from .schedules import Schedules
 from .steps import StepRef, Steps
 
 if TYPE_CHECKING:
@@ -46,6 +50,7 @@ class _Settings(TypedDict, total=False):
     patience: float
     access: Access | None
     middleware: Iterable[Middleware]
+    transport: RecordingTransport | None
 
 
 class JobClient(Generic[Typed]):
@@ -57,6 +62,8 @@ class JobClient(Generic[Typed]):
 
     `middleware` wraps each submit. With `typed_results=True`, `JobHandle.result` converts the result of a submitted function
     to its declared return type, such as a dataclass. Otherwise it returns the parsed JSON.
+
+    With a `raftsman.testing.RecordingTransport` as its `transport`, the client records its submits instead of sending them.
     """
 
     @overload
@@ -72,6 +79,7 @@ class JobClient(Generic[Typed]):
         self: JobClient[bool], addresses: str | None = None, *, typed_results: bool = False, **settings: Unpack[_Settings]
     ) -> None: ...
     @_aliases.keyword_aliases(patience="request_timeout")
+    @_guesses.explain_keywords(_guesses.CLIENT)
     def __init__(
         self,
         addresses: str | None = None,
@@ -82,7 +90,11 @@ class JobClient(Generic[Typed]):
         access: Access | None = None,
         middleware: Iterable[Middleware] = (),
         typed_results: bool = False,
+        transport: RecordingTransport | None = None,
     ) -> None:
+        if transport is not None and not isinstance(transport, RecordingTransport):
+            raise TypeError(f"invalid transport {transport!r}; use a raftsman.testing.RecordingTransport")
+        self._own_recorder = transport
         access = _merge_access(addresses, access)
         self._own_transport = Transport(access)
         self._has_address, self._created_under = bool(access.addresses), _redirect.current()
@@ -197,6 +209,19 @@ class JobClient(Generic[Typed]):
         """
         return self._iterate(_job_operations.jobs(filters))
 
+    def group(self, name: str | None = None) -> Group:
+        """Returns a node group, by default the client's, without contacting the cluster: `client.group("mail").counts()`."""
+        return Group(self, self.node_group if name is None else name)
+
+    def groups(self) -> list[GroupInfo]:
+        """Returns the node groups with their counts, sorted by name."""
+        return self._perform(list_groups())
+
+    @property
+    def schedules(self) -> Schedules:
+        """The calls for schedules that the application's users edit: `client.schedules.list()`."""
+        return Schedules(self)
+
     def gates(self, node_group: str | None = None) -> Gates:
         """Returns the gates of a node group, by default the client's: `client.gates().release("ledger", "acme")`."""
         return Gates(self, node_group or self.node_group)
@@ -212,6 +237,8 @@ class JobClient(Generic[Typed]):
 
         If the handler raises, the feedback is delivered again later, possibly to another member of the group.
         """
+        if self._recorder:
+            raise unsupported_call("listen")
         return Listener(self._transport, group, self.identity, handler, concurrency)
 
     def close(self) -> None:
@@ -233,6 +260,10 @@ class JobClient(Generic[Typed]):
         return test_cluster
 
     @property
+    def _recorder(self) -> RecordingTransport | None:
+        return self._own_recorder or (_redirect.recorders[-1] if _redirect.recorders else None)
+
+    @property
     def _submitter(self) -> _submit.Submitter:
         return _submit.Submitter(self.node_group, self._middleware, self._level)
 
@@ -242,6 +273,8 @@ class JobClient(Generic[Typed]):
         return JobHandle(self, result["job_id"], result["outcome"], result["revision"], unchanged, function, bound)
 
     def _perform(self, operation: Operation[T]) -> T:
+        if recorder := self._recorder:
+            return perform(operation, recorder._respond)
         return perform(operation, lambda request: self._transport.fetch(request, self.request_timeout))
 
     def _iterate(self, pages: Pages[T] | None) -> Iterator[T]:
@@ -299,9 +332,19 @@ class JobHandle(Generic[Result, Typed]):
         """Returns the job's current state."""
         return self.client._perform(_job_operations.info(self.id))
 
-    def logs(self) -> Iterator[LogLine]:
-        """Iterates over the job log, which holds the job's events and the lines that its code logged."""
-        return self.client._iterate(_job_operations.logs(self.id))
+    @overload
+    def logs(self) -> Iterator[LogLine]: ...
+    @overload
+    def logs(self, *, after: str | None) -> LogPage: ...
+    def logs(self, *, after: str | None = NOT_GIVEN) -> Iterator[LogLine] | LogPage:
+        """Iterates over the job log, which holds the job's events and the lines that its code logged.
+
+        With `after`, it instead returns a `LogPage` of up to 1,000 new lines. Pass `None` or an empty string at first, and then
+        the `cursor` of the previous page. That needs feature level 19.
+        """
+        if after is NOT_GIVEN:
+            return self.client._iterate(_job_operations.logs(self.id))
+        return self.client._perform(_job_operations.logs_after(self.client._level, self.id, after))
 
     def steps(self, *, run_id: str | None = None) -> dict[str, StepStatus]:
         """Returns the progress of each step by name, for the newest run or for the run `run_id`."""
@@ -425,17 +468,38 @@ class JobHandle(Generic[Result, Typed]):
             _job_operations.start_run(self.client._level, self.id, reason, request_id=request_id, **overrides)
         )
 
+    @_guesses.explain_keywords({})
     def retry(
-        self, reason: str = "", *, rerun: Sequence[StepRef] = (), skip: Sequence[StepRef] = (), from_start: bool = False
+        self,
+        reason: str = "",
+        *,
+        include_failed: bool = False,
+        rerun: Sequence[StepRef] = (),
+        skip: Sequence[StepRef] = (),
+        from_start: bool = False,
     ) -> str:
-        """Retries the job's last dead run. A workflow resumes at its failed steps.
+        """Retries the job's last DEAD run or, with `include_failed`, its last FAILED or DEAD run.
 
+        Returns `ACCEPTED`, or `NOT_DEAD` if there is no such run. A workflow resumes at its failed steps.
         The steps in `rerun` run again although they succeeded, and the failed steps in `skip` count as successful.
         The new run keeps the checkpoints. With `from_start`, it keeps no checkpoints, signals or finished steps.
         """
         return self.client._perform(
-            _job_operations.retry(self.client._level, self.id, reason, rerun, skip, from_start=from_start)
+            _job_operations.retry(
+                self.client._level, self.id, reason, rerun, skip, from_start=from_start, include_failed=include_failed
+            )
         )
+
+    def dismiss(self, reason: str = "") -> str:
+        """Marks the job's last FAILED or DEAD run as handled. Returns `DISMISSED`, or `NOT_DEAD` if there is no such run.
+
+        Below feature level 19, it finds only DEAD runs.
+        """
+        return self.client._perform(_job_operations.dismiss(self.client._level, self.id, reason))
+
+    def delete(self, reason: str = "") -> str:
+        """Deletes the job and its history. Returns `DELETED`, `NOT_FOUND`, or `EXECUTING` if a run must end first."""
+        return self.client._perform(_job_operations.delete_job(self.id, reason))
 
     @overload
     def update(

@@ -139,6 +139,13 @@ class JobContext:
         return int(self._push.get("attempt", 1))
 
     @property
+    def retries_left(self) -> int | None:
+        """How many retries remain after this execution. With 0, a failure ends the run. `None` if the cluster is too old."""
+        if self._channel and self._channel.checkpoints and self._channel.checkpoints.is_at_most_once:
+            return 0
+        return int(self._push["retries_left"]) if "retries_left" in self._push else None
+
+    @property
     def planned_time(self) -> datetime | None:
         """The run's scheduled time. It stays the same across retries."""
         return parse_timestamp(self._push.get("planned_time"))
@@ -415,12 +422,15 @@ class JobContext:
         """Writes a line to the job log only, bypassing `logging`. The level is DEBUG, INFO, WARN or ERROR."""
         self._job_log.add_line(level, text)
 
-    def progress(self, done: float, total: int | None = None) -> None:
-        """Reports progress, either as a fraction such as 0.4 or as `done` out of `total` units."""
+    def progress(self, done: float, total: int | None = None, message: str = "") -> None:
+        """Reports progress, either as a fraction such as 0.4 or as `done` out of `total` units.
+
+        `message` is a short text about the current work, and is cut to 256 bytes. `JobInfo.progress` returns all three.
+        """
         if total is None:
             done, total = round(min(max(done, 0), 1) * 100), 100
         self._progress = (max(int(done), 0), max(int(total), 0))
-        self._job_log.progress(*self._progress)
+        self._job_log.progress(*self._progress, str(message or ""))
 
     @property
     def cancelled(self) -> bool:

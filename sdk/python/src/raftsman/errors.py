@@ -7,6 +7,8 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 _TOKEN_SECRET = re.compile(r"(rft_[^_\s]+_)[0-9A-Fa-f]{8,}")
+#: How a cluster without the metadata `required_roles` names them.
+_REQUIRED_ROLES = re.compile(r"requires a token that has the role (\w+(?:(?:, | or )\w+)*)")
 
 #: Hints that are appended to error messages, by reason. The messages of the other reasons already state the fix.
 _HINTS = {
@@ -65,6 +67,9 @@ class Rejected(RaftsmanError):
 
 class NotAllowed(Rejected):
     """The request was rejected because the token is missing, is invalid or lacks a permission."""
+
+    required_roles: tuple[str, ...] = ()
+    """The roles of which the token needs one, such as `("operator",)`. Empty if the cluster names none."""
 
 
 class NotFound(Rejected):
@@ -130,11 +135,16 @@ def rejection(
     status: int = 400,
     fields: dict[str, str] | None = None,
     violations: Iterable[dict[str, str]] = (),
+    metadata: Mapping[str, str] | None = None,
 ) -> Rejected:
     """Returns the exception for a rejected request, based on its reason and HTTP status."""
     kind = {401: NotAllowed, 403: NotAllowed, 404: NotFound, 409: Conflict, 412: Conflict}.get(status, Rejected)
     error = kind(message, reason=reason, fields=fields)
     error._field_reasons = {item.get("field", ""): item["reason"] for item in violations if item.get("reason")}
+    if isinstance(error, NotAllowed):
+        sentence = _REQUIRED_ROLES.search(message)
+        roles = (metadata or {}).get("required_roles") or (sentence[1] if sentence else "")
+        error.required_roles = tuple(role for role in re.split(r", ?| or ", roles) if role)
     return error
 
 

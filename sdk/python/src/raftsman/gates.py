@@ -10,11 +10,40 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from ._api._levels import FeatureLevel
 from ._api._operation import Operation, delete, get, post
-from ._encoding._time_format import parse_timestamp
+from ._encoding._time_format import Duration, format_duration, parse_duration, parse_timestamp
+from ._support import _guesses
 
 if TYPE_CHECKING:
     from .aio import AsyncJobClient
     from .client import JobClient
+
+
+@dataclass(frozen=True)
+class Breaker:
+    """A gate's circuit breaker, which holds back the runs of a key while its executions keep failing.
+
+    A duration is a number of seconds, a `timedelta`, or a string such as `"5 min"`.
+    """
+
+    failures: int
+    """How many executions of a key must fail in a row to trip it. 0 removes the breaker."""
+    probe_delay: Duration | None = None
+    """The delay before the first probe, which doubles with each further one. Defaults to 10 seconds."""
+    probe_delay_max: Duration | None = None
+    """The longest delay between probes. Defaults to 5 minutes."""
+    give_up_after: Duration | None = None
+    """How long after the trip the key's runs start and use their retries again. Defaults to 24 hours."""
+
+    def _encode(self) -> dict[str, Any]:
+        durations = zip(_BREAKER_DURATIONS, (self.probe_delay, self.probe_delay_max, self.give_up_after))
+        return {"failures": self.failures, **{name: format_duration(value) for name, value in durations if value is not None}}
+
+    @staticmethod
+    def _of(data: dict[str, Any]) -> Breaker:
+        return Breaker(data["failures"], *(parse_duration(data[name]) if data.get(name) else None for name in _BREAKER_DURATIONS))
+
+
+_BREAKER_DURATIONS = ("probe_initial", "probe_max", "give_up_after")
 
 
 @dataclass(frozen=True)
@@ -46,15 +75,29 @@ class Gate:
     """Whether the runs of a key start one at a time, by due time and then id."""
     halt_on_failure: bool = False
     """Only with `ordered`: whether a failed run closes its key until the run is retried or the key is released."""
+    breaker: int | Breaker | None = None
+    """A number of failures in a row that trips a key, or a `Breaker`. `None` keeps the gate's breaker, and 0 removes it."""
 
     def _limits(self) -> dict[str, Any]:
         values = dataclasses.asdict(self)
+        if self.breaker is not None:
+            if isinstance(self.breaker, bool) or not isinstance(self.breaker, (int, Breaker)):
+                raise TypeError(f"invalid breaker {self.breaker!r}; use a number of failures, or a Breaker")
+            values["breaker"] = (Breaker(self.breaker) if isinstance(self.breaker, int) else self.breaker)._encode()
         return {name: value for name, value in values.items() if name != "name" and value is not None and value is not False}
 
     @staticmethod
     def _of(name: str, limits: dict[str, Any]) -> Gate:
         known = {item.name for item in dataclasses.fields(Gate)}
-        return Gate(name, **{key: value for key, value in limits.items() if key in known and _is_set(value)})
+        values = {key: value for key, value in limits.items() if key in known and _is_set(value)}
+        if "breaker" in values:
+            values["breaker"] = Breaker._of(values["breaker"])
+        return Gate(name, **values)
+
+
+# A dataclass generates its constructor, so that cannot have a decorator.
+Breaker.__init__ = _guesses.explain_keywords(_guesses.BREAKER)(Breaker.__init__)  # type: ignore[method-assign]
+Gate.__init__ = _guesses.explain_keywords({})(Gate.__init__)  # type: ignore[method-assign]
 
 
 @dataclass(frozen=True)
@@ -89,6 +132,28 @@ class GateWait:
 
 
 @dataclass(frozen=True)
+class BreakerStatus:
+    """A breaker that has tripped. `next_probe_time` is `None` while `probe_run_id` executes, and after it has given up."""
+
+    trip_time: datetime | None
+    next_probe_time: datetime | None
+    probe_run_id: str
+    gave_up: bool
+    last_error: str
+
+    @staticmethod
+    def of(data: dict[str, Any]) -> BreakerStatus:
+        """Parses a `BreakerStatus` of the HTTP API."""
+        return BreakerStatus(
+            trip_time=parse_timestamp(data.get("trip_time")),
+            next_probe_time=parse_timestamp(data.get("next_probe_time")),
+            probe_run_id=data.get("probe_run_id", ""),
+            gave_up=data.get("gave_up", False),
+            last_error=data.get("last_error", ""),
+        )
+
+
+@dataclass(frozen=True)
 class GateKeyStatus:
     """The state of one key. `concurrency` is the limit that applies to it, and `limits` is its override."""
 
@@ -101,6 +166,8 @@ class GateKeyStatus:
     halted_by_run_id: str
     throttled_until: datetime | None
     limits: KeyLimits | None
+    breaker: BreakerStatus | None = None
+    """`None` unless the key's breaker has tripped."""
 
     @staticmethod
     def of(data: dict[str, Any]) -> GateKeyStatus:
@@ -116,6 +183,7 @@ class GateKeyStatus:
             halted_by_run_id=data.get("halted_by_run_id", ""),
             throttled_until=parse_timestamp(data.get("throttled_until_time")),
             limits=own and KeyLimits(own.get("concurrency"), own.get("rate") or None, own.get("burst"), own.get("weight")),
+            breaker=BreakerStatus.of(data["breaker"]) if data.get("breaker") else None,
         )
 
 
@@ -140,15 +208,19 @@ class GateStatus:
     halted_keys: list[GateKeyStatus]
     overridden_keys: list[GateKeyStatus]
     all: dict[str, Any] = field(repr=False)
+    tripped_keys: list[GateKeyStatus] = field(default_factory=list)
+    tripped_key_count: int = 0
+    """The number of keys whose breaker has tripped, which can exceed the length of `tripped_keys`."""
 
     @staticmethod
     def of(response: dict[str, Any]) -> GateStatus:
         """Parses a `GetGateResponse` of the HTTP API."""
         data = response["gate"]
         counts = ("revision", "permits", "ready_runs", "active_runs", "active_keys")
-        key_lists = ("busiest_keys", "most_delayed_keys", "halted_keys", "overridden_keys")
+        key_lists = ("busiest_keys", "most_delayed_keys", "halted_keys", "overridden_keys", "tripped_keys")
         values: dict[str, Any] = {name: int(data.get(name, 0)) for name in counts}
         values.update({name: [GateKeyStatus.of(key) for key in response.get(name, [])] for name in key_lists})
+        values["tripped_key_count"] = int(data.get("tripped_keys", 0))
         gate = Gate._of(data["name"], data.get("limits") or {})
         return GateStatus(node_group=data["node_group"], gate=gate, declared=data.get("declared", False), all=data, **values)
 
@@ -186,6 +258,10 @@ class Gates:
         """Reopens a key that a failed run has halted. Returns false if it was not halted."""
         return self._perform(self._operations.release(name, key))
 
+    def reset(self, name: str, key: str = "") -> bool:
+        """Resets a key's breaker, and never lifts a halt. Returns false if it had not tripped. It needs feature level 19."""
+        return self._perform(self._operations.reset(name, key))
+
     def delete(self, name: str) -> None:
         """Deletes a gate and its overrides. Raises `Conflict` if it has active runs or halted keys."""
         self._perform(self._operations.delete(name))
@@ -221,6 +297,10 @@ class AsyncGates:
         """See `Gates.release`."""
         return await self._perform(self._operations.release(name, key))
 
+    async def reset(self, name: str, key: str = "") -> bool:
+        """See `Gates.reset`."""
+        return await self._perform(self._operations.reset(name, key))
+
     async def delete(self, name: str) -> None:
         """See `Gates.delete`."""
         await self._perform(self._operations.delete(name))
@@ -241,13 +321,20 @@ class _Operations:
         return GateKeyStatus.of((yield get(*self._path, name, key=key)).get("key") or {})
 
     def set(self, gate: Gate, expected_revision: int | None) -> Operation[bool]:
-        return self._change(gate.name, body={"limits": gate._limits(), "expected_revision": expected_revision})
+        body = {"limits": gate._limits(), "expected_revision": expected_revision}
+        if gate.breaker is not None:
+            yield from self._level.require_v0_1_3("breakers")
+        return (yield from self._change(gate.name, body=body))
 
     def set_key(self, name: str, key: str, limits: KeyLimits | None) -> Operation[bool]:
         return self._change(name, "override", body={"key": key, "limits": limits and dataclasses.asdict(limits)})
 
     def release(self, name: str, key: str) -> Operation[bool]:
         return self._change(name, "release", body={"key": key})
+
+    def reset(self, name: str, key: str) -> Operation[bool]:
+        yield from self._level.require_v0_1_3("breakers")
+        return (yield from self._change(name, "release", body={"key": key, "breaker": True}))
 
     def delete(self, name: str) -> Operation[None]:
         yield from self._level.require_gates()

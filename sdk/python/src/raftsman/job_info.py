@@ -14,6 +14,15 @@ from .gates import Gate, GateWait
 
 
 @dataclass(frozen=True)
+class Progress:
+    """What a job last reported with `JobContext.progress`. `total` is 0 if it is unknown."""
+
+    done: int
+    total: int
+    message: str
+
+
+@dataclass(frozen=True)
 class JobInfo:
     """The state of a job in the cluster. `all` holds the complete job as the HTTP API returns it."""
 
@@ -41,6 +50,21 @@ class JobInfo:
     def run(self) -> RunInfo | None:
         """The job's current or last run, or `None` if it has none."""
         return RunInfo.of(self.all["run"]) if self.all.get("run") else None
+
+    @property
+    def progress(self) -> Progress | None:
+        """The progress of the job's current run, or `None` if it has reported none."""
+        run = self.all.get("run") or {}
+        if run.get("progress") is None:
+            return None
+        return Progress(
+            int(run["progress"].get("done", 0)), int(run["progress"].get("total", 0)), run.get("progress_message", "")
+        )
+
+    @property
+    def secret_payload(self) -> bool:
+        """Whether the cluster withholds the payload from readers."""
+        return bool(self.all["spec"].get("secret_payload"))
 
     @property
     def gate(self) -> Gate | str | None:
@@ -114,6 +138,17 @@ class LogLine:
         return LogLine(
             parse_timestamp(data.get("time")), data["level"], data["type"], data.get("text", ""), data.get("run_id", "")
         )
+
+
+@dataclass(frozen=True)
+class LogPage:
+    """The lines of a job log that follow a cursor; see `JobHandle.logs`."""
+
+    lines: list[LogLine]
+    cursor: str
+    """The value of `after` for the next call, also if there were no lines."""
+    ended: bool
+    """Whether the job has finished and all its lines have been returned."""
 
 
 @dataclass(frozen=True)

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import difflib
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Callable, Literal, TypedDict, Union
 
 from ._encoding import _serialization
 from ._encoding._time_format import Duration, format_duration, format_timestamp
+from ._support import _guesses
 from .arguments import BoundJob, prepare_payload
 from .errors import Rejected
 from .gates import Gate
@@ -233,7 +233,10 @@ def check_option_names(options: Iterable[str], known: type, subject: str, kind: 
         return
     signature = None if isinstance(kind, BoundJob) else getattr(kind, "__raftsman_signature__", None)
     arguments = [name for name in unknown if signature and signature.has_parameter(name)]
-    hints = [f"did you mean {name!r}?" for name in difflib.get_close_matches(unknown[0], known.__annotations__, 1)]
+    hint = _guesses.hint(unknown[0], known.__annotations__, _guesses.JOB)
+    if known is not JobOptions and unknown[0] in JobOptions.__annotations__:
+        hint = "set it on the workflow"
+    hints = [hint] if hint else []
     if arguments or (signature and signature.takes_any_key):
         call = ", ".join([getattr(kind, "__name__", "function"), *(f"{name}=..." for name in arguments or unknown)])
         hints = [f"to pass arguments, use raftsman.bind({call}) in place of the function", *([] if arguments else hints)]
@@ -262,8 +265,7 @@ def encode_options(options: JobOptions, kind: object = None) -> dict[str, Any]:
         if "every" not in values or values["count_runs"] is not True:
             raise Rejected("count_runs is a flag of every; pass every=INTERVAL and count_runs=True", reason="INVALID_ARGUMENT")
         job["repeat"]["count_runs"] = True
-    if has_secret_payload(options):
-        job["secret_payload"] = True
+    job.update({"secret_payload": True} if has_secret_payload(options) else {})
     job.update(_workflow(values))
     job.update(_gate(values))
     job.update(_timing(values))

@@ -1,4 +1,4 @@
-"""The `raftsman_cluster` fixture, which runs one cluster for a whole pytest session.
+"""The fixtures `raftsman_cluster`, which runs one cluster for a whole pytest session, and `raftsman_recorder`.
 
 def test_shipping(raftsman_cluster):
     with app.tracker:
@@ -14,6 +14,7 @@ import pytest
 
 if TYPE_CHECKING:
     from .dev import DevCluster
+    from .testing import RecordingTransport
 
 
 @pytest.fixture(scope="session")
@@ -27,3 +28,12 @@ def raftsman_cluster() -> Iterator[DevCluster]:
         pytest.skip(str(error))
     yield cluster
     cluster.__exit__()
+
+
+@pytest.fixture
+def raftsman_recorder() -> Iterator[RecordingTransport]:
+    """Makes every client of the process record its submits during one test, instead of sending them."""
+    from .testing import RecordingTransport  # noqa: PLC0415
+
+    with RecordingTransport() as recorder:
+        yield recorder

@@ -10,12 +10,14 @@ from typing import TYPE_CHECKING, Any, Callable, Literal, TypedDict, TypeVar, ov
 
 from ._api._access import Access
 from ._encoding._time_format import Duration
+from ._runtime import _unserved
+from ._runtime._failure_hooks import FailureHook
 from ._runtime._hooks import Hook, check_hook
 from ._runtime._job_function import JobFunction, RetryOn
 from ._runtime._schedules import check_pruning
 from ._runtime._transactions import TRANSACTION_MODES, TransactionMode
 from ._runtime._worker import DEFAULT_LOG_FORMAT, Worker
-from ._support import _aliases
+from ._support import _aliases, _guesses
 from .middleware import Middleware, check_middleware
 from .options import Job, JobOptions, Kind, check_option_names, encode_options, merge_options, resolve_kind
 from .steps import Steps
@@ -65,10 +67,10 @@ class TaskTracker(Worker):
 
         tracker.run()
 
-    The TaskTracker runs up to `concurrency` jobs at a time: synchronous functions in threads, and async functions on one
-    event loop. `identity` is its stable name. With a `results_dir`, the identity and any unacknowledged results survive a
-    restart. During a shutdown, jobs that are still running after `drain_timeout` seconds are interrupted and run elsewhere.
-    With `labels`, it also runs the jobs that require them.
+    The TaskTracker runs up to `concurrency` jobs at a time (default: 4): synchronous functions in threads, and async functions
+    on one event loop. `identity` is its stable name. With a `results_dir`, the identity and any unacknowledged results survive a
+    restart. During a shutdown, jobs that are still running after `drain_timeout` seconds (default: 25) are interrupted and run
+    elsewhere. With `labels`, it also runs the jobs that require them.
 
     Use `pool="processes"` for CPU-bound jobs: threads share one core, and a job that holds the GIL stops the heartbeat. Each
     job then runs in one of `concurrency` child processes, which import the TaskTracker again. A child is replaced after
@@ -96,18 +98,19 @@ class TaskTracker(Worker):
     @overload
     def __init__(self, node_group: str = "default", *, slots: int, **settings: Unpack[_Settings]) -> None: ...
     @_aliases.keyword_aliases(slots="concurrency")
+    @_guesses.explain_keywords(_guesses.WORKER)
     def __init__(
         self,
         node_group: str = "default",
         *,
         identity: str | None = None,
-        concurrency: int = 4,
+        concurrency: int | None = None,
         results_dir: str | os.PathLike[str] | None = None,
-        drain_timeout: float = 25.0,
+        drain_timeout: float | None = None,
         access: Access | None = None,
         blocked_max: int | None = None,
         labels: Mapping[str, str] | None = None,
-        pool: Literal["threads", "processes"] = "threads",
+        pool: Literal["threads", "processes"] | None = None,
         max_jobs_per_child: int | None = None,
         max_memory_per_child: int | str | None = None,
         register_schedules: bool = True,
@@ -149,6 +152,8 @@ class TaskTracker(Worker):
         self._schedules: dict[str, Job] = {}
         self._start_hooks: list[Hook] = []
         self._stop_hooks: list[Hook] = []
+        self._failure_hooks: list[FailureHook] = []
+        _unserved.add_tracker(self)
 
     @property
     def slots(self) -> int:
@@ -210,6 +215,7 @@ class TaskTracker(Worker):
                 enforce_at_most_once=self._enforce_at_most_once,
                 transaction_mode=self._transaction_mode,
                 capture_print=self._capture_print,
+                failure_hooks=self._failure_hooks,
             )
             self._functions[kind].is_at_most_once = bool(defaults.get("at_most_once"))
             if kind is not None:
@@ -252,7 +258,8 @@ class TaskTracker(Worker):
         The function takes no arguments. An async one runs on the event loop of the async jobs. If it raises, the worker ends
         with `WorkerSetupError`. If it contains `yield`, the code after that runs after the stop hooks.
         """
-        self._start_hooks.append(check_hook(hook))
+        check_hook(hook)
+        self._start_hooks.append(hook)
         return hook
 
     def on_process_stop(self, hook: H) -> H:
@@ -260,7 +267,8 @@ class TaskTracker(Worker):
 
         A child process has 10 seconds for them. They do not run in a child that crashes or is killed.
         """
-        self._stop_hooks.append(check_hook(hook))
+        check_hook(hook)
+        self._stop_hooks.append(hook)
         return hook
 
     def __enter__(self) -> TaskTracker:

@@ -1,4 +1,4 @@
-"""Runs a job function in a unit test, without a cluster. For a real cluster, see `raftsman.dev` and the pytest fixture."""
+"""Runs job functions and records submits in unit tests, without a cluster. For a real cluster, see `raftsman.dev`."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast, overload
 
 from ._api import _submit
 from ._api._levels import V0_1_3_LEVEL
+from ._api._recording import RecordedJob, RecordingTransport
 from ._api._request import Request
 from ._api._transport import Transport
 from ._encoding import _serialization
@@ -33,7 +34,7 @@ from .tasktracker import TaskTracker
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-__all__ = ["JobRun", "run_job", "run_job_async"]
+__all__ = ["JobRun", "RecordedJob", "RecordingTransport", "run_job", "run_job_async"]
 
 T = TypeVar("T")
 _JOB_ID, _RUN_ID = "1.0", "1.0/0"
@@ -59,6 +60,9 @@ class JobRun:
     _function: Any = field(repr=False)
     _attempt: int = field(repr=False)
     _memory: MemoryCheckpoints | None = field(default=None, repr=False, compare=False)
+    progress_message: str = ""
+    """The message of the last progress."""
+    _retries: int = field(default=0, repr=False, compare=False)
 
     @property
     def checkpoints(self) -> dict[str, Checkpoint]:
@@ -107,7 +111,7 @@ def run_job(tracker: TaskTracker, job: Kind, payload: Any = None, **options: Unp
 
     It takes the `JobOptions` and six more. `attempt` is the attempt's number (default: 1). `inputs` is what `ctx.inputs`
     returns. With `cancelled=True`, the job has been asked to stop from the start, and `draining` sets `ctx.draining`. Options
-    that only the cluster acts on, such as retries, timeouts and gates, have no effect.
+    that only the cluster acts on, such as timeouts and gates, have no effect, and `max_retries` only sets `ctx.retries_left`.
 
     `signals` are pairs of a name and a payload. `resume` continues an earlier `JobRun` with its checkpoints, as if its wait had
     passed: a pending `receive` gets one of the signals, or otherwise times out.
@@ -156,6 +160,8 @@ class _Harness:
             raise LookupError(f"the TaskTracker has no job of kind {spec['kind']!r}; its kinds are: {kinds}")
         function.resolve()
         push = {**spec, "params": {**spec.get("params", {}), **spec.get("secret_params", {})}}
+        self._retries = attempt - 1 if attempt else resume._retries + (resume.parked is None) if resume else 0
+        push["retries_left"] = max(spec.get("retry", {}).get("retries_max", 0) - self._retries, 0)
         if attempt is None:
             attempt = resume._attempt + 1 if resume else 1
         push.update(execution="1", job_id=_JOB_ID, run_id=_RUN_ID, attempt=attempt, planned_time=spec.get("trigger_time", now()))
@@ -187,7 +193,9 @@ class _Harness:
             error=self._message.get("error", ""),
             retry_after=self._message.get("retry_after"),
             logs=[LogLine(parse_timestamp(line["time"]), line["level"], "BIZ", line["text"], _RUN_ID) for line in lines],
-            progress=progress,
+            progress=progress and (progress.done, progress.total),
+            progress_message=progress.message if progress else "",
+            _retries=self._retries,
             items=[Item(_serialization.read(_serialization.decode_field(item, "payload")), item["key"]) for item in items],
             steps=[step for request in self._emitted for step in request.get("steps", [])],
             result_bytes=_serialization.decode_field(self._message, "result"),

@@ -13,6 +13,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
+from ._runtime import _unserved
 from ._runtime._lifeline import die_with_parent
 from ._runtime._process_pool import parse_memory_limit
 from ._runtime._reload import run_with_reload
@@ -33,13 +34,18 @@ _OVERRIDES = (
     "identity",
     "results_dir",
     "register_schedules",
+    "shared",
 )
+#: The drain timeout, in seconds, with `--reload`. A long job would otherwise keep the old code running after an edit.
+_RELOAD_DRAIN_TIMEOUT = 1.0
 _WORKER_OPTIONS = (*_OVERRIDES, "health_port", "health_host", "log_level", "log_format")
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Adds the options of the worker command, but not the target, to `parser`."""
-    add = parser.add_argument_group("worker settings", "Each defaults to the first TaskTracker's own setting.").add_argument
+    defaults = "Each defaults to the first TaskTracker's own setting. With --separate, each applies to every TaskTracker."
+    add = parser.add_argument_group("worker settings", defaults).add_argument
+    add("--separate", dest="shared", action="store_const", const=False, help="give each TaskTracker its own slots and pool")
     add("--pool", choices=("threads", "processes"), help="where jobs run; use processes for CPU-bound jobs")
     add("--concurrency", type=_positive_integer, metavar="N", help="how many jobs run at a time")
     add("--max-jobs-per-child", type=_positive_integer, metavar="N", help="replace a child process after N jobs")
@@ -82,7 +88,7 @@ def run(target: str, options: argparse.Namespace) -> int:
         locations = [parse_target(text.strip()) for text in target.split(",")]
         if options.reload:
             _configure_logging(options)
-            settings = json.dumps({name: getattr(options, name) for name in _WORKER_OPTIONS}, default=str)
+            settings = json.dumps({name: getattr(options, name, None) for name in _WORKER_OPTIONS}, default=str)
             program = "from raftsman.worker import _run_reloaded; _run_reloaded()"
             return run_with_reload(program, [target, settings], options.reload_dir or [directory])
         worker = load_worker(locations)
@@ -105,7 +111,7 @@ def main() -> int:
 
 def define_command(parser: argparse.ArgumentParser) -> None:
     """@private Adds the description, the target and the options."""
-    parser.description = "Runs the jobs of TaskTrackers, which share the slots. RAFTSMAN_ADDR has the addresses of the cluster."
+    parser.description = "Runs the jobs of one or more TaskTrackers. RAFTSMAN_ADDR has the addresses of the cluster."
     parser.add_argument(
         "target",
         nargs="+",
@@ -125,14 +131,21 @@ class _JoinTargets(argparse.Action):
 
 def _run_worker(worker: Worker, options: argparse.Namespace) -> None:
     for name in _OVERRIDES:
-        if getattr(options, name) is not None:
-            setattr(worker, name, getattr(options, name))
+        if getattr(options, name, None) is not None:
+            worker._override(name, getattr(options, name))
+    if getattr(options, "is_reloaded", False) and options.drain_timeout is None:
+        for item in (worker, *worker.trackers):
+            item.drain_timeout = min(item.drain_timeout, _RELOAD_DRAIN_TIMEOUT)
     with contextlib.ExitStack() as stack:
         if options.health_port is not None:
             stack.enter_context(worker.serve_health(options.health_port, options.health_host or ""))
-        names = ", ".join(tracker.node_group for tracker in worker.trackers)
-        groups = f"node groups {names}" if len(worker.trackers) > 1 else f"node group {names}"
-        logger.info("starting a worker for %s with %d %s", groups, worker.concurrency, worker.pool)
+        for trackers in worker._pool_members():
+            names = ", ".join(tracker.node_group for tracker in trackers)
+            groups = f"node groups {names}" if len(trackers) > 1 else f"node group {names}"
+            size = (worker._setting(trackers[0], name) for name in ("concurrency", "pool"))
+            logger.info("starting a worker for %s with %d %s", groups, *size)
+        _unserved.mark_served(tracker.node_group for tracker in worker.trackers)
+        _unserved.warn()
         worker.run()
     logger.info("the worker has stopped")
 
@@ -141,7 +154,7 @@ def _run_reloaded() -> None:
     """The program of the process that `--reload` restarts."""
     die_with_parent()
     target, settings = sys.argv[1:]
-    sys.exit(run(target, argparse.Namespace(**json.loads(settings), reload=False)))
+    sys.exit(run(target, argparse.Namespace(**json.loads(settings), reload=False, is_reloaded=True)))
 
 
 def _configure_logging(options: argparse.Namespace) -> None:

@@ -39,4 +39,4 @@ def test_a_returned_coroutine_runs_like_an_async_job(tmp_path: Path, pool: str, 
         assert worker.run("runs the coroutine", "succeed")["action"] == "EXECUTE_SUCCESS"
         assert worker.run(kind, "fail")["error"] == "no such order"
         hanging = worker.push(kind, "hang", run_timeout="1s")
-        assert worker.result(hanging)["error"] == "ran longer than its run timeout"
+        assert worker.result(hanging)["error"].startswith("ran longer than its run timeout\nStack")

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import re
 import sys
 import threading
 from collections.abc import Iterator
@@ -168,9 +167,11 @@ def test_a_rejected_group_ends_the_whole_worker() -> None:
     ],
 )
 def test_groups_share_one_process_pool(raftsman_cluster: DevCluster, tmp_path: Path, command: str) -> None:
-    guide = (Path(__file__).parents[2] / "docs/node-groups.md").read_text(encoding="utf-8")
-    app = "import os\nfrom raftsman import TaskTracker, Worker\n" + re.findall(r"```python\n(.*?)```", guide, re.DOTALL)[0]
-    app += """
+    app = """
+import os
+from raftsman import TaskTracker, Worker
+mail, reports = TaskTracker("mail"), TaskTracker("reports")
+worker = Worker([mail, reports], concurrency=4)
 mail.job("where")(lambda: ["mail", os.getpid()])
 reports.job("where")(lambda: ["reports", os.getpid()])
 mail.on_process_start(reports.on_process_start(lambda: print("the hook ran")))

@@ -89,3 +89,12 @@ def test_a_wrong_command_states_the_fix(project: Path, arguments: list[str], sta
     with worker_command(project, *arguments) as worker:
         assert worker.process.wait(TIMEOUT) == status
         assert message in worker.output() and "Traceback" not in worker.output()
+
+
+def test_reload_does_not_wait_for_a_long_job(project: Path) -> None:
+    (project / "app.py").write_text(APP.replace('"shop"', '"shop", drain_timeout=600'), encoding="utf-8")
+    with worker_command(project, "app:tracker", "--reload") as worker:
+        execution = worker.push("wait")
+        wait_until(lambda: worker.leader.polls and worker.leader.polls[-1]["running"])
+        (project / "other.py").touch()
+        assert wait_until(lambda: worker.leader.returned) == [(str(execution), "INTERRUPTED")]

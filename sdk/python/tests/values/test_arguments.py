@@ -213,7 +213,8 @@ def test_keyword_only_parameters_get_the_payload_or_a_warning(caplog: pytest.Log
 )
 def test_invalid_arguments_fail_the_job_by_name(payload: Any, message: str) -> None:
     ran = run_job(tracker, "remind", payload)
-    assert (ran.outcome, ran.error) == ("EXECUTE_FAILED", f"cannot decode the payload: {message}")
+    fix = "if a newer worker can decode it, set retry_undecodable=True and max_retries"
+    assert (ran.outcome, ran.error) == ("EXECUTE_FAILED", f"cannot decode the payload: {message}; {fix}")
 
 
 def test_mistakes_are_raised_at_the_call() -> None:

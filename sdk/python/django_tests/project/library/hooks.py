@@ -15,3 +15,10 @@ def start():
 
 def stop():
     record("stop")
+
+
+failures = []
+
+
+def on_failure(failure):
+    failures.append(failure)

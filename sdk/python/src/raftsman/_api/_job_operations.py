@@ -14,12 +14,12 @@ from .._runtime._job_function import result_type
 from ..arguments import BoundJob, prepare_payload
 from ..checkpoints import RunCheckpoints
 from ..errors import Conflict, JobFailed, NotApplied, NotFinished, NotFound, Rejected, UnreadableValue
-from ..job_info import JobInfo, JobResult, LogLine
+from ..job_info import JobInfo, JobResult, LogLine, LogPage
 from ..options import JobOptions, encode_update, resolve_kind, write_payload
 from ..progress import Backfill, Child, Explanation, StepStatus
 from ..steps import StepRef, step_name, step_names
-from ._levels import UNSUPPORTED_REASONS, FeatureLevel, level_error
-from ._operation import Operation, Pages, get, post
+from ._levels import UNSUPPORTED_REASONS, V0_1_3_LEVEL, FeatureLevel, level_error
+from ._operation import Operation, Pages, delete, get, post
 from ._request import ATTEMPT_TIMEOUT, Request
 
 T = TypeVar("T")
@@ -83,6 +83,15 @@ def info(job_id: str) -> Operation[JobInfo]:
 
 def logs(job_id: str) -> Pages[LogLine]:
     return Pages(["jobs", job_id, "logs"], "entries", LogLine.of, {"page_size": 1000})
+
+
+def logs_after(level: FeatureLevel, job_id: str, after: str | None) -> Operation[LogPage]:
+    yield from level.require_v0_1_3("logs(after=...)")
+    while True:
+        response = yield get("jobs", job_id, "logs", after=after or "start", page_size=1000)
+        after = response["cursor"]
+        if response["entries"] or response["at_end"]:
+            return LogPage([LogLine.of(entry) for entry in response["entries"]], response["cursor"], response["ended"])
 
 
 def steps(job_id: str, run_id: str | None) -> Operation[dict[str, StepStatus]]:
@@ -245,9 +254,19 @@ def _stored_spec(job_id: str) -> Operation[dict[str, Any]]:
 
 
 def retry(
-    level: FeatureLevel, job_id: str, reason: str, rerun: Sequence[StepRef], skip: Sequence[StepRef], *, from_start: bool
+    level: FeatureLevel,
+    job_id: str,
+    reason: str,
+    rerun: Sequence[StepRef],
+    skip: Sequence[StepRef],
+    *,
+    from_start: bool,
+    include_failed: bool,
 ) -> Operation[str]:
     fields: dict[str, Any] = {}
+    if include_failed:
+        yield from level.require_v0_1_3("include_failed")
+        fields["include_failed"] = True
     if from_start:
         yield from level.require_checkpoints()
         fields["from_start"] = True
@@ -255,6 +274,15 @@ def retry(
         yield from level.require_workflows()
         fields.update(rerun_steps=step_names(rerun), skip_steps=step_names(skip))
     return (yield from change(job_id, "retry", reason, **fields))
+
+
+def dismiss(level: FeatureLevel, job_id: str, reason: str) -> Operation[str]:
+    fields = {"include_failed": True} if (yield from level.has(V0_1_3_LEVEL)) else {}
+    return (yield from change(job_id, "dismiss", reason, **fields))
+
+
+def delete_job(job_id: str, reason: str) -> Operation[str]:
+    return str((yield delete("jobs", job_id, **_reason_field(reason)))["outcome"])
 
 
 def update(

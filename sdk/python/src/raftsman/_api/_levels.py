@@ -40,7 +40,7 @@ _PLAIN_FIELDS = frozenset(
 )
 #: The features of each level, for error messages.
 _FEATURES = {
-    V0_1_3_LEVEL: "secret_payload and breakers",
+    V0_1_3_LEVEL: "secret_payload, breakers and schedules.put",
     URL_JOBS_LEVEL: "jobs that call a URL, count_runs and notify_report_on",
     CHECKPOINTS_LEVEL: "at_most_once, fixed_delay, signal steps and from_start",
     HEALTH_LEVEL: "approvers and notify_finish_within",
@@ -122,9 +122,11 @@ class FeatureLevel:
 def _level_of(job: dict[str, Any]) -> int:
     if _PLAIN_FIELDS.issuperset(job):
         return URL_JOBS_LEVEL if calls_url(job) else 0
-    if "secret_payload" in job or declares_breaker(job):
+    if uses_v0_1_3_fields(job) or job.get("on_conflict") == "CONTINUE":  # An older cluster drops a cron job's waiting run.
         return V0_1_3_LEVEL
-    if calls_url(job) or job.get("notify", {}).get("report_on") not in (None, "NEVER") or "count_runs" in job.get("repeat", ()):
+    if calls_url(job):
+        return URL_JOBS_LEVEL
+    if job.get("notify", {}).get("report_on") not in (None, "NEVER") or "count_runs" in job.get("repeat", ()):
         return URL_JOBS_LEVEL
     if uses_checkpoint_fields(job):
         return CHECKPOINTS_LEVEL
@@ -135,6 +137,11 @@ def _level_of(job: dict[str, Any]) -> int:
     if uses_gate_fields(job):
         return GATES_LEVEL
     return 0 if job.keys().isdisjoint(_WORKFLOW_FIELDS) else _WORKFLOWS_LEVEL
+
+
+def uses_v0_1_3_fields(job: dict[str, Any]) -> bool:
+    """Returns whether an encoded job requires `V0_1_3_LEVEL`."""
+    return "secret_payload" in job or declares_breaker(job)
 
 
 def declares_breaker(job: dict[str, Any]) -> bool:

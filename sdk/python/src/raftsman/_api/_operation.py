@@ -69,9 +69,9 @@ def request_id_text(request_id: str | int | bytes | None) -> str | None:
     return request_id
 
 
-def delete(*parts: str) -> Request:
+def delete(*parts: str, **parameters: Any) -> Request:
     """Returns a request that deletes, and is safe to retry."""
-    return Request("DELETE", path(*parts), mutates=True, request_id=new_id())
+    return Request("DELETE", path(*parts) + query(**parameters), mutates=True, request_id=new_id())
 
 
 @dataclass(frozen=True)
@@ -87,3 +87,11 @@ class Pages(Generic[T]):
         """Returns the first page or the one for `token`, and the next token, which is empty after the last page."""
         response = yield get(*self.parts, **{**self.parameters, "page_token": token})
         return [self.parse(item) for item in response.get(self.name, [])], response.get("next_page_token") or ""
+
+    def fetch_all(self) -> Operation[list[T]]:
+        """Returns the items of all pages."""
+        items, token = yield from self.fetch(None)
+        while token:
+            page, token = yield from self.fetch(token)
+            items += page
+        return items

@@ -1,9 +1,16 @@
-"""The test cluster that replaces the environment's cluster while a `DevCluster` runs."""
+"""What replaces the environment's cluster in tests: a running `DevCluster`, or an active `RecordingTransport`."""
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from ._transport import Transport
 
+if TYPE_CHECKING:
+    from ._recording import RecordingTransport
+
+#: The recording transports whose `with` blocks are open. All clients use the last.
+recorders: list[RecordingTransport] = []
 _transports: list[Transport] = []
 
 

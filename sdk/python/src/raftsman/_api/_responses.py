@@ -32,6 +32,10 @@ _REQUIRED_FIELDS = {
     "POST clients": "client_id",
     "POST calendars/*": "changed",
     "POST groups/*/gates/*": "changed",
+    "POST groups/*/pause": "changed",
+    "POST groups/*/resume": "changed",
+    "POST groups/*/cancel-waiting": "cancelled",
+    "POST crons/preview": "instants",
     "GET access/caller": "asked",
     "GET cluster": "feature_level",
     "GET jobs": "jobs",
@@ -44,6 +48,9 @@ _REQUIRED_FIELDS = {
     "GET jobs/*/children": "children",
     "GET jobs/*/explain": "causes",
     "GET jobs/*/checkpoints": "checkpoints",
+    "GET groups": "node_groups",
+    "GET nodes": "nodes",
+    "GET schedules": "schedules",
     "GET calendars": "calendars",
     "GET calendars/*": "calendar",
     "GET groups/*/tasks/*": "job",
@@ -94,7 +101,8 @@ def response_error(sender: Sender, response: HttpResponse, value: Any) -> Except
         return AttemptFailed(retryable, retry_after=_retry_after(response), is_outage=is_outage)
     if response.status >= 500:
         return OutcomeUnknown(message, reason=reason, maybe_done=maybe_done)
-    return rejection(reason, message, status=response.status, fields=fields, violations=violations)
+    metadata = details["ErrorInfo"].get("metadata")
+    return rejection(reason, message, status=response.status, fields=fields, violations=violations, metadata=metadata)
 
 
 def final_error(last: RaftsmanError, maybe_done: bool) -> RaftsmanError:

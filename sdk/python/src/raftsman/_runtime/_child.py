@@ -2,7 +2,8 @@
 
 The parent sends a `ChildSetup`, and then `run`, `draining` and `stop` messages; it closes the connection to end the child.
 The child sends `step` before each start hook, `ready` or `failed` once, `line` and `progress` for the job log, `record` for the
-application's log, and `done`. Items, returned steps, inputs and checkpoints go directly to the cluster.
+application's log, `hooks` before it calls the failure hooks, and `done`. Items, returned steps, inputs and checkpoints go
+directly to the cluster.
 """
 
 from __future__ import annotations
@@ -11,7 +12,6 @@ import asyncio
 import concurrent.futures
 import contextlib
 import contextvars
-import faulthandler
 import functools
 import logging
 import os
@@ -36,6 +36,7 @@ from ._job_log import LINE_BYTES_MAX, JobLogBuffer, capture_job_logs, truncate_m
 from ._lifeline import die_with_parent
 from ._printed_output import capture_print
 from ._process_pool import ChildSetup
+from ._stacks import write_stacks_to
 from ._step_channel import StepChannel
 from ._target import load_worker
 
@@ -51,11 +52,11 @@ class _Group(NamedTuple):
     transport: Transport
 
 
-def main(descriptor: int) -> None:
+def main(descriptor: int, stack_descriptor: int) -> None:
     """Serves the parent at the other end of a connection until it closes."""
     die_with_parent()
     _ignore_shutdown_signals()
-    faulthandler.enable()
+    write_stacks_to(stack_descriptor)
     os.set_inheritable(descriptor, False)
     parent = _Parent(Connection(descriptor))
     setup: ChildSetup = parent.connection.recv()
@@ -172,9 +173,9 @@ class _ForwardingLog(JobLogBuffer):
         if not self._closed:
             self._parent.send("line", str(level), truncate_middle(text, LINE_BYTES_MAX))
 
-    def progress(self, done: int, total: int) -> None:
+    def progress(self, done: int, total: int, message: str = "") -> None:
         if not self._closed:
-            self._parent.send("progress", done, total)
+            self._parent.send("progress", done, total, message)
 
 
 class _ForwardingHandler(logging.Handler):
@@ -209,6 +210,8 @@ def _load_trackers(setup: ChildSetup) -> dict[str, TaskTracker]:
             raise WorkerSetupError(f"it has no TaskTracker for node group {name}; create the same trackers in every process")
         if missing := [kind or "(all other kinds)" for kind in kinds if kind not in trackers[name]._functions]:
             raise WorkerSetupError(f"importing it does not register {', '.join(missing)}; import all job modules in that module")
+        if len(trackers[name]._failure_hooks) < setup.failure_hooks[name]:
+            raise WorkerSetupError(f"importing it does not register the failure hooks of {name}; call on_failure in that module")
     return {name: trackers[name] for name in setup.groups}
 
 
@@ -231,7 +234,7 @@ def _receive(parent: _Parent, groups: Mapping[str, _Group], executions: queue.Si
                 function = functions.get(push["kind"]) or functions[None]
                 open_channel = functools.partial(StepChannel, transport, fields)
                 execution = Execution(push, function, _ForwardingLog(parent), limits, open_channel)
-                execution.grace = grace
+                execution.grace, execution.on_hooks_started = grace, functools.partial(parent.send, "hooks")
                 executions.put(execution)
             elif execution and name == "draining":
                 execution.job._is_draining = functools.partial(bool, values[0])

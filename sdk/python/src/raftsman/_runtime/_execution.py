@@ -17,18 +17,21 @@ import logging
 import threading
 import time
 from collections.abc import AsyncIterable, Coroutine, Iterable, Iterator, Mapping
-from typing import Any, Callable
+from typing import Any, Callable, Literal
 
 from .._api._transport import RequestAborted
 from .._encoding._time_format import now
 from .._support._open_calls import TICK, pause_while, sleep, sleep_async
 from ..context import Failed, JobContext, Killed, Parked, Stopped
 from ..errors import Rejected, UnreadableValue
+from ..failures import JobFailure
 from ..steps import Steps
 from . import _django, _job_function
+from ._failure_hooks import HookCall
 from ._job_function import JobFunction
-from ._job_log import JobLogBuffer, current
+from ._job_log import JobLogBuffer, current, truncate_middle
 from ._printed_output import PrintedOutput, destination
+from ._stacks import describe_stack, stack_of_thread
 from ._step_channel import StepChannel
 
 logger = logging.getLogger("raftsman")
@@ -121,6 +124,12 @@ class Execution:
         self._interrupted = False
         #: Returns whether the worker is shutting down.
         self.is_draining: Callable[[], bool] = lambda: False
+        #: Is called before the failure hooks start.
+        self.on_hooks_started: Callable[[], object] = lambda: None
+        #: The context variables inside the middleware. Middleware can still change the outcome, so a failure is reported later.
+        self._inner_context: contextvars.Context | None = None
+        self._has_called_hooks = False
+        self._hook_call: HookCall | None = None
 
     def run(self, on_finished: Callable[[Execution, dict[str, Any]], None]) -> None:
         """Runs a synchronous function in the current thread. The context variables that it sets end with it."""
@@ -144,6 +153,7 @@ class Execution:
             # A failure is logged only now, because an injected exception could leave a lock of `logging` held.
             outcome = self._failure_outcome(ended) if isinstance(ended, BaseException) else ended
             del ended  # Its traceback refers to this frame, and the cycle would keep the job's variables alive.
+        self._wait_for_hooks()
         _django.close_stale_connections()
         current.set(None)
         self._finish_output()
@@ -169,6 +179,9 @@ class Execution:
             outcome = outcome or self._failure_outcome(error)
         with self._lock:
             self._task = None
+        if self._hook_call:
+            with contextlib.suppress(asyncio.CancelledError):  # A closing loop must not cost the result.
+                await sleep_async(self._hook_call.pauses())
         self._finish_output()
         on_finished(self, self._result_message(outcome, start_time))
 
@@ -255,9 +268,12 @@ class Execution:
     def blocked_result(self) -> dict[str, Any]:
         """Returns the result for a job that cannot be stopped.
 
-        It allows no retry, because a retry would run concurrently with the blocked thread.
+        It allows no retry, because a retry would run concurrently with the blocked thread. The failure hooks are not awaited.
         """
-        return self._result_message({"action": "EXECUTE_FAILED", "error": "did not stop after its run timeout"}, self._start_time)
+        error = TimeoutError("did not stop after its run timeout").with_traceback(stack_of_thread(self._thread))
+        outcome = self._outcome_with_stack("EXECUTE_FAILED", error)
+        self._call_hooks(outcome, error)
+        return self._result_message(outcome, self._start_time)
 
     @property
     def was_killed(self) -> bool:
@@ -287,23 +303,31 @@ class Execution:
             _django.close_stale_connections()
             outcome = None
             with contextlib.ExitStack() as stack:
-                for middleware in self._job_function.middleware:
-                    stack.enter_context(middleware.around_execute(self.job))
-                call = self._job_function.prepare_call(self.job)
-                if self._job_function.needs_mark(self.job):
-                    self.job.at_most_once()
-                value = call()
-                if inspect.iscoroutine(value):
-                    self._detach_thread()
-                    value, failure = self.run_coroutine(self._await_returned(value))
-                    if failure is not None:
-                        raise failure
-                if self._close_channel(value):
-                    self._channel.send()
-                outcome = self._success_outcome(value)
+                try:
+                    for middleware in self._job_function.middleware:
+                        stack.enter_context(middleware.around_execute(self.job))
+                        self._inner_context = contextvars.copy_context()
+                    outcome = self._call_function()
+                except BaseException:
+                    self._inner_context = contextvars.copy_context()
+                    raise
             return outcome or self._success_outcome(None)  # Middleware may have suppressed an exception.
         except BaseException as error:
             return error
+
+    def _call_function(self) -> dict[str, Any]:
+        call = self._job_function.prepare_call(self.job)
+        if self._job_function.needs_mark(self.job):
+            self.job.at_most_once()
+        value = call()
+        if inspect.iscoroutine(value):
+            self._detach_thread()
+            value, failure = self.run_coroutine(self._await_returned(value))
+            if failure is not None:
+                raise failure
+        if self._close_channel(value):
+            self._channel.send()
+        return self._success_outcome(value)
 
     async def _await_returned(self, coroutine: Coroutine[Any, Any, Any]) -> tuple[Any, BaseException | None]:
         """Returns an exception instead of raising it, because futures replace or intercept some, such as a cancellation."""
@@ -325,20 +349,29 @@ class Execution:
     async def _call_async(self) -> dict[str, Any]:
         outcome = None
         async with contextlib.AsyncExitStack() as stack:
-            for middleware in self._job_function.middleware:
-                await stack.enter_async_context(middleware.around_execute_async(self.job))
-            call = self._job_function.prepare_call(self.job)
-            if self._job_function.needs_mark(self.job):
-                await self.job.at_most_once_async()
-            value = await call()
-            if self._close_channel(value):
-                await asyncio.to_thread(self._channel.send)
-            outcome = self._success_outcome(value)
+            try:
+                for middleware in self._job_function.middleware:
+                    await stack.enter_async_context(middleware.around_execute_async(self.job))
+                    self._inner_context = contextvars.copy_context()
+                call = self._job_function.prepare_call(self.job)
+                if self._job_function.needs_mark(self.job):
+                    await self.job.at_most_once_async()
+                value = await call()
+                if self._close_channel(value):
+                    await asyncio.to_thread(self._channel.send)
+                outcome = self._success_outcome(value)
+            except BaseException:
+                self._inner_context = contextvars.copy_context()
+                raise
         return outcome or self._success_outcome(None)
 
     def _close_channel(self, value: Any) -> bool:
         """Returns whether items or returned steps are left to send."""
         self.job._check_can_succeed()
+        if isinstance(value, Steps) and value._has_secret_payload and not self.job._push.get("secret_payload"):
+            raise Failed(
+                "a returned step has a secret payload, but its workflow does not; submit the job with secret_payload=True"
+            )
         return self._channel.close(value._encode() if isinstance(value, Steps) and len(value) else None)
 
     def _success_outcome(self, value: Any) -> dict[str, Any]:
@@ -360,7 +393,11 @@ class Execution:
             error = Failed(f"cannot emit items or steps: {self._channel.failure}")
         elif isinstance(error, RequestAborted):
             self.job._stop_observed, error = True, Stopped()
-        if self.cause is not None and isinstance(error, (Stopped, Killed, asyncio.CancelledError)):
+        was_stopped = self.cause is not None and isinstance(error, (Stopped, Killed, asyncio.CancelledError))
+        if was_stopped and self.cause is StopCause.TIMED_OUT:
+            error = TimeoutError(self.job._reason).with_traceback(error.__traceback__)
+            outcome = self._outcome_with_stack("EXECUTE_EXCEPTION", error)
+        elif was_stopped:
             outcome = self._stopped_outcome()
         else:
             outcome = self._job_function.failure_outcome(error, self._limits[1], self.job)
@@ -368,8 +405,33 @@ class Execution:
         if problem and not outcome["error"].startswith(problem):
             outcome = self._job_function.failure_outcome(Failed(f"{problem}\n{outcome['error']}"), self._limits[1], self.job)
         if outcome["action"] != "EXECUTE_LATER":
-            self._log_failure(outcome["error"].partition("\n")[0], error)
+            self._failure_context().run(self._log_failure, outcome["error"].partition("\n")[0], error)
+        self._call_hooks(outcome, error)
         return outcome
+
+    def _outcome_with_stack(self, action: str, error: BaseException) -> dict[str, Any]:
+        return {"action": action, "error": truncate_middle(f"{error}{describe_stack(error.__traceback__)}", self._limits[1])}
+
+    def _call_hooks(self, outcome: dict[str, Any], error: BaseException, cause: Literal["error", "crash"] = "error") -> None:
+        """Starts the failure hooks, unless the execution was cancelled or goes back to the cluster."""
+        is_returned = self.was_interrupted and outcome["action"] == "EXECUTE_EXCEPTION"
+        if not self._job_function.failure_hooks or is_returned or self.cause is StopCause.TERMINATED:
+            return
+        with self._lock:
+            if self._has_called_hooks:
+                return
+            self._has_called_hooks = True
+        is_timeout = self.cause is StopCause.TIMED_OUT and cause == "error"
+        failure = JobFailure(self.job, error, "timeout" if is_timeout else cause, outcome["action"] == "EXECUTE_FAILED")
+        self.on_hooks_started()
+        self._hook_call = HookCall(self._job_function.failure_hooks, failure, self._failure_context())
+
+    def _wait_for_hooks(self) -> None:
+        if self._hook_call:
+            self._hook_call.wait()
+
+    def _failure_context(self) -> contextvars.Context:
+        return contextvars.copy_context() if self._inner_context is None else self._inner_context.copy()
 
     def _stopped_outcome(self) -> dict[str, Any]:
         return {"action": "EXECUTE_EXCEPTION", "error": self.job._reason}

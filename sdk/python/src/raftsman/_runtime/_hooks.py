@@ -11,6 +11,7 @@ import threading
 from collections.abc import Coroutine, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Callable
 
+from .._support._signatures import signature
 from ..errors import WorkerSetupError
 
 if TYPE_CHECKING:
@@ -94,14 +95,13 @@ def process_hooks(
             run(stop_hooks.pop(), "stop")
 
 
-def check_hook(hook: Hook) -> Hook:
+def check_hook(hook: Callable[..., object], expected: str = "without arguments", *arguments: object) -> None:
     """Reports a wrong hook where it is registered. A stop hook would otherwise fail only at the shutdown."""
     try:
         with contextlib.suppress(ValueError):  # A built-in function may have no signature.
-            inspect.signature(hook).bind()
+            signature(hook).bind(*arguments)
     except TypeError:
-        raise TypeError(f"invalid hook {hook!r}; use a function without arguments") from None
-    return hook
+        raise TypeError(f"invalid hook {hook!r}; use a function {expected}") from None
 
 
 def _call(hook: Hook, stop_hooks: list[Hook]) -> object:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Callable, Union
 
 from .._encoding import _serialization
 from .._encoding._time_format import format_duration
+from .._support._signatures import signature
 from ..context import Failed, JobContext, Later
 from ..errors import UnreadableValue
 from ..middleware import Middleware
@@ -22,6 +23,7 @@ from ._job_log import truncate_middle
 from ._job_signature import JobSignature, function_name, resolve_annotation
 
 if TYPE_CHECKING:
+    from ._failure_hooks import FailureHook
     from ._transactions import TransactionMode
 
 _PACKAGE_DIR = str(Path(__file__).parents[1])
@@ -53,6 +55,7 @@ class JobFunction:
         enforce_at_most_once: bool = False,
         capture_print: bool = False,
         transaction_mode: TransactionMode = "auto",
+        failure_hooks: Sequence[FailureHook] = (),
     ) -> None:
         self.call, self.kind, self.interrupt, self.middleware = call, kind, interrupt, middleware
         call_method = getattr(call, "__call__", None)  # noqa: B004 (the job may be a callable object)
@@ -62,7 +65,7 @@ class JobFunction:
         #: Returns a text to append to the error of an attempt. A framework uses it to recognize the exception later.
         self.error_suffix: Callable[[BaseException], str] = lambda _: ""
         self.is_at_most_once, self.enforces_at_most_once, self.transaction_mode = False, enforce_at_most_once, transaction_mode
-        self.captures_print = capture_print
+        self.captures_print, self.failure_hooks = capture_print, failure_hooks
         #: The module of the application's function, which a framework may have wrapped.
         self.module = str(getattr(inspect.unwrap(call), "__module__", ""))
         self._retry_on = check_retry_on(retry_on)
@@ -84,7 +87,10 @@ class JobFunction:
         try:
             arguments = self._signature.decode(job, reject_missing_fields=self._reject_missing_fields)
         except ValueError as error:
-            raise (UndecodablePayload if self._retry_undecodable else Failed)(f"cannot decode the payload: {error}") from None
+            if self._retry_undecodable:
+                raise UndecodablePayload(f"cannot decode the payload: {error}") from None
+            fix = "if a newer worker can decode it, set retry_undecodable=True and max_retries"
+            raise Failed(f"cannot decode the payload: {error}; {fix}") from None
         return functools.partial(self._signature.call, arguments, job)
 
     def failure_outcome(self, error: BaseException, bytes_max: int, job: JobContext) -> dict[str, Any]:
@@ -127,7 +133,7 @@ def result_type(call: Callable[..., Any]) -> Any:
     function = inspect.unwrap(call)
     annotation: Any = Any
     with contextlib.suppress(ValueError):  # A built-in function may have no signature.
-        annotation = inspect.signature(function).return_annotation
+        annotation = signature(function).return_annotation
     try:
         annotation = resolve_annotation(annotation, function)
     except Exception as error:

@@ -13,7 +13,7 @@ import contextvars
 import logging
 import threading
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any, Callable
+from typing import TYPE_CHECKING, Any, Callable, NamedTuple
 
 from .._encoding._time_format import now
 
@@ -33,6 +33,12 @@ _LINE_OVERHEAD = 16
 _RESULT_LINE_OVERHEAD = 32
 
 
+class ReportedProgress(NamedTuple):
+    done: int
+    total: int
+    message: str
+
+
 class JobLogBuffer:
     """The unacknowledged log lines and the unreported progress of one execution."""
 
@@ -42,7 +48,7 @@ class JobLogBuffer:
         self._lines: list[dict[str, Any]] = []
         self._number = self._bytes = self._tail_bytes = self._dropped = 0
         self._tail: collections.deque[dict[str, Any]] = collections.deque()
-        self._progress: tuple[int, int] | None = None
+        self._progress: ReportedProgress | None = None
         self._closed = False
 
     @staticmethod
@@ -81,12 +87,12 @@ class JobLogBuffer:
             self._add(line)
         self._on_write()
 
-    def progress(self, done: int, total: int) -> None:
+    def progress(self, done: int, total: int, message: str = "") -> None:
         """Records progress. Only the latest value is reported."""
         with self._lock:
             if self._closed:
                 return
-            self._progress = (done, total)
+            self._progress = ReportedProgress(done, total, message)
         self._on_write()
 
     def close(self) -> None:
@@ -101,7 +107,7 @@ class JobLogBuffer:
                 self._add(line)
             self._tail.clear()
 
-    def pending(self) -> tuple[list[dict[str, Any]], tuple[int, int] | None]:
+    def pending(self) -> tuple[list[dict[str, Any]], ReportedProgress | None]:
         """Returns the unacknowledged lines, and the progress if it is unacknowledged."""
         with self._lock:
             return list(self._lines), self._progress
@@ -111,7 +117,7 @@ class JobLogBuffer:
         lines, _ = self.pending()
         return lines if sum(len(line["text"].encode()) + _RESULT_LINE_OVERHEAD for line in lines) <= bytes_max else []
 
-    def acknowledge_progress(self, progress: tuple[int, int] | None) -> None:
+    def acknowledge_progress(self, progress: ReportedProgress | None) -> None:
         """Discards the progress unless it has changed since it was sent."""
         with self._lock:
             if self._progress == progress:
@@ -129,6 +135,11 @@ class JobLogBuffer:
 
 class JobLogHandler(logging.Handler):
     """Copies every log record that is emitted inside a job to that job's log."""
+
+    def handle(self, record: logging.LogRecord) -> bool:
+        """Takes no lock, because `emit` takes the session's, and a thread that holds that one may log."""
+        self.emit(record)
+        return True
 
     def emit(self, record: logging.LogRecord) -> None:
         """Writes the record to the job log. The SDK's own records are skipped, because they are not the job's output."""

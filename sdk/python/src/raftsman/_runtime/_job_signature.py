@@ -21,6 +21,7 @@ from .._encoding import _ambiguity, _serialization
 from .._encoding._annotations import NONE, UNIONS, class_of, unwrap
 from .._encoding._decoder import Decoder
 from .._encoding._warnings import warn_once
+from .._support._signatures import signature
 from ..context import JobContext
 from ..errors import UnreadableValue
 
@@ -261,7 +262,7 @@ def _parameters(function: Callable[..., Any]) -> list[Parameter]:
     """A payload must not replace the keywords of a partial. A built-in function without a signature takes a payload."""
     fixed = function.keywords if isinstance(function, functools.partial) else {}
     try:
-        parameters = inspect.signature(function).parameters.values()
+        parameters = signature(function).parameters.values()
     except ValueError:
         return [Parameter("payload", Parameter.POSITIONAL_ONLY)]
     return [item for item in parameters if item.name not in fixed and not (fixed and item.kind is Parameter.VAR_KEYWORD)]

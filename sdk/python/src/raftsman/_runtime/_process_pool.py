@@ -19,13 +19,16 @@ import sys
 import threading
 import time
 from multiprocessing import Pipe
+from types import TracebackType
 from typing import Any, Callable, NamedTuple
 
 from .._api._access import Access
 from .._encoding._time_format import now
 from ..errors import WorkerSetupError
 from ._execution import Execution, StopCause
+from ._failure_hooks import HOOK_WAIT
 from ._lifeline import ChildProcess
+from ._stacks import StackPipe, describe_stack
 from ._target import Target
 
 logger = logging.getLogger("raftsman")
@@ -34,6 +37,10 @@ logger = logging.getLogger("raftsman")
 _TICK = 0.05
 #: How long, in seconds, a child that was asked to exit may run its `atexit` handlers, without and with stop hooks.
 _EXIT_TIMEOUT, _EXIT_TIMEOUT_WITH_HOOKS = 3.0, 10.0
+#: How long, in seconds, a child that is about to be killed has to write its stack.
+_STACK_WAIT = 1.0
+#: The signals at which `faulthandler` writes the stacks.
+_CRASH_SIGNALS = ("SIGSEGV", "SIGFPE", "SIGABRT", "SIGBUS", "SIGILL")
 #: No interpreter is this small, so a smaller limit is a mistake in the unit.
 _MEMORY_BYTES_MIN = 1 << 20
 _SIZE = re.compile(r"(\d+)\s*(?:([KMG])(I?))?B?")
@@ -48,6 +55,8 @@ class ChildSetup(NamedTuple):
     has_stop_hooks: bool
     arguments: list[str]
     log_level: int
+    #: The number of failure hooks of each node group.
+    failure_hooks: dict[str, int]
 
 
 class _Child(ChildProcess):
@@ -55,9 +64,11 @@ class _Child(ChildProcess):
 
     def __init__(self, setup: ChildSetup, environment: dict[str, str]) -> None:
         self.connection, theirs = Pipe()
-        with theirs:
-            program = f"from raftsman._runtime._child import main; main({theirs.fileno()})"
-            super().__init__(program, [], environment, pass_fds=[theirs.fileno()], stdin=subprocess.DEVNULL)
+        self.stacks = StackPipe()
+        with theirs, os.fdopen(self.stacks.child_end, "wb"):
+            descriptors = (theirs.fileno(), self.stacks.child_end)
+            program = f"from raftsman._runtime._child import main; main{descriptors}"
+            super().__init__(program, [], environment, pass_fds=descriptors, stdin=subprocess.DEVNULL)
         self.jobs = self.memory_bytes = 0
         self.is_ready = self.is_stalled = False
         self._target, self._has_stop_hooks = ", ".join(map(str, setup.targets)), setup.has_stop_hooks
@@ -88,7 +99,7 @@ class _Child(ChildProcess):
         """Handles the next message of a child that is starting, which may set `is_ready` or `failure`."""
         name, *values = self.receive()
         if name in ("failed", "exited"):
-            cause = values[0] if name == "failed" else f"it {_describe_exit(values[0])}"
+            cause = values[0] if name == "failed" else f"it {_describe_exit(values[0])}{describe_stack(self.crash_stack())}"
             self.failure = WorkerSetupError(f"a child process cannot load {self._target}: {cause}")
         elif name == "ready":
             self.is_ready = True
@@ -96,6 +107,11 @@ class _Child(ChildProcess):
             self.step = values[0]
         elif name == "record":
             _log_record(*values)
+
+    def crash_stack(self) -> TracebackType | None:
+        """Returns where the child has crashed, if it has."""
+        has_crashed = any(self.process.returncode == -getattr(signal, name) for name in _CRASH_SIGNALS)
+        return self.stacks.stack(of_crash=True) if has_crashed else None
 
     def request_exit(self) -> None:
         """Closes the connection, which makes an idle child run its stop hooks and exit."""
@@ -107,6 +123,7 @@ class _Child(ChildProcess):
         """Ends the child and the programs that it has started."""
         self.request_exit()
         self.finish(max(self._exit_by - time.monotonic(), 0))
+        self.stacks.close()
 
 
 class ProcessPool:
@@ -130,11 +147,14 @@ class ProcessPool:
         self._waiting = 0
         self._is_closed = False
 
-    def start(self, should_stop: Callable[[], bool]) -> None:
-        """Starts the children and waits for them, so that a worker that cannot load its jobs never accepts one."""
+    def launch(self) -> None:
+        """Starts the children."""
         with self._changed:
             for _ in range(self._size):
                 self._add_child()
+
+    def wait_until_started(self, should_stop: Callable[[], bool]) -> None:
+        """Waits for the children, so that a worker that cannot load its jobs never accepts one."""
         while not should_stop():
             with self._changed:
                 for child in self._idle:
@@ -209,7 +229,8 @@ class ProcessPool:
     def _take_idle(self) -> _Child | None:
         while self._idle and self._idle[0].is_ready and self._idle[0].process.poll() is not None:
             dead = self._idle.popleft()
-            logger.warning("idle child process %d %s", dead.process.pid, _describe_exit(dead.process.returncode))
+            cause = _describe_exit(dead.process.returncode) + describe_stack(dead.crash_stack())
+            logger.warning("idle child process %d %s", dead.process.pid, cause)
             dead.close()
         return self._idle.popleft() if self._idle else None
 
@@ -257,6 +278,10 @@ class ProcessExecution(Execution):
         #: The child, only while it belongs to this execution, so that a late `kill` cannot hit another job.
         self._child: _Child | None = None
         self._has_started = False
+        #: Until this monotonic time, a kill waits for the stack of a job that has timed out.
+        self._stack_deadline: float | None = None
+        #: Until this one, it waits for the failure hooks in the child.
+        self._hook_deadline = 0.0
 
     @property
     def return_reason(self) -> str:
@@ -291,10 +316,14 @@ class ProcessExecution(Execution):
             self._pool.release(child, is_reusable=is_reusable)
         if outcome is None:
             self.job._stop_observed, outcome = True, self._stopped_outcome()
+            self._call_hooks(outcome, TimeoutError(outcome["error"]))  # Only a timeout is not returned to the cluster.
+        self._wait_for_hooks()
         on_finished(self, self._result_message(outcome, self._start_time))
 
     def kill(self) -> None:
         """Kills the child, unless the job was registered with `interrupt=False`."""
+        if self._job_function.interrupt and (time.monotonic() < self._hook_deadline or self._awaits_stack()):
+            return  # The session calls again at its next tick.
         self.kill_at = float("inf")
         if self._job_function.interrupt:
             self._kill_child()
@@ -303,6 +332,16 @@ class ProcessExecution(Execution):
         """Kills the child in any case, because the cluster no longer counts the execution."""
         super().abandon()
         self._kill_child()
+
+    def _awaits_stack(self) -> bool:
+        with self._lock:
+            if self.cause is not StopCause.TIMED_OUT or not self._child or self._child.process.returncode is not None:
+                return False
+            if self._stack_deadline is None:
+                self._stack_deadline = time.monotonic() + _STACK_WAIT
+                self._child.stacks.request(self._child.process.pid)
+                return True
+            return time.monotonic() < self._stack_deadline and not self._child.stacks.has_dump()
 
     def _kill_child(self) -> None:
         with self._lock:
@@ -339,8 +378,10 @@ class ProcessExecution(Execution):
                 self.log_buffer.progress(*values)
             elif name == "record":
                 _log_record(*values)
+            elif name == "hooks":
+                self._has_called_hooks, self._hook_deadline = True, time.monotonic() + HOOK_WAIT + _STACK_WAIT
             elif name == "exited":
-                return self._outcome_of_exit(child.process.pid, values[0])
+                return self._outcome_of_exit(child, values[0])
             elif name == "done":
                 self.job._stop_observed, child.memory_bytes, has_left_work = values[1:]
                 child.jobs += 1
@@ -351,15 +392,22 @@ class ProcessExecution(Execution):
                     child.close()
                 return dict(values[0])
 
-    def _outcome_of_exit(self, pid: int, status: int) -> dict[str, Any]:
+    def _outcome_of_exit(self, child: _Child, status: int) -> dict[str, Any]:
+        pid = child.process.pid
+        error: OSError
         if self._interrupted:
-            error = f"{self.job._reason}; child process {pid} was killed because the job did not stop within the grace period"
+            text = f"{self.job._reason}; child process {pid} was killed because the job did not stop within the grace period"
+            error = TimeoutError(text).with_traceback(child.stacks.stack(of_crash=False) if self._stack_deadline else None)
         else:
-            error = f"child process {pid} {_describe_exit(status)} while it ran the job"
+            text = f"child process {pid} {_describe_exit(status)} while it ran the job"
             if status == -signal.SIGKILL:
-                error += "; the usual cause is the out-of-memory killer, so check the memory limit and the concurrency"
-        self._log_failure(error, None)
-        return {"action": "EXECUTE_EXCEPTION", "error": error}
+                text += "; the usual cause is the out-of-memory killer, so check the memory limit and the concurrency"
+            error = ChildProcessError(text).with_traceback(child.crash_stack())
+        outcome = self._outcome_with_stack("EXECUTE_EXCEPTION", error)
+        self._log_failure(text, error if error.__traceback__ else None)
+        if not self.is_abandoned:
+            self._call_hooks(outcome, error, "error" if self._interrupted else "crash")
+        return outcome
 
 
 def parse_memory_limit(size: int | str) -> int:

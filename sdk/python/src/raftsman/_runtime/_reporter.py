@@ -22,7 +22,7 @@ from .._support._throttled_log import ThrottledLog
 from ..errors import Rejected
 from ._error_origin import limit_origin
 from ._fail_store import FailStore
-from ._job_log import JobLogBuffer, truncate_middle
+from ._job_log import JobLogBuffer, ReportedProgress, truncate_middle
 
 logger = logging.getLogger("raftsman")
 
@@ -73,8 +73,8 @@ class Reporter:
         #: The cluster's limit for the origin of an error. Results that have one are held back until it is known.
         self._origin_bytes_max: int | None = None
         self._held: list[str] = []
-        #: The cluster's limit for the log lines in a result.
-        self._result_lines_bytes_max = 0
+        #: The cluster's limits for the log lines in a result, and for a progress message.
+        self._result_lines_bytes_max = self._message_bytes_max = 0
         #: A heap of the batches that have failed, and their executions. Only the reporter's thread uses them.
         self._retries: list[_Batch] = []
         self._postponed: set[str] = set()
@@ -111,6 +111,7 @@ class Reporter:
         """Takes the limits of the latest poll, which are 0 for what the cluster rejects. The caller must hold `changed`."""
         self._origin_bytes_max = limits.get("error_origin_bytes_max", 0)
         self._result_lines_bytes_max = limits.get("result_lines_bytes_max", 0)
+        self._message_bytes_max = limits.get("progress_message_bytes_max", 0)
         if self._held:
             self._unsent, self._held = [*self._unsent, *self._held], []
             self._changed.notify_all()
@@ -228,11 +229,7 @@ class Reporter:
         while log_buffers:
             pending = {execution: log_buffer.pending() for execution, log_buffer in log_buffers.items()}
             lines = [(execution, entries[:lines_max]) for execution, (entries, _) in pending.items() if entries]
-            progress = [
-                {"execution": execution, "done": counts[0], "total": counts[1]}
-                for execution, (_, counts) in pending.items()
-                if counts
-            ]
+            progress = [self._encode_progress(execution, counts) for execution, (_, counts) in pending.items() if counts]
             if not lines and not progress:
                 return
             batch = next(_batches(lines), [])
@@ -249,6 +246,15 @@ class Reporter:
                 log_buffers[execution].acknowledge_progress(counts)
             # Newer output waits for the next flush, so that a job that reports continuously cannot delay the results.
             log_buffers = {item: log_buffers[item] for item, _ in lines if up_to.get(item, 0) < pending[item][0][-1]["number"]}
+
+    def _encode_progress(self, execution: str, progress: ReportedProgress) -> dict[str, Any]:
+        message = progress.message.encode("utf-8", "backslashreplace")[: self._message_bytes_max].decode("utf-8", "ignore")
+        return {
+            "execution": execution,
+            "done": progress.done,
+            "total": progress.total,
+            **({"message": message} if message else {}),
+        }
 
     def _return(self, returning: dict[str, str]) -> None:
         for reason in sorted(set(returning.values())):

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, cast
 
 from .._api import _submit
-from .._api._levels import PLANS_LEVEL, URL_JOBS_LEVEL, FeatureLevel, read_level
+from .._api._levels import PLANS_LEVEL, URL_JOBS_LEVEL, FeatureLevel, read_level, uses_v0_1_3_fields
 from .._api._operation import get, perform
 from .._api._plans import DRY_RUN_TARGET, warnings_of
 from .._api._request import Request, Sender
@@ -88,11 +88,14 @@ class ScheduleRegistration(Middleware):
     def around_submit(self, job: Job) -> Iterator[None]:
         """Compares the job with the stored one, so that neither another encoding nor a restart runs it again."""
         task = self._tasks[self._current] = {"node_group": job.options["node_group"], "task_id": job.options["task_id"]}
+        if uses_v0_1_3_fields(encoded := _submit.encode_job(job)):
+            perform(self._submitter.level.require_for(encoded), self._send)
         if stored := self._read(task):
             if job_set := stored.get("job_set"):
                 text = "schedule %r is also in the files of job set %r, and each overwrites the other; define it in one place"
                 logger.warning(text, self._current, job_set)
-            keep_stored_payloads(job, stored["spec"])
+            if not stored["spec"].get("secret_payload"):
+                keep_stored_payloads(job, stored["spec"])
             if self._current not in self._pruned and self._would_repeat(_submit.encode_job(job), stored):
                 raise _ScheduleFinished
             if "repeat" in _submit.encode_job(job) and perform(read_level(), self._send) >= URL_JOBS_LEVEL:

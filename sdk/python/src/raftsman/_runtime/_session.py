@@ -55,7 +55,7 @@ _DISPATCH_WAIT = 0.05
 
 
 class Resources(NamedTuple):
-    """What the sessions of one worker share. A worker for a single node group has no `slots`."""
+    """What the sessions of one worker share. A node group with its own slots has no `slots`, and its own `processes`."""
 
     threads: WorkerPool
     loop: JobLoop
@@ -219,6 +219,8 @@ class Session:
                 response = None
             if response and body["leave"]:
                 return
+            if response:
+                self._obey_exit_request(response.value)
             with self._changed:
                 del self._polls[body["poll_number"]]
                 if response:
@@ -302,7 +304,14 @@ class Session:
             if abort.wait(_SHORT_GRACE):
                 raise RequestAborted
 
+    def _obey_exit_request(self, response: dict[str, Any]) -> None:
+        """Nothing logs under the session's lock, because a job may hold a handler's lock while it writes to its job log."""
+        if response.get("drain", {}).get("leave") and not self._draining:
+            self.drain(float("inf"))
+            logger.info("shutting down at an operator's request")
+
     def _apply_heartbeat(self, response: Response) -> None:
+        self._obey_exit_request(response.value)
         with self._changed:
             self._apply_response(*response, is_newest=False)
 
@@ -320,9 +329,6 @@ class Session:
             self._dispatch_at, self._has_raised_capacity = 0.0, False  # The first request may have overtaken its poll.
         if is_newest:
             self._is_drained_by_operator = bool(response.get("drain", {}).get("draining"))
-        if response.get("drain", {}).get("leave") and not self._draining:
-            logger.info("shutting down at an operator's request")
-            self.drain(float("inf"))
         # A newer poll has told the cluster that these jobs have not arrived. It delivers them again or takes them back.
         if is_newest and time.monotonic() < self._lease_until and not self._closed.is_set():
             for job in response.get("jobs", []):
@@ -428,7 +434,7 @@ class Session:
         now = time.monotonic()
         while not self._closed.wait(_TICK):
             previous, now = now, time.monotonic()
-            if now - previous > _STALL and not self._processes and self is self._sessions[0]:
+            if now - previous > _STALL and self is next((other for other in self._sessions if not other._processes), None):
                 logger.warning(
                     "the worker stalled for %.1f s, which can make the cluster run its jobs again;"
                     ' if a CPU-bound job held the GIL, use pool="processes", or the prefork pool in Celery',
@@ -483,7 +489,7 @@ class Session:
         for execution in blocked:
             if now >= execution.kill_at:
                 execution.kill()
-        count = sum(len(session._abandoned) for session in self._sessions)
+        count = sum(len(session._abandoned) for session in (self._sessions if self._slots else [self]))
         if count > self._blocked_max and not self._draining:
             text = (
                 f"{count} jobs are blocked past their run timeout (blocked_max = {self._blocked_max});"
@@ -525,13 +531,14 @@ class Session:
     def _abandon(self, running: list[Execution]) -> None:
         """Returns executions that did not stop to the cluster. Their threads end when the process exits."""
         with self._changed:
-            for execution in running:
-                if not execution.has_ended and not execution.is_abandoned:
-                    logger.error("%s did not stop; returning it to the cluster and abandoning its thread", execution.job)
-                    execution.abandon()
-                    self._abandoned.append(execution)
-                    del self._running[execution.id]
-                    self._return_execution(execution.id, "INTERRUPTED")
+            stubborn = [execution for execution in running if not execution.has_ended and not execution.is_abandoned]
+            for execution in stubborn:
+                execution.abandon()
+                self._abandoned.append(execution)
+                del self._running[execution.id]
+                self._return_execution(execution.id, "INTERRUPTED")
+        for execution in stubborn:
+            logger.error("%s did not stop; returning it to the cluster and abandoning its thread", execution.job)
 
 
 def _kill_until_ended(executions: list[Execution]) -> None:

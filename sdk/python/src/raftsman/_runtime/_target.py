@@ -61,16 +61,17 @@ def load_worker(targets: Sequence[Target]) -> Worker:
                 raise WorkerSetupError(f"cannot load {target}: its type is {type(item).__name__}; {fix}")
             workers.append(item)
     try:
-        return workers[0] if len(workers) == 1 else Worker(tracker for worker in workers for tracker in worker.trackers)
+        trackers = [tracker for worker in workers for tracker in worker.trackers]
+        return workers[0] if len(workers) == 1 else Worker(trackers, shared=all(worker.shared for worker in workers))
     except ValueError as error:
         raise WorkerSetupError(f"cannot load {', '.join(map(str, targets))}: {error}") from None
 
 
-def find_targets(worker: Worker) -> list[Target]:
-    """Returns global variables through which a child process can load the worker's trackers with all their jobs."""
+def find_targets(worker: Worker, trackers: Sequence[Worker]) -> list[Target]:
+    """Returns global variables through which a child process can load these trackers of a worker with all their jobs."""
     with contextlib.suppress(WorkerSetupError):
         return [_find_target(worker)]
-    return [_find_target(tracker) for tracker in worker.trackers]
+    return [_find_target(tracker) for tracker in trackers]
 
 
 def _find_target(worker: Worker) -> Target:

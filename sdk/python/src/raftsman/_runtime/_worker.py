@@ -13,16 +13,19 @@ import sys
 import threading
 import time
 import urllib.parse
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Callable, Literal, TypeVar
 
 from .._api._access import Access
 from .._api._transport import Transport
+from .._support import _guesses
 from .._support._signals import is_handled_by_application, on_shutdown_signal
 from ..errors import NotApplied
+from . import _unserved
 from ._event_loop import JobLoop
 from ._fail_store import FailStore, move_results
+from ._failure_hooks import FailureHook, check_failure_hook
 from ._health import Health, serve_health
 from ._hooks import HookThread
 from ._job_log import capture_job_logs
@@ -40,6 +43,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger("raftsman")
 
 T = TypeVar("T")
+H = TypeVar("H", bound=FailureHook)
 Number = TypeVar("Number", int, float)
 
 #: The format that applies if the application has not configured logging.
@@ -48,21 +52,36 @@ DEFAULT_LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
 _GROUPS_MAX = 100
 #: After how many seconds the log names the start hook or import that a starting worker waits for.
 _SLOW_START = 10.0
+#: The settings that trackers with shared slots have in common, with the defaults of a TaskTracker.
+_POOL_SETTINGS: dict[str, Any] = {
+    "concurrency": 4,
+    "pool": "threads",
+    "max_jobs_per_child": None,
+    "max_memory_per_child": None,
+    "drain_timeout": 25.0,
+    "_blocked_max": None,
+}
 
 #: Background tasks of `run_async` that hold back a signal until they have drained.
 _draining_tasks: set[asyncio.Task[Any]] = set()
 
 
 class Worker:
-    """Runs the TaskTrackers of several node groups with shared slots and one pool of threads or processes.
+    """Runs the TaskTrackers of several node groups in one process.
 
+        Worker([mail, media], shared=False).run()
         Worker([mail, reports], concurrency=4, pool="processes").run()
 
-    Any group can use all slots, and busy groups share them equally. `TaskTracker` describes the settings. `identity` and
-    `results_dir` default to those of each tracker, and the others to those of the first. Jobs, middleware, labels, schedules
-    and connection settings stay with each tracker. If one tracker fails or is told to exit, the whole worker drains.
+    With `shared=False`, each tracker has its own slots and pool, and a setting of the worker replaces that of every tracker.
+
+    By default, they share the slots and one pool. Any group can use all slots, and busy groups share them equally. `identity`
+    and `results_dir` then default to those of each tracker, and the other settings to those of the first.
+
+    `TaskTracker` describes the settings. Jobs, middleware, labels, schedules and connection settings stay with each tracker. If
+    one tracker fails or is told to exit, the whole worker drains.
     """
 
+    @_guesses.explain_keywords(_guesses.WORKER)
     def __init__(
         self,
         trackers: Iterable[TaskTracker],
@@ -76,14 +95,21 @@ class Worker:
         max_jobs_per_child: int | None = None,
         max_memory_per_child: int | str | None = None,
         register_schedules: bool = True,
+        shared: bool = True,
     ) -> None:
         self.trackers = _check_trackers(trackers)
         """The TaskTrackers, one for each node group."""
+        self.shared = shared
+        """Whether the trackers share the slots and the pool."""
         first = self.trackers[0]
+        #: The values of the settings that the application has not chosen for this object.
+        self._implicit: dict[str, Any] = {}
 
         def inherit(name: str, value: T | None) -> T:
-            inherited: Any = getattr(first, name, None)  # A TaskTracker is its own first tracker, and has nothing to inherit.
-            return inherited if value is None else value
+            if value is not None:
+                return value
+            inherited: T = self._implicit.setdefault(name, _POOL_SETTINGS[name] if first is self else getattr(first, name))
+            return inherited
 
         self.pool: Literal["threads", "processes"] = inherit("pool", pool)
         if self.pool not in ("threads", "processes"):
@@ -112,6 +138,19 @@ class Worker:
         self._drain_requests: list[float | None] = []
         #: Until the sessions run, returns the start hook or import that the worker waits for.
         self._pending_step: Callable[[], str | None] = lambda: None
+
+    def on_failure(self, hook: H) -> H:
+        """A decorator for a function that receives a `JobFailure` for each failed execution of the worker's trackers.
+
+        That includes `Later`, timeouts and child processes that die, but no cancellation, drain or wait. The function runs in its
+        own thread, with the context variables that the job and its middleware had. With `pool="processes"`, it runs in the child
+        unless that has died. The job's result waits for up to 3 seconds for it. Its exceptions are logged.
+        """
+        check_failure_hook(hook)
+        for tracker in self.trackers:
+            if hook not in tracker._failure_hooks:
+                tracker._failure_hooks.append(hook)
+        return hook
 
     def run(self) -> None:
         """Runs jobs until SIGTERM, SIGINT or an operator's request to exit, and then waits for running jobs to finish.
@@ -230,6 +269,38 @@ class Worker:
         """Forgets the previous run. It is called before any thread starts, so that no later drain request is lost."""
         self._error, self._owner, self._registrations, self._drain_requests = None, None, [], []
         self._ready.clear()
+        _unserved.mark_served(tracker.node_group for tracker in self.trackers)
+
+    def _is_explicit(self, name: str) -> bool:
+        return name not in self._implicit or getattr(self, name) != self._implicit[name]
+
+    def _override(self, name: str, value: object) -> None:
+        setattr(self, name, value)
+        self._implicit.pop(name, None)
+
+    def _treat_settings_as_defaults(self) -> None:
+        """For a framework that gives all its trackers the same settings."""
+        self._implicit = {name: getattr(self, name) for name in _POOL_SETTINGS}
+
+    def _pool_members(self) -> list[list[TaskTracker]]:
+        """Returns the trackers of each pool."""
+        return [self.trackers] if self.shared else [[tracker] for tracker in self.trackers]
+
+    def _setting(self, tracker: TaskTracker, name: str) -> Any:
+        """Returns the value of one of the `_POOL_SETTINGS` that applies to a tracker."""
+        return getattr(self if self.shared or self._is_explicit(name) else tracker, name)
+
+    def _warn_about_ignored_settings(self) -> None:
+        for tracker in self.trackers if self.shared and len(self.trackers) > 1 else ():
+            for name in filter(tracker._is_explicit, _POOL_SETTINGS):
+                own, common = getattr(tracker, name), getattr(self, name)
+                # Even an equal concurrency is ignored, because it no longer adds slots.
+                if own != common or (name == "concurrency" and tracker is not self.trackers[0]):
+                    logger.warning(
+                        "node group %s has %s=%r, which is ignored because the groups share one pool with %s=%r;"
+                        " to keep the settings of each group, pass shared=False or --separate",
+                        *(tracker.node_group, name.lstrip("_"), own, name.lstrip("_"), common),
+                    )
 
     def _drain(self, timeout: float | None = None) -> None:
         self._drain_requests.append(timeout)
@@ -241,9 +312,15 @@ class Worker:
             for worker in (self, *self.trackers):
                 worker._ready.set()
 
+    def _warn_about_unserved_handlers(self, ended: threading.Event) -> None:
+        while not self._ready.wait(1.0) and not ended.is_set():
+            pass
+        if not ended.wait(_unserved.START_ALLOWANCE):
+            _unserved.warn()
+
     @contextlib.contextmanager
-    def _open(self, loop: asyncio.AbstractEventLoop | None) -> Iterator[Resources]:
-        """Creates the sessions, and releases their resources afterwards."""
+    def _open(self, loop: asyncio.AbstractEventLoop | None) -> Iterator[list[Resources]]:
+        """Creates the sessions, and releases their resources afterwards. It yields the resources of each tracker."""
         stop_if_loading_program()
         try:
             with contextlib.ExitStack() as stack:
@@ -251,20 +328,20 @@ class Worker:
                     tracker._resolve_functions()
                     tracker._owner = None if tracker is self else self
                     tracker._ready.clear()
-                is_shared = len(self.trackers) > 1
-                threads = WorkerPool(f"raftsman-{'job' if is_shared else self.trackers[0].node_group}")
-                slots = SharedSlots(self.concurrency) if is_shared else None
-                resources = Resources(threads, JobLoop(loop), self._process_pool(), slots, [], {})
+                self._warn_about_ignored_settings()
                 stack.enter_context(capture_job_logs())
-                if not resources.processes and any(tracker._capture_print for tracker in self.trackers):
+                if any(tracker._capture_print and self._setting(tracker, "pool") != "processes" for tracker in self.trackers):
                     stack.enter_context(capture_print())
-                for resource in (resources.threads, resources.loop, resources.processes):
-                    if resource:
-                        stack.callback(resource.close)
+                resources = self._open_resources(stack, loop)
                 self._add_sessions(stack, resources)
-                self._sessions = resources.sessions
+                self._sessions = resources[0].sessions
                 for timeout in self._drain_requests:
-                    resources.sessions[0].drain(timeout)
+                    self._sessions[0].drain(timeout)
+                ended = threading.Event()
+                stack.callback(ended.set)
+                threading.Thread(
+                    target=self._warn_about_unserved_handlers, args=(ended,), name="raftsman-check", daemon=True
+                ).start()
                 yield resources
         except Exception as error:
             self._error = error
@@ -272,10 +349,27 @@ class Worker:
         finally:
             self._sessions = []
 
-    def _add_sessions(self, stack: contextlib.ExitStack[bool | None], resources: Resources) -> None:
+    def _open_resources(
+        self, stack: contextlib.ExitStack[bool | None], loop: asyncio.AbstractEventLoop | None
+    ) -> list[Resources]:
+        has_several = len(self.trackers) > 1
+        threads = WorkerPool(f"raftsman-{'job' if has_several else self.trackers[0].node_group}")
+        slots = SharedSlots(self.concurrency) if has_several and self.shared else None
+        common = Resources(threads, JobLoop(loop), None, slots, [], {})
+        stack.callback(common.threads.close)
+        stack.callback(common.loop.close)
+        resources = []
+        for trackers in self._pool_members():
+            if processes := self._process_pool(trackers):
+                stack.callback(processes.close)
+            resources += [common._replace(processes=processes)] * len(trackers)
+        return resources
+
+    def _add_sessions(self, stack: contextlib.ExitStack[bool | None], all_resources: Sequence[Resources]) -> None:
         transports: dict[Access, Transport] = {}
         generated = generate_identity(socket.gethostname())
-        for tracker, fail_store in zip(self.trackers, self._open_fail_stores(stack)):
+        for tracker, resources, fail_store in zip(self.trackers, all_resources, self._open_fail_stores(stack)):
+            concurrency, blocked_max = self._setting(tracker, "concurrency"), self._setting(tracker, "_blocked_max")
             access = tracker._access or Access()
             if access not in transports:
                 transports[access] = stack.enter_context(contextlib.closing(Transport(access)))
@@ -286,11 +380,11 @@ class Worker:
                 tracker._functions,
                 resources,
                 on_connected=self._on_connected,
-                concurrency=self.concurrency,
+                concurrency=concurrency,
                 labels=tracker.labels,
-                blocked_max=self.concurrency if self._blocked_max is None else self._blocked_max,
+                blocked_max=concurrency if blocked_max is None else blocked_max,
                 fail_store=fail_store,
-                drain_timeout=self.drain_timeout,
+                drain_timeout=self._setting(tracker, "drain_timeout"),
             )
             resources.sessions.append(session)
             if self.register_schedules and tracker.register_schedules and (tracker._schedules or tracker.schedule_set):
@@ -315,19 +409,27 @@ class Worker:
             stores.update(zip(groups, opened))
         return [stores.get(tracker.node_group) for tracker in self.trackers]
 
-    def _process_pool(self) -> ProcessPool | None:
-        if self.pool != "processes":
-            if self.max_jobs_per_child or self.max_memory_per_child:
+    def _process_pool(self, trackers: Sequence[TaskTracker]) -> ProcessPool | None:
+        names = ("pool", "concurrency", "max_jobs_per_child", "max_memory_per_child")
+        pool, concurrency, jobs_max, memory_bytes_max = (self._setting(trackers[0], name) for name in names)
+        if pool != "processes":
+            if jobs_max or memory_bytes_max:
                 logger.warning('max_jobs_per_child and max_memory_per_child have no effect without pool="processes"')
             return None
-        groups = {tracker.node_group: (list(tracker._functions), tracker._access or Access()) for tracker in self.trackers}
-        has_stop_hooks = any(tracker._stop_hooks for tracker in self.trackers)
-        setup = ChildSetup(self._targets or find_targets(self), groups, has_stop_hooks, sys.argv, logging.getLogger().level)
-        return ProcessPool(setup, self.concurrency or 1, self.max_jobs_per_child, self.max_memory_per_child)
+        groups = {tracker.node_group: (list(tracker._functions), tracker._access or Access()) for tracker in trackers}
+        setup = ChildSetup(
+            self._targets or find_targets(self, trackers),
+            groups,
+            any(tracker._stop_hooks for tracker in trackers),
+            sys.argv,
+            logging.getLogger().level,
+            {tracker.node_group: len(tracker._failure_hooks) for tracker in trackers},
+        )
+        return ProcessPool(setup, concurrency or 1, jobs_max, memory_bytes_max)
 
-    def _serve(self, resources: Resources) -> None:
+    def _serve(self, resources: Sequence[Resources]) -> None:
         """Runs the sessions until all have ended, and raises the error that ended one."""
-        first, *others = resources.sessions
+        first, *others = resources[0].sessions
         threads = [threading.Thread(target=session.run, name="raftsman-session", daemon=True) for session in others]
         with contextlib.ExitStack() as stack:
             if not self._prepare_for_jobs(stack, resources):
@@ -340,13 +442,15 @@ class Worker:
                     thread.join()
             finally:
                 first.drain(0)  # A second SIGINT interrupts only this thread.
-        for session in resources.sessions:
+        for session in (first, *others):
             if session.failure:
                 raise session.failure
 
-    def _prepare_for_jobs(self, stack: contextlib.ExitStack[bool | None], resources: Resources) -> bool:
-        """Starts the children or runs the start hooks. Returns false if the worker was stopped before they had finished."""
-        first, processes, warn_at = resources.sessions[0], resources.processes, time.monotonic() + _SLOW_START
+    def _prepare_for_jobs(self, stack: contextlib.ExitStack[bool | None], resources: Sequence[Resources]) -> bool:
+        """Starts the children and runs the start hooks. Returns false if the worker was stopped before they had finished."""
+        common, warn_at = resources[0], time.monotonic() + _SLOW_START
+        first, pools = common.sessions[0], list(dict.fromkeys(item.processes for item in resources if item.processes))
+        in_threads = [tracker for tracker, item in zip(self.trackers, resources) if not item.processes]
         hook: str | None = None
         logged_step: str | None = None
 
@@ -359,22 +463,24 @@ class Worker:
             if time.monotonic() >= warn_at and (step := self._pending_step()) and step != logged_step:
                 logger.warning("the worker has not started within %g s; waiting for %s", _SLOW_START, step)
                 logged_step = step
-            return first.is_draining if processes else first.is_drain_overdue
+            return first.is_drain_overdue if hook else first.is_draining and bool(pools)
 
-        self._pending_step = lambda: processes.pending_step if processes else hook
+        self._pending_step = lambda: next(filter(None, (pool.pending_step for pool in pools)), hook)
         try:
-            if processes:
-                processes.start(should_stop)
-            else:
-                hooks = HookThread(self.trackers, lambda coroutine: resources.loop.submit(coroutine).result(), on_step)
+            for pool in pools:
+                pool.launch()
+            for pool in pools:
+                pool.wait_until_started(should_stop)
+            has_started = not self._pending_step()
+            if has_started and in_threads:
+                hooks = HookThread(in_threads, lambda coroutine: common.loop.submit(coroutine).result(), on_step)
                 stack.callback(hooks.close)
-                if (context := hooks.wait_until_started(should_stop)) is not None:
-                    resources.variables.update(context)
-                    return True
-            if not processes or processes.pending_step:
+                context = hooks.wait_until_started(should_stop)
+                has_started = context is not None
+                common.variables.update(context or {})
+            if not has_started:
                 logger.warning("shutting down although %s has not finished", self._pending_step() or "the start")
-                return False
-            return True
+            return has_started
         finally:
             self._pending_step = lambda: None
 

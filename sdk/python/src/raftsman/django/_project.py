@@ -30,6 +30,7 @@ def get_tracker(node_group: str | None = None) -> TaskTracker:
     if name not in _trackers:
         options: dict[str, Any] = {**settings.tracker_options, "schedule_set": settings.schedule_set(name)}
         tracker = TaskTracker(name, access=settings.access, middleware=settings.create_middleware(), **options)
+        tracker._treat_settings_as_defaults()
         _trackers.setdefault(name, tracker)
     return _trackers[name]
 

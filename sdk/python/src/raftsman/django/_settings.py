@@ -17,6 +17,7 @@ from django.utils.module_loading import import_string
 from .._api._access import Access
 from .._runtime._process_pool import parse_memory_limit
 from .._runtime._transactions import TRANSACTION_MODES
+from .._support import _guesses
 from ..middleware import Middleware
 
 #: The longest name of a kind or a schedule set.
@@ -76,7 +77,7 @@ _TRACKER_KEYS = {
     "ENFORCE_AT_MOST_ONCE": _BOOLEAN,
     "CHECKPOINTS_IN_TRANSACTION": _one_of(*TRANSACTION_MODES),
 }
-_HOOK_KEYS = ("ON_PROCESS_START", "ON_PROCESS_STOP")
+_HOOK_KEYS = ("ON_PROCESS_START", "ON_PROCESS_STOP", "ON_FAILURE")
 KEYS = {
     **_ACCESS_KEYS,
     **_TRACKER_KEYS,
@@ -134,7 +135,7 @@ def check_settings(**_: Any) -> list[checks.CheckMessage]:
     values = getattr(settings, "RAFTSMAN", {})
     if not isinstance(values, Mapping):
         return [checks.Error(f"RAFTSMAN has the type {type(values).__name__}.", "Use a dict.", id="raftsman.E002")]
-    errors = list(unknown_keys("RAFTSMAN", values, KEYS))
+    errors = list(unknown_keys("RAFTSMAN", values, KEYS, _guesses.DJANGO))
     for key, rule in KEYS.items():
         if values.get(key) is not None and not rule.accepts(values[key]):
             text = f"RAFTSMAN[{key!r}] has an invalid value of type {type(values[key]).__name__}."
@@ -165,7 +166,7 @@ def check_middleware(**_: Any) -> Iterator[checks.CheckMessage]:
 
 
 def check_hooks(**_: Any) -> Iterator[checks.CheckMessage]:
-    """The system check of the process hooks' import paths."""
+    """The system check of the hooks' import paths."""
     for key, paths in () if check_settings() else Settings().hook_paths.items():
         for path in paths:
             try:
@@ -173,15 +174,21 @@ def check_hooks(**_: Any) -> Iterator[checks.CheckMessage]:
             except ImportError as error:
                 problem = str(error)
             if problem:
-                hint = "Use the import path of a function without parameters."
+                hint = (
+                    f"Use the import path of a function {'with one parameter' if key == 'ON_FAILURE' else 'without parameters'}."
+                )
                 yield checks.Error(f"RAFTSMAN[{key!r}] cannot use {path!r}: {problem}.", hint, id="raftsman.E004")
 
 
-def unknown_keys(subject: str, keys: Iterable[Any], known: Iterable[str]) -> Iterator[checks.CheckMessage]:
+def unknown_keys(
+    subject: str, keys: Iterable[Any], known: Iterable[str], guesses: Mapping[str, str] | None = None
+) -> Iterator[checks.CheckMessage]:
     """Reports each key that is not known, with the known key that it most resembles."""
     by_upper_case = {key.upper(): key for key in known}
     for key in keys:
         if key not in by_upper_case.values():
             similar = difflib.get_close_matches(str(key).upper(), by_upper_case, 1)
             hint = f"Did you mean {by_upper_case[similar[0]]!r}?" if similar else f"Use one of {sorted(by_upper_case.values())}."
+            if advice := _guesses.advice_for(str(key), guesses or {}):
+                hint = f"{advice[0].upper()}{advice[1:]}."
             yield checks.Error(f"{subject} has the unknown key {key!r}.", hint, id="raftsman.E001")

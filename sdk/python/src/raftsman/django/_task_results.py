@@ -28,7 +28,10 @@ def result_of_spec(spec: dict[str, Any], result_id: str, backend: str) -> base.T
         import_job_modules()
     if spec["kind"] not in declared_tasks:
         raise exceptions.TaskResultDoesNotExist(f"result {result_id} has the kind {spec['kind']!r}, which is not a declared task")
-    call: TaskCall = _serialization.read(_serialization.decode_field(spec, "payload"), TaskCall)
+    if spec.get("secret_payload"):  # The result id still names the queue.
+        call = TaskCall(queue_name=result_id.partition(".")[2])
+    else:
+        call = _serialization.read(_serialization.decode_field(spec, "payload"), TaskCall)
     return call.ready_result(declared_tasks[spec["kind"]], result_id, backend)
 
 

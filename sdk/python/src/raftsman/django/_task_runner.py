@@ -11,11 +11,12 @@ from typing import Any, Callable
 from asgiref.sync import sync_to_async
 from django.utils import timezone
 
+from .._runtime import _unserved
 from .._runtime._job_function import encode_result
 from ..context import JobContext, Killed, Parked, Stopped
 from ..tasktracker import TaskTracker
 from ._task_errors import NO_EXCEPTION, class_line, class_path
-from ._task_jobs import TaskCall, declared_tasks, job_options_of, update_result
+from ._task_jobs import TaskCall, declared_tasks, job_options_of, node_group_of, update_result
 from ._tasks_api import base, normalize_json, signals
 
 _NO_ARGUMENTS = TaskCall()
@@ -32,6 +33,7 @@ def register_tasks(tracker: TaskTracker) -> None:
             function.error_suffix, function.module = class_line, task.func.__module__
             function.is_at_most_once = bool(job_options_of(task, task.get_backend()).get("at_most_once"))
             registered.add(kind)
+            _unserved.add_handler(node_group_of(task.queue_name), kind)
 
 
 def _job_function(task: base.Task[..., Any], tracker: TaskTracker) -> Callable[..., Any]:

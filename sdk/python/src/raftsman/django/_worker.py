@@ -36,6 +36,8 @@ def load_tracker(node_group: str | None = None) -> TaskTracker:
         tracker.on_process_start(import_string(path))
     for path in get_settings().hook_paths["ON_PROCESS_STOP"]:
         tracker.on_process_stop(import_string(path))
+    for path in get_settings().hook_paths["ON_FAILURE"]:
+        tracker.on_failure(import_string(path))
     if _uses_task_backend():
         from ._task_runner import register_tasks  # noqa: PLC0415 (the Tasks API is optional)
 

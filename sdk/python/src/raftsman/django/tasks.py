@@ -18,6 +18,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.utils import timezone
 
 from .._runtime._job_function import RetryOn, check_retry_on
+from .._support import _guesses
 from .._support._ids import new_uuid
 from ..errors import NotFound
 from ..options import Job, JobOptions, check_option_names
@@ -119,7 +120,7 @@ class RaftsmanBackend(BaseTaskBackend):
         job_options = self.options.get("JOB_OPTIONS", {})
         if isinstance(job_options, Mapping):
             allowed = JobOptions.__annotations__.keys() - _RESERVED_OPTIONS
-            errors += unknown_keys(f"{subject}['JOB_OPTIONS']", job_options, allowed)
+            errors += unknown_keys(f"{subject}['JOB_OPTIONS']", job_options, allowed, _guesses.JOB)
         else:
             errors.append(checks.Error(f"{subject}['JOB_OPTIONS'] has an invalid value.", "Use a dict.", id="raftsman.E002"))
         database = self.options.get("OUTBOX_DATABASE")

@@ -1,0 +1,135 @@
+"""A transport for tests, which records submits instead of sending them."""
+
+from __future__ import annotations
+
+import json
+import threading
+from dataclasses import dataclass, field
+from typing import Any, TypeVar
+
+from .._encoding import _serialization
+from ..errors import RaftsmanError, batch_rejection
+from ..options import Kind, resolve_kind
+from . import _redirect
+from ._request import Request
+
+T = TypeVar("T")
+
+#: The cluster's limits for names, in characters, and its default limit for a payload.
+_LENGTHS_MAX = {"kind": 64, "node_group": 64, "task_id": 256}
+_REQUEST_ID_LENGTH_MAX = 256
+_PAYLOAD_BYTES_MAX = 1 << 20
+
+
+@dataclass(frozen=True)
+class RecordedJob:
+    """A submit that a `RecordingTransport` has accepted. `all` holds the complete job as the HTTP API would receive it."""
+
+    job_id: str
+    task_id: str
+    node_group: str
+    kind: str
+    params: dict[str, str]
+    payload_bytes: bytes
+    all: dict[str, Any] = field(repr=False)
+
+    @property
+    def payload(self) -> Any:
+        """The payload as a function without annotations would receive it, such as parsed JSON."""
+        return _serialization.read(self.payload_bytes, Any, self.all["content_type"])
+
+    def payload_as(self, kind: type[T]) -> T:
+        """Decodes the payload as a type, such as a dataclass."""
+        value: T = _serialization.read(self.payload_bytes, kind, self.all["content_type"])
+        return value
+
+
+class RecordingTransport:
+    """Takes the place of the cluster in a test. It records submits, runs nothing, and raises for every other call.
+
+        recorder = RecordingTransport()
+        JobClient(transport=recorder).submit("mail.send", {"to": "ann"})
+        assert recorder.jobs()[0].payload == {"to": "ann"}
+
+    Inside a `with` block, every other client of the process uses it too, even one with an address. Each submit gets a new
+    job id, so a repeated task id is recorded twice.
+    """
+
+    def __init__(self) -> None:
+        self._lock, self._jobs, self._count = threading.Lock(), list[RecordedJob](), 0
+
+    def jobs(self, kind: Kind | None = None) -> list[RecordedJob]:
+        """Returns the recorded jobs in order: all of them, or those of one kind or registered function."""
+        name = None if kind is None else resolve_kind(kind)[0]
+        with self._lock:
+            return [job for job in self._jobs if name in (None, job.kind)]
+
+    def clear(self) -> None:
+        """Discards the recorded jobs."""
+        with self._lock:
+            self._jobs.clear()
+
+    def __enter__(self) -> RecordingTransport:
+        _redirect.recorders.append(self)
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        _redirect.recorders.remove(self)
+
+    def _respond(self, request: Request) -> dict[str, Any]:
+        if request.method != "POST" or request.target not in ("/v1/jobs", "/v1/jobs/batch"):
+            raise unsupported_call(f"{request.method} {request.target.partition('?')[0]}")
+        body = json.loads(request.encode_body() or b"")
+        if len(request.request_id or "") > _REQUEST_ID_LENGTH_MAX:
+            raise batch_rejection(_refusal({"request_id": f"must have at most {_REQUEST_ID_LENGTH_MAX} characters"}))
+        if request.target == "/v1/jobs/batch":
+            return {"results": [self._record(job) for job in body["jobs"]]}
+        result = self._record(body)
+        if "refusal" in result:
+            raise batch_rejection(result["refusal"])
+        return result
+
+    def _record(self, job: dict[str, Any]) -> dict[str, Any]:
+        payload = _serialization.decode_field(job, "payload")
+        if problems := _problems(job, payload):
+            return {"outcome": "REFUSED", "refusal": _refusal(problems)}
+        with self._lock:
+            self._count += 1
+            job_id = f"{self._count}.0"
+            names = (job.get("task_id") or "", job["node_group"], job["kind"])
+            self._jobs.append(RecordedJob(job_id, *names, job.get("params") or {}, payload, job))
+        return {"outcome": "ACCEPTED", "job_id": job_id, "revision": 1}
+
+
+def unsupported_call(call: str) -> RaftsmanError:
+    """Returns the error for a call that only a cluster could answer."""
+    fix = "run the job with raftsman.testing.run_job, or use the raftsman_cluster fixture"
+    return RaftsmanError(f"a recording client only records submits, so it cannot perform {call}; {fix}")
+
+
+def _problems(job: dict[str, Any], payload: bytes) -> dict[str, str]:
+    """Applies those of the cluster's rules that an application's data can break."""
+    problems = {}
+    for name, length_max in _LENGTHS_MAX.items():
+        value = job.get(name)
+        is_valid = isinstance(value, str) and 0 < len(value) <= length_max and not any(map(_is_control, value))
+        if not is_valid and (name != "task_id" or value not in (None, "")):
+            problems[name] = f"must be a string of 1 to {length_max} printable characters"
+    for name in ("params", "secret_params"):
+        if not all(isinstance(value, str) for value in dict(job.get(name) or {}).values()):
+            problems[name] = "must have only strings as values"
+    if len(payload) > _PAYLOAD_BYTES_MAX:
+        problems["payload"] = f"has {len(payload)} bytes; at most {_PAYLOAD_BYTES_MAX} are allowed"
+    return problems
+
+
+def _is_control(character: str) -> bool:
+    return character < " " or "\x7f" <= character < "\xa0"
+
+
+def _refusal(problems: dict[str, str]) -> dict[str, Any]:
+    return {
+        "reason": "INVALID_ARGUMENT",
+        "message": "; ".join(f"{name} {problem}" for name, problem in problems.items()),
+        "violations": [{"field": name, "problem": problem} for name, problem in problems.items()],
+    }

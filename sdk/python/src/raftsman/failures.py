@@ -1,0 +1,22 @@
+"""What a failure hook receives; see `Worker.on_failure`."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Literal
+
+from .context import JobContext
+
+
+@dataclass(frozen=True)
+class JobFailure:
+    """A failed execution."""
+
+    job: JobContext
+    """The execution's context, with its `kind`, `run_id`, `attempt` and `retries_left`."""
+    error: BaseException
+    """The job's exception, a `TimeoutError` or a `ChildProcessError`. Its traceback shows where the job was, if that is known."""
+    cause: Literal["error", "timeout", "crash"]
+    """Whether the job raised, exceeded its run timeout, or lost its child process."""
+    permanent: bool
+    """Whether the run ends even if it has retries left, as after `Failed`."""

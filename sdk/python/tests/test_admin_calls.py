@@ -1,0 +1,153 @@
+"""Tests of the calls for groups, schedules, logs and breakers that the conformance suite does not cover, and of wrong guesses."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any, Callable
+
+import pytest
+
+from jobtracker import Request, error_body, jobtracker
+from raftsman import AsyncJobClient, Breaker, Conflict, Gate, JobClient, NotAllowed, Rejected, Step, Steps, TaskTracker, Worker
+from raftsman.dev import DevCluster
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda client: client.submit("k", secret_payload=True),
+        lambda client: client.submit("raftsman.http", secret_payload=True),
+        lambda client: client.job("1.0").update(payload=1, secret_payload=True),
+        lambda client: client.submit(Steps(Step(Steps(Step("k", gate=Gate("g", breaker=0))), name="nested"))),
+        lambda client: client.gates().set(Gate("g", breaker=5)),
+        lambda client: client.gates().reset("g", "k"),
+        lambda client: client.group().cancel_waiting(),
+        lambda client: client.schedules.put("k", task_id="t", every=60),
+        lambda client: client.job("1.0").logs(after=None),
+        lambda client: client.job("1.0").retry(include_failed=True),
+    ],
+)
+def test_a_cluster_that_would_ignore_a_field_never_receives_it(call: Callable[[JobClient], object]) -> None:
+    with jobtracker(lambda _: {"feature_level": 18}) as server, pytest.raises(Conflict, match="finish-upgrade"):
+        call(JobClient(server.address))
+    assert server.next().path == "/v1/cluster" and server.requests.empty()
+
+
+@pytest.mark.parametrize(("level", "body"), [(18, {}), (19, {"include_failed": True})])
+def test_dismiss_includes_failed_runs_where_the_cluster_can(level: int, body: dict[str, Any]) -> None:
+    with jobtracker(lambda _: {"feature_level": level, "outcome": "DISMISSED"}) as server:
+        assert JobClient(server.address).job("1.0").dismiss() == "DISMISSED"
+    assert server.next("/v1/jobs").body == body
+
+
+def test_cancel_waiting_adds_up_its_pages_and_gives_each_its_own_key() -> None:
+    pages = {"": (2, "a"), "a": (0, "b"), "b": (3, "")}
+
+    def respond(request: Request) -> Any:
+        cancelled, token = pages[(request.body or {}).get("page_token", "")]
+        return {"feature_level": 19, "cancelled": str(cancelled), "next_page_token": token}
+
+    with jobtracker(respond) as server:
+        assert JobClient(server.address).group("mail").cancel_waiting() == 5
+    assert len({server.next("/v1/groups/mail/cancel-waiting").headers["Idempotency-Key"] for _ in pages}) == 3
+
+
+def test_a_log_page_continues_past_an_empty_response() -> None:
+    def respond(request: Request) -> Any:
+        entries = [{"level": "INFO", "type": "BIZ", "text": "line"}] if "after=middle" in request.path else []
+        return {
+            "feature_level": 19,
+            "entries": entries,
+            "cursor": "end" if entries else "middle",
+            "at_end": False,
+            "ended": False,
+        }
+
+    with jobtracker(respond) as server:
+        page = asyncio.run(AsyncJobClient(server.address).job("1.0").logs(after=""))
+    assert ([line.text for line in page.lines], page.cursor) == (["line"], "end")
+
+
+@pytest.mark.parametrize(
+    ("message", "metadata"),
+    [
+        ("denied", {"required_roles": "viewer,operator,admin"}),
+        ("requires a token that has the role viewer, operator or admin", {}),
+    ],
+)
+def test_a_denied_call_names_the_required_roles(message: str, metadata: dict[str, str]) -> None:
+    body = error_body("PERMISSION_DENIED", message)
+    body["error"]["details"][0]["metadata"] = metadata
+    with jobtracker(lambda _: (403, body)) as server, pytest.raises(NotAllowed) as raised:
+        JobClient(server.address).groups()
+    assert raised.value.required_roles == ("viewer", "operator", "admin")
+
+
+@pytest.mark.parametrize(
+    ("options", "field"),
+    [
+        ({"every": 60}, "task_id"),
+        ({"task_id": "t"}, "cron"),
+        ({"task_id": "t", "every": 60, "on_conflict": "IGNORE"}, "on_conflict"),
+    ],
+)
+def test_put_takes_only_a_schedule(raftsman_recorder: Any, options: Any, field: str) -> None:
+    with pytest.raises(Rejected) as raised:
+        JobClient().schedules.put("k", **options)
+    assert list(raised.value.fields) == [field]
+
+
+def test_a_breaker_trips_is_shown_and_is_reset(raftsman_cluster: DevCluster) -> None:
+    tracker, client = TaskTracker("breaker"), JobClient(node_group="breaker")
+    gate = Gate("webhooks", breaker=Breaker(2, probe_delay=600, probe_delay_max="20 min", give_up_after="2h"))
+    deliver = tracker.job("deliver", gate=gate, gate_key="acme")(lambda: 1 / 0)
+    with tracker:
+        for _ in range(2):
+            client.submit(deliver).wait(30)
+    status = client.gates().get("webhooks")
+    assert (status.gate.breaker, status.tripped_key_count) == (Breaker(2, 600, 1200, 7200), 1)
+    (key,) = status.tripped_keys
+    assert key.key == "acme" and key.breaker and key.breaker.next_probe_time and "ZeroDivisionError" in key.breaker.last_error
+    assert [client.gates().reset("webhooks", "acme") for _ in range(2)] == [True, False]
+    assert client.gates().set(Gate("webhooks", breaker=0)) and client.gates().get("webhooks").gate.breaker is None
+
+
+@pytest.mark.parametrize(
+    ("subject", "guess", "advice"),
+    [
+        ("submit", "queue", "use node_group"),
+        ("submit", "job_id", "use task_id"),
+        ("submit", "maxRetries", "did you mean 'max_retries'"),
+        ("submit", "MaxAttempts", "use max_retries, which does not count the first attempt"),
+        ("submit", "job_timeout", "use run_timeout, in seconds"),
+        ("submit", "secretPayload", "did you mean 'secret_payload'"),
+        ("job", "time_limit", "use run_timeout, in seconds"),
+        ("job", "min_backoff", "use retry_delay, in seconds"),
+        ("step", "retries", "use max_retries"),
+        ("step", "secret_payload", "set it on the workflow"),
+        ("update", "RunAt", "use at, a datetime"),
+        ("retry", "includeFailed", "did you mean 'include_failed'"),
+        ("client", "connection", "use addresses"),
+        ("tracker", "queues", "use node_group"),
+        ("tracker", "drainTimeout", "use drain_timeout, in seconds"),
+        ("worker", "separate", "shared=False"),
+        ("gate", "totalRate", "did you mean 'total_rate'"),
+        ("breaker", "probe", "use probe_delay"),
+    ],
+)
+def test_a_wrong_guess_gets_the_right_spelling(raftsman_recorder: Any, subject: str, guess: str, advice: str) -> None:
+    options: Any = {guess: 1}
+    calls: dict[str, Callable[[], object]] = {
+        "submit": lambda: JobClient().submit("k", **options),
+        "job": lambda: TaskTracker().job("k", **options),
+        "step": lambda: Step("k", **options),
+        "update": lambda: JobClient().job("1.0").update(**options),
+        "retry": lambda: JobClient().job("1.0").retry(**options),
+        "client": lambda: AsyncJobClient(**options),
+        "tracker": lambda: TaskTracker(**options),
+        "worker": lambda: Worker([TaskTracker()], **options),
+        "gate": lambda: Gate("g", **options),
+        "breaker": lambda: Breaker(5, **options),
+    }
+    with pytest.raises(TypeError, match=f"'{guess}'; .*{advice}"):
+        calls[subject]()
