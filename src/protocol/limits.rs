@@ -42,7 +42,7 @@ const STEPS_MAX: usize = 65_536;
 /// workflow may have, and bounds the depth of every reader.
 const RECURSION_DEPTH_MAX: usize = 12;
 /// The depth that no other nesting of request types reaches.
-pub(super) const DEPTH_MAX: usize = RECURSION_DEPTH_MAX + 4;
+pub(super) const DEPTH_MAX: usize = RECURSION_DEPTH_MAX + 5;
 
 /// The limits of one call's request messages.
 #[derive(Debug)]
