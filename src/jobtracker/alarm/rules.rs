@@ -209,7 +209,7 @@ fn tasktrackers(findings: &mut Findings<'_>, numbers: &ClusterReadings) {
     let (after, missed_for) = (limits.tasktracker_offline_after, limits.tasktracker_missed_for);
     for (group, identity, since) in &numbers.silent {
         let offline_for = numbers.now.since(*since);
-        if offline_for >= after && offline_for < missed_for {
+        if offline_for >= after && offline_for < missed_for && !is_celery_control_group(group) {
             let text = format!(
                 "{} for {} (threshold: {}); check its process and network",
                 offline_text(group.as_str(), identity.as_str()),
@@ -221,6 +221,11 @@ fn tasktrackers(findings: &mut Findings<'_>, numbers: &ClusterReadings) {
             findings.add(AlarmRule::TaskTrackerOffline, &subject, FindingLevel::Breached, numbers, text);
         }
     }
+}
+
+/// A Celery worker receives commands in this node group. Its loss raises an alarm for its task queues already.
+fn is_celery_control_group(group: &NodeGroup) -> bool {
+    group.as_str().ends_with(".pidbox")
 }
 
 /// Returns the start of the text of a `tasktracker_offline` alarm.

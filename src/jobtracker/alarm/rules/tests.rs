@@ -208,6 +208,16 @@ fn tasktracker_offline_lasts_at_most_a_day() {
 }
 
 #[test]
+fn lost_celery_worker_raises_no_alarm_for_its_control_queue() {
+    let silent = |_| {
+        let lost = |group| (NodeGroup::new(group).unwrap(), Identity::new("w1").unwrap(), time(0));
+        let silent = ["shop.celery", "shop.celery.pidbox", "celery.pidbox"].map(lost).into();
+        ClusterReadings { silent, ..ClusterReadings::default() }
+    };
+    assert_eq!(Harness::new().until(100, cluster(silent)), ["30 tasktracker_offline shop.celery/w1 raised"]);
+}
+
+#[test]
 fn paused_cluster_time_raises_alarm_with_remedy() {
     let ahead = || ClusterReadings {
         time_paused_for: Some(Millis::from_secs(8 * 3600)),
