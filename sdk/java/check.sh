@@ -9,7 +9,7 @@ cd "$(dirname "$0")"
 binary="$(realpath "$(command -v "${RAFTSMAN_BINARY:-raftsman}")")"
 # shellcheck source=sdk/java/cache.sh
 . ./cache.sh
-QUICK_TESTS='*ClusterTest,CheckpointsTest,ErrorOriginTest,GateTest,JobTest,JsonTest,RunnerMethodsTest,SaveAfterStopTest,SecretsTest,TypedJobsTest,WorkflowTest'
+QUICK_TESTS='*ClusterTest,CheckpointsTest,ErrorOriginTest,GateTest,JobTest,JsonTest,RecordingTransportTest,RunnerMethodsTest,SaveAfterStopTest,SecretsTest,TypedJobsTest,WorkflowTest'
 
 "$binary" dev --port 0 > "$out/cluster" 9>&- &
 cluster=$!

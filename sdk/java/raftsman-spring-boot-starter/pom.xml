@@ -78,6 +78,13 @@
       <version>3.0.3</version>
       <scope>test</scope>
     </dependency>
+    <!-- SentryRecipeTest runs the guide's recipe. -->
+    <dependency>
+      <groupId>io.sentry</groupId>
+      <artifactId>sentry-logback</artifactId>
+      <version>8.64.0</version>
+      <scope>test</scope>
+    </dependency>
     <!-- GuideTest compiles the guide's tracing example. -->
     <dependency>
       <groupId>io.opentelemetry</groupId>

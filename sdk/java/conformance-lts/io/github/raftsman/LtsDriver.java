@@ -42,6 +42,8 @@ final class LtsDriver {
     private final AtomicBoolean hasLeft = new AtomicBoolean();
     private final JobClient<?, ?> client = new JobClient<>();
     private volatile TaskTracker tracker;
+    /** The second TaskTracker of the process, or null. */
+    private volatile TaskTracker also;
 
     private LtsDriver() throws IOException {}
 
@@ -58,6 +60,9 @@ final class LtsDriver {
 
     private void onSigterm() {
         if (tracker != null) {
+            if (also != null) {
+                also.stop();
+            }
             tracker.stop();
             emitLeft();
         }
@@ -142,6 +147,21 @@ final class LtsDriver {
                 }
             }
         };
+        start(tracker, line);
+        if (line.containsKey("also")) {
+            also = new TaskTracker();
+            start(also, Json.object(line, "also"));
+        }
+        new Thread(() -> {
+                    while (!tracker.raftsmanHealth().isReady() || (also != null && !also.raftsmanHealth().isReady())) {
+                        LockSupport.parkNanos(TimeUnit.MILLISECONDS.toNanos(10));
+                    }
+                    emit(object("event", "ready"));
+                })
+                .start();
+    }
+
+    private void start(TaskTracker tracker, Map<String, Object> line) {
         tracker.setNodeGroup(Json.text(line, "node_group", "default"));
         tracker.setIdentity(Json.text(line, "identity", null));
         tracker.setWorkThreads((int) Json.number(line, "slots", 4));
@@ -151,13 +171,6 @@ final class LtsDriver {
         tracker.setBizLoggerLevel(Level.DEBUG);
         tracker.setRunnerFactory(() -> this::execute);
         tracker.start();
-        new Thread(() -> {
-                    while (!tracker.raftsmanHealth().isReady()) {
-                        LockSupport.parkNanos(TimeUnit.MILLISECONDS.toNanos(10));
-                    }
-                    emit(object("event", "ready"));
-                })
-                .start();
     }
 
     private Result execute(JobContext context) throws Exception {
@@ -175,6 +188,8 @@ final class LtsDriver {
                 current.runId(),
                 "task_id",
                 job.getTaskId(),
+                "node_group",
+                job.getTaskTrackerNodeGroup(),
                 "params",
                 job.getExtParams(),
                 "attempt",

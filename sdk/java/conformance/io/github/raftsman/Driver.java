@@ -7,11 +7,13 @@ import java.io.PrintStream;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Paths;
 import java.time.Duration;
+import java.time.ZoneId;
 import java.util.ArrayList;
 import java.util.Base64;
 import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.ConcurrentHashMap;
@@ -30,6 +32,9 @@ final class Driver {
     private final Map<String, JobContext> running = new ConcurrentHashMap<>();
     private JobClient client;
     private volatile TaskTracker tracker;
+    /** The second TaskTracker of the process, or null. */
+    private volatile TaskTracker also;
+
     private boolean hasLeft;
 
     private Driver() throws Exception {
@@ -54,7 +59,14 @@ final class Driver {
             started = tracker;
         }
         if (started != null) {
+            TaskTracker second = also;
+            if (second != null) {
+                start(second::close);
+            }
             started.close();
+            if (second != null) {
+                second.close();
+            }
             emitLeft();
         }
         Runtime.getRuntime().halt(0);
@@ -98,6 +110,7 @@ final class Driver {
                         .identity(Json.text(line, "identity", null))
                         .build();
                 break;
+            case "call":
             case "submit":
             case "submit_burst":
             case "submit_typed":
@@ -137,7 +150,10 @@ final class Driver {
                 break;
             case "progress":
                 running.get(Json.text(line, "execution", ""))
-                        .progress(Json.number(line, "done", Json.number(line, "percent", 0)), Json.number(line, "total", 100));
+                        .progress(
+                                Json.number(line, "done", Json.number(line, "percent", 0)),
+                                Json.number(line, "total", 100),
+                                Json.text(line, "message", null));
                 break;
             case "emit":
             case "inputs":
@@ -192,7 +208,12 @@ final class Driver {
                     response.put("value", typedResult(TypedJobs.KINDS.get(line.get("kind")), line));
                     break;
                 case "submit":
-                    response.putAll(submitted(client.submit(job(Json.object(line, "job")))));
+                    Job single = job(Json.object(line, "job"));
+                    String requestId = Json.text(line, "request_id", null);
+                    response.putAll(submitted(requestId == null ? client.submit(single) : client.submit(single, requestId)));
+                    break;
+                case "call":
+                    response.putAll(ClientCalls.respond(client, line));
                     break;
                 case "submit_burst":
                     Burst burst = new Burst();
@@ -309,7 +330,7 @@ final class Driver {
         return error;
     }
 
-    private static Job job(Map<String, Object> spec) {
+    static Job job(Map<String, Object> spec) {
         Job job = Job.of(Json.text(spec, "kind", spec.containsKey("steps") ? "workflow" : ""));
         for (Map.Entry<String, Object> field : spec.entrySet()) {
             job = with(job, spec, field.getKey(), String.valueOf(field.getValue()));
@@ -320,6 +341,7 @@ final class Driver {
     private static Job with(Job job, Map<String, Object> spec, String field, String value) {
         switch (field) {
             case "kind":
+            case "time_zone":
                 return job;
             case "task_id":
                 return job.taskId(value);
@@ -334,7 +356,11 @@ final class Driver {
             case "delay":
                 return job.triggerDelay(Json.duration(spec, field));
             case "cron":
-                return job.cron(value);
+                return spec.containsKey("time_zone") ? job.cron(value, ZoneId.of(Json.text(spec, "time_zone", ""))) : job.cron(value);
+            case "secret_payload":
+                return job.secretPayload(Boolean.parseBoolean(value));
+            case "gate":
+                return withGate(job, Json.object(spec, field));
             case "every":
                 return job.repeat(Json.duration(spec, field));
             case "fixed_delay":
@@ -356,6 +382,22 @@ final class Driver {
             default:
                 throw new IllegalArgumentException("unknown job field: " + field);
         }
+    }
+
+    private static Job withGate(Job job, Map<String, Object> spec) {
+        Gate gate = Gate.of(Json.text(spec, "name", ""));
+        if (spec.containsKey("breaker")) {
+            Map<String, Object> options = Json.object(spec, "breaker");
+            Breaker breaker = Breaker.of((int) Json.number(options, "failures", 0));
+            if (options.containsKey("probe_initial")) {
+                breaker = breaker.probe(Json.duration(options, "probe_initial"), Json.duration(options, "probe_max"));
+            }
+            if (options.containsKey("give_up_after")) {
+                breaker = breaker.giveUpAfter(Json.duration(options, "give_up_after"));
+            }
+            gate = gate.breaker(breaker);
+        }
+        return spec.containsKey("key") ? job.gate(gate).gateKey(Json.text(spec, "key", "")) : job.gate(gate);
     }
 
     /** Returns the chain of causes of a {@code throw} command, or null if it has none. */
@@ -389,9 +431,18 @@ final class Driver {
         }
     }
 
-    private void startTaskTracker(Map<String, Object> line) {
+    private void onFailure(JobFailure failure) {
+        Map<String, Object> failed = event("failed");
+        failed.put("execution", Long.toUnsignedString(failure.job().fencingToken()));
+        failed.put("cause", failure.cause().name().toLowerCase(Locale.ROOT));
+        failed.put("error", String.valueOf(failure.error().getMessage()));
+        failure.job().retriesLeft().ifPresent(left -> failed.put("retries_left", left));
+        emit(failed);
+    }
+
+    private TaskTracker.Builder builder(Map<String, Object> line) {
         TaskTracker.Builder builder =
-                TaskTracker.builder(Json.text(line, "node_group", "default")).stopsWithProcess(false);
+                TaskTracker.builder(Json.text(line, "node_group", "default")).stopsWithProcess(false).onFailure(this::onFailure);
         builder.identity(Json.text(line, "identity", null)).concurrency((int) Json.number(line, "slots", 4));
         if (line.containsKey("results_dir")) {
             builder.resultsDir(Paths.get(Json.text(line, "results_dir", "")));
@@ -418,18 +469,31 @@ final class Driver {
         } else {
             builder.runner(this::execute);
         }
+        return builder;
+    }
+
+    private void startTaskTracker(Map<String, Object> line) {
         TaskTracker started;
         // The first poll can provoke SIGTERM before start returns.
         synchronized (this) {
-            started = builder.start();
+            started = builder(line).start();
             tracker = started;
+            if (line.containsKey("also")) {
+                Map<String, Object> second = new LinkedHashMap<>(line);
+                second.remove("results_dir");
+                second.putAll(Json.object(line, "also"));
+                also = builder(second).start();
+            }
         }
         start(() -> {
             try {
-                if (started.awaitSession(Duration.ofDays(1))) {
+                if (started.awaitSession(Duration.ofDays(1)) && (also == null || also.awaitSession(Duration.ofDays(1)))) {
                     emit(event("ready"));
                 }
                 started.join();
+                if (also != null) {
+                    also.join();
+                }
             } catch (InterruptedException | RaftsmanException e) {
                 // The "left" event reports the failure.
             }
@@ -449,6 +513,8 @@ final class Driver {
         began.put("params", job.params());
         began.put("payload_base64", Json.base64(job.payload()));
         began.put("attempt", job.attempt());
+        began.put("node_group", job.nodeGroup());
+        job.retriesLeft().ifPresent(left -> began.put("retries_left", left));
         if (job.traceparent() != null) {
             began.put("traceparent", job.traceparent());
         }

@@ -16,7 +16,8 @@ final class JobExamples {
     private JobExamples() {}
 
     static List<Job> all() {
-        Gate limited = Gate.of("limited").concurrency(2).totalConcurrency(4).rate("5/s").burst(2).totalRate("50/s").totalBurst(7).holdPerRun();
+        Gate limited = Gate.of("limited").concurrency(2).totalConcurrency(4).rate("5/s").burst(2).totalRate("50/s").totalBurst(7).holdPerRun()
+                .breaker(Breaker.of(5).probe(Duration.ofSeconds(2), MINUTE).giveUpAfter(HOUR));
         return Arrays.asList(
                 plain(),
                 JOB.triggerTime(FUTURE).retries(3).retryBackoff(Duration.ofSeconds(2), MINUTE, 10),
@@ -42,6 +43,7 @@ final class JobExamples {
                 JOB.shards(2).parallel(1).tolerate(1),
                 JOB.repeat(HOUR).fixedDelay(true).countRuns(true).atMostOnce(true),
                 JOB.onDemand(),
+                JOB.payload("hunter2").secretPayload(true),
                 JOB.autoShards(),
                 JOB.broadcast(),
                 JOB.taskId("debounced").debounce(HOUR, HOUR.multipliedBy(2)),

@@ -21,13 +21,24 @@ final class ApiClient implements Closeable {
     /** How long an attempt may make no progress before another JobTracker is tried. A long poll adds its wait time. */
     private static final Duration READ_TIMEOUT = Duration.ofSeconds(3);
 
+    /** Null in a recording client. */
     private final ConnectionPool pool;
+
     private final Duration requestTimeout;
     private final PlanWarnings warnings = new PlanWarnings();
 
     ApiClient(Access access, Duration requestTimeout) {
-        this.pool = new ConnectionPool(access);
+        this(new ConnectionPool(access), requestTimeout);
+    }
+
+    private ApiClient(ConnectionPool pool, Duration requestTimeout) {
+        this.pool = pool;
         this.requestTimeout = requestTimeout;
+    }
+
+    /** Returns a client whose every request fails at once. */
+    static ApiClient forRecording() {
+        return new ApiClient((ConnectionPool) null, Duration.ZERO);
     }
 
     ConnectionPool pool() {
@@ -50,16 +61,20 @@ final class ApiClient implements Closeable {
 
     /** Performs an operation on a job or run and returns its outcome. Status 404 becomes {@code NOT_FOUND}. */
     Outcome operation(String method, String path, Map<String, Object> body) {
+        return operation(method, path, body, Outcome.NOT_FOUND, Outcome.UNKNOWN);
+    }
+
+    <E extends Enum<E>> E operation(String method, String path, Map<String, Object> body, E notFound, E unknown) {
         try {
             Map<String, Object> response =
                     sendForJson(mutatingRequest(method, path, body == null ? null : Json.write(body)));
-            return Json.enumValue(Outcome.class, response, "outcome", Outcome.UNKNOWN);
+            return Json.enumValue(unknown.getDeclaringClass(), response, "outcome", unknown);
         } catch (NotFoundException e) {
             if (ErrorMapper.isMissingReference(e.reason())) {
                 // The job exists, so NOT_FOUND would mislead.
                 throw e;
             }
-            return Outcome.NOT_FOUND;
+            return notFound;
         }
     }
 
@@ -161,7 +176,8 @@ final class ApiClient implements Closeable {
         private String headers() {
             return (key == null ? "" : "idempotency-key: " + key + "\r\n")
                     + (submitter == null ? "" : "x-raftsman-submitter: " + submitter + "\r\n")
-                    + (maySplit() ? "x-raftsman-shared: 1\r\n" : "");
+                    + (maySplit() ? "x-raftsman-shared: 1\r\n" : "")
+                    + (path.equals("/v1/poll") ? Ids.ProcessHeader.LINE : "");
         }
 
         /** Returns whether the body of a success response is what the cluster returns for this request. */
@@ -194,6 +210,9 @@ final class ApiClient implements Closeable {
      *     passes
      */
     String send(Request request) {
+        if (pool == null) {
+            throw RecordingTransport.unsupported(request.method + ' ' + request.path);
+        }
         Backoff backoff = new Backoff(pool.count());
         Thread caller = Thread.currentThread();
         ErrorMapper.ErrorResponse lastError = null;
@@ -272,6 +291,8 @@ final class ApiClient implements Closeable {
 
     @Override
     public void close() {
-        pool.close();
+        if (pool != null) {
+            pool.close();
+        }
     }
 }

@@ -1,8 +1,11 @@
 package io.github.raftsman;
 
 import java.time.Duration;
+import java.util.Arrays;
+import java.util.Collections;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
 
 /** Converts the JobTracker's error responses into exceptions whose messages include a fix. */
@@ -42,6 +45,9 @@ final class ErrorMapper {
         /** The retry delay that the server requested, or null. */
         final Duration retryAfter;
 
+        /** The roles of which the token needs one, or an empty list if the response names none. */
+        final List<String> requiredRoles;
+
         final Map<String, String> fields = new LinkedHashMap<>();
         final Map<String, String> fieldReasons = new HashMap<>();
 
@@ -59,6 +65,10 @@ final class ErrorMapper {
                     fieldReasons.put(Json.text(field, "field", ""), Json.text(field, "reason", ""));
                 }
             }
+            String roles = Json.text(metadata, "required_roles", "");
+            this.requiredRoles = roles.isEmpty()
+                    ? Collections.emptyList()
+                    : Collections.unmodifiableList(Arrays.asList(roles.split("\\s*,\\s*")));
             this.status = response.status;
             this.reason = reason;
             this.isForeign = error.isEmpty();

@@ -45,6 +45,27 @@ final class ErrorText {
                 failure.getCause() == null ? trace : summary(failure.toString(), failure) + '\n' + trace, BYTES_MAX);
     }
 
+    /** Returns the frames of an exception that has no cause, each after a line break. */
+    static String frames(Throwable failure) {
+        String trace = of(failure);
+        int start = trace.indexOf("\n\tat ");
+        return start < 0 ? "" : trace.substring(start);
+    }
+
+    /** An exception whose own methods throw would end the thread, and leave the job executing in its slot forever. */
+    static Throwable printable(Throwable failure) {
+        try {
+            failure.printStackTrace(new PrintWriter(new StringWriter(), true));
+            return failure;
+        } catch (RuntimeException | Error broken) {
+            Throwable substitute =
+                    new IllegalStateException(failure.getClass().getName() + " cannot be printed, because that throws "
+                            + broken.getClass().getName());
+            substitute.setStackTrace(failure.getStackTrace());
+            return substitute;
+        }
+    }
+
     /** Adds the innermost cause to a message. A long message is shortened before the cause, and repeated after it. */
     static String withCause(String message, Throwable failure) {
         if (failure.getCause() == null) {

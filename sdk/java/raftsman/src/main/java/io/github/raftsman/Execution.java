@@ -1,8 +1,6 @@
 package io.github.raftsman;
 
 import io.github.raftsman.internal.ExecutionDetails;
-import java.io.PrintWriter;
-import java.io.StringWriter;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.Iterator;
@@ -10,14 +8,17 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.OptionalInt;
 import java.util.OptionalLong;
+import java.util.concurrent.TimeoutException;
 import java.util.function.Supplier;
 
 /** One execution of a job. Provides the runner's {@link JobContext} and handles cancellation. */
 final class Execution implements JobContext, BizLogger, ExecutionDetails {
     private static final Log LOG = Log.of(TaskTracker.class);
     private static final byte[] EMPTY = {};
-    private static final int LOGGED_BYTES_MAX = 4_000;
+    /** The reason with which the cluster stops an execution, if it notices the timeout before the TaskTracker does. */
+    private static final String CLUSTER_TIMEOUT_REASON = "run timeout";
     /** The part of the grace period for which a running {@code once} delays the interrupt. The rest is for cleanup. */
     private static final int ONCE_PERCENT_OF_GRACE = 80;
 
@@ -52,8 +53,16 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
     /** When the thread must be interrupted at the latest, or null if no interrupt is pending. */
     private Long interruptDeadline;
 
+    /** Has the stack of the job's thread at the time of the run timeout. Null unless that has stopped the execution. */
+    private volatile TimeoutException timeoutError;
+    /** The MDC inside the middleware when the job failed, or null. */
+    private volatile Map<?, ?> failureLogContext;
+
+    private volatile FailureReport failureReport;
+
     private long done;
     private long total;
+    private String progressMessage = "";
     private boolean hasProgress;
 
     /** The parts of the TaskTracker that an execution depends on. */
@@ -63,6 +72,11 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
         Payloads payloads();
 
         CheckpointsInTransaction checkpointsInTransaction();
+
+        List<FailureHook> failureHooks();
+
+        /** Returns 0 if the cluster accepts no progress message. */
+        int progressMessageBytesMax();
 
         boolean hasBegunToDrain();
 
@@ -92,7 +106,7 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
         this.timeoutDeadline = timeout == null ? null : MonotonicClock.deadlineAfter(timeout);
     }
 
-    /** Runs the job's code on the current thread and returns the completion to report. */
+    /** Runs the job's code on the current thread and returns the completion, or null if another has reported it. */
     Completion run() {
         JobScope scope = new JobScope(this);
         try {
@@ -115,7 +129,7 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
         try {
             result = runner.run(this);
         } catch (Throwable failure) {
-            thrown = printable(failure);
+            thrown = ErrorText.printable(failure);
             result = resultOf(failure, thrown);
         }
         // An interrupt flag that the runner left behind would end the retries of the last items.
@@ -137,11 +151,69 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
         // Clear the interrupt flag, which was meant only for the job's code.
         Thread.interrupted();
         lines.end();
-        logFailure(reported, thrown);
-        return new Completion(
-                this,
-                thrown == null ? reported : reported.causedBy(thrown),
-                isReturned && reported.action() == Action.EXECUTE_EXCEPTION);
+        if (isAbandoned()) {
+            return null;
+        }
+        if (reported.action() == Action.EXECUTE_SUCCESS || reported.isParked()) {
+            return new Completion(this, reported, false);
+        }
+        JobScope.addToLogContext(failureLogContext);
+        return completeFailure(thrown == null ? reported : reported.causedBy(thrown), isReturned);
+    }
+
+    private Completion completeFailure(Result result, boolean isReturned) {
+        TimeoutException timeout = timeoutError;
+        if (timeout == null && stopReason() != null) {
+            FailureReport.logStop(this, result);
+            return new Completion(this, result, isReturned && result.action() == Action.EXECUTE_EXCEPTION);
+        }
+        Result reported = timeout == null ? result : result.withErrorSuffix(ErrorText.frames(timeout));
+        FailureReport report = new FailureReport(this, owner.failureHooks(), new Completion(this, reported, false));
+        failureReport = report;
+        report.publish(result, timeout);
+        return report.takeCompletion();
+    }
+
+    /** Keeps the MDC of the innermost failure, because middleware removes its keys before the failure is logged. */
+    void keepLogContext() {
+        if (failureLogContext == null) {
+            failureLogContext = JobScope.logContext();
+        }
+    }
+
+    /** Returns the report of the failure, whose hooks may still be running, or null if the execution has not failed. */
+    FailureReport failureReport() {
+        return failureReport;
+    }
+
+    /** Returns the completion of an abandoned execution, and publishes its failure on a new thread. */
+    Completion completeAbandoned() {
+        // Do not retry, because the retry would run concurrently with the blocked thread.
+        Result result = Result.failed("did not stop after its run timeout; its thread is abandoned");
+        TimeoutException blocked = withThreadStack("did not stop after its run timeout");
+        Result reported = Result.failed(blocked.getMessage() + ErrorText.frames(blocked));
+        Completion completion = new Completion(this, reported, false);
+        // A job that was cancelled before its timeout has not failed.
+        boolean hasTimedOut = timeoutError != null;
+        Threads.start("raftsman-blocked-job", () -> {
+            JobScope scope = new JobScope(this);
+            try {
+                if (hasTimedOut) {
+                    new FailureReport(this, owner.failureHooks(), completion).publish(result, blocked);
+                } else {
+                    FailureReport.logStop(this, result.causedBy(blocked));
+                }
+            } finally {
+                scope.close();
+            }
+        });
+        return completion;
+    }
+
+    private synchronized TimeoutException withThreadStack(String message) {
+        TimeoutException error = new TimeoutException(message);
+        error.setStackTrace(thread == null ? new StackTraceElement[0] : thread.getStackTrace());
+        return error;
     }
 
     /** Returns whether this frame calls the job's code, so that the frames outside it do not belong to the job. */
@@ -168,7 +240,7 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
             if (!(thrown instanceof JobParkedError || thrown.getCause() instanceof JobParkedError)) {
                 LOG.warn(
                         this + " threw an exception after it was parked; the run still waits",
-                        Secrets.redact(printable(thrown)));
+                        Secrets.redact(ErrorText.printable(thrown)));
             }
             return Result.PARKED;
         }
@@ -180,6 +252,10 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
         return job instanceof Execution ? ((Execution) job).channel.submitterHeader() : null;
     }
 
+    boolean hasSecretPayload() {
+        return Boolean.TRUE.equals(push.get("secret_payload"));
+    }
+
     boolean isParked() {
         return checkpoints != null && checkpoints.isParked();
     }
@@ -187,20 +263,6 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
     private Result withCheckpointOutcome(Result returned) {
         Result result = returned == null ? Result.success() : returned;
         return checkpoints == null ? result : checkpoints.finish(result);
-    }
-
-    /** An exception whose own methods throw would end the thread, and leave the job executing in its slot forever. */
-    private static Throwable printable(Throwable failure) {
-        try {
-            failure.printStackTrace(new PrintWriter(new StringWriter(), true));
-            return failure;
-        } catch (RuntimeException | Error broken) {
-            Throwable substitute =
-                    new IllegalStateException(failure.getClass().getName() + " cannot be printed, because that throws "
-                            + broken.getClass().getName());
-            substitute.setStackTrace(failure.getStackTrace());
-            return substitute;
-        }
     }
 
     private Result resultOf(Throwable failure, Throwable printable) {
@@ -216,27 +278,15 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
         return Result.of(action, null, ErrorText.withCause(printable.getMessage(), printable), retryAfter);
     }
 
-    private void logFailure(Result result, Throwable thrown) {
-        if (result.action() == Action.EXECUTE_SUCCESS || result.isParked()) {
-            return;
-        }
-        // The logger prints the stack of an exception, so the message omits it.
-        String error = thrown == null ? result.error() : result.error().split("\\R", 2)[0];
-        String text = Secrets.redact("job " + kind() + " (run " + runId() + ", attempt " + attempt() + ") ended with "
-                + result.action() + ": " + Excerpt.of(error, LOGGED_BYTES_MAX));
-        if (result.action() == Action.EXECUTE_LATER || cancelReason != null) {
-            LOG.warn(text, Secrets.redact(thrown));
-        } else {
-            LOG.error(text, Secrets.redact(thrown));
-        }
-    }
-
     /**
      * Asks the job's code to stop. Only the first call has an effect. With {@code shouldReturn}, the interrupted
      * execution runs again elsewhere without using up a retry.
      */
     synchronized void cancel(String reason, boolean shouldReturn, Duration grace) {
         if (cancelReason == null) {
+            if (!shouldReturn && timeoutDeadline != null && (isOverdue() || reason.equals(CLUSTER_TIMEOUT_REASON))) {
+                timeoutError = withThreadStack("timed out after " + Json.duration(timeout()));
+            }
             this.shouldReturn = shouldReturn;
             this.graceDeadline = MonotonicClock.deadlineAfter(grace);
             this.cancelReason = reason;
@@ -294,17 +344,16 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
         interruptDeadline = null;
     }
 
-    /**
-     * Returns the top stack frame if the job's code is still running after its grace period, and otherwise null. The
-     * frame is returned only once.
-     */
-    synchronized String stuckFrame() {
+    /** Returns a warning with the stack, once, if the job's code is still running after its grace period, or null. */
+    synchronized String takeStuckWarning() {
         if (cancelReason == null || thread == null || graceDeadline == 0 || !MonotonicClock.hasPassed(graceDeadline)) {
             return null;
         }
         graceDeadline = 0;
-        StackTraceElement[] stack = thread.getStackTrace();
-        return stack.length == 0 ? "?" : stack[0].toString();
+        Throwable stuck = withThreadStack("");
+        StackTraceElement[] stack = stuck.getStackTrace();
+        return "still running at " + (stack.length == 0 ? "?" : stack[0]) + " after a stop request (" + cancelReason
+                + "); code that never blocks must check isCancelled()" + ErrorText.frames(stuck);
     }
 
     boolean isOverdue() {
@@ -392,6 +441,12 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
     }
 
     @Override
+    public OptionalInt retriesLeft() {
+        Integer left = Json.optionalInt(push, "retries_left");
+        return left == null ? OptionalInt.empty() : OptionalInt.of(left);
+    }
+
+    @Override
     public int reclaims() {
         return (int) Json.number(push, "reclaims", 0);
     }
@@ -460,7 +515,13 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
 
     @Override
     public void progress(long done, long total) {
+        progress(done, total, null);
+    }
+
+    @Override
+    public void progress(long done, long total, String message) {
         synchronized (this) {
+            this.progressMessage = message == null ? "" : message;
             this.done = Math.max(done, 0);
             this.total = Math.max(total, 0);
             hasProgress = true;
@@ -476,6 +537,10 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
             progress.put("execution", token);
             progress.put("done", done);
             progress.put("total", total);
+            String message = Excerpt.start(progressMessage, owner.progressMessageBytesMax());
+            if (!message.isEmpty()) {
+                progress.put("message", message);
+            }
         }
         return progress;
     }

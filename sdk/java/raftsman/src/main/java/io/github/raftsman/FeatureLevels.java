@@ -1,6 +1,7 @@
 package io.github.raftsman;
 
 import java.util.Arrays;
+import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.function.BinaryOperator;
@@ -21,6 +22,8 @@ final class FeatureLevels {
     static final int CONCURRENT_WAITS = 17;
     /** The feature level that introduced jobs that call URLs, {@link Job#countRuns} and {@link Job#notifyReportOn}. */
     static final int URL_JOBS = 18;
+    /** The feature level that introduced secret payloads, breakers, log cursors and {@link NodeGroup#cancelWaiting}. */
+    static final int V0_1_3 = 19;
 
     static final String UPGRADE_ADVICE = "upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`";
 
@@ -30,6 +33,13 @@ final class FeatureLevels {
     private static final List<String> OLD_CLUSTER_REASONS = Arrays.asList("PATH_UNKNOWN", "UNSUPPORTED", "NODE_BEHIND");
 
     private FeatureLevels() {}
+
+    /** Returns whether a job or step, or a step nested in it, requires {@link #V0_1_3}. */
+    static boolean usesLevel19Fields(Map<String, Object> job) {
+        return Boolean.TRUE.equals(job.get("secret_payload"))
+                || Json.object(Json.object(job, "gate"), "limits").get("breaker") != null
+                || Json.objects(job, "steps").stream().anyMatch(FeatureLevels::usesLevel19Fields);
+    }
 
     /** Returns whether a job has a field that requires {@link #URL_JOBS}. */
     static boolean usesLevel18Fields(Map<String, Object> job) {
@@ -105,8 +115,15 @@ final class FeatureLevels {
 
     /** An older leader with access control reserves every call that it does not know for administrators. */
     static boolean lacksWorkerCall(RaftsmanException failure) {
-        return OLD_CLUSTER_REASONS.contains(failure.reason())
-                || (failure.status() == 403 && failure.getMessage().contains("a token that has the role admin"));
+        return OLD_CLUSTER_REASONS.contains(failure.reason()) || (failure.status() == 403 && needsAdmin(failure));
+    }
+
+    /** A JobTracker before 0.1.3 names the role only in its message. */
+    private static boolean needsAdmin(RaftsmanException denial) {
+        List<String> roles = denial.response.requiredRoles;
+        return roles.isEmpty()
+                ? denial.getMessage().contains("a token that has the role admin")
+                : roles.equals(Collections.singletonList("admin"));
     }
 
     static ConflictException tooLowFor(String feature) {

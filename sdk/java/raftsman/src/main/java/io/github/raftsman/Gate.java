@@ -26,6 +26,9 @@ public final class Gate {
     /** Reads a name and limits that the cluster returned, without the values that mean "not set". */
     static Gate ofJson(Map<String, Object> gate) {
         Map<String, Object> limits = Json.withoutUnset(Json.object(gate, "limits"));
+        limits.computeIfPresent(
+                "breaker",
+                (field, any) -> Breaker.ofJson(Json.object(limits, field)).json());
         return new Gate(Json.text(gate, "name", ""), limits);
     }
 
@@ -193,6 +196,35 @@ public final class Gate {
      */
     public Gate haltOnFailure() {
         return with("halt_on_failure", true);
+    }
+
+    /**
+     * Gives each key a breaker with the default delays; see {@link Breaker#of}.
+     *
+     * @param failures how many executions of a key must fail in a row to trip it; 0 removes the gate's breaker
+     * @return a modified copy
+     */
+    public Gate breaker(int failures) {
+        return breaker(Breaker.of(failures));
+    }
+
+    /**
+     * Gives each key a circuit breaker. Without this call, an existing gate keeps the breaker that it has.
+     *
+     * @param breaker the number of failures and the delays
+     * @return a modified copy
+     */
+    public Gate breaker(Breaker breaker) {
+        return with("breaker", breaker.json());
+    }
+
+    /**
+     * Returns the breaker.
+     *
+     * @return the breaker, or null if it is not set
+     */
+    public Breaker breaker() {
+        return json.containsKey("breaker") ? Breaker.ofJson(Json.object(json, "breaker")) : null;
     }
 
     /**

@@ -87,6 +87,15 @@ public final class GateKeyStatus {
     }
 
     /**
+     * Returns the state of the key's breaker.
+     *
+     * @return the state, or null unless the breaker has tripped
+     */
+    public BreakerStatus breaker() {
+        return json.get("breaker") == null ? null : new BreakerStatus(Json.object(json, "breaker"));
+    }
+
+    /**
      * Returns the key's override.
      *
      * @return the override, which equals {@link KeyLimits#none} if there is none

@@ -107,6 +107,24 @@ public final class GateStatus {
     }
 
     /**
+     * Returns the number of keys whose breaker has tripped.
+     *
+     * @return 0 or more
+     */
+    public long trippedKeyCount() {
+        return Json.number(json, "tripped_keys", 0);
+    }
+
+    /**
+     * Returns the keys whose breaker has tripped.
+     *
+     * @return the keys; only {@link Gates#get} fills the list
+     */
+    public List<GateKeyStatus> trippedKeys() {
+        return keys("tripped_keys");
+    }
+
+    /**
      * Returns the keys that have an override.
      *
      * @return the keys; only {@link Gates#get} fills the list

@@ -58,12 +58,14 @@ public final class Gates {
     }
 
     /**
-     * Creates a gate or replaces all its limits. From then on, limits that jobs declare are ignored.
+     * Creates a gate or replaces all its limits, except for a breaker that the argument omits. From then on, limits that
+     * jobs declare are ignored.
      *
      * @param gate the name and limits
      * @return false if an operator had already set these limits
      */
     public boolean set(Gate gate) {
+        requireBreakerSupport(gate);
         return change(pathOf(gate.name()), Collections.<String, Object>singletonMap("limits", gate.json()));
     }
 
@@ -79,6 +81,7 @@ public final class Gates {
         Map<String, Object> body = new LinkedHashMap<>();
         body.put("limits", gate.json());
         body.put("expected_revision", expectedRevision);
+        requireBreakerSupport(gate);
         return change(pathOf(gate.name()), body);
     }
 
@@ -111,6 +114,22 @@ public final class Gates {
     }
 
     /**
+     * Resets the tripped breaker of a key, so that its runs start. This never lifts a halt. Requires feature level 19.
+     *
+     * @param name the gate's name
+     * @param key the key, which is empty for a gate without keys
+     * @return false if the breaker had not tripped
+     * @throws NotFoundException if the gate does not exist
+     */
+    public boolean resetBreaker(String name, String key) {
+        client.requireLevel(FeatureLevels.V0_1_3, "breakers");
+        Map<String, Object> body = new LinkedHashMap<>();
+        body.put("key", key);
+        body.put("breaker", true);
+        return change(pathOf(name) + "/release", body);
+    }
+
+    /**
      * Deletes a gate and its overrides.
      *
      * @param name the gate's name
@@ -119,6 +138,12 @@ public final class Gates {
     public void delete(String name) {
         client.requireGateSupport();
         client.api().raw("DELETE", pathOf(name), null);
+    }
+
+    private void requireBreakerSupport(Gate gate) {
+        if (gate.breaker() != null) {
+            client.requireLevel(FeatureLevels.V0_1_3, "breakers");
+        }
     }
 
     private String pathOf(String name) {

@@ -16,6 +16,11 @@ public final class InvalidRequestException extends RaftsmanException {
         this.fields = new LinkedHashMap<>(fields);
     }
 
+    /** Returns the error for one field that the SDK itself rejects. */
+    static InvalidRequestException ofField(String field, String problem, String message) {
+        return new InvalidRequestException("INVALID_ARGUMENT", message, Collections.singletonMap(field, problem));
+    }
+
     @Override
     public Map<String, String> fieldViolations() {
         return Collections.unmodifiableMap(fields);

@@ -96,12 +96,17 @@ public final class Job {
         return new Job(copy);
     }
 
-    private Job without(String... fields) {
+    Job without(String... fields) {
         Map<String, Object> copy = new LinkedHashMap<>(spec);
         for (String field : fields) {
             copy.remove(field);
         }
         return new Job(copy);
+    }
+
+    /** A job that was read lacks its secret payload, until it gets a new one. Those of its steps stay withheld. */
+    private Job withoutPayload(String field) {
+        return Json.objects(spec, "steps").isEmpty() ? without(field, "payload_withheld") : without(field);
     }
 
     /** Returns a copy with one nested field set. */
@@ -115,7 +120,9 @@ public final class Job {
      * Sets the task id, your own name for the job. It is unique among the active jobs of a node group; see
      * {@link #onConflict}. Default: a generated, time-ordered UUID.
      *
-     * @param taskId 1 to 64 printable characters, or null for the default
+     * <p>Other libraries call this {@code jobId}, {@code job_id} or a unique key. Here, the cluster assigns the job id.
+     *
+     * @param taskId 1 to 256 printable characters (64 below feature level 19), or null for the default
      * @return a modified copy
      */
     public Job taskId(String taskId) {
@@ -124,6 +131,8 @@ public final class Job {
 
     /**
      * Sets the node group whose TaskTrackers may execute the job. Default: {@code "default"}.
+     *
+     * <p>Other libraries call this {@code queue} or {@code queueName}.
      *
      * @param nodeGroup 1 to 64 printable characters
      * @return a modified copy
@@ -145,11 +154,13 @@ public final class Job {
     /**
      * Sets a text payload for the runner, replacing any earlier payload.
      *
+     * <p>Other libraries call this {@code data}, {@code args} or {@code kwargs}.
+     *
      * @param text at most 1 MiB in UTF-8
      * @return a modified copy
      */
     public Job payload(String text) {
-        return without("payload_base64").with("payload", text);
+        return withoutPayload("payload_base64").with("payload", text);
     }
 
     /**
@@ -159,7 +170,18 @@ public final class Job {
      * @return a modified copy
      */
     public Job payload(byte[] bytes) {
-        return without("payload").with("payload_base64", Json.base64(bytes));
+        return withoutPayload("payload").with("payload_base64", Json.base64(bytes));
+    }
+
+    /**
+     * Sets whether only the executing TaskTracker receives the payload. The cluster then never returns it, and
+     * {@link #toString} hides it. Results, errors and logs stay visible. Default: false. Requires feature level 19.
+     *
+     * @param isSecret true to hide the payload; steps, shards, retries and backfills inherit this
+     * @return a modified copy
+     */
+    public Job secretPayload(boolean isSecret) {
+        return with("secret_payload", isSecret);
     }
 
     /**
@@ -246,6 +268,8 @@ public final class Job {
     /**
      * Schedules the job to run once, no earlier than the given time. Replaces any earlier schedule.
      *
+     * <p>Other libraries call this {@code runAt}, {@code scheduledAt}, {@code eta} or {@code enqueue_at}.
+     *
      * @param at the scheduled time; a time in the past means immediately
      * @return a modified copy
      */
@@ -255,6 +279,8 @@ public final class Job {
 
     /**
      * Schedules the job to run once after a delay. Replaces any earlier schedule.
+     *
+     * <p>Other libraries call this {@code delay}, {@code countdown} or {@code enqueue_in}.
      *
      * @param delay the delay, measured on the cluster's clock from when it receives the job
      * @return a modified copy
@@ -281,6 +307,8 @@ public final class Job {
     /**
      * Schedules the job with a cron expression in a time zone. Replaces any earlier schedule.
      *
+     * <p>Other libraries call the expression {@code pattern}, and the zone {@code tz} or {@code timezone}.
+     *
      * @param expression a Quartz expression with 6 or 7 fields, or a Unix expression with 5
      * @param zone the time zone in which the expression is evaluated
      * @return a modified copy
@@ -305,6 +333,8 @@ public final class Job {
 
     /**
      * Schedules the job to repeat indefinitely. Replaces any earlier schedule.
+     *
+     * <p>Other libraries call this {@code every}, {@code interval} or {@code fixedRate}.
      *
      * @param interval the time between occurrences; at least 1 ms
      * @return a modified copy
@@ -376,6 +406,9 @@ public final class Job {
      * Sets how many times a run is retried after {@link Action#EXECUTE_LATER} or {@link Action#EXECUTE_EXCEPTION}.
      * Default: 0.
      *
+     * <p>Other libraries call this {@code maxRetries} or {@code max_retries}. Their {@code attempts} and
+     * {@code MaxAttempts} also count the first execution, so subtract one.
+     *
      * @param retries 0 to 10,000
      * @return a modified copy
      */
@@ -395,6 +428,8 @@ public final class Job {
 
     /**
      * Sets exponential backoff, which doubles the delay for each retry. Replaces any fixed delay.
+     *
+     * <p>Other libraries call this {@code backoff}, or {@code min_backoff} and {@code max_backoff}.
      *
      * @param first the delay before the first retry
      * @param max the longest delay; at most 30 days
@@ -434,6 +469,8 @@ public final class Job {
      * Sets the run timeout. An execution that exceeds it is stopped and counts as {@link Action#EXECUTE_EXCEPTION}.
      * Default: no timeout.
      *
+     * <p>Other libraries call this {@code runTimeout}, {@code job_timeout} or {@code time_limit}.
+     *
      * @param timeout at most 10 years
      * @return a modified copy
      */
@@ -444,6 +481,8 @@ public final class Job {
     /**
      * Sets the start deadline. A run that has not started this long after its scheduled time is skipped. Default: no
      * deadline.
+     *
+     * <p>Other libraries call this {@code ttl}, {@code expires} or {@code max_age}.
      *
      * @param deadline at most 10 years
      * @return a modified copy
@@ -632,7 +671,7 @@ public final class Job {
 
     /**
      * Makes the job a workflow, replacing any earlier steps. The timeout then limits the whole run, and retries belong
-     * on the steps.
+     * on the steps. A step whose definition has a {@link #secretPayload} makes the whole workflow's payloads secret.
      *
      * @param steps 1 to 256 steps
      * @return a modified copy
@@ -647,8 +686,13 @@ public final class Job {
                     Collections.singletonMap("steps", "is empty"));
         }
         List<Map<String, Object>> list = new ArrayList<>();
-        steps.forEach(step -> list.add(step.json()));
-        return with("steps", list);
+        Job workflow = this;
+        for (Step step : steps) {
+            Job fields = ofJson(step.json());
+            workflow = fields.hasSecretPayload() ? workflow.secretPayload(true) : workflow;
+            list.add(fields.without("secret_payload").spec);
+        }
+        return workflow.with("steps", list);
     }
 
     /**
@@ -917,7 +961,7 @@ public final class Job {
     /**
      * Returns the payload.
      *
-     * @return the payload bytes, or an empty array if there is no payload
+     * @return the payload bytes, or an empty array if there is none or the cluster has withheld a secret one
      */
     public byte[] payload() {
         byte[] bytes = Json.bytes(spec, "payload");
@@ -931,6 +975,15 @@ public final class Job {
      */
     public String payloadText() {
         return new String(payload(), StandardCharsets.UTF_8);
+    }
+
+    /**
+     * Returns whether the payload is secret.
+     *
+     * @return true if the cluster returns the job without its payload
+     */
+    public boolean hasSecretPayload() {
+        return Boolean.TRUE.equals(spec.get("secret_payload"));
     }
 
     /**
@@ -1116,7 +1169,7 @@ public final class Job {
     }
 
     /**
-     * Returns the job in the format of the HTTP API, including the values of its secret params.
+     * Returns the job in the format of the HTTP API, including its secret params and its secret payload.
      *
      * @return a JSON object
      */
@@ -1143,6 +1196,10 @@ public final class Job {
     /** Returns a copy with defaults for the task id, node group and submit node group where they are unset. */
     Job withDefaults(String submitNodeGroup) {
         Job filled = spec.containsKey("task_id") ? this : taskId(OrderedIds.next());
+        if (!hasSecretPayload() && spec.containsKey("secret_payload")) {
+            // An older JobTracker rejects the field, even if it is false.
+            filled = filled.without("secret_payload");
+        }
         if (!spec.containsKey("node_group")) {
             filled = filled.nodeGroup(DEFAULT_GROUP);
         }
@@ -1163,10 +1220,17 @@ public final class Job {
 
     @Override
     public String toString() {
-        Job shown = this;
+        Job shown = hasSecretPayload() ? withHiddenPayloads() : this;
         for (String name : Json.object(spec, "secret_params").keySet()) {
             shown = shown.secretParam(name, "***");
         }
         return shown.toJson();
+    }
+
+    private Job withHiddenPayloads() {
+        Job shown = spec.containsKey("payload") || spec.containsKey("payload_base64") ? payload("***") : this;
+        List<Map<String, Object>> steps = Json.objects(spec, "steps");
+        steps.replaceAll(step -> ofJson(step).withHiddenPayloads().spec);
+        return steps.isEmpty() ? shown : shown.with("steps", steps);
     }
 }

@@ -26,7 +26,7 @@ public final class JobClient implements AutoCloseable {
     /** The feature level that introduced workflows and routing. */
     private static final int WORKFLOWS_LEVEL = 9;
 
-    private static final Pattern REQUEST_ID = Pattern.compile("[!-~]{1,50}");
+    private static final Pattern REQUEST_ID = Pattern.compile("[!-~]{1," + Ids.CALLER_ID_MAX + "}");
 
     private final SubmitPipeline pipeline;
     private final Payloads payloads;
@@ -35,6 +35,9 @@ public final class JobClient implements AutoCloseable {
     private final SubmitBatcher batcher;
     private final String nodeGroup;
     private final String identity;
+    /** Null if the client uses the cluster. */
+    private final RecordingTransport recording;
+
     private final Set<Subscription> subscriptions =
             Collections.newSetFromMap(new ConcurrentHashMap<Subscription, Boolean>());
 
@@ -44,7 +47,9 @@ public final class JobClient implements AutoCloseable {
         this.pipeline = new SubmitPipeline(builder.defaults, builder.middleware);
         this.payloads = new Payloads(builder.codec);
         this.access = builder.access;
-        this.api = new ApiClient(access, builder.requestTimeout);
+        this.recording = builder.recording;
+        this.knownLevel = recording != null ? Long.MAX_VALUE : 0;
+        this.api = recording != null ? ApiClient.forRecording() : new ApiClient(access, builder.requestTimeout);
         this.batcher = new SubmitBatcher(api, this::requireJobLevel, builder.requestTimeout);
         this.nodeGroup = builder.nodeGroup;
         this.identity = builder.identity == null ? Ids.processIdentity() : builder.identity;
@@ -97,7 +102,8 @@ public final class JobClient implements AutoCloseable {
      * {@code IDEMPOTENCY_MISMATCH}.
      *
      * @param job the job to submit; its default task id is the request id
-     * @param requestId 1 to 50 printable ASCII characters without spaces, unique in the whole cluster
+     * @param requestId 1 to 256 printable ASCII characters without spaces (64 below feature level 19), unique in the
+     *     whole cluster
      * @return a handle whose outcome is ACCEPTED, EXISTS or REPLACED
      */
     public SubmittedJob submit(Job job, String requestId) {
@@ -108,7 +114,8 @@ public final class JobClient implements AutoCloseable {
         if (!REQUEST_ID.matcher(requestId).matches()) {
             throw new InvalidRequestException(
                     "INVALID_ARGUMENT",
-                    "invalid request id \"" + requestId + "\"; use 1 to 50 printable ASCII characters without spaces",
+                    "invalid request id \"" + requestId + "\"; use 1 to " + Ids.CALLER_ID_MAX
+                            + " printable ASCII characters without spaces",
                     Collections.singletonMap("request_id", "is invalid"));
         }
         return requestId;
@@ -166,7 +173,11 @@ public final class JobClient implements AutoCloseable {
      * @return the job, with the defaults of its definition and those that this client has for its kind
      */
     public <P> Job prepare(JobDefinition<P, ?> definition, P payload) {
-        return pipeline.withDefaults(definition.job(payload, payloads));
+        return withKindDefaults(definition.job(payload, payloads));
+    }
+
+    Job withKindDefaults(Job job) {
+        return pipeline.withDefaults(job);
     }
 
     private <R> TypedHandle<R> typed(JobDefinition<?, R> definition, SubmittedJob job) {
@@ -183,7 +194,11 @@ public final class JobClient implements AutoCloseable {
         checkSubmit(job);
         // A generated task id would make each repetition a different request.
         Job named = requestId != null && job.taskId() == null ? job.taskId(requestId) : job;
-        return toSubmittedJob(batcher.submit(named.withDefaults(nodeGroup).json(), requestId, levelOf(job)), null);
+        return toSubmittedJob(transmit(named.withDefaults(nodeGroup).json(), requestId, levelOf(job)), null);
+    }
+
+    private Map<String, Object> transmit(Map<String, Object> body, String requestId, int level) {
+        return recording != null ? recording.submit(body, payloads) : batcher.submit(body, requestId, level);
     }
 
     private SubmittedJob toSubmittedJob(Map<String, Object> response, RaftsmanException rejection) {
@@ -215,8 +230,8 @@ public final class JobClient implements AutoCloseable {
      * even from another process.
      *
      * @param jobs the jobs, with task ids; every retry must pass the same jobs in the same order
-     * @param requestId 1 to 50 printable characters; a retry within 24 hours returns the first response and has no
-     *     other effect
+     * @param requestId 1 to 256 printable characters (50 below feature level 19); a retry within 24 hours returns the
+     *     first response and has no other effect
      * @return one handle per job, in the same order
      * @throws RaftsmanException if the first request fails as a whole
      */
@@ -229,7 +244,7 @@ public final class JobClient implements AutoCloseable {
         int level = jobs.stream().mapToInt(JobClient::levelOf).max().orElse(0);
         List<SubmittedJob> submitted = new ArrayList<>();
         for (List<Map<String, Object>> batch : Batches.of(jobs, nodeGroup)) {
-            String key = submitted.isEmpty() ? requestId : requestId + '-' + submitted.size();
+            String key = submitted.isEmpty() ? requestId : Ids.batchKey(requestId, submitted.size());
             submitted.addAll(submitBatch(batch, key, level, submitted.isEmpty()));
         }
         return submitted;
@@ -238,7 +253,7 @@ public final class JobClient implements AutoCloseable {
     private List<SubmittedJob> submitBatch(List<Map<String, Object>> jobs, String key, int level, boolean isFirst) {
         List<SubmittedJob> submitted = new ArrayList<>();
         try {
-            Map<String, Object> response = batcher.submit(Collections.singletonMap("jobs", jobs), key, level);
+            Map<String, Object> response = transmit(Collections.singletonMap("jobs", jobs), key, level);
             for (Map<String, Object> result : Json.objects(response, "results")) {
                 Map<String, Object> rejection = Json.object(result, "refusal");
                 submitted.add(
@@ -307,6 +322,54 @@ public final class JobClient implements AutoCloseable {
             token = Json.text(page, "next_page_token", "");
         } while (!token.isEmpty());
         return jobs;
+    }
+
+    /**
+     * Lists the node groups, which other libraries call queues. A token that is limited to some groups may not do this.
+     *
+     * @return the groups, ordered by name
+     */
+    public List<NodeGroupStatus> groups() {
+        List<NodeGroupStatus> groups = new ArrayList<>();
+        Json.objects(api.get("/v1/groups"), "node_groups").forEach(group -> groups.add(new NodeGroupStatus(group)));
+        return groups;
+    }
+
+    /**
+     * Returns a handle for counting, pausing and emptying a node group. No request is sent.
+     *
+     * @param name the group's name; it need not exist yet
+     * @return the group's handle
+     */
+    public NodeGroup group(String name) {
+        return new NodeGroup(this, checkGroupName(name));
+    }
+
+    /**
+     * Returns the schedules of the node group {@code default}. No request is sent.
+     *
+     * @return a handle for reading and changing them
+     */
+    public GroupSchedules schedules() {
+        return schedules(Job.DEFAULT_GROUP);
+    }
+
+    /**
+     * Returns the schedules of a node group. No request is sent.
+     *
+     * @param nodeGroup the group's name
+     * @return a handle for reading and changing them
+     */
+    public GroupSchedules schedules(String nodeGroup) {
+        return new GroupSchedules(this, checkGroupName(nodeGroup));
+    }
+
+    /** As a filter, an empty name would select all groups. */
+    private static String checkGroupName(String name) {
+        if (name.isEmpty()) {
+            throw InvalidRequestException.ofField("node_group", "is empty", "the node group is empty; pass its name");
+        }
+        return name;
     }
 
     /**
@@ -383,8 +446,15 @@ public final class JobClient implements AutoCloseable {
      */
     public Subscription listen(String group, int threads, FeedbackHandler handler) {
         Objects.requireNonNull(handler, "handler");
+        requireCluster("listen");
         return register(new FeedbackSubscription(
                 this, access, Objects.requireNonNull(group, "group"), threads, handler, subscriptions::remove));
+    }
+
+    private void requireCluster(String call) {
+        if (recording != null) {
+            throw RecordingTransport.unsupported(call);
+        }
     }
 
     private Subscription register(Subscription subscription) {
@@ -399,6 +469,7 @@ public final class JobClient implements AutoCloseable {
      * @return a subscription that lasts until it or the client is closed
      */
     public Subscription watch(LeaderListener listener) {
+        requireCluster("watch");
         return register(new LeaderWatch(api.pool(), Objects.requireNonNull(listener, "listener"), "raftsman-leader"));
     }
 
@@ -443,7 +514,9 @@ public final class JobClient implements AutoCloseable {
     }
 
     private static int levelOf(Job job) {
-        if (FeatureLevels.usesLevel18Fields(job.json())) {
+        if (FeatureLevels.usesLevel19Fields(job.json())) {
+            return FeatureLevels.V0_1_3;
+        } else if (FeatureLevels.usesLevel18Fields(job.json())) {
             return FeatureLevels.URL_JOBS;
         } else if (FeatureLevels.usesCheckpointFields(job.json())) {
             return FeatureLevels.CHECKPOINTS;
@@ -465,6 +538,8 @@ public final class JobClient implements AutoCloseable {
 
     private static String featuresOf(int level) {
         switch (level) {
+            case FeatureLevels.V0_1_3:
+                return "secretPayload and breakers";
             case FeatureLevels.URL_JOBS:
                 return "jobs that call a URL, countRuns and notifyReportOn";
             case FeatureLevels.CHECKPOINTS:
@@ -497,10 +572,6 @@ public final class JobClient implements AutoCloseable {
         requireJobLevel(FeatureLevels.COMPOSITION, api.deadline());
     }
 
-    void requireCheckpointSupport(String feature) {
-        requireLevel(FeatureLevels.CHECKPOINTS, feature);
-    }
-
     void requireGateSupport() {
         requireJobLevel(FeatureLevels.GATES, api.deadline());
     }
@@ -520,7 +591,7 @@ public final class JobClient implements AutoCloseable {
         return level >= required;
     }
 
-    private void requireLevel(int required, String feature) {
+    void requireLevel(int required, String feature) {
         if (!hasLevel(required)) {
             throw FeatureLevels.tooLowFor(feature);
         }
@@ -552,6 +623,7 @@ public final class JobClient implements AutoCloseable {
         private final KindDefaults defaults = new KindDefaults();
         private final List<JobMiddleware> middleware = new ArrayList<>();
         private JsonCodec codec;
+        private RecordingTransport recording;
         private Access access = Access.fromEnvironment();
         private Duration requestTimeout = Duration.ofSeconds(30);
         private String nodeGroup;
@@ -578,6 +650,17 @@ public final class JobClient implements AutoCloseable {
          */
         public Builder access(Access access) {
             this.access = Objects.requireNonNull(access, "access");
+            return this;
+        }
+
+        /**
+         * Records the submits for a test instead of sending them. The client then uses no network.
+         *
+         * @param recording the transport that lists the submits, or null to use the cluster
+         * @return this builder
+         */
+        public Builder transport(RecordingTransport recording) {
+            this.recording = recording;
             return this;
         }
 

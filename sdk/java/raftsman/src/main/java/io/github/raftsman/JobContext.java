@@ -7,6 +7,7 @@ import java.util.Iterator;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.OptionalInt;
 
 /** The job data and execution state that a {@link JobRunner} receives. */
 public interface JobContext {
@@ -109,6 +110,15 @@ public interface JobContext {
     int retries();
 
     /**
+     * Returns how many retries remain if this execution fails. With 0, a failure ends the run.
+     *
+     * @return the number, or an empty optional if an older JobTracker does not report it
+     */
+    default OptionalInt retriesLeft() {
+        return OptionalInt.empty();
+    }
+
+    /**
      * Returns how many earlier attempts were reclaimed from a lost TaskTracker. Those attempts may have done part or
      * all of the work.
      *
@@ -184,6 +194,17 @@ public interface JobContext {
      * @param total the total number of units, or 0 if unknown; negative numbers count as 0
      */
     void progress(long done, long total);
+
+    /**
+     * Like {@link #progress(long, long)}, with a short text about the current work. The next report replaces it.
+     *
+     * @param done the number of completed units
+     * @param total the total number of units, or 0 if unknown
+     * @param message the text, or null for none; it is cut to 256 bytes, and left out below feature level 19
+     */
+    default void progress(long done, long total, String message) {
+        progress(done, total);
+    }
 
     /**
      * Returns the logger that writes to the job log.

@@ -1,7 +1,6 @@
 package io.github.raftsman;
 
 import java.time.Duration;
-import java.util.ArrayList;
 import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -122,13 +121,24 @@ public class JobHandle {
      * @return the first 1,000 lines at most
      */
     public List<JobLogLine> logs() {
-        Map<String, Object> response =
-                client.api().get("/v1/jobs/" + Ids.encodePathSegment(jobId()) + "/logs?page_size=1000");
-        List<JobLogLine> lines = new ArrayList<>();
-        for (Map<String, Object> line : Json.objects(response, "entries")) {
-            lines.add(new JobLogLine(line));
-        }
-        return lines;
+        return readLogs("").lines();
+    }
+
+    /**
+     * Fetches only the new lines of the job log, for example to stream them to a page. It does not wait for lines.
+     *
+     * @param after the {@linkplain LogPage#cursor cursor} of the previous page; null or empty for the first line
+     * @return the lines and the next cursor
+     * @throws ConflictException if the cluster is below feature level 19
+     */
+    public LogPage logs(String after) {
+        client.requireLevel(FeatureLevels.V0_1_3, "log cursors");
+        return readLogs("&after=" + (after == null || after.isEmpty() ? "start" : Ids.encodePathSegment(after)));
+    }
+
+    private LogPage readLogs(String query) {
+        return new LogPage(
+                client.api().get("/v1/jobs/" + Ids.encodePathSegment(jobId()) + "/logs?page_size=1000" + query));
     }
 
     /**
@@ -230,13 +240,27 @@ public class JobHandle {
 
     /**
      * Retries the job's most recent dead run as a new run, which keeps the checkpoints. A workflow resumes at its
-     * failed steps.
+     * failed steps. To retry a FAILED run too, pass {@link RetryOptions#includeFailed}.
      *
      * @param reason a note for the job log, or null
      * @return ACCEPTED, NOT_DEAD or NOT_FOUND
      */
     public Outcome retry(String reason) {
         return operation("/retry", reason);
+    }
+
+    /**
+     * Like {@link #retry(String)}, with options.
+     *
+     * @param options such as {@code RetryOptions.create().includeFailed()}
+     * @param reason a note for the job log, or null
+     * @return ACCEPTED, NOT_DEAD or NOT_FOUND
+     * @throws ConflictException if the cluster's feature level is too low for an option
+     */
+    public Outcome retry(RetryOptions options, String reason) {
+        Map<String, Object> body = reasonBody(reason);
+        body.putAll(options.jsonFor(client));
+        return client.api().operation("POST", path + "/retry", body);
     }
 
     /**
@@ -249,11 +273,7 @@ public class JobHandle {
      * @throws ConflictException if the cluster is below feature level 9
      */
     public Outcome retry(List<String> rerun, List<String> skip, String reason) {
-        Map<String, Object> body = reasonBody(reason);
-        body.put("rerun_steps", rerun);
-        body.put("skip_steps", skip);
-        client.requireWorkflowSupport();
-        return client.api().operation("POST", path + "/retry", body);
+        return retry(RetryOptions.create().with("rerun_steps", rerun).with("skip_steps", skip), reason);
     }
 
     /**
@@ -264,10 +284,23 @@ public class JobHandle {
      * @throws ConflictException if the cluster is below feature level 16
      */
     public Outcome retryFromStart(String reason) {
+        return retry(RetryOptions.create().fromStart(), reason);
+    }
+
+    /**
+     * Marks the job's most recent FAILED or DEAD run as handled, so that it no longer counts as a problem. Below
+     * feature level 19, only a dead run is selected.
+     *
+     * @param reason a note for the job log, or null
+     * @return the outcome
+     */
+    public DismissOutcome dismiss(String reason) {
         Map<String, Object> body = reasonBody(reason);
-        body.put("from_start", true);
-        client.requireCheckpointSupport("retryFromStart");
-        return client.api().operation("POST", path + "/retry", body);
+        if (client.hasLevel(FeatureLevels.V0_1_3)) {
+            body.put("include_failed", true);
+        }
+        return client.api()
+                .operation("POST", path + "/dismiss", body, DismissOutcome.NOT_FOUND, DismissOutcome.UNKNOWN);
     }
 
     /**
@@ -287,7 +320,7 @@ public class JobHandle {
      *
      * @param name the signal's name; 1 to 128 bytes of printable text
      * @param payload at most 64 KiB, converted like a result of its class, or null for none
-     * @param requestId 1 to 50 printable ASCII characters without spaces, unique in the whole cluster
+     * @param requestId 1 to 256 printable ASCII characters without spaces, unique in the whole cluster
      * @return the id of the run that got the signal
      */
     public String signal(String name, Object payload, String requestId) {
@@ -334,7 +367,10 @@ public class JobHandle {
      */
     public Outcome update(Job changes, String reason) {
         Map<String, Object> body = reasonBody(reason);
-        body.put("job", changes.json());
+        // Below that level no payload is secret, and an older JobTracker rejects the field even if it is false.
+        boolean isRedundant =
+                Boolean.FALSE.equals(changes.json().get("secret_payload")) && !client.hasLevel(FeatureLevels.V0_1_3);
+        body.put("job", (isRedundant ? changes.without("secret_payload") : changes).json());
         client.requireSupport(changes);
         return client.api().operation("POST", path + "/update", body);
     }

@@ -172,6 +172,7 @@ public final class JobMethod {
             changed = backoffMax == null ? changed.retryDelay(backoff) : changed.retryBackoff(backoff, backoffMax);
         }
         changed = item.atMostOnce() ? changed.atMostOnce(true) : changed;
+        changed = item.secretPayload() ? changed.secretPayload(true) : changed;
         changed = timeout == null ? changed : changed.timeout(timeout);
         return nodeGroup.isEmpty() ? changed : changed.nodeGroup(nodeGroup);
     }
@@ -185,6 +186,7 @@ public final class JobMethod {
         gate = item.gateTotalConcurrency() == -1 ? gate : gate.totalConcurrency(item.gateTotalConcurrency());
         gate = rate.isEmpty() ? gate : gate.rate(rate);
         gate = totalRate.isEmpty() ? gate : gate.totalRate(totalRate);
+        gate = item.gateBreaker() == -1 ? gate : gate.breaker(item.gateBreaker());
         if (gate.json().isEmpty()) {
             return name.isEmpty() ? job : job.gate(name);
         }

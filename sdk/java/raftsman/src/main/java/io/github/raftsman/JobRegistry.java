@@ -13,6 +13,7 @@ import java.util.function.Consumer;
 /** Collects the runners, middleware and schedules of a {@link TaskTracker.Builder}, in any order. */
 final class JobRegistry {
     final List<JobMiddleware> middleware = new ArrayList<>();
+    final List<FailureHook> failureHooks = new ArrayList<>();
     final KindDefaults defaults = new KindDefaults();
     Payloads payloads = Payloads.DEFAULT;
     Decoding decoding = Decoding.DEFAULT;
@@ -76,18 +77,14 @@ final class JobRegistry {
         return completed;
     }
 
-    /** Warns about each schedule whose runner is registered here, but whose jobs go to another node group. */
-    void warnAboutOtherGroups(List<Schedule> completed, String nodeGroup) {
-        for (Schedule schedule : completed) {
-            Job job = schedule.job;
-            if (runners.containsKey(job.kind()) && !nodeGroup.equals(job.nodeGroup())) {
-                String text = "schedule " + job.taskId() + " belongs to node group " + job.nodeGroup()
-                        + ", so this TaskTracker of node group " + nodeGroup
-                        + " will not run it; start a TaskTracker for "
-                        + job.nodeGroup() + ", or remove the schedule's nodeGroup";
-                Log.of(TaskTracker.class).warn(text, null);
-            }
+    /** Returns the node group that the defaults of each registered kind name, if they name one. */
+    Map<String, String> declaredGroups() {
+        Map<String, String> groups = new LinkedHashMap<>();
+        for (String kind : runners.keySet()) {
+            groups.computeIfAbsent(
+                    kind, any -> Json.text(defaults.applyTo(Job.of(kind)).json(), "node_group", null));
         }
+        return groups;
     }
 
     /** Returns the runners by kind, each inside the middleware. */
@@ -130,7 +127,7 @@ final class JobRegistry {
     }
 
     private JobRunner wrap(JobRunner runner) {
-        JobRunner chain = normalized(runner);
+        JobRunner chain = normalized(job -> protectSecretSteps(job, runner.run(job)));
         for (int i = middleware.size() - 1; i >= 0; i--) {
             JobMiddleware outer = middleware.get(i);
             JobRunner next = chain;
@@ -139,12 +136,34 @@ final class JobRegistry {
         return chain;
     }
 
+    /** Returned steps are only as secret as their job, so the cluster would otherwise show their payloads. */
+    private Result protectSecretSteps(JobContext job, Result result) {
+        if (result == null
+                || result.stepFields().isEmpty()
+                || !defaults.applyTo(Job.ofJson(result.stepFields())).hasSecretPayload()) {
+            return result;
+        }
+        Execution execution = Execution.behind(job);
+        return execution != null && execution.hasSecretPayload()
+                ? result
+                : Result.failed("a returned step has a secret payload, but its job does not; set secretPayload on the"
+                        + " job of kind " + job.kind());
+    }
+
     /** Lets each middleware see the result that would be reported. */
     private static JobRunner normalized(JobRunner runner) {
         return job -> {
             Execution execution = Execution.behind(job);
-            Result result = execution != null ? execution.call(runner, job) : runner.run(job);
-            return result == null ? Result.success() : result.withinLimit();
+            Result result = null;
+            try {
+                Result returned = execution != null ? execution.call(runner, job) : runner.run(job);
+                result = returned == null ? Result.success() : returned.withinLimit();
+                return result;
+            } finally {
+                if (execution != null && (result == null || result.action() != Action.EXECUTE_SUCCESS)) {
+                    execution.keepLogContext();
+                }
+            }
         };
     }
 }

@@ -32,7 +32,7 @@ public @interface JobRunnerItem {
     String[] value();
 
     /**
-     * Returns the default number of retries; see {@link Job#retries}.
+     * Returns the default number of retries; see {@link Job#retries}. Other libraries call this {@code maxRetries}.
      *
      * @return 0 to 10,000, or -1 for no default
      */
@@ -45,6 +45,14 @@ public @interface JobRunnerItem {
      * @return true if a run must never start twice; this excludes retries
      */
     boolean atMostOnce() default false;
+
+    /**
+     * Returns the default of {@link Job#secretPayload}. It does not apply to the submits of a client that does not know
+     * it, so such a client must set the option itself.
+     *
+     * @return true if only the executing TaskTracker may receive the payload
+     */
+    boolean secretPayload() default false;
 
     /**
      * Returns the delay before the first retry. It is fixed unless {@link #backoffMax} is set.
@@ -103,7 +111,14 @@ public @interface JobRunnerItem {
     String gateTotalRate() default "";
 
     /**
-     * Returns the default node group of submitted jobs.
+     * Returns how many executions of a key must fail in a row to trip the gate's breaker; see {@link Breaker}.
+     *
+     * @return the number, 0 to remove the gate's breaker, or -1 to leave it as it is
+     */
+    int gateBreaker() default -1;
+
+    /**
+     * Returns the default node group of submitted jobs. Other libraries call this the {@code queue}.
      *
      * @return the group's name, or an empty string for no default
      */

@@ -28,6 +28,17 @@ final class JobScope {
         return CURRENT.get();
     }
 
+    /** Returns a copy of the thread's MDC, or null if there is none. */
+    static Map<?, ?> logContext() {
+        return (Map<?, ?>) call(MDC_GET);
+    }
+
+    static void addToLogContext(Map<?, ?> context) {
+        if (context != null) {
+            context.forEach((key, value) -> call(MDC_PUT, key, value));
+        }
+    }
+
     /** Restores the thread's earlier state, without the MDC keys that the job added, because the thread is reused. */
     void close() {
         if (outerMdc == null) {

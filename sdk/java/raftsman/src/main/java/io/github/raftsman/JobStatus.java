@@ -88,6 +88,15 @@ public final class JobStatus {
     }
 
     /**
+     * Returns the progress of the run that {@link #runId} names.
+     *
+     * @return the progress, or null if there is none
+     */
+    public Progress progress() {
+        return Progress.ofRun(run);
+    }
+
+    /**
      * Returns the most recent error message.
      *
      * @return the message, or an empty string if there was no error

@@ -13,8 +13,8 @@ import java.util.function.Supplier;
 
 /**
  * Runs jobs on the calling thread, without a cluster, for unit tests. It uses the real payload decoding, execution
- * middleware, error mapping and result limit. It does not enforce timeouts, and it continues a run that waits or has
- * failed only in {@link TestRun#resume}.
+ * middleware, error mapping, failure hooks and result limit. It does not enforce timeouts, and it continues a run that
+ * waits or has failed only in {@link TestRun#resume}.
  *
  * <pre>{@code
  * TestRun<Label> run = JobTester.ofMethods(new Shipping()).run(SHIP, new Order(7));
@@ -189,6 +189,8 @@ public final class JobTester {
             push.put("execution_id", number + ".0");
             push.put("attempt", number);
             push.put("retries", number - 1 - parks);
+            long retriesMax = Json.number(Json.object(runFields, "retry"), "retries_max", 0);
+            push.put("retries_left", Math.max(0, retriesMax - (number - 1 - parks)));
             push.put("has_checkpoints", true);
             return push;
         }
@@ -216,6 +218,16 @@ public final class JobTester {
         @Override
         public CheckpointsInTransaction checkpointsInTransaction() {
             return worker.checkpointsInTransaction;
+        }
+
+        @Override
+        public List<FailureHook> failureHooks() {
+            return worker.registry.failureHooks;
+        }
+
+        @Override
+        public int progressMessageBytesMax() {
+            return 0;
         }
 
         @Override

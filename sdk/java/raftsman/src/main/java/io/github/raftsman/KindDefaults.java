@@ -41,7 +41,20 @@ final class KindDefaults {
 
     Job applyTo(Job job) {
         Job defaults = byKind.get(job.kind());
-        return defaults == null ? job : Job.ofJson(merge(job.json(), defaults.json()));
+        Job merged = defaults == null ? job : Job.ofJson(merge(job.json(), defaults.json()));
+        boolean isSecret = !merged.json().containsKey("secret_payload") && hasSecretStep(merged.json());
+        return isSecret ? merged.secretPayload(true) : merged;
+    }
+
+    /** Only a whole workflow can have secret payloads, so one such kind among its steps decides. */
+    private boolean hasSecretStep(Map<String, Object> workflow) {
+        for (Map<String, Object> step : Json.objects(workflow, "steps")) {
+            Job defaults = byKind.get(Json.text(step, "kind", ""));
+            if ((defaults != null && defaults.hasSecretPayload()) || hasSecretStep(step)) {
+                return true;
+            }
+        }
+        return false;
     }
 
     /** Warns about the defaults that the job's steps omit. */

@@ -1,7 +1,9 @@
 package io.github.raftsman;
 
+import java.util.ArrayList;
 import java.util.Collections;
 import java.util.Iterator;
+import java.util.List;
 import java.util.Map;
 import java.util.NoSuchElementException;
 import java.util.function.Function;
@@ -17,6 +19,19 @@ final class Pages<T> implements Iterable<T> {
         this.fetch = fetch;
         this.field = field;
         this.parse = parse;
+    }
+
+    /** Fetches all pages of a path that already has a query. */
+    static <T> List<T> all(ApiClient api, String path, String field, Function<Map<String, Object>, T> parse) {
+        String first = path + "&page_size=1000";
+        List<T> all = new ArrayList<>();
+        new Pages<>(
+                        token -> api.get(
+                                token.isEmpty() ? first : first + "&page_token=" + Ids.encodePathSegment(token)),
+                        field,
+                        parse)
+                .forEach(all::add);
+        return all;
     }
 
     @Override

@@ -48,6 +48,7 @@ final class Poller {
     private volatile boolean hasResponse;
     private volatile int originBytesMax;
     private volatile int resultLinesBytesMax;
+    private volatile int progressMessageBytesMax;
     private volatile boolean isDrainedByOperator;
     private volatile Duration stopWorkingAfter = Duration.ofSeconds(7);
     private volatile Duration terminateGrace = TERMINATE_GRACE_DEFAULT;
@@ -115,6 +116,11 @@ final class Poller {
     /** Returns the limit for the log lines in a result, or 0 if the cluster would reject them. */
     int resultLinesBytesMax() {
         return resultLinesBytesMax;
+    }
+
+    /** Returns the limit for a progress message, or 0 if the cluster would reject one. */
+    int progressMessageBytesMax() {
+        return progressMessageBytesMax;
     }
 
     /** Such a TaskTracker gets no new jobs, but keeps running. The operator can undo the drain. */
@@ -199,8 +205,14 @@ final class Poller {
     private void sendExtraPoll(boolean isFinalPoll) {
         try {
             String body = Json.write(body(lastPollNumber.incrementAndGet(), isFinalPoll));
-            HttpConnection.Response response =
-                    api.pool().send(api.pool().begin(() -> false), "POST", "/v1/poll", null, body, READ_TIMEOUT);
+            HttpConnection.Response response = api.pool()
+                    .send(
+                            api.pool().begin(() -> false),
+                            "POST",
+                            "/v1/poll",
+                            Ids.ProcessHeader.LINE,
+                            body,
+                            READ_TIMEOUT);
             // The TaskTracker is draining, so this returns the jobs to the cluster.
             Json.objects(Json.read(response.body), "jobs").forEach(job -> owner.start(job, 0));
         } catch (IOException | SettingException | IllegalArgumentException e) {
@@ -278,6 +290,7 @@ final class Poller {
         Map<String, Object> drain = Json.object(response, "drain");
         originBytesMax = (int) Json.number(limits, "error_origin_bytes_max", 0);
         resultLinesBytesMax = (int) Json.number(limits, "result_lines_bytes_max", 0);
+        progressMessageBytesMax = (int) Json.number(limits, "progress_message_bytes_max", 0);
         executions.acknowledgeSamples(response);
         isDrainedByOperator = Boolean.TRUE.equals(drain.get("draining"));
         hasResponse = true;

@@ -28,6 +28,7 @@ final class ResponseFields {
         BY_POST_PATH.put(CheckpointStore.WRITE_PATH, "execution");
         BY_POST_PATH.put("/v1/hear", "feedback");
         BY_POST_PATH.put("/v1/clients", "client_id");
+        BY_POST_PATH.put(GroupSchedules.PREVIEW_PATH, "instants");
 
         add("GET " + JOB + "/result", "state");
         add("GET " + JOB + "/logs", "entries");
@@ -39,11 +40,16 @@ final class ResponseFields {
         add("GET " + JOB + "/checkpoints", "checkpoints");
         add("GET " + JOB, "job");
         add("DELETE " + JOB, "outcome");
-        add("POST " + JOB + "/(cancel|terminate|suspend|resume|trigger|retry|update)", "outcome");
+        add("POST " + JOB + "/(cancel|terminate|suspend|resume|trigger|retry|dismiss|update)", "outcome");
         add("POST " + JOB + "/backfill", "planned_times");
         add("POST " + JOB + "/signal", "run_id");
         add("GET /v1/jobs", "jobs");
+        add("GET /v1/jobs/counts", "total");
         add("GET /v1/nodes", "nodes");
+        add("GET /v1/groups", "node_groups");
+        add("POST /v1/groups/[^/]+/(pause|resume)", "changed");
+        add("POST /v1/groups/[^/]+/cancel-waiting", "cancelled");
+        add("GET /v1/schedules", "schedules");
         add("GET /v1/cluster", "feature_level");
         add("GET " + GATES, "gates");
         add("GET " + GATES + "/[^/?]+", "gate");

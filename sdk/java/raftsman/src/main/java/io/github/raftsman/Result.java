@@ -203,6 +203,11 @@ public final class Result {
         return isParked() ? this : new Result(action, value, error, retryAfter, stepFields, isUntruncated, thrown);
     }
 
+    /** Returns a copy with more text at the end of its error. */
+    Result withErrorSuffix(String suffix) {
+        return new Result(action, value, error + suffix, retryAfter, stepFields, isUntruncated, cause);
+    }
+
     /** Returns the argument of {@link #causedBy}, or null. */
     Throwable cause() {
         return cause;

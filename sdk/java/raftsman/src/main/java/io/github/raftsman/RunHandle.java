@@ -75,7 +75,7 @@ public final class RunHandle {
      *
      * @param name the signal's name; 1 to 128 bytes of printable text
      * @param payload at most 64 KiB, converted like a result of its class, or null for none
-     * @param requestId 1 to 50 printable ASCII characters without spaces, unique in the whole cluster
+     * @param requestId 1 to 256 printable ASCII characters without spaces, unique in the whole cluster
      * @return the id of the run that got the signal
      */
     public String signal(String name, Object payload, String requestId) {

@@ -29,6 +29,15 @@ public final class RunStatus {
     }
 
     /**
+     * Returns the progress that the run last reported.
+     *
+     * @return the progress, or null if there is none
+     */
+    public Progress progress() {
+        return Progress.ofRun(json);
+    }
+
+    /**
      * Returns what the run is waiting for.
      *
      * @return the wait, or null if the run is not parked

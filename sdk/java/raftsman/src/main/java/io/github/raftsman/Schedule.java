@@ -29,7 +29,7 @@ final class Schedule {
 
     /** Keeps the stored bytes and media type if they mean the same value, because any change restarts a schedule. */
     Job keepingEncodingOf(Job stored, Payloads payloads) {
-        if (!hasSamePayload(stored, payloads)) {
+        if (stored.hasSecretPayload() || !hasSamePayload(stored, payloads)) {
             return job;
         }
         boolean wasUnlabelled = payloadType == String.class

@@ -148,6 +148,7 @@ final class ScheduleRegistrar {
         if (!client.hasLevel(FeatureLevels.PLANS)) {
             return changed.hasFinishedAs(stored, payloads) || declared.hasFinishedAs(stored, payloads);
         }
+        client.requireSupport(changed.job);
         Map<String, String> params = new LinkedHashMap<>();
         for (String name : changed.job.params().keySet()) {
             Job source = declared.job.params().containsKey(name) ? changed.job : stored.job();

@@ -25,6 +25,7 @@ public final class Step {
             "kind",
             "node_group",
             "content_type",
+            "secret_payload",
             "params",
             "priority",
             "retry",

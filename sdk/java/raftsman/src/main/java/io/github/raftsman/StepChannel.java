@@ -157,6 +157,8 @@ final class StepChannel {
         Map<String, Object> body = new LinkedHashMap<>(executionFields);
         body.put("first", committedItems);
         body.putAll(fields);
+        // Returned steps inherit this from their job.
+        body.remove("secret_payload");
         String response = transport.send("/v1/emit", Json.write(body));
         // An older leader ignores these options. Failing the execution discards the steps.
         if (FeatureLevels.usesCompositionFields(fields)
@@ -174,6 +176,10 @@ final class StepChannel {
         if (FeatureLevels.callsUrl(fields)
                 && Json.number(Json.read(response), "feature_level", 0) < FeatureLevels.URL_JOBS) {
             throw FeatureLevels.tooLowFor("steps that call a URL");
+        }
+        if (FeatureLevels.usesLevel19Fields(fields)
+                && Json.number(Json.read(response), "feature_level", 0) < FeatureLevels.V0_1_3) {
+            throw FeatureLevels.tooLowFor("steps with breakers");
         }
     }
 

@@ -69,8 +69,8 @@ final class SubmitCall {
         if (!gate.isEmpty()) {
             orderKeys.add(Arrays.asList(scope, gate.get("name"), Json.text(gate, "key", "")));
         }
-        if (job.get("debounce") != null
-                || String.valueOf(job.get("on_conflict")).equals("REPLACE")) {
+        Object onConflict = job.get("on_conflict");
+        if (job.get("debounce") != null || "REPLACE".equals(onConflict) || "CONTINUE".equals(onConflict)) {
             orderKeys.add(Arrays.asList(scope, job.get("task_id")));
         }
     }

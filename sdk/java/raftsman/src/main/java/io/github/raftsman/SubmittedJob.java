@@ -31,6 +31,15 @@ public final class SubmittedJob extends JobHandle {
     }
 
     /**
+     * Returns whether the submit created the job.
+     *
+     * @return false if a job with this task id was already active
+     */
+    public boolean isCreated() {
+        return outcome == Outcome.ACCEPTED;
+    }
+
+    /**
      * Returns the job's revision number.
      *
      * @return 1 for a new job

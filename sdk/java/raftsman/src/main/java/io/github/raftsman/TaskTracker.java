@@ -32,7 +32,7 @@ public final class TaskTracker implements AutoCloseable {
     /**
      * Returns a builder for a TaskTracker.
      *
-     * @param nodeGroup the node group whose jobs it executes
+     * @param nodeGroup the node group whose jobs it executes; other libraries call this the {@code queue}
      * @return a builder with default settings
      */
     public static Builder builder(String nodeGroup) {
@@ -357,6 +357,18 @@ public final class TaskTracker implements AutoCloseable {
         }
 
         /**
+         * Adds a hook that receives each failed execution, including timeouts. Hooks are called in the order in which
+         * they were added. Other libraries call this an error handler or a {@code failed} event.
+         *
+         * @param hook the hook
+         * @return this builder
+         */
+        public Builder onFailure(FailureHook hook) {
+            registry.failureHooks.add(Objects.requireNonNull(hook, "hook"));
+            return this;
+        }
+
+        /**
          * Sets the codec for typed payloads and results. Default: {@link JsonCodec#detect}.
          *
          * @param codec the codec, or null for the default
@@ -526,6 +538,7 @@ public final class TaskTracker implements AutoCloseable {
 
         /**
          * Sets the maximum number of concurrent executions. Each one occupies a slot. Default: 4.
+         * Other libraries call this {@code threads}, {@code workers} or {@code MaxWorkers}.
          *
          * @param concurrency 1 to 4,096
          * @return this builder

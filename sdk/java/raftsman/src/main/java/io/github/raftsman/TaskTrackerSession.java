@@ -96,6 +96,7 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
                 TimeUnit.SECONDS,
                 new SynchronousQueue<>(),
                 config.threads != null ? config.threads : Threads.numbered(threadName("job")));
+        ServedGroups.add(this);
     }
 
     private String threadName(String role) {
@@ -111,7 +112,12 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
             Runtime.getRuntime().addShutdownHook(shutdownHook);
         }
         List<Schedule> schedules = config.registry.schedules(config.nodeGroup);
-        config.registry.warnAboutOtherGroups(schedules, config.nodeGroup);
+        if (!ServedGroups.warnings(this, schedules).isEmpty()) {
+            Threads.start(threadName("groups"), essential(() -> {
+                stopped.await(ServedGroups.STARTUP_PERIOD.toMillis(), TimeUnit.MILLISECONDS);
+                ServedGroups.warn(this, schedules);
+            }));
+        }
         if (config.registersSchedules && (!schedules.isEmpty() || config.scheduleSet != null)) {
             registrar = new ScheduleRegistrar(schedules, config, this::fail);
             Threads.start(threadName("schedules"), essential(registrar::run));
@@ -213,10 +219,12 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
             execution.cancel("the TaskTracker is shutting down", true, INTERRUPT_GRACE);
         }
         execution.interruptIfDue();
-        String frame = execution.stuckFrame();
-        if (frame != null) {
-            String text = "still running at " + frame + " after a stop request (" + execution.stopReason()
-                    + "); code that never blocks must check isCancelled()";
+        FailureReport report = execution.failureReport();
+        if (report != null && report.isOverdue()) {
+            complete(report.takeCompletion());
+        }
+        String text = execution.takeStuckWarning();
+        if (text != null) {
             LOG.warn(execution + ": " + text, null);
             execution.warn(text);
         }
@@ -229,11 +237,8 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
         blocked.removeIf(execution -> !execution.isInThread());
         for (Execution execution : executions.running()) {
             if (execution.isOverdueBy(wait) && execution.abandon()) {
-                LOG.error(execution + " did not stop after its run timeout; its thread is abandoned", null);
                 blocked.add(execution);
-                // Do not retry, because the retry would run concurrently with the blocked thread.
-                executions.complete(
-                        new Completion(execution, Result.failed("did not stop after its run timeout"), false));
+                executions.complete(execution.completeAbandoned());
             }
         }
         int blockedMax = config.blockedMax == null ? concurrency : config.blockedMax;
@@ -314,8 +319,20 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     /** Hands executions that did not stop back to the cluster, so that they run elsewhere immediately. */
     private void returnUnfinished() {
         for (Execution execution : executions.running()) {
+            FailureReport report = execution.failureReport();
+            if (report != null) {
+                complete(report.takeCompletion());
+                continue;
+            }
             LOG.warn(execution + " did not stop in time; returning it to the cluster", null);
             executions.complete(new Completion(execution, Result.exception("the TaskTracker is shutting down"), true));
+        }
+    }
+
+    /** The completion is null if another thread reports it. */
+    private void complete(Completion completion) {
+        if (completion != null) {
+            executions.complete(completion);
         }
     }
 
@@ -385,6 +402,10 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
         return config.nodeGroup;
     }
 
+    boolean hasOwnRunner(String kind) {
+        return runners.containsKey(kind);
+    }
+
     @Override
     public int concurrency() {
         return concurrency;
@@ -437,12 +458,7 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
             return true;
         }
         try {
-            threads.execute(essential(() -> {
-                Completion completion = execution.run();
-                if (!execution.isAbandoned()) {
-                    executions.complete(completion);
-                }
-            }));
+            threads.execute(essential(() -> complete(execution.run())));
         } catch (RejectedExecutionException | OutOfMemoryError e) {
             LOG.error("cannot start a thread for " + execution + "; returning it to the cluster", e);
             executions.complete(Completion.unstarted(execution, "NO_SLOT"));
@@ -481,6 +497,16 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     @Override
     public CheckpointsInTransaction checkpointsInTransaction() {
         return config.checkpointsInTransaction;
+    }
+
+    @Override
+    public List<FailureHook> failureHooks() {
+        return config.registry.failureHooks;
+    }
+
+    @Override
+    public int progressMessageBytesMax() {
+        return poller.progressMessageBytesMax();
     }
 
     @Override

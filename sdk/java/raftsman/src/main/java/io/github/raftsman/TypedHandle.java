@@ -29,6 +29,15 @@ public final class TypedHandle<R> extends JobHandle {
     }
 
     /**
+     * Returns whether the submit created the job.
+     *
+     * @return false if a job with this task id was already active
+     */
+    public boolean isCreated() {
+        return outcome == Outcome.ACCEPTED;
+    }
+
+    /**
      * Waits without a time limit until the job has succeeded.
      *
      * @return the decoded result

@@ -182,7 +182,7 @@ class TaskTrackerTest {
         });
         assertEquals(
                 "timed out after 50ms (java.lang.InterruptedException)",
-                jobTracker.awaitResult().get("error"));
+                jobTracker.awaitResult().get("error").toString().split("\n", 2)[0]);
     }
 
     @Test

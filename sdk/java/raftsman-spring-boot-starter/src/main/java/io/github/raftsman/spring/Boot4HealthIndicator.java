@@ -4,6 +4,7 @@ import io.github.raftsman.TaskTracker;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
+import java.util.List;
 import java.util.Map;
 import org.springframework.beans.factory.FactoryBean;
 import org.springframework.util.ClassUtils;
@@ -13,11 +14,11 @@ final class Boot4HealthIndicator implements FactoryBean<Object> {
     static final String INTERFACE = "org.springframework.boot.health.contributor.HealthIndicator";
 
     private final Class<?> type;
-    private final TaskTracker tracker;
+    private final List<TaskTracker> trackers;
 
-    Boot4HealthIndicator(TaskTracker tracker) {
+    Boot4HealthIndicator(List<TaskTracker> trackers) {
         this.type = ClassUtils.resolveClassName(INTERFACE, getClass().getClassLoader());
-        this.tracker = tracker;
+        this.trackers = trackers;
     }
 
     @Override
@@ -43,7 +44,7 @@ final class Boot4HealthIndicator implements FactoryBean<Object> {
     }
 
     private Object health(Class<?> health) throws ReflectiveOperationException {
-        HealthReport report = HealthReport.of(tracker);
+        HealthReport report = HealthReport.of(trackers);
         Object builder = health.getMethod("status", String.class).invoke(null, report.status());
         builder.getClass().getMethod("withDetails", Map.class).invoke(builder, report.details());
         return builder.getClass().getMethod("build").invoke(builder);

@@ -33,10 +33,13 @@ class ObservabilityConfiguration {
 
         @Bean
         SmartInitializingSingleton raftsmanMetricsBinder(
-                JobMetrics metrics, ObjectProvider<MeterRegistry> registry, ObjectProvider<TaskTracker> tracker) {
+                JobMetrics metrics,
+                ObjectProvider<MeterRegistry> registry,
+                ObjectProvider<TaskTracker> tracker,
+                FurtherGroups groups) {
             return () -> {
                 registry.ifUnique(meters::add);
-                tracker.ifUnique(metrics::monitor);
+                groups.with(tracker.getIfUnique()).forEach(metrics::monitor);
             };
         }
     }

@@ -1,12 +1,17 @@
 package io.github.raftsman.spring;
 
 import io.github.raftsman.CheckpointsInTransaction;
+import io.github.raftsman.FailureHook;
 import io.github.raftsman.FeedbackHandler;
 import io.github.raftsman.HealthServer;
 import io.github.raftsman.JobClient;
 import io.github.raftsman.JobMiddleware;
+import io.github.raftsman.RecordingTransport;
 import io.github.raftsman.TaskTracker;
 import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.BeanFactoryAware;
 import org.springframework.beans.factory.ObjectProvider;
@@ -42,6 +47,7 @@ public class RaftsmanAutoConfiguration implements BeanFactoryAware {
     @Override
     public void setBeanFactory(BeanFactory beanFactory) {
         this.beanFactory = (ConfigurableListableBeanFactory) beanFactory;
+        GuessedProperties.warn(beanFactory.getBean(Environment.class));
     }
 
     private RunnerBeans runners() {
@@ -56,7 +62,8 @@ public class RaftsmanAutoConfiguration implements BeanFactoryAware {
     }
 
     /**
-     * Creates the client that submits jobs, with the middleware beans and the defaults of the annotated methods.
+     * Creates the client that submits jobs, with the middleware beans and the defaults of the annotated methods. With a
+     * {@link RecordingTransport} bean, it only records them.
      *
      * @param properties the {@code raftsman.*} properties
      * @return a client that is closed with the application context
@@ -69,6 +76,7 @@ public class RaftsmanAutoConfiguration implements BeanFactoryAware {
         runners().addDefaultsTo(builder, properties.tasktracker().nodeGroup());
         beanFactory.getBeanProvider(JobMiddleware.class).orderedStream().forEach(builder::middleware);
         return builder.access(properties.access())
+                .transport(beanFactory.getBeanProvider(RecordingTransport.class).getIfAvailable())
                 .nodeGroup(client.nodeGroup())
                 .requestTimeout(client.requestTimeout())
                 .build();
@@ -85,7 +93,57 @@ public class RaftsmanAutoConfiguration implements BeanFactoryAware {
     @ConditionalOnMissingBean
     public TaskTracker raftsmanTaskTracker(RaftsmanProperties properties, ConfigurableListableBeanFactory beans) {
         RaftsmanProperties.Tasktracker settings = properties.tasktracker();
-        TaskTracker.Builder builder = TaskTracker.builder(settings.nodeGroup()).access(properties.access());
+        TaskTracker.Builder builder = builder(settings.nodeGroup(), properties, beans);
+        if (builder == null) {
+            return null;
+        }
+        Environment environment = beans.getBean(Environment.class);
+        Binder binder = Binder.get(environment);
+        binder.bind("raftsman.tasktracker.schedule-set", String.class)
+                .ifBound(name -> builder.scheduleSet(name.isEmpty() ? null : name));
+        binder.bind("raftsman.tasktracker.prune-after", Duration.class).ifBound(builder::pruneAfter);
+        return builder.registersSchedules(isEnabled("raftsman.tasktracker.register-schedules"))
+                .concurrency(FurtherGroups.concurrencies(environment)
+                        .getOrDefault(settings.nodeGroup(), settings.concurrency()))
+                .resultsDir(settings.resultsDir())
+                .build();
+    }
+
+    /** The main TaskTracker registers the schedules of all groups, so that one declaration covers the schedule set. */
+    @Bean(destroyMethod = "close")
+    FurtherGroups raftsmanFurtherGroups(
+            RaftsmanProperties properties, ObjectProvider<TaskTracker> main, Environment environment) {
+        Map<String, Integer> groups = FurtherGroups.concurrencies(environment);
+        if (!groups.isEmpty()) {
+            main.ifAvailable(tracker -> groups.remove(tracker.nodeGroup()));
+        }
+        List<TaskTracker> trackers = new ArrayList<>();
+        try {
+            groups.forEach((group, concurrency) -> {
+                TaskTracker.Builder builder = builder(group, properties, beanFactory);
+                if (builder != null) {
+                    trackers.add(builder.registersSchedules(false)
+                            .concurrency(concurrency)
+                            .resultsDir(FurtherGroups.resultsDir(
+                                    properties.tasktracker().resultsDir(), group))
+                            .build());
+                }
+            });
+        } catch (RuntimeException e) {
+            FurtherGroups.closeTogether(trackers);
+            throw e;
+        }
+        return new FurtherGroups(trackers);
+    }
+
+    /**
+     * Returns a builder with what all groups share, or null if the application executes no jobs. Every group has all
+     * methods, because a definition or a single submit can send any kind there.
+     */
+    private TaskTracker.Builder builder(
+            String nodeGroup, RaftsmanProperties properties, ConfigurableListableBeanFactory beans) {
+        RaftsmanProperties.Tasktracker settings = properties.tasktracker();
+        TaskTracker.Builder builder = TaskTracker.builder(nodeGroup).access(properties.access());
         if (!settings.enabled() || !runners().addTo(builder)) {
             return null;
         }
@@ -93,8 +151,8 @@ public class RaftsmanAutoConfiguration implements BeanFactoryAware {
             builder.blockedMax(settings.blockedMax());
         }
         beans.getBeanProvider(JobMiddleware.class).orderedStream().forEach(builder::middleware);
-        builder.codec(ApplicationCodec.in(beans))
-                .registersSchedules(isEnabled("raftsman.tasktracker.register-schedules"));
+        beans.getBeanProvider(FailureHook.class).orderedStream().forEach(builder::onFailure);
+        builder.codec(ApplicationCodec.in(beans));
         Binder binder = Binder.get(beans.getBean(Environment.class));
         binder.bind("raftsman.tasktracker.retry-undecodable", Boolean.class).ifBound(builder::retryUndecodable);
         binder.bind("raftsman.tasktracker.reject-missing-fields", Boolean.class).ifBound(builder::rejectMissingFields);
@@ -102,18 +160,12 @@ public class RaftsmanAutoConfiguration implements BeanFactoryAware {
         binder.bind("raftsman.tasktracker.enforce-at-most-once", Boolean.class).ifBound(builder::enforceAtMostOnce);
         binder.bind("raftsman.tasktracker.checkpoints-in-transaction", CheckpointsInTransaction.class)
                 .ifBound(builder::checkpointsInTransaction);
-        binder.bind("raftsman.tasktracker.schedule-set", String.class)
-                .ifBound(name -> builder.scheduleSet(name.isEmpty() ? null : name));
-        binder.bind("raftsman.tasktracker.prune-after", Duration.class).ifBound(builder::pruneAfter);
         settings.labels().forEach(builder::label);
         // No shutdown hook: Spring stops the TaskTracker before it destroys the beans that jobs use.
-        builder.stopsWithProcess(false)
+        return builder.stopsWithProcess(false)
                 .identity(settings.identity())
-                .concurrency(settings.concurrency())
-                .resultsDir(settings.resultsDir());
-        return builder.drainTimeout(settings.drainTimeout())
-                .bizLogLevel(settings.bizLogLevel())
-                .build();
+                .drainTimeout(settings.drainTimeout())
+                .bizLogLevel(settings.bizLogLevel());
     }
 
     /**
@@ -133,13 +185,18 @@ public class RaftsmanAutoConfiguration implements BeanFactoryAware {
             ObjectProvider<TaskTracker> tracker,
             ObjectProvider<JobClient> client,
             ObjectProvider<FeedbackHandler> handler) {
-        TaskTracker worker = tracker.getIfAvailable();
+        // A test that records its submits must not take the jobs or the feedback of a cluster that happens to run.
+        boolean isRecording =
+                beanFactory.getBeanProvider(RecordingTransport.class).getIfAvailable() != null;
+        List<TaskTracker> workers = isRecording
+                ? List.of()
+                : beanFactory.getBean(FurtherGroups.class).with(tracker.getIfAvailable());
         return new RaftsmanLifecycle(
-                worker != null && waitsForReady() ? beanFactory : null,
+                !workers.isEmpty() && waitsForReady() ? beanFactory : null,
                 properties.client().nodeGroup(),
-                worker,
+                workers,
                 client.getIfAvailable(),
-                handler.getIfAvailable(),
+                isRecording ? null : handler.getIfAvailable(),
                 isEnabled("raftsman.tasktracker.affects-liveness") ? events : event -> {});
     }
 
@@ -147,10 +204,11 @@ public class RaftsmanAutoConfiguration implements BeanFactoryAware {
     @Bean(destroyMethod = "close")
     @Lazy(false)
     @ConditionalOnProperty("raftsman.tasktracker.health-address")
-    HealthServer raftsmanHealthServer(ObjectProvider<TaskTracker> tracker, Environment environment) {
-        TaskTracker worker = tracker.getIfAvailable();
+    HealthServer raftsmanHealthServer(
+            ObjectProvider<TaskTracker> tracker, FurtherGroups groups, Environment environment) {
+        List<TaskTracker> workers = groups.with(tracker.getIfAvailable());
         String address = environment.getRequiredProperty("raftsman.tasktracker.health-address");
-        return worker == null || address.isEmpty() ? null : HealthServer.start(worker, address);
+        return workers.isEmpty() || address.isEmpty() ? null : HealthServer.start(workers, address);
     }
 
     private boolean waitsForReady() {
@@ -172,8 +230,8 @@ public class RaftsmanAutoConfiguration implements BeanFactoryAware {
     static class Health {
         @Bean
         @ConditionalOnMissingBean(name = "raftsmanHealthIndicator")
-        RaftsmanHealthIndicator raftsmanHealthIndicator(ObjectProvider<TaskTracker> tracker) {
-            return new RaftsmanHealthIndicator(tracker.getIfAvailable());
+        RaftsmanHealthIndicator raftsmanHealthIndicator(ObjectProvider<TaskTracker> tracker, FurtherGroups groups) {
+            return new RaftsmanHealthIndicator(groups.with(tracker.getIfAvailable()));
         }
     }
 
@@ -183,8 +241,8 @@ public class RaftsmanAutoConfiguration implements BeanFactoryAware {
     static class Boot4Health {
         @Bean
         @ConditionalOnMissingBean(name = "raftsmanHealthIndicator")
-        Boot4HealthIndicator raftsmanHealthIndicator(ObjectProvider<TaskTracker> tracker) {
-            return new Boot4HealthIndicator(tracker.getIfAvailable());
+        Boot4HealthIndicator raftsmanHealthIndicator(ObjectProvider<TaskTracker> tracker, FurtherGroups groups) {
+            return new Boot4HealthIndicator(groups.with(tracker.getIfAvailable()));
         }
     }
 }

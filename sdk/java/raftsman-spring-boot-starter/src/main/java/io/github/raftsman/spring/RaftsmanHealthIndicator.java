@@ -1,20 +1,21 @@
 package io.github.raftsman.spring;
 
 import io.github.raftsman.TaskTracker;
+import java.util.List;
 import org.springframework.boot.actuate.health.AbstractHealthIndicator;
 import org.springframework.boot.actuate.health.Health;
 
 /** The health indicator for Spring Boot 3. */
 final class RaftsmanHealthIndicator extends AbstractHealthIndicator {
-    private final TaskTracker tracker;
+    private final List<TaskTracker> trackers;
 
-    RaftsmanHealthIndicator(TaskTracker tracker) {
-        this.tracker = tracker;
+    RaftsmanHealthIndicator(List<TaskTracker> trackers) {
+        this.trackers = trackers;
     }
 
     @Override
     protected void doHealthCheck(Health.Builder health) {
-        HealthReport report = HealthReport.of(tracker);
+        HealthReport report = HealthReport.of(trackers);
         health.status(report.status()).withDetails(report.details());
     }
 }

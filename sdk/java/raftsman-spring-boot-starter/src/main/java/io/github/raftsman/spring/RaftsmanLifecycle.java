@@ -5,6 +5,9 @@ import io.github.raftsman.JobClient;
 import io.github.raftsman.RaftsmanException;
 import io.github.raftsman.Subscription;
 import io.github.raftsman.TaskTracker;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Set;
 import org.apache.commons.logging.Log;
 import org.apache.commons.logging.LogFactory;
 import org.springframework.beans.factory.BeanFactory;
@@ -23,7 +26,8 @@ import org.springframework.core.env.Environment;
  * Takes jobs and feedback while the context is running, including after a restart. The first job can wait until the application is ready.
  * Running jobs finish before it stops.
  *
- * <p>The SDK's threads are daemons, so one more thread keeps the JVM alive until the context closes or the TaskTracker ends by itself.
+ * <p>The SDK's threads are daemons, so one more thread for each TaskTracker keeps the JVM alive until the context
+ * closes or that TaskTracker ends by itself.
  */
 public final class RaftsmanLifecycle
         implements SmartLifecycle,
@@ -35,7 +39,8 @@ public final class RaftsmanLifecycle
     private static final long STARTING_THREAD_CHECK_MS = 100;
 
     private final String nodeGroup;
-    private final TaskTracker tracker;
+    private final List<TaskTracker> trackers;
+    private final Set<TaskTracker> keptAlive = new HashSet<>();
     private final JobClient client;
     private final FeedbackHandler handler;
     private final ApplicationEventPublisher livenessEvents;
@@ -46,21 +51,20 @@ public final class RaftsmanLifecycle
     private Subscription feedback;
     private volatile boolean isRunning;
     private boolean isDestroyed;
-    private boolean isKeptAlive;
     private boolean isReportedBroken;
     private int starts;
 
     RaftsmanLifecycle(
             BeanFactory awaitedApplication,
             String nodeGroup,
-            TaskTracker tracker,
+            List<TaskTracker> trackers,
             JobClient client,
             FeedbackHandler handler,
             ApplicationEventPublisher livenessEvents) {
         this.livenessEvents = livenessEvents;
         this.awaitedApplication = awaitedApplication;
         this.nodeGroup = nodeGroup;
-        this.tracker = tracker;
+        this.trackers = trackers;
         this.client = client;
         this.handler = handler;
     }
@@ -78,7 +82,7 @@ public final class RaftsmanLifecycle
         isRunning = true;
         if (awaitedApplication == null) {
             takeJobs();
-        } else if (tracker != null) {
+        } else {
             LOG.info("jobs start when the application is ready, after all ApplicationRunners have returned; set"
                     + " raftsman.tasktracker.wait-for-ready=false to start them earlier");
         }
@@ -107,15 +111,13 @@ public final class RaftsmanLifecycle
     }
 
     private void takeJobs() {
-        if (tracker != null) {
-            if (starts++ == 0) {
-                tracker.start();
-            } else {
-                tracker.restart();
-                publishLiveness();
-            }
-            keepAlive();
+        if (starts++ == 0) {
+            trackers.forEach(TaskTracker::start);
+        } else {
+            trackers.forEach(TaskTracker::restart);
+            publishLiveness();
         }
+        trackers.forEach(this::keepAlive);
     }
 
     @Override
@@ -125,7 +127,7 @@ public final class RaftsmanLifecycle
             feedback = null;
         }
         if (starts > 0) {
-            tracker.close();
+            FurtherGroups.closeTogether(trackers);
         }
         isRunning = false;
     }
@@ -141,18 +143,17 @@ public final class RaftsmanLifecycle
         notifyAll();
     }
 
-    private void keepAlive() {
+    private void keepAlive(TaskTracker tracker) {
         notifyAll();
-        if (!isKeptAlive) {
-            isKeptAlive = true;
+        if (keptAlive.add(tracker)) {
             Thread startingThread = Thread.currentThread();
-            Thread thread = new Thread(() -> watch(startingThread), "raftsman-keep-alive");
+            Thread thread = new Thread(() -> watch(tracker, startingThread), "raftsman-keep-alive");
             thread.setDaemon(false);
             thread.start();
         }
     }
 
-    private void watch(Thread startingThread) {
+    private void watch(TaskTracker tracker, Thread startingThread) {
         try {
             int start;
             do {
@@ -161,9 +162,9 @@ public final class RaftsmanLifecycle
                     tracker.join();
                 } catch (RaftsmanException alreadyLogged) {
                     publishLiveness();
-                    exitIfOnlyAWorker(startingThread);
+                    exitIfOnlyAWorker(tracker, startingThread);
                 }
-            } while (awaitRestart(start));
+            } while (awaitRestart(tracker, start));
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
         }
@@ -171,7 +172,8 @@ public final class RaftsmanLifecycle
 
     /** Only a restart repairs a failed TaskTracker, so it fails the application's liveness probe. */
     private synchronized void publishLiveness() {
-        boolean isBroken = tracker != null && !tracker.health().isLive();
+        boolean isBroken =
+                trackers.stream().anyMatch(tracker -> !tracker.health().isLive());
         if (isRunning && (isBroken || isReportedBroken)) {
             isReportedBroken = isBroken;
             AvailabilityChangeEvent.publish(
@@ -184,19 +186,21 @@ public final class RaftsmanLifecycle
     }
 
     /** Waits while the context is stopped. Returns false if it was closed, or if the TaskTracker ended by itself. */
-    private synchronized boolean awaitRestart(int start) throws InterruptedException {
+    private synchronized boolean awaitRestart(TaskTracker tracker, int start) throws InterruptedException {
         while (!isRunning && !isDestroyed) {
             wait();
         }
-        isKeptAlive = !isDestroyed && starts != start;
-        return isKeptAlive;
+        if (isDestroyed || starts == start) {
+            keptAlive.remove(tracker);
+        }
+        return keptAlive.contains(tracker);
     }
 
     /**
      * Exits with status 1, so that a supervisor restarts the process. A web server, or a main method that has not returned (a test, for
      * example), keeps running and reports DOWN instead.
      */
-    private void exitIfOnlyAWorker(Thread startingThread) throws InterruptedException {
+    private void exitIfOnlyAWorker(TaskTracker tracker, Thread startingThread) throws InterruptedException {
         if (environment.containsProperty("local.server.port")
                 || !startingThread.getName().equals("main")) {
             return;

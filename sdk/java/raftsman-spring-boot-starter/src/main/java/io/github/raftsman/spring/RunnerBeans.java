@@ -53,6 +53,8 @@ final class RunnerBeans {
     private final Map<Class<?>, Map<Method, JobMethod>> methodsByClass = new ConcurrentHashMap<>();
     /** The defaults of each declarative method that the starter's client has, or null if there is no such client yet. */
     private volatile Set<List<String>> knownToClient;
+    /** Each node group registers the same methods, whose problems are reported only once. */
+    private volatile boolean hasChecked;
 
     RunnerBeans(ConfigurableListableBeanFactory beans) {
         this.beans = beans;
@@ -84,10 +86,15 @@ final class RunnerBeans {
             // Invoke through the bean's proxy, so that advice such as @Transactional applies.
             Method invocable = AopUtils.selectInvocableMethod(runner.method(), bean.getClass());
             builder.runner(bean, invocable, runner.declaration());
-            check(runner, bean);
+            if (!hasChecked) {
+                check(runner, bean);
+            }
             kinds.addAll(runner.kinds());
         }
-        warnAboutOthers(kinds);
+        if (!hasChecked) {
+            warnAboutOthers(kinds);
+        }
+        hasChecked = true;
         return !runners.isEmpty();
     }
 

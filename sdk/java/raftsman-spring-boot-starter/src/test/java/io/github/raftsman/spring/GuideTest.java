@@ -28,6 +28,7 @@ class GuideTest {
             import io.github.raftsman.opentelemetry.*;
             import io.github.raftsman.spring.*;
             import io.github.raftsman.testing.*;
+            import io.sentry.Sentry;
             import java.nio.file.*;
             import java.sql.*;
             import java.time.*;

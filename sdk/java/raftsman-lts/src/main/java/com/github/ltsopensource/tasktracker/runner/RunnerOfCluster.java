@@ -43,7 +43,11 @@ public final class RunnerOfCluster implements io.github.raftsman.JobRunner {
             boolean reportsSuccess = result.action() == io.github.raftsman.Action.EXECUTE_SUCCESS;
             return io.github.raftsman.Result.exception(reportsSuccess ? "the job was interrupted: " + execution.cancelReason() : result.error());
         } catch (Throwable e) {
-            LOGGER.error("job " + context.getJob() + " failed", e);
+            if (execution.isCancelled()) {
+                LOGGER.warn("job " + context.getJob() + " was stopped: " + execution.cancelReason(), e);
+            } else {
+                LOGGER.error("job " + context.getJob() + " failed", e);
+            }
             return io.github.raftsman.Result.exception(StringUtils.toString(e)).causedBy(e);
         }
     }
