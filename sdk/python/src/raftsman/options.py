@@ -305,7 +305,8 @@ def has_secret_payload(options: Mapping[str, Any]) -> bool:
         return bool(options["secret_payload"])
     if "steps" in options and options["steps"]._has_secret_payload:
         return True
-    return any(has_secret_payload(resolve_kind(target)[1]) for target in options.get("may_spawn", ()) if callable(target))
+    targets = options.get("may_spawn", ())
+    return bool(targets) and any(has_secret_payload(resolve_kind(target)[1]) for target in targets if callable(target))
 
 
 _PASS_THROUGH = (

@@ -143,7 +143,9 @@ def _put(client: JobClient, kind: Kind | Steps, payload: Any, options: JobOption
 def _list(node_group: str) -> Operation[list[ScheduleInfo]]:
     parameters = {"node_group": node_group, "order": "NAME", "page_size": 1000}
     schedules = yield from Pages(["schedules"], "schedules", ScheduleInfo.of, parameters).fetch_all()
-    return sorted(schedules, key=lambda schedule: schedule.task_id)  # The cluster sorts only 10,000 at a time.
+    # The cluster also lists on-demand jobs, and cancelled schedules whose run is still stopping.
+    active = [item for item in schedules if (item.cron or item.every) and not item.job.all.get("cancel_requested")]
+    return sorted(active, key=lambda schedule: schedule.task_id)  # The cluster sorts only 10,000 at a time.
 
 
 def _delete(node_group: str, task_id: str) -> Operation[bool]:
@@ -151,7 +153,7 @@ def _delete(node_group: str, task_id: str) -> Operation[bool]:
         job = (yield get("groups", node_group, "tasks", task_id))["job"]
     except NotFound:
         return False
-    if job.get("end_time"):
+    if job.get("end_time") or job.get("cancel_requested"):
         return False
     if not (job["spec"].get("cron") or job["spec"].get("repeat")):
         raise _invalid("task_id", f"job {task_id!r} is not a schedule; to remove it, use client.task(task_id).cancel()")

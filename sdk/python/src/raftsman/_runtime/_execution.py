@@ -84,6 +84,13 @@ class _RunningContext(JobContext):
 class Execution:
     """One execution, from its start until its result is handed to the session."""
 
+    #: Is called before the failure hooks start.
+    on_hooks_started: Callable[[], object] | None = None
+    #: The context variables inside the middleware. Middleware can still change the outcome, so a failure is reported later.
+    _inner_context: contextvars.Context | None = None
+    _has_called_hooks = False
+    _hook_call: HookCall | None = None
+
     def __init__(
         self,
         push: dict[str, Any],
@@ -124,12 +131,6 @@ class Execution:
         self._interrupted = False
         #: Returns whether the worker is shutting down.
         self.is_draining: Callable[[], bool] = lambda: False
-        #: Is called before the failure hooks start.
-        self.on_hooks_started: Callable[[], object] = lambda: None
-        #: The context variables inside the middleware. Middleware can still change the outcome, so a failure is reported later.
-        self._inner_context: contextvars.Context | None = None
-        self._has_called_hooks = False
-        self._hook_call: HookCall | None = None
 
     def run(self, on_finished: Callable[[Execution, dict[str, Any]], None]) -> None:
         """Runs a synchronous function in the current thread. The context variables that it sets end with it."""
@@ -423,7 +424,8 @@ class Execution:
             self._has_called_hooks = True
         is_timeout = self.cause is StopCause.TIMED_OUT and cause == "error"
         failure = JobFailure(self.job, error, "timeout" if is_timeout else cause, outcome["action"] == "EXECUTE_FAILED")
-        self.on_hooks_started()
+        if self.on_hooks_started:
+            self.on_hooks_started()
         self._hook_call = HookCall(self._job_function.failure_hooks, failure, self._failure_context())
 
     def _wait_for_hooks(self) -> None:
