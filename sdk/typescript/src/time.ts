@@ -17,8 +17,12 @@ const UNITS: [RegExp, number][] = [
 /** Node runs a timer at once if its delay is longer than this. */
 export const TIMER_MS_MAX = 2 ** 31 - 1;
 
+/** The text that was parsed last, because every poll returns the same lease. */
+let latest: { text: string; ms: number } | undefined;
+
 /** Converts a duration to milliseconds. */
 export function milliseconds(duration: Duration): number {
+  if (latest && duration === latest.text) return latest.ms;
   let total = typeof duration === "number" ? duration : Number.NaN;
   if (typeof duration === "string" && /^\s*([\d.]+\s*[a-zµ]+\s*)+$/.test(duration)) {
     const parts = [...duration.matchAll(/([\d.]+)\s*([a-zµ]+)/g)];
@@ -28,6 +32,7 @@ export function milliseconds(duration: Duration): number {
     );
   }
   if (!(total >= 0)) throw new RangeError(`invalid duration "${duration}"; use milliseconds, or a string such as "30s" or "1h30m"`);
+  if (typeof duration === "string") latest = { text: duration, ms: total };
   return total;
 }
 

@@ -1,5 +1,6 @@
 /** These tests block the event loop, so they have their own process and run one at a time. */
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { it } from "node:test";
 import { setTimeout } from "node:timers/promises";
 import { defineJob } from "raftsman";
@@ -83,6 +84,16 @@ it("gives a job that timed out during a block its grace periods afterwards", asy
   await worker.start();
   await until(() => results.length);
   assert.deepEqual([results[0]?.error, worker.health.live], ["ran longer than its run timeout", true]);
+});
+
+it("reports the timeout of a job that blocks until the cluster has ended its run", async (t) => {
+  const jobs = [{ execution: "1", run_id: "1.0/0", kind: "task", attempt: 1, run_timeout: "1ms" }];
+  const response = { stop_working_after: "1h", limits: { terminate_grace: "10ms" }, jobs, answers: [{}] };
+  const addresses = await fakeJobTracker(t, () => setTimeout(20, response));
+  const causes: string[] = [];
+  const worker = fixture(t).newWorker({ addresses, onFailure: ({ cause }) => causes.push(cause) });
+  await Promise.all([once(worker, "completed"), worker.handle(task, () => block(50)).start()]);
+  assert.deepEqual(causes, ["timeout"]);
 });
 
 it("loses its lease in a block beyond eventLoopBlockMax, stops its jobs and logs the reason", async (t) => {

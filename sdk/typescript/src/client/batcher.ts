@@ -43,7 +43,9 @@ export class Batcher {
     const content: Content = { number, json, requestId, list: isList ? given : undefined, keys: jobs.flatMap(orderKeys) };
     // The cluster stores one response under an idempotency key, and rejects a whole request for a node group that is full or forbidden.
     const name =
-      isList || requestId !== undefined ? `${number}` : `${given.node_group} ${given.submit_node_group} ${feature?.level} ${submitter}`;
+      isList || requestId !== undefined
+        ? `${number}`
+        : `${given.node_group} ${given.submit_node_group} ${feature?.level} ${feature?.isStrict} ${submitter}`;
     const queue = this.#queues.get(name) ?? { name, feature, submitter, ready: [], submits: 0, batches: 0, isScheduled: false };
     this.#queues.set(name, queue);
     queue.submits++;

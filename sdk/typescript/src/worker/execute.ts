@@ -42,7 +42,7 @@ export interface Completion {
   /** The exception, unless the execution succeeded. */
   thrown?: unknown;
   origin?: ErrorOrigin;
-  /** Whether the function is still pending long after its run timeout. */
+  /** Whether the function outlasted its run timeout by so much that the run has failed, whatever the function returns. */
   hasIgnoredTimeout?: boolean;
 }
 

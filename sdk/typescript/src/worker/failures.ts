@@ -1,5 +1,5 @@
 /** Passes the failed executions of a worker to its log and to its `onFailure` hook, in the context of their middleware. */
-import { Parked, type Stopped } from "../errors.js";
+import { Parked, Stopped } from "../errors.js";
 import type { Log } from "../logger.js";
 import { abortable } from "../time.js";
 import { describe } from "./causes.js";
@@ -47,15 +47,18 @@ export class Failures {
 
   /** Does nothing unless the execution has failed or was cancelled. `details` go to the logger. */
   report(scope: ExecutionScope, { outcome: { action }, thrown, hasIgnoredTimeout }: Completion, details: object): void {
-    if (action === "EXECUTE_SUCCESS" || thrown instanceof Parked) return;
+    const isSuccess = action === "EXECUTE_SUCCESS";
+    if ((isSuccess && !hasIgnoredTimeout) || thrown instanceof Parked) return;
+    const error = isSuccess ? new Stopped("TIMED_OUT") : thrown;
     const { job } = scope;
     const subject = `${job.kind} ${job.runId} attempt ${job.attempt}`;
     const stop = job.signal.reason as Stopped | undefined;
     const isTimeout = hasIgnoredTimeout || stop?.code === "TIMED_OUT";
     scope.run(() => {
       if (stop?.code === "TERMINATED" && !isTimeout) return this.log.write("warn", `${subject} was stopped (${stop.message})`, details);
-      this.log.write(action === "EXECUTE_LATER" ? "warn" : "error", `${subject} ended as ${action}: ${describe(thrown)}`, details);
-      this.#callHook({ job, error: thrown, cause: thrown instanceof ChildCrashed ? "crash" : isTimeout ? "timeout" : "error" });
+      const ending = isSuccess ? "returned too late" : `ended as ${action}`;
+      this.log.write(action === "EXECUTE_LATER" ? "warn" : "error", `${subject} ${ending}: ${describe(error)}`, details);
+      this.#callHook({ job, error, cause: error instanceof ChildCrashed ? "crash" : isTimeout ? "timeout" : "error" });
     });
   }
 

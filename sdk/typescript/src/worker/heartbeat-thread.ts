@@ -9,7 +9,7 @@ const BLOCKED_MS_MIN = 300;
 export const HEARTBEAT_THREAD = `
 const { workerData: { loopTick, port, origin, processNumber }, receiveMessageOnPort } = require("node:worker_threads");
 const now = () => Number(process.hrtime.bigint()) / 1e6 - origin;
-const read = (time) => Number(Atomics.load(time, 0));
+const read = (shared) => Number(Atomics.load(shared, 0));
 const leases = new Map();
 let sending = 0;
 const sleeper = new Int32Array(new SharedArrayBuffer(4));
@@ -25,8 +25,8 @@ const sleeper = new Int32Array(new SharedArrayBuffer(4));
 
 function check() {
   for (let next; (next = receiveMessageOnPort(port)); ) {
-    const { id, until, blockMsMax, announced } = next.message;
-    if (until) leases.set(id, { until, blockMsMax, failures: 0, isSending: false, full: true });
+    const { id, until, pollNumber, blockMsMax, announced } = next.message;
+    if (until) leases.set(id, { until, pollNumber, blockMsMax, failures: 0, isSending: false, full: true });
     else if (announced) leases.get(id).announced = announced;
     else leases.delete(id);
   }
@@ -45,7 +45,7 @@ async function extend(lease) {
   sending++;
   const usesLastAnswer = Math.floor(lease.failures / endpoints.length) % 2 === 0;
   // With "full", the cluster gives new jobs to other processes. The first release rejects that field.
-  const body = { ...poll, full: lease.full };
+  const body = { ...poll, poll_number: Math.max(poll.poll_number, read(lease.pollNumber)), full: lease.full };
   const status = await send(endpoints[lease.failures % endpoints.length], credentials, body, usesLastAnswer).catch(() => 0);
   lease.isSending = false;
   sending--;

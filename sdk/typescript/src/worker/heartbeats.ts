@@ -15,6 +15,8 @@ import { HEARTBEAT_THREAD } from "./heartbeat-thread.js";
 export interface Subscriber {
   /** The monotonic time at which its lease ends, which the thread can extend. */
   readonly sharedUntil: BigInt64Array;
+  /** The number of its current poll, if that is newer than the announced one and otherwise equal to it. */
+  readonly sharedPollNumber: BigInt64Array;
   /** The thread gives up on a block that lasts longer. */
   readonly blockMsMax: number;
   /** Returns the poll to repeat and how to send it, as JSON, if there is one. */
@@ -30,14 +32,14 @@ export function withoutPreloads(): { execArgv: string[]; env: NodeJS.ProcessEnv 
   return { execArgv: [], env: { ...process.env, NODE_OPTIONS: "" } };
 }
 
-/** Returns a time in milliseconds that threads can share. */
-export function sharedTime(): BigInt64Array {
+/** Returns an integer that threads can share. */
+export function sharedNumber(): BigInt64Array {
   return new BigInt64Array(new SharedArrayBuffer(8));
 }
 
 class Heartbeats {
   readonly #ids = new Map<Subscriber, number>();
-  readonly #loopTick = sharedTime();
+  readonly #loopTick = sharedNumber();
   #lastId = 0;
   #ticker?: NodeJS.Timeout;
   #thread?: Thread;
@@ -89,7 +91,8 @@ class Heartbeats {
   }
 
   #introduce(subscriber: Subscriber): void {
-    this.#port?.postMessage({ id: this.#ids.get(subscriber), until: subscriber.sharedUntil, blockMsMax: subscriber.blockMsMax });
+    const { sharedUntil: until, sharedPollNumber: pollNumber, blockMsMax } = subscriber;
+    this.#port?.postMessage({ id: this.#ids.get(subscriber), until, pollNumber, blockMsMax });
     this.announce(subscriber);
   }
 

@@ -1,15 +1,20 @@
 /** A worker's lease, which the heartbeat thread extends while the event loop is blocked. All times are monotonic. */
 import type { Transport } from "../http/transport.js";
 import type { Log } from "../logger.js";
-import { heartbeats, type Subscriber, sharedTime } from "./heartbeats.js";
+import { heartbeats, type Subscriber, sharedNumber } from "./heartbeats.js";
+
+/** The polls of an idle worker differ only in their number. The thread gets the rest again after this time, for new credentials. */
+const IDLE_ANNOUNCE_MS = 10_000;
 
 export class Lease implements Subscriber {
   /** The duration, which is 0 until the first poll has succeeded. */
   ms = 0;
   /** When the request that last renewed the lease was sent. The thread's polls do not count. */
   renewedAt = -Infinity;
-  readonly sharedUntil = sharedTime();
+  readonly sharedUntil = sharedNumber();
+  readonly sharedPollNumber = sharedNumber();
   #poll?: object;
+  #idleAnnouncedAt = -Infinity;
 
   /** While the lease is open, `onLoopRunning` is called several times per second. */
   constructor(
@@ -46,8 +51,14 @@ export class Lease implements Subscriber {
   }
 
   /** Sets the poll that the thread repeats. */
-  announce(poll: object): void {
+  announce(poll: { poll_number: number; running: string[]; owed: string[]; draining: boolean }): void {
+    const isIdle = this.ms > 0 && poll.running.length === 0 && poll.owed.length === 0 && !poll.draining;
     this.#poll = poll;
+    if (isIdle && this.renewedAt < this.#idleAnnouncedAt + IDLE_ANNOUNCE_MS) {
+      Atomics.store(this.sharedPollNumber, 0, BigInt(poll.poll_number));
+      return;
+    }
+    this.#idleAnnouncedAt = isIdle ? this.renewedAt : -Infinity;
     heartbeats.announce(this);
   }
 

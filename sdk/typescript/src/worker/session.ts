@@ -53,13 +53,16 @@ interface Poll {
   samples?: object[];
 }
 
+const POLL_PATH = path("poll");
 /** How long jobs have to stop after the drain timeout. They are then returned to the cluster although they still run. */
 const DRAIN_GRACE_MS = 2000;
 /** How long a drain waits for the first poll, whose response may have jobs to return. The cluster responds within a second. */
 const FIRST_POLL_WAIT_MS = 1200;
 /** How long to wait for an identity that is in use. The cluster may consider a killed predecessor online for this long. */
 const IDENTITY_WAIT_MS = 15_000;
-/** The cluster ends a run as DEAD three grace periods after its timeout and sends other work, so the slot is freed before that. */
+/** The cluster ends a run as DEAD this many grace periods after its timeout. */
+const GRACES_UNTIL_DEAD = 3;
+/** The cluster then sends other work, so the slot is freed before that. */
 const GRACES_UNTIL_FREE = 2;
 /** A new leader does not watch earlier timeouts, so the run is also failed from here. Normally it is already DEAD by then. */
 const GRACES_UNTIL_FAILED = 4;
@@ -134,9 +137,23 @@ export class Session {
     const running = [...this.#running.keys(), ...this.#reporter.returning.keys()];
     const owed = [...this.#reporter.unacknowledged.keys()];
     const [kinds, draining, leave] = [[...runners.keys()], this.#isDraining, this.#isDrained()];
-    const poll = { ...member, kinds, capacity: concurrency, labels, poll_number: number, running, owed, draining, leave };
+    const { node_group, identity, start_number } = member;
+    const poll = {
+      node_group,
+      identity,
+      start_number,
+      kinds,
+      capacity: concurrency,
+      labels,
+      poll_number: number,
+      running,
+      owed,
+      draining,
+      leave,
+    };
     this.#lease.announce(poll);
-    return { ...poll, samples: this.#samples.forPoll(poll.leave) };
+    const samples = this.#samples.forPoll(leave);
+    return samples ? { ...poll, samples } : poll;
   }
 
   /** Sends one poll, which is also the heartbeat. Returns the next one if the session continues. */
@@ -182,7 +199,7 @@ export class Session {
     return async () => {
       if (isPaused) return;
       isPaused = true;
-      const request = { method: "POST", path: path("poll"), body: { ...poll, heartbeat_only: true } } as const;
+      const request = { method: "POST", path: POLL_PATH, body: { ...poll, heartbeat_only: true } } as const;
       const limits = { attemptTimeoutMs: LONG_POLL_TIMEOUT_MS, isSingleRound: true, signal: this.#closed.signal };
       try {
         const { value, sentAt } = await this.settings.transport.call<PollResponse>({ ...request, ...limits });
@@ -219,7 +236,7 @@ export class Session {
     };
     const request = {
       method: "POST",
-      path: path("poll"),
+      path: POLL_PATH,
       body,
       attemptTimeoutMs: LONG_POLL_TIMEOUT_MS,
       isFirstPoll,
@@ -280,7 +297,12 @@ export class Session {
     if (this.#abandoned.delete(execution)) return;
     const wasInterrupted = ["DISCONNECTED", "DRAINING"].includes((signal.reason as Stopped | undefined)?.code ?? "");
     if (wasInterrupted && completion.outcome.action === "EXECUTE_EXCEPTION") this.#interrupt(execution);
-    else this.#complete(execution, completion);
+    else this.#complete(execution, this.#isDead(execution) ? { ...completion, hasIgnoredTimeout: true } : completion);
+  }
+
+  /** Whether the cluster has already ended the run for its timeout, which a function that blocks the event loop does not notice. */
+  #isDead({ timeoutAt }: Execution): boolean {
+    return timeoutAt < Infinity && performance.now() >= timeoutAt + GRACES_UNTIL_DEAD * milliseconds(this.#limits.terminate_grace);
   }
 
   #stepCall(execution: string, jobSignal: AbortSignal): StepCall {
