@@ -104,6 +104,10 @@ class Site:
         self.app = shop.create_app(self.folder)
         self.app.set_default()
 
+    def install(self, *options, code=""):
+        """Like `configure`, with options of `install`."""
+        self.configure(f"install = {options!r}\n{code}")
+
     def spawn(self, name, *arguments):
         return self.processes.spawn(name, sys.executable, "-m", "celery", "-A", "shop", *arguments, start_new_session=True)
 
@@ -145,6 +149,10 @@ class Site:
 
     def operate(self, action, task_id):
         self.cluster.command("job", action, self.job(task_id)["job_id"])
+
+    def log(self, task_id):
+        entries = self.cluster.get(f"/v1/logs?filter.job_id={self.job(task_id)['job_id']}&filter.types=BIZ")["entries"]
+        return [entry["text"] for entry in entries]
 
     def count(self, counter, queue="celery"):
         return int(self.cluster.get(f"/v1/jobs/counts?node_group={self.prefix}.{queue}")["total"][counter])

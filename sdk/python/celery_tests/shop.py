@@ -1,6 +1,7 @@
 """The application under test. Its tasks count their starts in Redis, and wait there until a test releases them."""
 
 import ctypes
+import logging
 import os
 import signal
 import time
@@ -8,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from billiard.connection import Connection
-from celery import Celery, current_app, shared_task
+from celery import Celery, current_app, shared_task, signals
 from celery.exceptions import Ignore, Reject, WorkerShutdown
 from celery.utils.log import get_task_logger
 
@@ -17,8 +18,8 @@ import raftsman.celery
 
 def create_app(folder):
     created, file, settings = Celery("shop"), folder / "shop_settings.py", {}
-    raftsman.celery.install(created)
     exec(file.read_text() if file.exists() else "", {}, settings)
+    raftsman.celery.install(created, **dict.fromkeys(settings.pop("install", ()), True))
     created.conf.update(settings)
     return created
 
@@ -128,6 +129,63 @@ def length(value):
 def tick(self):
     count_start(self.request.id)
     current_app.backend.client.sadd("origins", self.request.origin)
+
+
+@shared_task(bind=True)
+def stamp_start(self, tenant, retries=0):
+    current_app.backend.client.rpush("start times", time.time())
+    if self.request.retries < retries:
+        raise self.retry(countdown=0)
+
+
+@shared_task(bind=True, max_retries=1, default_retry_delay=0)
+def give_up(self, secret):
+    current_app.backend.client.sadd("reprs", self.request.argsrepr)
+    raise self.retry()
+
+
+@shared_task
+def note_failure(_request, _error, _traceback, note):
+    count_start(note)
+
+
+@shared_task
+def repeat(text, times):
+    return text * times
+
+
+@shared_task
+def log_everywhere(name):
+    logging.getLogger("isolated").propagate = False
+    for logger in (get_task_logger(__name__), logging.getLogger("library"), logging.getLogger("isolated")):
+        logger.warning("%s from %s", name, logger.name)
+    logging.getLogger("library").debug("below the level")
+
+
+@shared_task(bind=True, acks_late=True, reject_on_worker_lost=True)
+def audit(self):
+    record_event("task", self.request.id, self.request.headers.get("trace"))
+
+
+def record_event(name, celery_id, trace):
+    """The first event of the kind that a test has named kills its process."""
+    redis = current_app.backend.client
+    if redis.srem("crash in", name):
+        os.kill(os.getpid(), signal.SIGKILL)
+    redis.rpush("events", f"{name} {celery_id} {trace}")
+
+
+def before_publish(headers, **_):
+    headers["trace"] = count_start("trace")
+    record_event("before", headers["id"], headers["trace"])
+
+
+def after_publish(headers, **_):
+    record_event("after", headers["id"], headers["trace"])
+
+
+signals.before_task_publish.connect(before_publish, sender="shop.audit")
+signals.after_task_publish.connect(after_publish, sender="shop.audit")
 
 
 @shared_task(bind=True, name="shop." + "very_long_" * 8)

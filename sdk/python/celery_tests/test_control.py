@@ -29,6 +29,18 @@ def test_a_command_for_a_dead_worker_ends_without_an_alarm(site):
     assert site.alarms() <= {"tasktracker_offline"}
 
 
+def test_a_replaced_worker_leaves_no_alarm_for_its_control_queue(site):
+    site.kill(site.worker())
+    site.worker()  # It greets the lost worker, which still counts as online.
+
+    def subjects():
+        alarms = site.cluster.get("/v1/alarms")["alarms"]
+        return {alarm["subject"].partition("/")[0] for alarm in alarms if site.prefix in alarm["subject"]}
+
+    wait_until(subjects, "the lost worker raises an alarm", timeout_seconds=120, pause_seconds=1)
+    assert (site.alarms(), subjects()) == ({"tasktracker_offline"}, {f"{site.prefix}.celery"})
+
+
 def test_commands_reach_a_busy_worker(site):
     worker = site.worker("-c", "1", "--prefetch-multiplier", "1")
     control = site.app.control

@@ -39,13 +39,21 @@ def test_a_django_project_follows_the_guide(site):
     run(*sync, cwd=site.folder)
     site.processes.spawn("worker", *worker, start_new_session=True).wait_for_output(r" ready\.$")
     assert manage("shell", "-c", "from mysite.tasks import remind; print(remind.delay('ann').get(40))").endswith("ann\n")
+    assert manage("shell", "-c", "from mysite.tasks import *; print(recognise.delay('ann', 7).get(40))").endswith("7 of ann\n")
     site.operate("trigger", "send-reminders")
-    wait_until(lambda: site.count("succeeded") == 2)
+    wait_until(lambda: site.count("succeeded") == 3)
     site.cluster.command(*token[1:])
     pending[pending.index("shop.celery")] = f"{site.prefix}.celery"
     assert "send-reminders" in site.cluster.command(*pending[1:])
     run(*remove, cwd=site.folder)
     assert not site.cluster.command(*pending[1:], "-o", "id")
+
+
+@pytest.mark.quick
+def test_the_environment_can_name_the_broker(site, monkeypatch):
+    monkeypatch.setenv("CELERY_BROKER_URL", site.url)
+    site.configure("broker_url = result_backend")
+    assert site.job(add.delay(1, 2).id)["state"] == "READY"
 
 
 def test_an_old_worker_continues_its_chains_in_the_cluster(site):

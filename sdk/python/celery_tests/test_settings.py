@@ -124,7 +124,7 @@ def test_celerys_test_worker_needs_no_install_and_opens_its_queues_together(site
 def test_one_module_uses_celerys_internals():
     internal = re.compile(
         r"(from|import) (billiard|celery\.(app|backends|concurrency|utils|worker))"
-        r"|^(?!from).*(?<!self)(?<!session)\._(?!_|replace)",
+        r"|^(?!from).*(?<!self)(?<!session)(?<!gate)(?<!super\(\))\._(?!_|replace|asdict)",
         re.M,
     )
     files = Path(raftsman.celery.__file__).parent.rglob("*.py")

@@ -20,16 +20,38 @@ from ._broker._senders import sending_task
 from ._broker._transport import Transport
 from ._cluster import SCHEME
 from ._messages import MessageTooLarge
+from ._options import Options, add_options
 from ._worker._steps import add_worker_steps
 
 __all__ = ["MessageTooLarge", "install"]
 
 
-def install(app: Celery) -> None:
+def install(
+    app: Celery,
+    *,
+    publish_signals: bool = False,
+    hide_arguments: bool = False,
+    large_messages: bool = False,
+    capture_logs: bool = False,
+    fail_on_throws: bool = False,
+    gates: bool = False,
+) -> None:
     """Lets `app` use a `raftsman://` broker URL. With any other URL, the application behaves as before.
 
-    Call it in the module that creates the application. It reads no settings and opens no connection.
+    Call it in the module that creates the application. It reads no settings and opens no connection. A further call can add
+    options, but turns none off.
+
+    Args:
+        publish_signals: Sends `before_task_publish` and `after_task_publish` for each occurrence of a synced schedule, in the
+            worker and before its task starts.
+        hide_arguments: Sends each task as a secret payload, which only its worker receives. It needs feature level 19.
+        large_messages: Stores a body above 1 MiB in the result backend, which must be Redis, `django-db` or `file://`.
+        capture_logs: Copies a task's records from all loggers to its job log. These lines are never hidden.
+        fail_on_throws: Ends a task that raises an exception from `throws` as FAILED and dismissed, instead of SUCCEEDED.
+            It takes effect from feature level 19.
+        gates: Keeps workers from prefetching, as a registered task with `raftsman_gate` does. Set it if only calls have gates.
     """
+    add_options(app, Options(publish_signals, hide_arguments, large_messages, capture_logs, fail_on_throws, gates))
     _internals.wrap_sending(sending_task, batching)
     if app not in installed_apps:
         installed_apps.add(app)

@@ -25,6 +25,8 @@ class Caller(NamedTuple):
     timeout_max: float | None = None
     #: Yields a key for each task that is sent, if another execution of the run may send the same tasks.
     idempotency_keys: Iterator[str] | None = None
+    #: The application that sends a task. Several can have the same broker URL, but different options.
+    app: Celery | None = None
 
     def timeout(self, request_timeout: float) -> float:
         """Returns for how many seconds a request is retried."""
@@ -65,11 +67,12 @@ def current_claim() -> dict[str, str] | None:
     return current_caller.get().claim or next(iter(_running_claims), None)
 
 
-def publish_timeout(app: Celery, retry: bool | None) -> contextlib.AbstractContextManager[None]:
+def sending_for(app: Celery, retry: bool | None) -> contextlib.AbstractContextManager[None]:
     """Applies the option `retry`. Its default, `task_publish_retry`, does not apply in a task, where it would break chains."""
     caller = current_caller.get()
     is_thread_of_task = bool(_running_claims) and threading.current_thread() is not threading.main_thread()
     is_in_task = caller.is_in_task or is_thread_of_task or is_in_worker_task()
     if retry is None:
         retry = is_in_task or app.conf.task_publish_retry
-    return calling_with(is_in_task=is_in_task, timeout_max=caller.timeout_max if retry else app.conf.broker_connection_timeout)
+    timeout_max = caller.timeout_max if retry else app.conf.broker_connection_timeout
+    return calling_with(app=app, is_in_task=is_in_task, timeout_max=timeout_max)

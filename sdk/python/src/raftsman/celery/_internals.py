@@ -38,12 +38,18 @@ CONNECTION_STEP = "celery.worker.consumer.connection:Connection"
 
 _HOOKED_METHODS = {
     "celery.worker.consumer:Consumer": ("connect", "on_ready", "update_strategies", "reset_rate_limits"),
-    "celery.worker.request:Request": ("revoked", "reject", "on_timeout", "_announce_revoked", "_context"),
+    "celery.worker.request:Request": ("revoked", "reject", "on_timeout", "info", "_announce_revoked", "_context"),
+}
+_BACKEND_KINDS = {
+    "celery.backends.redis.RedisBackend": "redis",
+    "celery.backends.filesystem.FilesystemBackend": "file",
+    "django_celery_results.backends.database.DatabaseBackend": "django-db",
 }
 #: For how many seconds a shutdown waits for the next part of a result. Its process may have died.
 _RESULT_PART_WAIT = 10.0
 _UNSENT_BODY = "Callback error: "
 _TRACER_FRAME = re.compile(r'^  File ".*/celery/app/trace\.py".*\n(?:    .*\n)*', re.MULTILINE)
+_RETRY_ARGUMENTS = re.compile(r"(Can't retry .+?\]) args:.*")
 #: The header with the run id of an operator's retry. Celery copies it to the task's own retries.
 _WITHDRAWAL = "raftsman_retried_run"
 _followed_withdrawals = LimitedSet(maxlen=state.REVOKES_MAX)
@@ -79,14 +85,27 @@ class Producer(kombu.Producer):
         return hash(entity) not in self.connection.declared_entities and super().maybe_declare(entity, *arguments, **options)
 
 
+def registered_task(app: Celery, name: str) -> Task | None:
+    """Reading `tasks` is an error in an application that must be finalized explicitly."""
+    return (app.tasks if app.autofinalize else app._tasks).get(name)
+
+
+def task_attribute(task: Task, name: str) -> Any:
+    """The decorator puts its options into a class, where a function would become a method."""
+    attributes = vars(type(task))
+    if attributes.get("_decorated") and inspect.isfunction(attributes.get(name)):
+        return attributes[name]
+    return getattr(task, name, None)
+
+
 @functools.cache
-def wrap_sending(around_task: Callable[[Celery, dict[str, Any]], Any], around_group: Callable[[], Any]) -> None:
+def wrap_sending(around_task: Callable[[Celery, tuple[Any, ...], dict[str, Any]], Any], around_group: Callable[[], Any]) -> None:
     """Sends each task and each group within a context manager. The first may change the options, which no transport sees."""
     send_task, send_group = Celery.send_task, celery.group.apply_async
 
     @functools.wraps(send_task)
     def wrapped_task(self: Celery, /, *arguments: Any, **options: Any) -> Any:
-        with around_task(self, options):
+        with around_task(self, arguments, options):
             return send_task(self, *arguments, **options)
 
     @functools.wraps(send_group)
@@ -95,6 +114,17 @@ def wrap_sending(around_task: Callable[[Celery, dict[str, Any]], Any], around_gr
             return send_group(*arguments, **options)
 
     Celery.send_task, celery.group.apply_async = wrapped_task, wrapped_group
+
+
+def backend_kind(backend: Any) -> str | None:
+    """Names the class or base class of a backend that can store large messages. Importing these needs optional packages."""
+    classes = (f"{base.__module__}.{base.__name__}" for base in type(backend).__mro__)
+    return next(filter(None, map(_BACKEND_KINDS.get, classes)), None)
+
+
+def django_group_results(backend: Any) -> Any:
+    """Returns the rows in the database that is written to, because a replica may be behind."""
+    return backend.GroupModel._default_manager.using(sys.modules["django.db"].router.db_for_write(backend.GroupModel))
 
 
 # Schedules
@@ -219,6 +249,8 @@ def finish_reading_results(consumer: Any) -> None:
 class TaskHooks(Protocol):
     """Follows one request."""
 
+    is_hidden: bool
+
     def start(self, apply_async: Callable[..., Any], trace: Any, args: Any, **options: Any) -> Any:
         """Replaces the pool's `apply_async`."""
 
@@ -324,6 +356,11 @@ def _with_hooks(base: Any, pool: Any, on_request: Callable[[WorkerRequest], Task
                 raise WorkerTerminate(1)
             super().cancel(*arguments, **options)
 
+        def info(self, *arguments: Any, **options: Any) -> Any:
+            # The cluster stores the replies to `inspect`.
+            hidden = {"args": "(hidden)", "kwargs": "(hidden)"} if self.raftsman_hooks.is_hidden else {}
+            return {**super().info(*arguments, **options), **hidden}
+
         def revoked(self) -> bool:
             return self.raftsman_hooks.may_be_revoked() and bool(super().revoked())
 
@@ -375,6 +412,12 @@ class WorkerRequest:
     def was_cancelled_by_worker(self) -> bool:
         """Whether the worker has stopped the task, as in a cold shutdown."""
         return bool(self._request._already_cancelled)
+
+    @property
+    def passes_result_on(self) -> bool:
+        """Whether the task's return value becomes an argument of another task."""
+        context = self._request._context
+        return bool(context.chain or context.chord or context.callbacks)
 
     def counting_chords(self) -> list[dict[str, Any]]:
         """Returns the bodies of the chords that count this task or its chain. A backend that polls the members counts nothing."""
@@ -481,6 +524,11 @@ def guard_django_chord_counts() -> None:
 def current_failure() -> Any:
     """Returns the exception that is being handled, in the form in which the pool reports failures."""
     return ExceptionInfo()
+
+
+def without_arguments(text: str) -> str:
+    """Celery puts the arguments into the message of `MaxRetriesExceededError`."""
+    return _RETRY_ARGUMENTS.sub(r"\1", text)
 
 
 def read_traced(traced: Any) -> tuple[Any, str]:

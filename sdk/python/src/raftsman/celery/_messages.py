@@ -1,6 +1,7 @@
 """Converts between kombu's messages and jobs.
 
 The body is the payload, which the cluster never decodes. The headers and the properties are two params that hold JSON.
+A hidden message has a secret payload, and a secret param with the headers that show its arguments.
 Waiting jobs outlive a release, so this format must stay readable.
 """
 
@@ -8,6 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import uuid
+from collections.abc import Iterable
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
@@ -22,12 +24,17 @@ from .._encoding._time_format import format_timestamp
 from ._cluster import Cluster, fit_name
 from ._internals import message_without_id, parse_eta
 
-#: A message in the form of kombu's virtual transports.
+#: A message in the form of kombu's virtual transports. It may also have `is_hidden`, and further `params` for its job.
 Message = dict[str, Any]
 
 HEADERS, PROPERTIES = "celery.headers", "celery.properties"
 #: The param with the sender's prefix. The name of a node group does not show where its prefix ends.
 PREFIX = "celery.prefix"
+#: The header with the evaluated options `raftsman_gate` and `raftsman_key`.
+GATE_HEADER = "raftsman_gate"
+#: The text of the arguments. If a call sets these options, Celery also passes them as properties.
+ARGUMENT_HEADERS = ("argsrepr", "kwargsrepr")
+_HIDDEN_HEADERS = "celery.hidden_headers"
 _BODY_BYTES_MAX, _PARAMS_BYTES_MAX = 1 << 20, 64 << 10
 #: The options of `apply_async` that a template supports, apart from routing and encoding.
 TEMPLATE_OPTIONS = ("time_limit", "soft_time_limit", "shadow", "ignore_result", "argsrepr", "kwargsrepr")
@@ -40,16 +47,21 @@ class MessageTooLarge(EncodeError):
 
 def to_job(cluster: Cluster, queue: str, message: Message) -> dict[str, Any]:
     """Returns the API's `Job` without a task id. Raises `MessageTooLarge`."""
-    headers, properties, body = message["headers"], _without_body_encoding(message["properties"]), message["body"]
-    name = str(headers.get("task") or "message")
-    data = body.encode() if isinstance(body, str) else bytes(body)
+    headers, properties, data = message["headers"], _without_body_encoding(message["properties"]), body_bytes(message)
+    name, secret_params = str(headers.get("task") or "message"), {}
+    if message.get("is_hidden"):
+        secret_params[_HIDDEN_HEADERS] = json.dumps({key: headers[key] for key in ARGUMENT_HEADERS if key in headers})
+        headers, properties = _without_arguments(headers), _without_arguments(properties)
     params = {HEADERS: json.dumps(headers), PROPERTIES: json.dumps({**properties, "encoding": message["content-encoding"]})}
+    params.update(message.get("params", ()))
     if cluster.prefix and headers.get("id"):
         params[PREFIX] = cluster.prefix
-    params_bytes = sum(len(key) + len(value) for key, value in params.items())
+    params_bytes = sum(len(key) + len(value) for key, value in (*params.items(), *secret_params.items()))
     for part, size, limit in (("arguments", len(data), _BODY_BYTES_MAX), ("headers", params_bytes, _PARAMS_BYTES_MAX)):
         if size > limit:
             fix = "store large data elsewhere, and pass a reference to it"
+            if part == "arguments":
+                fix += ", or use install(app, large_messages=True) and a queue without a fanout exchange"
             raise MessageTooLarge(f"the {part} of {name} have {size} bytes, but at most {limit} are allowed; {fix}")
     job = {
         "node_group": cluster.node_group(queue),
@@ -61,13 +73,46 @@ def to_job(cluster: Cluster, queue: str, message: Message) -> dict[str, Any]:
     }
     if eta := _future_eta(headers):
         job["trigger_time"] = format_timestamp(eta + timedelta(microseconds=999))
+    if secret_params:
+        job.update(secret_payload=True, secret_params=secret_params)
+    if gate := gate_of(headers):
+        job["gate"] = gate
     return job
+
+
+def gate_of(headers: dict[str, Any]) -> dict[str, Any] | None:
+    """Returns the API's `JobGate` of a message that has one."""
+    header = headers.get(GATE_HEADER)
+    return {**header["gate"], "key": header["key"]} if isinstance(header, dict) and header.get("gate") else None
+
+
+def body_bytes(message: Message) -> bytes:
+    """A serializer returns text or bytes."""
+    body = message["body"]
+    return body.encode() if isinstance(body, str) else bytes(body)
+
+
+def is_oversized(message: Message) -> bool:
+    """Whether the body exceeds the size of a payload."""
+    return len(body_bytes(message)) > _BODY_BYTES_MAX
+
+
+def is_hidden(push: dict[str, Any]) -> bool:
+    """Whether the arguments of a dispatched job are hidden."""
+    return _HIDDEN_HEADERS in push["params"]
+
+
+def with_param(message: Message, name: str, value: str) -> Message:
+    """Returns a copy whose job gets a further param."""
+    return {**message, "params": {**message.get("params", {}), name: value}}
 
 
 def from_job(job: dict[str, Any]) -> Message:
     """Returns the message of a dispatched or stored job. Raises `ValueError` if it holds none."""
     try:
         headers, properties = (dict(json.loads(job["params"][name])) for name in (HEADERS, PROPERTIES))
+        if is_hidden(job):
+            headers.update(json.loads(job["params"][_HIDDEN_HEADERS]))
         delivery_info = {**properties["delivery_info"], "redelivered": job.get("attempt", 1) > 1}
     except (KeyError, TypeError, ValueError):
         raise ValueError("the job is not a Celery message; send it with Celery, or to another node group") from None
@@ -80,12 +125,13 @@ def from_job(job: dict[str, Any]) -> Message:
         "content-encoding": properties.pop("encoding", None),
         "headers": headers,
         "properties": _without_body_encoding(properties),
+        "is_hidden": is_hidden(job),
     }
 
 
-def decode(app: Celery, message: Message) -> Any:
-    """Returns the body, or `None` if it is invalid or not among the application's `accept_content`."""
-    accept = serialization.prepare_accept_content(app.conf.accept_content)
+def decode(message: Message, accept_content: Iterable[str]) -> Any:
+    """Returns the body, or `None` if it is invalid or its content type is not accepted."""
+    accept = serialization.prepare_accept_content(accept_content)
     encoding = {"content_type": message["content-type"], "content_encoding": message["content-encoding"]}
     try:
         return kombu.Message(message["body"], headers=message["headers"], accept=accept, **encoding).decode()
@@ -96,7 +142,7 @@ def decode(app: Celery, message: Message) -> Any:
 def add_missing_headers(app: Celery, message: Message) -> None:
     """Task protocol 1 has the name, id and ETA only in the body. Workers also accept them in the headers."""
     if "task" not in message["headers"] and (celery_id := message["properties"].get("correlation_id")):
-        body = decode(app, message)
+        body = decode(message, app.conf.accept_content)
         if isinstance(body, dict) and body.get("id") == celery_id and {"task", "args"} <= body.keys():
             message["headers"] = {**message["headers"], **{name: body.get(name) for name in ("task", "id", "eta")}}
 
@@ -135,6 +181,10 @@ def assign_id(message: Message, push: dict[str, Any]) -> None:
 def first_run_id(push: dict[str, Any]) -> str:
     """Returns the run that an operator's retry continues, or else the dispatched run."""
     return str(push.get("checkpoint_scope") or push["run_id"])
+
+
+def _without_arguments(fields: dict[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in fields.items() if name not in ARGUMENT_HEADERS}
 
 
 def _without_body_encoding(properties: dict[str, Any]) -> dict[str, Any]:

@@ -43,6 +43,8 @@ def sync(context: click.Context, dry_run: bool, allow_skipped: bool, remove: boo
         click.echo(f"{change.outcome:<10} {change.name}: {change.detail}")
     if not remove and (warning := _job_set.scheduler_warning(app.conf.beat_scheduler)):
         click.echo(f"Warning: {warning}", err=True)
+    if warning := _job_set.signals_warning(app, found, changes):
+        click.echo(f"Warning: {warning}", err=True)
     outcomes = [change.outcome for change in changes]
     if _job_set.INVALID in outcomes:
         raise click.ClickException("nothing was changed; correct the invalid entries")

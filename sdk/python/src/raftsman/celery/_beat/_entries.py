@@ -9,14 +9,16 @@ from typing import Any
 
 from celery import Celery, Task, schedules
 from celery.beat import BeatLazyFunc
-from celery.exceptions import QueueNotFound
+from celery.exceptions import ImproperlyConfigured, QueueNotFound
 from kombu.exceptions import KombuError
 
 from ..._encoding._time_format import format_duration
 from ..._runtime._job_log import truncate_middle
 from .._cluster import Cluster, fit_name
+from .._gates import apply_gate
 from .._internals import needs_result_cleanup, task_options
-from .._messages import TEMPLATE_OPTIONS, template, to_job
+from .._messages import TEMPLATE_OPTIONS, is_oversized, template, to_job
+from .._options import options_of
 
 _OPTIONS = {*TEMPLATE_OPTIONS, "queue", "exchange", "routing_key", "delivery_mode", "priority", "expires"}
 _OPTIONS |= {"headers", "serializer", "compression", "retry", "retry_policy"}
@@ -51,8 +53,11 @@ def definition(app: Celery, cluster: Cluster, name: str, entry: dict[str, Any]) 
             raise NotExpressible("BeatLazyFunc computes an argument for each run")
         options = _options(app, entry, args, kwargs)
         queue = _queue(options)
-        job = to_job(cluster, queue, template(app, entry["task"], args, kwargs, {**options, "routing_key": queue}))
-    except (KombuError, QueueNotFound, TypeError) as error:
+        message = template(app, entry["task"], args, kwargs, {**options, "routing_key": queue})
+        if options_of(app).large_messages and is_oversized(message):
+            raise NotExpressible("its arguments exceed the size of a job's payload")
+        job = to_job(cluster, queue, {**message, "is_hidden": options_of(app).hide_arguments})
+    except (ImproperlyConfigured, KombuError, QueueNotFound, TypeError) as error:
         raise ValueError(str(error)) from None
     if (expires := options.get("expires")) is not None:
         if not isinstance(expires, (int, float)):
@@ -75,6 +80,7 @@ def _options(app: Celery, entry: dict[str, Any], args: list[Any], kwargs: dict[s
         if type(task).apply_async is not Task.apply_async:
             raise NotExpressible("the task's class overrides apply_async, which the cluster would not call")
         options = {**task_options(task), **options}
+    apply_gate(entry["task"], task, args, kwargs, options)
     routed = app.amqp.router.route(options, entry["task"], args, kwargs, task)
     options = {name: value for name, value in routed.items() if value is not None}
     if unknown := options.keys() - _OPTIONS:

@@ -12,12 +12,14 @@ from ...errors import RaftsmanError
 from .._apps import broker_url, is_raftsman_url
 from .._cluster import BULK_MAX, Cluster, chunks, cluster_at, fit_name
 from .._internals import filter_entries, is_known_scheduler
+from .._options import options_of
+from .._worker._publish_signals import has_handlers
 from ._entries import NotExpressible, definition
 
 logger = logging.getLogger("raftsman")
 
 _REASON = "celery raftsman sync"
-INVALID, SKIPPED, _RESTARTED = "invalid", "skipped", "restarted"
+INVALID, SKIPPED, _RESTARTED, _PRUNED = "invalid", "skipped", "restarted", "pruned"
 
 
 class Change(NamedTuple):
@@ -45,6 +47,8 @@ def sync(
             changes.append(Change(SKIPPED, name, str(error)))
         except ValueError as error:
             changes.append(Change(INVALID, name, str(error)))
+    for job in jobs.values():
+        cluster.require_level(job)
     wanted = [_task(job) for job in jobs.values()]
     members = _members(app, cluster)
     obsolete = [member["task"] for member in members if member["task"] not in wanted]
@@ -68,9 +72,7 @@ def sync(
         for change in _apply(app, cluster, ended, {}, dry_run=False):
             if change.outcome in (INVALID, _RESTARTED):
                 raise RaftsmanError(f"cannot restart the cancelled schedule {change.name} ({change.detail}); sync again")
-    return changes + [
-        Change("pruned", task["task_id"], f"in {task['node_group']}; its due runs still start") for task in obsolete
-    ]
+    return changes + [Change(_PRUNED, task["task_id"], f"in {task['node_group']}; its due runs still start") for task in obsolete]
 
 
 def skip_synced_entries(sender: Any, **_: Any) -> None:
@@ -92,6 +94,17 @@ def skip_synced_entries(sender: Any, **_: Any) -> None:
         return not is_synced
 
     filter_entries(sender.scheduler, may_send)
+
+
+def signals_warning(app: Celery, entries: dict[str, dict[str, Any]], changes: list[Change]) -> str | None:
+    """Returns a warning if the application may rely on signals that only beat would send."""
+    synced = [entries[change.name]["task"] for change in changes if change.outcome not in (INVALID, SKIPPED, _PRUNED)]
+    if options_of(app).publish_signals or not any(map(has_handlers, synced)):
+        return None
+    return (
+        "before_task_publish or after_task_publish has handlers, but is not sent for synced schedules;"
+        " use install(app, publish_signals=True)"
+    )
 
 
 def scheduler_warning(scheduler: str | type) -> str | None:

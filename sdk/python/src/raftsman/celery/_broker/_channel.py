@@ -12,11 +12,14 @@ from kombu.exceptions import OperationalError
 from kombu.transport import virtual
 
 from .._apps import exchange_problem
+from .._caller import current_caller
 from .._cluster import broker_errors
-from .._messages import Message, add_missing_headers, assign_id, from_job, is_template
-from . import _control, _fanout, _queues
+from .._messages import Message, add_missing_headers, assign_id, from_job, is_oversized, is_template
+from .._options import options_of
+from . import _control, _fanout, _large, _queues
 from ._purge import purge
 from ._session import Delivery, QueueSession
+from ._stored_chords import store_chord
 from ._topics import TopicExchange
 
 Callback = Callable[[virtual.Message], None]
@@ -78,9 +81,11 @@ class Channel(virtual.Channel):
         app, cluster = self.connection.app, self.connection.cluster
         message["properties"]["delivery_info"].update(exchange=exchange, routing_key=routing_key)
         add_missing_headers(app, message)
+        if "task" in message["headers"] and options_of(self._sending_app).hide_arguments:
+            message = {**store_chord(self._sending_app, message), "is_hidden": True}
         with broker_errors():
             if not exchange:
-                _queues.publish(cluster, routing_key, message)
+                self._publish_to_queue(message, routing_key)
             elif _control.is_reply_exchange(exchange):
                 _control.send_reply(app, message)
             elif _control.is_command_exchange(exchange):
@@ -154,6 +159,17 @@ class Channel(virtual.Channel):
     # `ReceivedMessage` handles acknowledgements. The cluster stores neither bindings nor reply queues.
     basic_ack = basic_reject = _queue_bind = after_reply_message_received = _do_nothing
 
+    @property
+    def _sending_app(self) -> Any:
+        return current_caller.get().app or self.connection.app
+
+    def _publish_to_queue(self, message: Message, queue: str) -> None:
+        app = self._sending_app
+        if options_of(app).large_messages and "task" in message["headers"] and is_oversized(message):
+            _large.publish(app, self.connection.cluster, queue, message)
+        else:
+            _queues.publish(self.connection.cluster, queue, message)
+
     def _publish_to_exchange(self, message: Message, exchange: str, routing_key: str) -> None:
         # Other brokers know the bindings that the workers have declared, so the publisher may have declared none.
         bound = [queue for queue in list(self.connection.app.amqp.queues.values()) if _is_bound(queue, exchange)]
@@ -168,7 +184,7 @@ class Channel(virtual.Channel):
         if not queues:
             raise OperationalError(f"no queue is bound to exchange {exchange!r} with key {routing_key!r}; add it to task_queues")
         for name in queues:
-            _queues.publish(self.connection.cluster, name, message)
+            self._publish_to_queue(message, name)
 
     def _deliver(self, callback: Callback, no_ack: bool, shared_queue: str | None, delivery: Delivery) -> None:
         with delivery.lock:
@@ -176,12 +192,15 @@ class Channel(virtual.Channel):
                 delivery.give_back()
             if delivery.has_ended:
                 return
+            if not delivery.stored_body and (reference := _large.reference_of(delivery.push)):
+                delivery.session.threads.submit(functools.partial(_large.load, self.connection.app, delivery, reference))
+                return
             delivery.is_started = True
         try:
             if shared_queue and _fanout.is_broadcast(delivery):
                 _fanout.copy_to_queue(shared_queue, delivery)
                 return
-            fields = from_job(delivery.push)
+            fields = {**from_job(delivery.push), **delivery.stored_body}
         except ValueError as error:
             delivery.fail(str(error))
             return

@@ -18,6 +18,7 @@ from .._cluster import Cluster
 from .._messages import Message, from_job, to_job
 from . import _queues
 from ._session import Delivery
+from ._stored_chords import CHORD_PARAM
 
 #: The param of a broadcast that lists the queues to which the sender has submitted the message.
 _SERVED = "celery.queues"
@@ -51,6 +52,7 @@ def copy_to_queue(queue: str, delivery: Delivery) -> None:
         return
     key = hashlib.sha256(f"{push['parent']['run_id'].partition('/')[0]} {queue}".encode()).hexdigest()
     message["headers"]["eta"] = None
+    message["params"] = {name: value for name, value in push["params"].items() if name == CHORD_PARAM}
     job = {**to_job(cluster, queue, message), "task_id": key}
 
     def copy() -> None:

@@ -48,6 +48,8 @@ class Outbox:
         self._error: Exception | None = None
         #: A copy of the context, such as that of an asyncio task, can outlive the group.
         self.is_open = True
+        #: The ids of the groups whose chord is in the result backend already.
+        self.stored_chords: set[str] = set()
 
     def add(self, cluster: Cluster, job: dict[str, Any], then: Continuation) -> None:
         """The next batch fills while one is in flight, so this blocks only if the job does not fit into it."""

@@ -12,7 +12,7 @@ import functools
 import hashlib
 import logging
 from collections.abc import Iterable, Iterator
-from typing import Any
+from typing import Any, Callable
 
 from celery import Celery
 from kombu.utils import json
@@ -53,12 +53,14 @@ def publish(cluster: Cluster, queue: str, message: Message) -> None:
     submit(cluster, to_job(cluster, queue, message), message["headers"].get("id"))
 
 
-def submit(cluster: Cluster, job: dict[str, Any], celery_id: object) -> None:
-    """Returns once the job is committed, or is in the outbox of its group."""
+def submit(cluster: Cluster, job: dict[str, Any], celery_id: object, on_commit: Callable[[str], None] = lambda _: None) -> None:
+    """Returns once the job is committed, or is in the outbox of its group. `on_commit` gets the job's id."""
+    cluster.require_level(job)
     celery_id = str(celery_id or new_id())
-    finish = functools.partial(_finish_submit, cluster, job, celery_id)
+    finish = functools.partial(_finish_submit, cluster, job, celery_id, on_commit)
     if keys := current_caller.get().idempotency_keys:
-        _submit_once(cluster, job, celery_id, next(keys))
+        if job_id := _submit_once(cluster, job, celery_id, next(keys)):
+            on_commit(job_id)
     elif (outbox := current_outbox.get()) and outbox.is_open:
         outbox.add(cluster, {**job, "task_id": next(_task_ids(celery_id))}, finish)
     else:
@@ -107,7 +109,9 @@ def size(cluster: Cluster, queue: str) -> int:
     return _count(cluster.call(get("jobs", "counts", node_group=cluster.node_group(queue)))["total"], "ready")
 
 
-def _finish_submit(cluster: Cluster, job: dict[str, Any], celery_id: str, job_id: str | None) -> None:
+def _finish_submit(
+    cluster: Cluster, job: dict[str, Any], celery_id: str, on_commit: Callable[[str], None], job_id: str | None
+) -> None:
     """Submits the job unless it has an id already."""
     task_ids = _task_ids(celery_id)
     while job_id is None:
@@ -115,20 +119,23 @@ def _finish_submit(cluster: Cluster, job: dict[str, Any], celery_id: str, job_id
         response = cluster.submit({**job, "task_id": task_id or new_id()})
         if response["outcome"] == "ACCEPTED" or task_id is None:
             job_id = str(response["job_id"])
+    on_commit(job_id)
     if (watched := _watched.get()) and watched[0] == celery_id:
         watched[1].append(job_id)
 
 
-def _submit_once(cluster: Cluster, job: dict[str, Any], celery_id: str, key: str) -> None:
+def _submit_once(cluster: Cluster, job: dict[str, Any], celery_id: str, key: str) -> str | None:
     """Submits the job unless another execution has done so. Its message differs in headers such as `origin`."""
     try:
         for position, task_id in enumerate([*_task_ids(celery_id), new_id()]):
             request_id = hashlib.sha256(f"{key} {celery_id!r} {position}".encode()).hexdigest()
-            if cluster.call(post("jobs", body={**job, "task_id": task_id}, request_id=request_id))["outcome"] == "ACCEPTED":
-                return
+            response = cluster.call(post("jobs", body={**job, "task_id": task_id}, request_id=request_id))
+            if response["outcome"] == "ACCEPTED":
+                return str(response["job_id"])
     except RaftsmanError as error:
         if error.reason != "IDEMPOTENCY_MISMATCH":
             raise
+    return None
 
 
 def _groups(cluster: Cluster) -> Iterator[dict[str, Any]]:

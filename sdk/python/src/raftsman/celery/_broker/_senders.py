@@ -13,24 +13,33 @@ from typing import Any
 
 from celery import Celery
 
+from .. import _gates
 from .._apps import is_raftsman_url
-from .._caller import publish_timeout
-from .._internals import Producer
+from .._caller import sending_for
+from .._internals import Producer, registered_task
 
 #: A connection has no socket, but each new one checks the token with a request. Further threads use Celery's pool.
 _CONNECTIONS_MAX = 64
+#: The first parameters of `send_task`.
+_POSITIONAL = ("name", "args", "kwargs")
 
 #: A stack for each of Celery's pools, so that they are replaced together. `None` is a connection that was not needed yet.
 _idle: weakref.WeakKeyDictionary[Any, list[Any]] = weakref.WeakKeyDictionary()
 
 
 @contextlib.contextmanager
-def sending_task(app: Celery, options: dict[str, Any]) -> Iterator[None]:
-    """Applies the option `retry`, and sets `producer` if the caller has left it open, as `delay` does."""
-    with publish_timeout(app, options.get("retry")), contextlib.ExitStack() as stack:
-        is_open = "producer" in options and not any(map(options.get, ("producer", "publisher", "connection")))
-        if is_open and is_raftsman_url(app.conf.broker_write_url):
-            options["producer"] = _borrow_producer(app, stack)
+def sending_task(app: Celery, arguments: tuple[Any, ...], options: dict[str, Any]) -> Iterator[None]:
+    """Applies the gate and the option `retry`, and sets `producer` if the caller has left it open, as `delay` does."""
+    with sending_for(app, options.get("retry")), contextlib.ExitStack() as stack:
+        if is_raftsman_url(app.conf.broker_write_url):
+            call = {**options, **dict(zip(_POSITIONAL, arguments))}
+            task = options.get("task_type") or registered_task(app, call["name"])
+            _gates.apply_gate(call["name"], task, call.get("args"), call.get("kwargs"), options)
+            if "producer" in options and not any(map(options.get, ("producer", "publisher", "connection"))):
+                options["producer"] = _borrow_producer(app, stack)
+        else:
+            for option in _gates.OPTIONS:  # Another broker would have to encode them as properties.
+                options.pop(option, None)
         yield
 
 

@@ -47,6 +47,8 @@ class Delivery(Execution):
         self.is_started = False
         #: How often the task did not start because its at-most-once mark got no response.
         self.unconfirmed_marks = 0
+        #: The fields of a large message that have been read from the result backend.
+        self.stored_body: dict[str, Any] = {}
         self._return_reason = ""
 
     @property
@@ -72,20 +74,28 @@ class Delivery(Execution):
             {"action": action, "error": truncate_middle(error, self._limits[1]), **({"error_origin": origin} if origin else {})}
         )
 
+    def fail_as_expected(self, error: str) -> None:
+        """Ends the run as FAILED and dismissed. The session must accept such results."""
+        self._end({"action": "EXECUTE_FAILED", "error": truncate_middle(error, self._limits[1]), "dismissed": True})
+
     def give_back(self) -> None:
         """Returns the run to the cluster. That counts as an attempt if the work has started."""
         self._end({"action": "EXECUTE_EXCEPTION"}, "INTERRUPTED" if self.is_started else "NO_SLOT")
 
-    def requeue(self) -> None:
+    def requeue(self, delay: str = "0ms") -> None:
         """Delivers the message again. A snooze, unlike a return, does not pause the dispatch of other messages."""
-        snooze = Request("POST", "/v1/checkpoints/write", {**self.claim, "snooze": "0ms"})
+        snooze = Request("POST", "/v1/checkpoints/write", {**self.claim, "snooze": delay})
         self.end_after(lambda: self.session.cluster.call(snooze), lambda: self.fail("requeued", "EXECUTE_LATER"))
 
     def retry_mark(self) -> None:
-        """Hands the message to its consumer again, within the same execution."""
+        """Lets the task try its at-most-once mark again."""
         with self.lock:
             self.on_stop, self.is_task = None, False
             self.unconfirmed_marks += 1
+        self.deliver_again()
+
+    def deliver_again(self) -> None:
+        """Hands the message to its consumer again, within the same execution."""
         self.session._on_delivery(self)
 
     def end_after(self, call: Callable[[], object], end: Callable[[], None]) -> None:
@@ -152,6 +162,7 @@ class QueueSession(Session):
         self.cluster, self.node_group, self.threads = cluster, identity_fields["node_group"], WorkerPool("raftsman-celery")
         self._capacity, self._on_delivery = capacity, on_delivery
         self.has_ended, self.is_cancelled = threading.Event(), False
+        self.accepts_dismissed_results = False
         self._dismissals: list[threading.Thread] = []
         super().__init__(
             cluster.transport,
@@ -206,6 +217,10 @@ class QueueSession(Session):
             self.cluster.transport.send(request, None, self._closed)
         except (RaftsmanError, RequestAborted) as error:
             logger.warning("cannot dismiss run %s, although %s: %r", run_id, _LATE_SUCCESS, error)
+
+    def _apply_limits(self, limits: dict[str, Any]) -> None:
+        super()._apply_limits(limits)
+        self.accepts_dismissed_results |= bool(limits.get("accepts_dismissed_results"))  # The feature level never falls.
 
     def _usable_slots(self) -> int:
         return self._capacity()

@@ -24,6 +24,8 @@ from ..._support._throttled_log import ThrottledLog
 from ...errors import NotFound, RaftsmanError
 from .._apps import broker_url
 from .._broker._fanout import is_shared
+from .._broker._large import reference_of
+from .._broker._stored_chords import stand_in_body
 from .._caller import current_claim
 from .._cluster import Cluster, cluster_at, describe, fit_name
 from .._internals import parse_eta, request_context
@@ -34,6 +36,7 @@ logger = logging.getLogger("raftsman")
 #: Celery hides tasks with this prefix from its lists.
 TASK_NAME = "celery.raftsman_revoke_cancelled"
 _INTERVAL = 2.0
+_FAILURE_ACTIONS = ("EXECUTE_EXCEPTION", "EXECUTE_LATER", "EXECUTE_FAILED")
 #: The task runs before the others, and outlasts an outage of the result backend.
 _JOB_OPTIONS = {"task_id": TASK_NAME, "priority": -1000, "retry": {"retries_max": 10, "exponential": {"initial": "2s"}}}
 
@@ -128,7 +131,7 @@ def _cancelled_jobs(cluster: Cluster, queue: str, since: str | None, until: str 
     for job in cluster.list_all("jobs", "jobs", queue="FINISHED", states="CANCELLED", **filters):
         attempt = (job["run"].get("attempts") or [{}])[-1]
         # A task without `acks_late` fails with EXECUTE_LATER. A requeue has the same action, but no error.
-        is_known_to_celery = attempt.get("action") in ("EXECUTE_EXCEPTION", "EXECUTE_LATER") and attempt.get("error")
+        is_known_to_celery = attempt.get("action") in _FAILURE_ACTIONS and attempt.get("error")
         if HEADERS in job["spec"].get("params", {}) and not is_known_to_celery:
             yield job
 
@@ -139,7 +142,8 @@ def _revoke(app: Celery, cluster: Cluster, job_id: str, cursor: _Cursor) -> bool
         fields = from_job(job["spec"])
     except (NotFound, ValueError):
         return False
-    body = decode(app, fields)
+    is_unreadable = job["spec"].get("secret_payload") or reference_of(job["spec"])
+    body = stand_in_body(app, job["spec"]) if is_unreadable else decode(fields, app.conf.accept_content)
     request = request_context(fields["headers"], fields["properties"]["delivery_info"], body)
     task = app.tasks.get(request.get("task"))
     backend = (task or app).backend

@@ -7,7 +7,7 @@ from typing import Any
 
 import celery
 
-from .. import _internals
+from .. import _gates, _internals
 from .._apps import broker_url, exchange_problem
 from .._broker._fanout import is_shared
 
@@ -38,6 +38,7 @@ def problems(worker: Any) -> Iterator[str]:
     limit = heartbeat_time_limit(worker.app)
     if limit is not None and not (type(limit) in (int, float) and limit > 0):
         yield f"heartbeat_time_limit in broker_transport_options is {limit!r}; use a positive number of seconds, such as 600"
+    yield from _gates.task_problems(worker.app)
     for queue in worker.app.amqp.queues.consume_from.values():
         if queue.exchange and (problem := exchange_problem(queue.exchange.name, queue.exchange.type)):
             yield problem

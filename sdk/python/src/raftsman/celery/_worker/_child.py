@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import contextlib
 import contextvars
+import functools
 import itertools
-import logging
 import mmap
 import os
 import sys
@@ -17,26 +17,38 @@ from celery.exceptions import ImproperlyConfigured, SoftTimeLimitExceeded
 
 from ..._api._request import Request, Sender
 from ..._runtime._error_origin import error_origin
-from ..._runtime._job_log import JobLogBuffer, level_name
+from ..._runtime._job_log import JobLogBuffer
 from ...errors import NotApplied, OutcomeUnknown
 from .._broker._queues import record_successors
 from .._caller import calling_with, running_task
 from .._cluster import cluster_at
 from .._internals import current_failure, watch_chord_bodies, wrap_chord_counts
+from ._publish_signals import send_publish_signals
+from ._task_log import start_capture, stop_capture
 
-_log_buffer: contextvars.ContextVar[JobLogBuffer | None] = contextvars.ContextVar("raftsman_task_log", default=None)
 _report: contextvars.ContextVar[Report | None] = contextvars.ContextVar("raftsman_task_report", default=None)
 _repeatable_run: contextvars.ContextVar[str | None] = contextvars.ContextVar("raftsman_repeatable_run", default=None)
 #: The pool's processes share this memory with their parent. It has a byte for each process id that Linux can assign.
 _counted = mmap.mmap(-1, 1 << 22)
 
 
-class Mark(NamedTuple):
-    """The broker URL and the timeout for the at-most-once mark."""
+class Start(NamedTuple):
+    """What the pool's process does around a task."""
 
+    #: The broker URL and the timeout for the calls before the start.
     url: str
     timeout: float
-    is_needed: bool
+    #: The fields that identify the execution.
+    claim: dict[str, str]
+    run_id: str
+    needs_mark: bool
+    captures_all_loggers: bool
+    #: The headers of a schedule's occurrence, if its publish signals are to be sent.
+    published_headers: dict[str, Any] | None
+
+
+class _Unconfirmed(Exception):
+    """The cluster did not confirm a call that the task's start depends on."""
 
 
 @dataclass
@@ -58,55 +70,45 @@ class Report:
     lines: list[dict[str, Any]] = field(default_factory=list)
 
 
-class _TaskLogHandler(logging.Handler):
-    def emit(self, record: logging.LogRecord) -> None:
-        if log_buffer := _log_buffer.get():
-            try:
-                log_buffer.add_line(level_name(record.levelno), self.format(record))
-            except SoftTimeLimitExceeded:
-                raise
-            except Exception:
-                self.handleError(record)
-
-
-_handler, _task_logger = _TaskLogHandler(), logging.getLogger("celery.task")
-
-
-def run_task(
-    claim: dict[str, str], mark: Mark, run_id: str, celery_id: str, trace: Callable[..., Any], *arguments: Any
-) -> Report:
+def run_task(start: Start, celery_id: str, trace: Callable[..., Any], *arguments: Any) -> Report:
     """Calls Celery's tracer. If it needs the mark, that happens only once the cluster will never start this run again."""
     _set_counted(0)  # A killed process may have had the same id.
-    if mark.is_needed:
-        try:
-            request = Request("POST", "/v1/checkpoints/write", {**claim, "at_most_once": True}, sender=Sender.CONNECTED)
-            cluster_at(mark.url).transport.send(request, mark.timeout)
-        except Exception as error:  # The soft time limit can also end the call.
-            may_be_marked = isinstance(error, (NotApplied, OutcomeUnknown, SoftTimeLimitExceeded))
-            return Report(not_started=str(error) or repr(error), may_be_marked=may_be_marked)
-    else:
-        with contextlib.suppress(ImproperlyConfigured):  # A call that needs the client reports this.
-            cluster_at(mark.url)  # Relative paths are resolved before a task can change the directory.
-    _task_logger.addHandler(_handler)  # Celery removes the handlers when it sets up a process.
+    with contextlib.suppress(ImproperlyConfigured):  # A call that needs the client reports this.
+        cluster_at(start.url)  # Relative paths are resolved before a task can change the directory.
     report, log_buffer = Report(), JobLogBuffer(lambda: None)
-    _log_buffer.set(log_buffer)
+    start_capture(log_buffer, of_all_loggers=start.captures_all_loggers)
     _report.set(report)
-    _repeatable_run.set(None if mark.is_needed else run_id)
+    _repeatable_run.set(None if start.needs_mark else start.run_id)
     watch_chord_bodies(_record_chord_error)
     wrap_chord_counts(_counting_member)
     try:
-        with running_task(claim), record_successors(celery_id, report.successors):
+        with running_task(start.claim), record_successors(celery_id, report.successors):
+            if start.published_headers:
+                send_publish_signals(functools.partial(_call_checkpoints, start), start.published_headers, arguments)
+            if start.needs_mark:
+                _call_checkpoints(start, "write", {"at_most_once": True})
             report.traced = trace(*arguments)
+    except _Unconfirmed as error:
+        report.not_started = str(error)
+        report.may_be_marked = isinstance(error.__cause__, (NotApplied, OutcomeUnknown, SoftTimeLimitExceeded))
     except Exception:  # The thread and solo pools would call no callback.
         report.error = current_failure()
     finally:
-        _log_buffer.set(None)
+        stop_capture()
         _report.set(None)
         _repeatable_run.set(None)
         _set_counted(0)
     log_buffer.close()
     report.lines = log_buffer.pending()[0]
     return report
+
+
+def _call_checkpoints(start: Start, operation: str, fields: dict[str, Any]) -> dict[str, Any]:
+    try:
+        request = Request("POST", f"/v1/checkpoints/{operation}", {**start.claim, **fields}, sender=Sender.CONNECTED)
+        return dict(cluster_at(start.url).transport.send(request, start.timeout).value)
+    except Exception as error:  # The soft time limit can also end the call.
+        raise _Unconfirmed(str(error) or repr(error)) from error
 
 
 def is_counted(pid: int | None) -> bool:

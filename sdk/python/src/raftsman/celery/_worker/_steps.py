@@ -16,13 +16,16 @@ from ..._api._levels import CHECKPOINTS_LEVEL, level_error, read_level
 from ..._api._operation import perform
 from ..._api._request import Request
 from ..._runtime._lease_process import LeaseProcess
-from ...errors import NotAllowed, NotApplied
-from .. import _internals
+from ...errors import Conflict, NotAllowed, NotApplied
+from .. import _gates, _internals
 from .._apps import broker_url, check_settings, is_raftsman_url
 from .._broker._session import QueueSession
 from .._broker._transport import Transport
 from .._cluster import SCHEME, Cluster, cluster_at
+from .._messages import gate_of
+from .._options import options_of
 from . import _checks
+from ._body_cleanup import BodyCleanup
 from ._cancellations import CancellationWatch, register_task
 from ._task_run import TaskRun
 
@@ -57,6 +60,8 @@ class RaftsmanSettings(bootsteps.Step):
         if worker.app.conf.get("worker_disable_prefetch"):
             # A running task keeps its slot, so this multiplier prefetches nothing.
             worker.prefetch_multiplier, worker.app.conf.worker_disable_prefetch = 1, False
+        if options_of(worker.app).gates or any(map(_gates.has_gate, worker.app.tasks.values())):
+            worker.prefetch_multiplier = 1  # A gate admits a task at its dispatch, so it must start then.
         register_task(worker.app)
         _internals.guard_django_chord_counts()
         _internals.enable_mingle(SCHEME)
@@ -69,28 +74,30 @@ class RaftsmanHooks(bootsteps.StartStopStep):
 
     def __init__(self, consumer: Any, **options: Any) -> None:
         super().__init__(consumer, **options)
-        self._watch: CancellationWatch | None = None
+        self._watches: list[CancellationWatch | BodyCleanup] = []
         self._lease_process: LeaseProcess | None = None
-        self._consumer = consumer
+        self._consumer, self._options, self._warns_of_prefetch = consumer, options_of(consumer.app), True
         self.enabled = is_raftsman_url(consumer.app.conf.broker_read_url)
         if self.enabled:
             _internals.hook_consumer(
                 consumer,
                 on_connected=functools.partial(_on_connected, consumer),
                 before_ready=self._before_ready,
-                on_request=lambda request: TaskRun(request, consumer.connection.transport.inbox),
+                on_request=self._on_request,
                 # Tasks that wait for an old rate limit would otherwise keep their slots until that limit lets them start.
                 on_dropped=lambda message: message.delivery.give_back(),
             )
 
     def start(self, consumer: Any) -> None:
-        """Starts to watch for tasks that are cancelled before a worker has received them."""
-        self._watch = CancellationWatch(consumer.app, consumer.connection.transport.cluster)
+        """Starts to watch for tasks that are cancelled before a worker has received them, and for unneeded bodies."""
+        self._watches = [CancellationWatch(consumer.app, consumer.connection.transport.cluster)]
+        if self._options.large_messages:
+            self._watches.append(BodyCleanup(consumer.app, consumer.connection.transport.cluster))
 
     def stop(self, consumer: Any) -> None:
         """Returns the prefetched tasks at the start of a shutdown, so that they do not wait for the running ones."""
-        if self._watch:
-            self._watch.stop()
+        for watch in self._watches:
+            watch.stop()
         if consumer.connection:
             consumer.connection.transport.give_back(include_started=False)
         _internals.finish_reading_results(consumer)
@@ -103,6 +110,16 @@ class RaftsmanHooks(bootsteps.StartStopStep):
         signals.worker_shutting_down.disconnect(self._on_shutdown_signal, dispatch_uid=id(self))
         if self._lease_process:
             self._lease_process.stop()
+
+    def _on_request(self, request: _internals.WorkerRequest) -> TaskRun:
+        if self._warns_of_prefetch and gate_of(request.message.headers) and self._consumer.prefetch_multiplier != 1:
+            self._warns_of_prefetch = False
+            logger.warning(
+                "task %s has a gate, but this worker prefetches, so its rate and fairness do not hold at the tasks' starts;"
+                " use install(app, gates=True)",
+                request,
+            )
+        return TaskRun(request, self._consumer.connection.transport.inbox, self._options)
 
     def _before_ready(self) -> None:
         transport, pool = self._consumer.connection.transport, _internals.pool_name(type(self._consumer.pool))
@@ -128,6 +145,10 @@ def _on_connected(consumer: Any, connection: Any) -> None:
     try:
         if not _has_feature_level(transport.cluster):
             _exit_with(level_error("Celery workers"))
+        if options_of(consumer.app).hide_arguments:  # The worker could send no retry and continue no chain.
+            transport.cluster.require_level({"secret_payload": True})
+    except Conflict as error:
+        _exit_with(f"cannot use hide_arguments: {error}")
     except NotAllowed as error:
         _exit_with(f"a Celery worker needs a token with the roles tasktracker and submitter: {error}")
     except NotApplied as error:

@@ -22,10 +22,13 @@ from .._broker import _queues
 from .._broker._inbox import Inbox
 from .._broker._session import Delivery
 from .._caller import calling_with
-from .._internals import WorkerRequest, is_shutting_down, read_failure, read_traced
-from .._messages import first_run_id
-from ._child import Mark, Report, is_counted, run_task
+from .._internals import WorkerRequest, is_shutting_down, read_failure, read_traced, without_arguments
+from .._messages import first_run_id, is_hidden
+from .._options import Options
+from ._cancellations import TASK_NAME
+from ._child import Report, Start, is_counted, run_task
 from ._chords import retry_problem
+from ._publish_signals import has_handlers
 
 logger = logging.getLogger("raftsman")
 
@@ -38,9 +41,10 @@ _MARK_RETRIES_MAX = 10
 class TaskRun:
     """The session's threads call `_on_stop` and `_on_kill` with the delivery's lock. Celery calls the other methods."""
 
-    def __init__(self, request: WorkerRequest, inbox: Inbox) -> None:
+    def __init__(self, request: WorkerRequest, inbox: Inbox, options: Options) -> None:
         self._request, self._inbox, self._terminate_process = request, inbox, request.terminate_process
         self._delivery: Delivery = request.message.delivery
+        self._options, self.is_hidden = options, is_hidden(self._delivery.push)
         #: Whether Celery has revoked the task, and why.
         self._revoked_as = ""
         self._is_cancelled = self._is_revoke_stored = self._wants_requeue = False
@@ -68,8 +72,18 @@ class TaskRun:
 
         # The hard time limit is already running during the mark, and must not fail a task that has not started.
         timeout = min(cluster.timeout, (options.get("timeout") or request.pool_time_limit or math.inf) / 2)
-        mark = Mark(cluster.url, timeout, is_needed=not request.task.acks_late)
-        arguments: tuple[Any, ...] = (self._delivery.claim, mark, self._delivery.run_id, request.id, trace, *args)
+        is_occurrence = self._delivery.is_template and request.task.name != TASK_NAME
+        sends_signals = is_occurrence and self._options.publish_signals and has_handlers(request.task.name)
+        start = Start(
+            cluster.url,
+            timeout,
+            self._delivery.claim,
+            self._delivery.run_id,
+            needs_mark=not request.task.acks_late,
+            captures_all_loggers=self._options.capture_logs,
+            published_headers=request.message.headers if sends_signals else None,
+        )
+        arguments: tuple[Any, ...] = (start, request.id, trace, *args)
         options.update(callback=on_end, error_callback=on_end)
         if not self._terminate_process:
             return self._start_in_worker(apply_async, arguments, options)
@@ -174,7 +188,7 @@ class TaskRun:
         with delivery.lock:
             delivery.on_kill = None  # The process may now get another task.
         for line in report.lines:
-            delivery.log_buffer.add_line_at(line["time"], line["level"], line["text"])
+            delivery.log_buffer.add_line_at(line["time"], line["level"], self._readable(line["text"]))
         was_stopped = bool(report.error and self._signal)
         if report.not_started:
             self._postpone_start(report)
@@ -213,7 +227,8 @@ class TaskRun:
             self._end_as_returned(result, report.chord_error)
             return
         error, traceback = read_failure(failure)
-        description = f"{_summary(error)}\n{traceback}"
+        summary, traceback = self._readable(_summary(error)), self._readable(traceback)
+        description = f"{summary}\n{traceback}"
         if report.error and self._stop_cause is StopCause.TIMED_OUT:
             delivery.fail(StopCause.TIMED_OUT.value)
         elif self._revoked_as:
@@ -232,13 +247,16 @@ class TaskRun:
         elif isinstance(error, Retry) and not is_raftsman_url(self._request.task.app.conf.broker_write_url):
             delivery.succeed("retried on another broker")
         elif not report.error and not isinstance(error, (Reject, Retry)) and report.is_failure_expected:
-            delivery.succeed(f"raised the expected {_summary(error)}")  # A FAILED run would also raise an alarm.
+            self._end_as_expected(summary, description)
         else:
             delivery.log_buffer.add_line("ERROR", traceback)  # A notification shows the last lines of the log.
             # After the mark, the cluster takes an exception for an unknown outcome. That is true only of a lost process.
             is_known = not self._request.task.acks_late and not report.error
             origin = None if report.error or isinstance(error, (Reject, Retry)) else report.error_origin
             delivery.fail(description, "EXECUTE_LATER" if is_known else "EXECUTE_EXCEPTION", origin)
+
+    def _readable(self, text: str) -> str:
+        return without_arguments(text) if self.is_hidden else text
 
     def _limit_attempts(self, description: str) -> None:
         """The requeues that the task has asked for do not count. Only the cluster knows their number."""
@@ -268,8 +286,16 @@ class TaskRun:
     def _end_as_returned(self, result: str, chord_error: str) -> None:
         if chord_error:  # The run stays out of the dead queue, because a retry would only repeat the member.
             self._delivery.fail(f"the task succeeded, but its chord's body was not sent: {chord_error}", "EXECUTE_FAILED")
+        elif self.is_hidden and self._request.passes_result_on:
+            self._delivery.succeed("hidden, because it is an argument of the next task")
         else:
             self._delivery.succeed(result)
+
+    def _end_as_expected(self, summary: str, description: str) -> None:
+        if self._options.fail_on_throws and self._delivery.session.accepts_dismissed_results:
+            self._delivery.fail_as_expected(description)
+        else:
+            self._delivery.succeed(f"raised the expected {summary}")  # A FAILED run that is not dismissed raises an alarm.
 
     def _end_as_revoked(self) -> None:
         delivery, error = self._delivery, f"TaskRevokedError: {self._revoked_as}"

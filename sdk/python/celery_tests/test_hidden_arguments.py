@@ -1,0 +1,106 @@
+"""The option `hide_arguments`."""
+
+import json
+import zlib
+
+import pytest
+from celery import chord, group
+from celery.exceptions import ChordError, MaxRetriesExceededError
+from kombu.exceptions import OperationalError
+
+from python_kit import wait_until
+from raftsman._api._operation import get
+from raftsman._encoding._serialization import decode_field
+from shop import add, early, give_up, late, length, note_failure
+
+SECRET = "hunter2"
+
+
+def readable_text(site):
+    """Returns every job, run, log line and reply of the site."""
+    parts = [alarm for alarm in site.cluster.get("/v1/alarms")["alarms"] if site.prefix in json.dumps(alarm)]
+    for name in (f"{site.prefix}.celery", f"{site.prefix}.celery.pidbox"):
+        parts.append(site.cluster.get(f"/v1/logs?filter.node_group={name}&page_size=1000"))
+        for job in site.cluster.get(f"/v1/jobs?node_group={name}&page_size=1000")["jobs"]:
+            parts += [job, *(site.cluster.get(f"/v1/jobs/{job['job_id']}{path}") for path in ("", "/runs"))]
+            if job.get("end_time"):
+                result = decode_field(site.cluster.get(f"/v1/jobs/{job['job_id']}/result")["run"], "result")
+                parts.append((zlib.decompress(result) if result and job.get("parent") else result).decode())
+    return json.dumps(parts)
+
+
+@pytest.mark.parametrize("is_hidden", [True, False])
+def test_nothing_readable_holds_the_arguments(site, is_hidden):
+    schedule = f"beat_schedule = {{'mail': {{'task': 'shop.length', 'schedule': 3600, 'args': [{SECRET!r}]}}}}"
+    site.install("capture_logs", *["hide_arguments"] * is_hidden, code=schedule)
+    site.celery("raftsman", "sync")
+    assert "unchanged  mail" in site.celery("raftsman", "sync")
+    site.worker()
+    site.operate("trigger", "mail")
+    wait_until(lambda: site.starts("length"))
+    held = (early.s(SECRET, hold=True) | length.s())()
+    wait_until(lambda: site.starts(SECRET))
+    assert site.app.control.inspect(timeout=30).active()["w1@test"]
+    site.release(SECRET)
+    assert held.get(50) == len(SECRET)
+    assert (add.s(1, 2) | length.si(value=SECRET).set(kwargsrepr=SECRET, countdown=0.1))().get(50) == len(SECRET)
+    assert chord([add.s(SECRET, ""), add.s(1, 2)])(length.s()).get(50) == 2
+    exhausted = give_up.delay(SECRET)
+    with pytest.raises(MaxRetriesExceededError):
+        exhausted.get(50)
+    assert "Can't retry" in site.ended(f"{exhausted.id}~1")["error"]
+    assert site.redis.sismember("reprs", repr((SECRET,)))  # The worker still has the text, for its own log and the backend.
+    wait_until(lambda: not site.count("executing"), pause_seconds=0.1)
+    assert (SECRET in readable_text(site)) != is_hidden
+
+
+def test_a_revoked_or_cancelled_member_fails_its_chord(site):
+    site.install("hide_arguments", "large_messages")
+    site.worker()
+    sent = {}
+    for name, padding in (("revoked", ""), ("cancelled", ""), ("large", "x" * (1 << 20)), ("expired", "")):
+        body = length.s().on_error(note_failure.s(f"{name} {SECRET}"))
+        sent[name] = chord([add.s(1, 2), late.s(SECRET + padding).set(countdown=3600)])(body)
+        wait_until(sent[name].parent[0].ready, pause_seconds=0.1)
+    assert site.redis.delete(f"celery-task-meta-raftsman-chord-{sent['expired'].parent.id}")
+    sent["revoked"].parent[1].revoke()
+    for name in ("cancelled", "large", "expired"):
+        site.operate("cancel", sent[name].parent[1].id)
+    for name, result in sent.items():
+        wait_until(result.ready, f"the chord {name} ends", pause_seconds=0.1)
+        assert type(result.result) is ChordError
+    for name in ("revoked", "cancelled", "large"):
+        wait_until(lambda note=f"{name} {SECRET}": site.starts(note), f"the error callback of {name} runs")
+    assert SECRET not in readable_text(site)
+
+
+def test_a_copy_for_a_shared_queue_stays_hidden(site):
+    queue = "from kombu import Exchange, Queue\ntask_queues = [Queue('celery', Exchange('a', 'fanout'))]"
+    site.install("hide_arguments", code=queue)
+    site.worker()
+    site.install("hide_arguments", code="from kombu.common import Broadcast\ntask_queues = [Broadcast('a')]")
+    assert length.apply_async((SECRET,), queue="a").get(50) == len(SECRET)
+    assert SECRET not in readable_text(site)
+
+
+@pytest.mark.quick
+def test_the_sending_application_decides(site):
+    site.install("hide_arguments")
+    hiding = site.app
+    site.configure()
+    hidden, plain = (site.job(app.send_task(length.name, [SECRET], argsrepr=SECRET).id) for app in (hiding, site.app))
+    assert (SECRET in json.dumps(hidden), SECRET in json.dumps(plain)) == (False, True)
+
+
+@pytest.mark.quick
+def test_nothing_is_sent_to_a_cluster_that_might_reveal_it(site, monkeypatch):
+    def read_level():
+        yield get("access", "caller")
+        return 18
+
+    monkeypatch.setattr("raftsman._api._levels.read_level", read_level)
+    site.install("hide_arguments")
+    for send in (length.s(SECRET), group(length.s(SECRET), length.s(SECRET))):
+        with pytest.raises(OperationalError, match="feature level is too low"):
+            send.delay()
+    assert site.count("ready") == 0
