@@ -9,7 +9,7 @@ import { Copy } from './code.js'
 import { LoadError } from './common.js'
 import { ErrorLine, errorLine, PYTHON_TRACEBACK } from './error-line.js'
 import { InputPreview, jobName } from './job-name.js'
-import { coloured } from './log-tail.js'
+import { coloured, isTraceback } from './log-tail.js'
 
 const OUTPUT_LINES = 20
 /** A page of the log can be empty although more follow. */
@@ -27,13 +27,17 @@ export function Failure({ failure, job, runId }) {
     ${job && html`<p class="failure-name"><b>${jobName(job)}</b> <${InputPreview} of=${job} /></p>`}
     <${ErrorLine} failure=${failure} />
     ${error && html`<${Terminal} label=${t('failure.traceback')} text=${error} atEnd=${PYTHON_TRACEBACK.test(error)} />`}
-    ${runId && html`<${LastOutput} key=${runId} runId=${runId} />`}
+    ${runId && html`<${LastOutput} key=${runId} runId=${runId} hasTraceback=${PYTHON_TRACEBACK.test(error)} />`}
   </div>`
 }
 
-/** @param {{runId: string}} props */
-function LastOutput({ runId }) {
-  const { data, error } = usePolling((signal) => readLastOutput(runId, signal), [runId], 0)
+/** @param {{runId: string, hasTraceback: boolean}} props `hasTraceback` is set if the error above shows one */
+function LastOutput({ runId, hasTraceback }) {
+  const { data: lines = [], error } = usePolling((signal) => readLastOutput(runId, signal), [runId], 0)
+  const data = lines
+    .filter((line) => !(hasTraceback && line === lines.at(-1) && isTraceback(line)))
+    .map(({ text = '' }) => text)
+    .join('\n')
   const link = html`<a href=${`/logs${queryString({ run: runId, start: 'latest' })}`}>${t('failure.log')}</a>`
   return data
     ? html`<${Terminal} label=${t('failure.output')} text=${data} atEnd=${true}>${link}<//>`
@@ -43,15 +47,15 @@ function LastOutput({ runId }) {
 /** @param {string} runId @param {AbortSignal} signal */
 async function readLastOutput(runId, signal) {
   const query = { 'filter.run_id': runId, 'filter.types': ['BIZ'], newest_first: true, page_size: OUTPUT_LINES }
-  /** @type {string[]} */
+  /** @type {Api<'JobLogEntry'>[]} */
   const lines = []
   let [page_token, pages] = ['', 0]
   do {
     const page = await read('/v1/logs', { ...query, page_token }, signal)
-    lines.push(...page.entries.map(({ text = '' }) => text))
+    lines.push(...page.entries)
     page_token = page.next_page_token
   } while (page_token && lines.length < OUTPUT_LINES && ++pages < OUTPUT_PAGES_MAX)
-  return lines.slice(0, OUTPUT_LINES).reverse().join('\n')
+  return lines.slice(0, OUTPUT_LINES).reverse()
 }
 
 /** Text with its line breaks and colours. @param {{label: string, text: string, atEnd: boolean, children?: Content}} props */

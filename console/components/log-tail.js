@@ -8,6 +8,7 @@ import { refreshSuspended, subscribe } from '../app/live.js'
 import { path, queryParam, runUrl, setQuery } from '../app/route.js'
 import { dateTime, number, toLocalInput } from '../app/format.js'
 import { displayMessage, enumLabel, serverText, t } from '../app/i18n.js'
+import { errorLine, PYTHON_TRACEBACK } from './error-line.js'
 import { jobName } from './job-name.js'
 import { errorDetails } from './notifications.js'
 
@@ -226,6 +227,10 @@ const labelOf = (line, source) =>
       ? jobName(line, line.job_id) || line.job_id
       : (line.run_id?.split('/')[1] ?? '·')
 
+/** Whether a line is only a traceback, as Celery workers log that of a failure. @param {Api<'JobLogEntry'>} line */
+export const isTraceback = ({ type, level, text = '' }) =>
+  type === 'BIZ' && level === 'ERROR' && text.search(PYTHON_TRACEBACK) === 0 && text.trim().includes('\n')
+
 /** @param {{line: Api<'JobLogEntry'>, source?: Source}} props */
 function LogLine({ line, source = 'run' }) {
   const [date, time] = toLocalInput(line.time).split('T')
@@ -240,7 +245,11 @@ function LogLine({ line, source = 'run' }) {
           ${label}
         </a>`
     }
-    <span class="text">${coloured(textOf(line))}</span>
+    ${
+      isTraceback(line)
+        ? html`<details class="text"><summary>${errorLine({ error: line.text })}</summary>${coloured(textOf(line))}</details>`
+        : html`<span class="text">${coloured(textOf(line))}</span>`
+    }
   </div>`
 }
 

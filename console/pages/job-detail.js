@@ -6,6 +6,7 @@ import { path, queryParam, urlWith } from '../app/route.js'
 import { isWorkflow } from '../app/steps.js'
 import { dateTime, duration, parseDuration } from '../app/format.js'
 import { enumLabel, t } from '../app/i18n.js'
+import { celeryHeaders, CeleryTask } from '../components/celery-task.js'
 import { Card, EmptyState, Heading, Labels, LoadError, Properties, StateBadge, Time } from '../components/common.js'
 import { Code } from '../components/code.js'
 import { Explanation, useExplanation, withoutCommand } from '../components/explanation.js'
@@ -116,6 +117,7 @@ export default function Job() {
   const failing = active && problems.some(({ code }) => code === 'failed')
   const name = job.parent ? `${jobName(job)} · ${job.parent.step}` : jobName(job)
   const isChild = Boolean(job.parent)
+  const celery = celeryHeaders(job)
   const retry = explanation?.causes.map(({ advice }) => advice).find((advice) => advice?.code === 'retry')
   const shown = openRun ?? runs.runs.find((run) => run.has_steps || run.attempts?.length)
   const isWaitStated = problems.some(
@@ -164,6 +166,7 @@ export default function Job() {
     ${(isWorkflow(spec) || shown?.has_steps) && html`<${Workflow} job=${job} runs=${runs.runs} shown=${shown} />`}
     <div class="columns job">
       <div>
+        ${celery && html`<${CeleryTask} job=${job} headers=${celery} text=${text} />`}
         <${Card} title=${t('runs')} note=${html`<${Counts} counts=${job.counts} />`}>
           ${
             runs.runs.length
@@ -225,7 +228,7 @@ export default function Job() {
             [t('deadline'), spec.start_deadline && duration(parseDuration(spec.start_deadline))],
           ]} />
         <//>
-        <${PayloadCard} job=${job} text=${text} />
+        ${!celery && html`<${PayloadCard} job=${job} text=${text} />`}
         <${Card} title=${t('settings')}>
           <${Properties} items=${[
             [t('group'), html`<a href=${`/groups?open=${encodeURIComponent(spec.node_group)}`}>${spec.node_group}</a>`],

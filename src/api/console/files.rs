@@ -56,7 +56,7 @@ pub(super) const BUILT_IN: &[(&str, &[u8])] = files! {
     "app/released-script.js" "app/shell-command.js"
     "components/command-draft.js" "components/error-line.js" "components/failure.js"
     "app/http-request.js" "components/request-draft.js"
-    "components/job-name.js" "components/job-search.js"
+    "components/job-name.js" "components/job-search.js" "components/celery-task.js"
     "locales/en.js" "locales/zh-server-messages.js" "locales/zh.js"
     "pages/access.js" "pages/alarms.js" "pages/audit.js" "pages/cluster.js" "pages/feedback.js"
     "pages/job-detail.js" "pages/job-form.js" "pages/jobs.js" "pages/logs.js" "pages/monitoring.js"
