@@ -79,6 +79,7 @@ def measure(task: Any, count: int, worker: int, brokers: list[int]) -> dict[str,
     before = cpu_seconds()
     figures = {"tasks_per_second": count / timed(partial(publish, task, count), count)[1]}
     cpu = {f"{name}_cpu_ms": 1000 * (seconds - before[name]) / count for name, seconds in cpu_seconds().items()}
+    cpu["python_cpu_ms"] = cpu["client_cpu_ms"] + cpu["worker_cpu_ms"]
     for number in range(PROCESSES):
         occupy_task.delay(number + 1)
     wait_until(lambda: all(starts[-PROCESSES:]), "all processes are busy")

@@ -2,7 +2,8 @@
 """Compares one Celery application on three JobTrackers and on one Redis with `appendfsync always`.
 
 setup.sh installs Celery and Redis. The output ends with one line of JSON. The exit status is 1 if Raftsman runs fewer tasks per second,
-or takes longer to send a group. benches/README.md explains the method.
+or takes longer to send a group. With --baseline, it compares the checkout's SDK with another one instead, and the exit status is 1 if
+its client and worker together take over 1.05 times the CPU time. benches/README.md explains the method.
 """
 
 import argparse
@@ -28,12 +29,13 @@ from celery_broker import COUNTERS_FILE, GROUP_SIZE, PROCESSES
 
 APPLICATION = "celery_broker.application"
 TIME_LIMIT_SECONDS = 1800
+CPU_RATIO_MAX = 1.05
 
 
-def measure(broker: str, binary: Path, tasks: int) -> dict[str, float]:
+def measure(broker: str, binary: Path, tasks: int, sdk: Path) -> dict[str, float]:
     with contextlib.ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="raftsman-bench-")))
-        if broker == "raftsman":
+        if broker != "redis":
             cluster = stack.enter_context(running_cluster(binary, ClusterOptions()))
             servers, url = cluster.processes, f"raftsman://{cluster.addresses}"
         else:
@@ -42,7 +44,7 @@ def measure(broker: str, binary: Path, tasks: int) -> dict[str, float]:
             url = f"redis://{HOST}:{port}"
         (folder / COUNTERS_FILE).write_bytes(bytes(8 + max(tasks, GROUP_SIZE) + PROCESSES))
         environment = {name: value for name, value in os.environ.items() if not name.startswith(("RAFTSMAN_", "CELERY_"))}
-        environment.update(CELERY_BROKER_URL=url, PYTHONPATH=f"{SDK}:{ROOT / 'benches'}", PYTHONDONTWRITEBYTECODE="1")
+        environment.update(CELERY_BROKER_URL=url, PYTHONPATH=f"{sdk}:{ROOT / 'benches'}", PYTHONDONTWRITEBYTECODE="1")
         command = (PYTHON, "-m", "celery", "-A", APPLICATION, "worker", "--concurrency", PROCESSES)
         worker = stack.enter_context(Processes(folder)).spawn("worker", *command, env=environment, start_new_session=True)
         output = run(PYTHON, "-m", APPLICATION, tasks, worker.pid, *servers.pids, cwd=folder, env=environment, timeout_seconds=TIME_LIMIT_SECONDS)
@@ -54,25 +56,32 @@ def main() -> int:
     parser.add_argument("binary", type=executable, help="the raftsman binary")
     parser.add_argument("--rounds", type=positive_int, default=3, help="how often each broker is measured")
     parser.add_argument("--tasks", type=positive_int, default=2000, help="the number of tasks for each rate, at least 100")
+    parser.add_argument("--baseline", type=Path, metavar="SDK", help="a wheel or source folder of the SDK, which takes the place of Redis")
     arguments = parser.parse_args()
     if arguments.tasks < 100:
         parser.error("--tasks must be at least 100")
-    if reason := reason_to_skip("redis-server"):
+    if arguments.baseline and not (arguments.baseline.is_file() or (arguments.baseline / "raftsman").is_dir()):
+        parser.error(f"--baseline {arguments.baseline} is neither a wheel nor a folder with the package raftsman")
+    if not arguments.baseline and (reason := reason_to_skip("redis-server")):
         raise SystemExit(reason)
     exit_on_signals()
     print(host := describe_host(), flush=True)
-    rounds: dict[str, list[dict[str, float]]] = {"raftsman": [], "redis": []}
+    sdks = {"raftsman": SDK, **({"baseline": arguments.baseline.resolve()} if arguments.baseline else {"redis": SDK})}
+    rounds: dict[str, list[dict[str, float]]] = {name: [] for name in sdks}
     for number in range(arguments.rounds):
         for broker in sorted(rounds, reverse=number % 2 == 1):
             print(f"round {number + 1}: {broker}", flush=True)
-            rounds[broker].append(measure(broker, arguments.binary, arguments.tasks))
+            rounds[broker].append(measure(broker, arguments.binary, arguments.tasks, sdks[broker]))
     rounds["ratio"] = [{name: ours[name] / theirs[name] for name in ours} for ours, theirs in zip(*rounds.values(), strict=True)]
     medians = {
         name: {column: round(statistics.median(figures[name] for figures in values), 2) for column, values in rounds.items()}
         for name in rounds["ratio"][0]
     }
-    missed = [name for name, row in medians.items() if name.endswith("_per_second") and row["ratio"] < 1]
-    missed += [name for name, row in medians.items() if name.endswith("group_ms") and row["ratio"] > 1]
+    if arguments.baseline:
+        missed = [name for name, row in medians.items() if name.endswith("python_cpu_ms") and row["ratio"] > CPU_RATIO_MAX]
+    else:
+        missed = [name for name, row in medians.items() if name.endswith("_per_second") and row["ratio"] < 1]
+        missed += [name for name, row in medians.items() if name.endswith("group_ms") and row["ratio"] > 1]
     for name, row in medians.items():
         print(f"{name:<26}", *(f"{column} {value:<9}" for column, value in row.items()), "FAILED" if name in missed else "")
     print(json.dumps({"bench": "celery_broker", "host": host, **medians}))
