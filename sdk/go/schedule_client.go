@@ -5,6 +5,7 @@ package raftsman
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 )
 
@@ -60,7 +61,9 @@ func (s Schedules) Put(ctx context.Context, schedule Schedule) (job *JobHandle, 
 // List returns the active schedules.
 func (s Schedules) List(ctx context.Context) ([]ScheduleInfo, error) {
 	filter := object{"node_group": s.nodeGroup, "order": "NAME", "page_size": defaultPageSize}
-	return list[ScheduleInfo](s.client, apiPath("schedules"), "schedules", filter).All(ctx)
+	listed, err := list[ScheduleInfo](s.client, apiPath("schedules"), "schedules", filter).All(ctx)
+	// The API also lists on-demand jobs, and cancelled schedules whose last run is still stopping.
+	return slices.DeleteFunc(listed, func(each ScheduleInfo) bool { return each.Job.CancelRequested || !each.Job.Spec.hasSchedule() }), err
 }
 
 // Delete ends a schedule, and asks a running execution to stop. It returns false if there is no active job of that name, and an error if
@@ -73,7 +76,7 @@ func (s Schedules) Delete(ctx context.Context, name string) (bool, error) {
 		return false, nil
 	case err != nil || !job.EndTime.IsZero() || job.CancelRequested:
 		return false, err
-	case job.Spec.Cron == nil && job.Spec.Interval == 0:
+	case !job.Spec.hasSchedule():
 		return false, invalid("task_id", "the job %q is not a schedule; cancel or delete it through Client.Task", name)
 	}
 	job := s.client.Job(response.Job.ID)
@@ -97,3 +100,5 @@ func (s Schedules) Preview(ctx context.Context, params PreviewParams) (Preview, 
 	}
 	return response.Preview, err
 }
+
+func (s JobSpec) hasSchedule() bool { return s.Cron != nil || s.Interval != 0 }

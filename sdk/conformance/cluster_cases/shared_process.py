@@ -18,12 +18,12 @@ from .report import run_cases
 KIND = "work"
 # A run becomes a suspect when it has lost this many TaskTrackers.
 LOSSES_UNTIL_SUSPECT = 2
-# 0 means unlimited.
-CONFIGURATION = '[scheduler]\nquarantine_stall_max = "0s"\n'
 
 
 def run(sdks: list[Sdk], raftsman: Path, folder: Path) -> bool:
-    with RealCluster(raftsman, folder, CONFIGURATION, scheme="http") as cluster:
+    with RealCluster(raftsman, folder, scheme="http") as cluster:
+        # 0 means unlimited.
+        cluster.command("cluster", "limits", "--set", "quarantine_stall_max=0s")
         api = Api(cluster.environment)
         cases = {f"{sdk.name}: {check.__name__}": partial(check, Application(sdk, api, folder, f"{sdk.name}-{number}"))
                  for sdk in sdks for number, check in enumerate((suspects_run_one_at_a_time, suspect_may_wait_for_another_group))}
