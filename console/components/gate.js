@@ -38,7 +38,7 @@ export const GateWaitLinks = ({ group, gate }) =>
 /** The valid combinations of `hold`, `ordered` and `halt_on_failure`. */
 const MODES = {
   execution: {},
-  run: { hold: 'RUN' },
+  run: { hold: /** @type {const} */ ('RUN') },
   ordered: { ordered: true },
   halting: { ordered: true, halt_on_failure: true },
 }
