@@ -9,6 +9,12 @@ count   Prints the number of job starts.
 drain   Stops the producers and waits for their jobs. Prints the number of submits, the number of starts, and the sum of the started ids.
 probe   Submits one job in the background, with the time in `sent`. When the job starts, it prints the milliseconds since then.
 heap    Collects garbage and prints the bytes of the remaining objects, or 0 if the language has no such measure.
+
+Only the TypeScript client has these commands:
+
+queues N  Starts further workers until N queues have one each, submits a job to each queue, and prints the number of submits.
+storage   Enters one AsyncLocalStorage.
+awaits    Prints the CPU time of an `await` outside any job, in nanoseconds.
 """
 
 import queue

@@ -32,7 +32,9 @@ from sdk_peers import workloads
 from sdk_peers.systems import BUILDS, FLOOR, LANGUAGES, RAFTSMAN, RELEASE, SIDES, System
 from sdk_peers.targets import Ratios, print_targets, ratios_of
 
-WORKLOADS = ("speed", "isolation", "memory")
+WORKLOADS = ("speed", "isolation", "memory", "queues")
+#: Only the Rust client can saturate the cluster, and only the TypeScript client serves several queues.
+LANGUAGES_OF = {"isolation": ["rust"], "queues": ["typescript"]}
 
 
 def main() -> None:
@@ -44,12 +46,12 @@ def main() -> None:
         "speed": functools.partial(workloads.speed, scale=arguments.scale, seconds=arguments.seconds, log_lines=arguments.log_lines),
         "isolation": functools.partial(workloads.isolation, scale=arguments.scale),
         "memory": functools.partial(workloads.memory, scale=arguments.scale),
+        "queues": functools.partial(workloads.queues, scale=arguments.scale),
     }
     summary = {}
     all_ratios: Ratios = {}
     for workload in arguments.workloads:
-        # Only the Rust client can saturate the cluster.
-        for language in ["rust"] if workload == "isolation" else arguments.only:
+        for language in LANGUAGES_OF.get(workload, arguments.only):
             print(f"\n{workload}, {language}")
             results = alternate(measures[workload], prepare_systems(workload, language, arguments), arguments.rounds)
             ratios = ratios_of(results)
@@ -58,17 +60,20 @@ def main() -> None:
             for name, figures in rows.items():
                 print_row(f"median, {name}", figures)
             summary[f"{workload}/{language}"] = rows
-            all_ratios |= ratios
+            if workload == "speed":
+                all_ratios |= ratios
     if all_ratios and "3" in arguments.copies:
         print_targets(all_ratios)
     print(json.dumps({"bench": "sdk_peers", "host": host, **summary}))
 
 
 def prepare_systems(workload: str, language: str, arguments: argparse.Namespace) -> list[System]:
-    """Returns the selected systems that can run. Only `speed` compares several."""
+    """Returns the selected systems that can run. Only `speed` and `queues` compare several."""
     sides = [side for side in SIDES if side in arguments.sides and (language != "rust" or side in (RAFTSMAN, FLOOR))]
     counts = [int(count) for count in arguments.copies]
-    if workload != "speed":
+    if workload == "queues":
+        sides = [side for side in sides if side != FLOOR]
+    elif workload != "speed":
         sides, counts = [RAFTSMAN], [max(counts)]
     systems = []
     for side in sides:

@@ -11,7 +11,10 @@ from .systems import FLOOR, PEER, PEER_OF, RAFTSMAN, RELEASE, System
 Ratios = dict[tuple[System, System], list[Figures]]
 
 RATE = "jobs_per_second"
-COMPARED = (RATE, "p50_ms", "client_cpu_ms", "server_cpu_ms", "leader_cpu_ms", "follower_cpu_ms", "entries_per_job", "requests_per_job")
+COMPARED = (
+    *(RATE, "p50_ms", "client_cpu_ms", "server_cpu_ms", "leader_cpu_ms", "follower_cpu_ms", "entries_per_job", "requests_per_job"),
+    *("idle_resident_mib", "idle_cpu_percent", "await_ns"),
+)
 
 
 @dataclass(frozen=True)

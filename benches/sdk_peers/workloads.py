@@ -3,11 +3,17 @@
 import contextlib
 import math
 import random
+import statistics
 import time
 from collections.abc import Iterator
 
 from python_harness.figures import Figures, percentile
-from python_harness.usage import host_cpu_seconds, resident_bytes, tree_cpu_seconds
+from python_harness.usage import (
+    cpu_seconds,
+    host_cpu_seconds,
+    resident_bytes,
+    tree_cpu_seconds,
+)
 
 from .client import Client, Load
 from .deployments import Deployment, deploy
@@ -22,6 +28,9 @@ FLOOD = Load("flood", producers=4_000, concurrency=4_000, backlog=20_000, pad_by
 SMALL_GROUP_JOBS_PER_SECOND = 10
 IDLE_SECONDS, FLOOD_SECONDS = 30, 90
 MEMORY_JOBS = (50_000, 500_000)
+QUEUES, AWAIT_ROUNDS = 40, 5
+#: Idle workers run their code so rarely that V8 takes this long to compile it.
+SETTLE_SECONDS = 120
 
 
 def speed(system: System, scale: float, seconds: float | None = None, log_lines: int = 0) -> Figures:
@@ -145,3 +154,26 @@ def memory(system: System, scale: float) -> Figures:
                 figures[f"{name}_heap_mib"] = heap / 2**20
     kinds = [kind for kind in ("resident", "heap") if f"late_{kind}_mib" in figures]
     return figures | {f"{kind}_ratio": figures[f"late_{kind}_mib"] / figures[f"early_{kind}_mib"] for kind in kinds}
+
+
+def queues(system: System, scale: float) -> Figures:
+    """The cost of 40 idle workers in one Node process, after each has run a job, and of the application's own `await`s in that process."""
+    with deploy(system) as deployment:
+        client = deployment.start_client(Load(pad_bytes=0))
+        client.ask(f"queues {QUEUES}")
+        client.drain()
+        time.sleep(SETTLE_SECONDS * scale)
+        began, cpu_before = time.monotonic(), cpu_seconds(client.process.pid)
+        time.sleep(IDLE_SECONDS * scale)
+        cores = (cpu_seconds(client.process.pid) - cpu_before) / (time.monotonic() - began)
+        resident = resident_bytes([client.process.pid])
+        # This client has run no job, so its own storage is the only one.
+        baseline = deployment.start_client(Load("baseline", pad_bytes=0))
+        baseline.send("storage")
+        costs = [(client.ask("awaits"), baseline.ask("awaits")) for _ in range(AWAIT_ROUNDS)]
+    return {
+        "idle_resident_mib": resident / 2**20,
+        "idle_cpu_percent": 100 * cores,
+        "await_ns": statistics.median(own for own, _ in costs),
+        "await_against_one_storage": statistics.median(own / other for own, other in costs),
+    }

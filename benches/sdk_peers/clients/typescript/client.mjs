@@ -1,4 +1,5 @@
 // The client of the TypeScript SDK and of BullMQ. ../../client.py describes its arguments and commands.
+import { AsyncLocalStorage } from "node:async_hooks";
 import { randomBytes } from "node:crypto";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -6,9 +7,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 const [system, address, group, ...numbers] = process.argv.slice(2);
 const [producerCount, concurrency, backlog, padBytes, logLines] = numbers.map(Number);
 
-/** Each function starts a worker, and returns the function that submits a job. */
+const AWAITS = 500_000;
+let client;
+
+/** Each function starts the worker of a queue, and returns the function that submits a job to it. */
 const systems = {
-  async raftsman(handle) {
+  async raftsman(group, handle) {
     const { defineJob, JobClient, Worker } = await import("raftsman");
     const noop = defineJob("noop", { nodeGroup: group });
     const run = async (job) => {
@@ -16,10 +20,10 @@ const systems = {
       for (let line = 0; line < logLines; line++) job.log("a line of the job's log");
     };
     await new Worker({ addresses: address, concurrency }).handle(noop, run).start();
-    const client = new JobClient({ addresses: address });
+    client ??= new JobClient({ addresses: address });
     return (payload) => client.submit(noop, payload);
   },
-  async bullmq(handle) {
+  async bullmq(group, handle) {
     const { Queue, Worker } = await import("bullmq");
     const [host, port] = address.split(":");
     const connection = { host, port: Number(port) };
@@ -29,23 +33,25 @@ const systems = {
   },
 };
 
-const noise = randomBytes(6 << 20).toString("base64");
+const noise = randomBytes(padBytes ? 6 << 20 : 1).toString("base64");
 /** The producers that wait for room in the backlog. */
 const waiting = [];
 let [submitted, started, idSum, isLoading, producers] = [0, 0, 0, false, []];
 
-const submit = await systems[system](({ id, sent, pad }) => {
+const submit = await systems[system](group, handle);
+
+function handle({ id, sent, pad }) {
   if (sent) console.log(performance.now() - sent);
   if (pad.length !== padBytes) throw new Error(`job ${id} has a damaged payload`);
   started++;
   idSum += id;
   waiting.shift()?.();
-});
+}
 
-function send(sent) {
+function send(sent, submitToQueue = submit) {
   const id = submitted++;
   const offset = (id * padBytes) % (noise.length - padBytes);
-  return submit({ id, sent, pad: noise.slice(offset, offset + padBytes) });
+  return submitToQueue({ id, sent, pad: noise.slice(offset, offset + padBytes) });
 }
 
 async function produce() {
@@ -65,6 +71,17 @@ const commands = {
     console.log(submitted, started, idSum);
   },
   probe: () => void send(performance.now()),
+  async queues(count) {
+    for (let number = 0; number < count; number++) await send(0, number ? await systems[system](`${group}${number}`, handle) : submit);
+    console.log(submitted);
+  },
+  storage: () => new AsyncLocalStorage().enterWith({}),
+  async awaits() {
+    const before = process.cpuUsage();
+    for (let number = 0; number < AWAITS; number++) await (async () => number)();
+    const { user, system } = process.cpuUsage(before);
+    console.log(Math.round((1000 * (user + system)) / AWAITS));
+  },
   heap() {
     globalThis.gc();
     console.log(process.memoryUsage().heapUsed);
@@ -72,5 +89,8 @@ const commands = {
 };
 
 console.log("ready");
-for await (const command of createInterface(process.stdin)) await commands[command]();
+for await (const line of createInterface(process.stdin)) {
+  const [command, argument] = line.split(" ");
+  await commands[command](Number(argument));
+}
 process.exit();
