@@ -27,11 +27,14 @@ _OF_CALL = "of_call"
 Gate.__json__ = dataclasses.asdict  # type: ignore[attr-defined]
 
 
+def is_involved(task: Task | None, options: dict[str, Any]) -> bool:
+    """Whether a call needs `apply_gate`."""
+    return GATE in options or KEY in options or GATE_HEADER in (options.get("headers") or ()) or has_gate(task)
+
+
 def apply_gate(name: str, task: Task | None, args: Any, kwargs: Any, options: dict[str, Any]) -> None:
     """Replaces the two options by the header. Raises `ImproperlyConfigured`, or the error of the key function."""
     headers = options.get("headers") or {}
-    if not (GATE in options or KEY in options or GATE_HEADER in headers or has_gate(task)):
-        return
     of_call = {option: options.pop(option) for option in OPTIONS if option in options}
     # A task that passes its headers on to another task does not pass on its gate.
     earlier = (headers.get(GATE_HEADER) if options.get("retries") else None) or {}

@@ -53,10 +53,11 @@ def to_job(cluster: Cluster, queue: str, message: Message) -> dict[str, Any]:
         secret_params[_HIDDEN_HEADERS] = json.dumps({key: headers[key] for key in ARGUMENT_HEADERS if key in headers})
         headers, properties = _without_arguments(headers), _without_arguments(properties)
     params = {HEADERS: json.dumps(headers), PROPERTIES: json.dumps({**properties, "encoding": message["content-encoding"]})}
-    params.update(message.get("params", ()))
+    if "params" in message:
+        params.update(message["params"])
     if cluster.prefix and headers.get("id"):
         params[PREFIX] = cluster.prefix
-    params_bytes = sum(len(key) + len(value) for key, value in (*params.items(), *secret_params.items()))
+    params_bytes = sum(map(len, [*params, *params.values(), *secret_params, *secret_params.values()]))
     for part, size, limit in (("arguments", len(data), _BODY_BYTES_MAX), ("headers", params_bytes, _PARAMS_BYTES_MAX)):
         if size > limit:
             fix = "store large data elsewhere, and pass a reference to it"
@@ -75,7 +76,7 @@ def to_job(cluster: Cluster, queue: str, message: Message) -> dict[str, Any]:
         job["trigger_time"] = format_timestamp(eta + timedelta(microseconds=999))
     if secret_params:
         job.update(secret_payload=True, secret_params=secret_params)
-    if gate := gate_of(headers):
+    if GATE_HEADER in headers and (gate := gate_of(headers)):
         job["gate"] = gate
     return job
 

@@ -15,7 +15,7 @@ from kombu.exceptions import KombuError
 from ..._encoding._time_format import format_duration
 from ..._runtime._job_log import truncate_middle
 from .._cluster import Cluster, fit_name
-from .._gates import apply_gate
+from .._gates import apply_gate, is_involved
 from .._internals import needs_result_cleanup, task_options
 from .._messages import TEMPLATE_OPTIONS, is_oversized, template, to_job
 from .._options import options_of
@@ -80,7 +80,8 @@ def _options(app: Celery, entry: dict[str, Any], args: list[Any], kwargs: dict[s
         if type(task).apply_async is not Task.apply_async:
             raise NotExpressible("the task's class overrides apply_async, which the cluster would not call")
         options = {**task_options(task), **options}
-    apply_gate(entry["task"], task, args, kwargs, options)
+    if is_involved(task, options):
+        apply_gate(entry["task"], task, args, kwargs, options)
     routed = app.amqp.router.route(options, entry["task"], args, kwargs, task)
     options = {name: value for name, value in routed.items() if value is not None}
     if unknown := options.keys() - _OPTIONS:

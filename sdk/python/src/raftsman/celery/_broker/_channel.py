@@ -13,9 +13,9 @@ from kombu.transport import virtual
 
 from .._apps import exchange_problem
 from .._caller import current_caller
-from .._cluster import broker_errors
+from .._cluster import Cluster, broker_errors
 from .._messages import Message, add_missing_headers, assign_id, from_job, is_oversized, is_template
-from .._options import options_of
+from .._options import Options, options_of
 from . import _control, _fanout, _large, _queues
 from ._purge import purge
 from ._session import Delivery, QueueSession
@@ -23,6 +23,7 @@ from ._stored_chords import store_chord
 from ._topics import TopicExchange
 
 Callback = Callable[[virtual.Message], None]
+Publish = Callable[[Cluster, str, Message], None]
 
 
 class ReceivedMessage(virtual.Message):
@@ -81,17 +82,22 @@ class Channel(virtual.Channel):
         app, cluster = self.connection.app, self.connection.cluster
         message["properties"]["delivery_info"].update(exchange=exchange, routing_key=routing_key)
         add_missing_headers(app, message)
-        if "task" in message["headers"] and options_of(self._sending_app).hide_arguments:
-            message = {**store_chord(self._sending_app, message), "is_hidden": True}
+        sender = current_caller.get().app or app
+        options = options_of(sender) if "task" in message["headers"] else Options()
+        if options.hide_arguments:
+            message = {**store_chord(sender, message), "is_hidden": True}
+        publish = (
+            functools.partial(_large.publish, sender) if options.large_messages and is_oversized(message) else _queues.publish
+        )
         with broker_errors():
             if not exchange:
-                self._publish_to_queue(message, routing_key)
+                publish(cluster, routing_key, message)
             elif _control.is_reply_exchange(exchange):
                 _control.send_reply(app, message)
             elif _control.is_command_exchange(exchange):
                 _control.send_command(app, cluster, exchange, message)
             elif exchange != app.conf.event_exchange:
-                self._publish_to_exchange(message, exchange, routing_key)
+                self._publish_to_exchange(message, exchange, routing_key, publish)
 
     def basic_consume(self, queue: str, no_ack: bool, callback: Callback, consumer_tag: str, **_: Any) -> None:
         """The consumers of a fanout exchange join its node group, whatever their queues are called."""
@@ -159,18 +165,7 @@ class Channel(virtual.Channel):
     # `ReceivedMessage` handles acknowledgements. The cluster stores neither bindings nor reply queues.
     basic_ack = basic_reject = _queue_bind = after_reply_message_received = _do_nothing
 
-    @property
-    def _sending_app(self) -> Any:
-        return current_caller.get().app or self.connection.app
-
-    def _publish_to_queue(self, message: Message, queue: str) -> None:
-        app = self._sending_app
-        if options_of(app).large_messages and "task" in message["headers"] and is_oversized(message):
-            _large.publish(app, self.connection.cluster, queue, message)
-        else:
-            _queues.publish(self.connection.cluster, queue, message)
-
-    def _publish_to_exchange(self, message: Message, exchange: str, routing_key: str) -> None:
+    def _publish_to_exchange(self, message: Message, exchange: str, routing_key: str, publish: Publish) -> None:
         # Other brokers know the bindings that the workers have declared, so the publisher may have declared none.
         bound = [queue for queue in list(self.connection.app.amqp.queues.values()) if _is_bound(queue, exchange)]
         for queue in bound:
@@ -184,7 +179,7 @@ class Channel(virtual.Channel):
         if not queues:
             raise OperationalError(f"no queue is bound to exchange {exchange!r} with key {routing_key!r}; add it to task_queues")
         for name in queues:
-            self._publish_to_queue(message, name)
+            publish(self.connection.cluster, name, message)
 
     def _deliver(self, callback: Callback, no_ack: bool, shared_queue: str | None, delivery: Delivery) -> None:
         with delivery.lock:

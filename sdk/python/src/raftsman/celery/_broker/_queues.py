@@ -45,6 +45,8 @@ _ACTIVE_QUEUES = {
     "executing": ("ready", "executing"),
 }
 
+OnCommit = Callable[[str], None]
+
 _watched: contextvars.ContextVar[tuple[str, list[str]] | None] = contextvars.ContextVar("raftsman_successors", default=None)
 
 
@@ -53,13 +55,13 @@ def publish(cluster: Cluster, queue: str, message: Message) -> None:
     submit(cluster, to_job(cluster, queue, message), message["headers"].get("id"))
 
 
-def submit(cluster: Cluster, job: dict[str, Any], celery_id: object, on_commit: Callable[[str], None] = lambda _: None) -> None:
+def submit(cluster: Cluster, job: dict[str, Any], celery_id: object, on_commit: OnCommit | None = None) -> None:
     """Returns once the job is committed, or is in the outbox of its group. `on_commit` gets the job's id."""
     cluster.require_level(job)
     celery_id = str(celery_id or new_id())
     finish = functools.partial(_finish_submit, cluster, job, celery_id, on_commit)
     if keys := current_caller.get().idempotency_keys:
-        if job_id := _submit_once(cluster, job, celery_id, next(keys)):
+        if (job_id := _submit_once(cluster, job, celery_id, next(keys))) and on_commit:
             on_commit(job_id)
     elif (outbox := current_outbox.get()) and outbox.is_open:
         outbox.add(cluster, {**job, "task_id": next(_task_ids(celery_id))}, finish)
@@ -109,9 +111,7 @@ def size(cluster: Cluster, queue: str) -> int:
     return _count(cluster.call(get("jobs", "counts", node_group=cluster.node_group(queue)))["total"], "ready")
 
 
-def _finish_submit(
-    cluster: Cluster, job: dict[str, Any], celery_id: str, on_commit: Callable[[str], None], job_id: str | None
-) -> None:
+def _finish_submit(cluster: Cluster, job: dict[str, Any], celery_id: str, on_commit: OnCommit | None, job_id: str | None) -> None:
     """Submits the job unless it has an id already."""
     task_ids = _task_ids(celery_id)
     while job_id is None:
@@ -119,7 +119,8 @@ def _finish_submit(
         response = cluster.submit({**job, "task_id": task_id or new_id()})
         if response["outcome"] == "ACCEPTED" or task_id is None:
             job_id = str(response["job_id"])
-    on_commit(job_id)
+    if on_commit:
+        on_commit(job_id)
     if (watched := _watched.get()) and watched[0] == celery_id:
         watched[1].append(job_id)
 

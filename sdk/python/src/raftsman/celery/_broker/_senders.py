@@ -32,9 +32,10 @@ def sending_task(app: Celery, arguments: tuple[Any, ...], options: dict[str, Any
     """Applies the gate and the option `retry`, and sets `producer` if the caller has left it open, as `delay` does."""
     with sending_for(app, options.get("retry")), contextlib.ExitStack() as stack:
         if is_raftsman_url(app.conf.broker_write_url):
-            call = {**options, **dict(zip(_POSITIONAL, arguments))}
-            task = options.get("task_type") or registered_task(app, call["name"])
-            _gates.apply_gate(call["name"], task, call.get("args"), call.get("kwargs"), options)
+            task = options.get("task_type") or registered_task(app, arguments[0] if arguments else options["name"])
+            if _gates.is_involved(task, options):
+                call = {**options, **dict(zip(_POSITIONAL, arguments))}
+                _gates.apply_gate(call["name"], task, call.get("args"), call.get("kwargs"), options)
             if "producer" in options and not any(map(options.get, ("producer", "publisher", "connection"))):
                 options["producer"] = _borrow_producer(app, stack)
         else:

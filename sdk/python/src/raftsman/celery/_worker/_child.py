@@ -73,8 +73,9 @@ class Report:
 def run_task(start: Start, celery_id: str, trace: Callable[..., Any], *arguments: Any) -> Report:
     """Calls Celery's tracer. If it needs the mark, that happens only once the cluster will never start this run again."""
     _set_counted(0)  # A killed process may have had the same id.
-    with contextlib.suppress(ImproperlyConfigured):  # A call that needs the client reports this.
-        cluster_at(start.url)  # Relative paths are resolved before a task can change the directory.
+    if not start.needs_mark:
+        with contextlib.suppress(ImproperlyConfigured):  # A call that needs the client reports this.
+            cluster_at(start.url)  # Relative paths are resolved before a task can change the directory.
     report, log_buffer = Report(), JobLogBuffer(lambda: None)
     start_capture(log_buffer, of_all_loggers=start.captures_all_loggers)
     _report.set(report)
@@ -106,9 +107,10 @@ def run_task(start: Start, celery_id: str, trace: Callable[..., Any], *arguments
 def _call_checkpoints(start: Start, operation: str, fields: dict[str, Any]) -> dict[str, Any]:
     try:
         request = Request("POST", f"/v1/checkpoints/{operation}", {**start.claim, **fields}, sender=Sender.CONNECTED)
-        return dict(cluster_at(start.url).transport.send(request, start.timeout).value)
+        response: dict[str, Any] = cluster_at(start.url).transport.send(request, start.timeout).value
     except Exception as error:  # The soft time limit can also end the call.
         raise _Unconfirmed(str(error) or repr(error)) from error
+    return response
 
 
 def is_counted(pid: int | None) -> bool:
