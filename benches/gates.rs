@@ -1,24 +1,30 @@
 //! Measures what gates cost the JobTrackers in CPU time and memory. README.md describes the method.
 //!
-//! - `--only LIST`: a comma-separated selection of `keys`, `blocked` and `memory`. Defaults to all.
-//! - `--rounds N` and `--jobs N`: the rounds of `blocked`, and the jobs of each measurement in a round.
+//! - `--only LIST`: a comma-separated selection of `keys`, `blocked`, `memory`, `tripped` and `baseline`. Defaults to all.
+//! - `--baseline OLD`: the binary of an earlier release. Without it, `baseline` is skipped.
+//! - `--rounds N` and `--jobs N`: the rounds of `blocked`, `tripped` and `baseline`, and the jobs of each measurement in a round.
 //! - `--backlog N`: the number of active keys, and of blocked runs. `--backlog-rounds N`: the rounds of `keys`.
 //!
 //! The output ends with one line of JSON. The benchmark fails if a measure exceeds its limit.
 
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
 use anyhow::Context as _;
 use bytes::Bytes;
-use raftsman::client::{GateLimits, Submit};
+use raftsman::client::{Breaker, GateLimits, Submit};
 use raftsman::tasktracker::RawRun;
-use raftsman::{JobContext, JobResult, RawRunner};
+use raftsman::{JobContext, JobError, JobResult, RawRunner, Retry};
 use raftsman_benches::job_cost::{GROUP, await_succeeded, job_us, start_tasktracker, submit};
 use raftsman_benches::load::Load;
 use raftsman_benches::percentiles::median;
 use raftsman_benches::usage::memory_bytes;
-use raftsman_benches::{BenchCluster, option, pause};
+use raftsman_benches::{BenchCluster, option, options, pause, timeout_for, try_until};
+use raftsman_test_kit::wait::Wait;
 use serde_json::json;
 
-const MEASUREMENTS: [&str; 3] = ["keys", "blocked", "memory"];
+const MEASUREMENTS: [&str; 5] = ["keys", "blocked", "memory", "tripped", "baseline"];
+const TRIPPED_KEYS: u64 = 10_000;
 const GATE: &str = "bench";
 /// This key is as long as the others, so that the rows of all runs have the same size.
 const FULL_KEY: &str = "key-always-full";
@@ -30,7 +36,10 @@ const IDLE_CPU_US: u64 = 100_000;
 const SETTLE_SECONDS_MAX: u32 = 30;
 
 fn main() -> anyhow::Result<()> {
-    raftsman_benches::run(&["--only", "--rounds", "--jobs", "--backlog", "--backlog-rounds"], bench())
+    raftsman_benches::run(
+        &["--only", "--rounds", "--jobs", "--backlog", "--backlog-rounds", "--baseline"],
+        bench(),
+    )
 }
 
 struct Options {
@@ -39,6 +48,7 @@ struct Options {
     jobs: u64,
     backlog: u64,
     backlog_rounds: u32,
+    baseline: Option<PathBuf>,
 }
 
 impl Options {
@@ -49,10 +59,15 @@ impl Options {
             jobs: option("--jobs", 50_000)?,
             backlog: option("--backlog", 1_000_000)?,
             backlog_rounds: option("--backlog-rounds", 1)?,
+            baseline: options::path("--baseline")?,
         };
         anyhow::ensure!(
             options.rounds > 0 && options.jobs > 0 && options.backlog > 0 && options.backlog_rounds > 0,
             "--rounds, --jobs, --backlog and --backlog-rounds must be at least 1"
+        );
+        anyhow::ensure!(
+            options.only != "baseline" || options.baseline.is_some(),
+            "--only baseline needs --baseline"
         );
         for name in options.only.split(',') {
             anyhow::ensure!(
@@ -75,6 +90,8 @@ struct Samples {
     blocked_against_free: Vec<f64>,
     many_keys_bytes: Vec<f64>,
     one_key_bytes: Vec<f64>,
+    tripped_against_free: Vec<f64>,
+    new_against_baseline: Vec<f64>,
 }
 
 async fn bench() -> anyhow::Result<()> {
@@ -84,6 +101,12 @@ async fn bench() -> anyhow::Result<()> {
     }
     if options.selects("blocked") || options.selects("memory") {
         one_full_key(&options, &mut samples).await?;
+    }
+    if options.selects("tripped") {
+        samples.tripped_against_free = beside_tripped_keys(&options).await?;
+    }
+    if let Some(baseline) = options.baseline.as_deref().filter(|_| options.selects("baseline")) {
+        samples.new_against_baseline = against_baseline(&options, baseline).await?;
     }
     report(&options, &samples)
 }
@@ -95,6 +118,8 @@ fn report(options: &Options, samples: &Samples) -> anyhow::Result<()> {
         ("gated_job_against_plain_job", median(&samples.gated_against_plain), 2.0),
         ("job_beside_blocked_runs", median(&samples.blocked_against_free), 1.1),
         ("bytes_per_active_key", key_bytes, 500.0),
+        ("job_beside_tripped_keys", median(&samples.tripped_against_free), 1.1),
+        ("gated_job_against_baseline", median(&samples.new_against_baseline), 1.03),
     ];
     let mut summary = json!({
         "bench": "gates", "rounds": options.rounds, "jobs": options.jobs,
@@ -169,6 +194,66 @@ async fn one_full_key(options: &Options, samples: &mut Samples) -> anyhow::Resul
     Ok(())
 }
 
+/// Compares a cluster in which many keys have tripped with one in which none has. No probe is due during the measurement.
+async fn beside_tripped_keys(options: &Options) -> anyhow::Result<Vec<f64>> {
+    let hour = Duration::from_secs(3600);
+    let limits = GateLimits::new().concurrency(1).breaker(Breaker::new(2).probe(hour, hour));
+    let (tripped, free) = (BenchCluster::start().await?, BenchCluster::start().await?);
+    for cluster in [&tripped, &free] {
+        cluster.client.set_gate(GROUP, GATE, limits.clone()).await?;
+    }
+    // Each key has two runs, whose failures trip it. Both are ready again after their backoff.
+    let failing = |number| {
+        let job = tripped.client.submit_raw("fail", "").node_group(GROUP).priority(1);
+        job.retry(Retry::fixed(100, Duration::from_secs(5)))
+            .gate(GATE)
+            .gate_key(format!("off-{:011}", number / 2))
+    };
+    for submitted in tripped.client.submit_all((0..2 * TRIPPED_KEYS).map(failing)).await {
+        submitted?;
+    }
+    let _trackers = [start_tasktracker(&tripped, Runner), start_tasktracker(&free, Runner)];
+    let are_tripped = async || -> anyhow::Result<bool> {
+        let gate = tripped.client.get_gate(GROUP, GATE).await?.gate.unwrap_or_default();
+        Ok((gate.tripped_keys, gate.ready_runs) == (TRIPPED_KEYS, 2 * TRIPPED_KEYS))
+    };
+    try_until(Wait::new("all keys to trip").timeout(timeout_for(2 * TRIPPED_KEYS)), &are_tripped).await?;
+    let ratios = alternate(options, [("beside tripped keys", &tripped), ("without them", &free)]).await?;
+    anyhow::ensure!(are_tripped().await?, "the keys did not stay tripped");
+    Ok(ratios)
+}
+
+/// Compares the cost of a gate without a breaker with its cost in an earlier release.
+async fn against_baseline(options: &Options, baseline: &Path) -> anyhow::Result<Vec<f64>> {
+    let (new, old) = (gated_cluster().await?, BenchCluster::start_with(baseline).await?);
+    old.client.set_gate(GROUP, GATE, GateLimits::new().concurrency(1)).await?;
+    let _trackers = [start_tasktracker(&new, Runner), start_tasktracker(&old, Runner)];
+    alternate(options, [("with this binary", &new), ("with the baseline", &old)]).await
+}
+
+/// Runs the same gated jobs in both clusters, which take turns in going first. Returns the ratio of the first cluster's CPU
+/// time to the second's, for each round after a warm-up.
+async fn alternate(options: &Options, clusters: [(&str, &BenchCluster); 2]) -> anyhow::Result<Vec<f64>> {
+    let with_retries =
+        |job: Submit, number| on_own_key(job, number).retry(Retry::fixed(3, Duration::from_secs(1)));
+    let loads = clusters.map(|(_, cluster)| plain_load(cluster).with_options(with_retries));
+    let mut ratios = Vec::new();
+    for round in 0..=options.rounds {
+        let mut us = [0.0; 2];
+        for side in if round % 2 == 0 { [0, 1] } else { [1, 0] } {
+            us[side] = job_us(clusters[side].1, &loads[side], options.jobs).await?;
+        }
+        if round > 0 {
+            println!(
+                "round {round}: {:.1} us per job {}, {:.1} {}",
+                us[0], clusters[0].0, us[1], clusters[1].0
+            );
+            ratios.push(us[0] / us[1]);
+        }
+    }
+    Ok(ratios)
+}
+
 /// Ready runs in a cluster without a TaskTracker.
 struct Backlog {
     runs: u64,
@@ -236,13 +321,14 @@ fn on_full_key(job: Submit, _number: u64) -> Submit {
     job.gate(GATE).gate_key(FULL_KEY).priority(1)
 }
 
-/// `hold` keeps its permit forever, and every other kind does nothing.
+/// `hold` keeps its permit forever, `fail` asks for a retry, and every other kind does nothing.
 struct Runner;
 
 impl RawRunner for Runner {
     fn run_raw(&self, context: JobContext, _payload: Bytes) -> RawRun<'_> {
         match context.kind() {
             "hold" => Box::pin(std::future::pending::<JobResult<Bytes>>()),
+            "fail" => Box::pin(std::future::ready(Err(JobError::later("the endpoint is down")))),
             _ => Box::pin(std::future::ready(Ok(Bytes::new()))),
         }
     }

@@ -48,7 +48,11 @@ pub struct BenchCluster {
 impl BenchCluster {
     /// Starts a cluster of the binary that `--binary` names.
     pub async fn start() -> anyhow::Result<BenchCluster> {
-        let binary = &options::binary()?;
+        BenchCluster::start_with(&options::binary()?).await
+    }
+
+    /// Starts a cluster of another binary, such as an earlier release.
+    pub async fn start_with(binary: &Path) -> anyhow::Result<BenchCluster> {
         anyhow::ensure!(binary.is_file(), "the binary {} does not exist", binary.display());
         let dir = TempDir::with_prefix("raftsman-bench-")?;
         std::fs::write(dir.path().join(CONFIG_FILE), "")?;

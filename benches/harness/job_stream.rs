@@ -46,6 +46,7 @@ impl JobStream {
             capacity: CAPACITY,
             kinds: Vec::new(),
             held_executions: Vec::new(),
+            extension: Default::default(),
         };
         let session = match apply(Command::TrackerOnline(online)) {
             Reply::Online(session) => session,

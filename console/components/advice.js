@@ -4,7 +4,7 @@ import { t } from '../app/i18n.js'
 import { SkippedBackfillButton } from './backfill.js'
 import { SignalButton } from './checkpoints.js'
 import { Code } from './code.js'
-import { releaseKey } from './gate-actions.js'
+import { releaseKey, resetBreaker } from './gate-actions.js'
 import { ActionButton } from './job-actions.js'
 import { jobLabel } from './job-name.js'
 import { Button } from './permissions.js'
@@ -66,6 +66,11 @@ export function advisedButton(problem, { primary, onJobPage, hasSteps }) {
       const label = [!onJobPage && jobText, problem.child_path || problem.step || run_id].filter(Boolean).join(' · ')
       return html`<${ApprovalButtons} child=${advice} label=${label} primary=${primary} />`
     }
+    case 'reset_breaker':
+      return html`<${Button}
+        needs="OPERATE"
+        aria-label=${`${t('gate.reset')} ${jobText}`}
+        onClick=${() => resetBreaker(advice, advice.key ?? '')}>${t('gate.reset')}<//>`
     case 'release_key':
       return html`<${Button}
         needs="OPERATE"

@@ -19,6 +19,7 @@ export function advisedPage({ code, node_group: group, name, key }) {
     case 'create_gate':
     case 'set_gate':
     case 'release_key':
+    case 'reset_breaker':
       return {
         text: t('problem.open.gate'),
         url: gateUrl(group, name) + queryString(key === undefined ? {} : keyQuery(key)),

@@ -52,6 +52,7 @@ export function ApprovalPreview({ childRunId }) {
 /** @param {Awaited<ReturnType<typeof readApproval>>} props */
 function Details({ approval, payload, values }) {
   const { run_id, planned_time, params = {}, payload_bytes, results = [], released_steps = [] } = approval
+  const isSecret = payload_bytes > 0 && payload === undefined && !approval.payload_base64
   const paramLines = Object.entries(params).map(([name, value]) => html`<code>${name}=${value}</code>`)
   const resultItems = results.map(({ step, state, items, result_bytes }, at) => [
     t('step.named', { name: step }),
@@ -61,7 +62,7 @@ function Details({ approval, payload, values }) {
     <p><b>${t('approval.run', { id: run_id, time: dateTime(planned_time) })}</b></p>
     <${Properties} items=${[
       [t('params'), paramLines.length > 0 && paramLines],
-      [t('payload'), excerpt(payload, payload_bytes)],
+      [t('payload'), isSecret ? t('param.secret') : excerpt(payload, payload_bytes)],
       ...resultItems,
       [t('approval.releases'), released_steps.join(', ')],
     ]} />

@@ -1,4 +1,4 @@
-// The dialogs that create, change and delete gates, and that override and release their keys.
+// The dialogs that create, change and delete gates, and that override, release and reset their keys.
 import { read, write } from '../app/api.js'
 import { html } from '../app/html.js'
 import { allowedGroups, defaultGroup, navigate, queryParam } from '../app/route.js'
@@ -10,6 +10,7 @@ import {
   KEY_LIMITS,
   limitInput,
   limitsOfMode,
+  limitText,
   modeOf,
   modeOptions,
   parseGateLimits,
@@ -22,7 +23,7 @@ import { writeIf } from './plan.js'
 
 /** @param {import('./gate.js').Limits} limits @param {readonly import('./gate.js').Limit[]} names @returns {Field[]} */
 const limitFields = (limits, names) =>
-  names.map((name) => ({ name, value: String(limits[name] ?? ''), ...limitInput(name) }))
+  names.map((name) => ({ name, value: limitText(limits, name), ...limitInput(name) }))
 
 /** @param {import('./gate.js').Limits} limits @param {string} [mode] the mode that the user has selected @returns {Field[]} */
 const gateFields = (limits, mode = modeOf(limits)) => [
@@ -72,7 +73,13 @@ export async function editGate({ node_group, name, limits = {}, revision = 0, de
     ].join(' '),
     fields: ({ mode }) => gateFields(limits, mode),
     action: t('save'),
-    save: (values) => saveLimits(gatePath(node_group, name), values, revision),
+    // Limits without a breaker would keep the stored one.
+    save: (values) =>
+      saveLimits(
+        gatePath(node_group, name),
+        limits.breaker && !values.breaker.trim() ? { ...values, breaker: '0' } : values,
+        revision,
+      ),
   })
   if (saved) notify('good', t('gate.saved', { name }))
 }
@@ -148,6 +155,21 @@ export async function releaseKey({ node_group, name }, key, run_ids) {
     ({ changed }) => ({
       tone: changed ? 'good' : 'warn',
       text: t(changed ? 'gate.released' : 'gate.not.halted', values),
+    }),
+  )
+}
+
+/** @param {Pick<Api<'Gate'>, 'node_group' | 'name'>} gate @param {string} key */
+export async function resetBreaker({ node_group, name }, key) {
+  const values = { key: keyName(key) }
+  if (!(await confirm({ title: t('gate.reset.title', values), text: t('gate.reset.text'), action: t('gate.reset') })))
+    return
+  perform(
+    t('gate.reset'),
+    () => write(`${gatePath(node_group, name)}/release`, { key, breaker: true }),
+    ({ changed }) => ({
+      tone: changed ? 'good' : 'warn',
+      text: t(changed ? 'gate.reset.done' : 'gate.not.tripped', values),
     }),
   )
 }

@@ -2,7 +2,9 @@
 import { encodeSegment } from '../app/api.js'
 import { html } from '../app/html.js'
 import { runUrl } from '../app/route.js'
+import { parseDuration } from '../app/format.js'
 import { t } from '../app/i18n.js'
+import { editableAmount } from '../app/units.js'
 
 /** @param {string} group @param {string} name */
 export const gateUrl = (group, name) => `/gates/${encodeSegment(group)}/${encodeSegment(name)}`
@@ -54,18 +56,34 @@ export const modeOptions = () =>
 
 const LIMITS = /** @type {const} */ (['concurrency', 'total_concurrency', 'rate', 'burst', 'total_rate', 'total_burst'])
 export const KEY_LIMITS = /** @type {const} */ (['concurrency', 'rate', 'burst', 'weight'])
-/** @typedef {typeof LIMITS[number] | typeof KEY_LIMITS[number]} Limit */
+const BREAKER = /** @type {const} */ (['breaker', 'probe', 'give_up_after'])
+/** @typedef {typeof LIMITS[number] | typeof KEY_LIMITS[number] | typeof BREAKER[number]} Limit */
+
+/** Returns a limit as the text of its field, which is empty if it is not set. @param {Limits} limits @param {Limit} name */
+export function limitText(limits, name) {
+  const { failures = '', probe_initial, probe_max, give_up_after } = limits.breaker ?? {}
+  const times = (/** @type {(string | undefined)[]} */ all) =>
+    all.flatMap((time) => (time ? editableAmount(parseDuration(time), 'MILLISECONDS') : [])).join('..')
+  if (name === 'breaker') return String(failures)
+  if (name === 'probe') return times([probe_initial, probe_max])
+  return name === 'give_up_after' ? times([give_up_after]) : String(limits[name] ?? '')
+}
 
 /** The limits that can be set in a mode. An ordered gate always has one permit per key. @param {string} mode */
 export const limitsOfMode = (mode) =>
-  LIMITS.filter((name) => name !== 'concurrency' || !['ordered', 'halting'].includes(mode))
+  [...LIMITS, ...BREAKER].filter((name) => name !== 'concurrency' || !['ordered', 'halting'].includes(mode))
 
 /** The attributes of a limit's input. @param {Limit} name */
 export const limitInput = (name) => ({
   label: t(`gate.${name}`),
-  pattern: name.endsWith('rate') ? undefined : '[0-9]{1,9}',
-  hint: name.endsWith('rate') ? t('gate.rate.hint') : undefined,
+  pattern: isCount(name) ? '[0-9]{1,9}' : undefined,
+  hint: name.endsWith('rate') ? t('gate.rate.hint') : isOfBreaker(name) ? t(`gate.${name}.hint`) : undefined,
 })
+
+/** @param {Limit} name */
+const isCount = (name) => !/rate$|probe|give_up_after/.test(name)
+/** @param {Limit} name @returns {name is typeof BREAKER[number]} */
+const isOfBreaker = (name) => BREAKER.some((part) => part === name)
 
 /**
  * Converts the texts of a form to limits. Empty fields are omitted, and 0 is kept.
@@ -76,20 +94,27 @@ export const parseLimits = (names, text) =>
   Object.fromEntries(
     names
       .filter((name) => text(name).trim())
-      .map((name) => [name, name.endsWith('rate') ? text(name).trim() : Number(text(name))]),
+      .map((name) => [name, isCount(name) ? Number(text(name)) : text(name).trim()]),
   )
 
 /** Converts the texts of a form to the limits of a gate. @param {string} mode @param {(name: Limit) => string} text */
-export const parseGateLimits = (mode, text) => ({
-  ...parseLimits(limitsOfMode(mode), text),
-  ...MODES[/** @type {Mode} */ (mode)],
-})
+export function parseGateLimits(mode, text) {
+  const [failures, probe, give_up_after] = BREAKER.map((name) => text(name).trim() || undefined)
+  const [probe_initial, probe_max = probe_initial] = probe?.split(/\s*\.\.\s*/) ?? []
+  const breaker = { failures: failures ? Number(failures) : undefined, probe_initial, probe_max, give_up_after }
+  const others = limitsOfMode(mode).filter((name) => !isOfBreaker(name))
+  return {
+    ...parseLimits(others, text),
+    ...((failures || probe || give_up_after) && { breaker }),
+    ...MODES[/** @type {Mode} */ (mode)],
+  }
+}
 
 /** The labels and values of the limits that are set. @param {Limits} limits @returns {[string, Content][]} */
 export const limitItems = (limits = {}) =>
-  /** @type {Limit[]} */ ([...LIMITS, 'weight'])
-    .filter((name) => (limits[name] ?? '') !== '')
-    .map((name) => [t(`gate.${name}`), limits[name]])
+  /** @type {Limit[]} */ ([...LIMITS, 'weight', ...BREAKER])
+    .filter((name) => limitText(limits, name))
+    .map((name) => [t(`gate.${name}`), limitText(limits, name)])
 
 /** Describes the limits of a gate or a key in one line. @param {Limits} limits */
 export function describeLimits(limits) {

@@ -8,7 +8,7 @@ import { HTTP_KIND } from '../app/http-request.js'
 import { SHELL_KIND } from '../app/shell-command.js'
 import { editableAmount } from '../app/units.js'
 import { commandDraftOf, scriptOf } from './command-draft.js'
-import { modeOf, parseGateLimits } from './gate.js'
+import { limitText, modeOf, parseGateLimits } from './gate.js'
 import { parseParamLines } from './job-payload.js'
 import { EMPTY_REQUEST, requestDraftOf, requestPayloadOf } from './request-draft.js'
 
@@ -23,10 +23,11 @@ import { EMPTY_REQUEST, requestDraftOf, requestPayloadOf } from './request-draft
  *   description: string, owner: string, tags: string,
  *   sharding: string, shards: string, parallel: string, tolerate: string, labels: string, sticky_key: string,
  *   on_failure: boolean, on_recovery: boolean, failures_in_a_row: string, running_longer_than: string, no_success_for: string,
- *   finish_within: string, report_on: '' | Api<'NotifyPolicy'>['report_on'], secret_names: string, replaces_secrets: boolean,
+ *   finish_within: string, report_on: '' | Api<'NotifyPolicy'>['report_on'], secret_names: string, replaces_secrets: boolean, secret_payload: boolean,
  *   calendar: string, shift: string, start: string, end: string, spread: string, debounce: string, debounce_max: string,
  *   gate: string, gate_key: string, declares_gate: boolean, gate_mode: string, gate_concurrency: string, gate_total_concurrency: string,
  *   gate_rate: string, gate_burst: string, gate_total_rate: string, gate_total_burst: string,
+ *   gate_breaker: string, gate_probe: string, gate_give_up_after: string,
  *   stored?: Stored}} Draft `stored` is the job that is being edited or cloned
  */
 
@@ -45,6 +46,7 @@ export const emptyDraft = () => ({
   node_group: 'default',
   kind: '',
   payload: '',
+  secret_payload: false,
   params: '',
   content_type: '',
   when: 'now',
@@ -99,7 +101,7 @@ export const emptyDraft = () => ({
 
 /** @param {ApiInput<'JobGate'>} [gate] the gate of a job */
 function gateDraft({ name = '', key = '', limits } = {}) {
-  const text = (/** @type {keyof Api<'GateLimits'>} */ limit) => String(limits?.[limit] ?? '')
+  const text = (/** @type {import('./gate.js').Limit} */ limit) => limitText(limits ?? {}, limit)
   return {
     gate: name,
     gate_key: key,
@@ -111,6 +113,9 @@ function gateDraft({ name = '', key = '', limits } = {}) {
     gate_burst: text('burst'),
     gate_total_rate: text('total_rate'),
     gate_total_burst: text('total_burst'),
+    gate_breaker: text('breaker'),
+    gate_probe: text('probe'),
+    gate_give_up_after: text('give_up_after'),
   }
 }
 
@@ -145,6 +150,7 @@ export function draftOf(stored) {
     node_group: spec.node_group,
     kind: spec.kind,
     payload: payload ?? '',
+    secret_payload: Boolean(spec.secret_payload),
     work: command ? 'command' : request ? 'http' : 'function',
     ...command,
     ...request,
@@ -283,6 +289,7 @@ function formFields(draft) {
   /** @type {ApiInput<'Job'>} */
   const job = { task_id: draft.task_id.trim(), node_group: draft.node_group.trim(), kind }
   if (payload) job.payload = payload
+  if (draft.secret_payload) job.secret_payload = true
   if (draft.work === 'http') job.content_type = 'application/json'
   else if (draft.content_type) job.content_type = draft.content_type
   if (draft.params.trim()) job.params = parseParams(draft)
@@ -396,6 +403,8 @@ export function jobOf(draft) {
   // `payload_base64` would take precedence over the edited `payload`.
   if (workOf(draft).payload !== workOf(initial).payload) {
     delete job.payload_base64
+    // The form does not edit steps, so their payloads stay withheld.
+    if (!job.steps?.length) delete job.payload_withheld
     // A text area turns every line break into a line feed.
     if (
       draft.work === 'function' &&
@@ -428,10 +437,21 @@ export function changesOf(before, after) {
 export const newIdentity = () => ({ key: newIdempotencyKey(), name: Date.now().toString(36) })
 
 /** @param {Draft} initial @param {Draft} edited @returns {Partial<Draft>} */
-export const editedFields = (initial, edited) =>
+const editedFields = (initial, edited) =>
   Object.fromEntries(
     Object.entries(edited).filter(
       ([name, value]) => name !== 'stored' && value !== initial[/** @type {keyof Draft} */ (name)],
+    ),
+  )
+
+/** The fields from which the form builds a payload. */
+const PAYLOAD_FIELDS = ['payload', 'command', 'env', 'dir', ...Object.keys(EMPTY_REQUEST)]
+
+/** Returns the edited fields that the browser may store. @param {Draft} initial @param {Draft} edited @returns {Partial<Draft>} */
+export const savedFields = (initial, edited) =>
+  Object.fromEntries(
+    Object.entries(editedFields(initial, edited)).filter(
+      ([name]) => !edited.secret_payload || !PAYLOAD_FIELDS.includes(name),
     ),
   )
 

@@ -23,7 +23,7 @@ const NEXT_TIMES = 5
 
 /** @param {SectionProps} props */
 export function WorkCard({ controls, job, editing }) {
-  const { draft, change, bind, field } = controls
+  const { draft, change, bind, field, checkField } = controls
   const { groups, kinds, warning } = useWorkers(job)
   const allowed = allowedGroups()
   const choices = WORK_TYPES.map(
@@ -56,13 +56,14 @@ export function WorkCard({ controls, job, editing }) {
           ? html`<${RequestFields} controls=${controls} />`
           : html`<${FunctionFields} controls=${controls} kinds=${kinds} editing=${editing} />`
     }
+    ${checkField('secret_payload', t('payload.secret'), bind('secret_payload'), t('payload.secret.hint'))}
     <div class="fields">
       ${field(
         'task_id',
         t('name'),
         html`<input
           ...${bind('task_id')}
-          maxlength="64"
+          maxlength="256"
           required=${Boolean(job.debounce)}
           placeholder=${editing || job.debounce ? '' : t('task.auto')}
           disabled=${editing}
@@ -113,6 +114,8 @@ function useWorkers({ node_group: group = '', kind = '', steps = [] }) {
 /** @param {Omit<SectionProps, 'job'> & {kinds: string[]}} props */
 function FunctionFields({ controls: { draft, change, bind, field }, kinds, editing }) {
   const suggested = editing ? [] : kinds.filter((kind) => kind !== HTTP_KIND).slice(0, 6)
+  const isWithheld = editing && draft.stored?.spec.payload_withheld
+  const hint = isWithheld ? 'payload.secret.kept' : hasBinaryPayload(draft) ? 'payload.binary' : 'payload.hint'
   return html`<div class="fields">
     <div>
       ${field(
@@ -135,7 +138,7 @@ function FunctionFields({ controls: { draft, change, bind, field }, kinds, editi
         spellcheck=${false}
         placeholder=${'{"id": 7}'}>
       </textarea>`,
-      jsonWarning(draft.payload) || t(hasBinaryPayload(draft) ? 'payload.binary' : 'payload.hint'),
+      jsonWarning(draft.payload) || t(hint),
     )}
   </div>`
 }

@@ -13,7 +13,9 @@ const GENERATED =
  */
 export function jobName(job, fallback) {
   const { task_id = '', kind } = job.spec ?? job
-  return job.name || (GENERATED.test(task_id) && (kind || fallback)) || task_id
+  const name = job.name || (GENERATED.test(task_id) && (kind || fallback)) || task_id
+  // Joined keys can differ at either end, so a long one loses its middle.
+  return name.replace(/^(.{32}).{2,}(.{31})$/u, '$1…$2')
 }
 
 /** Names one job among many of its kind, in a dialog, a toast or the label of a button. @param {Named} job */

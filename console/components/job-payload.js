@@ -104,9 +104,9 @@ export function JobInput({ job, text }) {
   return html`${
     payload !== undefined
       ? html`<${Payload} kind=${job.spec.kind} payload=${payload} />`
-      : job.payload_bytes
+      : job.payload_bytes && !job.spec.secret_payload
         ? html`<${LargePayload} job=${job} />`
-        : html`<p class="none">${t('payload.none')}</p>`
+        : html`<p class="none">${t(job.spec.secret_payload ? 'payload.secret.shown' : 'payload.none')}</p>`
   }
     ${params.length > 0 && html`<h3>${t('params')}</h3><${Properties} items=${params} />`}`
 }

@@ -260,6 +260,7 @@ function RunDetails({ run, isChild, spec, isErrorShown, retry }) {
           value=${run.progress.total ? run.progress.done : undefined}>
         </progress> ${run.progress.done}
         ${run.progress.total ? `/${run.progress.total}` : ''}
+        ${run.progress_message && html` <bdi>${run.progress_message}</bdi>`}
       </label>`
     }
     ${

@@ -40,7 +40,7 @@ export function waitReason({ why_waiting = '', waiting = {}, spec, run }) {
   if (waiting.gate)
     return serverText(
       `wait.${waiting.gate.code}`,
-      withPlainKey(why_waiting, waiting.gate).replace(/(?<=start is at )\S+$/, localTimes),
+      withPlainKey(why_waiting, waiting.gate).replace(/(?<=(start is|probe is due) at )[^\s;]+/, localTimes),
       gateValues(waiting.gate),
     )
   return serverText(`wait.${waiting.reason}`, localTimes(displayMessage(why_waiting)), values)

@@ -15,6 +15,7 @@ export default {
   'wait.SLOTS_BUSY': '节点组 {group} 的 {slots} 个槽位已占用 {busy} 个，有 {ready} 个实例待执行',
   'wait.gate_missing': '闸门 {gate} 不存在',
   'wait.gate_halted': '闸门 {gate} 的键 {key} 因实例 {holder} 失败已中止',
+  'wait.gate_tripped': '闸门 {gate} 的键 {key} 因连续失败已熔断',
   'wait.gate_order': '闸门 {gate} 的键 {key} 按顺序执行，前面的实例尚未结束',
   'wait.gate_concurrency': '闸门 {gate} 的键 {key} 已达并发上限',
   'wait.gate_total_concurrency': '闸门 {gate} 已达总并发上限',
@@ -238,12 +239,14 @@ export default {
   'cause.kind_not_accepted': '没有 TaskTracker 支持此类任务',
   'cause.labels_not_offered': '没有 TaskTracker 具备所需节点标签',
   'cause.slots_busy': '槽位已满',
+  'cause.process_quarantine': 'TaskTracker 所在的进程正在隔离执行另一个节点组中疑似导致崩溃的实例',
   'cause.quarantine': 'TaskTracker 正在隔离执行疑似导致崩溃的实例',
   'cause.sticky_owner_busy': '粘性键对应的 TaskTracker 繁忙',
   'cause.pinned_tasktracker_offline': '指定的 TaskTracker 已离线',
   'cause.pinned_tasktracker_busy': '指定的 TaskTracker 繁忙',
   'cause.gate_missing': '闸门不存在',
   'cause.gate_halted': '键已中止',
+  'cause.gate_tripped': '键已熔断',
   'cause.gate_order': '等待同一键之前的实例',
   'cause.gate_concurrency': '已达每键并发上限',
   'cause.gate_total_concurrency': '已达闸门总并发上限',
@@ -364,6 +367,9 @@ const CRON_ERRORS = [
 
 /** The errors about the other fields of a job, in the same form. @type {[string, string][]} */
 const FIELD_ERRORS = [
+  ['cannot be turned off while a secret payload is kept; replace the payload, and those of any steps, in the same change', '保留保密的任务数据时不能取消保密；请同时替换任务及各步骤的任务数据'],
+  ['marks a secret payload that was left out when the job was read, and there is no stored one to keep; remove the field and give the payload', '保密的任务数据不会被复制；请输入任务数据'],
+  ['is an invalid request; the reason could quote the secret payload, so check it in a dry run without secret_payload', '请求无效；原因可能包含保密内容，请在不保密的情况下试运行以查看'],
   ['cannot be combined with retries; remove it, or set retry.retries_max to 0', '不能与重试同时使用；请取消此选项，或将重试次数设为 0'],
   ['cannot be combined with at_most_once, which this step sets or inherits; remove one of the two', '此步骤至多执行一次，不能重试；请去掉其中一项'],
   ['cannot be combined with a fixed delay, which has no fixed times to spread; remove one of the two', '不能与固定延迟同时使用；请去掉其中一项'],

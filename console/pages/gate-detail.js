@@ -7,10 +7,16 @@ import { number } from '../app/format.js'
 import { enumLabel, t } from '../app/i18n.js'
 import { Card, EmptyState, Heading, LoadError, Properties, Table, Time, UsageMeter } from '../components/common.js'
 import { describeLimits, gatePath, Key, keyQuery, limitItems, modeOf, RunLinks } from '../components/gate.js'
-import { deleteGate, editGate, keyName, overrideKey, releaseKey } from '../components/gate-actions.js'
+import { deleteGate, editGate, keyName, overrideKey, releaseKey, resetBreaker } from '../components/gate-actions.js'
 import { Button } from '../components/permissions.js'
 
-const KEY_LISTS = /** @type {const} */ (['halted_keys', 'busiest_keys', 'most_delayed_keys', 'overridden_keys'])
+const KEY_LISTS = /** @type {const} */ ([
+  'halted_keys',
+  'tripped_keys',
+  'busiest_keys',
+  'most_delayed_keys',
+  'overridden_keys',
+])
 /** The length of each list of keys: at first, and at the API's maximum. */
 const [KEYS_SHOWN, KEYS_MAX] = [10, 1000]
 
@@ -63,6 +69,7 @@ export default function Gate() {
         [t('gate.active.runs'), number(gate.active_runs ?? 0)],
         [t('gate.active.keys'), number(gate.active_keys ?? 0)],
         [t('gate.halted_keys'), number(gate.halted_keys ?? 0)],
+        [t('gate.tripped_keys'), limits?.breaker && number(gate.tripped_keys ?? 0)],
         [t('gate.overridden_keys'), number(gate.overridden_keys ?? 0)],
         [t('gate.next.start'), gate.throttled_until_time && html`<${Time} at=${gate.throttled_until_time} />`],
       ]} /><//>
@@ -110,10 +117,19 @@ function Lookup({ gate, name }) {
     ${data && html`<${Keys} label=${t('gate.lookup')} gate=${gate} rows=${[data]} />`}<//>`
 }
 
+/** @param {{breaker: Api<'BreakerStatus'>}} props */
+const Trip = ({ breaker: { trip_time, next_probe_time, probe_run_id, gave_up, last_error } }) => html`
+  <div><span class="state failed">${t('gate.tripped')}</span> <${Time} at=${trip_time} /></div>
+  <div class="muted">${gave_up ? t('gate.gave.up') : html`${t('gate.next.probe')} <${Time} at=${next_probe_time} />`}</div>
+  ${probe_run_id && html`<div class="muted">${t('gate.probe.run')} <${RunLinks} ids=${[probe_run_id]} /></div>`}
+  ${last_error && html`<div class="muted gate-key">${last_error}</div>`}`
+
 /** @param {{label: string, gate: Api<'Gate'>, rows: Api<'GateKeyStatus'>[]}} props */
 function Keys({ label, gate, rows }) {
   /** @param {Api<'GateKeyStatus'>} row */
-  const title = ({ key, concurrency, halted_by_run_id, throttled_until_time }) => html`<b><${Key} name=${key} /></b>
+  const title = ({ key, concurrency, halted_by_run_id, throttled_until_time, breaker }) => html`
+    <b><${Key} name=${key} /></b>
+    ${breaker && html`<${Trip} breaker=${breaker} />`}
     ${concurrency === 0 && html` <span class="state suspended">${t('paused')}</span>`}
     ${
       halted_by_run_id &&
@@ -121,7 +137,16 @@ function Keys({ label, gate, rows }) {
     }
     ${throttled_until_time && html`<div class="muted">${t('gate.next.start')} <${Time} at=${throttled_until_time} /></div>`}`
   /** @param {Api<'GateKeyStatus'>} row */
-  const actions = ({ key = '', halted_by_run_id }) => html`
+  const actions = ({ key = '', halted_by_run_id, breaker }) => html`
+    ${
+      breaker &&
+      html`<${Button}
+        needs="OPERATE"
+        aria-label=${`${t('gate.reset')} ${keyName(key)}`}
+        onClick=${() => resetBreaker(gate, key)}>
+        ${t('gate.reset')}
+      <//> `
+    }
     ${
       halted_by_run_id &&
       html`<${Button}

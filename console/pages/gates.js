@@ -15,13 +15,13 @@ const title = ({ node_group, name, limits }) => html`<a class="row" href=${gateU
   ${!limits && html` <span class="state failed">${t('gate.missing')}</span>`}
   ${limits?.total_concurrency === 0 && html` <span class="state suspended">${t('paused')}</span>`}`
 
-/** @param {string} label @param {'active_keys' | 'active_runs' | 'halted_keys' | 'overridden_keys' | 'ready_runs' | 'permits'} field */
+/** @param {string} label @param {'active_keys' | 'active_runs' | 'halted_keys' | 'tripped_keys' | 'ready_runs' | 'permits'} field */
 const countColumn = (label, field) => ({
   label,
   class: 'number',
   by: (/** @type {Api<'Gate'>} */ gate) => gate[field] ?? 0,
   cell: (/** @type {Api<'Gate'>} */ gate) =>
-    html`<span class=${field === 'halted_keys' && gate[field] ? 'bad' : ''}>${number(gate[field] ?? 0)}</span>`,
+    html`<span class=${/halted|tripped/.test(field) && gate[field] ? 'bad' : ''}>${number(gate[field] ?? 0)}</span>`,
 })
 
 export default function Gates() {
@@ -46,6 +46,7 @@ export default function Gates() {
     countColumn(enumLabel('state', 'READY'), 'ready_runs'),
     countColumn(t('gate.active.keys'), 'active_keys'),
     countColumn(t('gate.halted_keys'), 'halted_keys'),
+    countColumn(t('gate.tripped_keys'), 'tripped_keys'),
   ]
   return html`<${Heading} title=${t('menu.gates')} about=${t('gates.about')}>
     <${Button} needs="OPERATE" class="primary" onClick=${createGate}>${t('gate.new')}<//>

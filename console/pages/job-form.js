@@ -14,13 +14,13 @@ import { Button } from '../components/permissions.js'
 import {
   changesOf,
   draftOf,
-  editedFields,
   emptyDraft,
   isTooLargeForUrl,
   jobOf,
   loadDraft,
   newIdentity,
   rebase,
+  savedFields,
   saveDraft,
   workOf,
 } from '../components/job-draft.js'
@@ -128,7 +128,7 @@ function Form({ view }) {
    * @param {import('../components/job-draft.js').Draft} draft
    */
   const change = (draft) => {
-    const next = { typed: editedFields(initial, draft), once: newIdentity(), base: original?.base }
+    const next = { typed: savedFields(initial, draft), once: newIdentity(), base: original?.base }
     setDraft(draft)
     setIdentity(next.once)
     setIsSaved(saveDraft(view, Object.keys(next.typed).length ? next : undefined))
@@ -151,7 +151,7 @@ function Form({ view }) {
     setOriginal(newer)
     setInitial(newer.draft)
     setDraft(merged)
-    setIsSaved(saveDraft(view, { typed: editedFields(newer.draft, merged), once: identity, base: newer.base }))
+    setIsSaved(saveDraft(view, { typed: savedFields(newer.draft, merged), once: identity, base: newer.base }))
   }
 
   /** @param {SubmitEvent} event */
@@ -205,7 +205,7 @@ function Form({ view }) {
         )
     } else {
       const body = { ...job, ...secrets, on_conflict: job.debounce ? 'REPLACE' : draft.on_conflict }
-      saveDraft(view, { typed: editedFields(initial, draft), once: identity })
+      saveDraft(view, { typed: savedFields(initial, draft), once: identity })
       if (body.on_conflict === 'REPLACE' && !(await confirmChange(t('submit'), '/v1/jobs', body))) return setBusy(false)
       const response = await perform(
         t('submit'),
@@ -263,6 +263,7 @@ function Form({ view }) {
           html`<p class="banner warn" role="alert">${t('draft.not.transferable', { address: location.host })}</p>`
         }
         ${original && !editing && original.secrets.length > 0 && html`<p class="banner">${t('clone.secrets')} ${original.secrets.join(', ')}</p>`}
+        ${!editing && job.payload_withheld && html`<p class="banner warn">${t(steps.length ? 'clone.secret.steps' : 'clone.secret.payload')}</p>`}
         ${editing && original?.set && html`<p class="banner warn">${t('job.set.warning', { name: original.set })}</p>`}
         ${editing && original?.ended && isWorkflow(job) && html`<p class="banner">${t('edit.ended')}</p>`}
         ${

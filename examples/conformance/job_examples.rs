@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raftsman::client::{Condition, GateLimits, Step, Submit};
+use raftsman::client::{Breaker, Condition, GateLimits, Step, Submit};
 use raftsman::domain::{
     Backoff, CronSchedule, DstRule, Millis, MisfirePolicy, NotifyPolicy, OnConflict, OnFailure,
     RepeatSchedule, ReportOn, RetryPolicy, Schedule, Timestamp, When,
@@ -50,6 +50,10 @@ pub(crate) fn all(client: &JobClient, node_group: &str) -> Vec<Submit> {
             .may_spawn_in("resize", "photos")
             .trace("00-0123456789abcdef0123456789abcdef-0123456789abcdef-01", "a=b"),
         job().run_at(FUTURE).retry(RetryPolicy { retries_max: 3, backoff }),
+        job().secret_payload(),
+        job().gate("hooks").gate_limits(
+            GateLimits::new().breaker(Breaker::new(5).probe(MINUTE, HOUR).give_up_after(2 * HOUR)),
+        ),
         job().task_id("delay").run_in(HOUR),
         job().schedule(Schedule::Cron(cron)).calendar("office").shift(1).misfire(MisfirePolicy::Skip),
         job()

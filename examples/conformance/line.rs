@@ -5,7 +5,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use raftsman::client::{GateLimits, Step, Submit};
+use raftsman::client::{Breaker, GateLimits, Step, Submit};
 use raftsman::domain::OnConflict;
 use raftsman::{JobClient, Retry};
 use serde_json::Value;
@@ -42,7 +42,12 @@ pub(crate) fn duration(line: &Value, name: &str) -> Option<Duration> {
     let text = line[name].as_str()?;
     let (number, unit) = text.split_at(text.find(|c: char| c.is_ascii_alphabetic())?);
     let number = number.parse().ok()?;
-    Some(if unit == "ms" { Duration::from_millis(number) } else { Duration::from_secs(number) })
+    Some(match unit {
+        "ms" => Duration::from_millis(number),
+        "m" => Duration::from_secs(60 * number),
+        "h" => Duration::from_secs(3600 * number),
+        _ => Duration::from_secs(number),
+    })
 }
 
 /// Builds a submit from the suite's description of a job.
@@ -59,7 +64,7 @@ pub(crate) fn submit(client: &JobClient, job: &Value) -> Submit {
         submit = submit.run_in(delay);
     }
     if let Some(expression) = job["cron"].as_str() {
-        submit = submit.cron(expression, "UTC");
+        submit = submit.cron(expression, job["time_zone"].as_str().unwrap_or("UTC"));
     }
     if let Some(interval) = duration(job, "every") {
         submit = submit.repeat(interval, job["count"].as_u64());
@@ -72,6 +77,9 @@ pub(crate) fn submit(client: &JobClient, job: &Value) -> Submit {
             Some(delay) => Retry::fixed(retries, delay),
             None => Retry::times(retries),
         });
+    }
+    if let Some(name) = job["gate"]["name"].as_str() {
+        submit = submit.gate(name).gate_key(text(&job["gate"], "key")).gate_limits(gate_limits(&job["gate"]));
     }
     if let Some(group) = job["feedback_group"].as_str() {
         submit = submit.feedback_to(group);
@@ -101,7 +109,19 @@ pub(crate) fn burst_submit(client: &JobClient, line: &Value, index: u64) -> Subm
 /// Sets the boolean options that jobs and declared schedules share.
 pub(crate) fn with_flags(submit: Submit, job: &Value) -> Submit {
     let submit = if job["at_most_once"] == true { submit.at_most_once() } else { submit };
+    let submit = if job["secret_payload"] == true { submit.secret_payload() } else { submit };
     if job["fixed_delay"] == true { submit.fixed_delay() } else { submit }
+}
+
+fn gate_limits(gate: &Value) -> GateLimits {
+    let options = &gate["breaker"];
+    let Some(failures) = options["failures"].as_u64() else { return GateLimits::new() };
+    let mut breaker = Breaker::new(u32::try_from(failures).expect("the failures fit in a u32"));
+    if let Some((initial, max)) = duration(options, "probe_initial").zip(duration(options, "probe_max")) {
+        breaker = breaker.probe(initial, max);
+    }
+    GateLimits::new()
+        .breaker(duration(options, "give_up_after").into_iter().fold(breaker, Breaker::give_up_after))
 }
 
 fn step(line: &Value) -> Step {

@@ -1,6 +1,7 @@
 //! The Rust SDK's driver for the conformance suite. It reads commands from standard input, and writes responses
 //! and events to standard output. `sdk/conformance/README.md` defines the protocol.
 
+mod admin_calls;
 mod checkpoints;
 mod job_examples;
 mod line;
@@ -12,7 +13,7 @@ use std::collections::BTreeMap;
 use std::io::BufRead as _;
 use std::time::Duration;
 
-use raftsman::client::{CancelResult, ClientError, JobHandle};
+use raftsman::client::{CancelResult, ClientError, JobHandle, Submit};
 use raftsman::tasktracker::TaskTrackerHandle;
 use raftsman::{JobClient, shutdown_signal};
 use serde_json::{Value, json};
@@ -106,7 +107,11 @@ impl Driver {
 async fn call(client: &JobClient, line: &Value) -> Result<Value, ClientError> {
     let job_id = text(line, "job_id");
     Ok(match text(line, "do") {
-        "submit" => submitted(&line::submit(client, &line["job"]).await?),
+        "submit" => {
+            let job = line::submit(client, &line["job"]);
+            submitted(&line["request_id"].as_str().into_iter().fold(job, Submit::request_id).await?)
+        }
+        "call" => admin_calls::call(client, line).await?,
         "submit_burst" => {
             let indexes = 0..line["count"].as_u64().unwrap_or_default();
             let submits: Vec<_> =

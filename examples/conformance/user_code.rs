@@ -8,7 +8,7 @@ use bytes::Bytes;
 use raftsman::JobContext;
 use raftsman::client::Feedback;
 use raftsman::domain::BizLogLevel;
-use raftsman::tasktracker::{JobError, JobResult, RawRun, RawRunner};
+use raftsman::tasktracker::{FailedExecution, JobError, JobResult, RawRun, RawRunner};
 use serde_json::{Value, json};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
@@ -57,6 +57,7 @@ impl RawRunner for Function {
                 "event": "began", "execution": execution, "fencing_token": execution, "run_id": context.run_id(),
                 "task_id": context.task_id(), "kind": context.kind(), "params": context.params(), "attempt": context.attempt(),
                 "payload_base64": base64(&payload), "traceparent": context.trace().map(|trace| trace.traceparent),
+                "node_group": context.node_group(), "retries_left": context.retries_left(),
             }));
             let result = follow_commands(&context, lines).await;
             emit(&json!({ "event": "returned", "execution": execution }));
@@ -80,12 +81,10 @@ async fn follow_commands(context: &JobContext, mut lines: UnboundedReceiver<Valu
         match text(&line, "do") {
             "log" => context.biz_logger().log(level(&line), text(&line, "text")),
             "progress" if line["done"].is_number() => {
-                context.progress(
-                    line["done"].as_u64().unwrap_or_default(),
-                    line["total"].as_u64().unwrap_or_default(),
-                );
+                let (done, total) = (line["done"].as_u64(), line["total"].as_u64());
+                report_progress(context, &line, done.unwrap_or_default(), total.unwrap_or_default());
             }
-            "progress" => context.progress(line["percent"].as_u64().unwrap_or_default(), 100),
+            "progress" => report_progress(context, &line, line["percent"].as_u64().unwrap_or_default(), 100),
             "emit" => respond(&line, emit_items(context, &line).await.unwrap_or_else(failure)),
             "inputs" => respond(&line, read_inputs(context).await.unwrap_or_else(failure)),
             "script" => run_script(context, &line["calls"]).await?,
@@ -93,6 +92,20 @@ async fn follow_commands(context: &JobContext, mut lines: UnboundedReceiver<Valu
             _ => return outcome(&line),
         }
     }
+}
+
+fn report_progress(context: &JobContext, line: &Value, done: u64, total: u64) {
+    match line["message"].as_str() {
+        Some(message) => context.progress_with_message(done, total, message),
+        None => context.progress(done, total),
+    }
+}
+
+pub(crate) async fn report_failure(failure: FailedExecution) {
+    emit(&json!({
+        "event": "failed", "execution": failure.context.fencing_token().to_string(), "cause": failure.cause.to_string(),
+        "error": format!("{:#}", failure.error), "retries_left": failure.context.retries_left(),
+    }));
 }
 
 fn thrown(line: &Value) -> anyhow::Error {

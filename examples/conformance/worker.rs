@@ -12,7 +12,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::line::{duration, emit, text, texts, with_flags};
 use crate::typed_jobs;
-use crate::user_code::{Function, Functions};
+use crate::user_code::{Function, Functions, report_failure};
 
 /// The payload of a function that is declared at most once. The cases on a real cluster have another kind than those on the mock.
 #[derive(Serialize, Deserialize)]
@@ -26,12 +26,23 @@ impl<const IS_REAL: bool> Payload for Protected<IS_REAL> {
 pub(crate) fn start(line: Value, functions: &Functions) -> TaskTrackerHandle {
     let tracker = configure(&line, functions);
     let handle = tracker.handle();
-    let watched = handle.clone();
+    let second = line["also"].is_object().then(|| configure(&second_line(&line), functions));
+    let watched =
+        [handle.clone()].into_iter().chain(second.as_ref().map(TaskTrackerBuilder::handle)).collect();
     let mut terminate = signal(SignalKind::terminate()).expect("the SIGTERM handler can be installed");
     tokio::spawn(async move {
         let mut signalled = false;
+        let (first_running, first_stopping) = tokio::sync::oneshot::channel::<()>();
+        let first = tracker.run_until(async {
+            signalled = terminate.recv().await.is_some();
+            drop(first_running);
+        });
+        let second = async {
+            let Some(second) = second else { return Ok(()) };
+            second.run_until(async { _ = first_stopping.await }).await
+        };
         let result = tokio::select! {
-            result = tracker.run_until(async { signalled = terminate.recv().await.is_some() }) => result.map_err(Into::into),
+            result = async { tokio::try_join!(first, second) } => result.map(drop).map_err(Into::into),
             Err(error) = register_and_report_ready(&line, watched) => Err(error),
         };
         emit(&result.map_or_else(
@@ -45,9 +56,18 @@ pub(crate) fn start(line: Value, functions: &Functions) -> TaskTrackerHandle {
     handle
 }
 
+/// Returns the settings of the second TaskTracker, which stops with the first.
+fn second_line(line: &Value) -> Value {
+    let mut second = line.clone();
+    for name in ["node_group", "identity", "results_dir"] {
+        second[name] = line["also"][name].clone();
+    }
+    second
+}
+
 /// `reject_missing_fields` needs no option, because serde always does it.
 fn configure(line: &Value, functions: &Functions) -> TaskTrackerBuilder {
-    let mut tracker = TaskTracker::builder(text(line, "node_group"));
+    let mut tracker = TaskTracker::builder(text(line, "node_group")).on_failure(report_failure);
     if let Some(identity) = line["identity"].as_str() {
         tracker = tracker.identity(identity);
     }
@@ -92,9 +112,9 @@ fn register_function<P: Payload>(tracker: TaskTrackerBuilder, functions: &Functi
     })
 }
 
-async fn register_and_report_ready(line: &Value, tracker: TaskTrackerHandle) -> anyhow::Result<()> {
+async fn register_and_report_ready(line: &Value, trackers: Vec<TaskTrackerHandle>) -> anyhow::Result<()> {
     if line["schedules"].is_null() && line["schedule_set"].is_null() {
-        report_ready(tracker).await;
+        report_ready(trackers).await;
         return Ok(());
     }
     let client = JobClient::builder().node_group(text(line, "node_group")).open()?;
@@ -102,24 +122,28 @@ async fn register_and_report_ready(line: &Value, tracker: TaskTrackerHandle) -> 
         line["schedules"].as_array().into_iter().flatten().map(|one| schedule(&client, one)).collect();
     let Some(name) = line["schedule_set"].as_str() else {
         client.register_schedules(schedules).await?;
-        report_ready(tracker).await;
+        report_ready(trackers).await;
         return Ok(());
     };
     let mut set = schedules.into_iter().fold(client.schedule_set(name), |set, one| set.schedule(one));
     if let Some(time) = duration(line, "prune_after") {
         set = set.prune_after(time);
     }
-    tokio::spawn(report_ready(tracker));
+    tokio::spawn(report_ready(trackers));
     Ok(set.run_until(std::future::pending()).await?)
 }
 
-async fn report_ready(tracker: TaskTrackerHandle) {
-    while let Ok(state) = tracker.state().await {
-        if state.attached {
-            return emit(&json!({ "event": "ready" }));
+async fn report_ready(trackers: Vec<TaskTrackerHandle>) {
+    for tracker in trackers {
+        loop {
+            match tracker.state().await {
+                Ok(state) if state.attached => break,
+                Ok(_) => tokio::time::sleep(Duration::from_millis(10)).await,
+                Err(_) => return,
+            }
         }
-        tokio::time::sleep(Duration::from_millis(10)).await;
     }
+    emit(&json!({ "event": "ready" }));
 }
 
 fn schedule(client: &JobClient, line: &Value) -> Submit {

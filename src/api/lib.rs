@@ -92,7 +92,7 @@ async fn serve_port(tracker: JobTracker, port: ClientPort) -> Result<(), tonic::
     let call_metrics = CallMetrics::new();
     let calls = CallRouter::new(tracker.clone(), Arc::clone(&call_metrics))
         .add_service(
-            JobServiceServer::new(services::job::service::JobHandler(tracker.clone()))
+            JobServiceServer::new(services::job::service::JobHandler::new(&tracker))
                 .max_decoding_message_size(request_bytes_max)
                 .max_encoding_message_size(SESSION_BYTES_MAX),
         )

@@ -35,6 +35,7 @@ macro_rules! pages {
 const PAGES: &[Page] = pages! {
     "alarms" "operations/alarms" + "reference/alarms" "alarm rules and how to respond to them"
     "backup" "operations/backup" "saving and restoring snapshots; recovering from lost or damaged disks"
+    "breakers" "guides/breakers" "holding back jobs during an outage, without using their retries"
     "calendars" "guides/calendars" + "reference/schedules" "holidays and working days for cron jobs"
     "call-a-url" "guides/call-a-url" + "guides/http-workers" "jobs that make an HTTP request"
     "changing-jobs" "guides/changing-jobs" "updating and replacing active jobs"

@@ -27,7 +27,7 @@ const JOB_OPTIONS: &Sections = &[
     ("Job", "node-group* task-id* file* var var-file kind move-to priority"),
     (
         "Input",
-        "command shell payload* payload-file content-type param* clear-params secret-param clear-secret-params",
+        "command shell payload* payload-file secret-payload no-secret-payload content-type param* clear-params secret-param clear-secret-params",
     ),
     (
         "Calling a URL",
@@ -49,7 +49,7 @@ const JOB_OPTIONS: &Sections = &[
     ),
     (
         "Gates",
-        "gate key gate-concurrency gate-total-concurrency gate-rate gate-total-rate gate-ordered no-gate debounce",
+        "gate key gate-concurrency gate-total-concurrency gate-rate gate-total-rate gate-ordered gate-breaker no-gate debounce",
     ),
     (
         "Description and notifications",

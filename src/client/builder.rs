@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use raftsman_connection::{Access, ClusterConnection, load_identity};
+use raftsman_connection::{Access, ClusterConnection, ConnectConfig, load_identity};
 use raftsman_domain::{FieldError, Identity};
 use raftsman_protocol::{Reason, pb};
 use tokio_util::task::AbortOnDropHandle;
@@ -17,7 +17,7 @@ use super::middleware::SubmitChain;
 use super::retry::RetryingCaller;
 use super::session::Sequences;
 use super::submitter::Submitter;
-use super::{ClientError, FailStoreOptions, Inner, JobClient, JobHandle, NextSubmit};
+use super::{ClientError, FailStoreOptions, Inner, JobClient, JobHandle, NextSubmit, Recording};
 
 /// The default time limit of a call, including retries. It is longer than any election.
 const REQUEST_TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
@@ -61,6 +61,7 @@ impl JobClientBuilder {
     }
 
     /// Sets the node group for jobs that do not specify one. There is no default.
+    #[doc(alias("queue", "queue_name"))]
     pub fn node_group(mut self, node_group: impl Into<String>) -> JobClientBuilder {
         self.node_group = node_group.into();
         self
@@ -137,8 +138,25 @@ impl JobClientBuilder {
     ///
     /// # Errors
     /// If the configuration is invalid.
-    pub fn open(self) -> Result<JobClient, ClientError> {
-        let config = raftsman_connection::connect_config(self.addresses.as_deref(), self.access)?;
+    pub fn open(mut self) -> Result<JobClient, ClientError> {
+        let access = std::mem::take(&mut self.access);
+        let config = raftsman_connection::connect_config(self.addresses.as_deref(), access)?;
+        self.assemble(config, None)
+    }
+
+    /// Creates a client for tests, which uses neither the network nor a FailStore. It checks each submit as the cluster
+    /// would, and adds it to the [`Recording`]. Nothing runs, and every other call fails with UNSUPPORTED.
+    ///
+    /// Only a cluster checks cron expressions, time zones, gates, calendars and conflicts between task ids.
+    ///
+    /// # Errors
+    /// If the configuration is invalid.
+    pub fn record(self) -> Result<(JobClient, Recording), ClientError> {
+        let (builder, recording) = (JobClientBuilder { fail_store: None, ..self }, Recording::default());
+        Ok((builder.assemble(ConnectConfig::without_addresses(), Some(recording.clone()))?, recording))
+    }
+
+    fn assemble(self, config: ConnectConfig, recording: Option<Recording>) -> Result<JobClient, ClientError> {
         let start_number = fastrand::u64(1..);
         let limiter = limiter(self.submit_limit)?;
         let directory = self.fail_store.as_ref().map(|options| options.directory.clone());
@@ -157,8 +175,8 @@ impl JobClientBuilder {
             (None, None) => fresh(),
         };
         let request_timeout = self.request_timeout.unwrap_or(REQUEST_TIMEOUT_DEFAULT);
-        let caller =
-            Arc::new(RetryingCaller::new(ClusterConnection::open(config, start_number), request_timeout));
+        let link = ClusterConnection::open(config, start_number);
+        let caller = Arc::new(RetryingCaller::new(link, request_timeout).recording(recording));
         let sequences = Arc::new(Sequences::new(identity.clone()));
         // A saved batch can hold its sequence number for days. Submits get their own session, so that other
         // calls cannot push that number out of the cluster's deduplication window.

@@ -3,7 +3,8 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-use raftsman_protocol::gate::{GATE_FIELDS, uses_gate_fields};
+use raftsman_domain::level::SECRET_PAYLOADS;
+use raftsman_protocol::gate::{BREAKERS, BREAKERS_LEVEL, GATE_FIELDS, declares_breaker, uses_gate_fields};
 use raftsman_protocol::pb::cluster_service_client::ClusterServiceClient;
 use raftsman_protocol::pb::schedule_service_client::ScheduleServiceClient;
 use raftsman_protocol::workflow::{
@@ -34,10 +35,18 @@ pub(super) struct KnownLevel {
     level: AtomicU32,
     /// Whether the token may not read the cluster's status, as is the case for a scoped token.
     is_hidden: AtomicBool,
+    /// Whether the token may not open a session either, as is the case for a scoped viewer.
+    is_unreadable: AtomicBool,
 }
 
 /// Returns the level that the job needs, if it is [`WORKFLOWS`] or a later one. A client session reports those levels.
 pub(super) fn level_of_job(job: &pb::Job) -> Option<u32> {
+    if job.secret_payload() {
+        return Some(SECRET_PAYLOADS);
+    }
+    if declares_breaker(job) {
+        return Some(BREAKERS_LEVEL);
+    }
     if job.uses_level_18_fields() {
         return Some(pb::Job::LEVEL_18);
     }
@@ -61,7 +70,8 @@ pub(super) fn level_of_jobs(jobs: &[pb::Job]) -> Option<u32> {
 /// Returns the error for a request that needs a level that [`level_of_job`] returned.
 pub(super) fn unsupported(needed: u32) -> RpcError {
     match needed {
-        pb::Job::LEVEL_18.. => level_too_low(pb::Job::LEVEL_18_FIELDS),
+        SECRET_PAYLOADS.. => level_too_low(&format!("{} and {BREAKERS}", pb::Job::SECRET_PAYLOADS)),
+        pb::Job::LEVEL_18 => level_too_low(pb::Job::LEVEL_18_FIELDS),
         CHECKPOINTS.. => level_too_low(pb::Job::CHECKPOINT_FIELDS),
         pb::Job::HEALTH_LEVEL => level_too_low(pb::Job::HEALTH_FIELDS),
         COMPOSITION.. => level_too_low(&format!("on-demand jobs and {STEP_OPTIONS}")),
@@ -100,6 +110,12 @@ impl JobClient {
     /// An older JobTracker rejects the paths that it does not know, but it would drop a calendar under the path `cron`
     /// and a gate or a condition under the path `steps`.
     pub(super) async fn require_update_support(&self, values: &pb::Job) -> Result<(), ClientError> {
+        if values.secret_payload() {
+            return self.require_feature_level(SECRET_PAYLOADS, pb::Job::SECRET_PAYLOADS).await;
+        }
+        if declares_breaker(values) {
+            return self.require_feature_level(BREAKERS_LEVEL, BREAKERS).await;
+        }
         if values.uses_level_18_fields() {
             return self.require_feature_level(pb::Job::LEVEL_18, pb::Job::LEVEL_18_FIELDS).await;
         }
@@ -155,6 +171,22 @@ impl JobClient {
         }
     }
 
+    /// Like [`JobClient::require_feature_level`], for a read. It passes if the token cannot learn the level, so the caller must
+    /// also check the response.
+    pub(super) async fn require_level_to_read(&self, needed: u32, feature: &str) -> Result<(), ClientError> {
+        let is_unreadable = &self.0.known_level.is_unreadable;
+        if is_unreadable.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        match self.require_feature_level(needed, feature).await {
+            Err(error) if error.reason() == Some(Reason::PermissionDenied) => {
+                is_unreadable.store(true, Ordering::Relaxed);
+                Ok(())
+            }
+            checked => checked,
+        }
+    }
+
     #[doc(hidden)]
     pub async fn has_feature_level(&self, needed: u32) -> Result<bool, ClientError> {
         match self.supports(needed).await {
@@ -166,7 +198,7 @@ impl JobClient {
 
     pub(super) async fn supports(&self, needed: u32) -> Result<bool, ClientError> {
         let (caller, known) = (&self.0.caller, &self.0.known_level);
-        if known.level.load(Ordering::Relaxed) >= needed {
+        if known.level.load(Ordering::Relaxed) >= needed || caller.recording.is_some() {
             return Ok(true);
         }
         if !known.is_hidden.load(Ordering::Relaxed) {

@@ -1,8 +1,11 @@
 //! The builders for the limits of gates and keys, and the calls that manage gates. The cluster validates the limits.
 
+use std::time::Duration;
+
 use pb::gate_service_client::GateServiceClient;
 use raftsman_connection::MESSAGE_BYTES_MAX;
-use raftsman_protocol::pb;
+use raftsman_protocol::gate::{BREAKERS, BREAKERS_LEVEL};
+use raftsman_protocol::{duration, pb};
 
 use super::feature_level::GATES;
 use super::step::wire_count;
@@ -14,10 +17,24 @@ use super::{CallChannel, ClientError, JobClient};
 /// use raftsman::client::GateLimits;
 /// let exports = GateLimits::new().concurrency(4).total_rate("100/s");
 /// let orders = GateLimits::new().ordered().halt_on_failure();
+/// let webhooks = GateLimits::new().breaker(5);
 /// ```
 #[derive(Clone, Debug, Default, PartialEq)]
 #[must_use = "pass the limits to a job, a step or JobClient::set_gate"]
 pub struct GateLimits(pb::GateLimits);
+
+/// A circuit breaker, which holds back the runs of a key while its executions keep failing. They use no retries meanwhile.
+///
+/// ```
+/// use std::time::Duration;
+/// use raftsman::client::{Breaker, GateLimits};
+/// let breaker = Breaker::new(5).probe(Duration::from_secs(30), Duration::from_secs(600));
+/// let webhooks = GateLimits::new().breaker(breaker);
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq)]
+#[must_use = "pass the breaker to GateLimits::breaker"]
+#[doc(alias = "CircuitBreaker")]
+pub struct Breaker(pb::Breaker);
 
 /// The limits of one key that differ from those of its gate.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -75,6 +92,38 @@ impl GateLimits {
     pub fn halt_on_failure(self) -> GateLimits {
         GateLimits(pb::GateLimits { halt_on_failure: true, ..self.0 })
     }
+
+    /// Gives each key a [`Breaker`], or one with this number of failures and the default times. 0 removes the gate's
+    /// breaker, and limits without this call keep it. It requires feature level 19.
+    #[doc(alias = "circuit_breaker")]
+    pub fn breaker(self, breaker: impl Into<Breaker>) -> GateLimits {
+        GateLimits(pb::GateLimits { breaker: Some(breaker.into().0), ..self.0 })
+    }
+}
+
+impl Breaker {
+    /// Returns a breaker that trips a key after this many failed executions in a row.
+    pub fn new(failures: u32) -> Breaker {
+        Breaker(pb::Breaker { failures: Some(wire_count(failures)), ..Default::default() })
+    }
+
+    /// Sets the delay between the probes of a tripped key, which doubles from `initial` to `max`. Default: 10 seconds to
+    /// 5 minutes.
+    pub fn probe(self, initial: Duration, max: Duration) -> Breaker {
+        let [probe_initial, probe_max] = [initial, max].map(|delay| Some(duration(delay.into())));
+        Breaker(pb::Breaker { probe_initial, probe_max, ..self.0 })
+    }
+
+    /// Sets how long after the trip the key's runs start and use their retries again. Default: 24 hours.
+    pub fn give_up_after(self, time: Duration) -> Breaker {
+        Breaker(pb::Breaker { give_up_after: Some(duration(time.into())), ..self.0 })
+    }
+}
+
+impl From<u32> for Breaker {
+    fn from(failures: u32) -> Breaker {
+        Breaker::new(failures)
+    }
 }
 
 impl KeyLimits {
@@ -130,7 +179,7 @@ impl JobClient {
         Ok(self.read(request, async |via, request| gates(via).list_gates(request).await).await?.gates)
     }
 
-    /// Returns a gate with its busiest, most delayed, halted and overridden keys.
+    /// Returns a gate with its busiest, most delayed, halted, tripped and overridden keys.
     ///
     /// # Errors
     /// [`ClientError::Refused`] if the gate does not exist.
@@ -156,8 +205,9 @@ impl JobClient {
         Ok(response.key.unwrap_or_default())
     }
 
-    /// Creates a gate or replaces all its limits, and returns whether anything changed. From then on, the limits that
-    /// jobs declare are ignored. Like the other calls that change gates, it requires the operator role.
+    /// Creates a gate or replaces all its limits, and returns whether anything changed. Limits without a breaker keep
+    /// the gate's. From then on, the limits that jobs declare are ignored. Like the other calls that change gates, it
+    /// requires the operator role.
     ///
     /// # Errors
     /// [`ClientError::Refused`] if the limits are invalid, the hold mode or order would change while the gate has active
@@ -169,6 +219,9 @@ impl JobClient {
         limits: GateLimits,
     ) -> Result<bool, ClientError> {
         self.require_gate_support().await?;
+        if limits.0.breaker.is_some() {
+            self.require_feature_level(BREAKERS_LEVEL, BREAKERS).await?;
+        }
         let call = |via, idempotency| {
             let (node_group, name, limits) = (node_group.into(), name.into(), Some(limits.0.clone()));
             let request = pb::SetGateRequest { node_group, name, limits, idempotency, ..Default::default() };
@@ -213,6 +266,33 @@ impl JobClient {
             let (node_group, name, key) = (node_group.into(), name.into(), key.into());
             let request =
                 pb::ReleaseGateKeyRequest { node_group, name, key, idempotency, ..Default::default() };
+            async move { gates(via).release_gate_key(request).await }
+        };
+        Ok(self.mutate(call).await?.changed)
+    }
+
+    /// Resets the breaker of a key, so that its runs start. It never lifts a halt. Returns false if the key was not tripped.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] if the gate does not exist, or the cluster is below feature level 19.
+    pub async fn reset_gate_breaker(
+        &self,
+        node_group: &str,
+        name: &str,
+        key: &str,
+    ) -> Result<bool, ClientError> {
+        // An older JobTracker would ignore the field and lift a halt.
+        self.require_feature_level(BREAKERS_LEVEL, BREAKERS).await?;
+        let call = |via, idempotency| {
+            let (node_group, name, key) = (node_group.into(), name.into(), key.into());
+            let request = pb::ReleaseGateKeyRequest {
+                node_group,
+                name,
+                key,
+                breaker: true,
+                idempotency,
+                ..Default::default()
+            };
             async move { gates(via).release_gate_key(request).await }
         };
         Ok(self.mutate(call).await?.changed)

@@ -19,6 +19,7 @@
 //! The client ignores `HTTPS_PROXY`.
 
 mod actions;
+mod admin;
 mod batches;
 mod builder;
 mod calendars;
@@ -33,6 +34,7 @@ mod limiter;
 mod listen;
 mod log_tail;
 mod middleware;
+mod recording;
 mod retry;
 mod schedules;
 mod session;
@@ -69,16 +71,18 @@ use session::{Sequences, mutate};
 use submitter::{Submitter, order_keys};
 
 pub use actions::JobAction;
+pub use admin::{Group, JobInfo, LogPage, Progress, PutResult, ScheduleInfo, SchedulePreview, Schedules};
 pub use builder::JobClientBuilder;
 pub use counters::ClientCounters;
 pub use definition::{Enqueue, Job, TypedHandle};
 pub use error::ClientError;
 pub use fail_store::{DeadLetter, FailStoreContents, FailStoreOptions, FailStoreStats, SavedJob};
-pub use gates::{GateLimits, KeyLimits};
+pub use gates::{Breaker, GateLimits, KeyLimits};
 pub use handle::{CancelResult, JobHandle, JobRef, SubmitOutcome};
 pub use listen::{Feedback, Listen};
 pub use log_tail::LogTail;
 pub use middleware::NextSubmit;
+pub use recording::{RecordedJob, Recording};
 pub use retry::{CallChannel, DeadlineInterceptor};
 pub use schedules::ScheduleSet;
 pub use step::{Condition, Step};
@@ -189,6 +193,12 @@ impl JobClient {
     }
 
     async fn submit_batches(&self, jobs: Vec<pb::Job>) -> Vec<Result<JobHandle, ClientError>> {
+        if let Some(recording) = &self.0.caller.recording {
+            return jobs
+                .into_iter()
+                .map(|job| JobHandle::from_item(self, recording.submit(job, None)?))
+                .collect();
+        }
         let mut deadline = self.0.caller.deadline();
         let _turn = match self.0.submitter.turn(&jobs, self.0.submitter.expiry(deadline)).await {
             Ok(turn) => turn,
@@ -211,7 +221,9 @@ impl JobClient {
         request_id: Option<String>,
     ) -> Result<JobHandle, ClientError> {
         let (submitter, deadline) = (&self.0.submitter, self.0.caller.deadline());
-        let item = if let Some(request_id) = request_id {
+        let item = if let Some(recording) = &self.0.caller.recording {
+            recording.submit(*job, request_id)?
+        } else if let Some(request_id) = request_id {
             Box::pin(self.submit_named(job, request_id, deadline)).await?
         } else if order_keys(&job).next().is_some() {
             let wait = self.reserve(1).map_err(|error| self.0.batches.count_failure(error))?;
@@ -382,7 +394,7 @@ impl JobClient {
         self.retry_with(pb::RetryRequest { run_id: run_id.into(), ..Default::default() }).await
     }
 
-    /// Retries the last dead run of a job as a new run.
+    /// Retries the last DEAD run of a job as a new run. [`JobClient::retry_last_failed`] also retries a FAILED one.
     ///
     /// # Errors
     /// [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.

@@ -200,6 +200,7 @@ impl Listen {
             let problem = format!("is {}; must be 1 to {CONCURRENCY_MAX}", self.concurrency);
             return Err(FieldError::new("concurrency", problem).into());
         }
+        self.client.0.caller.require_cluster()?;
         let drain_timeout = self.drain_timeout;
         let mut listener = Listener::new(self);
         tokio::select! {

@@ -48,6 +48,7 @@ impl LogTail {
     /// # Errors
     /// If the filter is invalid, or no JobTracker responds within the request timeout.
     pub async fn next(&mut self) -> Result<pb::TailLogsResponse, ClientError> {
+        self.client.0.caller.require_cluster()?;
         let mut deadline = self.client.0.caller.deadline();
         loop {
             let rpc_error = match self.receive(deadline).await {

@@ -16,6 +16,7 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::{Request, Response, Status};
 
 use super::ClientError;
+use super::recording::{Recording, needs_a_cluster};
 
 /// A JobTracker responds to a command within 10 seconds, so an attempt that takes this long has stalled on the way. The limit
 /// doubles after each such attempt, so that a slow upload still succeeds.
@@ -92,12 +93,24 @@ pub(super) struct RetryingCaller {
     /// Permits are held only during an attempt, so a node group that must back off blocks no other.
     window: Semaphore,
     small_submits: Semaphore,
+    /// Set if the client has no cluster.
+    pub(super) recording: Option<Recording>,
 }
 
 impl RetryingCaller {
     pub(super) fn new(link: ClusterConnection, request_timeout: Duration) -> RetryingCaller {
         let (window, small_submits) = (Semaphore::new(WINDOW_BYTES), Semaphore::new(SMALL_SUBMITS_MAX));
-        RetryingCaller { link, request_timeout, window, small_submits }
+        RetryingCaller { link, request_timeout, window, small_submits, recording: None }
+    }
+
+    pub(super) fn recording(mut self, recording: Option<Recording>) -> RetryingCaller {
+        self.recording = recording;
+        self
+    }
+
+    /// Fails if the client only records.
+    pub(super) fn require_cluster(&self) -> Result<(), ClientError> {
+        if self.recording.is_some() { Err(needs_a_cluster()) } else { Ok(()) }
     }
 
     pub(super) fn deadline(&self) -> Instant {
@@ -162,6 +175,7 @@ impl RetryingCaller {
     where
         Calling: Future<Output = Result<Response<T>, Status>>,
     {
+        self.require_cluster()?;
         // This function is compiled for every call of the API, so it leaves all that it can to `Retries`.
         let mut retries = Retries::new(self, route, deadline);
         loop {

@@ -132,6 +132,7 @@ impl Submit {
 
     /// Sets your own id for the job. It is unique among the active jobs of the node group. Default: a
     /// generated id.
+    #[doc(alias("job_id", "jobId", "message_id", "unique_key"))]
     pub fn task_id(mut self, task_id: impl Into<String>) -> Submit {
         self.job.task_id = task_id.into();
         self
@@ -140,12 +141,14 @@ impl Submit {
     /// Sets the idempotency key of the submit, which is also the default task id. For 24 hours (`request_window`), the same
     /// job with the same key returns the first response, from any process and even after the job has finished. Such a
     /// job is never saved in the FailStore.
+    #[doc(alias = "idempotency_key")]
     pub fn request_id(mut self, request_id: impl Into<String>) -> Submit {
         self.request_id = Some(request_id.into());
         self
     }
 
     /// Sets the node group whose TaskTrackers run the job. Default: the client's node group.
+    #[doc(alias("queue", "queue_name"))]
     pub fn node_group(mut self, node_group: impl Into<String>) -> Submit {
         self.job.node_group = node_group.into();
         self
@@ -158,6 +161,7 @@ impl Submit {
     }
 
     /// Adds a parameter for the runner, replacing any earlier value of the same name.
+    #[doc(alias("params", "meta", "metadata"))]
     pub fn param(mut self, name: impl Into<String>, value: impl Into<String>) -> Submit {
         self.job.params.insert(name.into(), value.into());
         self
@@ -171,6 +175,7 @@ impl Submit {
 
     /// Requests feedback: the result of each run is delivered to a JobClient that listens for `group` with
     /// [`JobClient::listen`]. Default: no feedback.
+    #[doc(alias = "feedback_group")]
     pub fn feedback_to(mut self, group: impl Into<String>) -> Submit {
         (self.job.submit_node_group, self.job.need_feedback) = (group.into(), true);
         self
@@ -183,23 +188,27 @@ impl Submit {
     }
 
     /// Runs the job once, no earlier than `at`.
+    #[doc(alias("at", "eta", "enqueue_at", "scheduled_at"))]
     pub fn run_at(self, at: Timestamp) -> Submit {
         self.schedule(Schedule::TriggerTime(at))
     }
 
     /// Runs the job once, no earlier than `delay` after the cluster receives it.
+    #[doc(alias("delay", "countdown", "enqueue_in"))]
     pub fn run_in(self, delay: Duration) -> Submit {
         self.wire_schedule(pb::job::Schedule::TriggerDelay(duration(delay.into())))
     }
 
     /// Runs the job at each occurrence of a cron expression in `time_zone`, with the automatic daylight
     /// saving rule. Use [`Submit::schedule`] to choose another rule.
+    #[doc(alias("pattern", "time_zone", "tz"))]
     pub fn cron(self, expression: impl Into<String>, time_zone: impl Into<String>) -> Submit {
         let (expression, time_zone) = (expression.into(), time_zone.into());
         self.schedule(Schedule::Cron(CronSchedule { expression, time_zone, dst: DstRule::Auto }))
     }
 
     /// Runs the job every `interval`, `count` times in total. A `count` of `None` repeats indefinitely.
+    #[doc(alias("every", "interval", "periodic"))]
     pub fn repeat(self, interval: Duration, count: Option<u64>) -> Submit {
         self.schedule(Schedule::Repeat(RepeatSchedule { interval: interval.into(), count, first: None }))
     }
@@ -289,6 +298,17 @@ impl Submit {
     }
 
     /// Sets the retry policy for failed executions. See [`Retry`] for common policies.
+    #[doc(alias(
+        "retries",
+        "max_retries",
+        "maxRetries",
+        "attempts",
+        "max_attempts",
+        "backoff",
+        "retry_delay",
+        "min_backoff",
+        "max_backoff"
+    ))]
     pub fn retry(mut self, retry: RetryPolicy) -> Submit {
         self.job.retry = Some(retry.into());
         self
@@ -301,13 +321,22 @@ impl Submit {
         self
     }
 
+    /// Sends the payload, and those of any steps, only to the executing TaskTracker. No read returns or searches them, but
+    /// params, results, errors and logs stay visible. It requires feature level 19.
+    pub fn secret_payload(mut self) -> Submit {
+        self.job.secret_payload = Some(true);
+        self
+    }
+
     /// Sets how long one execution may run before it is asked to stop.
+    #[doc(alias("timeout", "job_timeout", "time_limit"))]
     pub fn run_timeout(mut self, timeout: Duration) -> Submit {
         self.job.run_timeout = Some(duration(timeout.into()));
         self
     }
 
     /// Skips a run that has not started within `deadline` after its due time.
+    #[doc(alias("ttl", "max_age", "expires"))]
     pub fn start_deadline(mut self, deadline: Duration) -> Submit {
         self.job.start_deadline = Some(duration(deadline.into()));
         self
@@ -332,6 +361,7 @@ impl Submit {
     }
 
     /// Sets the behaviour if an active job with the same task id exists in the node group.
+    #[doc(alias("unique", "unique_opts", "deduplication"))]
     pub fn on_conflict(mut self, on_conflict: OnConflict) -> Submit {
         self.job.on_conflict = pb::OnConflict::from(on_conflict).into();
         self
@@ -350,6 +380,7 @@ impl Submit {
     }
 
     /// Adds a tag for searching and for routing notifications. A job has at most 16 tags.
+    #[doc(alias = "tags")]
     pub fn tag(mut self, tag: impl Into<String>) -> Submit {
         self.job.tags.push(tag.into());
         self

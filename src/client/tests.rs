@@ -666,3 +666,16 @@ async fn checkpoint_fields_are_sent_only_after_the_feature_level_has_risen() {
     delayed().await.unwrap();
     assert!(jobs.0.lock().jobs[0].has_fixed_delay());
 }
+
+#[tokio::test]
+async fn secret_payload_is_not_sent_to_a_cluster_that_would_show_it() {
+    let (_node, jobs, client) = one_leader(&[]).await;
+    let submit = || client.submit_raw("k", "hunter2").secret_payload();
+    jobs.0.lock().feature_level = 18;
+    assert_eq!(submit().await.unwrap_err().reason(), Some(Reason::NodeBehind));
+    assert!(jobs.0.lock().jobs.is_empty());
+
+    jobs.0.lock().feature_level = 19;
+    submit().await.unwrap();
+    assert!(jobs.0.lock().jobs[0].secret_payload());
+}

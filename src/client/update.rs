@@ -187,6 +187,12 @@ impl JobUpdate {
         self.repeat_field("repeat.count_runs", |repeat| repeat.count_runs = Some(enabled))
     }
 
+    /// Sets whether the payload is secret. Turning that off needs a new payload in the same update.
+    #[must_use]
+    pub fn secret_payload(self, enabled: bool) -> JobUpdate {
+        self.field("secret_payload", |job| job.secret_payload = Some(enabled))
+    }
+
     /// Sets whether each run gets at most one execution.
     #[must_use]
     pub fn at_most_once(self, enabled: bool) -> JobUpdate {

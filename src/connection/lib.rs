@@ -81,6 +81,14 @@ pub struct ConnectConfig {
     pub token: Token,
 }
 
+impl ConnectConfig {
+    /// Returns the settings of a connection that never connects.
+    #[doc(hidden)]
+    pub fn without_addresses() -> ConnectConfig {
+        ConnectConfig { addresses: Vec::new(), dialer: Dialer::plain(), token: Token::None }
+    }
+}
+
 /// Resolves the connection settings. The addresses come from `given`, RAFTSMAN_ADDR or the default, in that
 /// order.
 ///

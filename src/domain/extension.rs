@@ -483,4 +483,8 @@ job_fields! {
     /// Whether a submit continues the schedule of the repeat job that it replaces. It is not stored with the job.
     [tag 91, level 18, patch none, inherit None, metadata true]
     keeps_position: bool = false,
+
+    /// Whether only the executing TaskTracker receives the payloads of the job, of its steps and of its triggers.
+    [tag 125, level 19, patch 125, inherit All, metadata true]
+    secret_payload: bool = false,
 }

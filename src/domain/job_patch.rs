@@ -111,14 +111,18 @@ impl JobPatch {
     /// The lowest feature level that knows all extension fields of the patch and of its steps; 0 if it uses none.
     pub fn level(&self) -> u32 {
         let steps = self.extension.workflow.iter().flatten().map(|workflow| workflow.level());
-        steps.fold(self.extension.level(), u32::max)
+        let gate = self.extension.gate.iter().flatten().map(|gate| gate.level());
+        steps.chain(gate).fold(self.extension.level(), u32::max)
     }
 
     /// Returns a copy of `job` with the patch applied.
     ///
     /// # Errors
-    /// Fails if the patch changes the job type or if the result fails `JobSpec::check`.
+    /// Fails if the patch changes the job type, would reveal a secret payload, or if the result fails `JobSpec::check`.
     pub fn applied_to(&self, job: &JobSpec) -> Result<JobSpec, PatchError> {
+        if self.reveals_payload_of(job) {
+            return Err(PatchError::Wrong(vec![JobPatch::revealed_payload_error()]));
+        }
         let mut job = job.clone();
         if let Some(patch) = &self.schedule {
             patch.apply_to(&mut job.schedule)?;

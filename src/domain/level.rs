@@ -73,5 +73,9 @@ pub const PLANS: u32 = 17;
 pub const URL_JOBS: u32 = 18;
 /// The rules and fields of release 0.1.3 apply.
 pub const V0_1_3: u32 = 19;
+/// Task ids and request ids may have more than 64 characters.
+pub const LONG_IDS: u32 = V0_1_3;
+/// A job may have a secret payload.
+pub const SECRET_PAYLOADS: u32 = V0_1_3;
 /// The highest level that this release supports.
 pub const NEWEST: u32 = V0_1_3;

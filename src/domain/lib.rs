@@ -46,6 +46,7 @@ pub use biz_log::{BizLogLevel, BizLogLine};
 pub use build_commit::{CommitSources, build_commit};
 pub use error_origin::ErrorOrigin;
 pub use field_error::FieldError;
+pub use flow_control::breaker::Breaker;
 pub use flow_control::{gate, work_calendar};
 pub use gate::{Debounce, GateHold, GateKey, GateLimits, JobGate, KeyLimits, Rate};
 pub use ids::{AlarmId, ClientId, ExecutionId, JobId, ParseIdError, Position, RunId, SessionId};

@@ -1,7 +1,7 @@
 //! Validated, user-chosen names: node groups, task ids, kinds, identities and request ids.
 //!
-//! A name has 1 to 64 printable characters (LTS's limit). It therefore fits in one log line or table cell and
-//! never contains a key terminator. Names are cheap to clone and most are stored inline, which matters
+//! A name has 1 to 64 printable characters (LTS's limit), and a task id or request id up to 256. It therefore fits in one
+//! log line and never contains a key terminator. Names are cheap to clone and most are stored inline, which matters
 //! because each job has four and they are compared dozens of times.
 
 use std::fmt;
@@ -10,13 +10,16 @@ use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use smol_str::SmolStr;
 
-use super::FieldError;
+use super::{FieldError, level};
 
 /// The longest name in characters (LTS's column width).
 const NAME_CHARS_MAX: usize = 64;
 
-/// The maximum length of an alarm subject: two names and a separator.
-const SUBJECT_CHARS_MAX: usize = 2 * NAME_CHARS_MAX + 1;
+/// The longest task id or request id in characters. Applications join several keys of their own into one.
+const ID_CHARS_MAX: usize = 256;
+
+/// The maximum length of an alarm subject: a node group, a separator and a task id.
+const SUBJECT_CHARS_MAX: usize = NAME_CHARS_MAX + 1 + ID_CHARS_MAX;
 
 fn check(field: &'static str, text: &str, chars_max: usize) -> Result<(), FieldError> {
     // Fast path for ASCII. Most names are ASCII, and every key that is read from disk is validated here.
@@ -118,7 +121,7 @@ name!(
 );
 name!(
     /// The submitter's name for a job. It is unique among the active jobs of a node group.
-    TaskId, "task_id"
+    TaskId, "task_id", ID_CHARS_MAX
 );
 name!(
     /// The user-chosen name of a payload type. It selects the runner for a job.
@@ -131,7 +134,7 @@ name!(
 name!(
     /// The idempotency key of a mutating request, chosen by the caller. A retry with the same id gets the
     /// original response.
-    RequestId, "request_id"
+    RequestId, "request_id", ID_CHARS_MAX
 );
 name!(
     /// The media type of a payload or a result, such as `application/json`.
@@ -145,6 +148,28 @@ name!(
     /// The public part of an API token, which identifies it.
     TokenId, "token_id"
 );
+
+/// Adds the limit that a name had in earlier releases, which cannot read a stored key with a longer one.
+macro_rules! raised_limit {
+    ($name:ident, $chars_max:expr) => {
+        #[doc(hidden)]
+        impl $name {
+            /// The maximum length below the feature level of long ids.
+            pub const SHORT_CHARS_MAX: usize = $chars_max;
+
+            /// The feature level that the length needs; 0 if every release accepts it.
+            #[inline]
+            pub fn level(&self) -> u32 {
+                let is_long = self.0.len() > $chars_max && self.0.chars().count() > $chars_max;
+                if is_long { level::LONG_IDS } else { 0 }
+            }
+        }
+    };
+}
+
+raised_limit!(TaskId, NAME_CHARS_MAX);
+raised_limit!(RequestId, NAME_CHARS_MAX);
+raised_limit!(AlarmSubject, 2 * NAME_CHARS_MAX + 1);
 
 impl TokenId {
     /// The id of a login session is this prefix and 8 random characters. The id of an API token has only 8.
@@ -192,11 +217,22 @@ mod tests {
     #[test]
     fn a_name_is_1_to_64_printable_characters() {
         assert!(NodeGroup::new("订单 trackers-1").is_ok());
-        assert!(TaskId::new("x".repeat(64)).is_ok());
-        let problem = |text: &str| TaskId::new(text).expect_err("the name must be rejected").to_string();
-        assert_eq!(problem(""), "task_id: is empty; give 1 to 64 printable characters");
-        assert_eq!(problem("a\nb"), "task_id: contains '\\n'; only printable characters are allowed");
-        assert_eq!(problem("a\x7f"), "task_id: contains '\\u{7f}'; only printable characters are allowed");
-        assert_eq!(problem(&"x".repeat(65)), "task_id: has 65 characters; at most 64 are allowed");
+        assert!(Kind::new("x".repeat(64)).is_ok());
+        let problem = |text: &str| Kind::new(text).expect_err("the name must be rejected").to_string();
+        assert_eq!(problem(""), "kind: is empty; give 1 to 64 printable characters");
+        assert_eq!(problem("a\nb"), "kind: contains '\\n'; only printable characters are allowed");
+        assert_eq!(problem("a\x7f"), "kind: contains '\\u{7f}'; only printable characters are allowed");
+        assert_eq!(problem(&"x".repeat(65)), "kind: has 65 characters; at most 64 are allowed");
+    }
+
+    #[test]
+    fn an_id_of_65_to_256_characters_needs_its_feature_level() {
+        for (chars, needed) in
+            [(64, Some(0)), (65, Some(level::LONG_IDS)), (256, Some(level::LONG_IDS)), (257, None)]
+        {
+            let text = "单".repeat(chars);
+            assert_eq!(TaskId::new(&text).ok().map(|id| id.level()), needed, "{chars}");
+            assert_eq!(RequestId::new(&text).ok().map(|id| id.level()), needed, "{chars}");
+        }
     }
 }

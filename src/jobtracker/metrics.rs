@@ -296,6 +296,16 @@ pub const METRICS: &[Metric] = &[
         "Number of keys of a gate that a failed run has halted. Reported by the leader only.",
     ),
     g(
+        "raftsman_gate_tripped_keys",
+        "node_group, gate",
+        "Number of keys of a gate whose breaker has tripped. Reported by the leader only.",
+    ),
+    g(
+        "raftsman_gate_next_probe_timestamp_seconds",
+        "node_group, gate",
+        "Unix time from which the next tripped key of a gate may be probed, or 0 if none is. Reported by the leader only.",
+    ),
+    g(
         "raftsman_periodic_instants_waiting",
         "",
         "Number of cron and repeat jobs that are waiting for their next planned occurrence. \
@@ -619,6 +629,11 @@ fn gate(GateSample { node_group, gate, usage, total_concurrency }: GateSample) {
         ("raftsman_gate_ready_runs", Some(usage.ready_runs)),
         ("raftsman_gate_active_keys", Some(usage.active_keys)),
         ("raftsman_gate_halted_keys", Some(usage.halted_keys)),
+        ("raftsman_gate_tripped_keys", Some(usage.tripped_keys)),
+        (
+            "raftsman_gate_next_probe_timestamp_seconds",
+            Some(usage.next_probe.map_or(0, |at| at.as_millis() / 1000)),
+        ),
     ];
     for (metric, value) in values {
         if let Some(value) = value {

@@ -10,20 +10,29 @@ use parking_lot::Mutex;
 use raftsman_domain::{ExecutionId, Identity};
 use raftsman_state_machine::schema::limits::CAPACITY_MAX;
 
-/// The completed units and the total units. The total is 0 if it is unknown.
-pub type ProgressUnits = (u64, u64);
+/// The maximum size of a progress message. It is one line next to a progress bar.
+pub const MESSAGE_BYTES_MAX: u32 = 256;
+
+/// What an execution has reported.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ProgressReport {
+    pub done: u64,
+    /// 0 if the total is unknown.
+    pub total: u64,
+    pub message: String,
+}
 
 /// The progress reports of all streams. They are keyed by TaskTracker, so a stream cannot affect another
 /// TaskTracker's executions.
 #[derive(Debug, Default)]
-pub struct Progress(Mutex<BTreeMap<(ExecutionId, Identity, u64), ProgressUnits>>);
+pub struct Progress(Mutex<BTreeMap<(ExecutionId, Identity, u64), ProgressReport>>);
 
 impl Progress {
-    pub fn of(&self, execution: ExecutionId, tracker: &Identity) -> Option<ProgressUnits> {
+    pub fn of(&self, execution: ExecutionId, tracker: &Identity) -> Option<ProgressReport> {
         let reports = self.0.lock();
         // Use the report from the newest stream.
         let here = (execution, tracker.clone(), 0)..=(execution, tracker.clone(), u64::MAX);
-        reports.range(here).next_back().map(|(_, units)| *units)
+        reports.range(here).next_back().map(|(_, report)| report.clone())
     }
 }
 
@@ -41,11 +50,11 @@ impl ProgressReporter {
         ProgressReporter { all, tracker, stream, executions: BTreeSet::new() }
     }
 
-    pub fn report(&mut self, execution: ExecutionId, units: ProgressUnits) {
+    pub fn report(&mut self, execution: ExecutionId, report: ProgressReport) {
         // No TaskTracker runs more executions than this concurrently.
         if self.executions.len() < CAPACITY_MAX as usize || self.executions.contains(&execution) {
             self.executions.insert(execution);
-            self.all.0.lock().insert(self.key(execution), units);
+            self.all.0.lock().insert(self.key(execution), report);
         }
     }
 
@@ -76,22 +85,23 @@ mod tests {
 
     #[test]
     fn latest_report_of_own_tasktracker_wins_until_its_stream_ends() {
+        let units = |done, total| ProgressReport { done, total, message: format!("item {done}") };
         let all = Arc::new(Progress::default());
         let [w1, w2] = ["w1", "w2"].map(|name| Identity::new(name).unwrap());
         let [seven, eight] = [7, 8].map(ExecutionId::from_u64);
         let mut old = ProgressReporter::new(Arc::clone(&all), w1.clone(), 1);
-        old.report(seven, (1, 10));
-        old.report(seven, (2, 10));
-        old.report(eight, (5, 0));
+        old.report(seven, units(1, 10));
+        old.report(seven, units(2, 10));
+        old.report(eight, units(5, 0));
         let mut other = ProgressReporter::new(Arc::clone(&all), w2.clone(), 2);
-        other.report(seven, (9, 10));
-        assert_eq!((all.of(seven, &w1), all.of(eight, &w1)), (Some((2, 10)), Some((5, 0))));
+        other.report(seven, units(9, 10));
+        assert_eq!((all.of(seven, &w1), all.of(eight, &w1)), (Some(units(2, 10)), Some(units(5, 0))));
         let mut new = ProgressReporter::new(Arc::clone(&all), w1.clone(), 3);
-        new.report(seven, (3, 10));
+        new.report(seven, units(3, 10));
         drop(old);
-        assert_eq!((all.of(seven, &w1), all.of(eight, &w1)), (Some((3, 10)), None));
+        assert_eq!((all.of(seven, &w1), all.of(eight, &w1)), (Some(units(3, 10)), None));
         new.remove(seven);
-        assert_eq!((all.of(seven, &w1), all.of(seven, &w2)), (None, Some((9, 10))));
+        assert_eq!((all.of(seven, &w1), all.of(seven, &w2)), (None, Some(units(9, 10))));
         drop((new, other));
         assert!(all.0.lock().is_empty());
     }

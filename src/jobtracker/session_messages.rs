@@ -29,6 +29,8 @@ pub struct Hello {
     pub node_group: NodeGroup,
     pub identity: Identity,
     pub start: u64,
+    /// The number that the TaskTrackers of one process share, or 0 if the TaskTracker did not send one.
+    pub process: u64,
     pub capacity: u32,
     pub kinds: BTreeSet<Kind>,
     pub labels: Labels,
@@ -95,6 +97,8 @@ pub struct ExecutionResult {
     pub run: Option<RunId>,
     pub outcome: Outcome,
     pub error_origin: Option<Box<ErrorOrigin>>,
+    /// Whether the failure was expected, so that its run ends already dismissed.
+    pub dismissed: bool,
     /// Whether the result was sent before without being acknowledged.
     pub resent: bool,
     /// The duration by the TaskTracker's clock, if it reported both the start and the end.
@@ -108,7 +112,10 @@ impl From<ExecutionResult> for Completion {
             run: result.run.unwrap_or_default(),
             outcome: result.outcome,
             resent: result.resent,
-            extension: CompletionExtension { error_origin: result.error_origin.map(Into::into) },
+            extension: CompletionExtension {
+                error_origin: result.error_origin.map(Into::into),
+                dismissed: result.dismissed,
+            },
         }
     }
 }

@@ -16,7 +16,7 @@ pub fn job(data: &[u8]) {
             assert_eq!(spec.check(), Ok(()), "an accepted job must be valid");
             let spec = JobSpec { secret_params: SecretParams::default(), ..spec };
             assert_eq!(
-                parse_job(pb::Job::from(spec.clone()), now),
+                parse_job(pb::Job::with_payloads(spec.clone()), now),
                 Ok(spec),
                 "the job must survive a round trip"
             );

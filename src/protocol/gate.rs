@@ -6,7 +6,7 @@
 use raftsman_domain::extension::JobExtension;
 use raftsman_domain::gate::limits::{COUNT_MAX, WEIGHT_MAX};
 use raftsman_domain::{
-    CalendarName, Debounce, FieldError, GateHold, GateKey, GateLimits, GateName, JobGate, KeyLimits,
+    Breaker, CalendarName, Debounce, FieldError, GateHold, GateKey, GateLimits, GateName, JobGate, KeyLimits,
     NodeGroup, Rate,
 };
 
@@ -26,6 +26,22 @@ pub fn uses_gate_fields(job: &pb::Job) -> bool {
 /// Returns whether any step, including a nested one, names a gate.
 pub fn steps_use_gates(steps: &[pb::Step]) -> bool {
     steps.iter().any(|step| step.gate.is_some() || steps_use_gates(&step.steps))
+}
+
+/// How errors name breakers, which need [`BREAKERS_LEVEL`].
+#[doc(hidden)]
+pub const BREAKERS: &str = "the breakers of gates";
+#[doc(hidden)]
+pub const BREAKERS_LEVEL: u32 = raftsman_domain::level::V0_1_3;
+
+/// Returns whether the job or one of its steps declares or removes a breaker.
+#[doc(hidden)]
+pub fn declares_breaker(job: &pb::Job) -> bool {
+    fn any(gate: Option<&pb::JobGate>, steps: &[pb::Step]) -> bool {
+        gate.and_then(|gate| gate.limits.as_ref()).is_some_and(|limits| limits.breaker.is_some())
+            || steps.iter().any(|step| any(step.gate.as_ref(), &step.steps))
+    }
+    any(job.gate.as_ref(), &job.steps)
 }
 
 /// Validates and converts the limits of a gate.
@@ -75,7 +91,7 @@ pub fn gate_limits_to_pb(limits: &GateLimits) -> pb::GateLimits {
         hold: hold.into(),
         ordered: limits.ordered,
         halt_on_failure: limits.halt_on_failure,
-        breaker: Default::default(),
+        breaker: limits.breaker.map(pb::Breaker::from),
     }
 }
 
@@ -216,7 +232,25 @@ fn gate_limits(wire: &pb::GateLimits, violations: &mut Violations) -> GateLimits
         hold,
         ordered: wire.ordered,
         halt_on_failure: wire.halt_on_failure,
+        breaker: wire.breaker.and_then(|wire| breaker(wire, violations)),
     }
+}
+
+fn breaker(wire: pb::Breaker, violations: &mut Violations) -> Option<Breaker> {
+    let mut time = |field: &'static str, value: Option<prost_types::Duration>| {
+        super::read_duration(value?).map_err(|problem| violations.add(field, problem)).ok()
+    };
+    let (initial, max) =
+        (time("breaker.probe_initial", wire.probe_initial), time("breaker.probe_max", wire.probe_max));
+    let give_up_after = time("breaker.give_up_after", wire.give_up_after);
+    if wire.failures.is_none() {
+        violations.add(
+            "breaker.failures",
+            "is required; give the failures in a row that trip a key, or 0 for no breaker",
+        );
+    }
+    let breaker = Breaker::new(count("breaker.failures", wire.failures, (0, COUNT_MAX), violations)?);
+    Some(breaker.with_probes(initial, max).giving_up_after(give_up_after.unwrap_or(breaker.give_up_after)))
 }
 
 /// Rejects a negative count. The range is only for the message, because the domain checks the other values.
@@ -262,6 +296,21 @@ impl From<&JobGate> for pb::JobGate {
             key: gate.key.to_string(),
             limits: gate.limits.as_ref().map(gate_limits_to_pb),
             key_from_item: gate.key_from_item,
+        }
+    }
+}
+
+impl From<Breaker> for pb::Breaker {
+    fn from(breaker: Breaker) -> pb::Breaker {
+        let default = Breaker::new(breaker.failures);
+        let has_own_probes =
+            (breaker.probe_initial, breaker.probe_max) != (default.probe_initial, default.probe_max);
+        pb::Breaker {
+            failures: Some(signed(breaker.failures)),
+            probe_initial: has_own_probes.then(|| duration(breaker.probe_initial)),
+            probe_max: has_own_probes.then(|| duration(breaker.probe_max)),
+            give_up_after: (breaker.give_up_after != default.give_up_after)
+                .then(|| duration(breaker.give_up_after)),
         }
     }
 }

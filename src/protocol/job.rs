@@ -69,6 +69,8 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
         schedule,
         on_demand,
         at_most_once,
+        secret_payload,
+        payload_withheld,
         // `take_extension` and `gate::read_fields` have read the remaining fields.
         steps: _,
         on_failure: _,
@@ -83,7 +85,6 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
         end_time: _,
         spread: _,
         sharding: _,
-        secret_payload: _,
     } = job;
     let content_type =
         if content_type.is_empty() { Ok(octet_stream()) } else { ContentType::new(content_type) };
@@ -150,6 +151,9 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
     if at_most_once == Some(true) {
         spec.extension.at_most_once = true;
     }
+    if secret_payload == Some(true) {
+        spec.extension.secret_payload = true;
+    }
     if continues && matches!(spec.schedule, Schedule::Repeat(_)) && !spec.is_on_demand() {
         spec.extension.keeps_position = true;
     }
@@ -160,7 +164,11 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
         spec.extension.count_runs = true;
     }
     violations.0.extend(spec.check().err().unwrap_or_default().into_iter().map(with_protocol_path));
-    violations.0.extend(spec.request_errors());
+    if payload_withheld == Some(true) {
+        violations.0.push(super::secret_payload::nothing_stored());
+    } else {
+        violations.0.extend(spec.request_errors());
+    }
     if violations.0.is_empty() { Ok(spec) } else { Err(violations.0) }
 }
 
@@ -364,10 +372,22 @@ fn notify_policy(notify: pb::NotifyPolicy, violations: &mut Violations) -> Notif
     }
 }
 
-/// Converts a job for display, so its secret params are omitted.
+/// Converts a job for display, so its secret params and secret payloads are omitted.
 impl From<JobSpec> for pb::Job {
-    #[deny(unused_variables, reason = "every field must be converted")]
     fn from(spec: JobSpec) -> pb::Job {
+        let mut job = pb::Job::with_payloads(spec);
+        if job.secret_payload() {
+            job.withhold_payloads();
+        }
+        job
+    }
+}
+
+impl pb::Job {
+    /// Converts a job with its payloads, even if they are secret. The result must not be shown.
+    #[doc(hidden)]
+    #[deny(unused_variables, reason = "every field must be converted")]
+    pub fn with_payloads(spec: JobSpec) -> pb::Job {
         let JobExtension {
             description,
             owner,
@@ -379,6 +399,7 @@ impl From<JobSpec> for pb::Job {
             at_most_once,
             fixed_delay,
             count_runs,
+            secret_payload,
             // `extension_to_pb` and `gate::write_fields` convert these fields.
             workflow: _,
             sharding: _,
@@ -429,6 +450,7 @@ impl From<JobSpec> for pb::Job {
             notify: (notify != pb::NotifyPolicy::default()).then_some(notify),
             on_demand: on_demand.then_some(true),
             at_most_once: at_most_once.then_some(true),
+            secret_payload: secret_payload.then_some(true),
             ..workflow_fields
         };
         if let Some(pb::job::Schedule::Repeat(repeat)) = &mut job.schedule {

@@ -30,6 +30,7 @@ mod reason;
 mod rpc_error;
 mod run_error;
 mod run_overrides;
+mod secret_payload;
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub mod size;
@@ -69,6 +70,10 @@ pub const SHARED_HEADER: &str = "x-raftsman-shared";
 /// The header of a submit from a running execution: `EXECUTION,NODE_GROUP,IDENTITY`, with the TaskTracker's names percent-encoded.
 /// Such a submit gets headroom while its node group is full or disk space is low.
 pub const SUBMITTER_HEADER: &str = "x-raftsman-submitter";
+
+/// The header in which a poll sends the `process_number` of a hello, in decimal. An older JobTracker ignores it, whereas it would
+/// reject a new field.
+pub const PROCESS_HEADER: &str = "x-raftsman-process";
 
 /// The public protocol, generated from `proto/raftsman/v1`.
 #[rustfmt::skip]

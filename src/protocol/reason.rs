@@ -275,7 +275,8 @@ mod tests {
         let mut page = String::from(
             "# Errors\n\n\
              Every error carries one of the reasons below, as `google.rpc.ErrorInfo` with domain `raftsman` (gRPC) or in\n\
-             `error.details` (HTTP). The ErrorInfo's metadata key `retryable` is `true` if the call may be retried unchanged.\n\n\
+             `error.details` (HTTP). The ErrorInfo's metadata key `retryable` is `true` if the call may be retried unchanged.\n\
+             If the token lacks a role, the key `required_roles` lists the sufficient ones, such as `operator,admin`.\n\n\
              The trailer `x-raftsman-outcome: not-applied` guarantees that the call was not and will not be applied. Without it,\n\
              the outcome of a failed mutating call is unknown. Retry with the same request id or sequence number, so that the\n\
              call is applied only once.\n\n\

@@ -20,6 +20,8 @@ use super::{Reason, pb, truncate_utf8};
 pub const ERROR_DOMAIN: &str = "raftsman";
 /// The ErrorInfo metadata key that specifies whether the call may be retried unchanged: `true` or `false`.
 pub const RETRYABLE: &str = "retryable";
+/// The ErrorInfo metadata key that lists, separated by commas, the roles of which the caller needs one.
+const REQUIRED_ROLES: &str = "required_roles";
 /// The trailer that marks a failed call as definitely not applied.
 pub const OUTCOME_TRAILER: &str = "x-raftsman-outcome";
 /// The only value of [`OUTCOME_TRAILER`]: the command was not, and will not be, proposed.
@@ -51,7 +53,7 @@ pub struct RpcError {
     pub reason: Reason,
     /// A human-readable description that starts in lower case.
     pub message: String,
-    /// One entry for each invalid field.
+    /// One entry for each invalid field. A denial can have one entry with its [`RpcError::required_roles`].
     pub violations: Vec<FieldError>,
     /// How long to wait before a retry.
     pub retry_after: Option<Duration>,
@@ -88,6 +90,40 @@ impl RpcError {
         self
     }
 
+    /// Returns the roles of which the caller needs one, if the call was denied because it has none of them. It is empty for
+    /// other errors, and for JobTrackers before release 0.1.3.
+    pub fn required_roles(&self) -> Vec<&str> {
+        let roles = self.violations.iter().filter(|it| self.is_role_list(it));
+        roles.flat_map(|it| it.problem.split(',')).collect()
+    }
+
+    /// Adds the roles that would permit a denied call. The released struct cannot get a field, so within a process they are
+    /// an entry of `violations`. On the wire they are metadata.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn requiring(mut self, roles: &[&str]) -> RpcError {
+        self.violations.push(FieldError::new(REQUIRED_ROLES, roles.join(",")));
+        self
+    }
+
+    /// Returns the violations that concern fields of the request.
+    #[doc(hidden)]
+    pub fn invalid(&self) -> Vec<FieldError> {
+        self.violations.iter().filter(|it| !self.is_role_list(it)).cloned().collect()
+    }
+
+    /// Returns the metadata of the error's `google.rpc.ErrorInfo`.
+    #[doc(hidden)]
+    pub fn metadata(&self) -> Vec<(String, String)> {
+        let roles = self.violations.iter().filter(|it| self.is_role_list(it));
+        let roles = roles.map(|it| (REQUIRED_ROLES.to_owned(), it.problem.clone()));
+        [(RETRYABLE.to_owned(), self.reason.is_retryable().to_string())].into_iter().chain(roles).collect()
+    }
+
+    fn is_role_list(&self, violation: &FieldError) -> bool {
+        self.reason == Reason::PermissionDenied && violation.field == REQUIRED_ROLES
+    }
+
     /// Converts the error into the form that reports the rejection of one element of a batch.
     pub fn into_refusal(self) -> pb::Refusal {
         let violation = |invalid: FieldError| pb::FieldViolation {
@@ -97,8 +133,8 @@ impl RpcError {
         };
         pb::Refusal {
             reason: self.reason.as_str().into(),
+            violations: self.invalid().into_iter().map(violation).collect(),
             message: self.message,
-            violations: self.violations.into_iter().map(violation).collect(),
         }
     }
 
@@ -193,11 +229,11 @@ impl std::error::Error for RpcError {}
 
 impl From<RpcError> for Status {
     fn from(rpc_error: RpcError) -> Status {
-        let retryable = rpc_error.reason.is_retryable().to_string();
-        let metadata = [(RETRYABLE.to_owned(), retryable)];
+        #[expect(clippy::disallowed_types, reason = "tonic-types takes the metadata in this type")]
+        let metadata = std::collections::HashMap::from_iter(rpc_error.metadata());
         let mut details = ErrorDetails::with_error_info(rpc_error.reason.as_str(), ERROR_DOMAIN, metadata);
-        for invalid in &rpc_error.violations {
-            details.add_bad_request_violation(invalid.field.clone(), invalid.problem.clone());
+        for invalid in rpc_error.invalid() {
+            details.add_bad_request_violation(invalid.field, invalid.problem);
         }
         if let Some(delay) = rpc_error.retry_after {
             details.set_retry_info(Some(delay));
@@ -216,12 +252,14 @@ impl From<Status> for RpcError {
         let error_info = details.error_info().filter(|info| info.domain == ERROR_DOMAIN);
         let definite = status.metadata().get(OUTCOME_TRAILER).is_some_and(|value| value == NOT_APPLIED);
         let violations = details.bad_request().into_iter().flat_map(|bad| &bad.field_violations);
+        let violations = violations.map(|v| FieldError::new(v.field.clone(), v.description.clone()));
+        let roles = error_info.and_then(|info| info.metadata.get(REQUIRED_ROLES));
         RpcError {
             reason: error_info
                 .and_then(|info| Reason::from_wire(&info.reason))
                 .unwrap_or_else(|| closest_reason(&status)),
             message: status.message().to_owned(),
-            violations: violations.map(|v| FieldError::new(v.field.clone(), v.description.clone())).collect(),
+            violations: violations.chain(roles.map(|roles| FieldError::new(REQUIRED_ROLES, roles))).collect(),
             retry_after: details.retry_info().and_then(|info| info.retry_delay),
             certainty: if definite { Certainty::NotApplied } else { Certainty::Unknown },
         }

@@ -105,6 +105,11 @@ rare! {
     HaltsRetried: 0 per mille, "halted keys that a retry reopened";
     GateLimitChanges: 0 per mille, "changes of a gate's limits";
     KeyOverrides: 0 per mille, "changes of a key's override";
+    BreakersTripped: 0 per mille, "keys whose breaker tripped";
+    Probes: 0 per mille, "starts in tripped keys";
+    FreeRetries: 0 per mille, "failures in tripped keys that used no retry";
+    BreakersReset: 0 per mille, "tripped keys that a success or an operator reset";
+    BreakersGaveUp: 0 per mille, "tripped keys whose breaker gave up";
     DebounceMerges: 0 per mille, "submits that merged into a debounced run";
     DebounceMaxWaits: 0 per mille, "merges that reached the maximum wait";
     CalendarEdits: 0 per mille, "changes of a calendar";
@@ -122,6 +127,11 @@ rare! {
     SignalTimeouts: 0 per mille, "waits for a signal that timed out";
     LostWithOption: 0 per mille, "lost executions of jobs with the at-most-once option";
     LostAfterMark: 0 per mille, "executions that were lost after the at-most-once mark";
+    // Likewise for the seeds of shared processes.
+    ProcessQuarantines: 0 per mille, "suspects that started in a process with a number";
+    DispatchesHeldBack: 0 per mille, "dispatches that were in flight when a hold began";
+    StartsAfterHold: 0 per mille, "ordinary runs that started beside a suspect whose hold had ended";
+    SuspectsAfterHold: 0 per mille, "suspects that started beside a suspect whose hold had ended";
 }
 
 const COUNT: usize = EVENTS.len();

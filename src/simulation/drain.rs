@@ -20,6 +20,9 @@ impl World {
     pub(super) fn end(&mut self) -> Result<(), CheckFailure> {
         self.heal()?;
         self.run_until(self.now + 4_000)?;
+        if self.has_shared_processes {
+            self.submit_waiting_suspects();
+        }
         let limit = self.now + DRAIN_MAX;
         while !self.is_drained() {
             if self.now > limit {

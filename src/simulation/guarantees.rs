@@ -197,10 +197,10 @@ pub(super) fn check_run(
     }
     let last = counted.last().copied();
     // Either the last result ended the run, or it caused a retry that something else ended.
-    let ended_by_result =
-        matches!(last, Some(ExecutionEnd::Completed(_))) && row.retries as usize + 1 == accepted;
-    if !ended_by_result && row.retries as usize != accepted {
-        return Err(format!("{} retries do not explain {ends:?}", row.retries));
+    let retries = (row.retries + row.extension.free_retries) as usize;
+    let ended_by_result = matches!(last, Some(ExecutionEnd::Completed(_))) && retries + 1 == accepted;
+    if !ended_by_result && retries != accepted {
+        return Err(format!("{retries} retries do not explain {ends:?}"));
     }
     let final_actions = |end: &ExecutionEnd| {
         matches!(end, ExecutionEnd::Completed(Action::ExecuteSuccess | Action::ExecuteFailed))
@@ -296,7 +296,7 @@ fn tally(group: &mut GroupRow, history: &History, run: RunId, row: &HistoryRow) 
         }
     }
     group.reclaimed += u64::from(row.reclaims);
-    group.retried += u64::from(row.retries);
+    group.retried += u64::from(row.retries + row.extension.free_retries);
     group.retained += 1;
     match row.final_state {
         FinalState::Succeeded => group.succeeded += 1,

@@ -7,8 +7,9 @@
 //! history, so a seed is a complete bug report. `RAFTSMAN_SEED=n` replays one seed and `RAFTSMAN_SEEDS=n`
 //! runs the first n. `RAFTSMAN_TRACE=42.0` prints the commands that mention that job or execution. `history`
 //! checks the log during the run, `guarantees` checks the final state, and `coverage` counts the rare events that a
-//! run must cover. The seeds from 2^32 on simulate workflows, those from 2^33 on gates, debouncing and calendars, and
-//! those from 2^34 on checkpoints, signals and at-most-once jobs. `level_plan` chooses the feature levels.
+//! run must cover. The seeds from 2^32 on simulate workflows, those from 2^33 on gates, debouncing and calendars,
+//! those from 2^34 on checkpoints, signals and at-most-once jobs, and those from 2^35 on processes that serve two node groups.
+//! `level_plan` chooses the feature levels.
 //!
 //! Run it with `cargo test -p raftsman-simulation`, and add `-- --include-ignored` for the slow tests.
 //!
@@ -48,6 +49,8 @@ mod leader;
 mod level_plan;
 #[cfg(test)]
 mod pagination;
+#[cfg(test)]
+mod processes;
 #[cfg_attr(not(test), expect(dead_code, reason = "the full-cluster simulation uses only the disk"))]
 mod replica;
 mod rng;

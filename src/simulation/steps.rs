@@ -84,7 +84,11 @@ impl World {
         let commands = vec![Command::RaiseLevel(RaiseLevel { to: self.levels.first })];
         self.cluster.commit(Some(LogEntry { at, commands }));
         let reclaims_max = *self.rng.pick(&[1, 2, 5]);
-        let limits = Limits { reclaims_max, ..Limits::default() };
+        let limits = if self.has_shared_processes {
+            self.process_limits()
+        } else {
+            Limits { reclaims_max, ..Limits::default() }
+        };
         self.schedule_call(1, Command::SetLimits(SetLimits { limits, expected: None }), true);
         (0..super::calls::CLIENTS).for_each(|client| self.open_session(client));
     }

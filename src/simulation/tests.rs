@@ -9,7 +9,7 @@ use raftsman_test_seeds::Seeds;
 
 use super::coverage::{EventCounts, RareEvent};
 use super::world::World;
-use super::{checkpoints, gates, workflows};
+use super::{checkpoints, gates, processes, workflows};
 
 const STEPS: usize = 500;
 /// The default number of seeds. An unoptimised build is about ten times slower. `make long` runs more seeds.
@@ -147,6 +147,10 @@ fn simulation_upholds_the_guarantees_of_gates_and_calendars() {
         RareEvent::KeysReleased,
         RareEvent::GateLimitChanges,
         RareEvent::KeyOverrides,
+        RareEvent::BreakersTripped,
+        RareEvent::Probes,
+        RareEvent::FreeRetries,
+        RareEvent::BreakersReset,
         RareEvent::DebounceMerges,
         RareEvent::DebounceMaxWaits,
         RareEvent::CalendarEdits,
@@ -176,6 +180,13 @@ fn simulation_upholds_the_guarantees_of_checkpoints() {
         RareEvent::Crashes,
     ];
     simulate_feature(checkpoints::FIRST_SEED, &required);
+}
+
+#[test]
+#[ignore = "slow"]
+fn simulation_upholds_the_guarantees_of_shared_processes() {
+    let required = [RareEvent::ProcessQuarantines, RareEvent::SuspectsAfterHold, RareEvent::LeaderChanges];
+    simulate_feature(processes::FIRST_SEED, &required);
 }
 
 /// Runs the first seeds of a feature's range, which must reach the required events.

@@ -41,6 +41,7 @@ pub(super) struct Hello {
     pub(super) node_group: NodeGroup,
     pub(super) identity: Identity,
     pub(super) start: u64,
+    pub(super) process: u64,
     pub(super) capacity: u32,
     pub(super) kinds: BTreeSet<Kind>,
     pub(super) running: BTreeSet<ExecutionId>,
@@ -127,6 +128,8 @@ pub(super) struct Tracker {
     pub(super) timers: Timers,
     /// The incarnation number, which increases with each restart.
     pub(super) start: u64,
+    /// The number that it shares with the other TaskTrackers of its process, or 0 for a TaskTracker of an earlier release.
+    pub(super) process: u64,
     pub(super) alive: bool,
     /// The process is frozen until this time.
     pub(super) frozen_until: Ms,
@@ -171,6 +174,7 @@ impl Tracker {
             capacity,
             timers: Timers::SHORT,
             start: 1,
+            process: 0,
             alive: true,
             frozen_until: 0,
             stream: None,
@@ -206,7 +210,7 @@ impl Tracker {
     pub(super) fn restart(&mut self, keeps_fail_store: bool) {
         let mut fresh =
             Tracker::new(self.node_group.clone(), self.identity.clone(), self.kinds.clone(), self.capacity);
-        (fresh.start, fresh.timers) = (self.start + 1, self.timers);
+        (fresh.start, fresh.process, fresh.timers) = (self.start + 1, self.process, self.timers);
         if keeps_fail_store {
             fresh.unacked = std::mem::take(&mut self.unacked);
         }
@@ -241,6 +245,7 @@ impl Tracker {
             node_group: self.node_group.clone(),
             identity: self.identity.clone(),
             start: self.start,
+            process: self.process,
             capacity: self.capacity,
             kinds: self.kinds.clone(),
             running: self.running.keys().copied().collect(),

@@ -174,6 +174,9 @@ impl World {
             self.after(long.min(300), SimEvent::Crash { tracker, start });
             return Ok(());
         }
+        if self.begin_suspect(tracker, push) {
+            return Ok(());
+        }
         if self.rng.percent(3) && !self.healing {
             self.ignores_stop.insert(execution);
         }
@@ -231,7 +234,12 @@ impl World {
         self.is_frozen(tracker) || self.thawed[tracker] + RECLAIM_AFTER > self.now
     }
 
+    /// Kills the TaskTracker's process. Its TaskTrackers restart one after another.
     pub(super) fn kill_tracker(&mut self, number: usize) {
+        self.end_process(number).into_iter().for_each(|number| self.crash_tracker(number));
+    }
+
+    fn crash_tracker(&mut self, number: usize) {
         let stream = self.trackers[number].stream;
         self.trackers[number].die();
         self.backlogs[number].clear();
@@ -239,7 +247,7 @@ impl World {
         if let Some(stream) = stream.filter(|_| self.rng.percent(70)) {
             self.after(3, SimEvent::Detached { stream });
         }
-        let delay = self.rng.between(100, 4_000);
+        let delay = self.restart_delay(number);
         self.after(delay, SimEvent::Restart { tracker: number });
     }
 

@@ -6,11 +6,12 @@ use raftsman_state_machine::schema::command::Completion;
 use super::tracker::{FromTracker, Hello, ToTracker};
 
 pub(super) fn convert_hello(hello: Hello, stream_number: u64) -> real::Hello {
-    let Hello { node_group, identity, start, capacity, kinds, running, unacked, draining } = hello;
+    let Hello { node_group, identity, start, process, capacity, kinds, running, unacked, draining } = hello;
     real::Hello {
         node_group,
         identity,
         start,
+        process,
         capacity,
         kinds,
         running,
@@ -28,6 +29,7 @@ pub(super) fn to_leader_message(message: FromTracker) -> real::FromTracker {
         FromTracker::Left(highest) => real::FromTracker::Left { highest_started: Some(highest) },
         FromTracker::Completed(results) => {
             let result = |result: Completion| ExecutionResult {
+                dismissed: result.extension.dismissed,
                 execution: result.execution,
                 run: Some(result.run),
                 outcome: result.outcome,

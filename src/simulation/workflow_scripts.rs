@@ -129,6 +129,7 @@ impl Driver {
             capacity: SLOTS,
             kinds: Vec::new(),
             held_executions: Vec::new(),
+            extension: Default::default(),
         }));
         let Reply::Online(session) = reply else { panic!("a hello returned {reply:?}") };
         session

@@ -12,7 +12,7 @@ use raftsman_state_machine::schema::reply::Push;
 use raftsman_state_machine::{Applied, Command, LogEntry, StateMachine};
 
 use super::checkpoints::{CheckpointChecker, RunningJob};
-use super::gates::StartChecker;
+use super::gates::{BreakerChecker, StartChecker};
 use super::history::{CheckFailure, History};
 use super::rng::Rng;
 use super::tracker::{Ms, Tracker};
@@ -45,6 +45,7 @@ impl WorkloadKind {
 pub(super) struct Workload {
     pub(super) kind: WorkloadKind,
     pub(super) start_checker: StartChecker,
+    pub(super) breaker_checker: BreakerChecker,
     pub(super) checkpoint_checker: CheckpointChecker,
     /// The jobs that wait for the reply to a checkpoint call, by the number of the call. Such a call is never given up.
     pub(super) calling_jobs: BTreeMap<u64, RunningJob>,
@@ -71,7 +72,10 @@ impl Workload {
         history.entry(entry, applied)?;
         let checked = match self.kind {
             WorkloadKind::Plain | WorkloadKind::Workflows => Ok(()),
-            WorkloadKind::Gates => self.start_checker.entry((entry, applied), machine, history),
+            WorkloadKind::Gates => self
+                .start_checker
+                .entry((entry, applied), machine, history)
+                .and_then(|()| self.breaker_checker.entry((entry, applied), machine, history)),
             WorkloadKind::Checkpoints => self.checkpoint_checker.entry((entry, applied), machine, history),
         };
         checked.map_err(|failure| format!("at {index}: {failure}"))

@@ -11,6 +11,7 @@ use raftsman_domain::{Clock, ExecutionId, Identity, Millis, NodeGroup, SystemClo
 use raftsman_jobtracker::leader::ToLeader;
 use raftsman_state_machine::Reply;
 use raftsman_state_machine::schema::command::JobPlan;
+use raftsman_state_machine::schema::level;
 
 use super::calls::Calls;
 use super::checkpoints::{self, RunningJob};
@@ -22,6 +23,7 @@ use super::jobs;
 use super::leader::LeaderTerm;
 use super::level_plan::LevelPlan;
 use super::pagination::PaginationCheck;
+use super::processes;
 use super::rng::Rng;
 use super::tracker::{FromTracker, Ms, ToTracker, Tracker};
 use super::workload::{Workload, WorkloadKind};
@@ -80,6 +82,12 @@ pub(super) enum SimEvent {
     Crash {
         tracker: usize,
         start: u64,
+    },
+    /// A job checks whether the job that it waits for has ended.
+    PollAwaited {
+        tracker: usize,
+        start: u64,
+        execution: ExecutionId,
     },
     Restart {
         tracker: usize,
@@ -156,6 +164,8 @@ pub(super) struct World {
     /// Whether the healing phase has begun, in which no faults are injected.
     pub(super) healing: bool,
     pub(super) workload: Workload,
+    /// Whether TaskTrackers of both node groups share processes.
+    pub(super) has_shared_processes: bool,
 }
 
 impl World {
@@ -164,12 +174,15 @@ impl World {
         // The start is an ordinary day, the last seconds of 2030, or just before a DST transition in Berlin
         // or Lord Howe.
         let epoch = *rng.pick(&[1_900_000_000_000, 1_924_991_970_000, 1_900_630_760_000, 1_901_199_500_000]);
+        let has_shared_processes = seed >= processes::FIRST_SEED;
         let kind = match seed {
+            processes::FIRST_SEED.. => WorkloadKind::Plain,
             checkpoints::FIRST_SEED.. => WorkloadKind::Checkpoints,
             gates::FIRST_SEED.. => WorkloadKind::Gates,
             super::workflows::FIRST_SEED.. => WorkloadKind::Workflows,
             _ => WorkloadKind::Plain,
         };
+        let required_level = if has_shared_processes { level::URL_JOBS } else { kind.required_level() };
         let mut world = World {
             rng,
             now: 0,
@@ -178,7 +191,7 @@ impl World {
             queue: BTreeMap::new(),
             events_scheduled: 0,
             cluster: Cluster::new(),
-            levels: LevelPlan::of(seed, kind.required_level()),
+            levels: LevelPlan::of(seed, required_level),
             leader_term: None,
             term: 0,
             commit_at: 0,
@@ -195,8 +208,12 @@ impl World {
             check_every,
             healing: false,
             workload: Workload::new(kind),
+            has_shared_processes,
         };
         world.populate();
+        if has_shared_processes {
+            world.share_processes();
+        }
         world.after(1, SimEvent::Elect);
         world
     }
@@ -300,6 +317,9 @@ impl World {
                 if self.trackers[tracker].start == start && self.trackers[tracker].alive {
                     self.kill_tracker(tracker);
                 }
+            }
+            SimEvent::PollAwaited { tracker, start, execution } => {
+                self.poll_awaited(tracker, start, execution)
             }
             SimEvent::Restart { tracker } => self.restart(tracker),
             SimEvent::Thaw { tracker } => self.thaw(tracker)?,

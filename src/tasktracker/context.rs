@@ -85,6 +85,11 @@ impl StopSignal {
         }
     }
 
+    /// Returns the cause of the stop request, which this does not mark as observed.
+    pub(super) fn cause(&self) -> Option<&StopCause> {
+        self.cause.get()
+    }
+
     /// Kills an execution that did not stop within its grace period.
     pub(super) fn kill(&self) {
         self.killed.notify_one();
@@ -206,6 +211,12 @@ impl JobContext {
         self.push.retries
     }
 
+    /// Returns how many retries remain if this execution fails, so 0 means that a failure ends the run. It is `None` if the
+    /// JobTracker is older than 0.1.3.
+    pub fn retries_left(&self) -> Option<u32> {
+        self.push.retries_left
+    }
+
     /// Returns how many times the run was reclaimed from a TaskTracker that went offline.
     pub fn reclaims(&self) -> u32 {
         self.push.reclaims
@@ -284,8 +295,15 @@ impl JobContext {
     /// Reports progress. A `total` of 0 means unknown. If several updates are pending, only the latest is
     /// sent.
     pub fn progress(&self, done: u64, total: u64) {
+        self.progress_with_message(done, total, String::new());
+    }
+
+    /// Like [`JobContext::progress`], with a short text about the current work. The text is cut after 256 bytes, and omitted
+    /// until the cluster is at version 0.1.3.
+    pub fn progress_with_message(&self, done: u64, total: u64, message: impl Into<String>) {
         *self.stop.progress.lock() = (done, total);
-        self.journal.progress(self.execution_id(), done, total);
+        let execution = self.push.execution;
+        self.journal.progress(pb::ExecutionProgress { execution, done, total, message: message.into() });
     }
 
     /// Returns a logger that writes to the job log.

@@ -83,7 +83,7 @@ struct ExecutionLogs {
 #[derive(Debug, Default)]
 struct ExecutionLog {
     lines: Vec<pb::BizLogLine>,
-    progress: Option<(u64, u64)>,
+    progress: Option<pb::ExecutionProgress>,
     /// The number of the last line.
     number: u64,
     bytes: u64,
@@ -145,22 +145,16 @@ impl Journal {
             if !log.lines.is_empty() {
                 updates.lines.push((execution, std::mem::take(&mut log.lines)));
             }
-            if let Some((done, total)) = log.progress.take() {
-                updates.progress.push(pb::ExecutionProgress {
-                    execution: execution.as_u64(),
-                    done,
-                    total,
-                    message: String::new(),
-                });
-            }
+            updates.progress.extend(log.progress.take());
         }
         updates
     }
 
-    pub(super) fn progress(&self, execution: ExecutionId, done: u64, total: u64) {
+    pub(super) fn progress(&self, progress: pb::ExecutionProgress) {
+        let execution = ExecutionId::from_u64(progress.execution);
         let mut logs = self.logs.lock();
         if let Some(log) = logs.by_execution.get_mut(&execution) {
-            log.progress = Some((done, total));
+            log.progress = Some(progress);
             self.announce(logs, execution);
         }
     }
@@ -282,12 +276,11 @@ mod tests {
         let journal = Journal::new(Arc::new(SystemClock), BizLogLevel::Debug);
         let execution = ExecutionId::from_u64(7);
         journal.open(execution);
-        journal.progress(execution, 1, 10);
-        journal.progress(execution, 2, 10);
-        assert_eq!(
-            journal.fetch().progress,
-            [pb::ExecutionProgress { execution: 7, done: 2, total: 10, message: String::new() }]
-        );
+        let progress =
+            |done| pb::ExecutionProgress { execution: 7, done, total: 10, message: format!("row {done}") };
+        journal.progress(progress(1));
+        journal.progress(progress(2));
+        assert_eq!(journal.fetch().progress, [progress(2)]);
         assert!(journal.fetch().progress.is_empty());
     }
 }

@@ -29,6 +29,7 @@ mod endpoint;
 #[cfg(feature = "cli")]
 mod environment;
 mod excerpt;
+mod failure;
 mod handle;
 mod health;
 #[cfg(feature = "cli")]
@@ -38,7 +39,6 @@ mod lease_renewal;
 #[cfg(feature = "cli")]
 mod metadata;
 mod middleware;
-mod panics;
 mod pool;
 #[cfg(feature = "cli")]
 mod requests;
@@ -58,9 +58,10 @@ mod tests;
 mod workflow;
 
 use std::fmt;
+use std::hash::{BuildHasher as _, RandomState};
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -90,6 +91,7 @@ pub use checkpoint::{Receive, ReceiveAny, Received, SignalTimeout};
 pub use context::{JobContext, StopCause};
 #[doc(hidden)]
 pub use endpoint::GAUGES;
+pub use failure::{ErrorName, FailedExecution, FailureCause};
 pub use handle::{HandleError, RunningJob, TaskTrackerHandle, TaskTrackerState};
 pub use health::Health;
 #[cfg(feature = "cli")]
@@ -347,6 +349,22 @@ impl TaskTrackerBuilder {
         self
     }
 
+    /// Sets an async function that is called once for each failed execution, such as to report it to an error tracker. Unlike
+    /// middleware, it also sees executions that are killed after their timeout. It is not called for a cancel, a drain, a lost
+    /// lease or a wait.
+    ///
+    /// The result waits for it for at most a second, and it is dropped after 30 seconds. A panic in it is only logged.
+    pub fn on_failure<F>(
+        mut self,
+        hook: impl Fn(FailedExecution) -> F + Send + Sync + 'static,
+    ) -> TaskTrackerBuilder
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        self.runners.on_failure = Some(Arc::new(move |failure| Box::pin(hook(failure))));
+        self
+    }
+
     /// Sets how long running executions may continue after shutdown begins. They are then interrupted and
     /// returned to the cluster. The default is 25 seconds.
     pub fn drain_timeout(mut self, timeout: Duration) -> TaskTrackerBuilder {
@@ -428,7 +446,7 @@ impl TaskTrackerBuilder {
     /// TaskTracker permanently. An unreachable cluster is not an error: the TaskTracker keeps trying to
     /// connect.
     pub async fn run_until(self, shutdown: impl Future<Output = ()>) -> Result<(), TaskTrackerError> {
-        panics::record_locations();
+        failure::panics::record_locations();
         let drain = CancellationToken::new();
         let _watchdog = Watchdog::of_current_runtime();
         let lifecycle = self.lifecycle.clone();
@@ -513,6 +531,7 @@ impl TaskTrackerBuilder {
             node_group: node_group.as_str().into(),
             identity: identity.as_str().into(),
             start_number: fastrand::u64(1..),
+            process_number: process_number(),
             capacity: self.concurrency,
             kinds: self.runners.kinds(),
             labels: self.labels,
@@ -545,6 +564,13 @@ impl TaskTrackerBuilder {
             clock,
         })
     }
+}
+
+/// Returns the number that all TaskTrackers of this process share. It must not be guessable, so it comes from keys that the
+/// operating system has generated. The process id makes it differ after a fork.
+fn process_number() -> u64 {
+    static KEYS: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+    (KEYS.hash_one(std::process::id()) >> 1).max(1)
 }
 
 fn resource_gate(

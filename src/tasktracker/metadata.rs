@@ -92,6 +92,12 @@ pub(super) const METADATA_FIELDS: &[MetadataField] = &[
         value: |context| Some(context.retries().to_string()),
     },
     MetadataField {
+        variable: "RAFTSMAN_RETRIES_LEFT",
+        header: "x-raftsman-retries-left",
+        description: "The number of retries that remain if this attempt fails",
+        value: |context| context.retries_left().map(|retries| retries.to_string()),
+    },
+    MetadataField {
         variable: "RAFTSMAN_RECLAIMS",
         header: "x-raftsman-reclaims",
         description: "The number of earlier attempts that were lost with their TaskTracker; they may have \

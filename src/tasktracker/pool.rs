@@ -23,9 +23,10 @@ use tokio::time::Instant;
 use tracing::Instrument;
 
 use super::context::StopSignal;
+use super::failure::panics::panicked;
+use super::failure::{self, FailedExecution, FailureCause, FailureHook};
 use super::middleware::{self, Middleware};
-use super::panics::{self, panicked};
-use super::runner::{is_failure, outcome, within_limit};
+use super::runner::{failed, is_failure, outcome, within_limit};
 use super::session::GRACE_DEFAULT;
 use super::workflow::WorkflowLink;
 use super::{JobContext, JobError, JobResult, Journal, RawRunner, StopCause};
@@ -35,7 +36,7 @@ use super::{JobContext, JobError, JobResult, Journal, RawRunner, StopCause};
 pub(super) struct EndedExecution {
     pub(super) execution: ExecutionId,
     pub(super) outcome: Outcome,
-    /// Where the execution panicked, if that is its error.
+    /// The name of the execution's error, or the place where it panicked.
     pub(super) origin: Option<pb::ErrorOrigin>,
     /// Whether the execution was killed or observed its stop signal. If so, its error does not indicate a
     /// problem with the job.
@@ -50,6 +51,7 @@ pub(super) struct Runners {
     pub(super) by_kind: BTreeMap<String, Arc<dyn RawRunner>>,
     pub(super) any: Option<Arc<dyn RawRunner>>,
     pub(super) middleware: Vec<Middleware>,
+    pub(super) on_failure: Option<FailureHook>,
 }
 
 impl fmt::Debug for Runners {
@@ -117,67 +119,48 @@ impl RunnerPool {
         let started_at = self.clock.wall();
         let runner = self.runners.for_kind(&push.kind);
         let logged = runner.as_ref().is_some_and(|runner| runner.logs_failures()).then(|| Arc::clone(&push));
+        let (context, begin) = self.context(push, Arc::clone(&stop), started_at);
+        let hook = self.runners.on_failure.clone().map(|hook| (hook, context.clone()));
         // Box the future first, so that passing it on moves only a pointer.
-        let running = Box::pin(catch_panic(self.run(runner, push, payload, Arc::clone(&stop), started_at)));
+        let running = Box::pin(catch_panic(run(runner, context, payload, begin)));
         let order = Arc::clone(&stop);
         let (ends, clock) = (self.ends.clone(), Arc::clone(&self.clock));
         let task = tokio::spawn(async move {
             let (result, killed) = until_killed(running, &order).await;
-            let (outcome, origin) = conclude(result, &order, logged.as_deref());
             let interrupted = killed || order.is_observed();
+            let stop = order.cause().filter(|_| interrupted);
+            let Conclusion { outcome, origin, failure } = conclude(result, &order, stop, logged.as_deref());
             order.wait_for_cleanup().await;
+            let ended_at = clock.wall();
+            match (hook, failure) {
+                // The box keeps this state out of the future of every other execution.
+                (Some((hook, context)), Some((error, cause))) => {
+                    Box::pin(failure::report(hook, FailedExecution { context, error, cause })).await;
+                }
+                (_, failure) => drop_guarded(failure),
+            }
             // The send fails only if the TaskTracker has stopped.
             let _ = ends
-                .send(EndedExecution {
-                    execution,
-                    outcome,
-                    origin,
-                    interrupted,
-                    started_at,
-                    ended_at: clock.wall(),
-                })
+                .send(EndedExecution { execution, outcome, origin, interrupted, started_at, ended_at })
                 .await;
         });
         self.active.insert(execution, ActiveExecution { stop, task: task.abort_handle() });
     }
 
-    fn run(
+    /// Returns the context of an execution, and its start if that is in the future.
+    fn context(
         &self,
-        runner: Option<Arc<dyn RawRunner>>,
         push: Arc<pb::JobPush>,
-        payload: Bytes,
         stop: Arc<StopSignal>,
         now: Timestamp,
-    ) -> impl Future<Output = JobResult<Bytes>> + Send + 'static + use<> {
-        let span = raftsman_log::info_span!(
-            "job",
-            job = push.job_id,
-            run = push.run_id,
-            execution = push.execution_id
-        );
+    ) -> (JobContext, Option<Instant>) {
         let timeout = push.run_timeout.and_then(|span| read_duration(span).ok());
         let start_at = push.start_at.and_then(|at| read_timestamp(at).ok()).unwrap_or(now);
         let begin = Instant::now() + start_at.since(now).into();
         let deadline = timeout.map(|span| begin + span.into());
-        let (link, trace) = (Arc::clone(&self.link), push.trace.clone());
-        let context = JobContext::new(push, stop, Arc::clone(&self.journal), deadline, link);
-        let header = execution_header(context.fencing_token(), context.node_group(), context.tasktracker());
-        let running = async move {
-            let runner =
-                runner.ok_or_else(|| JobError::fail(format!("no runner for {:?}", context.kind())))?;
-            if start_at > now {
-                tokio::select! {
-                    () = tokio::time::sleep_until(begin) => {}
-                    () = context.stopped() => return Err(JobError::Cancelled.into()),
-                }
-            }
-            let result = catch_panic(runner.run_raw(context.clone(), payload)).await;
-            let result = result.unwrap_or_else(|panic| Err(panicked(panic.as_ref())));
-            let result = context.end_checkpoints(result).await?;
-            context.finish_output().await?;
-            within_limit(result)
-        };
-        with_execution(Some(header), with_trace(trace, running)).instrument(span)
+        let context =
+            JobContext::new(push, stop, Arc::clone(&self.journal), deadline, Arc::clone(&self.link));
+        (context, (start_at > now).then_some(begin))
     }
 
     /// Sets the value that [`JobContext::is_draining`] returns in all executions.
@@ -212,6 +195,34 @@ impl Drop for RunnerPool {
     }
 }
 
+fn run(
+    runner: Option<Arc<dyn RawRunner>>,
+    context: JobContext,
+    payload: Bytes,
+    begin: Option<Instant>,
+) -> impl Future<Output = JobResult<Bytes>> + Send + 'static {
+    let push = &context.push;
+    let span =
+        raftsman_log::info_span!("job", job = push.job_id, run = push.run_id, execution = push.execution_id);
+    let trace = push.trace.clone();
+    let header = execution_header(context.fencing_token(), context.node_group(), context.tasktracker());
+    let running = async move {
+        let runner = runner.ok_or_else(|| JobError::fail(format!("no runner for {:?}", context.kind())))?;
+        if let Some(begin) = begin {
+            tokio::select! {
+                () = tokio::time::sleep_until(begin) => {}
+                () = context.stopped() => return Err(JobError::Cancelled.into()),
+            }
+        }
+        let result = catch_panic(runner.run_raw(context.clone(), payload)).await;
+        let result = result.unwrap_or_else(|panic| Err(panicked(panic.as_ref())));
+        let result = context.end_checkpoints(result).await?;
+        context.finish_output().await?;
+        within_limit(result)
+    };
+    with_execution(Some(header), with_trace(trace, running)).instrument(span)
+}
+
 /// Catches panics in user code.
 fn catch_panic(
     running: impl Future<Output = JobResult<Bytes>> + Send,
@@ -229,42 +240,52 @@ async fn until_killed(
         result = &mut running => (result.unwrap_or_else(|panic| Err(panicked(panic.as_ref()))), false),
         () = order.killed() => (Err(anyhow!("killed: the execution did not stop within its grace period")), true),
     };
-    // Destructors in user code can panic too.
-    if std::panic::catch_unwind(AssertUnwindSafe(move || drop(running))).is_err() {
-        raftsman_log::error!("an execution panicked while it was dropped");
-    }
+    drop_guarded(running);
     result
 }
 
-/// Logs a failure and converts the result. Formatting or dropping the user's error can panic too.
-fn conclude(
-    result: JobResult<Bytes>,
-    stop: &StopSignal,
-    logged: Option<&pb::JobPush>,
-) -> (Outcome, Option<pb::ErrorOrigin>) {
-    let convert = move || {
-        let result = stop.checkpoints.overrule(result);
-        if let (Some(push), Err(error)) = (logged, &result)
-            && is_failure(error)
-        {
-            // The debug format has the causes and, with RUST_BACKTRACE=1, the stack.
-            raftsman_log::error!(
-                kind = push.kind,
-                run = push.run_id,
-                attempt = push.attempt,
-                ?error,
-                "job failed"
-            );
-        }
-        with_origin(result)
-    };
-    std::panic::catch_unwind(AssertUnwindSafe(convert))
-        .unwrap_or_else(|panic| with_origin(Err(panicked(panic.as_ref()))))
+/// Destructors in user code can panic too.
+fn drop_guarded<T>(value: T) {
+    if std::panic::catch_unwind(AssertUnwindSafe(move || drop(value))).is_err() {
+        raftsman_log::error!("an execution panicked while it was dropped");
+    }
 }
 
-fn with_origin(result: JobResult<Bytes>) -> (Outcome, Option<pb::ErrorOrigin>) {
-    let origin = result.as_ref().err().and_then(panics::origin);
-    (outcome(result), origin)
+struct Conclusion {
+    outcome: Outcome,
+    origin: Option<pb::ErrorOrigin>,
+    /// Set unless the execution has succeeded, has begun a wait or was stopped for a reason other than its timeout.
+    failure: Option<(anyhow::Error, FailureCause)>,
+}
+
+/// Logs an error and converts the result. Formatting the user's error can panic too.
+fn conclude(
+    result: JobResult<Bytes>,
+    signal: &StopSignal,
+    stop: Option<&StopCause>,
+    logged: Option<&pb::JobPush>,
+) -> Conclusion {
+    let of_error = |error: anyhow::Error| {
+        let (outcome, origin) = (failed(&error), failure::origin(&error));
+        let cause =
+            if signal.checkpoints.is_parked() { None } else { failure::cause_of(outcome.action, stop) };
+        if let Some(pb::JobPush { kind, run_id: run, attempt, .. }) = logged
+            && is_failure(&error)
+        {
+            match cause {
+                // The debug format has the causes and, with RUST_BACKTRACE=1, the stack.
+                Some(_) => raftsman_log::error!(kind, run, attempt, ?error, "job failed"),
+                None => raftsman_log::info!(kind, run, attempt, %error, "job stopped"),
+            }
+        }
+        Conclusion { outcome, origin, failure: cause.map(|cause| (error, cause)) }
+    };
+    let convert = || match signal.checkpoints.overrule(result) {
+        Ok(result) => Conclusion { outcome: outcome(Ok(result)), origin: None, failure: None },
+        Err(error) => of_error(error),
+    };
+    std::panic::catch_unwind(AssertUnwindSafe(convert))
+        .unwrap_or_else(|panic| of_error(panicked(panic.as_ref())))
 }
 
 #[cfg(test)]
@@ -272,7 +293,7 @@ mod tests {
     use raftsman_domain::{Action, BizLogLevel, Millis, SystemClock};
     use raftsman_protocol::{Payload, timestamp};
 
-    use super::super::{JobRunner, runner::TypedRunner};
+    use super::super::{ErrorName, JobRunner, runner::TypedRunner};
     use super::*;
 
     #[derive(serde::Serialize, serde::Deserialize)]
@@ -298,6 +319,11 @@ mod tests {
             "wait" => {
                 context.cancelled().await;
                 Err(JobError::Cancelled.into())
+            }
+            "later" => Err(JobError::later("busy")),
+            "snooze" => context.snooze(Duration::from_secs(60)).await,
+            "named" => {
+                Err(JobError::fail("Ann has no card").context(ErrorName::new("declined")).context("order 7"))
             }
             "hang" => {
                 let _bomb = Bomb;
@@ -396,6 +422,82 @@ mod tests {
         begin(&mut pool, "order", r#"{"what":"panic"}"#, start_at);
         pool.stop(ExecutionId::from_u64(7), StopCause::Terminated("by ann".into()));
         assert_eq!(ends.recv().await.expect("it ends").outcome.error, "cancelled");
+    }
+
+    /// Returns the calls of the failure hook.
+    async fn failures(what: &str, action: impl FnOnce(&RunnerPool, ExecutionId)) -> Vec<String> {
+        let ((mut pool, mut ends), calls) = (pool(), Arc::new(parking_lot::Mutex::new(Vec::new())));
+        let recorded = Arc::clone(&calls);
+        pool.runners.on_failure = Some(Arc::new(move |failure| {
+            recorded.lock().push(format!("{} {}", failure.cause, failure.error));
+            Box::pin(async {})
+        }));
+        begin(&mut pool, "order", &format!(r#"{{"what":"{what}"}}"#), None);
+        action(&pool, ExecutionId::from_u64(7));
+        ends.recv().await.expect("every execution ends");
+        std::mem::take(&mut calls.lock())
+    }
+
+    #[tokio::test]
+    async fn failure_hook_sees_errors_and_timeouts_but_no_stops_or_waits() {
+        let errors = [
+            ("fail", "no carrier"),
+            ("later", "busy"),
+            ("panic", "panicked: at the disco"),
+            ("\"", "the payload is not"),
+        ];
+        for (what, error) in errors {
+            let calls = failures(what, |_, _| {}).await;
+            assert!(matches!(&calls[..], [call] if call.starts_with(&format!("error {error}"))), "{calls:?}");
+        }
+        for what in ["ship", "snooze"] {
+            assert_eq!(failures(what, |_, _| {}).await, [""; 0], "{what}");
+        }
+        for cause in [
+            StopCause::Terminated(String::new()),
+            StopCause::Draining,
+            StopCause::CutOff,
+            StopCause::TimedOut,
+        ] {
+            let expected = Vec::from_iter(
+                (cause == StopCause::TimedOut).then_some("timeout ran longer than its run timeout"),
+            );
+            assert_eq!(failures("wait", |pool, id| pool.stop(id, cause.clone())).await, expected);
+            let kill = |pool: &RunnerPool, id| {
+                pool.stop(id, cause.clone());
+                pool.kill(id);
+            };
+            assert_eq!(failures("hang", kill).await, expected);
+        }
+    }
+
+    #[tokio::test]
+    async fn failure_hook_that_panics_or_hangs_changes_nothing() {
+        let (release, released) = tokio::sync::watch::channel(());
+        let hang = move |_| {
+            let mut released = released.clone();
+            async move { drop(released.changed().await) }.boxed()
+        };
+        let hooks: [FailureHook; 2] = [Arc::new(|_| panic!("in the hook")), Arc::new(hang)];
+        for hook in hooks {
+            let (mut pool, mut ends) = pool();
+            (pool.runners.on_failure, pool.grace) = (Some(hook), Duration::from_millis(1));
+            begin(&mut pool, "order", r#"{"what":"fail"}"#, None);
+            assert_eq!(ends.recv().await.expect("it ends").outcome.error, "no carrier");
+        }
+        assert!(!release.is_closed(), "the hanging hook continues after the result");
+    }
+
+    #[tokio::test]
+    async fn name_of_an_error_is_its_origin_and_keeps_its_outcome() {
+        let (mut pool, mut ends) = pool();
+        begin(&mut pool, "order", r#"{"what":"named"}"#, None);
+        let EndedExecution { outcome, origin, .. } = ends.recv().await.expect("it ends");
+        assert_eq!(
+            (outcome.action, &*outcome.error),
+            (Action::ExecuteFailed, "order 7: declined: Ann has no card")
+        );
+        assert_eq!(origin, Some(pb::ErrorOrigin { r#type: "declined".into(), ..Default::default() }));
     }
 
     #[test]

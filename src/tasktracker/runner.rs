@@ -193,7 +193,8 @@ fn marker(error: &anyhow::Error) -> Option<&JobError> {
     error.downcast_ref().or_else(|| error.chain().find_map(|cause| cause.downcast_ref()))
 }
 
-fn failed(error: &anyhow::Error) -> Outcome {
+/// Converts an error to an outcome.
+pub(super) fn failed(error: &anyhow::Error) -> Outcome {
     let text = describe(error);
     match marker(error) {
         Some(JobError::Fail(_)) => error_outcome(Action::ExecuteFailed, text),

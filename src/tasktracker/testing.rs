@@ -272,6 +272,13 @@ impl TestJob {
         self
     }
 
+    /// Sets the value of [`JobContext::retries_left`](crate::JobContext::retries_left). The default is `None`.
+    #[must_use]
+    pub fn retries_left(mut self, retries: u32) -> TestJob {
+        self.push.retries_left = Some(retries);
+        self
+    }
+
     /// Sets the run timeout. When it expires, the execution is asked to stop, and it is killed one second
     /// later. There is no timeout by default.
     #[must_use]

@@ -363,6 +363,7 @@ async fn results_survive_the_process_in_the_failstore() {
     let hello = session.hello().await;
     assert_eq!((hello.owed, hello.running.len()), (vec![5 << 20], 0));
     assert_ne!(hello.start_number, first.start_number);
+    assert!(hello.process_number == first.process_number && (1..1 << 63).contains(&hello.process_number));
     session.welcome(1).await;
     assert_eq!(&session.result().await.result[..], b"\"five\"");
     drop(tracker);

@@ -14,7 +14,7 @@ jobs:
   - {task_id: poll, kind: echo, repeat: {interval: 1d}, start_time: '2020-01-01T00:00:00Z', spread: 5m}
   - task_id: close
     cron: {expression: '0 2 1 1 *'}
-    steps: [{name: call, kind: echo, gate: {name: api, limits: {total_rate: 100/s}}}]
+    steps: [{name: call, kind: echo, gate: {name: api, limits: {total_rate: 100/s, breaker: {failures: 5, probe: 1s..1m}}}}]
 ";
 
 #[test]
@@ -23,6 +23,7 @@ fn gates_and_timing_are_managed_from_the_command_line() {
     dev.ok("calendar set office --weekend sat,sun");
     limits_and_overrides_are_merged(&dev);
     halted_key_is_shown_and_released(&dev);
+    breaker_is_kept_shown_reset_and_removed(&dev);
     debounce_needs_a_task_id(&dev);
     gate_and_timing_are_updated_and_removed(&dev);
     exported_jobs_apply_unchanged(&dev);
@@ -53,6 +54,33 @@ fn halted_key_is_shown_and_released(dev: &DevCluster) {
     assert_eq!(dev.run_line("gate delete orders").0, 6);
     assert_eq!(dev.json("gate release orders --key -17")["outcome"], "RELEASED");
     dev.ok(&format!("job wait {next} --timeout 60s"));
+}
+
+fn breaker_is_kept_shown_reset_and_removed(dev: &DevCluster) {
+    assert_eq!(dev.run_line("gate set hooks --probe 1h").0, 2);
+    dev.ok("job submit echo --gate hooks --gate-breaker 2 --wait");
+    dev.ok("job submit echo --gate hooks --gate-concurrency 3 --wait");
+    dev.ok("gate set hooks --probe 1h..2h");
+    assert!(dev.ok("gate list").contains("3 per key, breaker 2 (probe 1h..2h)"));
+    for (release, outcome) in
+        [("gate release hooks --breaker", "RESET"), ("gate set hooks --unset breaker", "UPDATED")]
+    {
+        for _ in 0..2 {
+            let later =
+                dev.run(&["job", "submit", "sh", "--payload", "exit 75", "--gate", "hooks", "--wait"]);
+            assert_eq!(later.0, 7, "{later:?}");
+        }
+        let held = dev.ok("job submit echo --gate hooks -o id");
+        let explained = dev.ok(&format!("job explain {held}"));
+        assert!(
+            ["has tripped", "next probe", "--breaker"].iter().all(|part| explained.contains(part)),
+            "{explained}"
+        );
+        assert!(dev.ok("gate show hooks").contains("tripped, next probe"));
+        assert_eq!(dev.json(release)["outcome"], outcome);
+        dev.ok(&format!("job wait {held} --timeout 60s"));
+    }
+    assert_eq!(dev.json("gate release hooks --breaker")["outcome"], "UNCHANGED");
 }
 
 fn debounce_needs_a_task_id(dev: &DevCluster) {

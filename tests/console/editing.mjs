@@ -194,3 +194,33 @@ scenario('failures are grouped by their status, but not by other numbers', async
   assert.deepEqual(await page.locator('tbody td.number').allInnerTexts(), ['2', '1'])
   for (const id of ids) await call('DELETE', `/v1/jobs/${id}`)
 })
+
+scenario('a secret payload is not stored in a draft, survives an edit, and is never copied as an empty one', async ({ page, click, sees }, call) => {
+  const name = `${'tenant-'.repeat(20)}reset`
+  await page.goto('/jobs/new')
+  await page.locator('[name=command]').fill('echo hunter2 | wc -c')
+  await page.locator('[name=task_id]').fill(name)
+  await page.getByLabel('Keep the payload secret').check()
+  assert.ok(!(await page.evaluate(() => JSON.stringify(sessionStorage))).includes('hunter2'))
+  await page.locator('form [type=submit]').click()
+  await sees('The payload is secret.')
+  for (const text of [name, `${name.slice(0, 32)}…${name.slice(-31)}`]) await sees(text)
+  assert.ok(!(await page.content()).includes('hunter2'))
+
+  const { id } = await submit(call, 'secret', { ...DISTANT, payload: 'echo hunter2', secret_payload: true })
+  await page.goto(`/jobs/new?edit=${id}`)
+  await sees('It is kept unless you enter a new one.')
+  await page.locator('[name=priority]').fill('7')
+  await click('Save')
+  await sees('The payload is secret.')
+  const { job } = await call('GET', `/v1/jobs/${id}`)
+  assert.deepEqual([job.spec.priority, job.spec.secret_payload, job.payload_bytes], [7, true, 12])
+
+  await page.goto(`/jobs/new?copy=${id}`)
+  await page.locator('form [type=submit]').click()
+  await page.locator('form [role=alert]', { hasText: 'no stored one to keep' }).waitFor()
+  await page.locator('[name=payload]').fill('true')
+  await page.locator('form [type=submit]').click()
+  await sees('The payload is secret. Only')
+  for (const each of [id, page.url().split('/').pop()]) await call('POST', `/v1/jobs/${each}/cancel`, {})
+})

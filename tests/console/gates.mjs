@@ -102,6 +102,40 @@ scenario('a halted key is released, unless another run has halted it since the d
   await until('the next job has run', async () => (await call('GET', `/v1/jobs/${next.id}`)).job.state === 'SUCCEEDED')
 })
 
+scenario('a tripped key shows its error and is reset, and an emptied field removes the breaker', async ({ page, click, agree, sees }, call) => {
+  const breaker = async () => (await call('GET', pathOf('hooks'))).gate.limits.breaker
+  await call('POST', pathOf('hooks'), { limits: {} })
+  await page.goto('/gates/default/hooks')
+  await click('Edit limits')
+  await page.getByLabel('Breaker', { exact: true }).fill('2')
+  await page.getByLabel('Delay between probes').fill('1h..2h')
+  await agree('Save')
+  await sees('1h..2h', page.getByRole('region', { name: 'Limits' }))
+  assert.deepEqual([(await breaker()).failures, (await breaker()).probe_max], [2, '7200s'])
+
+  const gate = { name: 'hooks', key: 'acme' }
+  for (const name of ['first', 'second']) await submit(call, name, { gate, payload: 'echo refused >&2; exit 75' })
+  await until('the key has tripped', async () => (await call('GET', pathOf('hooks'))).gate.tripped_keys === 1)
+  const held = await submit(call, 'held', { gate })
+  await page.goto(`/jobs/${held.id}`)
+  await sees('has tripped')
+  await page.getByLabel('Language').selectOption('zh-CN')
+  await sees('因连续失败已熔断')
+  await page.getByLabel('语言').selectOption('en')
+  await page.goto('/gates/default/hooks')
+  for (const text of ['Next probe', 'refused']) await sees(text, tableOf(page, 'Tripped keys'))
+  assert.deepEqual(await faultsOf(page), [])
+  await click('Reset breaker acme', tableOf(page, 'Tripped keys'))
+  await agree('Reset breaker')
+  await until('the held job has run', async () => (await call('GET', `/v1/jobs/${held.id}`)).job.state === 'SUCCEEDED')
+
+  await click('Edit limits')
+  await page.getByLabel('Breaker', { exact: true }).fill('')
+  await agree('Save')
+  await closes(page)
+  assert.ok(!(await breaker()))
+})
+
 scenario('the form submits a debounced job with a gate, and an edit keeps the other fields', async ({ page, click, choose }, call) => {
   await page.getByLabel('Command', { exact: true }).fill('true')
   await page.getByText('More settings').click()

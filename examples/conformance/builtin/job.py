@@ -29,10 +29,12 @@ def main() -> int:
         driver.sendall(json.dumps({"execution": execution, **line}).encode() + b"\n")
 
     payload = b64encode(sys.stdin.buffer.read()).decode()
-    names = {name: os.environ[f"RAFTSMAN_{name.upper()}"] for name in ("fencing_token", "run_id", "task_id", "kind")}
+    names = {name: os.environ[f"RAFTSMAN_{name.upper()}"] for name in ("fencing_token", "run_id", "task_id", "kind", "node_group")}
+    retries_left = os.environ.get("RAFTSMAN_RETRIES_LEFT")
     signal.signal(signal.SIGTERM, lambda *_: send(event="asked_to_stop"))
     send(event="began", payload_base64=payload, params=json.loads(os.environ["RAFTSMAN_PARAMS"]),
-         attempt=int(os.environ["RAFTSMAN_ATTEMPT"]), traceparent=os.environ.get("TRACEPARENT"), **names)
+         attempt=int(os.environ["RAFTSMAN_ATTEMPT"]), traceparent=os.environ.get("TRACEPARENT"),
+         retries_left=int(retries_left) if retries_left else None, **names)
     for command in map(json.loads, driver.makefile("rb")):
         if command["do"] == "log":
             os.write(2, command["text"].encode() + b"\n")

@@ -9,6 +9,7 @@ use raftsman_domain::{
     Action, ErrorOrigin, ExecutionId, JobSpec, Outcome, RunId, SecretMask, redact_tokens_in_output,
 };
 use raftsman_jobtracker::JobTracker;
+use raftsman_jobtracker::progress::MESSAGE_BYTES_MAX;
 use raftsman_jobtracker::session_messages::{ExecutionResult, LogLines};
 use raftsman_protocol::truncate_utf8;
 use raftsman_state_machine::schema::level::Rule;
@@ -26,6 +27,14 @@ pub(crate) fn mask_lines(tracker: &JobTracker, batches: &mut [LogLines]) {
     }
 }
 
+/// Returns a progress message as readers may see it. It is masked before it is cut, so that no part of a secret remains.
+pub(crate) fn masked_progress(tracker: &JobTracker, execution: ExecutionId, mut message: String) -> String {
+    if !message.is_empty() {
+        apply(&mask_of(tracker.read(|machine| spec_of(machine.tables(), execution, None))), &mut message);
+    }
+    truncate_utf8(message, MESSAGE_BYTES_MAX as usize)
+}
+
 pub(crate) fn mask_results(tracker: &JobTracker, results: &mut [ExecutionResult]) {
     let has_failed = |outcome: &Outcome| outcome.action != Action::ExecuteSuccess;
     let failures: Vec<_> =
@@ -34,13 +43,13 @@ pub(crate) fn mask_results(tracker: &JobTracker, results: &mut [ExecutionResult]
         return;
     }
     let specs = specs_of(tracker, failures.iter().map(|result| (result.execution, result.run)));
-    let stores_origins =
-        tracker.with_state(|machine| Rule::FailuresGroupByOrigin.applies_at(machine.feature_level()));
+    let level = tracker.with_state(|machine| machine.feature_level());
     for (result, mask) in failures.into_iter().zip(specs.into_iter().map(mask_of)) {
-        let ExecutionResult { outcome, error_origin, .. } = result;
+        let ExecutionResult { outcome, error_origin, dismissed, .. } = result;
         apply(&mask, &mut outcome.error);
-        // Below its feature level, an older JobTracker could not read an origin in the log.
-        if !stores_origins {
+        // Below their feature levels, an older JobTracker could not read these fields in the log.
+        *dismissed &= Rule::ResultsCanBeDismissed.applies_at(level);
+        if !Rule::FailuresGroupByOrigin.applies_at(level) {
             *error_origin = None;
         }
         if let Some(ErrorOrigin { type_name, file, function, .. }) = error_origin.as_deref_mut() {

@@ -257,21 +257,21 @@ fn check_right(caller: &Caller, right: Right) -> Result<(), RpcError> {
     if caller.has(right) {
         return Ok(());
     }
-    let required = match right {
-        Right::See => "has the role viewer, submitter, operator or admin",
-        Right::Submit => "has the role submitter, operator or admin",
-        Right::Work => "has the role tasktracker or admin",
-        Right::Operate => "has the role operator or admin",
-        Right::Administer => "has the role admin",
+    let all = [Role::Viewer, Role::Submitter, Role::Operator, Role::TaskTracker, Role::Admin];
+    let required = Vec::from_iter(all.into_iter().filter(|role| role.has(right)).map(Role::as_str));
+    // Released SDKs search for this sentence, so it must not change.
+    let choice = match required.split_last() {
+        Some((last, others)) if !others.is_empty() => format!("{} or {last}", others.join(", ")),
+        Some(_) | None => required.concat(),
     };
     let roles: Vec<&str> = caller.roles().map(Role::as_str).collect();
     let noun = if roles.len() == 1 { "role" } else { "roles" };
     let text = format!(
-        "{} has the {noun} {}; this call requires a token that {required}",
+        "{} has the {noun} {}; this call requires a token that has the role {choice}",
         caller.describe(),
         roles.join(" and ")
     );
-    Err(RpcError::not_applied(Reason::PermissionDenied, text))
+    Err(RpcError::not_applied(Reason::PermissionDenied, text).requiring(&required))
 }
 
 /// Requires an unscoped token, for calls that cannot filter by node group.

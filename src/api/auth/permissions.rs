@@ -94,6 +94,7 @@ fn listed_requirement(service: &str, method: &str) -> Option<Requirement> {
             "OpenClient" | "SubmitJob" | "Submit" | "Cancel" | "Terminate" | "Retry" | "Suspend" | "Resume"
             | "Trigger" | "Delete" | "Update" | "DismissRun",
         )
+        | ("NodeService", "CancelWaiting")
         | ("SelectionService", "ActOnJobs")
         | ("ScheduleService", "PruneJobs" | "DeclareSchedules" | "RollbackJob")
         | ("WorkflowService", "Backfill" | "Signal")

@@ -19,6 +19,9 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(10);
 
 /// Proposes a client's command and waits for its commit.
 pub(crate) async fn propose_command(tracker: &dyn Backend, command: Command) -> Result<Committed, Status> {
+    if let Some(key) = command.request_key() {
+        super::long_ids::check_request_key(tracker, &key)?;
+    }
     // The handlers check the levels up to this one and name the feature. A field of a later level needs no check of its own.
     let needed = command.level();
     if needed > level::HISTORY_BYTES {

@@ -58,8 +58,10 @@ pub(crate) fn error_response_with_status(status: StatusCode, rpc_error: &RpcErro
 /// Renders an error in gRPC's rich error model, with the field names of its protos.
 pub(crate) fn error_json(rpc_error: &RpcError) -> Value {
     let reason = rpc_error.reason;
-    let mut details = vec![error_info(reason.as_str(), &reason.is_retryable().to_string())];
-    if !rpc_error.violations.is_empty() {
+    let mut info = error_info(reason.as_str(), &reason.is_retryable().to_string());
+    info["metadata"] = Value::from_iter(rpc_error.metadata());
+    let (mut details, invalid) = (vec![info], rpc_error.invalid());
+    if !invalid.is_empty() {
         let violation = |invalid: &raftsman_domain::FieldError| {
             let mut violation = json!({ "field": invalid.field, "description": invalid.problem });
             if let Some(reason) = invalid.reason() {
@@ -67,7 +69,7 @@ pub(crate) fn error_json(rpc_error: &RpcError) -> Value {
             }
             violation
         };
-        let violations: Vec<Value> = rpc_error.violations.iter().map(violation).collect();
+        let violations: Vec<Value> = invalid.iter().map(violation).collect();
         details.push(
             json!({ "@type": "type.googleapis.com/google.rpc.BadRequest", "field_violations": violations }),
         );

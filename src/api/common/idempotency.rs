@@ -77,6 +77,7 @@ impl StepKey {
     }
 
     pub(crate) async fn propose(self, tracker: &JobTracker, command: Command) -> Result<Committed, Status> {
+        super::long_ids::check_request_key(tracker, &self.0)?;
         tracker
             .command_deduplicated(self.0, command, DEADLINE)
             .await

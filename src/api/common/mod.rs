@@ -9,6 +9,7 @@ pub(crate) mod http_errors;
 pub(crate) mod idempotency;
 pub(crate) mod keepalive;
 pub(crate) mod local_operations;
+pub(crate) mod long_ids;
 pub(crate) mod pagination;
 pub(crate) mod planning;
 pub(crate) mod readiness;

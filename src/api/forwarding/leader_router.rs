@@ -1,15 +1,21 @@
 //! Routes leader-only calls: serves them on this node, or forwards them over one shared connection to the
 //! leader.
 
+use std::time::Duration;
+
 use parking_lot::Mutex;
-use raftsman_jobtracker::JobTracker;
+use raftsman_domain::Principal;
 use raftsman_jobtracker::leader::LeaderHandle;
+use raftsman_jobtracker::{Caller, CallerContext, JobTracker};
 use raftsman_raft::{LEADER_REPLACED, Leader, Member};
 use tonic::transport::Channel;
-use tonic::{Request, Status};
+use tonic::{Request, Response, Status};
 
 use super::leader_location::{LeaderLocation, locate_leader, not_leader};
 use super::peer_calls;
+
+/// How long a read waits for an optional detail from the leader.
+const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Where a call is served.
 pub(crate) enum Route<'a> {
@@ -64,17 +70,40 @@ impl LeaderRouter {
             }
             LeaderLocation::Remote(leader) => leader,
         };
-        let address = &leader.node.client_addr;
-        let cached = self.connection.lock().clone().filter(|(to, _)| to == address);
-        let channel = match cached {
-            Some((_, channel)) => channel,
-            None => {
-                let channel = connect(&self.tracker, &leader).await?;
-                *self.connection.lock() = Some((address.clone(), channel.clone()));
-                channel
-            }
-        };
+        let channel = self.channel_to(&leader).await?;
         Ok(Route::Remote(RemoteLeader { tracker: &self.tracker, leader, channel }))
+    }
+
+    /// Asks a remote leader for an optional detail of a response. Returns `None` if this node is the leader or knows none,
+    /// if the caller has no token to pass on, or if the leader does not respond in time.
+    pub(crate) async fn ask<Q, A, Calling>(
+        &self,
+        request: Request<Q>,
+        call: impl FnOnce(Channel, Request<Q>) -> Calling,
+    ) -> Option<A>
+    where
+        Calling: Future<Output = Result<Response<A>, Status>>,
+    {
+        let leader = self.tracker.leadership().borrow().leader.clone()?;
+        let needs_token = CallerContext::current().is_some_and(|context| context.who != Principal::Anybody);
+        let lacks_token =
+            needs_token && request.extensions().get::<Caller>().and_then(Caller::bearer).is_none();
+        if leader.id == self.tracker.raft().id() || lacks_token {
+            return None;
+        }
+        let ask =
+            async { call(self.channel_to(&leader).await?, peer_calls::forwarded_request(request)).await };
+        Some(tokio::time::timeout(ASK_TIMEOUT, ask).await.ok()?.ok()?.into_inner())
+    }
+
+    async fn channel_to(&self, leader: &Leader) -> Result<Channel, Status> {
+        let address = &leader.node.client_addr;
+        if let Some((_, channel)) = self.connection.lock().clone().filter(|(to, _)| to == address) {
+            return Ok(channel);
+        }
+        let channel = connect(&self.tracker, leader).await?;
+        *self.connection.lock() = Some((address.clone(), channel.clone()));
+        Ok(channel)
     }
 }
 

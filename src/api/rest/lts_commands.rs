@@ -112,7 +112,7 @@ fn status_of(reason: Reason) -> StatusCode {
 }
 
 fn error_response(rpc_error: &RpcError) -> LtsResponse {
-    let fields: Vec<String> = rpc_error.violations.iter().map(ToString::to_string).collect();
+    let fields: Vec<String> = rpc_error.invalid().iter().map(ToString::to_string).collect();
     let text = if fields.is_empty() { rpc_error.message.clone() } else { fields.join("; ") };
     LtsResponse::rejected(rpc_error.reason.as_str(), text)
 }
@@ -161,7 +161,7 @@ impl LtsHandler {
         let idempotency = request_id(&mut parameters);
         let request = pb::SubmitRequest { jobs: vec![job], idempotency };
         let done =
-            JobHandler(self.tracker.clone()).submit(Request::new(request)).await.map_err(to_rpc_error)?;
+            JobHandler::new(&self.tracker).submit(Request::new(request)).await.map_err(to_rpc_error)?;
         let result = done.into_inner().results.into_iter().next().unwrap_or_default();
         if let Some(rejection) = result.refusal {
             return Err(rejection.into());
@@ -182,7 +182,7 @@ impl LtsHandler {
         let reason = "trigger_job_manually_cmd".into();
         let idempotency = request_id(&mut parameters);
         let request = pb::TriggerRequest { target: Some(target), reason, idempotency, ..Default::default() };
-        let done = JobHandler(self.tracker.clone())
+        let done = JobHandler::new(&self.tracker)
             .trigger(Request::new(request))
             .await
             .map_err(to_rpc_error)?

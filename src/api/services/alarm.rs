@@ -249,7 +249,7 @@ impl AlarmHandler {
         let silence = silence.map_err(invalid_argument)?;
         self.check_scope(silence.rule, silence.subject.as_ref()).await?;
         let command = Command::SilenceAlarm(silence);
-        require_level(&self.0, command.level(), "this alarm rule")?;
+        require_level(&self.0, command.level(), "this alarm rule or so long a subject")?;
         Ok(command)
     }
 

@@ -115,6 +115,8 @@ fn outcome(event: &AuditEvent) -> String {
             GroupAuditEvent::Paused | GroupAuditEvent::Resumed | GroupAuditEvent::Deleted => String::new(),
             GroupAuditEvent::FeedbackRetried(count) => format!("{count} were queued for redelivery"),
             GroupAuditEvent::FeedbackDropped(count) => format!("{count} were dropped"),
+            GroupAuditEvent::WaitingCancelled(1) => "1 waiting job was cancelled".into(),
+            GroupAuditEvent::WaitingCancelled(count) => format!("{count} waiting jobs were cancelled"),
         },
         AuditEvent::TaskTracker(_, _, event) => match event {
             TaskTrackerAuditEvent::Drained { leave: true } => "its process was asked to exit".into(),
@@ -147,6 +149,7 @@ fn outcome(event: &AuditEvent) -> String {
             GateChange::SetKey { key, limits } => format!("key {key:?}: {}", describe_key_limits(limits)),
             GateChange::Release { key } => format!("key {key:?}"),
             GateChange::ReleaseHalt { key, halted_by } => format!("key {key:?}, halted by run {halted_by}"),
+            GateChange::ResetBreaker { key } => format!("the breaker of key {key:?}"),
             GateChange::Delete => String::new(),
             GateChange::Apply { set, limits, .. } => {
                 format!("applied from job set {set}: {}", describe_gate_limits(limits))
@@ -167,6 +170,13 @@ fn describe_gate_limits(limits: &GateLimits) -> String {
         (limits.hold == GateHold::Run && !limits.ordered).then(|| "held per run".to_owned()),
         limits.ordered.then(|| "ordered".to_owned()),
         limits.halt_on_failure.then(|| "halts on failure".to_owned()),
+        limits.breaker.map(|it| match it.failures {
+            0 => "no breaker".to_owned(),
+            failures => format!(
+                "breaker {failures} (probe {}..{}, gives up after {})",
+                it.probe_initial, it.probe_max, it.give_up_after
+            ),
+        }),
     ];
     join_or(parts, "no limits")
 }

@@ -1,14 +1,17 @@
 //! `GateService`: reads gates from the indexes and proposes an operator's changes. Any JobTracker serves these calls,
 //! because commands are forwarded to the leader.
 
+use raftsman_domain::presentation::error_line;
 use raftsman_domain::{FieldError, GateKey, GateName, NodeGroup, RunId};
 use raftsman_jobtracker::{CallerContext, JobTracker};
-use raftsman_protocol::gate::{gate_limits_from_pb, gate_limits_to_pb, key_limits_from_pb, key_limits_to_pb};
+use raftsman_protocol::gate::{
+    BREAKERS, BREAKERS_LEVEL, gate_limits_from_pb, gate_limits_to_pb, key_limits_from_pb, key_limits_to_pb,
+};
 use raftsman_protocol::pb::gate_service_server::GateService;
 use raftsman_protocol::{Reason, RpcError, parse_id, pb, timestamp};
 use raftsman_state_machine::schema::gate::{ChangeGate, GateChange};
 use raftsman_state_machine::schema::level;
-use raftsman_state_machine::{Command, GateState, KeyStatus, StateMachine, TopKeysSearch};
+use raftsman_state_machine::{Command, GateState, KeyStatus, StateMachine, TopKeysSearch, TripStatus};
 use tonic::{Request, Response, Status};
 
 use super::dispatch_controls::propose_switch;
@@ -84,7 +87,7 @@ impl GateService for GateHandler {
             overridden_keys: statuses(&top.overridden),
             key: key.as_ref().map(key_status),
             read,
-            tripped_keys: Default::default(),
+            tripped_keys: statuses(&top.tripped),
         }))
     }
 
@@ -123,7 +126,10 @@ impl GateService for GateHandler {
         let gate = parse_gate(&request.node_group, &request.name)?;
         let key = GateKey::new(&request.key).map_err(invalid_field)?;
         let change = if request.halted_by_run_id.is_empty() {
-            GateChange::Release { key }
+            if request.breaker { GateChange::ResetBreaker { key } } else { GateChange::Release { key } }
+        } else if request.breaker {
+            let problem = "cannot be combined with breaker, which never lifts a halt; remove one of them";
+            return Err(invalid_field(FieldError::new("halted_by_run_id", problem)));
         } else {
             let halted_by = parse_id("halted_by_run_id", &request.halted_by_run_id).map_err(invalid_field)?;
             require_level(&self.0, level::URL_JOBS, "halted_by_run_id")?;
@@ -166,7 +172,8 @@ impl GateHandler {
         change: GateChange,
     ) -> Result<(bool, Option<pb::Committed>), Status> {
         require_level(&self.0, level::GATES, "gates")?;
-        require_level(&self.0, change.level(), "gates of job sets")?;
+        let feature = if change.level() == BREAKERS_LEVEL { BREAKERS } else { "gates of job sets" };
+        require_level(&self.0, change.level(), feature)?;
         let command = Command::ChangeGate(ChangeGate { node_group, name, change }.into());
         let (done, changed) = propose_switch(&self.0, retry, command).await?;
         Ok((changed, commit_info(&done)))
@@ -229,7 +236,7 @@ pub(super) fn gate(group: &NodeGroup, name: &GateName, state: &GateState) -> pb:
         halted_keys: usage.halted_keys,
         overridden_keys: usage.overridden_keys,
         throttled_until_time: usage.throttled_until.map(timestamp),
-        tripped_keys: Default::default(),
+        tripped_keys: usage.tripped_keys,
     }
 }
 
@@ -244,6 +251,16 @@ fn key_status(status: &KeyStatus) -> pb::GateKeyStatus {
         halted_by_run_id: status.halted_by.map(|run| run.to_string()).unwrap_or_default(),
         throttled_until_time: status.throttled_until.map(timestamp),
         limits: (!status.limits.is_empty()).then(|| key_limits_to_pb(&status.limits)),
-        breaker: Default::default(),
+        breaker: status.trip.as_ref().map(breaker_status),
+    }
+}
+
+fn breaker_status(trip: &TripStatus) -> pb::BreakerStatus {
+    pb::BreakerStatus {
+        trip_time: Some(timestamp(trip.at)),
+        next_probe_time: trip.next_probe.map(timestamp),
+        probe_run_id: trip.probe.map(|run| run.to_string()).unwrap_or_default(),
+        gave_up: trip.next_probe.is_none(),
+        last_error: error_line(&trip.error),
     }
 }

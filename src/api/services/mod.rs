@@ -6,6 +6,7 @@ pub(crate) mod alarm;
 pub(crate) mod audit;
 pub(crate) mod calendar;
 pub(crate) mod call_router;
+mod cancel_waiting;
 pub mod cluster;
 #[cfg(test)]
 mod combinations;

@@ -171,6 +171,13 @@ impl NodeService for NodeHandler {
         dispatch_controls::resume(&self.0, request.into_inner()).await.map(Response::new)
     }
 
+    async fn cancel_waiting(
+        &self,
+        request: Request<pb::CancelWaitingRequest>,
+    ) -> Result<Response<pb::CancelWaitingResponse>, Status> {
+        super::cancel_waiting::cancel_waiting(&self.0, request.into_inner()).await.map(Response::new)
+    }
+
     async fn drain_task_tracker(
         &self,
         request: Request<pb::DrainTaskTrackerRequest>,

@@ -8,10 +8,10 @@ use futures_util::StreamExt;
 use raftsman_jobtracker::JobTracker;
 use raftsman_jobtracker::leader::LeaderHandle;
 use raftsman_protocol::limits::SESSION_BYTES_MAX;
-use raftsman_protocol::pb;
 use raftsman_protocol::pb::session_request::Message;
 use raftsman_protocol::pb::task_tracker_service_client::TaskTrackerServiceClient;
 use raftsman_protocol::pb::task_tracker_service_server::TaskTrackerService;
+use raftsman_protocol::{PROCESS_HEADER, pb};
 use raftsman_raft::{LEADER_REPLACED, Leader};
 use raftsman_state_machine::schema::level::Rule;
 use tonic::transport::Channel;
@@ -22,7 +22,7 @@ use crate::common::handler_support::require_level;
 use crate::forwarding::leader_location::{LeaderLocation, locate_leader, not_leader, read_hello};
 use crate::forwarding::leader_router::{LeaderRouter, Route, connect};
 use crate::forwarding::peer_calls;
-use crate::long_poll::tasktracker::TaskTrackerPolls;
+use crate::long_poll::tasktracker::{TaskTrackerPolls, process_number};
 use crate::services::workflow::{checkpoints, execution};
 use crate::streams::session_stream::{self, Responses};
 
@@ -52,18 +52,20 @@ impl TaskTrackerService for TaskTrackerHandler {
     }
 
     async fn poll(&self, request: Request<pb::PollRequest>) -> RpcResult<pb::PollResponse> {
+        let process = process_number(&request)?;
         match self.router.route(&request).await? {
             Route::Local(leader) => {
                 let kinds = middleware::allowed_kinds(&self.tracker, &request, &request.get_ref().kinds)?;
                 let poll = pb::PollRequest { kinds, ..request.into_inner() };
-                self.polls.poll(&leader, poll).await.map(Response::new)
+                self.polls.poll(&leader, poll, process).await.map(Response::new)
             }
             Route::Remote(leader) => {
                 if request.get_ref().heartbeat_only {
                     require_level(&self.tracker, Rule::HeartbeatPollsAreForwarded.level(), "heartbeat_only")?;
                 }
-                Box::pin(leader.wait(client(leader.channel()).poll(peer_calls::forwarded_request(request))))
-                    .await
+                let mut request = peer_calls::forwarded_request(request);
+                request.metadata_mut().insert(PROCESS_HEADER, process.into());
+                Box::pin(leader.wait(client(leader.channel()).poll(request))).await
             }
         }
     }

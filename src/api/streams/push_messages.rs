@@ -37,6 +37,7 @@ fn job_push(push: Push, term: u64) -> pb::JobPush {
     let has_retry_statuses = spec.has_v2_request()
         && request_of(spec.kind.as_str(), &spec.payload)
             .is_some_and(|request| !request.retry_statuses.is_empty());
+    let retries_max = if spec.extension.at_most_once { 0 } else { spec.retry.retries_max };
     pb::JobPush {
         execution: push.execution.as_u64(),
         execution_id: push.execution.to_string(),
@@ -63,9 +64,9 @@ fn job_push(push: Push, term: u64) -> pb::JobPush {
         checkpoint_scope: push.checkpoint_scope,
         repeated_count: push.repeated_count,
         at_most_once: Some(spec.extension.at_most_once),
+        secret_payload: spec.extension.secret_payload.then_some(true),
         retry_backoff: has_retry_statuses.then(|| duration(spec.retry.delay(push.run, push.retries + 1))),
-        retries_left: None,
-        secret_payload: None,
+        retries_left: Some(retries_max.saturating_sub(push.retries)),
     }
 }
 
@@ -148,6 +149,18 @@ mod tests {
         };
         assert_eq!(backoff(r#"{"url":"http://localhost/","retry_statuses":[404]}"#), Some(7));
         assert_eq!(backoff(r#"{"url":"http://localhost/"}"#), None);
+    }
+
+    #[test]
+    fn push_counts_the_retries_that_remain() {
+        let left = |retries, at_most_once| {
+            let mut push = Push { retries, reclaims: 1, ..push(1, 0) };
+            let spec = Arc::make_mut(&mut push.spec);
+            (spec.retry.retries_max, spec.extension.at_most_once) = (2, at_most_once);
+            job_push(push, 3).retries_left
+        };
+        assert_eq!([0, 1, 2, 3].map(|retries| left(retries, false)), [2, 1, 0, 0].map(Some));
+        assert_eq!(left(0, true), Some(0));
     }
 
     #[test]

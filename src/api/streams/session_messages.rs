@@ -7,6 +7,7 @@ use raftsman_domain::{
     Route, RunId, Timestamp, limits,
 };
 use raftsman_jobtracker::SessionTimes;
+use raftsman_jobtracker::progress::MESSAGE_BYTES_MAX;
 use raftsman_jobtracker::session_messages::{
     ExecutionResult, FromTracker, Hello, LogLines, Sample, SessionRejection, ToTracker,
 };
@@ -46,6 +47,7 @@ pub(crate) fn hello(hello: pb::Hello) -> Result<Hello, Vec<FieldError>> {
             node_group,
             identity,
             start: hello.start_number,
+            process: hello.process_number,
             capacity: hello.capacity,
             kinds,
             labels: hello.labels,
@@ -154,7 +156,7 @@ fn result((index, mut result): (usize, pb::ExecutionResult)) -> Result<Execution
     let run: Option<RunId> = result.run_id.parse().ok();
     let read = |at: Option<prost_types::Timestamp>| at.and_then(|at| read_timestamp(at).ok());
     let took = read(result.end_time).zip(read(result.start_time)).map(|(end, start)| end.since(start));
-    let (resent, origin) = (result.resent, result.error_origin.take());
+    let (resent, dismissed, origin) = (result.resent, result.dismissed, result.error_origin.take());
     let (execution, outcome) = parse_result(result).map_err(|violations| -> Vec<FieldError> {
         violations
             .into_iter()
@@ -164,7 +166,8 @@ fn result((index, mut result): (usize, pb::ExecutionResult)) -> Result<Execution
     // Celery reports the exception of a task that must not run again as EXECUTE_LATER.
     let has_failed = outcome.action != Action::ExecuteSuccess;
     let error_origin = if has_failed { origin.and_then(parse_error_origin).map(Box::new) } else { None };
-    Ok(ExecutionResult { execution, run, outcome, error_origin, resent, took })
+    let dismissed = dismissed && outcome.action == Action::ExecuteFailed;
+    Ok(ExecutionResult { execution, run, outcome, error_origin, dismissed, resent, took })
 }
 
 fn take_lines(result: &mut pb::ExecutionResult) -> Option<LogLines> {
@@ -190,10 +193,12 @@ pub(crate) struct SessionParams {
     pub(crate) leader: String,
     pub(crate) accepts_heartbeat_polls: bool,
     pub(crate) accepts_error_origins: bool,
+    pub(crate) accepts_dismissed_results: bool,
     /// Whether every JobTracker knows the samples of a poll. An older one would reject the whole poll.
     pub(crate) accepts_samples_in_polls: bool,
     /// Whether every JobTracker knows the log lines of a result. An older one would reject the result or ignore the lines.
     pub(crate) accepts_lines_in_results: bool,
+    pub(crate) accepts_progress_messages: bool,
 }
 
 /// Converts a message to its wire form. The result is a single message, except for a push of large jobs.
@@ -224,8 +229,12 @@ pub(crate) fn to_tracker(message: ToTracker, params: &SessionParams) -> Vec<pb::
                 } else {
                     0
                 },
-                accepts_dismissed_results: false,
-                progress_message_bytes_max: 0,
+                accepts_dismissed_results: params.accepts_dismissed_results,
+                progress_message_bytes_max: if params.accepts_progress_messages {
+                    MESSAGE_BYTES_MAX
+                } else {
+                    0
+                },
             }),
             leader: params.leader.clone(),
             accepts_heartbeat_polls: params.accepts_heartbeat_polls,

@@ -17,7 +17,7 @@ use raftsman_jobtracker::JobTracker;
 use raftsman_jobtracker::leader::{
     AdmissionPermit, AdmissionQueue, LeaderHandle, ToLeader, weight_of, weight_of_lines,
 };
-use raftsman_jobtracker::progress::ProgressReporter;
+use raftsman_jobtracker::progress::{ProgressReport, ProgressReporter};
 use raftsman_jobtracker::session_messages::{FromTracker, LogLines, OUTBOX_MESSAGES_MAX, ToTracker};
 use raftsman_jobtracker::tasktracker_info::{TaskTrackerInfo, TaskTrackerRegistration};
 use raftsman_protocol::pb::session_request::Message;
@@ -30,7 +30,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 use super::session_messages::{SessionParams, from_tracker, hello as read_hello, to_tracker};
-use crate::auth::masked_output::{mask_lines, mask_results};
+use crate::auth::masked_output::{mask_lines, mask_results, masked_progress};
 use crate::auth::tasktracker_scope::TrackerScope;
 use crate::common::handler_support::invalid_argument;
 use crate::common::stream_errors::{ErrorSender, unwrap_message, with_error_channel};
@@ -84,8 +84,10 @@ pub(crate) fn open(
         leader: tracker.name().to_owned(),
         accepts_heartbeat_polls: Rule::HeartbeatPollsAreForwarded.applies_at(feature_level),
         accepts_error_origins: Rule::FailuresGroupByOrigin.applies_at(feature_level),
+        accepts_dismissed_results: Rule::ResultsCanBeDismissed.applies_at(feature_level),
         accepts_samples_in_polls: feature_level >= raftsman_domain::level::URL_JOBS,
         accepts_lines_in_results: feature_level >= raftsman_domain::level::URL_JOBS,
+        accepts_progress_messages: feature_level >= raftsman_domain::level::V0_1_3,
     };
     let responses = ReceiverStream::new(inbox).flat_map(move |message| {
         let _ = &responses_live;
@@ -188,7 +190,11 @@ impl SessionReader {
                 for report in reported.executions {
                     let execution = ExecutionId::from_u64(report.execution);
                     if self.scope.may_report_progress(&self.tracker, execution) {
-                        self.progress.report(execution, (report.done, report.total));
+                        let message = masked_progress(&self.tracker, execution, report.message);
+                        self.progress.report(
+                            execution,
+                            ProgressReport { done: report.done, total: report.total, message },
+                        );
                     }
                 }
                 continue;

@@ -108,7 +108,7 @@ fn format_client_error(error: &ClientError) -> String {
             return format!("error: {error}\n");
         }
     };
-    let mut text = match rpc_error.violations.is_empty() {
+    let mut text = match rpc_error.invalid().is_empty() {
         true => format!("error: {title}: {} [{}]\n", rpc_error.message, rpc_error.reason),
         false => {
             format_field_errors(&format!("error: {title} [{}]", rpc_error.reason), &rpc_error.violations)

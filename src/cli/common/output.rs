@@ -119,10 +119,26 @@ impl Output {
             table.set_header(shown.iter().map(|at| columns[*at].name));
         }
         for row in rows {
-            table.add_row(shown.iter().map(|at| printable(&row.cells[*at])));
+            table.add_row(shown.iter().map(|at| match columns[*at].name {
+                "TASK_ID" if self.format == Format::Table && self.headers => {
+                    printable(&short_id(&row.cells[*at]))
+                }
+                _ => printable(&row.cells[*at]),
+            }));
         }
         table.lines().map(|line| format!("{}\n", line.trim())).filter(|line| line.len() > 1).collect()
     }
+}
+
+/// Replaces the middle of a long task id, because joined keys can differ at either end.
+fn short_id(id: &str) -> String {
+    const CHARS_MAX: usize = 64;
+    let chars = id.chars().count();
+    if chars <= CHARS_MAX {
+        return id.to_owned();
+    }
+    let end = id.chars().skip(chars - (CHARS_MAX / 2 - 1));
+    id.chars().take(CHARS_MAX / 2).chain(['…']).chain(end).collect()
 }
 
 /// Makes text safe for one line of a terminal. Colours are removed, and line breaks and tabs become spaces. Other control

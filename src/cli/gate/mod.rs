@@ -6,7 +6,7 @@ pub(super) mod text;
 
 use clap::Subcommand;
 use raftsman_client::{ClientError, JobClient};
-use raftsman_protocol::gate::uses_gate_fields;
+use raftsman_protocol::gate::{BREAKERS, BREAKERS_LEVEL, declares_breaker, uses_gate_fields};
 use raftsman_protocol::pb;
 use raftsman_protocol::workflow::{STEP_OPTIONS, STEP_OPTIONS_LEVEL, uses_step_options};
 
@@ -17,7 +17,7 @@ use super::common::json::{JsonObject, to_json};
 use super::common::output::{Row, Shape, column, print_stderr};
 use super::job::NODE_GROUP_DEFAULT;
 
-pub(super) use set::rate;
+pub(super) use set::{probe_range, rate};
 
 /// The feature level of gates, debounce, calendars, start times, end times and spread.
 pub(super) const GATES_LEVEL: u32 = raftsman_domain::level::GATES;
@@ -38,20 +38,24 @@ enum Subcommands {
     List(show::List),
     #[command(visible_alias = "get")]
     Show(show::Show),
-    /// Reopen a key that a failed run has halted
+    /// Reopen a key that a failed run has halted, or reset its breaker
     ///
     /// The failed run stays failed, and the next run of the key starts. To run the failed one again
     /// first, use `raftsman job retry` instead.
     ///
-    /// Example:
+    /// Examples:
     ///   raftsman gate release orders -g trade --key order-17
+    ///   raftsman gate release webhooks -g trade --key acme --breaker
     #[command(verbatim_doc_comment)]
     Release {
         #[command(flatten)]
         gate: GateRef,
-        /// Key to reopen
-        #[arg(long, value_name = "KEY", allow_negative_numbers = true)]
-        key: String,
+        /// Key to reopen; with --breaker, the default is the empty key of jobs that name none
+        #[arg(long, value_name = "KEY", allow_negative_numbers = true, required_unless_present = "breaker")]
+        key: Option<String>,
+        /// Reset the key's tripped breaker instead, so that its runs start; a halt stays
+        #[arg(long, conflicts_with = "halted_by")]
+        breaker: bool,
         /// Change nothing and exit 6 if another run than this one has halted the key
         #[arg(long, value_name = "RUN_ID")]
         halted_by: Option<raftsman_domain::RunId>,
@@ -80,6 +84,9 @@ struct GateRef {
 
 /// Fails if the cluster would drop a field of `job` that needs [`GATES_LEVEL`] or a later one.
 pub(super) async fn require_job_support(client: &JobClient, job: &pb::Job) -> CommandResult {
+    if declares_breaker(job) {
+        client.require_feature_level(BREAKERS_LEVEL, BREAKERS).await?;
+    }
     if job.uses_level_18_fields() {
         client.require_feature_level(pb::Job::LEVEL_18, pb::Job::LEVEL_18_FIELDS).await?;
     }
@@ -110,7 +117,17 @@ impl GateCommand {
             Subcommands::Set(set) => set.run(global).await,
             Subcommands::List(list) => list.run(global).await,
             Subcommands::Show(show) => show.run(global).await,
-            Subcommands::Release { gate, key, halted_by } => release(global, &gate, &key, halted_by).await,
+            Subcommands::Release { gate, key, breaker, halted_by } => {
+                let request = pb::ReleaseGateKeyRequest {
+                    node_group: gate.node_group.clone(),
+                    name: gate.name.clone(),
+                    key: key.unwrap_or_default(),
+                    halted_by_run_id: halted_by.map(|run| run.to_string()).unwrap_or_default(),
+                    breaker,
+                    idempotency: new_idempotency(),
+                };
+                release(global, &gate, request).await
+            }
             Subcommands::Delete { gate } => delete(global, &gate).await,
         }
     }
@@ -119,29 +136,25 @@ impl GateCommand {
 async fn release(
     global: &GlobalOptions,
     gate: &GateRef,
-    key: &str,
-    halted_by: Option<raftsman_domain::RunId>,
+    request: pb::ReleaseGateKeyRequest,
 ) -> CommandResult {
     let client = connect(global).await?;
-    if halted_by.is_some() {
-        // An older JobTracker would ignore the condition and release the key.
+    // An older JobTracker would ignore these fields and lift the halt.
+    if !request.halted_by_run_id.is_empty() {
         client.require_feature_level(raftsman_domain::level::URL_JOBS, "--halted-by").await?;
     }
-    let request = pb::ReleaseGateKeyRequest {
-        node_group: gate.node_group.clone(),
-        name: gate.name.clone(),
-        key: key.into(),
-        halted_by_run_id: halted_by.map(|run| run.to_string()).unwrap_or_default(),
-        idempotency: new_idempotency(),
-        breaker: Default::default(),
-    };
+    if request.breaker {
+        client.require_feature_level(BREAKERS_LEVEL, BREAKERS).await?;
+    }
+    let key = request.key.clone();
+    let (state, outcome) = if request.breaker { ("tripped", "RESET") } else { ("halted", "RELEASED") };
     let response =
         client.call(request, async |via, request| gates(via).release_gate_key(request).await).await?;
     if !response.changed {
-        print_stderr(format_args!("key {key:?} of gate {} is not halted; nothing changed", gate.name));
+        print_stderr(format_args!("key {key:?} of gate {} is not {state}; nothing changed", gate.name));
     }
-    let outcome = if response.changed { "RELEASED" } else { "UNCHANGED" };
-    gate.print_outcome(global, outcome, to_json(&response).with("key", key))
+    let outcome = if response.changed { outcome } else { "UNCHANGED" };
+    gate.print_outcome(global, outcome, to_json(&response).with("key", key.as_str()))
 }
 
 async fn delete(global: &GlobalOptions, gate: &GateRef) -> CommandResult {

@@ -2,8 +2,9 @@
 
 use clap::ValueEnum;
 use raftsman_client::JobClient;
-use raftsman_domain::Rate;
-use raftsman_protocol::{Reason, pb};
+use raftsman_domain::{Millis, Rate};
+use raftsman_protocol::gate::{BREAKERS, BREAKERS_LEVEL};
+use raftsman_protocol::{Reason, duration, pb};
 
 use super::text::{limits_text, override_text};
 use super::{GateRef, connect};
@@ -12,10 +13,20 @@ use crate::common::connect::{gates, new_idempotency};
 use crate::common::failure::{CommandResult, Failure};
 use crate::common::json::to_json;
 use crate::common::output::print_stderr;
+use crate::job::submit::{Backoff, backoff};
 
 /// The flags that apply only to a whole gate.
-const GATE_ONLY: [&str; 6] =
-    ["total_concurrency", "total_rate", "total_burst", "hold", "ordered", "on_failure"];
+const GATE_ONLY: [&str; 9] = [
+    "total_concurrency",
+    "total_rate",
+    "total_burst",
+    "hold",
+    "ordered",
+    "on_failure",
+    "breaker",
+    "probe",
+    "give_up_after",
+];
 
 /// Create a gate, or change its limits or those of one key
 ///
@@ -28,6 +39,7 @@ const GATE_ONLY: [&str; 6] =
 ///   raftsman gate set exports -g trade --unset total-concurrency
 ///   raftsman gate set orders -g trade --ordered --on-failure halt
 ///   raftsman gate set payments-api -g trade --total-rate 100/s
+///   raftsman gate set webhooks -g trade --breaker 5 --probe 10s..5m
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Set {
@@ -60,6 +72,15 @@ pub(super) struct Set {
     /// What a failed run does to its key in an ordered gate; continue for a new gate
     #[arg(long, value_enum, ignore_case = true, value_name = "ACTION")]
     on_failure: Option<OnFailure>,
+    /// Trip a key after this many failed executions in a row; see `raftsman help breakers`
+    #[arg(long, value_name = "FAILURES", allow_negative_numbers = true)]
+    breaker: Option<i32>,
+    /// Delay between the probes of a tripped key, fixed or doubling. Default: 10s..5m
+    #[arg(long, value_name = "DELAY[..MAX]", value_parser = probe_range)]
+    probe: Option<(Millis, Millis)>,
+    /// How long a tripped key holds its runs back. Default: 24h
+    #[arg(long, value_name = "DURATION")]
+    give_up_after: Option<Millis>,
     /// Remove this limit; repeatable
     #[arg(long, value_enum, ignore_case = true, value_name = "FIELD", value_delimiter = ',')]
     unset: Vec<Field>,
@@ -105,6 +126,7 @@ enum Field {
     TotalBurst,
     Hold,
     Ordered,
+    Breaker,
     Weight,
 }
 
@@ -113,6 +135,14 @@ pub(crate) fn rate(text: &str) -> Result<String, String> {
     text.parse::<Rate>()
         .map(|rate| rate.to_string())
         .map_err(|invalid| format!("the rate {}", invalid.problem))
+}
+
+/// Parses the delays between probes, which are written like a backoff: `30s` or `10s..5m`.
+pub(crate) fn probe_range(text: &str) -> Result<(Millis, Millis), String> {
+    Ok(match backoff(text)? {
+        Backoff::Fixed(delay) => (delay, delay),
+        Backoff::Exponential(initial, max) => (initial, max),
+    })
 }
 
 impl Set {
@@ -136,6 +166,7 @@ impl Set {
                 Field::TotalBurst => (self.total_burst.is_some(), true, false),
                 Field::Hold => (self.hold.is_some(), true, false),
                 Field::Ordered => (self.ordered, true, false),
+                Field::Breaker => (self.changes_breaker(), true, false),
                 Field::Weight => (self.weight.is_some(), false, true),
             };
             let problem = match self.key {
@@ -164,6 +195,14 @@ impl Set {
             Err(error) => return Err(error.into()),
         };
         let limits = self.gate_limits(current.limits.unwrap_or_default());
+        if let Some(breaker) = limits.breaker {
+            if breaker.failures.is_none() {
+                let problem =
+                    "is required with --probe and --give-up-after, because the gate has no breaker yet";
+                return Err(Failure::usage("--breaker", problem));
+            }
+            client.require_feature_level(BREAKERS_LEVEL, BREAKERS).await?;
+        }
         let summary = limits_text(&limits);
         let request = pb::SetGateRequest {
             node_group: self.gate.node_group.clone(),
@@ -232,8 +271,26 @@ impl Set {
             halt_on_failure: self
                 .on_failure
                 .map_or(current.halt_on_failure && keeps_order, |action| action == OnFailure::Halt),
-            breaker: Default::default(),
+            breaker: self.merged_breaker(current.breaker),
         }
+    }
+
+    /// Limits without a breaker would keep the stored one, so it is removed with 0 failures.
+    fn merged_breaker(&self, current: Option<pb::Breaker>) -> Option<pb::Breaker> {
+        if !self.keeps(Field::Breaker) {
+            return current.map(|_| pb::Breaker { failures: Some(0), ..Default::default() });
+        }
+        let current = current.or_else(|| self.changes_breaker().then(pb::Breaker::default))?;
+        Some(pb::Breaker {
+            failures: self.breaker.or(current.failures),
+            probe_initial: self.probe.map(|(initial, _)| duration(initial)).or(current.probe_initial),
+            probe_max: self.probe.map(|(_, max)| duration(max)).or(current.probe_max),
+            give_up_after: self.give_up_after.map(duration).or(current.give_up_after),
+        })
+    }
+
+    fn changes_breaker(&self) -> bool {
+        self.breaker.is_some() || self.probe.is_some() || self.give_up_after.is_some()
     }
 
     fn key_limits(&self, current: pb::KeyLimits) -> pb::KeyLimits {
@@ -286,6 +343,10 @@ mod tests {
             ("--unset rate,total-concurrency", "4 per key"),
             ("--ordered --on-failure halt --rate 1/s", "ordered, halts on failure, 1/s per key"),
             ("--unset ordered --unset rate", "no limits"),
+            ("--breaker 5", "breaker 5"),
+            ("--probe 1s..5m --concurrency 2", "2 per key, breaker 5 (probe 1s..5m)"),
+            ("--breaker 3 --give-up-after 1h", "2 per key, breaker 3 (probe 1s..5m, gives up after 1h)"),
+            ("--unset breaker", "2 per key, no breaker"),
         ] {
             limits = parse(flags).unwrap().gate_limits(limits);
             assert_eq!(limits_text(&limits), expected, "{flags}");
@@ -305,6 +366,8 @@ mod tests {
             "--unset weight",
             "--rate 1/s --unset rate",
             "--rate 100",
+            "--key k --breaker 5",
+            "--probe 1s --unset breaker",
         ] {
             assert!(parse(flags).is_none(), "{flags}");
         }

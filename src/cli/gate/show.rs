@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use raftsman_protocol::pb;
 
-use super::text::{limits_text, override_text};
+use super::text::{limits_text, override_text, trip_text};
 use super::{GateRef, connect};
 use crate::GlobalOptions;
 use crate::common::connect::gates;
@@ -25,7 +25,7 @@ pub(super) struct List {
     node_group: Option<String>,
 }
 
-/// Show a gate with its halted, busiest, most delayed and overridden keys
+/// Show a gate with its halted, tripped, busiest, most delayed and overridden keys
 ///
 /// Examples:
 ///   raftsman gate show exports -g trade
@@ -44,7 +44,7 @@ pub(super) struct Show {
     limit: i32,
 }
 
-const GATE_COLUMNS: [Column; 12] = [
+const GATE_COLUMNS: [Column; 13] = [
     column("GATE"),
     column("NODE_GROUP"),
     column("PERMITS"),
@@ -56,10 +56,11 @@ const GATE_COLUMNS: [Column; 12] = [
     wide("SET_BY"),
     wide("REVISION"),
     wide("THROTTLED_UNTIL"),
+    column("TRIPPED"),
     column("LIMITS"),
 ];
 
-const KEY_COLUMNS: [Column; 8] = [
+const KEY_COLUMNS: [Column; 9] = [
     column("KEY"),
     column("PERMITS"),
     column("READY"),
@@ -68,6 +69,7 @@ const KEY_COLUMNS: [Column; 8] = [
     column("OVERRIDE"),
     wide("THROTTLED_UNTIL"),
     wide("HOLDERS"),
+    column("BREAKER"),
 ];
 
 impl List {
@@ -93,7 +95,7 @@ impl Show {
         }
         write_raw(b"\n")?;
         output.print(Shape::Many, &KEY_COLUMNS, &keys)?;
-        let most = gate.active_keys.max(gate.halted_keys).max(gate.overridden_keys);
+        let most = gate.active_keys.max(gate.halted_keys).max(gate.tripped_keys).max(gate.overridden_keys);
         if found.key.is_none() && most > keys.len() as u64 {
             print_stderr("the gate has more keys; raise --limit, or name one with --key");
         }
@@ -122,6 +124,7 @@ fn gate_row(gate: &pb::Gate) -> Row<JsonObject> {
             set_by.into(),
             gate.revision.to_string(),
             json::time(gate.throttled_until_time),
+            gate.tripped_keys.to_string(),
             gate.limits.as_ref().map_or_else(|| "deleted; its runs wait for `gate set`".into(), limits_text),
         ],
         json: to_json(gate),
@@ -133,7 +136,13 @@ fn key_rows(found: &pb::GetGateResponse) -> Vec<Row<()>> {
     if let Some(key) = &found.key {
         return vec![key_row(key)];
     }
-    let lists = [&found.halted_keys, &found.busiest_keys, &found.most_delayed_keys, &found.overridden_keys];
+    let lists = [
+        &found.halted_keys,
+        &found.tripped_keys,
+        &found.busiest_keys,
+        &found.most_delayed_keys,
+        &found.overridden_keys,
+    ];
     let mut seen = BTreeSet::new();
     lists.into_iter().flatten().filter(|status| seen.insert(status.key.clone())).map(key_row).collect()
 }
@@ -151,6 +160,7 @@ fn key_row(status: &pb::GateKeyStatus) -> Row<()> {
             status.limits.as_ref().map(override_text).unwrap_or_default(),
             json::time(status.throttled_until_time),
             status.holder_run_ids.join(","),
+            status.breaker.as_ref().map(trip_text).unwrap_or_default(),
         ],
         json: (),
     }

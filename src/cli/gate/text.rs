@@ -2,6 +2,9 @@
 
 use raftsman_protocol::pb;
 
+use crate::common::json::time;
+use crate::job::details::duration_text;
+
 /// Describes the limits of a gate, such as `4 per key, 100/s in total`.
 pub(crate) fn limits_text(limits: &pb::GateLimits) -> String {
     let total = |count| if count == 0 { "paused".to_owned() } else { format!("{count} in total") };
@@ -13,6 +16,7 @@ pub(crate) fn limits_text(limits: &pb::GateLimits) -> String {
         rate_text(&limits.rate, limits.burst).map(|rate| format!("{rate} per key")),
         rate_text(&limits.total_rate, limits.total_burst).map(|rate| format!("{rate} in total")),
         (limits.hold() == pb::GateHold::Run && !limits.ordered).then(|| "held per run".to_owned()),
+        limits.breaker.map(breaker_text),
     ];
     joined(parts).unwrap_or_else(|| "no limits".into())
 }
@@ -26,6 +30,28 @@ pub(super) fn override_text(limits: &pb::KeyLimits) -> String {
         limits.weight.map(|weight| format!("weight {weight}")),
     ];
     joined(parts).unwrap_or_default()
+}
+
+/// Describes the breaker of a tripped key.
+pub(super) fn trip_text(status: &pb::BreakerStatus) -> String {
+    let state = match status.next_probe_time {
+        Some(at) => format!("tripped, next probe {}", time(Some(at))),
+        None => "gave up".to_owned(),
+    };
+    if status.last_error.is_empty() { state } else { format!("{state}: {}", status.last_error) }
+}
+
+fn breaker_text(breaker: pb::Breaker) -> String {
+    let probes = breaker.probe_initial.zip(breaker.probe_max);
+    let times = [
+        probes.map(|(initial, max)| format!("probe {}..{}", duration_text(initial), duration_text(max))),
+        breaker.give_up_after.map(|after| format!("gives up after {}", duration_text(after))),
+    ];
+    match (breaker.failures(), joined(times)) {
+        (0, _) => "no breaker".to_owned(),
+        (failures, None) => format!("breaker {failures}"),
+        (failures, Some(times)) => format!("breaker {failures} ({times})"),
+    }
 }
 
 fn rate_text(rate: &str, burst: Option<i32>) -> Option<String> {

@@ -24,6 +24,12 @@ pub(super) async fn read_difference(client: &JobClient, existing: JobRef, wanted
 #[deny(unused_variables, reason = "every field must be compared or explicitly ignored")]
 pub(super) fn difference(stored: &pb::StoredJob, wanted: &pb::Job) -> Option<Note> {
     let spec = stored.spec.as_ref().filter(|_| is_compared(wanted))?;
+    let mut wanted = wanted.clone();
+    // An operator may have made the payloads secret, which then cannot be compared.
+    if spec.secret_payload() {
+        wanted.withhold_payloads();
+    }
+    let wanted = &wanted;
     let pb::Job {
         kind,
         payload,
@@ -66,6 +72,7 @@ pub(super) fn difference(stored: &pb::StoredJob, wanted: &pb::Job) -> Option<Not
         gate: _,
         debounce: _,
         secret_payload: _,
+        payload_withheld: _,
     } = wanted;
     if steps.iter().any(|step| !spec.steps.iter().any(|other| other.name == step.name)) {
         return Some(Note::new(Reason::ImportedOtherwise, LACKS_STEPS).about(Topic::MissingSteps));

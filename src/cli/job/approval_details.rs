@@ -36,7 +36,10 @@ pub(super) fn text(approval: &pb::Approval) -> String {
     let mut lines =
         vec![format!("Run: {}, scheduled for {}", approval.run_id, json::time(approval.planned_time))];
     lines.extend(approval.params.iter().map(|(name, value)| format!("Param: {name}={value}")));
-    lines.extend(data(&approval.payload, approval.payload_bytes).map(|text| format!("Payload: {text}")));
+    let is_secret = approval.payload.is_empty() && approval.payload_bytes > 0;
+    let payload =
+        if is_secret { Some("(secret)".to_owned()) } else { data(&approval.payload, approval.payload_bytes) };
+    lines.extend(payload.map(|text| format!("Payload: {text}")));
     for result in &approval.results {
         let facts = [
             Some(json::enum_name(result.state().as_str_name(), "STEP_STATE_").to_owned()),

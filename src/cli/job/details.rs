@@ -137,6 +137,7 @@ pub(super) fn lines(job: &pb::StoredJob) -> Vec<(&'static str, String)> {
         environment,
         payload,
         ("Params:", params_text(&spec)),
+        ("Progress:", job.run.as_ref().and_then(progress_text).unwrap_or_default()),
         ("Result:", job.run.as_ref().map(|run| preview(&run.result, "result")).unwrap_or_default()),
         ("Last success:", zone.both(summary.last_success_time)),
         ("Last failure:", failure.unwrap_or_default()),
@@ -160,7 +161,11 @@ pub(super) fn lines(job: &pb::StoredJob) -> Vec<(&'static str, String)> {
 fn input_lines(spec: &pb::Job) -> [(&'static str, String); 6] {
     let request = request_of(&spec.kind, &spec.payload).map(|request| request.summary());
     let written = recover_script(&spec.payload).filter(|found| found.form != ScriptForm::Plain);
-    let payload = if written.is_some() { String::new() } else { preview(&spec.payload, "payload") };
+    let payload = match written {
+        _ if spec.secret_payload() => "(secret)".to_owned(),
+        Some(_) => String::new(),
+        None => preview(&spec.payload, "payload"),
+    };
     let (source, shell) = written.map(|found| (found.source, found.shell)).unwrap_or_default();
     let variable = |(name, value): (&String, &EnvValue)| match value {
         EnvValue::Text(text) => format!("{name}={text}"),
@@ -175,6 +180,12 @@ fn input_lines(spec: &pb::Job) -> [(&'static str, String); 6] {
         ("Environment:", environment),
         ("Payload:", payload),
     ]
+}
+
+fn progress_text(run: &pb::Run) -> Option<String> {
+    let pb::RunProgress { done, total } = run.progress?;
+    let units = if total == 0 { done.to_string() } else { format!("{done}/{total}") };
+    Some(format!("{units} {}", run.progress_message))
 }
 
 fn params_text(spec: &pb::Job) -> String {
@@ -295,7 +306,7 @@ pub(super) fn spread_text(spec: &pb::Job) -> String {
     spec.spread.map(duration_text).unwrap_or_default()
 }
 
-fn duration_text(duration: prost_types::Duration) -> String {
+pub(crate) fn duration_text(duration: prost_types::Duration) -> String {
     in_largest_unit(json::millis(duration).to_string())
 }
 

@@ -31,6 +31,9 @@ pub(super) struct GateFlags {
     /// Declare the gate as ordered: the runs of each key start one at a time, in order
     #[arg(long)]
     gate_ordered: bool,
+    /// Declare the gate with a breaker that trips a key after this many failed executions in a row
+    #[arg(long, value_name = "FAILURES", allow_negative_numbers = true)]
+    gate_breaker: Option<i32>,
 }
 
 impl GateFlags {
@@ -67,6 +70,12 @@ impl GateFlags {
             total_rate: self.gate_total_rate.clone().unwrap_or(current.total_rate),
             ordered: self.gate_ordered || current.ordered,
             hold: if self.gate_ordered { pb::GateHold::Run.into() } else { current.hold },
+            breaker: match self.gate_breaker {
+                Some(failures) => {
+                    Some(pb::Breaker { failures: Some(failures), ..current.breaker.unwrap_or_default() })
+                }
+                None => current.breaker,
+            },
             ..current
         }
     }

@@ -10,7 +10,7 @@ mod cancel;
 mod checkpoints;
 mod common_flags;
 mod delete;
-mod details;
+pub(crate) mod details;
 mod dismiss;
 mod explain;
 mod failure_report;

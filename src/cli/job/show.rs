@@ -292,6 +292,12 @@ impl Get {
             select_run(&mut job, client.read(request, call).await?.run.unwrap_or_default());
         }
         match self.raw {
+            Some(RawField::Payload) if job.spec.as_ref().is_some_and(pb::Job::secret_payload) => {
+                return Err(Failure::usage(
+                    "--raw",
+                    "cannot print a secret payload, which only the executing TaskTracker receives",
+                ));
+            }
             Some(RawField::Payload) => return Ok(write_raw(&job.spec.unwrap_or_default().payload)?),
             Some(RawField::Result) => return Ok(write_raw(&job.run.unwrap_or_default().result)?),
             None => {}

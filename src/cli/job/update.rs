@@ -74,6 +74,12 @@ pub(super) struct Update {
     /// Payload as text
     #[arg(long, value_name = "TEXT", allow_negative_numbers = true)]
     payload: Option<String>,
+    /// Reveal the payload only to the TaskTracker that runs the job
+    #[arg(long)]
+    secret_payload: bool,
+    /// Show the payload again; this needs a new one
+    #[arg(long, conflicts_with = "secret_payload")]
+    no_secret_payload: bool,
     /// Media type of the payload
     #[arg(long, value_name = "TYPE")]
     content_type: Option<String>,
@@ -365,6 +371,8 @@ impl Update {
         changes.set("node_group", self.move_to, |job, group| job.node_group = group);
         changes.set("kind", self.kind, |job, kind| job.kind = kind);
         changes.set("payload", self.payload, |job, payload| job.payload = Bytes::from(payload));
+        let is_secret = (self.secret_payload || self.no_secret_payload).then_some(self.secret_payload);
+        changes.set("secret_payload", is_secret, |job, it| job.secret_payload = Some(it));
         changes.set("content_type", self.content_type, |job, it| job.content_type = it);
         let params = (self.clear_params || !self.params.is_empty()).then_some(self.params);
         changes.set("params", params, |job, params| job.params = params.into_iter().collect());

@@ -18,11 +18,15 @@ use serde::de::IgnoredAny;
 use super::fields::unknown_key_problem;
 use super::secrets::Secret;
 use super::tree::{Content, Entry, Node, Position, Problem};
+use crate::gate::probe_range;
 
 /// `shards: auto` stands for `auto_shards: true`.
 pub(super) const AUTO: &str = "auto";
 /// `tolerate: all` stands for `tolerate: -1`.
 pub(super) const ALL: &str = "all";
+/// In the message [`BREAKER`], `probe: 10s..5m` stands for `probe_initial` and `probe_max`.
+pub(super) const PROBE: &str = "probe";
+pub(super) const BREAKER: &str = "Breaker";
 /// The fields of `JobDefinition` that a job file writes among those of the job.
 pub(super) const OPTIONS: [&str; 2] = ["renamed_from", "suspended"];
 
@@ -118,8 +122,9 @@ impl Findings {
             };
             return self.reject(path, node.at, node.is_not(&expected) + advice);
         };
+        let expanded = (descriptor.name() == BREAKER).then(|| self.with_probe_bounds(path, entries));
         let mut message = DynamicMessage::new(descriptor);
-        for entry in entries {
+        for entry in expanded.as_deref().unwrap_or(entries) {
             let name = excerpt(&entry.key).escape_debug();
             let path = if path.is_empty() { name.to_string() } else { format!("{path}.{name}") };
             if let Some((field, value)) = self.member(&message, &path, node, entry) {
@@ -127,6 +132,35 @@ impl Findings {
             }
         }
         Some(message)
+    }
+
+    /// Replaces the `probe` of a breaker with the two bounds that it stands for.
+    fn with_probe_bounds(&mut self, path: &str, entries: &[Entry]) -> Vec<Entry> {
+        let (probes, mut others): (Vec<_>, Vec<_>) =
+            entries.iter().cloned().partition(|entry| &*entry.key == PROBE);
+        let Some(Entry { at, value, .. }) = probes.first().filter(|probe| !probe.value.is_null()) else {
+            return others;
+        };
+        let keys = ["probe_initial", "probe_max"];
+        let range = match others.iter().find(|other| keys.contains(&&*other.key)) {
+            Some(other) => Err(format!(
+                "stands for {}, which line {} also sets; give only one of them",
+                other.key, other.at.line
+            )),
+            None => value
+                .text()
+                .ok_or_else(|| value.is_not("a delay or a range such as 10s..5m"))
+                .and_then(probe_range),
+        };
+        match range {
+            Ok(range) => others.extend(keys.into_iter().zip([range.0, range.1]).map(|(key, delay)| Entry {
+                key: key.into(),
+                at: *at,
+                value: Node::new(value.at, Content::Quoted(delay.to_string().into())),
+            })),
+            Err(problem) => _ = self.reject::<()>(&format!("{path}.{PROBE}"), *at, problem),
+        }
+        others
     }
 
     /// Returns the field that an entry of `parent` sets, with its value.

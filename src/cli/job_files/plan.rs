@@ -7,6 +7,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use prost::Message as _;
 use raftsman_client::JobClient;
 use raftsman_domain::JobSet;
+use raftsman_protocol::gate::{BREAKERS, BREAKERS_LEVEL};
 use raftsman_protocol::workflow::uses_workflow_fields;
 use raftsman_protocol::{Reason, pb};
 
@@ -54,6 +55,9 @@ async fn require_later_levels(client: &JobClient, files: &JobFiles, flags: &SetF
     if flags.all_sets || files.needs_apply() {
         let features = "renamed_from, suspended, --all-sets, and gates and calendars in job files";
         client.require_feature_level(COMPOSITION_LEVEL, features).await?;
+    }
+    if files.resources.values().any(|entry| entry.resource.has_breaker()) {
+        client.require_feature_level(BREAKERS_LEVEL, BREAKERS).await?;
     }
     if files.definitions.iter().any(|definition| uses_workflow_fields(&definition.job)) {
         client

@@ -350,6 +350,8 @@ fn validate(job: &pb::Job, secrets: &[Secret]) -> Vec<FieldError> {
     let secret_params = secrets.iter().map(|secret| (secret.name.clone(), String::new())).collect();
     let mut violations =
         parse_job(pb::Job { secret_params, ..job.clone() }, Timestamp::ZERO).err().unwrap_or_default();
+    // Only the cluster knows whether it has the payloads.
+    violations.retain(|violation| violation.field != "payload_withheld");
     violations.extend(payloads_without_kind(&job.steps, ""));
     match &job.schedule {
         Some(pb::job::Schedule::TriggerDelay(_)) => violations.push(FieldError::new(

@@ -8,6 +8,7 @@ use super::SET_DEFAULT;
 use super::cluster::Cluster;
 use super::resources::{Resource, ResourceEntry, ResourceId};
 use crate::common::failure::{CommandResult, Failure};
+use crate::job::details::duration_text;
 
 /// The gates of a cluster, and its calendars without their days.
 #[derive(Debug, Default)]
@@ -162,10 +163,12 @@ fn values(resource: &Resource) -> BTreeMap<String, String> {
                 hold,
                 ordered,
                 halt_on_failure,
-                breaker: _,
+                breaker,
             } = gate.limits.clone().unwrap_or_default();
             let number = |count: Option<i32>| count.map(|count| count.to_string()).unwrap_or_default();
             let hold = if ordered || hold == i32::from(pb::GateHold::Run) { "RUN" } else { "EXECUTION" };
+            let breaker = breaker.unwrap_or_default();
+            let time = |time: Option<_>| time.map(duration_text).unwrap_or_default();
             let limits = [
                 ("concurrency", number(concurrency)),
                 ("total_concurrency", number(total_concurrency)),
@@ -176,6 +179,10 @@ fn values(resource: &Resource) -> BTreeMap<String, String> {
                 ("hold", hold.to_owned()),
                 ("ordered", ordered.to_string()),
                 ("halt_on_failure", halt_on_failure.to_string()),
+                ("breaker.failures", number(breaker.failures)),
+                ("breaker.probe_initial", time(breaker.probe_initial)),
+                ("breaker.probe_max", time(breaker.probe_max)),
+                ("breaker.give_up_after", time(breaker.give_up_after)),
             ];
             limits.map(|(name, value)| (format!("limits.{name}"), value)).into()
         }

@@ -55,7 +55,10 @@ impl Resource {
         let node = with_default_group(node);
         let gate: pb::GateDefinition = to_message(gate_descriptor(), "gate", &node)?;
         let (.., limits) = parse_gate_definition(&gate).map_err(|errors| located(&node, "gate", errors))?;
-        Ok(Resource::Gate(pb::GateDefinition { limits: Some(gate_limits_to_pb(&limits)), ..gate }))
+        Ok(Resource::Gate(pb::GateDefinition {
+            limits: Some(gate_limits_to_pb(&limits.replacing(None))),
+            ..gate
+        }))
     }
 
     pub(super) fn read_calendar(node: &Node) -> Result<Resource, Vec<Problem>> {
@@ -102,6 +105,10 @@ impl Resource {
             covered_until,
             ..Default::default()
         })
+    }
+
+    pub(super) fn has_breaker(&self) -> bool {
+        matches!(self, Resource::Gate(gate) if gate.limits.as_ref().is_some_and(|limits| limits.breaker.is_some()))
     }
 
     pub(super) fn id(&self) -> ResourceId {

@@ -6,7 +6,9 @@ use raftsman_domain::shell_command::Shell;
 use raftsman_protocol::json::{BASE64, SECRET_PARAMS_FIELD, entry_value, enum_value_names};
 use serde_json::{Map, Value, json};
 
-use super::convert::{ALL, AUTO, OPTIONS, definition_descriptor, job_descriptor, object_type};
+use super::convert::{
+    ALL, AUTO, BREAKER, OPTIONS, PROBE, definition_descriptor, job_descriptor, object_type,
+};
 use super::fields::{self, Section, ShortField, ValueType, comment};
 use super::resources::{CALL_FIELDS, calendar_descriptor, gate_descriptor};
 
@@ -175,6 +177,11 @@ fn message_schema(message: &MessageDescriptor) -> Value {
             let schema = json!({ "type": "string", "description": description });
             properties.insert(format!("{}{BASE64}", field.name()), schema);
         }
+    }
+    if message.name() == BREAKER {
+        let description = "Stands for `probe_initial` and `probe_max`, as in `10s..5m`.";
+        properties
+            .insert(PROBE.to_owned(), json!({ "type": ["string", "null"], "description": description }));
     }
     json!({ "type": ["object", "null"], "properties": properties, "additionalProperties": false })
 }

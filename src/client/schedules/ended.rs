@@ -18,6 +18,11 @@ pub(super) async fn would_repeat(schedule: &Submit, stored: &pb::StoredJob) -> R
     let mut job = schedule.clone().on_conflict(OnConflict::Replace).into_job()?;
     // Middleware may rewrite the payload and the params, which then cannot be compared.
     if !client.0.middleware.0.is_empty() {
+        // A dry run would need the stored payload.
+        if spec.payload_withheld() {
+            job.withhold_payloads();
+            return Ok(has_same_kind_and_steps(&job, spec) && has_finished(&job, stored));
+        }
         (job.payload, job.params) = (spec.payload.clone(), spec.params.clone());
     }
     if !client.supports(PLANS).await? {

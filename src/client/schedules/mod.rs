@@ -42,7 +42,7 @@ async fn register_all(schedules: Vec<Submit>) -> Result<Vec<Option<JobHandle>>, 
     results.into_iter().collect()
 }
 
-fn check_schedules(schedules: &[Submit]) -> Result<(), FieldError> {
+pub(crate) fn check_schedules(schedules: &[Submit]) -> Result<(), FieldError> {
     let mut names = BTreeSet::new();
     for pb::Job { kind, node_group, task_id, schedule, .. } in schedules.iter().map(Submit::job) {
         if task_id.is_empty() {
@@ -118,9 +118,7 @@ async fn register_once(mut schedule: Submit) -> Result<Option<JobHandle>, Client
 
 async fn submit(schedule: Submit) -> Result<Option<JobHandle>, ClientError> {
     let task_id = schedule.job().task_id.clone();
-    // A request id bypasses the FailStore, from which an old definition could later replace a newer one.
-    let request_id = format!("schedule-{:032x}", fastrand::u128(..));
-    match schedule.request_id(request_id).await {
+    match schedule.request_id(unique_request_id()).await {
         Err(ClientError::Refused(error)) if ended::has_no_occurrence(&error) => {
             raftsman_log::warn!(
                 %error,
@@ -132,6 +130,11 @@ async fn submit(schedule: Submit) -> Result<Option<JobHandle>, ClientError> {
         }
         result => result.map(Some),
     }
+}
+
+/// A request id bypasses the FailStore, from which an old definition could later replace a newer one.
+pub(crate) fn unique_request_id() -> String {
+    format!("schedule-{:032x}", fastrand::u128(..))
 }
 
 fn is_temporary(error: &ClientError) -> bool {

@@ -25,6 +25,7 @@ impl JobSpec {
         let JobSpec { kind, content_type, payload, params, secret_params, .. } = earlier.clone();
         let mut spec = JobSpec { kind, content_type, payload, params, secret_params, ..self.clone() };
         (spec.extension.workflow, spec.extension.sharding) = (None, None);
+        spec.extension.secret_payload |= earlier.extension.secret_payload;
         spec
     }
 }

@@ -7,10 +7,15 @@ use crate::work_calendar::limits::{SHIFT_MAX, SPREAD_MS_MAX};
 use crate::{Children, FieldError, GateHold, JobGate, JobSpec, JobType, OnConflict, Step, Workflow};
 
 impl JobSpec {
-    /// The lowest feature level that knows all extension fields of the job and of its steps; 0 if it uses none.
+    /// The lowest feature level that knows the length of the task id and all extension fields of the job and of its steps; 0 if any does.
     pub fn level(&self) -> u32 {
-        let Some(extension) = self.extension.allocated() else { return 0 };
-        extension.level().max(extension.workflow.as_ref().map_or(0, |workflow| workflow.level()))
+        let Some(extension) = self.extension.allocated() else { return self.task_id.level() };
+        let of_steps = extension.workflow.as_ref().map_or(0, |workflow| workflow.level());
+        self.task_id
+            .level()
+            .max(extension.level())
+            .max(of_steps)
+            .max(extension.gate.as_ref().map_or(0, |gate| gate.level()))
     }
 
     pub(crate) fn check_flow_control(&self, errors: &mut Vec<FieldError>) {
@@ -121,8 +126,18 @@ impl Workflow {
         self.steps.iter().any(uses_gate)
     }
 
+    fn declares_breaker(&self) -> bool {
+        self.steps.iter().any(|step| {
+            step.gate.as_ref().and_then(|gate| gate.limits).is_some_and(|limits| limits.breaker.is_some())
+                || step.workflow.as_ref().is_some_and(|nested| nested.declares_breaker())
+        })
+    }
+
     /// The feature level that the fields of the steps need; 0 if they are all as old as workflows.
     pub fn level(&self) -> u32 {
+        if self.declares_breaker() {
+            return level::V0_1_3;
+        }
         if self.uses_signals_or_at_most_once() {
             return level::CHECKPOINTS;
         }

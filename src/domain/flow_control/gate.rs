@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use smol_str::SmolStr;
 
 use crate::names::NameVisitor;
-use crate::{FieldError, GateName, Millis};
+use crate::{Breaker, FieldError, GateName, Millis, level};
 
 /// The limits of gates.
 pub mod limits {
@@ -52,7 +52,7 @@ pub struct JobGate {
 pub struct GateKey(SmolStr);
 
 /// The rules of a gate. `None` means unlimited.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub struct GateLimits {
     /// The permits of one key. An ordered gate allows one even if this is `None`.
     pub concurrency: Option<u32>,
@@ -64,6 +64,8 @@ pub struct GateLimits {
     pub hold: GateHold,
     pub ordered: bool,
     pub halt_on_failure: bool,
+    /// In a declaration or a command, `None` keeps the breaker that the gate has.
+    pub breaker: Option<Breaker>,
 }
 
 /// How long a run holds its permit.
@@ -107,6 +109,11 @@ impl JobGate {
     /// Refers to an existing gate.
     pub fn new(name: GateName, key: GateKey) -> JobGate {
         JobGate { name, key, limits: None, key_from_item: false }
+    }
+
+    /// The feature level that the gate and its declared limits need.
+    pub(crate) fn level(&self) -> u32 {
+        self.limits.as_ref().map_or(level::GATES, GateLimits::level)
     }
 
     /// Returns the errors of the declared limits, with paths that start at `gate`.
@@ -166,7 +173,21 @@ impl GateLimits {
             errors
                 .push(FieldError::new("halt_on_failure", "applies only to an ordered gate; set ordered too"));
         }
+        errors.extend(self.breaker.iter().flat_map(Breaker::errors));
         if errors.is_empty() { Ok(()) } else { Err(errors) }
+    }
+
+    /// Returns what a gate stores when these limits replace `current`. Older programs cannot name a breaker, so limits
+    /// without one keep it, and only 0 failures remove it.
+    #[must_use]
+    pub fn replacing(self, current: Option<&GateLimits>) -> GateLimits {
+        let breaker = self.breaker.or_else(|| current?.breaker);
+        GateLimits { breaker: breaker.filter(|breaker| breaker.failures > 0), ..self }
+    }
+
+    /// The feature level that the limits need.
+    pub fn level(&self) -> u32 {
+        if self.breaker.is_some() { level::V0_1_3 } else { level::GATES }
     }
 
     /// Whether both hold their permits equally long and order their runs in the same way.

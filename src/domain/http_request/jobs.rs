@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use super::{HTTP_KIND, HttpRequest};
 use crate::{Children, FieldError, JobPatch, JobSpec, Kind, Workflow};
 
+const SECRET_REQUEST_IS_INVALID: &str = "is an invalid request; the reason could quote the secret payload, so check it in a dry run without secret_payload";
+
 impl Kind {
     /// Whether this is [`HTTP_KIND`].
     pub fn is_http(&self) -> bool {
@@ -28,14 +30,21 @@ impl JobSpec {
     /// and must not depend on the rules of one release.
     #[doc(hidden)]
     pub fn request_errors(&self) -> Vec<FieldError> {
-        match &self.extension.workflow {
+        let mut errors = match &self.extension.workflow {
             Some(steps) => steps.request_errors(),
             // Each trigger of an on-demand job can bring its own request.
             None if !self.kind.is_http() || (self.extension.on_demand && self.payload.is_empty()) => {
                 Vec::new()
             }
             None => payload_error(&self.payload).into_iter().collect(),
+        };
+        // An error can quote the request, and an update or a dry run may have taken that from the stored job.
+        if self.extension.secret_payload {
+            for error in &mut errors {
+                *error = FieldError::new(error.field.clone(), SECRET_REQUEST_IS_INVALID);
+            }
         }
+        errors
     }
 }
 

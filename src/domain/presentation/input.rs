@@ -1,7 +1,7 @@
 //! Previews and searches a job's input, which is its payload and its params.
 //!
-//! Secret params are no part of the input. If one of their values or an API token also appears in the input, it is masked
-//! first.
+//! Secret params and secret payloads are no part of the input. If the value of a secret param or an API token also appears in
+//! the input, it is masked first.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -96,6 +96,9 @@ struct Input<'a> {
 
 impl<'a> Input<'a> {
     fn payload(self) -> &'a [u8] {
+        if self.spec.extension.secret_payload {
+            return &[];
+        }
         self.overrides.and_then(|overrides| overrides.payload.as_ref()).unwrap_or(&self.spec.payload)
     }
 
@@ -108,7 +111,8 @@ impl<'a> Input<'a> {
 
     fn payloads(self) -> impl Iterator<Item = &'a [u8]> {
         let steps = self.spec.extension.workflow.iter().flat_map(|workflow| workflow.all_steps());
-        [self.payload()].into_iter().chain(steps.filter_map(|step| step.payload.as_deref()))
+        let public = steps.take_while(move |_| !self.spec.extension.secret_payload);
+        [self.payload()].into_iter().chain(public.filter_map(|step| step.payload.as_deref()))
     }
 
     fn step_params(self) -> impl Iterator<Item = (&'a String, &'a String)> {

@@ -16,6 +16,9 @@ use raftsman_protocol::{JSON, pb};
 use super::row::{LtsSchedule, Repeat, Row};
 use crate::{CronZone, ImportedJob, Note, Reason, RepeatGrid, check_field_count, cron, quartz};
 
+/// The longest task id that LTS accepts.
+const TASK_ID_CHARS_MAX: usize = 64;
+
 /// The import settings that LTS rows do not contain.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -122,6 +125,11 @@ pub(super) fn convert(
         true => MisfirePolicy::RunOnceLate,
         false => MisfirePolicy::CatchUp(limits::CATCH_UP_MAX),
     };
+    let chars = row.real_task_id.chars().count();
+    if chars > TASK_ID_CHARS_MAX {
+        let problem = format!("task_id: has {chars} characters; at most {TASK_ID_CHARS_MAX} are allowed");
+        return Err(Note::new(Reason::FieldInvalid, problem));
+    }
     let (payload, content_type) = payload(row, options);
     let job = pb::Job {
         task_id: row.real_task_id.clone(),

@@ -136,6 +136,13 @@ impl JobMonitor {
         });
         self.excuse_drained_runs(&mut problems, now.time, options);
         let found = job_findings::of(&rules, problems, &watched);
+        // A key that trips later or gives up must not wait for the next refresh of its gate's alarm.
+        for (key, row) in watched.iter_mut().filter(|((rule, _), _)| *rule == AlarmRule::JobBlocked) {
+            row.extension.job = found.get(key).map(|(_, job)| Box::new(job.clone()));
+            if health.has_unreported_trip(row) {
+                row.seen = Timestamp::ZERO;
+            }
+        }
         let findings = found.values().map(|(finding, _)| finding.clone()).collect();
         changes.extend(self.evaluator.step(now, options, findings, &watched));
         changes.truncate(ALARM_CHANGES_MAX);

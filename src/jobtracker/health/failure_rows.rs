@@ -62,11 +62,11 @@ impl Health<'_> {
     pub(super) fn details(&self, problem: &Problem) -> pb::Problem {
         let row = problem.run.and_then(|run| self.finished_run(run));
         let overrides = match &row {
-            Some(row) => row.extension.overrides.clone(),
+            Some(row) => row.shown_overrides(),
             None => problem
                 .run
                 .and_then(|run| self.rows.active_run(run).ok().flatten())
-                .and_then(|live| live.extension.overrides.clone()),
+                .and_then(|live| live.shown_overrides()),
         };
         // The problem has only the beginning of the error, and a traceback can name its exception last.
         let failed = row.filter(|row| row.has_failed() && row.failure_text() == problem.error);
@@ -90,13 +90,13 @@ impl Health<'_> {
 
     fn example(&self, failure: &OpenFailure) -> pb::FailureExample {
         let row = self.finished_run(failure.run);
-        let overrides = row.as_ref().and_then(|row| row.extension.overrides.as_deref());
+        let overrides = row.as_ref().and_then(|row| row.shown_overrides());
         pb::FailureExample {
             run_id: failure.run.to_string(),
             job_id: failure.run.job.to_string(),
             task_id: failure.spec.task_id.to_string(),
             name: job_name(&failure.spec).to_owned(),
-            input_preview: input_preview(&failure.spec, overrides),
+            input_preview: input_preview(&failure.spec, overrides.as_deref()),
             error_line: error_line(row.as_ref().map_or(failure.error.as_str(), |row| row.whole_error())),
             end_time: Some(timestamp(failure.ended)),
         }

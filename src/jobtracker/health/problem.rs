@@ -208,7 +208,8 @@ impl Problem {
 
     fn in_group(&self, name: &str) -> AlarmSubject {
         let subject = format!("{}/{name}", self.spec.node_group);
-        AlarmSubject::new(&subject).unwrap_or_else(|_| {
+        // The subject must be the same at every feature level.
+        AlarmSubject::new(&subject).ok().filter(|subject| subject.level() == 0).unwrap_or_else(|| {
             let kept = subject.chars().filter(|c| !c.is_control()).take(SUBJECT_CHARS_KEPT);
             let shortened = format!("{}#{:08x}", String::from_iter(kept), xxh3_64(subject.as_bytes()) >> 32);
             AlarmSubject::new(shortened).expect("the shortened subject leaves room for the hash")

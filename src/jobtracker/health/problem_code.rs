@@ -27,6 +27,7 @@ problem_codes! {
     StepFailed "step_failed"
     GateMissing "gate_missing"
     GateHalted "gate_halted"
+    GateTripped "gate_tripped"
     GateOrder "gate_order"
     GateConcurrency "gate_concurrency"
     GateTotalConcurrency "gate_total_concurrency"
@@ -59,6 +60,7 @@ impl ProblemCode {
         match cause {
             GateCause::Missing => ProblemCode::GateMissing,
             GateCause::Halted => ProblemCode::GateHalted,
+            GateCause::Tripped => ProblemCode::GateTripped,
             GateCause::Order => ProblemCode::GateOrder,
             GateCause::Concurrency(_) => ProblemCode::GateConcurrency,
             GateCause::TotalConcurrency(_) => ProblemCode::GateTotalConcurrency,

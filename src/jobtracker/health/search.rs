@@ -12,9 +12,9 @@ use raftsman_state_machine::schema::row::{ActiveState, PeriodicRow, Row};
 use raftsman_state_machine::{BaseError, Key};
 
 use super::failure_rows::CountedFailures;
-use super::{Condition, Health, OpenFailure, Problem, read_indexes};
+use super::{Condition, Health, OpenFailure, Problem, ProblemCode, read_indexes};
 
-/// How many classes of ready runs, and how many halted keys, one search examines.
+/// How many classes of ready runs, and how many halted and tripped keys, one search examines.
 const CLASSES_MAX: usize = 5_000;
 /// How many running workflows and executions a complete search examines.
 const IN_FLIGHT_MAX: usize = 2_000;
@@ -141,7 +141,7 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    /// Examines one run of each class of ready runs, and the halted keys.
+    /// Examines one run of each class of ready runs, and the halted and tripped keys.
     pub fn add_ready_runs(&mut self) -> Result<(), BaseError> {
         let (classes, halted) = read_indexes(self.health.indexes, |indexes| {
             let halted = indexes.halted_keys().take(CLASSES_MAX + 1);
@@ -155,6 +155,13 @@ impl<'a> Search<'a> {
         }
         for key in &halted {
             self.add(self.health.halt(key)?, Some(0));
+        }
+        let tripped: Vec<_> = read_indexes(self.health.indexes, |indexes| {
+            indexes.gates().tripped_keys().take(CLASSES_MAX + 1).collect()
+        });
+        self.found.is_incomplete |= tripped.len() > CLASSES_MAX;
+        for key in &tripped {
+            self.add(self.health.trip(key)?, Some(key.ready_runs));
         }
         Ok(())
     }
@@ -289,8 +296,10 @@ impl<'a> Search<'a> {
             Some(runs) => cause.indexed += runs,
             None => cause.found += 1,
         }
-        // A run that waits for a halted key is named in preference to the one that halted it.
-        if indexed != Some(0) && problem.since < cause.first.since {
+        // A run that waits for a halted key is named in preference to the one that halted it. Of the tripped keys of a
+        // gate, the first is named, because it has the latest news.
+        if indexed != Some(0) && problem.code != ProblemCode::GateTripped && problem.since < cause.first.since
+        {
             cause.first = problem;
         }
     }

@@ -7,13 +7,16 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use raftsman_domain::http_request::{V2_FIELD_NAMES, V2_LABEL};
-use raftsman_domain::{Identity, JobSpec, Kind, Labels, NodeGroup, Route, RunId, Timestamp};
+use raftsman_domain::presentation::error_line;
+use raftsman_domain::{
+    GateKey, GateName, Identity, JobSpec, Kind, Labels, NodeGroup, Route, RunId, Timestamp,
+};
 use raftsman_protocol::{pb, timestamp};
 use raftsman_state_machine::schema::checkpoint::RunWait;
 use raftsman_state_machine::schema::level::NEWEST;
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState, Hold};
 use raftsman_state_machine::{
-    BaseError, GateCause, GateWait, JobView, LoadSnapshot, Rows, RunState, RunView, TrackerView,
+    BaseError, GateCause, GateWait, JobView, LoadSnapshot, ProcessHold, Rows, RunState, RunView, TrackerView,
 };
 
 use super::{IndexReader, read_indexes};
@@ -37,6 +40,8 @@ pub enum WaitDetail {
     PinnedBusy,
     /// Every TaskTracker that could take the run is quarantined. One of them executes this suspected poison job.
     Quarantine(RunId),
+    /// The free slots for the run are in a process that executes this suspected poison job for another node group.
+    ProcessQuarantine(RunId),
     /// Every TaskTracker that could take the run is shutting down.
     ShuttingDown,
     Sticky,
@@ -145,7 +150,7 @@ impl<'a> WaitExplainer<'a> {
                 Some(WaitExplanation::new(pb::WaitReason::Retry, sentence))
             }
             (ActiveState::Waiting { until }, _) if active.executions > 0 => {
-                let sentence = format!("its next retry is at {until}");
+                let sentence = format!("its next retry is at {until}{}", self.trip_after_backoff(active));
                 Some(WaitExplanation::new(pb::WaitReason::Retry, sentence).until(*until))
             }
             (ActiveState::Waiting { until }, _) => Some(
@@ -159,6 +164,7 @@ impl<'a> WaitExplainer<'a> {
             (ActiveState::Ready { .. }, _) => {
                 let reason =
                     self.of_demand(&active.node_group, &active.kind, active.extension.route.as_deref())?;
+                let reason = self.held_sticky_owner(active)?.unwrap_or(reason);
                 // A gate does not matter while no TaskTracker could take the run.
                 let has_tasktracker = reason.details.reason() == pb::WaitReason::SlotsBusy;
                 Some(match has_tasktracker.then(|| self.gate_wait(run, active)).flatten() {
@@ -216,6 +222,19 @@ impl<'a> WaitExplainer<'a> {
         Ok(false)
     }
 
+    fn held_sticky_owner(&self, active: &ActiveRun) -> Result<Option<WaitExplanation>, BaseError> {
+        if !self.busy.has_holds() || active.extension.route.is_none() {
+            return Ok(None);
+        }
+        let owner = read_indexes(self.indexes, |indexes| indexes.sticky_owner(active).cloned());
+        if owner.is_none() || self.rows.paused(&active.node_group)?.is_some() {
+            return Ok(None);
+        }
+        let mut trackers = self.rows.trackers_of(&active.node_group, self.busy)?;
+        trackers.retain(|t| Some(&t.identity) == owner.as_ref());
+        Ok(process_quarantine(self.busy, &trackers))
+    }
+
     fn gate_wait(&self, run: RunId, active: &ActiveRun) -> Option<GateWait> {
         active.extension.gate.as_ref()?;
         read_indexes(self.indexes, |indexes| indexes.gates().wait_of(run, active))
@@ -235,6 +254,18 @@ impl<'a> WaitExplainer<'a> {
         let is_closed =
             |wait: &GateWait| matches!(wait.cause, Missing | Halted | Concurrency(0) | TotalConcurrency(0));
         self.gate_wait(run, active).filter(is_closed).map_or(why, WaitExplanation::of_gate)
+    }
+
+    /// Returns the end of the sentence about a run's retry, which is empty unless a breaker holds its key.
+    fn trip_after_backoff(&self, active: &ActiveRun) -> String {
+        let Some(gate) = active.extension.gate.as_deref() else { return String::new() };
+        let next_probe = read_indexes(self.indexes, |indexes| {
+            indexes.gates().get(&active.node_group, &gate.name)?.key_status(&gate.key).trip?.next_probe
+        });
+        let key = key_of_gate(&gate.key, &gate.name);
+        next_probe
+            .map(|at| format!(" or later (the breaker of {key} has tripped; the next probe is due at {at})"))
+            .unwrap_or_default()
     }
 
     fn suspended_run(
@@ -308,10 +339,7 @@ pub(super) fn parked(wait: &RunWait) -> WaitExplanation {
 fn at_gate(mut busy: WaitExplanation, wait: GateWait) -> WaitExplanation {
     let run_ids: Vec<String> = wait.runs.iter().map(RunId::to_string).collect();
     let (gate, runs) = (&wait.name, run_ids.join(", "));
-    let key = match wait.key.as_str() {
-        "" => format!("the empty key of gate {gate}"),
-        key => format!("key {key:?} of gate {gate}"),
-    };
+    let key = key_of_gate(&wait.key, gate);
     let holders = |limit: u32| {
         let among = if limit as usize > run_ids.len() { "runs such as " } else { "" };
         format!("; its permits are held by {among}{runs}")
@@ -320,6 +348,12 @@ fn at_gate(mut busy: WaitExplanation, wait: GateWait) -> WaitExplanation {
     busy.sentence = match wait.cause {
         GateCause::Missing => format!("its gate {gate} does not exist"),
         GateCause::Halted => format!("{key} is halted, because run {runs} failed"),
+        GateCause::Tripped => {
+            let probe =
+                wait.runs.first().map(|run| format!("; run {run} executes as a probe")).unwrap_or_default();
+            let next = wait.until.map(|at| format!("; the next probe is due at {at}")).unwrap_or_default();
+            format!("the breaker of {key} has tripped{probe}{next}{}", last_error(&wait.error))
+        }
         GateCause::Order => format!("{key} runs its jobs in order, and run {runs} is ahead"),
         GateCause::Concurrency(0) => format!("{key} is paused, because its concurrency limit is 0"),
         GateCause::Concurrency(limit) => {
@@ -339,6 +373,19 @@ fn at_gate(mut busy: WaitExplanation, wait: GateWait) -> WaitExplanation {
     busy.details.gate =
         Some(pb::GateWait { name: gate.to_string(), key: wait.key.to_string(), code, run_ids });
     busy.because(WaitDetail::Gate(wait))
+}
+
+pub(super) fn key_of_gate(key: &GateKey, gate: &GateName) -> String {
+    match key.as_str() {
+        "" => format!("the empty key of gate {gate}"),
+        key => format!("key {key:?} of gate {gate}"),
+    }
+}
+
+/// Returns the end of a sentence about a tripped key.
+pub(super) fn last_error(error: &str) -> String {
+    let line = error_line(error);
+    if line.is_empty() { line } else { format!("; last error: {line}") }
 }
 
 fn suspended(view: &JobView, active: Option<&ActiveState>, since: Timestamp) -> WaitExplanation {
@@ -485,7 +532,27 @@ fn why_not_taken(
     }
     // The free slots of a TaskTracker that is shutting down cannot be used.
     capable.retain(|t| t.row.drained.is_some() || !t.row.is_draining());
-    Ok(quarantine(rows, busy, &capable).unwrap_or_else(|| slots_busy(busy, demand, &capable)))
+    let held = if demand.is_sticky { None } else { process_quarantine(busy, &capable) };
+    Ok(quarantine(rows, busy, &capable).or(held).unwrap_or_else(|| slots_busy(busy, demand, &capable)))
+}
+
+/// Returns `None` unless a quarantine in another node group keeps the run from the free slots of these TaskTrackers. The sentence
+/// does not name that group, which the reader may have no right to see.
+fn process_quarantine(busy: &LoadSnapshot, capable: &[TrackerView]) -> Option<WaitExplanation> {
+    let free = capable.iter().filter(|t| {
+        !t.row.is_draining()
+            && t.executing < t.row.slots() as usize
+            && busy.suspect_on(t.row.session).is_none()
+    });
+    let holds: Option<Vec<_>> = free.map(|t| Some((&t.identity, busy.hold_on(t.row.session)?))).collect();
+    let (identity, ProcessHold { suspect, until }) = holds?.into_iter().min_by_key(|(_, hold)| hold.until)?;
+    let sentence = format!(
+        "the process of TaskTracker {identity} is in quarantine while it executes run {suspect} of another node group, which \
+         has lost its TaskTracker twice and may be crashing it; the process takes this node group's runs again when that run \
+         ends, or at {until} at the latest"
+    );
+    let waiting = WaitExplanation::new(pb::WaitReason::SlotsBusy, sentence).until(until);
+    Some(waiting.because(WaitDetail::ProcessQuarantine(suspect)))
 }
 
 /// Returns `None` unless all these TaskTrackers are quarantined, and more slots would not help.

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use raftsman_domain::{JobSpec, Kind, Millis, RunId, TaskId, Timestamp};
+use raftsman_domain::{JobId, JobSpec, Kind, Millis, NodeGroup, RunId, TaskId, Timestamp};
 use raftsman_protocol::pb::WaitReason;
+use raftsman_state_machine::schema::alarm::AlarmRow;
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState};
-use raftsman_state_machine::{BaseError, GateCause, HaltedKey, RunState};
+use raftsman_state_machine::{BaseError, GateCause, GateWait, HaltedKey, RunState, TrippedKey};
 
 use super::runs::Root;
-use super::wait_reasons::{WaitDetail, WaitExplanation, label_list, parked};
+use super::wait_reasons::{WaitDetail, WaitExplanation, key_of_gate, label_list, last_error, parked};
 use super::{Cause, Condition, Health, Problem, ProblemCode, read_indexes};
 
 /// How many halted keys are searched for a run, under the lock of the state machine.
@@ -51,7 +52,7 @@ impl Health<'_> {
             }
             (Some(WaitDetail::Gate(gate)), _) => {
                 let threshold = match gate.cause {
-                    GateCause::Missing | GateCause::Halted => Millis::ZERO,
+                    GateCause::Missing | GateCause::Halted | GateCause::Tripped => Millis::ZERO,
                     GateCause::Concurrency(0) | GateCause::TotalConcurrency(0) => {
                         return Ok(Some(Wait::Deliberate(why)));
                     }
@@ -162,18 +163,7 @@ impl Health<'_> {
     pub(super) fn halt(&self, halted: &HaltedKey) -> Result<Problem, BaseError> {
         let HaltedKey { node_group, wait } = halted;
         let failed = wait.runs.first().copied().unwrap_or_default();
-        let spec = match self.rows.job_row(failed.job)?.filter(|job| job.spec.node_group == *node_group) {
-            Some(job) => Arc::clone(&job.spec),
-            // The key stays halted after its job has been deleted, purged or moved.
-            None => {
-                let task = TaskId::new(failed.job.to_string()).expect("a job id is a valid name");
-                Arc::new(JobSpec::new(
-                    node_group.clone(),
-                    task,
-                    Kind::new("unknown").expect("the name is valid"),
-                ))
-            }
-        };
+        let spec = self.spec_in(node_group, failed.job)?;
         let since = match self.rows.run(failed)?.map(|run| run.state) {
             Some(RunState::Ended(row)) => row.ended,
             Some(RunState::Active(_)) | None => self.now,
@@ -187,5 +177,59 @@ impl Health<'_> {
         );
         let cause = Cause::Gate(node_group.clone(), wait.name.to_string());
         Ok(Problem { run: Some(failed), waiting: Some(details), cause, ..problem }.shared(&wait.name))
+    }
+
+    /// Reports a tripped key to the node group of its gate, as a problem of the run that tripped it.
+    pub(super) fn trip(&self, tripped: &TrippedKey) -> Result<Problem, BaseError> {
+        let TrippedKey { node_group, gate, key, trip, tripped_keys, .. } = tripped;
+        let own = self.spec_in(node_group, trip.run.job)?;
+        // A step has neither the owner nor the tags by which its workflow's alarms are routed.
+        let root = own.extension.parent.as_ref().map(|parent| parent.root.job);
+        let root = root.map(|job| self.rows.job_row(job)).transpose()?.flatten().zip(root);
+        let (job, spec) = match root {
+            Some((row, job)) if row.spec.node_group == *node_group => (job, Arc::clone(&row.spec)),
+            Some(_) | None => (trip.run.job, own),
+        };
+        let effect = match trip.next_probe {
+            Some(_) => "has tripped, so its runs wait without using their retries",
+            None => "has given up, so its runs start and use their retries",
+        };
+        let others = match tripped_keys {
+            0 | 1 => String::new(),
+            all => format!("; {all} keys of the gate are tripped"),
+        };
+        let description =
+            format!("the breaker of {} {effect}{others}{}", key_of_gate(key, gate), last_error(&trip.error));
+        let wait = GateWait {
+            name: gate.clone(),
+            key: key.clone(),
+            cause: GateCause::Tripped,
+            runs: Vec::from_iter(trip.probe),
+            until: trip.next_probe,
+            error: String::new(),
+        };
+        let problem =
+            Problem::new((Condition::Blocked, ProblemCode::GateTripped), (job, &spec), trip.at, description);
+        Ok(Problem {
+            run: Some(trip.run),
+            waiting: Some(WaitExplanation::of_gate(wait).details),
+            cause: Cause::Gate(node_group.clone(), gate.to_string()),
+            error: trip.error.clone(),
+            ..problem.shared(gate)
+        })
+    }
+
+    /// Whether the key that an alarm names has tripped or given up since the alarm last recorded that.
+    pub(crate) fn has_unreported_trip(&self, alarm: &AlarmRow) -> bool {
+        read_indexes(self.indexes, |indexes| indexes.gates().unreported_trip(alarm).is_some())
+    }
+
+    /// A key stays halted or tripped after its job has been deleted, purged or moved.
+    fn spec_in(&self, group: &NodeGroup, job: JobId) -> Result<Arc<JobSpec>, BaseError> {
+        if let Some(row) = self.rows.job_row(job)?.filter(|row| row.spec.node_group == *group) {
+            return Ok(Arc::clone(&row.spec));
+        }
+        let task = TaskId::new(job.to_string()).expect("a job id is a valid name");
+        Ok(Arc::new(JobSpec::new(group.clone(), task, Kind::new("unknown").expect("the name is valid"))))
     }
 }

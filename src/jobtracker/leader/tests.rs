@@ -4,6 +4,7 @@ mod bursts;
 mod delivery;
 mod identities;
 mod isolation;
+mod process_holds;
 mod routes;
 mod samples;
 
@@ -63,6 +64,8 @@ struct Term {
     now: Instant,
     at: Timestamp,
     next_stream: u64,
+    /// The process number that the next hello sends.
+    process: u64,
 }
 
 impl Term {
@@ -97,6 +100,7 @@ impl Term {
             now,
             at,
             next_stream: 1,
+            process: 0,
         }
     }
 
@@ -213,6 +217,7 @@ impl Term {
             node_group: NodeGroup::new(group).expect("a name"),
             identity: Identity::new(identity).expect("a name"),
             start,
+            process: self.process,
             stream_number: stream,
             capacity: 2,
             kinds: BTreeSet::new(),
@@ -255,6 +260,7 @@ fn success(execution: ExecutionId) -> FromTracker {
             run: None,
             outcome,
             error_origin: None,
+            dismissed: false,
             resent: false,
             took: Some(Millis::new(5)),
         }],

@@ -29,15 +29,20 @@ pub(crate) fn sample_gates(machine: &StateMachine) -> Vec<GateSample> {
         .collect()
 }
 
-/// Returns up to `limit` gates under their own names, and the sum of the rest. Gates with halted keys come first, so
-/// that alerts can name them. The others are chosen by name, which keeps their series stable between scrapes.
+/// Returns up to `limit` gates under their own names, and the sum of the rest. Gates with halted or tripped keys come
+/// first, so that alerts can name them. The others are chosen by name, which keeps their series stable between scrapes.
 pub(crate) fn with_bounded_labels(mut gates: Vec<GateSample>, limit: usize) -> Vec<GateSample> {
     if gates.len() <= limit {
         return gates;
     }
     gates.sort_by_cached_key(|it| {
         let is_named_other = it.node_group == OTHER && it.gate == OTHER;
-        (is_named_other, Reverse(it.usage.halted_keys > 0), it.node_group.clone(), it.gate.clone())
+        (
+            is_named_other,
+            Reverse(it.usage.halted_keys + it.usage.tripped_keys > 0),
+            it.node_group.clone(),
+            it.gate.clone(),
+        )
     });
     let mut other = GateSample { node_group: OTHER.into(), gate: OTHER.into(), ..GateSample::default() };
     for GateSample { usage, .. } in gates.drain(limit..) {
@@ -45,6 +50,8 @@ pub(crate) fn with_bounded_labels(mut gates: Vec<GateSample>, limit: usize) -> V
         other.usage.ready_runs += usage.ready_runs;
         other.usage.active_keys += usage.active_keys;
         other.usage.halted_keys += usage.halted_keys;
+        other.usage.tripped_keys += usage.tripped_keys;
+        other.usage.next_probe = other.usage.next_probe.into_iter().chain(usage.next_probe).min();
     }
     gates.push(other);
     gates

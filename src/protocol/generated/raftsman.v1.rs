@@ -113,7 +113,7 @@ impl CheckpointKind {
 /// The specification of a job, as the submitter provides it.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Job {
-    /// The submitter's own id for the job: 1 to 64 printable characters. It is unique among the active jobs of the node
+    /// The submitter's own id for the job: 1 to 256 printable characters. It is unique among the active jobs of the node
     /// group.
     #[prost(string, tag = "1")]
     pub task_id: ::prost::alloc::string::String,
@@ -247,6 +247,10 @@ pub struct Job {
     /// retries and backfills inherit that. Requires feature level 19.
     #[prost(bool, optional, tag = "52")]
     pub secret_payload: ::core::option::Option<bool>,
+    /// Set by a read that has left out a secret payload of the job or of a step. An update or an apply with this field keeps
+    /// the stored payloads in their place, or fails if there are none. A submit with it is rejected.
+    #[prost(bool, optional, tag = "53")]
+    pub payload_withheld: ::core::option::Option<bool>,
     /// The schedule. Defaults to `real_time`.
     #[prost(oneof = "job::Schedule", tags = "8, 9, 10, 11, 12")]
     pub schedule: ::core::option::Option<job::Schedule>,
@@ -351,7 +355,7 @@ pub struct Breaker {
     /// How many executions of a key must fail in a row to trip it. 0 removes the breaker.
     #[prost(int32, optional, tag = "1")]
     pub failures: ::core::option::Option<i32>,
-    /// The delay before the first probe, which doubles with each further one. Defaults to 10 seconds.
+    /// The delay before the first probe. It doubles with each further one, and counts from the start of the previous one. Defaults to 10 seconds.
     #[prost(message, optional, tag = "2")]
     pub probe_initial: ::core::option::Option<::prost_types::Duration>,
     /// The longest delay between probes. Defaults to 5 minutes.
@@ -984,7 +988,8 @@ pub enum OnConflict {
     /// Rejects the submission.
     Reject = 3,
     /// Like REPLACE, but a repeat job keeps its next time and the used part of its count, as it does in an update. Workers
-    /// declare their schedules with it. Reads return REPLACE. Requires feature level 18.
+    /// declare their schedules with it. Reads return REPLACE. Requires feature level 18. From level 19 on, every cron or
+    /// repeat job also keeps its active runs, and the first interval after a change from cron to repeat starts at the change.
     Continue = 4,
 }
 impl OnConflict {
@@ -1368,8 +1373,8 @@ pub struct Advice {
     /// About `run_id`: `retry`, `dismiss`, `terminate`, `clean_up` (terminate with cleanup), `signal`, `approve`,
     /// `check_outcome` (a person must find out whether the work was done) and `review` (a retry may repeat work).
     /// About `job_id`: `trigger`, `backfill`, `resume` and `cancel`.
-    /// About `node_group`: `start_tasktracker`, `undrain`, `add_slots`, `resume_group`, `create_gate`, `set_gate` and
-    /// `release_key`.
+    /// About `node_group`: `start_tasktracker`, `undrain`, `add_slots`, `resume_group`, `create_gate`, `set_gate`,
+    /// `release_key` and `reset_breaker`.
     /// Without an effect: `inspect` (a run or job), `show_calendar` and `check_cluster`.
     #[prost(string, tag = "1")]
     pub code: ::prost::alloc::string::String,
@@ -1459,7 +1464,7 @@ pub struct Idempotency {
     /// The number of the call within the client session, starting at 1. A retry must use the same number.
     #[prost(uint64, tag = "2")]
     pub sequence: u64,
-    /// An idempotency key for callers without a client session: 1 to 64 printable characters, retained for 24 hours. A
+    /// An idempotency key for callers without a client session: 1 to 256 printable characters, retained for 24 hours. A
     /// retry must use the same key.
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
@@ -2372,11 +2377,11 @@ pub struct GateWait {
     /// The run's key.
     #[prost(string, tag = "2")]
     pub key: ::prost::alloc::string::String,
-    /// A stable name for programs: `gate_missing`, `gate_halted`, `gate_order`, `gate_concurrency`,
+    /// A stable name for programs: `gate_missing`, `gate_halted`, `gate_tripped`, `gate_order`, `gate_concurrency`,
     /// `gate_total_concurrency`, `gate_rate` or `gate_total_rate`. Later releases may add names.
     #[prost(string, tag = "3")]
     pub code: ::prost::alloc::string::String,
-    /// Up to ten runs that hold the permits, or the run that is ahead in the order or has halted the key.
+    /// Up to ten runs that hold the permits, or the run that is ahead in the order, has halted the key or probes it.
     #[prost(string, repeated, tag = "4")]
     pub run_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -2761,7 +2766,7 @@ pub struct Run {
     /// True if the run was started manually and not by the schedule.
     #[prost(bool, tag = "17")]
     pub manual: bool,
-    /// The progress that the runner last reported, which only the leader tracks. Otherwise it is the progress that an
+    /// The progress that the runner last reported, which a STALE read has only at the leader. Otherwise it is the progress that an
     /// active run stored with its last checkpoint, if any.
     #[prost(message, optional, tag = "18")]
     pub progress: ::core::option::Option<RunProgress>,
@@ -2938,7 +2943,12 @@ pub struct GetLogsRequest {
     #[prost(bool, tag = "7")]
     pub include_children: bool,
     /// Returns only the entries that were written after this `cursor` of an earlier response. `start` begins at the first
-    /// entry. Requires feature level 19.
+    /// entry. `page_size` then defaults to 1,000, and a page can be short or empty even if `at_end` is false. It cannot be
+    /// combined with `page_token` or `include_children`, and `level_min` must stay the same. Requires feature level 19.
+    ///
+    /// It follows up to 64 unfinished runs of a job at once, and later runs wait for their turn. It omits two entries that
+    /// are derived from a run's current state: the pending stop request and the note that a result was resent. It also omits
+    /// a note that is added to a finished run, such as its dismissal, once eight newer runs exist.
     #[prost(string, tag = "8")]
     pub after: ::prost::alloc::string::String,
     /// The job or run whose log to read.
@@ -11336,10 +11346,10 @@ pub struct BreakerStatus {
     /// The time at which it tripped.
     #[prost(message, optional, tag = "1")]
     pub trip_time: ::core::option::Option<::prost_types::Timestamp>,
-    /// The earliest start of the next probe. Unset while a probe executes, and after the breaker has given up.
+    /// The earliest start of the next probe. It may have passed. Unset after the breaker has given up.
     #[prost(message, optional, tag = "2")]
     pub next_probe_time: ::core::option::Option<::prost_types::Timestamp>,
-    /// The run that executes as a probe. Empty if there is none.
+    /// The run of the latest probe, while it executes. Empty otherwise.
     #[prost(string, tag = "3")]
     pub probe_run_id: ::prost::alloc::string::String,
     /// True if the breaker has given up, so that the key's runs start and use their retries.
@@ -14631,6 +14641,35 @@ pub struct ResumeGroupResponse {
     #[prost(message, optional, tag = "2")]
     pub committed: ::core::option::Option<Committed>,
 }
+/// Request message for NodeService.CancelWaiting.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CancelWaitingRequest {
+    /// The name of the node group. The group does not have to exist.
+    #[prost(string, tag = "1")]
+    pub node_group: ::prost::alloc::string::String,
+    /// A human-readable reason, for the log of each job and the audit log. At most 256 characters.
+    #[prost(string, tag = "2")]
+    pub reason: ::prost::alloc::string::String,
+    /// The `next_page_token` of the previous response, or empty for the first call.
+    #[prost(string, tag = "3")]
+    pub page_token: ::prost::alloc::string::String,
+    /// Makes the call safe to retry. A retry with the same value returns the original response.
+    #[prost(message, optional, tag = "4")]
+    pub idempotency: ::core::option::Option<Idempotency>,
+}
+/// Response message for NodeService.CancelWaiting.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CancelWaitingResponse {
+    /// The number of jobs that this call cancelled. It can be 0 even if more calls follow.
+    #[prost(uint32, tag = "1")]
+    pub cancelled: u32,
+    /// The `page_token` for the next call. Empty if this was the last one.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+    /// The log position at which the command was committed.
+    #[prost(message, optional, tag = "3")]
+    pub committed: ::core::option::Option<Committed>,
+}
 /// Request message for NodeService.DrainTaskTracker.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DrainTaskTrackerRequest {
@@ -15222,6 +15261,32 @@ pub mod node_service_client {
                 .insert(GrpcMethod::new("raftsman.v1.NodeService", "ResumeGroup"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
+        /// Cancels one batch of the node group's one-shot jobs that have never started. Repeat the call with `next_page_token`
+        /// and a new idempotency key until the token is empty. It spares schedules, on-demand jobs, steps, retries, parked runs,
+        /// jobs that a restore holds, and jobs that were submitted or changed after the first call. Requires feature level 19.
+        pub async fn cancel_waiting(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CancelWaitingRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CancelWaitingResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.NodeService/CancelWaiting",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.NodeService", "CancelWaiting"));
+            crate::unary::ask(&mut self.inner, req, path).await
+        }
         /// Stops dispatching jobs to a TaskTracker. Running jobs continue. The drain lasts until the TaskTracker is undrained,
         /// even across reconnects and restarts.
         pub async fn drain_task_tracker(
@@ -15371,6 +15436,16 @@ pub mod node_service_server {
             request: tonic::Request<super::ResumeGroupRequest>,
         ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ResumeGroupResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Cancels one batch of the node group's one-shot jobs that have never started. Repeat the call with `next_page_token`
+        /// and a new idempotency key until the token is empty. It spares schedules, on-demand jobs, steps, retries, parked runs,
+        /// jobs that a restore holds, and jobs that were submitted or changed after the first call. Requires feature level 19.
+        fn cancel_waiting(
+            &self,
+            request: tonic::Request<super::CancelWaitingRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::CancelWaitingResponse>,
             tonic::Status,
         >> + std::marker::Send;
         /// Stops dispatching jobs to a TaskTracker. Running jobs continue. The drain lasts until the TaskTracker is undrained,
@@ -15778,6 +15853,51 @@ pub mod node_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = crate::unary::Method::new(ResumeGroupSvc(inner));
+                        let codec = crate::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.NodeService/CancelWaiting" => {
+                    #[allow(non_camel_case_types)]
+                    struct CancelWaitingSvc<T: NodeService>(pub Arc<T>);
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::CancelWaitingRequest>
+                    for CancelWaitingSvc<T> {
+                        type Response = super::CancelWaitingResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CancelWaitingRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeService>::cancel_waiting(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::unary::Method::new(CancelWaitingSvc(inner));
                         let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -80,6 +80,7 @@ pub(super) fn has_same_work(old: &JobSpec, new: &JobSpec) -> bool {
         fixed_delay: _, at_most_once: _,
         // These have no state that an edit could lose.
         actor: _, backfill: _, keeps_position: _, route: _, may_spawn: _, finish_within: _, count_runs: _, report_on: _,
+        secret_payload: _,
     } = &**extension;
     (calendar, end) == (&old.extension.calendar, &old.extension.end)
 }
@@ -113,6 +114,6 @@ pub(super) fn may_edit(command: &Command) -> bool {
         | C::PruneJobs(_) | C::TriggerWith(_) | C::SetTarget(_) | C::SetJobAlarms(_) | C::Emit(_)
         | C::RetrySteps(_) | C::TrackerOnlineWith(_) | C::ChangeGate(_) | C::SetCalendar(_)
         | C::StopWorkflow(_) | C::TrackerStopping(_) | C::ChangeScheduleSet(_) | C::Checkpoint(_) | C::Signal(_)
-        | C::RetryFromStart(_) | C::Conditional(_) | C::Overtake(_) => false,
+        | C::RetryFromStart(_) | C::Conditional(_) | C::Overtake(_) | C::CancelWaiting(_) => false,
     }
 }

@@ -82,6 +82,7 @@ impl World {
             capacity: SLOTS,
             kinds: Vec::new(),
             held_executions: Vec::new(),
+            extension: Default::default(),
         };
         let Reply::Online(session) = world.run(Command::TrackerOnline(online)) else { panic!("no session") };
         world.set_calendar("bank".parse().unwrap(), &case.holidays);

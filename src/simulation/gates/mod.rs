@@ -1,8 +1,9 @@
 //! The gated, debounced and calendar jobs of both simulations, and the changes of their gates and calendar.
 //!
-//! `starts` checks the gates and
-//! the debouncing after every entry, and `guarantees` checks the occurrences of calendar jobs at the end.
+//! `starts` and `breakers` check the gates and the debouncing after every entry, and `guarantees`
+//! checks the occurrences of calendar jobs at the end.
 
+mod breakers;
 #[cfg(test)]
 mod calendar_tests;
 mod starts;
@@ -12,9 +13,9 @@ use std::sync::Arc;
 use jiff::ToSpan as _;
 use jiff::tz::TimeZone;
 use raftsman_domain::{
-    CalendarDay, CalendarName, CronSchedule, Day, Debounce, DstRule, GateHold, GateKey, GateLimits, GateName,
-    JobGate, JobSpec, KeyLimits, Millis, NodeGroup, OnConflict, Rate, Schedule, TaskId, Timestamp,
-    WorkCalendar,
+    Backoff, Breaker, CalendarDay, CalendarName, CronSchedule, Day, Debounce, DstRule, GateHold, GateKey,
+    GateLimits, GateName, JobGate, JobSpec, KeyLimits, Millis, NodeGroup, OnConflict, Rate, RetryPolicy,
+    Schedule, TaskId, Timestamp, WorkCalendar,
 };
 use raftsman_state_machine::Command;
 use raftsman_state_machine::schema::calendar::SetCalendar;
@@ -25,6 +26,7 @@ use super::jobs;
 use super::rng::Rng;
 use super::workload::Environment;
 
+pub(super) use breakers::BreakerChecker;
 pub(super) use starts::StartChecker;
 
 /// In the state machine simulation, the seeds from this one on run gates, debouncing and calendars.
@@ -32,7 +34,7 @@ pub(super) use starts::StartChecker;
 pub(super) const FIRST_SEED: u64 = 1 << 33;
 const KEYS: [&str; 3] = ["", "acme", "globex"];
 /// The gates that an operator sets. Their names describe their limits.
-const SET_GATES: [&str; 4] = ["executions", "runs", "rates", HALTING];
+const SET_GATES: [&str; 5] = ["executions", "runs", "rates", HALTING, breakers::GATE];
 const HALTING: &str = "ordered";
 /// The gate that only jobs declare.
 const DECLARED: &str = "declared";
@@ -59,6 +61,7 @@ impl dyn Environment + '_ {
             0..=19 => self.change_random_gate(),
             20..=24 => self.release_keys(),
             25..=30 => self.edit_calendar(),
+            31..=50 if self.workload().breaker_checker.is_supported => self.call_one_endpoint(),
             _ => {}
         }
     }
@@ -108,6 +111,35 @@ impl dyn Environment + '_ {
             let payload = self.rng().next().to_string().into();
             self.submit_after(delay, vec![JobSpec { payload, ..spec.clone() }]);
         }
+    }
+
+    /// Submits enough jobs to one key of the gate with the breaker to trip it, and sometimes resets the key or
+    /// removes the breaker.
+    fn call_one_endpoint(&mut self) {
+        let (id, endpoint) = (gate_id(jobs::GROUPS[0], breakers::GATE), key(KEYS[self.rng().below(2)]));
+        let call = |_| {
+            let task = TaskId::new(format!("c{}", self.rng().next())).expect("a short name");
+            let mut spec = JobSpec::new(id.0.clone(), task, jobs::kind(jobs::KINDS[0]));
+            // The history derives a growing backoff from the number of failures, of which some use no retry.
+            spec.retry = RetryPolicy {
+                retries_max: count(self.rng(), 0, 3),
+                backoff: Backoff::Fixed(Millis::new(200)),
+            };
+            spec.extension.gate = Some(Box::new(JobGate::new(id.1.clone(), endpoint.clone())));
+            spec
+        };
+        let specs = (0..6).map(call).collect();
+        self.submit_after(2, specs);
+        let set = |breaker| GateChange::Set {
+            limits: GateLimits { breaker: Some(breaker), ..GateLimits::default() },
+            expected_revision: None,
+        };
+        let change = match self.rng().between(0, 99) {
+            0..=14 => GateChange::ResetBreaker { key: endpoint },
+            15..=19 => set(Breaker::new(0)),
+            _ => set(breakers::breaker()),
+        };
+        self.change_gate(id, change);
     }
 
     fn change_random_gate(&mut self) {
@@ -193,6 +225,8 @@ fn limits(rng: &mut Rng, name: &str) -> GateLimits {
     match name {
         HALTING => GateLimits { hold: GateHold::Run, ordered: true, halt_on_failure: true, ..base },
         "runs" => GateLimits { hold: GateHold::Run, concurrency: Some(count(rng, 1, 2)), ..base },
+        // These limits keep the breaker that the gate has.
+        breakers::GATE => base,
         "rates" => {
             GateLimits { rate: Some(rate(rng)), total_rate: rng.percent(60).then(|| rate(rng)), ..base }
         }

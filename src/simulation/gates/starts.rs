@@ -64,7 +64,9 @@ impl Bucket {
 }
 
 impl Gate {
+    /// `breakers` checks the breaker.
     fn set(&mut self, limits: GateLimits) {
+        let limits = GateLimits { breaker: None, ..limits };
         if self.limits != limits {
             (self.limits, self.bucket) = (limits, Bucket::default());
             self.keys.values_mut().for_each(|key| key.bucket = Bucket::default());
@@ -187,6 +189,7 @@ impl StartChecker {
                 history.count_event(RareEvent::KeysReleased);
                 gate.keys.entry(key.clone()).or_default().halted_by = None;
             }
+            GateChange::ResetBreaker { .. } => {}
             GateChange::Delete => *gate = Gate::default(),
             GateChange::Apply { .. } | GateChange::Prune { .. } => {
                 unreachable!("the simulation has no job sets")

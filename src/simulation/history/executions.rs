@@ -5,7 +5,7 @@ use raftsman_domain::{Action, ExecutionId, JobSpec, JobType, RunId, SessionId, T
 use raftsman_state_machine::schema::command::{Completion, ReclaimReason, TrackerOnline};
 use raftsman_state_machine::schema::reply::{CompleteReply, Push};
 
-use super::{CheckFailure, Execution, ExecutionEnd, History, Session};
+use super::{CheckFailure, Execution, ExecutionEnd, History, processes};
 use crate::coverage::RareEvent;
 
 impl History {
@@ -22,15 +22,17 @@ impl History {
                 }
             }
         }
-        let kinds = online.kinds.iter().cloned().collect();
-        let group = Some(online.node_group.clone());
-        self.sessions.insert(session, Session { capacity: online.capacity, kinds, group });
+        let known = self.sessions.entry(session).or_default();
+        known.kinds = online.kinds.iter().cloned().collect();
+        known.group = Some(online.node_group.clone());
+        (known.capacity, known.process) = (online.capacity, online.extension.process);
     }
 
     pub(super) fn dispatched(&mut self, session: SessionId, push: &Push) -> Result<(), CheckFailure> {
         let Push { execution, run, .. } = push;
         self.count_event(RareEvent::Executions);
         self.check_session(session, push)?;
+        self.check_process(session, push)?;
         if push.due > self.now {
             return Err(format!(
                 "run {run} was dispatched at {}, before its due time {}",
@@ -63,9 +65,10 @@ impl History {
         }
         self.current.insert(*run, *execution);
         self.executions_by_run.entry(*run).or_default().push(*execution);
-        let (since, timeout) = (self.now, push.spec.run_timeout);
-        let known =
-            self.executions.insert(*execution, Execution { run: *run, session, since, timeout, end: None });
+        let (since, timeout, is_suspect) = (self.now, push.spec.run_timeout, processes::is_suspect(push));
+        let known = self
+            .executions
+            .insert(*execution, Execution { run: *run, session, is_suspect, since, timeout, end: None });
         known.map_or(Ok(()), |_| Err(format!("execution {execution} was dispatched twice")))
     }
 

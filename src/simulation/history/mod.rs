@@ -10,6 +10,7 @@ mod executions;
 mod jobs;
 mod operations;
 mod outputs;
+mod processes;
 mod workflows;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,6 +44,7 @@ pub(super) enum ExecutionEnd {
 pub(super) struct Execution {
     pub(super) run: RunId,
     session: SessionId,
+    is_suspect: bool,
     /// The cluster time of the dispatch. The next field is the run timeout.
     pub(super) since: Timestamp,
     pub(super) timeout: Option<Millis>,
@@ -78,6 +80,10 @@ struct Session {
     capacity: u32,
     kinds: BTreeSet<Kind>,
     group: Option<NodeGroup>,
+    is_offline: bool,
+    process: u64,
+    /// When its latest suspected poison job began to hold back the process.
+    holds_since: Option<Timestamp>,
 }
 
 #[derive(Debug, Default)]
@@ -109,6 +115,7 @@ pub(super) struct History {
     identities: BTreeMap<(NodeGroup, Identity), SessionId>,
     /// The TaskTrackers that an operator has drained.
     pub(super) drained: BTreeSet<(NodeGroup, Identity)>,
+    quarantine_stall_max: Millis,
     replies: BTreeMap<RequestIdentity, Reply>,
     pub(super) jobs: BTreeMap<JobId, Vec<Revision>>,
     /// The revisions of each calendar, with the times at which they were set.
@@ -229,6 +236,7 @@ impl History {
                     OfflineReason::Left => ReclaimReason::TrackerLeft,
                     OfflineReason::Replaced => ReclaimReason::TrackerRestarted,
                 };
+                self.sessions.entry(offline.session).or_default().is_offline = true;
                 for execution in self.executing_on(offline.session) {
                     self.reclaimed(execution, reason);
                 }
@@ -240,6 +248,9 @@ impl History {
             ) => {
                 if dispatched.pushes.is_empty() {
                     self.count_event(RareEvent::IdleDispatches);
+                    if self.hold_on(dispatch.session).is_some_and(|until| self.now < until) {
+                        self.count_event(RareEvent::DispatchesHeldBack);
+                    }
                 }
                 for push in &dispatched.pushes {
                     self.dispatched(dispatch.session, push)?;
@@ -280,6 +291,10 @@ impl History {
             (Command::RaiseLevel(raise), _) if raise.to >= COMPOSITION => {
                 self.level = self.level.max(raise.to);
                 self.composition_since.get_or_insert(self.index);
+                Ok(())
+            }
+            (Command::SetLimits(set), _) => {
+                self.quarantine_stall_max = set.limits.extension.quarantine_stall_max;
                 Ok(())
             }
             (Command::Tick, _) => {

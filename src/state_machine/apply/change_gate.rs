@@ -1,5 +1,5 @@
-//! Creates, changes or deletes a gate, overrides one of its keys, or reopens a halted key. No run is rewritten: the gate
-//! index applies the new limits to the runs that wait.
+//! Creates, changes or deletes a gate, overrides one of its keys, or reopens a halted or tripped key. No run is rewritten:
+//! the gate index applies the new limits to the runs that wait.
 
 use raftsman_domain::gate::limits::OVERRIDES_MAX;
 use raftsman_domain::{FieldError, GateKey, GateLimits, JobGate, JobSet, JobSpec, KeyLimits, RunId};
@@ -19,9 +19,12 @@ pub(super) fn apply(change: &mut Change<'_>, command: &ChangeGate) -> Result<Rep
     let existing = change.indexes().gates().get(group, name).and_then(|state| Some((state, &**state.row()?)));
     match (&command.change, existing) {
         (GateChange::Set { limits, expected_revision }, _) => {
-            set(change, command, existing, (*limits, *expected_revision), None)
+            let limits = limits.replacing(existing.map(|(_, row)| &row.limits));
+            set(change, command, existing, (limits, *expected_revision), None)
         }
         (GateChange::Apply { set: owner, limits, take_over }, _) => {
+            // A file states all limits of the gate that it owns, so it removes a breaker by omitting it.
+            let limits = &limits.replacing(None);
             match existing.filter(|_| !take_over).and_then(|(_, row)| other_controller(row, owner, limits)) {
                 Some(problem) => {
                     Ok(conflict(format!("gate {name} {problem}; apply it with take_over (`--take-over`)")))
@@ -48,6 +51,13 @@ pub(super) fn apply(change: &mut Change<'_>, command: &ChangeGate) -> Result<Rep
         (GateChange::ReleaseHalt { key, halted_by }, Some((state, _))) => {
             release(change, command, state, (key, Some(*halted_by)))
         }
+        (GateChange::ResetBreaker { key }, Some((state, _))) => {
+            let is_tripped = state.key_status(key).trip.is_some();
+            if is_tripped {
+                gates::edit_key(change, (group, name, key), |row| row.extension.breaker = None)?;
+            }
+            Ok(Reply::Changed(is_tripped))
+        }
         (GateChange::Delete, Some((state, _))) => delete(change, command, state),
     }
 }
@@ -63,7 +73,8 @@ pub(super) fn declare_after_update(
     if change.feature_level() >= COMPOSITION {
         pending.retain(|it| {
             it.current.is_none()
-                || references::declaration(old, it.group, it.name) != Some(it.limits)
+                || references::declaration(old, it.group, it.name)
+                    != references::declaration(new, it.group, it.name)
                 || named.is_some_and(|gate| (&new.node_group, &gate.name) == (it.group, it.name))
         });
     }

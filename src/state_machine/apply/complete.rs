@@ -10,6 +10,7 @@ use raftsman_domain::{Action, RunId, Timestamp};
 
 use crate::lifecycle::checkpoints::{at_most_once, parking};
 use crate::lifecycle::end::{self, RunEnd};
+use crate::lifecycle::gates::breakers;
 use crate::lifecycle::requeue::end_attempt;
 use crate::lifecycle::workflow::{output, replacement};
 use crate::lifecycle::{revision, suspension};
@@ -55,6 +56,9 @@ fn complete_execution(change: &mut Change<'_>, result: &Completion) -> Result<Co
     }
     match action {
         Action::ExecuteSuccess => {
+            if let ActiveState::Executing { since, .. } = live.state {
+                breakers::on_success(change, &live, since)?;
+            }
             output::on_success(change, (run, live), result.execution, run_end(FinalState::Succeeded, result))
         }
         Action::ExecuteFailed => end_with(change, run, live, FinalState::Failed, result),
@@ -77,7 +81,8 @@ fn run_end(final_state: FinalState, completion: &Completion) -> RunEnd {
     let outcome = &completion.outcome;
     let (result, error) = (outcome.result.clone(), outcome.error.clone());
     let error_origin = completion.extension.error_origin.clone();
-    RunEnd { final_state, result, error, error_origin, runner_action: Some(outcome.action) }
+    let is_dismissed = completion.extension.dismissed && outcome.action == Action::ExecuteFailed;
+    RunEnd { final_state, result, error, error_origin, runner_action: Some(outcome.action), is_dismissed }
 }
 
 fn retry_or_end(
@@ -86,6 +91,7 @@ fn retry_or_end(
     mut live: ActiveRun,
     result: &Completion,
 ) -> Result<(), BaseError> {
+    let is_free = breakers::on_failure(change, (run, &live), &result.outcome.error)?;
     match live.stop {
         Some(StopReason::Cancel) => return end_with(change, run, live, FinalState::Cancelled, result),
         Some(StopReason::Terminate) => return end_with(change, run, live, FinalState::Failed, result),
@@ -125,7 +131,12 @@ fn retry_or_end(
     if spec.rely_on_previous_cycle && next_cycle_comes_first(change, run, &live, until)? {
         return end_with(change, run, live, FinalState::Failed, result);
     }
-    live.retries += 1;
+    if is_free {
+        live.extension.free_retries += 1;
+    } else {
+        live.retries += 1;
+    }
+    breakers::follow_retries(change, &mut live, &spec);
     let waiting = ActiveState::Waiting { until };
     live.state = if is_suspended { suspension::suspended_state(&waiting) } else { waiting };
     live.reset_log();

@@ -20,6 +20,7 @@ fn stored_response(reply: Reply) -> StoredReply {
     match reply {
         Reply::Changed(changed) => StoredReply::Changed(changed),
         Reply::FeedbackMoved(count) => StoredReply::FeedbackMoved(count),
+        Reply::Swept(reply) => StoredReply::Swept(reply),
         Reply::Rejected(rejection) => StoredReply::Rejected(rejection),
         Reply::Done
         | Reply::ClientOpened(_)

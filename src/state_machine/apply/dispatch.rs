@@ -2,7 +2,8 @@
 //! state machine chooses the runs.
 //!
 //! Even if the leader's view was outdated, a session never gets more runs than it has free slots, a kind
-//! that it does not accept, a run whose route excludes it, a run that its gate holds back, or a workflow.
+//! that it does not accept, a run whose route excludes it, a run that its gate holds back, or a workflow. It gets
+//! nothing while a quarantine in another node group holds back its process.
 //!
 //! The start of a gated run can change which run comes next. A dispatch is therefore applied in rounds, each of which has
 //! gated runs that do not affect each other and is committed to the indexes before the next.
@@ -14,7 +15,7 @@ use raftsman_domain::{ExecutionId, Identity, RunId};
 
 use crate::index::active::{Indexes, ReadyGroup, ReadyRank};
 use crate::lifecycle::checkpoints::waits;
-use crate::lifecycle::start::{resubmission, shard_deadline};
+use crate::lifecycle::start::{quarantine, resubmission, shard_deadline};
 use crate::lifecycle::workflow::control;
 use crate::lifecycle::{end, gates, revision};
 use crate::schema::command::{Dispatch, RunClass};
@@ -52,7 +53,8 @@ pub(crate) fn apply_round(
     let is_exempt =
         only == Some(RunClass::Ordinary) && Rule::QuarantinesLeaveAWorker.applies_at(change.feature_level());
     let is_quarantined = only.is_some() && !is_exempt && change.indexes().has_suspect(session);
-    let slots = if is_quarantined { 0 } else { tracker.slots() as usize };
+    let is_held_back = change.indexes().is_held_back(session, change.now(), change.limits());
+    let slots = if is_quarantined || is_held_back { 0 } else { tracker.slots() as usize };
     let free = slots.saturating_sub(change.indexes().executing_on(session));
     let want = free.min(dispatch.runs_max as usize).min(CAPACITY_MAX as usize);
     let indexes = change.indexes();
@@ -156,8 +158,11 @@ fn start_execution(
     revision::record_secrets(change, (run.job, &mut live), &spec.secret_params)?;
     waits::on_dispatch(change, run, &mut live)?;
     let execution = ExecutionId(change.new_id());
-    gates::on_start(change, &live, execution.0)?;
+    gates::on_start(change, (run, &live), execution.0)?;
     shard_deadline::on_dispatch(change, &live)?;
+    if live.is_suspected_poison() {
+        quarantine::on_suspect_dispatched(change, dispatch.session)?;
+    }
     let start_by = live.may_start_by();
     live.executions += 1;
     live.state = ActiveState::Executing {

@@ -8,6 +8,7 @@ pub(super) mod apply_jobs;
 mod audited;
 mod biz_log;
 mod cancel;
+mod cancel_waiting;
 mod change_gate;
 mod change_schedule_set;
 mod checkpoint;
@@ -76,6 +77,7 @@ fn route(change: &mut Change<'_>, command: &Command) -> Result<Reply, BaseError>
         Command::ClientOpen(open) => client_open::apply(change, open),
         Command::Submit(submit) => submit::apply(change, submit),
         Command::Cancel(cancel) => cancel::apply(change, cancel),
+        Command::CancelWaiting(it) => cancel_waiting::apply(change, it),
         Command::Terminate(terminate) => terminate::apply(change, terminate),
         Command::StopWorkflow(stop) => stop_workflow::apply(change, stop),
         Command::Retry(retry) => retry::apply(change, retry, Some(&StepChoices::default())),

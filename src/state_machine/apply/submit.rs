@@ -30,7 +30,7 @@ use crate::tables::transaction::Change;
 /// The reason that the job log and the revision history give for a replacement.
 const REPLACED: &str = "replaced by a submit";
 
-/// Where the schedule of a submitted repeat job starts if an earlier job has its task key.
+/// Where the schedule of a submitted job starts if an earlier job has its task key.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ScheduleStart {
     Now,
@@ -228,8 +228,13 @@ fn replace_or_accept(
 ) -> Result<SubmitReply, BaseError> {
     if start == ScheduleStart::Position
         && let (Some(old), Some(row)) = (change.job(job)?, change.periodic(job)?)
-        && matches!(row.recurrence, Recurrence::Grid { .. })
-        && !old.spec.is_on_demand()
+        && match row.recurrence {
+            Recurrence::Grid { .. } => !old.spec.is_on_demand(),
+            Recurrence::Planned { .. } => {
+                Rule::ContinuedSchedulesKeepTheirRuns.applies_at(change.feature_level())
+            }
+            Recurrence::Stopped { .. } => false,
+        }
     {
         return continue_or_accept(change, (job, &old), spec);
     }
@@ -261,7 +266,7 @@ fn replace_or_accept(
     Ok(SubmitReply::Replaced(job, old.revision + 1))
 }
 
-/// Gives a repeat job the submitted specification in the way that an update does, so it keeps its position and its runs.
+/// Gives a schedule the submitted specification in the way that an update does, so it keeps its position and its runs.
 fn continue_or_accept(
     change: &mut Change<'_>,
     (id, old): (JobId, &JobRow),

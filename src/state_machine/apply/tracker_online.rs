@@ -14,6 +14,7 @@ use crate::lifecycle::{requeue, routing};
 use crate::schema::command::{OfflineReason, ReclaimReason, TrackerOnline};
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;
+use crate::schema::level::Rule;
 use crate::schema::reply::Reply;
 use crate::schema::row::{
     ActiveRun, ActiveState, Drained, NodeEvent, NodeEventRow, NodeType, Row, TrackerRow, TrackerState,
@@ -46,7 +47,11 @@ pub(super) fn apply(
     // remains drained.
     let leave = same.is_some();
     let drained = drained.map(|drained| Drained { leave: drained.leave && leave, ..drained });
-    let row = TrackerRow { session, incarnation, state, since, capacity, kinds, drained, slots };
+    let mut extension = same.map(|row| row.extension.clone()).unwrap_or_default();
+    if online.extension.process != 0 && Rule::QuarantinesCoverTheProcess.applies_at(change.feature_level()) {
+        extension.process = online.extension.process;
+    }
+    let row = TrackerRow { session, incarnation, state, since, capacity, kinds, drained, slots, extension };
     if same.is_some_and(|same| same.capacity != row.capacity) {
         change.effect(Effect::SlotsChanged(session));
     }

@@ -110,6 +110,7 @@ fn trigger_with(
             if let Some(live) = change.active_run(run)? {
                 let mut live = ActiveRun::clone(&live);
                 live.extension.overrides = Some(Arc::clone(overrides));
+                live.extension.secret_input |= job.spec.extension.secret_payload;
                 routing::follow_request(change, &mut live, &job.spec);
                 change.put_active(run, live)?;
             }

@@ -4,7 +4,7 @@
 //! An executing run keeps the revision with which it was dispatched, but the newest revision decides whether
 //! and how it is retried. A changed schedule discards the look-ahead and continues from the current time. An
 //! unchanged schedule is left alone, and a plan that is in flight for it stays valid. Occurrences that are
-//! already due are first settled under the old revision. Only a replacement can change the job type.
+//! already due are first settled under the old revision. Only a submit can change the job type.
 //!
 //! The calendar, shift, start, end, spread and fixed delay are part of the schedule. A cron job that keeps its expression
 //! also keeps its delayed occurrences and the progress of its shift.
@@ -28,6 +28,7 @@ use crate::schema::command::Update;
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;
 use crate::schema::level::{COMPOSITION, JOB_SETS, Rule};
+use crate::schema::position::SchedulePosition;
 use crate::schema::reply::{Reply, UpdateReply};
 use crate::schema::row::{
     ActiveRun, ActiveState, JobRow, LoggedOperation, PeriodicRow, Recurrence, Requester, StoredReply,
@@ -315,6 +316,15 @@ fn revised_periodic_row(
                 row.next_number > 0 && Rule::NewBoundsKeepInterval.applies_at(change.feature_level());
             let unanchored = if has_run { row.settled + new.interval } else { now };
             row.recurrence = revised_interval(old_row, (old, new), starts, (anchored, unanchored, now))
+        }
+        // The first interval starts now, so that the change itself causes no run.
+        (Schedule::Repeat(repeat), _) => {
+            let has_own_time = repeat.first.or(starts.1).is_some();
+            let first = if has_own_time { repeat.first_time(starts.1, now) } else { now + repeat.interval };
+            let next = repeat.advance_to(anchored.unwrap_or(first), now + Millis::new(1));
+            row.recurrence = Recurrence::Grid { next, interval: repeat.interval, remaining: repeat.count };
+            (row.settled, row.resumed) = (now, None);
+            row.extension.position = Some(SchedulePosition::default());
         }
         _ => {
             row.recurrence = Recurrence::Planned { ahead: VecDeque::new(), ended: false, stalled: false };

@@ -28,6 +28,7 @@ use crate::schema::command::{
     Terminate, TrackerOffline, TrackerOnline, TrackerSample, Undrain, Update,
 };
 use crate::schema::extension::CompletionExtension;
+use crate::schema::extension::OnlineExtension;
 use crate::schema::level::NEWEST;
 use crate::schema::limits::{CAPACITY_MAX, FIELDS, Limits};
 use crate::schema::reply::{OperationReply, SubmitReply};
@@ -143,6 +144,7 @@ impl KnownIds {
             | Reply::Emitted(_)
             | Reply::Checkpointed(_)
             | Reply::Signalled(_)
+            | Reply::Swept(_)
             | Reply::Pruned(_)
             | Reply::Cancelled(_)
             | Reply::Terminating(_)
@@ -174,6 +176,7 @@ impl KnownIds {
                 capacity: 1 + u32::from(source.byte()) % CAPACITY_MAX,
                 kinds: source.up_to(2, kind),
                 held_executions: self.executions(source),
+                extension: OnlineExtension { process: u64::from(source.byte() % 3) },
             }),
             5..=7 => {
                 Command::Dispatch(Dispatch { session: self.session(source), runs_max: source.byte().into() })
@@ -395,6 +398,7 @@ impl KnownIds {
         let run = if source.byte() >= 240 { self.run(source) } else { run };
         let retry_after = source.flag().then(|| Millis::new(source.number()));
         let (action, error) = (source.pick(&Action::ALL), "e".repeat(source.below(4)));
+        let dismissed = error.len() == 2;
         let error_origin = (error.len() == 3).then(|| {
             ErrorOrigin { type_name: "E".into(), file: "f".into(), function: String::new(), line: 1 }.into()
         });
@@ -403,7 +407,7 @@ impl KnownIds {
             run,
             outcome: Outcome { action, result: Bytes::from_static(b"r"), error, retry_after },
             resent: source.flag(),
-            extension: CompletionExtension { error_origin },
+            extension: CompletionExtension { error_origin, dismissed },
         }
     }
 

@@ -18,6 +18,7 @@ use super::calendars::CalendarIndex;
 use super::dead_runs::DeadRuns;
 use super::gates::GateIndex;
 use super::pins::PinIndex;
+use super::processes::ProcessIndex;
 use super::trackers::{Member, TrackerIndex};
 use super::waiting::{FirstRun, WaitingEntry, WaitingIndex};
 use super::workflows::WorkflowIndex;
@@ -80,6 +81,7 @@ pub struct Indexes {
     dead_runs: DeadRuns,
     workflows: WorkflowIndex,
     pub(super) trackers: TrackerIndex,
+    pub(super) processes: ProcessIndex,
     pins: PinIndex,
     gates: GateIndex,
     calendars: CalendarIndex,
@@ -274,6 +276,11 @@ impl Indexes {
         self.suspects.contains_key(&session)
     }
 
+    /// A suspected poison job that the session is executing.
+    pub(super) fn suspect_on(&self, session: SessionId) -> Option<RunId> {
+        self.suspects.get(&session)?.first().copied()
+    }
+
     /// The sessions that are executing a suspected poison job, each with one such run.
     pub fn suspects(&self) -> impl Iterator<Item = (SessionId, RunId)> {
         self.suspects.iter().filter_map(|(session, runs)| Some((*session, *runs.first()?)))
@@ -455,6 +462,7 @@ impl Indexes {
             ("dead runs", self.dead_runs == other.dead_runs),
             ("workflows", self.workflows == other.workflows),
             ("trackers", self.trackers == other.trackers),
+            ("processes", self.processes == other.processes),
             ("pins", self.pins == other.pins),
             ("gates", self.gates == other.gates),
             ("active ranges", self.active_ranges == other.active_ranges),
@@ -512,11 +520,13 @@ impl Indexes {
                 if let Some(Row::Tracker(row)) = old {
                     self.sessions.remove(&row.session);
                     self.slots.remove(&row.session);
+                    self.processes.remove(row);
                     self.offline.remove(&(row.since, group.clone(), identity.clone()));
                 }
                 if let Some(Row::Tracker(row)) = new {
                     self.sessions.insert(row.session, (group.clone(), identity.clone()));
                     self.slots.insert(row.session, row.slots());
+                    self.processes.insert(row);
                     if !row.is_online() {
                         self.offline.insert((row.since, group.clone(), identity.clone()));
                     }
@@ -792,7 +802,7 @@ impl GroupCounters {
 }
 
 impl ActiveRun {
-    pub(super) fn is_suspected_poison(&self) -> bool {
+    pub(crate) fn is_suspected_poison(&self) -> bool {
         self.recent_reclaims() >= POISON_RECLAIMS
     }
 }

@@ -6,6 +6,7 @@ pub(crate) mod calendars;
 pub(crate) mod dead_runs;
 pub(crate) mod gates;
 pub(crate) mod pins;
+pub(crate) mod processes;
 mod queued_children;
 mod ready;
 pub(crate) mod ready_classes;

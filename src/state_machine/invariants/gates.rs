@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use super::{AllRows, Violation};
 use crate::lifecycle::manual_run;
+use crate::schema::breaker;
 use crate::schema::key::Key;
 use crate::schema::row::Row;
 use crate::tables::state::Tables;
@@ -51,6 +52,15 @@ pub(super) fn key_rows_belong_to_gates(tables: &Tables, rows: &AllRows, violatio
             && !rows.gates.contains_key(&Key::Gate(id.node_group.clone(), id.gate.clone()))
         {
             violations.push(Violation::Gates(format!("{id:?} has an override or a halt, but no gate")));
+        }
+    }
+}
+
+/// A run that a breaker would prefer as a probe has retries left, so that a failed probe cannot end it.
+pub(super) fn preferred_probes_can_retry(rows: &AllRows, violations: &mut Vec<Violation>) {
+    for (run, live) in rows.active.iter().filter(|(_, live)| live.extension.can_retry) {
+        if rows.spec_of(run.job, live).is_some_and(|spec| !breaker::can_retry(spec, live.retries)) {
+            violations.push(Violation::Run(*run, "it is marked as able to retry, but it cannot".into()));
         }
     }
 }

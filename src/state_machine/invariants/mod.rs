@@ -145,6 +145,7 @@ pub(super) fn check(tables: &Tables) -> Result<Vec<Violation>, BaseError> {
     schedules::plans_follow_their_calendars(tables, &rows, &mut violations);
     gates::runs_match_their_gates(tables, &rows, &mut violations);
     gates::key_rows_belong_to_gates(tables, &rows, &mut violations);
+    gates::preferred_probes_can_retry(&rows, &mut violations);
     history::histories_add_up(tables, &rows, &mut violations);
     history::kept_runs_add_up(tables, &rows, &mut violations);
     workflows::owned_trees_are_counted(tables, &rows, &mut violations);

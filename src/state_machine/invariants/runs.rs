@@ -60,7 +60,7 @@ pub(super) fn runs_add_up(rows: &AllRows, violations: &mut Vec<Violation>) {
         let wanted = i64::from(current) + i64::from(returned_steps);
         if unexplained_executions(
             executions,
-            retries + reclaims + active.extension.parks,
+            retries + active.extension.free_retries + reclaims + active.extension.parks,
             &active.attempts,
             wanted,
         ) != wanted
@@ -86,7 +86,7 @@ pub(super) fn runs_add_up(rows: &AllRows, violations: &mut Vec<Violation>) {
     for (run, row) in &rows.history {
         let last = unexplained_executions(
             row.executions,
-            row.retries + row.reclaims + row.extension.parks,
+            row.retries + row.extension.free_retries + row.reclaims + row.extension.parks,
             &row.attempts,
             1,
         );

@@ -16,7 +16,7 @@ use crate::schema::effect::Effect;
 use crate::schema::extension::{ActiveRunExtension, HistoryExtension};
 use crate::schema::finished_index::FinishedBatch;
 use crate::schema::key::Key;
-use crate::schema::level::{EXTENSIONS, HEALTH, JOB_SETS, Rule};
+use crate::schema::level::{EXTENSIONS, HEALTH, JOB_SETS, Rule, SECRET_PAYLOADS};
 use crate::schema::row::{
     ActiveRun, FinalState, GroupRow, HistoryRow, JobRow, PeriodicRow, Recurrence, SkipReason,
 };
@@ -32,6 +32,8 @@ pub(crate) struct RunEnd {
     pub(crate) error_origin: Option<Arc<ErrorOrigin>>,
     /// The action that the runner returned, if an execution result ended the run.
     pub(crate) runner_action: Option<Action>,
+    /// Whether the execution's result has dismissed its failure.
+    pub(crate) is_dismissed: bool,
 }
 
 impl RunEnd {
@@ -43,6 +45,7 @@ impl RunEnd {
             error: error.into(),
             error_origin: None,
             runner_action: None,
+            is_dismissed: false,
         }
     }
 }
@@ -67,7 +70,13 @@ pub(crate) fn end_run(
     let final_state =
         if is_cut_short && live.extension.planned.is_some() { FinalState::Dead } else { end.final_state };
     let is_child = live.extension.child.is_some();
-    let gate = gates::on_run_ended(change, (run, &live), final_state)?;
+    let is_dismissed =
+        end.is_dismissed && final_state == FinalState::Failed && !live.extension.outcome_unknown;
+    let gate = gates::on_run_ended(change, (run, &live), (final_state, is_dismissed))?;
+    // A retry continues the items and returned steps of this run, whichever revision the job has by then.
+    let has_secret_steps = live.extension.workflow.is_some()
+        && change.feature_level() >= SECRET_PAYLOADS
+        && revision::effective_spec(change, run, &live)?.extension.secret_payload;
     let steps_started =
         live.parent_state().filter(|_| change.feature_level() >= HEALTH).map(|state| state.since);
     let newest = change.job(run.job)?;
@@ -75,7 +84,8 @@ pub(crate) fn end_run(
         Some(job) if applied_work::is_pending(change, (run.job, job), &live, final_state)? => Some(job),
         Some(_) | None => None,
     };
-    let intent = Intent::of(change, (run, &live), final_state)?;
+    let intent =
+        if is_dismissed { Intent::Deliberate } else { Intent::of(change, (run, &live), final_state)? };
     let mut history = HistoryRow {
         revision: live.revision,
         schedule_revision: live.schedule_revision,
@@ -102,6 +112,12 @@ pub(crate) fn end_run(
         && Rule::FailuresGroupByOrigin.applies_at(change.feature_level())
     {
         history.extension.error_origin = end.error_origin;
+    }
+    if has_secret_steps {
+        history.extension.secret_input = true;
+    }
+    if is_dismissed {
+        history.extension.dismissed = true;
     }
     if intent == Intent::Deliberate {
         history.extension.failure_closed = true;
@@ -173,12 +189,14 @@ fn history_extension(live: &ActiveRunExtension, final_state: FinalState) -> Hist
     HistoryExtension {
         planned: live.planned,
         overrides: live.overrides.clone(),
+        secret_input: live.secret_input,
         dismissed: live.child.is_some() && final_state == FinalState::Dead,
         workflow: live.workflow,
         resumes: live.resumption.as_ref().map(|resumption| resumption.from),
         store: live.store,
         store_from: live.store_from,
         first_number: live.first_number,
+        free_retries: live.free_retries,
         parks: live.parks,
         input_revision: live.input_revision,
         outcome_unknown: live.outcome_unknown,

@@ -1,6 +1,8 @@
 //! The steps in the life of a run that concern its gate: declaration, start, failure and retry, and the timers that
 //! reopen throttled keys. Which run may start is decided by the gate index.
 
+pub(crate) mod breakers;
+
 use std::sync::Arc;
 
 use raftsman_domain::{
@@ -115,7 +117,7 @@ pub(crate) fn prepare_step(
     (group, gate): (&NodeGroup, &JobGate),
 ) -> Result<Result<(), String>, BaseError> {
     let existing = change.gate(group, &gate.name)?.map(|row| row.limits);
-    let Some(limits) = existing.or(gate.limits) else {
+    let Some(limits) = existing.or(gate.limits.map(|declared| declared.replacing(None))) else {
         let unknown = Rejection::UnknownGate(group.clone(), gate.name.clone());
         return Ok(Err(format!("{unknown}; create it and retry the workflow")));
     };
@@ -137,8 +139,12 @@ pub(crate) fn inherited(change: &Change<'_>, parent: &ActiveRun) -> Result<Optio
     Ok(found.map(|(gate, _)| Box::new(JobGate::new(gate.name.clone(), gate.key.clone()))))
 }
 
-/// Takes the tokens for a start, and records the start for fairness. The indexes must be current.
-pub(crate) fn on_start(change: &mut Change<'_>, live: &ActiveRun, start: Position) -> Result<(), BaseError> {
+/// Takes the tokens for a start, and records the start for fairness and as a probe. The indexes must be current.
+pub(crate) fn on_start(
+    change: &mut Change<'_>,
+    (run, live): (RunId, &ActiveRun),
+    start: Position,
+) -> Result<(), BaseError> {
     let Some((gate, row)) = gate_of(change, live)? else { return Ok(()) };
     let (group, now) = (&live.node_group, change.now());
     if live.extension.is_workflow && row.limits.hold == GateHold::Execution {
@@ -159,6 +165,9 @@ pub(crate) fn on_start(change: &mut Change<'_>, live: &ActiveRun, start: Positio
     if let Some(rate) = row.limits.rate_of(&key_row.limits) {
         key_row.bucket.take(rate, now);
     }
+    if let Some(breaker) = &mut key_row.extension.breaker {
+        breaker.on_start((live.priority, live.queue_time(), run), now);
+    }
     put_key(change, (group, &gate.name, &gate.key), key_row)
 }
 
@@ -168,12 +177,18 @@ pub(crate) fn on_start(change: &mut Change<'_>, live: &ActiveRun, start: Positio
 pub(crate) fn on_run_ended(
     change: &mut Change<'_>,
     (run, live): (RunId, &ActiveRun),
-    final_state: FinalState,
+    (final_state, is_dismissed): (FinalState, bool),
 ) -> Result<Option<Arc<RunGate>>, BaseError> {
-    let found =
-        gate_of(change, live)?.filter(|(_, row)| row.limits.ordered && live.extension.child.is_none());
+    let found = gate_of(change, live)?;
+    // A workflow that holds a permit has no executions of its own, but it can be a probe.
+    if let Some(((_, row), parent)) = found.as_ref().zip(live.parent_state())
+        && (row.limits.hold, final_state) == (GateHold::Run, FinalState::Succeeded)
+    {
+        breakers::on_success(change, live, parent.since)?;
+    }
+    let found = found.filter(|(_, row)| row.limits.ordered && live.extension.child.is_none());
     let Some((gate, row)) = found else { return Ok(None) };
-    if final_state == FinalState::Failed && is_ended_by_suspension(change, run, live)? {
+    if is_dismissed || final_state == FinalState::Failed && is_ended_by_suspension(change, run, live)? {
         return Ok(Some(Arc::clone(gate)));
     }
     let failed = match final_state {
@@ -293,7 +308,7 @@ pub(crate) fn prevents_overlap(change: &Change<'_>, run: RunId, new: &ActiveRun)
         && change.active_runs(run.job)?.iter().all(|(_, other)| other.shares_gate_key_with(new)))
 }
 
-/// Reopens throttled gates and keys, and deletes the rows of idle keys. Returns the number of timers, at most `budget`.
+/// Reopens throttled gates and keys, advances breakers, and deletes the rows of idle keys. Returns the number of timers, at most `budget`.
 pub(crate) fn expire_timers(change: &mut Change<'_>, budget: usize) -> Result<usize, BaseError> {
     let (now, mut handled) = (change.now(), 0);
     for (group, name, timer) in change.indexes().gates().due(now).take(budget) {
@@ -307,6 +322,11 @@ pub(crate) fn expire_timers(change: &mut Change<'_>, budget: usize) -> Result<us
             (GateTimer::ReopenGate, None) => {}
             (GateTimer::ReopenKey(key), _) => edit_key(change, (group, name, &key), |row| {
                 row.bucket = row.bucket.reopened(limits.rate_of(&row.limits), now);
+            })?,
+            (GateTimer::Breaker { key, active_runs }, _) => edit_key(change, (group, name, &key), |row| {
+                let state = row.extension.breaker.take();
+                row.extension.breaker =
+                    state.and_then(|state| state.at(limits.breaker.as_ref(), active_runs, now)).map(Box::new);
             })?,
             (GateTimer::ExpireKey(key), _) => change.delete(Key::gate_key(group, name, &key))?,
         }

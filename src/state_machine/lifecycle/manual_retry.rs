@@ -39,6 +39,7 @@ pub(crate) fn create(
         overrides,
         resumption,
         gate: gate.clone(),
+        secret_input: original.extension.secret_input && planned.is_some(),
         ..ActiveRunExtension::default()
     };
     let created = manual_run::create(change, run.job, job, extension)?;

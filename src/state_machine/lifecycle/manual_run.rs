@@ -65,14 +65,26 @@ pub(crate) fn create(
     if is_queued {
         new_run.state = ActiveState::QUEUED;
     }
-    let ActiveRunExtension { planned, resolves, overrides, resumption, gate, .. } = extension;
+    let ActiveRunExtension { planned, resolves, overrides, resumption, gate, secret_input, .. } = extension;
+    let secret_input =
+        (secret_input || job.spec.extension.secret_payload) && (overrides.is_some() || resumption.is_some());
     let is_workflow = new_run.extension.is_workflow || resumption.is_some();
     let fresh = ActiveRunExtension::clone(&new_run.extension);
     let gate = gate_of(&job.spec, overrides.as_deref())
         .map(|new| gate.filter(|original| original.is_same_key(&new)).unwrap_or(new));
-    new_run.extension =
-        ActiveRunExtension { planned, resolves, overrides, resumption, is_workflow, gate, ..fresh }.into();
+    new_run.extension = ActiveRunExtension {
+        planned,
+        resolves,
+        overrides,
+        resumption,
+        is_workflow,
+        gate,
+        secret_input,
+        ..fresh
+    }
+    .into();
     routing::follow_request(change, &mut new_run, &job.spec);
+    gates::breakers::follow_retries(change, &mut new_run, &job.spec);
     new_run.periodic = periodic.is_some();
     new_run.start_by = new_run.start_by.filter(|_| has_start_deadline(&job.spec, &new_run));
     let is_held = job.suspended.is_some() && job.spec.is_on_demand();

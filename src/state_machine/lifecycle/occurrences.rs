@@ -265,6 +265,7 @@ impl Settler {
         let is_ready = matches!(state, ActiveState::Ready { .. });
         let mut live = start::new_run(now, &self.spec, (self.revision, self.row.revision), scheduled, state);
         super::routing::follow_request(change, &mut live, &self.spec);
+        super::gates::breakers::follow_retries(change, &mut live, &self.spec);
         if !delay.is_zero() {
             (live.extension.delay, live.start_by) = (delay, live.start_by.map(|start_by| start_by + delay));
         }

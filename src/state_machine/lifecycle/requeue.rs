@@ -1,28 +1,37 @@
 //! Handles executions that end without a result because they are reclaimed or returned. The run becomes ready
 //! again, or ends if it may not have another attempt.
 
-use raftsman_domain::RunId;
+use raftsman_domain::{RunId, SessionId, Timestamp};
 
 use crate::lifecycle::checkpoints::{at_most_once, parking};
 use crate::lifecycle::end::{self, RunEnd};
+use crate::lifecycle::gates::breakers;
 use crate::lifecycle::{revision, suspension};
 use crate::schema::command::ReclaimReason;
 use crate::schema::effect::Effect;
-use crate::schema::level::COMPOSITION;
+use crate::schema::level::{COMPOSITION, Rule};
 use crate::schema::limits::ATTEMPTS_RETAINED;
-use crate::schema::row::{ActiveRun, ActiveState, Attempt, AttemptEnd, FinalState, SkipReason, StopReason};
+use crate::schema::row::{
+    ActiveRun, ActiveState, Attempt, AttemptEnd, FinalState, SkipReason, StopReason, TrackerRow,
+};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
+
+const TIMEOUT_IGNORED: &str = "did not stop after its run timeout";
 
 /// Reclaims the current execution of a run, if it has one.
 pub(crate) fn reclaim(change: &mut Change<'_>, run: RunId, reason: ReclaimReason) -> Result<(), BaseError> {
     let Some(live) = change.active_run(run)? else { return Ok(()) };
-    let Some((execution, session)) = live.execution() else { return Ok(()) };
+    let ActiveState::Executing { execution, session, since, .. } = live.state else { return Ok(()) };
     let mut live = ActiveRun::clone(&live);
+    record_loss_on_neighbours(change, session)?;
     change.effect(Effect::Terminate { session, execution, run });
     change.count(&live.node_group, |group| group.reclaimed += 1)?;
     end_attempt(change, &mut live, AttemptEnd::Reclaimed(reason), String::new());
     live.reclaims += 1;
+    if reason == ReclaimReason::TimedOut {
+        breakers::on_failure(change, (run, &live), TIMEOUT_IGNORED)?;
+    }
     let reclaims_max = change.limits().reclaims_max;
     let dead = live.recent_reclaims() > reclaims_max;
     match live.stop {
@@ -44,17 +53,48 @@ pub(crate) fn reclaim(change: &mut Change<'_>, run: RunId, reason: ReclaimReason
             live,
             RunEnd::without_result(FinalState::Failed, "a newer revision of the job came"),
         ),
-        None if reason == ReclaimReason::TimedOut => end::end_run(
-            change,
-            run,
-            live,
-            RunEnd::without_result(FinalState::Dead, "did not stop after its run timeout"),
-        ),
+        None if reason == ReclaimReason::TimedOut => {
+            end::end_run(change, run, live, RunEnd::without_result(FinalState::Dead, TIMEOUT_IGNORED))
+        }
         None if dead => {
-            let error = format!("reclaimed more than {reclaims_max} times");
+            let mut error = format!("reclaimed more than {reclaims_max} times");
+            if Rule::ReclaimErrorsMentionNeighbours.applies_at(change.feature_level()) {
+                error += describe_neighbours(change, session, since);
+            }
             end::end_run(change, run, live, RunEnd::without_result(FinalState::Dead, error))
         }
         None => make_ready(change, run, live),
+    }
+}
+
+/// The TaskTrackers of a crashed process are replaced one after another. Without this record, a run of the last one would appear
+/// to have been alone.
+fn record_loss_on_neighbours(change: &mut Change<'_>, session: SessionId) -> Result<(), BaseError> {
+    let (indexes, now) = (change.indexes(), Some(change.now()));
+    let busy: Vec<_> = indexes.neighbours(session).filter(|other| indexes.executing_on(*other) > 0).collect();
+    for neighbour in busy {
+        if let Some((group, identity, row)) = change.online(neighbour)?
+            && row.extension.neighbour_lost != now
+        {
+            let mut row = TrackerRow::clone(&row);
+            row.extension.neighbour_lost = now;
+            change.put_tracker(&group, &identity, row)?;
+        }
+    }
+    Ok(())
+}
+
+/// Says whether the execution that started at `since` was alone. The indexes still show the state before this command.
+fn describe_neighbours(change: &Change<'_>, session: SessionId, since: Timestamp) -> &'static str {
+    let indexes = change.indexes();
+    let tracker = indexes.tracker_of(session).map(|row| row.extension.clone()).unwrap_or_default();
+    let is_alone = indexes.executing_on(session) == 1
+        && indexes.neighbours(session).all(|other| indexes.executing_on(other) == 0)
+        && tracker.neighbour_lost < Some(since);
+    match (is_alone, tracker.process) {
+        (false, _) => "; the last time it was not running alone, so another job may have crashed its process",
+        (true, 0) => "; the last time it was running alone on its TaskTracker",
+        (true, _) => "; the last time it was running alone in its process",
     }
 }
 

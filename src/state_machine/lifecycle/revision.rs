@@ -134,6 +134,7 @@ pub(crate) fn adopt(change: &Change<'_>, live: &mut ActiveRun, spec: &JobSpec, r
     }
     live.extension.route.clone_from(&spec.extension.route);
     super::routing::follow_request(change, live, spec);
+    super::gates::breakers::follow_retries(change, live, spec);
     live.priority = spec.priority;
     live.feedback_to = spec.feedback_group().cloned();
     live.start_by = spec

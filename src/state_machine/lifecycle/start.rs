@@ -2,6 +2,7 @@
 
 pub(crate) mod first_time;
 pub(crate) mod position;
+pub(crate) mod quarantine;
 pub(crate) mod resubmission;
 pub(crate) mod shard_deadline;
 
@@ -161,6 +162,7 @@ fn create_one_shot_run(
     let revisions = (from.revision, from.schedule_revision);
     let mut live = new_run(change.now(), spec, revisions, due, state);
     routing::follow_request(change, &mut live, spec);
+    gates::breakers::follow_retries(change, &mut live, spec);
     gates::on_submit(change, run, &mut live)?;
     if run.number > 0 && spec.schedule == Schedule::RealTime {
         gates::on_replacement(change, run, &mut live)?;

@@ -351,7 +351,7 @@ impl Rows<'_> {
 }
 
 /// Converts a stored line. The caller fills in the TaskTracker from the run's attempts.
-fn stored_line(row: (Key, Row)) -> Option<LogView> {
+pub(crate) fn stored_line(row: (Key, Row)) -> Option<LogView> {
     let (Key::JobLog(run, position), Row::JobLog(row)) = row else { return None };
     let event = match row.kind {
         JobLogKind::Biz { level, text } => LogEvent::Biz(level, text),
@@ -369,12 +369,41 @@ fn stored_line(row: (Key, Row)) -> Option<LogView> {
     })
 }
 
+impl ActiveRun {
+    /// Returns the overrides for display. A payload that was secret when it was given is empty.
+    pub fn shown_overrides(&self) -> Option<Arc<RunOverrides>> {
+        let overrides = self.extension.overrides.clone();
+        if self.extension.secret_input { overrides.map(with_empty_payload) } else { overrides }
+    }
+}
+
+impl HistoryRow {
+    /// See [`ActiveRun::shown_overrides`].
+    pub fn shown_overrides(&self) -> Option<Arc<RunOverrides>> {
+        let overrides = self.extension.overrides.clone();
+        if self.extension.secret_input { overrides.map(with_empty_payload) } else { overrides }
+    }
+}
+
+fn with_empty_payload(mut overrides: Arc<RunOverrides>) -> Arc<RunOverrides> {
+    Arc::make_mut(&mut overrides).payload.iter_mut().for_each(bytes::Bytes::clear);
+    overrides
+}
+
 impl RunView {
-    /// Returns the input that the run's trigger replaced.
-    pub fn overrides(&self) -> Option<&RunOverrides> {
+    /// Returns the input that the run's trigger replaced, as [`ActiveRun::shown_overrides`] does.
+    pub fn shown_overrides(&self) -> Option<Arc<RunOverrides>> {
         match &self.state {
-            RunState::Active(active) => active.extension.overrides.as_deref(),
-            RunState::Ended(row) => row.extension.overrides.as_deref(),
+            RunState::Active(active) => active.shown_overrides(),
+            RunState::Ended(row) => row.shown_overrides(),
+        }
+    }
+
+    /// Whether the run's input is secret, whatever its job says now.
+    pub fn has_secret_input(&self) -> bool {
+        match &self.state {
+            RunState::Active(active) => active.extension.secret_input,
+            RunState::Ended(row) => row.extension.secret_input,
         }
     }
 

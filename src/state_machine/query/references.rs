@@ -104,6 +104,7 @@ pub fn pending_declarations<'a>(
         let is_listed = pending.iter().any(|it| (it.group, it.name) == (group, &gate.name));
         let Some(limits) = gate.limits.filter(|_| !is_listed) else { continue };
         let current = gate_row(get, group, &gate.name)?;
+        let limits = limits.replacing(current.as_ref().map(|row| &row.limits));
         let differs = |row: &GateRow| row.declared && row.limits != limits && row.limits.has_mode_of(&limits);
         if current.as_deref().is_none_or(differs) {
             pending.push(Declaration { group, name: &gate.name, limits, current });

@@ -17,6 +17,19 @@ pub struct RevisionView {
     pub spec: Arc<JobSpec>,
     /// The change that created the revision. `None` for the oldest retained revision.
     pub change: Option<Arc<RevisionRow>>,
+    /// Whether this or a later revision has `secret_payload`. The flag may have been set for a payload that was already stored.
+    pub is_secret: bool,
+}
+
+impl RevisionView {
+    /// Returns the specification to show or to restore, which has `secret_payload` if the revision is secret.
+    pub fn protected_spec(&self) -> JobSpec {
+        let mut spec = JobSpec::clone(&self.spec);
+        if self.is_secret {
+            spec.extension.secret_payload = true;
+        }
+        spec
+    }
 }
 
 impl Rows<'_> {
@@ -27,13 +40,14 @@ impl Rows<'_> {
         job: &JobRow,
         oldest: u32,
     ) -> Result<Vec<RevisionView>, BaseError> {
-        let mut revisions = Vec::new();
+        let (mut revisions, mut is_secret) = (Vec::new(), false);
         let mut next_spec = Some(Arc::clone(&job.spec));
         for number in (oldest.max(1)..=job.revision).rev() {
             let Some(spec) = next_spec.take() else { break };
             let change = self.revision(id, number)?;
             next_spec = change.as_ref().map(|change| Arc::clone(&change.previous));
-            revisions.push(RevisionView { number, spec, change });
+            is_secret |= spec.extension.secret_payload;
+            revisions.push(RevisionView { number, spec, change, is_secret });
         }
         Ok(revisions)
     }

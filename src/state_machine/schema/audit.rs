@@ -113,6 +113,8 @@ pub enum GroupAuditEvent {
     /// This many feedback items were queued for delivery again.
     FeedbackRetried(u32),
     FeedbackDropped(u32),
+    /// This many jobs that had never started were cancelled.
+    WaitingCancelled(u32),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -219,6 +221,7 @@ impl AuditEvent {
                 GroupAuditEvent::Deleted => "group delete",
                 GroupAuditEvent::FeedbackRetried(_) => "feedback retry",
                 GroupAuditEvent::FeedbackDropped(_) => "feedback drop",
+                GroupAuditEvent::WaitingCancelled(_) => "job cancel",
             },
             AuditEvent::TaskTracker(_, _, event) => match event {
                 TaskTrackerAuditEvent::Drained { .. } => "tasktracker drain",

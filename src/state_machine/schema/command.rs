@@ -19,7 +19,7 @@ use super::alarm::{AlarmReading, AlarmTransition};
 use super::audit::Note;
 use super::calendar::SetCalendar;
 use super::checkpoint::{Signal, WriteCheckpoint};
-use super::extension::{CompletionExtension, NotifiedExtension, PlanExtension};
+use super::extension::{CompletionExtension, NotifiedExtension, OnlineExtension, PlanExtension};
 use super::gate::ChangeGate;
 use super::guard::Guard;
 use super::job_alarm::SetJobAlarms;
@@ -105,6 +105,7 @@ pub enum Command {
     RetryFromStart(Retry),
     Conditional(Conditional),
     Overtake(Overtake),
+    CancelWaiting(CancelWaiting),
 }
 
 /// The idempotency key by which a retry of a mutating request is recognised.
@@ -170,6 +171,31 @@ pub struct Cancel {
     pub job: JobRef,
     /// Written to the job log; at most [`super::limits::REASON_CHARS_MAX`] characters.
     pub reason: String,
+}
+
+/// Cancels those of the runs that are still the only run of a one-shot job of the node group, and have never started.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CancelWaiting {
+    pub node_group: NodeGroup,
+    /// At most [`super::limits::CANCEL_WAITING_MAX`].
+    pub runs: Vec<RunId>,
+    /// The cluster time of the sweep's first read. A job that was changed after it is spared.
+    pub began: Timestamp,
+    /// Where the sweep continues. The reply repeats it, so that a retried request continues at the same place.
+    pub next: Option<SweepCursor>,
+    /// Written to the job log; at most [`super::limits::REASON_CHARS_MAX`] characters.
+    pub reason: String,
+}
+
+/// The progress of a sweep over the active runs, which takes one [`CancelWaiting`] for each batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct SweepCursor {
+    /// The last run that was examined.
+    pub after: RunId,
+    /// The lowest id of the jobs that were submitted after the sweep's first read.
+    pub end: JobId,
+    /// The cluster time of that read.
+    pub began: Timestamp,
 }
 
 /// Stops the current execution of a run. The run gets no further attempt.
@@ -305,7 +331,7 @@ pub struct SetSlots {
 }
 
 /// Registers a TaskTracker that connected to a leader that does not know its session.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrackerOnline {
     pub node_group: NodeGroup,
     pub identity: Identity,
@@ -318,6 +344,28 @@ pub struct TrackerOnline {
     /// The executions that the TaskTracker is running or whose results are unacknowledged. All other
     /// executions of its previous session are reclaimed.
     pub held_executions: Vec<ExecutionId>,
+    #[serde(skip)]
+    pub extension: OnlineExtension,
+}
+
+/// Omits an unused extension, because the golden files record this text.
+impl std::fmt::Debug for TrackerOnline {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let TrackerOnline { node_group, identity, incarnation, capacity, kinds, held_executions, extension } =
+            self;
+        let mut shown = f.debug_struct("TrackerOnline");
+        shown
+            .field("node_group", node_group)
+            .field("identity", identity)
+            .field("incarnation", incarnation)
+            .field("capacity", capacity)
+            .field("kinds", kinds)
+            .field("held_executions", held_executions);
+        if *extension != OnlineExtension::default() {
+            shown.field("extension", extension);
+        }
+        shown.finish()
+    }
 }
 
 /// Registers a TaskTracker that offers labels.

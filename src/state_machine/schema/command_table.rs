@@ -10,14 +10,14 @@
 //! | `scope` | `Target` | The command acts on one job, which must be in the token's scope | `Command::target_job` |
 //! | `scope` | `Custom` | The command has its own scope check | `Command::target_job` and `scope_guard.rs` |
 
-use raftsman_domain::AlarmRule;
 use raftsman_domain::extension::Extension as _;
+use raftsman_domain::{AlarmRule, AlarmSubject};
 
 use super::command::{JobRef, RequestKey, RetryTarget, RunRef, SetAlarms, Update};
 use super::job_set::JobDefinition;
 use super::level::{
     AUDIT, BACKUPS, CHECKPOINTS, COMPOSITION, DEDUP, EXTENSIONS, FIRST, GATES, HEALTH, JOB_SETS, PURGE,
-    SCHEDULE_SETS, TOKENS, URL_JOBS, WORKFLOWS,
+    SCHEDULE_SETS, TOKENS, URL_JOBS, V0_1_3, WORKFLOWS,
 };
 use super::token::SetToken;
 use super::workflow::RetrySteps;
@@ -106,7 +106,7 @@ command_table! {
     Cancel             3    FIRST       No            Request     OwnKey         Yes    Target;
     Terminate          4    FIRST       No            Request     OwnKey         Yes    Target;
     Retry              5    FIRST       Yes           Request     OwnKey         Yes    Target;
-    TrackerOnline      6    FIRST       No            Completion  Unneeded       No     No;
+    TrackerOnline      6    FIRST       Yes           Completion  Unneeded       No     No;
     TrackerOffline     7    FIRST       No            Completion  Unneeded       No     No;
     Dispatch           8    FIRST       No            Completion  Unneeded       No     No;
     Return             9    FIRST       No            Completion  Unneeded       No     No;
@@ -155,7 +155,7 @@ command_table! {
     SetJobAlarms       65   JOB_SETS    Yes           Completion  Unneeded       No     No;
     Emit               66   WORKFLOWS   Yes           Request     Unneeded       No     No;
     RetrySteps         67   WORKFLOWS   No            Request     OwnKey         Yes    Target;
-    TrackerOnlineWith  68   WORKFLOWS   No            Completion  Unneeded       No     No;
+    TrackerOnlineWith  68   WORKFLOWS   Yes           Completion  Unneeded       No     No;
     ChangeGate         69   GATES       Yes           Request     Wrapped        Yes    No;
     SetCalendar        70   GATES       Yes           Request     Wrapped        Yes    No;
     StopWorkflow       75   COMPOSITION No            Request     OwnKey         Yes    Target;
@@ -167,6 +167,8 @@ command_table! {
     // `Conditional` is audited if the command that it wraps is.
     Conditional        90   URL_JOBS    No            Request     OwnKey         No     No;
     Overtake           91   URL_JOBS    No            Completion  Unneeded       No     No;
+    // The API checks the node group that it names, and denies it to a token that is limited to some kinds.
+    CancelWaiting      130  V0_1_3      No            Request     Wrapped        Yes    No;
 }
 
 /// The leader's admission queues, the most urgent first.
@@ -204,6 +206,16 @@ enum Audit {
     No,
 }
 
+impl RequestKey {
+    /// The feature level that the length of the request id needs; 0 if every release accepts it.
+    pub fn level(&self) -> u32 {
+        match self {
+            RequestKey::Id { id, .. } => id.level(),
+            RequestKey::None | RequestKey::Session { .. } => 0,
+        }
+    }
+}
+
 impl Command {
     /// The lowest feature level at which this command, with the fields that it uses, may be in the log.
     pub fn level(&self) -> u32 {
@@ -220,7 +232,9 @@ impl Command {
             Command::SetLimits(set) => {
                 set.limits.level().max(set.expected.as_ref().map_or(FIRST, |limits| limits.level()))
             }
-            Command::SilenceAlarm(silence) => level_of_rule(silence.rule),
+            Command::SilenceAlarm(silence) => {
+                level_of_rule(silence.rule).max(silence.subject.as_ref().map_or(FIRST, AlarmSubject::level))
+            }
             Command::SetAlarms(SetAlarms { changes }) => {
                 changes.iter().map(|change| level_of_rule(change.rule)).max().unwrap_or(FIRST)
             }
@@ -250,6 +264,8 @@ impl Command {
             Command::Complete(complete) => {
                 complete.results.iter().map(|result| result.extension.level()).max().unwrap_or(FIRST)
             }
+            Command::TrackerOnline(online) => online.extension.level(),
+            Command::TrackerOnlineWith(it) => it.online.extension.level(),
             Command::Emit(emit) => emit.steps.as_ref().map_or(FIRST, |steps| steps.level()),
             Command::Deduplicated(deduplicated) => deduplicated.inner.level(),
             Command::Audited(audited) => audited.inner.level(),
@@ -258,7 +274,8 @@ impl Command {
             | Command::Update(Update { patch: None, .. })
             | commands_with!(field_levels, No) => FIRST,
         };
-        self.kind().properties().level.max(of_fields)
+        let of_key = self.request_key().map_or(FIRST, |key| key.level());
+        self.kind().properties().level.max(of_fields).max(of_key)
     }
 
     /// The key by which a retry of the command is recognised, if it has one.

@@ -38,6 +38,10 @@ extension! {
         [tag 9, level 9] route: Option<Box<Route>> = None,
         /// The gate and key. They no longer change once the run has begun.
         [tag 10, level 10] gate: Option<Arc<RunGate>> = None,
+        /// For a run with a gate: whether it has retries left, so that a breaker prefers it as a probe.
+        [tag 135, level 19] can_retry: bool = false,
+        /// The number of failed executions that used no retry, because a breaker held the run's key.
+        [tag 136, level 19] free_retries: u32 = 0,
         /// How long after its scheduled time the run may start, because of its job's spread.
         [tag 11, level 10] delay: Millis = Millis::new(0),
         /// Set until a child is approved: the deadline for that, or [`Timestamp::MAX`] if there is none.
@@ -82,6 +86,8 @@ extension! {
         [tag 110, level 19] yielded_key: Option<Box<(NodeGroup, TaskId)>> = None,
         /// The cancelled run that keeps this one from starting, because it has yielded the task key of this run's job.
         [tag 111, level 19] awaited_run: Option<RunId> = None,
+        /// Whether the run's overrides, or the steps that it continues, stay secret even if its job no longer has `secret_payload`.
+        [tag 125, level 19] secret_input: bool = false,
     }
 }
 
@@ -143,7 +149,7 @@ extension! {
         [tag 1, level 7] planned: Option<Timestamp> = None,
         /// The number of the latest run that retried this one.
         [tag 2, level 7] retried_by: Option<u64> = None,
-        /// Whether an operator dismissed this run. A dead child is always dismissed, because its root stands for it.
+        /// Whether an operator or the TaskTracker dismissed this run. A dead child is always dismissed, because its root stands for it.
         [tag 3, level 7] dismissed: bool = false,
         /// A retry ended without having started, so the job log's record of a retry does not count.
         [tag 4, level 7] retry_withdrawn: bool = false,
@@ -155,6 +161,8 @@ extension! {
         [tag 7, level 9] resumes: Option<u64> = None,
         /// For a run of an ordered gate: its key, and its position if it was a retry itself.
         [tag 8, level 10] gate: Option<Arc<RunGate>> = None,
+        /// See [`ActiveRunExtension::free_retries`].
+        [tag 136, level 19] free_retries: u32 = 0,
         /// For a run of a deleted workflow: the node, slot and index of the next child to delete.
         [tag 20, level 13] deletion_cursor: Option<(Position, u32, u32)> = None,
         /// When the run started its steps.
@@ -182,6 +190,8 @@ extension! {
         [tag 85, level 18] pending_edit: Option<Box<super::workflow::PendingEdit>> = None,
         /// Whether an operator has dismissed the pending edit of a successful run.
         [tag 86, level 18] edit_dismissed: bool = false,
+        /// See [`ActiveRunExtension::secret_input`].
+        [tag 125, level 19] secret_input: bool = false,
     }
 }
 
@@ -210,6 +220,28 @@ extension! {
     pub struct CompletionExtension {
         /// The origin of the error, if the execution has failed.
         [tag 60, level 18] error_origin: Option<Arc<ErrorOrigin>> = None,
+        /// Whether the TaskTracker has dismissed the failure as expected.
+        [tag 125, level 19] dismissed: bool = false,
+    }
+}
+
+extension! {
+    /// Further fields of [`TrackerOnline`](super::command::TrackerOnline).
+    pub struct OnlineExtension {
+        /// The number that the TaskTrackers of one process share. With 0, a TaskTracker that keeps its session keeps its number.
+        [tag 120, level 19] process: u64 = 0,
+    }
+}
+
+extension! {
+    /// Further fields of a [`TrackerRow`](super::row::TrackerRow). They end with its session.
+    pub struct TrackerExtension {
+        /// The number of its process, or 0 if that is unknown. Whoever knows it can hold the process back, so no API returns it.
+        [tag 120, level 19] process: u64 = 0,
+        /// When its latest suspected poison job, or the series to which that belongs, began to hold back the process.
+        [tag 121, level 19] holds_since: Option<Timestamp> = None,
+        /// When an execution of another TaskTracker of its process was last reclaimed while this one had executions.
+        [tag 122, level 19] neighbour_lost: Option<Timestamp> = None,
     }
 }
 

@@ -61,7 +61,8 @@ impl JobDefinition {
 
     /// The lowest feature level that knows every field in use.
     pub fn level(&self) -> u32 {
-        self.spec.level().max(self.extension.level())
+        let of_fallbacks = self.extension.fallback_gates.iter().map(|(.., limits)| limits.level());
+        of_fallbacks.fold(self.spec.level().max(self.extension.level()), u32::max)
     }
 }
 

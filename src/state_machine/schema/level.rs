@@ -134,8 +134,18 @@ pub enum Rule {
     // The rules from here on belong to level 19.
     /// A submit whose task key belongs to a cancelled job that is still executing creates a job that waits for that execution.
     SubmitsFollowCancelledJobs,
+    /// A gate can have a circuit breaker, for which a gated run records whether it has retries left.
+    GatesHaveBreakers,
     /// A run whose request has `retry_statuses`, `expect_body` or `log_response` goes only to a TaskTracker that knows them.
     RequestsNeedAWorkerOfTheirVersion,
+    /// A result can dismiss its failure, which then raises no alarm and halts no key.
+    ResultsCanBeDismissed,
+    /// A TaskTracker registers its process, and a quarantine holds back the other node groups of that process.
+    QuarantinesCoverTheProcess,
+    /// The error of a run that is reclaimed too often says whether it was running alone.
+    ReclaimErrorsMentionNeighbours,
+    /// A submit that continues a schedule acts as an update also if the old or the new schedule is a cron expression.
+    ContinuedSchedulesKeepTheirRuns,
 }
 
 impl Rule {

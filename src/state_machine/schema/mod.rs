@@ -28,5 +28,5 @@ pub mod target;
 pub mod token;
 pub mod workflow;
 
-pub use flow_control::{calendar, gate, position};
+pub use flow_control::{breaker, calendar, gate, position};
 pub use job_set::schedule_set;

@@ -11,6 +11,7 @@ use raftsman_domain::{
 use serde::{Deserialize, Serialize};
 
 use super::checkpoint::CheckpointReply;
+use super::command::SweepCursor;
 use super::job_set::AppliedJob;
 use super::limits::{ACTIVE_RUNS_MAX, DEAD_RUN_LOOKBACK};
 use super::row::FinalState;
@@ -51,6 +52,7 @@ pub enum Reply {
     Checkpointed(CheckpointReply),
     /// The signal was stored for this run.
     Signalled(RunId),
+    Swept(SweepReply),
 }
 
 impl Reply {
@@ -92,6 +94,13 @@ pub enum CancelReply {
     /// The job had already finished in this state.
     AlreadyFinished(JobId, FinalState),
     NotFound,
+}
+
+/// The result of one `CancelWaiting`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct SweepReply {
+    pub cancelled: u32,
+    pub next: Option<SweepCursor>,
 }
 
 /// The result of an operation on a job. docs/guides/jobs.md shows when each one occurs.

@@ -18,13 +18,13 @@ use super::calendar::CalendarRow;
 use super::checkpoint::{CheckpointRow, SignalRow, StoreRow};
 use super::command::{Fingerprint, OfflineReason, ReclaimReason, RequestKey};
 use super::extension::{
-    ActiveRunExtension, GroupExtension, HistoryExtension, MetaExtension, PeriodicExtension,
+    ActiveRunExtension, GroupExtension, HistoryExtension, MetaExtension, PeriodicExtension, TrackerExtension,
 };
 use super::finished_index::FinishedRow;
 use super::gate::{GateKeyRow, GateRow};
 use super::job_set::{AppliedJob, SetMemberRow};
 use super::limits::{AddedLimits, Limits};
-use super::reply::{CancelReply, OperationReply, Rejection, SubmitReply, UpdateReply};
+use super::reply::{CancelReply, OperationReply, Rejection, SubmitReply, SweepReply, UpdateReply};
 use super::revision::RevisionRow;
 use super::run_summary::RunSummaryRow;
 use super::stats::{GroupStats, JobTrackerStats, TrackerStats};
@@ -503,7 +503,7 @@ impl Requester {
 }
 
 /// A TaskTracker, keyed by node group and identity.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TrackerRow {
     pub session: SessionId,
     pub incarnation: u64,
@@ -517,6 +517,30 @@ pub struct TrackerRow {
     pub drained: Option<Drained>,
     /// The concurrency override, if an operator set one. Like `drained`, it survives restarts.
     pub slots: Option<u32>,
+    #[serde(skip)]
+    pub extension: TrackerExtension,
+}
+
+/// Omits an unused extension, because the golden files record this text.
+impl std::fmt::Debug for TrackerRow {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let TrackerRow { session, incarnation, state, since, capacity, kinds, drained, slots, extension } =
+            self;
+        let mut shown = f.debug_struct("TrackerRow");
+        shown
+            .field("session", session)
+            .field("incarnation", incarnation)
+            .field("state", state)
+            .field("since", since)
+            .field("capacity", capacity)
+            .field("kinds", kinds)
+            .field("drained", drained)
+            .field("slots", slots);
+        if *extension != TrackerExtension::default() {
+            shown.field("extension", extension);
+        }
+        shown.finish()
+    }
 }
 
 /// Who paused a node group or drained a TaskTracker, when and why.
@@ -707,6 +731,8 @@ pub enum StoredReply {
     Pruned(Vec<bool>),
     /// This variant exists from feature level 16 on.
     Signalled(RunId),
+    /// This variant exists from feature level 19 on.
+    Swept(SweepReply),
 }
 
 /// A stored reply, keyed by client session and sequence number.

@@ -301,6 +301,7 @@ fn payload_bytes(row: &Row) -> usize {
             | crate::schema::row::StoredReply::Terminating(_)
             | crate::schema::row::StoredReply::Retried(_)
             | crate::schema::row::StoredReply::Signalled(_)
+            | crate::schema::row::StoredReply::Swept(_)
             | crate::schema::row::StoredReply::Operation(_)
             | crate::schema::row::StoredReply::Updated(_)
             | crate::schema::row::StoredReply::Rejected(_)

@@ -9,7 +9,7 @@ at 3000 dispatch w1 1 -> push 7.0 of 3.0/0 due 1000 attempt 3 retries 0 reclaims
 at 4000 reclaim 7.0 silent -> ok, terminate 7.0 on 1.0, 3.0/0 dead
 show job 3.0
     | killer rev 1 has ended
-    | 3.0/0 due 1000 rev 1 dead at 4000 executions 3 retries 0 reclaims 3 [3.1 TrackerSilent, 5.0 TrackerSilent, 7.0 TrackerSilent] error "reclaimed more than 2 times"
+    | 3.0/0 due 1000 rev 1 dead at 4000 executions 3 retries 0 reclaims 3 [3.1 TrackerSilent, 5.0 TrackerSilent, 7.0 TrackerSilent] error "reclaimed more than 2 times; the last time it was running alone on its TaskTracker"
 show group trade
     | Group(GroupRow { submitted: 1, dispatched: 3, succeeded: 0, failed: 0, dead: 1, cancelled: 0, skipped: 0, retried: 0, reclaimed: 3, stale: 0, exe_success: 0, exe_failed: 0, exe_later: 0, exe_exception: 0, log_lines_dropped: 0, retained: 1, extension: {} })
 

@@ -65,6 +65,7 @@ impl Fixture {
             capacity: SLOTS,
             kinds: Vec::new(),
             held_executions: Vec::new(),
+            extension: Default::default(),
         }));
         let Reply::Online(session) = reply else { panic!("{reply:?}") };
         session

@@ -1,6 +1,7 @@
 //! Tests of the state machine: scripted scenarios, golden bytes, comparison with a reference model, and I/O
 //! budgets.
 
+mod admin_calls;
 mod alarm_model;
 mod arbitrary;
 mod bounds;

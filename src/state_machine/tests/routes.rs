@@ -42,6 +42,7 @@ impl Fixture {
             capacity: 256,
             kinds,
             held_executions: Vec::new(),
+            extension: Default::default(),
         };
         let reply = self.run(if labels.is_empty() {
             Command::TrackerOnline(online)

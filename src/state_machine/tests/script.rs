@@ -29,6 +29,7 @@ use crate::schema::command::{
     SilenceAlarm, SkippedRange, Stats, Submit, Terminate, TrackerOffline, TrackerOnline, TrackerSample,
     Undrain, Update,
 };
+use crate::schema::extension::OnlineExtension;
 use crate::schema::limits::Limits;
 use crate::schema::stats::{Histogram, JobTrackerStats, ProcessStats, TrackerStats};
 use crate::schema::token::{NewToken, SetToken};
@@ -432,6 +433,7 @@ impl<'a> CommandParser<'a> {
             capacity: parse(self.get(3)),
             kinds: list(self.option("kinds").unwrap_or_default()),
             held_executions: list(self.option("holds").unwrap_or_default()),
+            extension: OnlineExtension { process: self.number("process").unwrap_or(0) },
         }
     }
 
@@ -472,7 +474,8 @@ impl<'a> CommandParser<'a> {
             let (type_name, file, function) = (type_name.into(), file.into(), function.into());
             raftsman_domain::ErrorOrigin { type_name, file, function, line: parse(line) }.into()
         });
-        let extension = crate::schema::extension::CompletionExtension { error_origin };
+        let extension =
+            crate::schema::extension::CompletionExtension { error_origin, dismissed: self.has("dismissed") };
         Completion { execution, run: run.unwrap_or_default(), outcome, resent: self.has("resent"), extension }
     }
 

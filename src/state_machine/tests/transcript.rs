@@ -58,6 +58,7 @@ fn reply(reply: &Reply) -> String {
         Reply::Emitted(items) => format!("emitted {items}"),
         Reply::Checkpointed(reply) => format!("{reply:?}"),
         Reply::Signalled(run) => format!("signalled {run}"),
+        Reply::Swept(swept) => format!("{} cancelled", swept.cancelled),
         Reply::Pruned(results) => format!("pruned {results:?}"),
         Reply::Changed(true) => "switched".into(),
         Reply::Changed(false) => "as before".into(),

@@ -89,6 +89,11 @@ impl CheckpointSlot {
             None => result,
         }
     }
+
+    /// Whether the execution has begun a wait or a snooze.
+    pub(crate) fn is_parked(&self) -> bool {
+        matches!(self.0.get().and_then(|state| state.halt.get()), Some(Halt::Parked(_)))
+    }
 }
 
 impl State {

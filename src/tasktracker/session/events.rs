@@ -18,6 +18,7 @@ pub(crate) struct TaskTrackerInfo {
     pub(crate) node_group: String,
     pub(crate) identity: String,
     pub(crate) start_number: u64,
+    pub(crate) process_number: u64,
     pub(crate) capacity: u32,
     /// The job kinds that it runs. Empty means all.
     pub(crate) kinds: Vec<String>,

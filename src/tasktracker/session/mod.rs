@@ -112,6 +112,8 @@ pub(super) struct Session {
     origin_bytes_max: u32,
     /// The size up to which an execution's last log lines are sent in its result. It is 0 for an older cluster.
     result_lines_bytes_max: usize,
+    /// The limit of a progress message. It is 0 while the cluster accepts none.
+    progress_message_bytes_max: usize,
     lines: LogBuffer,
     lines_due: Option<Millis>,
     samples: Samples,
@@ -166,6 +168,7 @@ impl Session {
             grace: GRACE_DEFAULT,
             origin_bytes_max: 0,
             result_lines_bytes_max: 0,
+            progress_message_bytes_max: 0,
             lines,
             lines_due: None,
             samples: Samples::default(),
@@ -321,7 +324,7 @@ impl Session {
             stream_number: self.streams,
             pid: self.info.pid,
             labels: self.info.labels.clone(),
-            process_number: 0,
+            process_number: self.info.process_number,
         })));
     }
 
@@ -389,6 +392,8 @@ impl Session {
         self.origin_bytes_max = welcome.limits.as_ref().map_or(0, |limits| limits.error_origin_bytes_max);
         self.result_lines_bytes_max =
             welcome.limits.as_ref().map_or(0, |limits| limits.result_lines_bytes_max as usize);
+        self.progress_message_bytes_max =
+            welcome.limits.as_ref().map_or(0, |limits| limits.progress_message_bytes_max as usize);
         if let Some(limits) = welcome.limits {
             self.grace = duration(limits.terminate_grace, self.grace);
             if limits.biz_log_bytes_max > 0 {

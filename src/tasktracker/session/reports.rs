@@ -70,8 +70,12 @@ impl Session {
         if self.lines_due.is_some_and(|due| due <= now) {
             self.lines_due = None;
             let unsent = std::mem::take(&mut self.progress_unsent);
+            let within_limit = |progress: pb::ExecutionProgress| pb::ExecutionProgress {
+                message: truncate_utf8(progress.message, self.progress_message_bytes_max),
+                ..progress
+            };
             let executions: Vec<_> =
-                unsent.iter().filter_map(|one| self.progress.get(one).cloned()).collect();
+                unsent.iter().filter_map(|one| self.progress.get(one).cloned()).map(within_limit).collect();
             if !executions.is_empty() {
                 effects.push(Effect::Send(ToCluster::Progress(pb::Progress { executions })));
             }

@@ -25,6 +25,7 @@ impl Scenario {
             node_group: "trade".into(),
             identity: "w1".into(),
             start_number: 7,
+            process_number: 8,
             capacity,
             kinds: vec!["k".into()],
             labels: Default::default(),
@@ -229,6 +230,27 @@ fn progress_is_sent_once_per_stream_and_dropped_with_its_execution() {
         scenario.reattach(2),
         "hello session \"1.0\" running [] owed [5]; completed [5 SUCCESS] free 2"
     );
+}
+
+#[test]
+fn progress_message_is_cut_to_the_limit_of_the_cluster() {
+    for (progress_message_bytes_max, expected) in [(0, ""), (4, "订"), (256, "订单 7")] {
+        let mut scenario = Scenario::new(1);
+        scenario.on(Event::Opened);
+        let limits = Some(pb::SessionLimits { progress_message_bytes_max, ..Default::default() });
+        scenario.receive(FromCluster::Welcome(pb::Welcome { term: 1, limits, ..Default::default() }));
+        scenario.push(5, 1);
+        let progress = |message: &str| {
+            vec![pb::ExecutionProgress { execution: e(5), done: 1, total: 2, message: message.into() }]
+        };
+        scenario.on(Event::Progress(progress("订单 7")));
+        let mut effects = Vec::new();
+        scenario.session.flush(LOG_BATCH_DELAY, &mut effects);
+        assert_eq!(
+            effects,
+            [Effect::Send(ToCluster::Progress(pb::Progress { executions: progress(expected) }))]
+        );
+    }
 }
 
 #[test]

@@ -27,7 +27,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 /// How long the write of a checkpoint is retried after a stop request.
 const STORE_GRACE: Duration = Duration::from_secs(1);
-/// Identifies the denial of a call for admins, which has no reason code of its own.
+/// Identifies the denial of a call for admins, if the JobTracker is too old to list the required roles.
 const ADMIN_REQUIRED: &str = "requires a token that has the role admin";
 
 /// The identity and drain state of a TaskTracker, and the destination of its executions' calls.
@@ -277,7 +277,10 @@ where
 
 fn needs_upgrade(error: &RpcError) -> bool {
     // An older JobTracker restricts the calls that it does not know to admins.
-    let is_restricted = error.reason == Reason::PermissionDenied && error.message.contains(ADMIN_REQUIRED);
+    let is_restricted = match error.required_roles()[..] {
+        [] => error.reason == Reason::PermissionDenied && error.message.contains(ADMIN_REQUIRED),
+        ref roles => roles == ["admin"],
+    };
     is_restricted || !error.is_foreign() && matches!(error.reason, Reason::Unsupported | Reason::NodeBehind)
 }
 

@@ -138,6 +138,14 @@ struct JsonGateLimits {
     hold: Option<JsonHold>,
     ordered: bool,
     halt_on_failure: bool,
+    breaker: Option<JsonBreaker>,
+}
+
+/// Like the other times of a step, those of a breaker need the parser for job files.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct JsonBreaker {
+    failures: i32,
 }
 
 #[derive(Deserialize)]
@@ -223,7 +231,9 @@ impl JsonGate {
             }),
             ordered: limits.ordered,
             halt_on_failure: limits.halt_on_failure,
-            breaker: Default::default(),
+            breaker: limits
+                .breaker
+                .map(|it| pb::Breaker { failures: Some(it.failures), ..Default::default() }),
         });
         pb::JobGate { name: self.name, key: self.key, limits, key_from_item: self.key_from_item }
     }

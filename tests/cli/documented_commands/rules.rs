@@ -35,6 +35,7 @@ const SETUP: &[(&str, &str)] = &[
     ("raftsman job checkpoints invoice-17", INVOICE),
     ("raftsman gate show exports", "raftsman gate set exports -g trade --concurrency 4"),
     ("raftsman gate release orders", "raftsman gate set orders -g trade --ordered --on-failure halt"),
+    ("raftsman gate release webhooks", "raftsman gate set webhooks -g trade --breaker 5"),
     ("raftsman gate delete", "raftsman gate set old-exports -g trade"),
     ("raftsman calendar set office --holidays", "echo '2031-10-01,National Day' > holidays.csv"),
     ("raftsman calendar set cn --ics", ICS),

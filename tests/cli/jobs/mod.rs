@@ -10,6 +10,7 @@ mod metadata;
 mod on_demand;
 mod plans;
 mod presentation;
+mod secret_payloads;
 
 use crate::support::DevCluster;
 

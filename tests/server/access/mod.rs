@@ -9,6 +9,7 @@ mod reverse_proxies;
 mod roles;
 mod scoped_doctor;
 mod secret_params;
+mod secret_payloads;
 mod several_roles;
 mod tls;
 mod token_lifetime;

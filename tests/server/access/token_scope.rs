@@ -273,8 +273,10 @@ impl ScopeFixture {
         cases.extend(
             ["DrainTaskTracker", "UndrainTaskTracker", "SetSlots"].map(|call| (call, victim.clone(), DENIED)),
         );
-        cases
-            .extend(["PauseGroup", "ResumeGroup"].map(|call| (call, json!({ "node_group": group }), DENIED)));
+        cases.extend(
+            ["PauseGroup", "ResumeGroup", "CancelWaiting"]
+                .map(|call| (call, json!({ "node_group": group }), DENIED)),
+        );
         let hello = json!({ "capacity": 1, "running": [execution] });
         cases.extend([
             ("DeleteNodeGroup", json!({ "name": group }), DENIED),

@@ -53,7 +53,7 @@ async fn queues_are_paginated_and_counted_and_page_tokens_are_bound_to_their_fil
     let at = |seconds| Some(prost_types::Timestamp { seconds, nanos: 0 });
     let invalid = pb::ListJobsRequest {
         job_ids: vec!["42".into()],
-        task_id: "x".repeat(65),
+        task_id: "x".repeat(257),
         due_time: Some(pb::TimeSpan { from_time: at(9), to_time: at(9) }),
         ..Default::default()
     };

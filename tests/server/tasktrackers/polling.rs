@@ -9,7 +9,8 @@ use raftsman::jobtracker::SessionTimes;
 use raftsman::protocol::pb::monitor_service_client::MonitorServiceClient;
 use raftsman::protocol::pb::node_service_client::NodeServiceClient;
 use raftsman::protocol::pb::task_tracker_service_client::TaskTrackerServiceClient;
-use raftsman::protocol::{Reason, RpcError, pb, timestamp};
+use raftsman::protocol::pb::workflow_service_client::WorkflowServiceClient;
+use raftsman::protocol::{PROCESS_HEADER, Reason, RpcError, pb, timestamp};
 use raftsman_test_kit::wait;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
@@ -25,6 +26,8 @@ struct Poller {
     clients: Vec<Client>,
     turn: usize,
     request: pb::PollRequest,
+    /// The value of the header `x-raftsman-process`.
+    process: Option<&'static str>,
 }
 
 impl Poller {
@@ -40,7 +43,7 @@ impl Poller {
             capacity: 4,
             ..pb::PollRequest::default()
         };
-        Poller { clients, turn: 0, request }
+        Poller { clients, turn: 0, request, process: None }
     }
 
     async fn call_any_node<Q: Clone, A>(
@@ -51,7 +54,11 @@ impl Poller {
         let response = wait::until_async("a JobTracker to respond", async || {
             self.turn += 1;
             let client = self.clients[self.turn % self.clients.len()].clone();
-            let result = call(client, Request::new(request.clone())).await.map_err(RpcError::from);
+            let mut request = Request::new(request.clone());
+            if let Some(process) = self.process {
+                request.metadata_mut().insert(PROCESS_HEADER, process.parse().expect("it is ASCII"));
+            }
+            let result = call(client, request).await.map_err(RpcError::from);
             result.inspect_err(|error| assert!(error.reason.is_retryable(), "{error}"))
         })
         .await;
@@ -439,6 +446,40 @@ async fn heartbeat_is_not_forwarded_to_a_leader_that_may_be_older() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn quarantine_covers_the_process_that_polls_name_at_a_follower() {
+    let cluster = Cluster::of(3).await;
+    let follower = (cluster.leader().await + 1) % 3;
+    let connect = async |node_group: &str, start_number| {
+        let mut poller = Poller::of(&cluster, "w1", start_number).await;
+        poller.clients = vec![poller.clients.swap_remove(follower)];
+        (poller.request.node_group, poller.process) = (node_group.into(), Some("9223372036854775807"));
+        poller
+    };
+    submit(&cluster, follower, "poison").await;
+    for start_number in 1..=2 {
+        let mut crashing = connect("trade", start_number).await;
+        crashing.take().await;
+        crashing.request.leave = true;
+        crashing.poll().await;
+    }
+    let (mut trade, mut mail) = (connect("trade", 3).await, connect("mail", 3).await);
+    let suspect = trade.take().await;
+    let jobs = vec![pb::Job { node_group: "mail".into(), ..job("welcome") }];
+    let submitted = cluster.jobs(follower).await.submit(pb::SubmitRequest { jobs, idempotency: None }).await;
+    let job_id = submitted.expect("the job is accepted").into_inner().results.remove(0).job_id;
+    assert_eq!(mail.poll().await.jobs, []);
+
+    let request =
+        pb::ExplainRequest { target: Some(pb::explain_request::Target::JobId(job_id)), ..Default::default() };
+    let explained = WorkflowServiceClient::new(cluster.channel(follower).await).explain(request).await;
+    let cause = explained.expect("the job exists").into_inner().causes.remove(0);
+    assert_eq!((cause.code.as_str(), &cause.related_run_id), ("process_quarantine", &suspect.run_id));
+    trade.complete(suspect.execution).await;
+    assert_eq!(mail.take().await.task_id, "welcome");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_request_names_fields_by_their_paths_in_that_request() {
     let cluster = Cluster::of(1).await;
     let poller = Poller::of(&cluster, "w1", 7).await;
@@ -453,6 +494,9 @@ async fn invalid_request_names_fields_by_their_paths_in_that_request() {
         fields(client.poll(invalid).await.expect_err("the request is rejected")),
         ["start_number", "capacity"]
     );
+    let mut negative = Request::new(poller.request.clone());
+    negative.metadata_mut().insert(PROCESS_HEADER, (-7).into());
+    assert_eq!(fields(client.poll(negative).await.expect_err("the request is rejected")), [PROCESS_HEADER]);
     let nameless = client.poll(pb::PollRequest::default()).await;
     assert_eq!(fields(nameless.expect_err("the request is rejected")), ["node_group", "identity"]);
     let (node_group, identity) = (poller.request.node_group.clone(), poller.request.identity.clone());

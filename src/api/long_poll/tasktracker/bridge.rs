@@ -34,6 +34,7 @@ pub(super) struct SessionBridge {
     state: watch::Sender<PollState>,
     kinds: Vec<String>,
     labels: Labels,
+    process: u64,
     /// The scope of the token that opened the session. The session's messages are checked against it.
     scope: Scope,
     /// How long a poll waits for something to deliver.
@@ -52,11 +53,13 @@ impl SessionBridge {
         tracker: &JobTracker,
         leader: LeaderHandle,
         poll: &pb::PollRequest,
+        process: u64,
     ) -> Result<(Arc<SessionBridge>, Responses), Status> {
         let hello = pb::Hello {
             node_group: poll.node_group.clone(),
             identity: poll.identity.clone(),
             start_number: poll.start_number,
+            process_number: process,
             capacity: poll.capacity,
             kinds: poll.kinds.clone(),
             labels: poll.labels.clone(),
@@ -82,6 +85,7 @@ impl SessionBridge {
             state,
             kinds: poll.kinds.clone(),
             labels: poll.labels.clone(),
+            process,
             scope: CallerContext::scope(),
             poll_timeout: tracker.options().sessions.heartbeat,
             is_downloading,
@@ -105,8 +109,9 @@ impl SessionBridge {
         self.state.borrow().end_reason().is_some()
     }
 
-    pub(super) fn has_same_kinds_and_labels(&self, poll: &pb::PollRequest) -> bool {
-        self.kinds == poll.kinds && self.labels == poll.labels
+    /// Whether a hello for this poll would register nothing new. An older follower drops the process number.
+    pub(super) fn has_hello_of(&self, poll: &pb::PollRequest, process: u64) -> bool {
+        self.kinds == poll.kinds && self.labels == poll.labels && (process == 0 || process == self.process)
     }
 
     pub(super) fn has_scope_of_caller(&self) -> bool {

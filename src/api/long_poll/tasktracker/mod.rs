@@ -20,8 +20,8 @@ use raftsman_jobtracker::JobTracker;
 use raftsman_jobtracker::leader::LeaderHandle;
 use raftsman_jobtracker::session_messages::FromTracker;
 use raftsman_protocol::pb::session_request::Message;
-use raftsman_protocol::{Reason, RpcError, pb};
-use tonic::Status;
+use raftsman_protocol::{PROCESS_HEADER, Reason, RpcError, pb};
+use tonic::{Request, Status};
 
 use self::bridge::SessionBridge;
 use self::state::{EXECUTIONS_PER_CALL_MAX, SessionEnd};
@@ -69,6 +69,7 @@ impl TaskTrackerPolls {
         &self,
         leader: &LeaderHandle,
         mut poll: pb::PollRequest,
+        process: u64,
     ) -> Result<pb::PollResponse, Status> {
         let (key, _) = self.identify(&poll.node_group, &poll.identity, poll.start_number)?;
         if poll.heartbeat_only && !poll.session_id.is_empty() {
@@ -86,7 +87,7 @@ impl TaskTrackerPolls {
         check_samples(&poll.samples)?;
         poll.capacity = poll.capacity.max(1);
         for _ in 0..SESSIONS_PER_POLL_MAX {
-            let bridge = self.bridge(leader, &key, &poll)?;
+            let bridge = self.bridge(leader, &key, &poll, process)?;
             match bridge.poll(&self.tracker, &poll).await {
                 Ok(response) => return Ok(response),
                 Err(SessionEnd::Ended) => {}
@@ -196,10 +197,11 @@ impl TaskTrackerPolls {
         leader: &LeaderHandle,
         key: &TaskTrackerKey,
         poll: &pb::PollRequest,
+        process: u64,
     ) -> Result<Arc<SessionBridge>, Status> {
         let mut bridges = self.bridges.lock();
         if let Some(bridge) = bridges.get(key).filter(|bridge| {
-            !bridge.has_ended() && bridge.has_same_kinds_and_labels(poll) && bridge.has_scope_of_caller()
+            !bridge.has_ended() && bridge.has_hello_of(poll, process) && bridge.has_scope_of_caller()
         }) {
             return Ok(Arc::clone(bridge));
         }
@@ -210,7 +212,7 @@ impl TaskTrackerPolls {
             );
             return Err(RpcError::not_applied(Reason::Busy, text).into());
         }
-        let (bridge, responses) = SessionBridge::open(&self.tracker, leader.clone(), poll)?;
+        let (bridge, responses) = SessionBridge::open(&self.tracker, leader.clone(), poll, process)?;
         bridges.insert(key.clone(), Arc::clone(&bridge));
         drop(bridges);
         let (all, key, receiving) = (Arc::clone(&self.bridges), key.clone(), Arc::clone(&bridge));
@@ -233,6 +235,16 @@ impl TaskTrackerPolls {
             }
         });
     }
+}
+
+/// Returns the number of a poll's process, or 0 if the poll has none.
+pub(crate) fn process_number(poll: &Request<pb::PollRequest>) -> Result<u64, Status> {
+    let Some(header) = poll.metadata().get(PROCESS_HEADER) else { return Ok(0) };
+    header.to_str().ok().and_then(|text| text.parse().ok()).ok_or_else(|| {
+        let problem = "is not an unsigned 64-bit decimal number; draw one random number when the process starts, and send it \
+                       with every poll of its TaskTrackers";
+        invalid_argument(vec![FieldError::new(PROCESS_HEADER, problem)])
+    })
 }
 
 /// Rejects invalid samples before they reach the session, which would end because of them.

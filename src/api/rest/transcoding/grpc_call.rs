@@ -12,17 +12,18 @@ use axum::http::{Extensions, HeaderMap, HeaderName, HeaderValue, Method, Request
 use axum::response::Response;
 use futures_util::{TryFutureExt as _, stream};
 use prost_reflect::{DynamicMessage, MessageDescriptor};
-use raftsman_protocol::{FRAME_HEADER_BYTES, Reason, RpcError, SHARED_HEADER};
+use raftsman_protocol::{FRAME_HEADER_BYTES, PROCESS_HEADER, Reason, RpcError, SHARED_HEADER};
 use tonic::codec::{DecodeBuf, Decoder};
 use tonic::{Code, Status, Streaming};
 
 use super::requests::PendingRequest;
 
-/// The headers that the services read: the W3C trace context, and the mark of a shared request.
-static PASSED_HEADERS: [HeaderName; 3] = [
+/// The headers that the services read: the W3C trace context, the mark of a shared request, and the process of a poll.
+static PASSED_HEADERS: [HeaderName; 4] = [
     HeaderName::from_static("traceparent"),
     HeaderName::from_static("tracestate"),
     HeaderName::from_static(SHARED_HEADER),
+    HeaderName::from_static(PROCESS_HEADER),
 ];
 
 /// The gRPC services of the client port, including the checks that all calls share.

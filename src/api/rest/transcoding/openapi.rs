@@ -166,7 +166,7 @@ fn operation(rule: &Rule, id: &str, in_path: &[(String, String)], types: &mut Sc
     let free: Vec<FieldDescriptor> = input.fields().filter(|field| !conflicts_with_path(field)).collect();
     if input.get_field_by_name("idempotency").is_some() {
         parameters.push(json!({
-            "name": "Idempotency-Key", "in": "header", "schema": { "type": "string", "minLength": 1, "maxLength": 64 },
+            "name": "Idempotency-Key", "in": "header", "schema": { "type": "string", "minLength": 1, "maxLength": 256 },
             "description": "Makes the call idempotent: for 24 hours, a retry with the same key returns the \
              original response.",
         }));

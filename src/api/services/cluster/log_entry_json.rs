@@ -161,6 +161,9 @@ fn command(command: &Command) -> Value {
             "expected_revision": update.expected_revision, "patch": update.patch.as_deref().map(patch),
             "reason": update.reason,
         }}),
+        Command::CancelWaiting(args) => json!({"cancel_waiting": {
+            "node_group": text(&args.node_group), "runs": runs(&args.runs), "reason": args.reason,
+        }}),
         Command::PauseQueue(pause) => json!({"pause_queue": {
             "node_group": text(&pause.node_group), "by": pause.by, "reason": pause.reason,
         }}),
@@ -378,6 +381,9 @@ fn completion(result: &Completion) -> Value {
         "retry_after_ms": outcome.retry_after.map(Millis::get),
         "result": {"bytes": outcome.result.len()}, "error": outcome.error, "resent": resent,
     });
+    if extension.dismissed {
+        fields["dismissed"] = json!(true);
+    }
     if let Some(origin) = &extension.error_origin {
         fields["error_origin"] = json!({
             "type": origin.type_name, "file": origin.file, "function": origin.function, "line": origin.line,

@@ -29,6 +29,7 @@ pub(super) fn change_gate(command: &ChangeGate) -> Value {
         GateChange::ReleaseHalt { key, halted_by } => {
             ("release_gate_key", json!({"key": key, "halted_by": text(halted_by)}))
         }
+        GateChange::ResetBreaker { key } => ("reset_gate_breaker", json!({"key": key})),
         GateChange::Delete => ("delete_gate", json!({})),
         GateChange::Apply { set, limits, take_over } => {
             ("apply_gate", json!({"set": set, "limits": gate_limits(limits), "take_over": take_over}))
@@ -61,11 +62,18 @@ pub(super) fn gate_limits(limits: &GateLimits) -> Value {
         GateHold::Execution => "execution",
         GateHold::Run => "run",
     };
-    json!({
+    let mut fields = json!({
         "concurrency": limits.concurrency, "total_concurrency": limits.total_concurrency,
         "rate": limits.rate.map(rate), "total_rate": limits.total_rate.map(rate), "hold": hold,
         "ordered": limits.ordered, "halt_on_failure": limits.halt_on_failure,
-    })
+    });
+    if let Some(breaker) = limits.breaker {
+        fields["breaker"] = json!({
+            "failures": breaker.failures, "probe_initial_ms": breaker.probe_initial.get(),
+            "probe_max_ms": breaker.probe_max.get(), "give_up_after_ms": breaker.give_up_after.get(),
+        });
+    }
+    fields
 }
 
 fn rate(rate: Rate) -> Value {

@@ -105,6 +105,7 @@ mod tests {
             "labels": {}, "sticky_key": null, "may_spawn": [], "gate": null, "calendar": null, "shift": 0,
             "start": null, "end": null, "spread_ms": 2000, "finish_within_ms": null,
             "at_most_once": false, "fixed_delay": false, "count_runs": false, "report_on": null,
+            "secret_payload": false,
         });
         assert_eq!(Value::Object(patch_fields(&JobPatch::restoring(&spec))), expected);
     }

@@ -40,6 +40,7 @@ pub(super) fn reply(reply: &Reply) -> Value {
         Reply::Emitted(items) => json!({"emitted": items}),
         Reply::Checkpointed(reply) => super::log_checkpoint_json::checkpointed(reply),
         Reply::Signalled(run) => json!({"signalled": text(run)}),
+        Reply::Swept(swept) => json!({"waiting_cancelled": swept.cancelled}),
         Reply::Rejected(rejected) => json!({"refused": self::rejection(rejected)}),
         // A replayed reply is exported as the original reply. The request key in the command identifies it as
         // a retry.

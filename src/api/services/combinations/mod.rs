@@ -7,7 +7,8 @@
 //! - `acceptance`: accepted work runs, is superseded, or stays listed as a problem.
 //! - `predictions`: each plan predicts exactly what happens.
 //!
-//! After the same histories, the person `on_call` follows all advice. `counts` keeps the ledger of edited counts.
+//! After the same histories, the person `on_call` follows all advice. `counts` keeps the ledger of edited counts, and
+//! `edited_schedules` that of edited times.
 //!
 //! `RAFTSMAN_SEEDS=n` runs more cases, and `RAFTSMAN_SEED=7` replays one.
 //! `RAFTSMAN_LEVEL=17` shows the faults of that level. Level 16 runs without plans and warnings.
@@ -16,6 +17,7 @@ mod acceptance;
 mod cluster;
 mod counts;
 mod definition;
+mod edited_schedules;
 mod examples;
 mod history;
 mod ledger;

@@ -192,6 +192,7 @@ fn connect(cluster: &Cluster) -> Vec<SessionId> {
             capacity: SLOTS,
             kinds: Vec::new(),
             held_executions: Vec::new(),
+            extension: Default::default(),
         })
     });
     let session = |reply| if let Reply::Online(session) = reply { session } else { panic!("{reply:?}") };

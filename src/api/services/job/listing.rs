@@ -22,14 +22,14 @@ const IDS_MAX: usize = 1_000;
 
 pub(crate) async fn list_jobs(
     tracker: &JobTracker,
-    request: Request<pb::ListJobsRequest>,
-) -> Result<Response<pb::ListJobsResponse>, Status> {
-    let kinds = kinds(tracker, &request, &request.get_ref().kind)?;
-    let request = request.into_inner();
+    request: &Request<pb::ListJobsRequest>,
+) -> Result<pb::ListJobsResponse, Status> {
+    let kinds = kinds(tracker, request, &request.get_ref().kind)?;
+    let request = request.get_ref();
     let one_page =
         |page_size| one_page(tracker, &kinds, pb::ListJobsRequest { page_size, ..request.clone() });
     let fitting = |response: &pb::ListJobsResponse| pagination::rows_that_fit(&response.jobs);
-    pagination::read_size_limited(request.page_size, fitting, one_page).await.map(Response::new)
+    pagination::read_size_limited(request.page_size, fitting, one_page).await
 }
 
 /// Returns the kinds that the caller may list: the requested kind, or all in its scope. An invalid kind is
@@ -82,9 +82,9 @@ fn job(
     let mut job = views::job(reasons, &entry.view)?;
     views::omit_payload(&mut job);
     if entry.is_run
-        && let Some(overrides) = entry.view.run.as_ref().and_then(RunView::overrides)
+        && let Some(overrides) = entry.view.run.as_ref().and_then(RunView::shown_overrides)
     {
-        job.input_preview = input_preview(&entry.view.row.spec, Some(overrides));
+        job.input_preview = input_preview(&entry.view.row.spec, Some(&overrides));
     }
     Ok(job)
 }

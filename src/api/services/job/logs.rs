@@ -16,7 +16,7 @@ use tonic::{Response, Status};
 
 use super::descendants::ChildPath;
 use super::listing::FilterErrors;
-use super::{logs_newest_first, logs_with_children, views};
+use super::{logs_after, logs_newest_first, logs_with_children, views};
 use crate::common::handler_support::{invalid_argument, linearize, read_rows, storage_error};
 use crate::common::pagination::{self, FilterFingerprint};
 
@@ -62,7 +62,7 @@ fn is_in_scope(rows: &Rows<'_>, target: LogScope, scope: &Scope) -> Result<bool,
     }
 }
 
-fn not_found(tracker: &JobTracker, target: LogScope) -> Status {
+pub(super) fn not_found(tracker: &JobTracker, target: LogScope) -> Status {
     match target {
         LogScope::Run(run) => super::not_found::run(tracker, run),
         LogScope::Job(job) => super::not_found::job(tracker, &JobRef::Id(job)),
@@ -74,8 +74,14 @@ pub(crate) async fn get(
     tracker: &JobTracker,
     request: pb::GetLogsRequest,
 ) -> Result<Response<pb::GetLogsResponse>, Status> {
-    let one_page = |page_size| get_page(tracker, pb::GetLogsRequest { page_size, ..request.clone() });
     let fitting = |response: &pb::GetLogsResponse| pagination::rows_that_fit(&response.entries);
+    if !request.after.is_empty() {
+        // A reader that follows a log wants all new lines.
+        let page_size = if request.page_size > 0 { request.page_size } else { i32::MAX };
+        let one_page = |page_size| logs_after::page(tracker, &request, pagination::size(page_size));
+        return pagination::read_size_limited(page_size, fitting, one_page).await.map(Response::new);
+    }
+    let one_page = |page_size| get_page(tracker, pb::GetLogsRequest { page_size, ..request.clone() });
     pagination::read_size_limited(request.page_size, fitting, one_page).await.map(Response::new)
 }
 

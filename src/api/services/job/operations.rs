@@ -118,12 +118,20 @@ pub(crate) async fn retry(
         require_level(tracker, level::CHECKPOINTS, "a retry from the start")?;
     }
     let precondition = Precondition::parse(request.if_safe, &request.planned_run_id)?;
+    let include_failed = request.include_failed;
     let mut retry = retry_command(request)?;
     if names_steps {
         require_level(tracker, level::WORKFLOWS, "rerunning or skipping steps")?;
     }
     let mut choice = None;
-    if supports_workflows(tracker) {
+    if include_failed
+        && let RetryTarget::LastDead(job) = &retry.target
+        && let Some((run, warning)) = workflow_retry::resolve_failed(tracker, job).await?
+        // Steps belong to the newest run, which may have succeeded since.
+        && !names_steps
+    {
+        (retry.target, choice) = (RetryTarget::Unresolved(run), warning);
+    } else if supports_workflows(tracker) {
         (retry.target, choice) = workflow_retry::resolve_target(tracker, retry.target, names_steps).await?;
     }
     let command = if names_steps {
@@ -213,9 +221,15 @@ pub(crate) async fn dismiss(
         Some(LastDeadOf::Task(task)) => (None, Some(task)),
         None => (None, None),
     };
-    let (run, reason) = (parse_run_ref(&request.run_id, id, task)?, parse_reason(&request.reason)?);
+    let (mut run, reason) = (parse_run_ref(&request.run_id, id, task)?, parse_reason(&request.reason)?);
     let key = request_key(request.idempotency.take(), "dismiss_run", &request)?;
     require_dismiss_support(tracker)?;
+    if request.include_failed
+        && let RunRef::LastDead(job) = &run
+        && let Some((failed, _)) = workflow_retry::resolve_failed(tracker, job).await?
+    {
+        run = RunRef::Id(failed);
+    }
     let done = propose_command(tracker, Command::Dismiss(Dismiss { request: key, run, reason })).await?;
     let (outcome, run) = match &done.reply {
         Reply::Operation(OperationReply::Dismissed(run)) => (Outcome::Dismissed, Some(run)),

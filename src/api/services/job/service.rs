@@ -33,13 +33,15 @@ use crate::common::handler_support::{
 };
 use crate::common::pagination;
 use crate::common::planning::Planning;
+use crate::forwarding::leader_router::LeaderRouter;
+use crate::forwarding::peer_calls::with_message;
 
 /// The maximum duration of one `Wait` call. The caller then calls again.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// A job with at most this many runs is read under the state machine's lock, which blocks writers.
 const FEW_RUNS: u64 = 8;
 
-pub(crate) struct JobHandler(pub(crate) JobTracker);
+pub(crate) struct JobHandler(JobTracker, LeaderRouter);
 
 impl JobService for JobHandler {
     async fn open_client(
@@ -163,20 +165,27 @@ impl JobService for JobHandler {
         &self,
         request: Request<pb::GetJobRequest>,
     ) -> Result<Response<pb::GetJobResponse>, Status> {
-        let request = request.into_inner();
-        let found = self.job(&request).await?;
-        let Some(wait) = request.wait else { return Ok(Response::new(found)) };
-        let id = found.job.map(|job| job.job_id).unwrap_or_default();
-        let wait = pb::WaitRequest { target: Some(pb::wait_request::Target::JobId(id)), timeout: Some(wait) };
-        self.wait(Request::new(wait)).await?;
-        self.job(&request).await.map(Response::new)
+        let mut found = self.job(request.get_ref()).await?;
+        if let Some(wait) = request.get_ref().wait {
+            let id = found.job.map(|job| job.job_id).unwrap_or_default();
+            self.wait_here(pb::WaitRequest {
+                target: Some(pb::wait_request::Target::JobId(id)),
+                timeout: Some(wait),
+            })
+            .await?;
+            found = self.job(request.get_ref()).await?;
+        }
+        run_progress::add_from_leader(&self.1, &request, &mut found).await;
+        Ok(Response::new(found))
     }
 
     async fn list_jobs(
         &self,
         request: Request<pb::ListJobsRequest>,
     ) -> Result<Response<pb::ListJobsResponse>, Status> {
-        listing::list_jobs(&self.0, request).await
+        let mut page = listing::list_jobs(&self.0, &request).await?;
+        run_progress::add_from_leader(&self.1, &request, &mut page).await;
+        Ok(Response::new(page))
     }
 
     async fn count_jobs(
@@ -190,50 +199,30 @@ impl JobService for JobHandler {
         &self,
         request: Request<pb::ListRunsRequest>,
     ) -> Result<Response<pb::ListRunsResponse>, Status> {
-        let request = request.into_inner();
-        let one_page = |page_size| self.runs_page(pb::ListRunsRequest { page_size, ..request.clone() });
+        let list = request.get_ref();
+        let one_page = |page_size| self.runs_page(pb::ListRunsRequest { page_size, ..list.clone() });
         let fitting = |reply: &pb::ListRunsResponse| pagination::rows_that_fit(&reply.runs);
-        pagination::read_size_limited(request.page_size, fitting, one_page).await.map(Response::new)
+        let mut page = pagination::read_size_limited(list.page_size, fitting, one_page).await?;
+        run_progress::add_from_leader(&self.1, &request, &mut page).await;
+        Ok(Response::new(page))
     }
 
     async fn get_run(
         &self,
         request: Request<pb::GetRunRequest>,
     ) -> Result<Response<pb::GetRunResponse>, Status> {
-        let pb::GetRunRequest { run_id, wait } = request.into_inner();
+        let pb::GetRunRequest { run_id, wait } = request.get_ref().clone();
         let (target, timeout) =
             (Some(pb::wait_request::Target::RunId(run_id)), Some(wait.unwrap_or_default()));
-        let found = self.wait(Request::new(pb::WaitRequest { target, timeout })).await?.into_inner();
+        let found =
+            self.wait(with_message(&request, pb::WaitRequest { target, timeout })).await?.into_inner();
         Ok(Response::new(pb::GetRunResponse { run: found.run, read: found.read }))
     }
 
     async fn wait(&self, request: Request<pb::WaitRequest>) -> Result<Response<pb::WaitResponse>, Status> {
-        let request = request.into_inner();
-        let target = WaitTarget::parse(request.target)?;
-        let timeout = request.timeout.map(read_duration).transpose();
-        let timeout =
-            timeout.map_err(|problem| invalid_argument(vec![FieldError::new("timeout", problem)]))?;
-        let timeout = timeout.map_or(WAIT_MAX, Duration::from).min(WAIT_MAX);
-        let deadline = tokio::time::Instant::now() + timeout;
-        let scope = CallerContext::scope();
-        linearize(&self.0).await?;
-        loop {
-            let mut changes = self.0.watch_job(target.job());
-            let (found, mark) = self.read_stale(|machine| target.snapshot(machine, &scope)).await?;
-            let (done, state, mut run, content_type) = found.ok_or_else(|| target.not_found(&self.0))?;
-            run_progress::add(&self.0, run.as_mut());
-            let response = pb::WaitResponse { done, state: state.into(), run, content_type, read: mark };
-            if done {
-                return Ok(Response::new(response));
-            }
-            tokio::select! {
-                () = changes.changed() => {}
-                () = tokio::time::sleep_until(deadline) => return Ok(Response::new(response)),
-                () = self.0.stopping().cancelled() => {
-                    return Err(RpcError::unknown(Reason::ShuttingDown, "this JobTracker is stopping").into());
-                }
-            }
-        }
+        let mut found = self.wait_here(request.get_ref().clone()).await?;
+        run_progress::add_from_leader(&self.1, &request, &mut found).await;
+        Ok(Response::new(found))
     }
 
     async fn get_logs(
@@ -262,6 +251,39 @@ impl JobService for JobHandler {
 }
 
 impl JobHandler {
+    pub(crate) fn new(tracker: &JobTracker) -> JobHandler {
+        JobHandler(tracker.clone(), LeaderRouter::of(tracker))
+    }
+
+    /// Waits until this node's tables show the end of the job or run, or until the timeout.
+    async fn wait_here(&self, request: pb::WaitRequest) -> Result<pb::WaitResponse, Status> {
+        let target = WaitTarget::parse(request.target)?;
+        let timeout = request.timeout.map(read_duration).transpose();
+        let timeout =
+            timeout.map_err(|problem| invalid_argument(vec![FieldError::new("timeout", problem)]))?;
+        let timeout = timeout.map_or(WAIT_MAX, Duration::from).min(WAIT_MAX);
+        let deadline = tokio::time::Instant::now() + timeout;
+        let scope = CallerContext::scope();
+        linearize(&self.0).await?;
+        loop {
+            let mut changes = self.0.watch_job(target.job());
+            let (found, mark) = self.read_stale(|machine| target.snapshot(machine, &scope)).await?;
+            let (done, state, mut run, content_type) = found.ok_or_else(|| target.not_found(&self.0))?;
+            run_progress::add(&self.0, run.as_mut());
+            let response = pb::WaitResponse { done, state: state.into(), run, content_type, read: mark };
+            if done {
+                return Ok(response);
+            }
+            tokio::select! {
+                () = changes.changed() => {}
+                () = tokio::time::sleep_until(deadline) => return Ok(response),
+                () = self.0.stopping().cancelled() => {
+                    return Err(RpcError::unknown(Reason::ShuttingDown, "this JobTracker is stopping").into());
+                }
+            }
+        }
+    }
+
     /// Makes the checks of `if_safe` that a plan cannot make. A missing job is left for the trigger to report.
     async fn check_trigger_is_needed(&self, request: &pb::TriggerRequest) -> Result<Precondition, Status> {
         let precondition = Precondition::parse(request.if_safe, &request.planned_run_id)?;
@@ -475,6 +497,7 @@ pub(crate) fn reply_error(done: &Committed) -> Status {
         | Reply::Emitted(_)
         | Reply::Checkpointed(_)
         | Reply::Signalled(_)
+        | Reply::Swept(_)
         | Reply::Duplicate(_) => mismatch_status(done),
     }
 }

@@ -23,7 +23,7 @@ use crate::common::handler_support::{
     commit_info, mismatch_status, propose_command, rejection_error, require_level,
 };
 use crate::common::planning::{Planning, plan_field};
-use crate::common::request_levels;
+use crate::common::{long_ids, request_levels};
 
 pub(crate) async fn submit(
     planning: &Planning<'_>,
@@ -54,18 +54,32 @@ pub(crate) async fn submit(
     if request.jobs.iter().any(uses_gate_fields) {
         require_level(tracker, level::GATES, GATE_FIELDS)?;
     }
+    if request.jobs.iter().any(pb::Job::secret_payload) {
+        require_level(tracker, level::SECRET_PAYLOADS, pb::Job::SECRET_PAYLOADS)?;
+    }
     let (now, by) = (tracker.now(), submitter(tracker));
     let parsed: Vec<Result<Arc<JobSpec>, Vec<FieldError>>> = request
         .jobs
         .into_iter()
         .map(|job| {
-            let spec = parse(existing_cron(tracker, &job).as_ref(), job, now)?;
+            let continues_cron = continues_cron(tracker, &job);
+            let mut spec = parse(existing_cron(tracker, &job).as_ref(), job, now)?;
+            if continues_cron {
+                spec.extension.keeps_position = true;
+            }
             // Released SDKs do not know that a request needs a level, and send it in one batch with other jobs. Those must not fail.
             if spec.calls_url()
                 && !tracker.is_being_created()
                 && let Err(rejection) = request_levels::check_job(tracker, &spec)
             {
                 return Err(vec![FieldError::new("kind", rejection.message())]);
+            }
+            if spec.task_id.level() > 0
+                && !tracker.is_being_created()
+                && let Some(error) =
+                    long_ids::task_id_error(&spec.task_id, tracker.with_state(StateMachine::feature_level))
+            {
+                return Err(vec![error]);
             }
             schedule_check::check(tracker, &spec, now)?;
             Ok(Arc::new(with_actor(tracker, JobSpec { submitted_by: by.clone(), ..spec })))
@@ -128,6 +142,14 @@ pub(super) fn is_slow(request: &pb::SubmitRequest) -> bool {
 fn existing_cron(tracker: &dyn Backend, job: &pb::Job) -> Option<CronSchedule> {
     let Some(pb::job::Schedule::Cron(_)) = &job.schedule else { return None };
     tracker.with_state(|machine| stored_cron(machine.tables(), job))
+}
+
+/// Whether a cron job keeps the runs of the schedule that it replaces. Below its level, that is only a replacement.
+fn continues_cron(tracker: &dyn Backend, job: &pb::Job) -> bool {
+    matches!(job.schedule, Some(pb::job::Schedule::Cron(_)))
+        && job.on_conflict() == pb::OnConflict::Continue
+        && level::Rule::ContinuedSchedulesKeepTheirRuns
+            .applies_at(tracker.with_state(StateMachine::feature_level))
 }
 
 /// Adds the caller to a job that may replace another or change a gate, for the audit log.

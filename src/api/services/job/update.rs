@@ -52,6 +52,9 @@ pub(crate) async fn update(
     if paths.contains("secret_params") {
         require_level(tracker, level::AUDIT, "secret params")?;
     }
+    if paths.contains("secret_payload") && values.secret_payload() {
+        require_level(tracker, level::SECRET_PAYLOADS, pb::Job::SECRET_PAYLOADS)?;
+    }
     tracker.catch_up(None).await?;
     if paths.iter().any(|path| is_metadata(path))
         && let Err(too_low) = require_level(

@@ -29,7 +29,8 @@ macro_rules! mask_paths {
             pb::Job {
                 $($($($field: if path == stringify!($field) { Clone::clone(&values.$field) } else { job.$field },)?)*)*
                 schedule: job.schedule,
-                sharding: job.sharding, secret_payload: None,}
+                sharding: job.sharding,
+            }
         }
     };
 }
@@ -79,6 +80,7 @@ mask_paths! {
         "notify.finish_within",
         "notify.report_on",
         at_most_once,
+        secret_payload,
     ];
 
     /// The paths that need feature level 9. Each of `shards`, `auto_shards` and `broadcast` replaces the job's sharding.
@@ -121,6 +123,7 @@ mask_paths! {
         "debounce.delay",
         "debounce.max_wait",
         on_demand,
+        payload_withheld,
     ];
 }
 
@@ -151,11 +154,14 @@ pub(super) fn paths(named: Vec<String>) -> Result<BTreeSet<String>, Status> {
 /// Validates the updated job and returns the patch for the named fields.
 pub(super) fn patch(
     current: &JobSpec,
-    values: pb::Job,
+    mut values: pb::Job,
     paths: &BTreeSet<String>,
     now: Timestamp,
 ) -> Result<JobPatch, Vec<FieldError>> {
-    let mut merged = pb::Job::from(current.clone());
+    let mut merged = pb::Job::with_payloads(current.clone());
+    if current.extension.secret_payload || values.payload_withheld() {
+        keep_secret_payloads((current, &merged), &mut values, paths).map_err(|error| vec![error])?;
+    }
     if !paths.contains("steps") && !paths.contains("on_failure") {
         // The steps of a backfill cannot be parsed again, so unchanged steps are checked in their stored form below.
         (merged.steps, merged.on_failure) = (Vec::new(), 0);
@@ -183,6 +189,11 @@ pub(super) fn patch(
     patch.extension.fixed_delay.take_if(|new| !*new && !current.extension.fixed_delay);
     patch.extension.count_runs.take_if(|new| !*new && !current.extension.count_runs);
     patch.extension.at_most_once.take_if(|new| !*new && !current.extension.at_most_once);
+    patch.extension.secret_payload.take_if(|new| !*new && !current.extension.secret_payload);
+    // The patch may hold stored payloads, which must stay secret even if another update lifts the flag first.
+    if current.extension.secret_payload && (patch.payload.is_some() || patch.extension.workflow.is_some()) {
+        patch.extension.secret_payload.get_or_insert(true);
+    }
     let Some(workflow) = &current.extension.workflow else { return Ok(patch) };
     if workflow.steps.is_empty() {
         // The child of a step that only waits shows no steps. Sending that back must not make it executable.
@@ -192,6 +203,27 @@ pub(super) fn patch(
         Err(PatchError::Wrong(violations)) => Err(violations),
         Ok(_) | Err(PatchError::TypeDiffers) => Ok(patch),
     }
+}
+
+/// Completes the values of a job that was read and sent back, and checks that the update reveals no stored payload.
+fn keep_secret_payloads(
+    (current, stored): (&JobSpec, &pb::Job),
+    values: &mut pb::Job,
+    paths: &BTreeSet<String>,
+) -> Result<(), FieldError> {
+    let mut keeps_payloads = false;
+    if !paths.contains("payload") {
+        values.payload = stored.payload.clone();
+        keeps_payloads |= !stored.payload.is_empty();
+    }
+    if !paths.contains("steps") {
+        values.steps.clone_from(&stored.steps);
+        keeps_payloads |= current.has_step_payloads();
+    }
+    keeps_payloads |= values.keep_stored_payloads(Some(current))?;
+    let lifts_flag =
+        current.extension.secret_payload && paths.contains("secret_payload") && !values.secret_payload();
+    if lifts_flag && keeps_payloads { Err(JobPatch::revealed_payload_error()) } else { Ok(()) }
 }
 
 /// Copies one field of `values` into the job.
@@ -263,6 +295,7 @@ fn check_unchanged(job: &pb::Job, values: &pb::Job, path: &str) -> Result<(), Fi
             values.on_demand() == job.on_demand(),
             format!("would change the type of the job; {TYPE_ADVICE}"),
         ),
+        "payload_withheld" => return Ok(()),
         "on_conflict" => (values.on_conflict == job.on_conflict, submit_only.into()),
         "debounce" | "debounce.delay" | "debounce.max_wait" => (
             values.debounce == job.debounce,
@@ -360,6 +393,7 @@ fn patch_of_paths(spec: &JobSpec, paths: &BTreeSet<String>) -> JobPatch {
             finish_within: part("notify", "finish_within").then_some(spec.extension.finish_within),
             report_on: part("notify", "report_on").then_some(spec.extension.report_on),
             at_most_once: has("at_most_once").then_some(spec.extension.at_most_once),
+            secret_payload: has("secret_payload").then_some(spec.extension.secret_payload),
             fixed_delay: part("repeat", "fixed_delay").then_some(spec.extension.fixed_delay),
             count_runs: part("repeat", "count_runs").then_some(spec.extension.count_runs),
         },
@@ -513,8 +547,8 @@ mod tests {
             paths(vec![path.to_owned()]).expect_err("the path is not updatable").message().to_owned()
         });
         expect_test::expect![[r#"
-            update_mask.nonsense: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, repeat.fixed_delay, repeat.count_runs, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, notify.finish_within, notify.report_on, at_most_once, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread
-            update_mask.: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, repeat.fixed_delay, repeat.count_runs, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, notify.finish_within, notify.report_on, at_most_once, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread"#]].assert_eq(&messages.join("\n"));
+            update_mask.nonsense: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, repeat.fixed_delay, repeat.count_runs, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, notify.finish_within, notify.report_on, at_most_once, secret_payload, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread
+            update_mask.: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, repeat.fixed_delay, repeat.count_runs, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, notify.finish_within, notify.report_on, at_most_once, secret_payload, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread"#]].assert_eq(&messages.join("\n"));
     }
 
     #[test]

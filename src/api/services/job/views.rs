@@ -90,7 +90,13 @@ pub(crate) fn run(job: &JobSpec, view: &RunView) -> pb::Run {
     run.has_steps = view.workflow().is_some();
     run.has_checkpoints = view.store().is_some();
     // A dead child is stored as dismissed only to keep it out of the dead queue.
-    run.dismissed &= job.extension.parent.is_none();
+    run.dismissed &= job.extension.parent.is_none() || run.state() == pb::RunState::Failed;
+    run.overrides = view.shown_overrides().as_deref().map(pb::RunOverrides::from);
+    if let Some(overrides) =
+        run.overrides.as_mut().filter(|_| job.extension.secret_payload || view.has_secret_input())
+    {
+        overrides.payload = None;
+    }
     run
 }
 
@@ -144,7 +150,6 @@ fn active_run(id: RunId, active: &ActiveRun) -> pb::Run {
         }),
         parks: active.extension.parks,
         progress: active.extension.progress.as_deref().map(|&(done, total)| pb::RunProgress { done, total }),
-        overrides: active.extension.overrides.as_deref().map(pb::RunOverrides::from),
         ..pb::Run::default()
     }
 }
@@ -185,7 +190,6 @@ fn ended_run(id: RunId, row: &HistoryRow) -> pb::Run {
         parks: row.extension.parks,
         outcome_unknown: row.extension.outcome_unknown,
         error_origin: row.extension.error_origin.as_deref().map(pb::ErrorOrigin::from),
-        overrides: row.extension.overrides.as_deref().map(pb::RunOverrides::from),
         ..pb::Run::default()
     }
 }

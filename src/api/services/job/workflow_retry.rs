@@ -1,17 +1,17 @@
-//! The parts of `JobService.Retry` that concern workflows: the steps to rerun or skip, and the run that a job
-//! stands for.
+//! The choices of `JobService.Retry`: the steps to rerun or skip, and the run that a job stands for.
 
 use raftsman_domain::workflow::limits::STEPS_MAX;
-use raftsman_domain::{FieldError, StepName, Warning};
+use raftsman_domain::{FieldError, RunId, StepName, Warning};
 use raftsman_jobtracker::CallerContext;
 use raftsman_protocol::pb;
 use raftsman_state_machine::StateMachine;
-use raftsman_state_machine::schema::command::RetryTarget;
+use raftsman_state_machine::schema::command::{JobRef, RetryTarget};
+use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::workflow::StepChoices;
 use tonic::Status;
 
 use crate::common::backend::Backend;
-use crate::common::handler_support::{invalid_argument, read};
+use crate::common::handler_support::{invalid_argument, read, require_level};
 
 pub(crate) fn parse_choices(request: &pb::RetryRequest) -> Result<StepChoices, Status> {
     match (parse_names("rerun_steps", &request.rerun_steps), parse_names("skip_steps", &request.skip_steps)) {
@@ -51,4 +51,23 @@ pub(crate) async fn resolve_target(
     };
     let ((found, warning), _) = read(tracker, pb::Consistency::Linearizable.into(), find).await?;
     Ok((found.unwrap_or(target), warning))
+}
+
+/// Returns the failed run that a job stands for in a request with `include_failed`, with a warning if dead runs remain.
+/// Returns `None` if the field makes no difference.
+pub(crate) async fn resolve_failed(
+    tracker: &dyn Backend,
+    job: &JobRef,
+) -> Result<Option<(RunId, Option<Warning>)>, Status> {
+    require_level(tracker, level::V0_1_3, "include_failed")?;
+    let scope = CallerContext::scope();
+    let find = |machine: &StateMachine| {
+        let rows = machine.tables();
+        let Some(id) = rows.resolve_job(job)? else { return Ok(None) };
+        if rows.job_row(id)?.is_none_or(|row| !scope.has_job(&row.spec)) {
+            return Ok(None);
+        }
+        rows.resolve_failed(id)?.map(|run| Ok((run, rows.other_dead_runs(run)?))).transpose()
+    };
+    Ok(read(tracker, pb::Consistency::Linearizable.into(), find).await?.0)
 }

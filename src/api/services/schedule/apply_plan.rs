@@ -6,16 +6,17 @@ use std::sync::Arc;
 
 use raftsman_calendar::check_schedule;
 use raftsman_domain::limits::PARAMS_MAX;
+use raftsman_domain::workflow::WORKFLOW_KIND;
 use raftsman_domain::{
-    FieldError, JobId, JobSet, JobSpec, NodeGroup, SecretParams, TaskId, Timestamp, Warning,
+    FieldError, JobId, JobPatch, JobSet, JobSpec, Kind, NodeGroup, SecretParams, TaskId, Timestamp, Warning,
 };
 use raftsman_protocol::{RpcError, parse_job, pb};
-use raftsman_state_machine::query::job_set::{JobPlan, Planner as JobPlanner};
+use raftsman_state_machine::query::job_set::{JobPlan, Planner as JobPlanner, plan_job};
 use raftsman_state_machine::query::references;
 use raftsman_state_machine::schema::command::{RequestKey, Submit};
 use raftsman_state_machine::schema::guard::Guard;
 use raftsman_state_machine::schema::job_set::{
-    AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, JobDefinition,
+    AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, DefinitionExtension, JobDefinition,
 };
 use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::row::Row;
@@ -24,6 +25,7 @@ use raftsman_state_machine::{BaseError, Command, Key, Rows, Tables, planner};
 use super::field_changes::{changed_secrets, field_changes};
 use super::{apply_options, apply_results, apply_warnings, list_revisions, task_key};
 use crate::common::handler_support::rejection_error;
+use crate::common::long_ids;
 use crate::common::planning::plan_field;
 use crate::services::job::schedule_check::{calendar_of, changes_timing};
 use crate::services::job::service::{normalize_cron, parse, stored_cron};
@@ -188,7 +190,7 @@ impl Planner<'_> {
         let (mut parsed, mut keys) = (Vec::new(), BTreeSet::new());
         for wanted in &self.request.jobs {
             // An apply has its own rule for conflicts, and a definition belongs to no trace.
-            let job = pb::Job { on_conflict: 0, trace: None, ..wanted.job.clone().unwrap_or_default() };
+            let mut job = pb::Job { on_conflict: 0, trace: None, ..wanted.job.clone().unwrap_or_default() };
             let key = NodeGroup::new(&job.node_group).ok().zip(TaskId::new(&job.task_id).ok());
             let task = key.as_ref().map(|(group, task)| task_key(group, task));
             let mut violations = definition_violations(&job, &wanted.stored_secret_params);
@@ -197,6 +199,10 @@ impl Planner<'_> {
                 extension.fallback_gates.clear();
             }
             let old_key = key.as_ref().map(|(group, _)| group.clone()).zip(extension.renamed_from.clone());
+            if let Some(key) = &key {
+                violations.extend(long_ids::task_id_error(&key.1, rows.meta().feature_level));
+                violations.extend(self.complete_payloads(rows, key, &extension, &mut job)?.err());
+            }
             if key.is_some_and(|key| !keys.insert(key)) {
                 let problem = "is defined more than once for this node group; remove one definition";
                 violations.push(FieldError::new("task_id", problem));
@@ -206,7 +212,10 @@ impl Planner<'_> {
                     "names a task id that the request also defines or renames; apply the rename first";
                 violations.push(FieldError::new("renamed_from", problem));
             }
-            let (spec, parse_violations) = self.parse(rows, job, &wanted.renamed_from);
+            // A job without its payloads would only repeat that violation in other words.
+            let lacks_payloads = violations.iter().any(|it| it.field.starts_with("payload"));
+            let (spec, parse_violations) =
+                if lacks_payloads { (None, Vec::new()) } else { self.parse(rows, job, &wanted.renamed_from) };
             let spec = spec.filter(|_| violations.is_empty());
             violations.extend(parse_violations);
             if let Some(spec) = spec.as_ref().filter(|_| violations.is_empty()) {
@@ -229,6 +238,45 @@ impl Planner<'_> {
             parsed.push(Parsed { task, definition, violations });
         }
         Ok(parsed)
+    }
+
+    /// Gives a job that was exported the payloads of the stored one. For a caller who may only read, stored secret payloads
+    /// replace those of the definition, so that a dry run cannot confirm a guess.
+    fn complete_payloads(
+        &self,
+        rows: &Rows<'_>,
+        (group, task): &(NodeGroup, TaskId),
+        extension: &DefinitionExtension,
+        job: &mut pb::Job,
+    ) -> Result<Result<(), FieldError>, BaseError> {
+        if rows.meta().feature_level < level::SECRET_PAYLOADS {
+            let problem = "needs a higher feature level; upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`";
+            return Ok(if job.secret_payload() {
+                Err(FieldError::new("secret_payload", problem))
+            } else {
+                Ok(())
+            });
+        }
+        if self.may_apply && !job.may_lack_payloads() {
+            return Ok(Ok(()));
+        }
+        // The planner finds the stored job by the task key alone.
+        let kind = Kind::new(WORKFLOW_KIND).expect("the constant is a valid name");
+        let spec = Arc::new(JobSpec::new(group.clone(), task.clone(), kind));
+        let key = JobDefinition { spec, stored_secrets: Vec::new(), extension: extension.clone() };
+        let stored = plan_job(rows, self.set, &key, self.request.take_over)?.stored;
+        let stored =
+            stored.as_ref().map(|row| row.spec.as_ref()).filter(|spec| self.guard.scope.has_job(spec));
+        let kept = match job.keep_stored_payloads(stored) {
+            Ok(true) if !job.secret_payload() => Err(JobPatch::revealed_payload_error()),
+            kept => kept.map(drop),
+        };
+        if let Some(stored) =
+            stored.filter(|stored| stored.extension.secret_payload && (!self.may_apply || kept.is_err()))
+        {
+            job.assume_stored_payloads(stored);
+        }
+        Ok(kept)
     }
 
     /// Validates a job as a submit does. A cron schedule that has no occurrence left yields both a violation

@@ -22,18 +22,38 @@ const SECRET: &str = "(secret)";
 /// Empty text stands for an unset field, but a param, a label and a step's payload can be set and empty.
 const EMPTY: &str = "(empty)";
 
-/// Returns the changes, ordered by path. `changed_secrets` names the secret params whose values differ.
+/// Returns the changes, ordered by path. `changed_secrets` names the secret params whose values differ. If either job has
+/// `secret_payload`, the changes say only which payloads differ.
 pub(super) fn field_changes(
     before: &JobSpec,
     after: &JobSpec,
     changed_secrets: &[String],
 ) -> Vec<pb::FieldChange> {
+    let is_secret = before.extension.secret_payload || after.extension.secret_payload;
+    let payloads = if is_secret { Payloads::Withheld } else { Payloads::Shown };
+    changes_with(payloads, [before, after], changed_secrets)
+}
+
+/// Whether changes may quote payloads.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Payloads {
+    Shown,
+    Withheld,
+}
+
+/// Like [`field_changes`], for a caller that knows whether the payloads are secret.
+pub(super) fn changes_with(
+    payloads: Payloads,
+    [before, after]: [&JobSpec; 2],
+    changed_secrets: &[String],
+) -> Vec<pb::FieldChange> {
     let mut changes = differences(&values(before), &values(after));
     if before.extension.workflow != after.extension.workflow {
-        changes
-            .extend(step_changes(before.extension.workflow.as_deref(), after.extension.workflow.as_deref()));
+        changes.extend(step_changes(payloads, [before, after].map(|job| job.extension.workflow.as_deref())));
     }
-    if before.payload != after.payload {
+    if before.payload != after.payload && payloads == Payloads::Withheld {
+        changes.push(secret_change("payload", [before, after].map(|job| !job.payload.is_empty())));
+    } else if before.payload != after.payload {
         let (old, new) = (payload_text(&before.payload), payload_text(&after.payload));
         let are_requests = before.kind.is_http() && after.kind.is_http();
         let of_request = if are_requests { request_changes("", &old, &new) } else { None };
@@ -137,14 +157,24 @@ fn variable_text(value: EnvValue) -> String {
 }
 
 /// Compares steps by name, so that inserting a step does not report all later ones as changed.
-fn step_changes(before: Option<&Workflow>, after: Option<&Workflow>) -> Vec<pb::FieldChange> {
-    let [old, new] = [before, after].map(|workflow| {
+fn step_changes(payloads: Payloads, workflows: [Option<&Workflow>; 2]) -> Vec<pb::FieldChange> {
+    let [mut old, mut new] = workflows.map(|workflow| {
         let steps = workflow.iter().flat_map(|workflow| &workflow.steps).map(pb::Step::from).collect();
         let mut values = BTreeMap::new();
         add_step_values("steps", steps, &mut values);
         values
     });
-    let mut changes = differences(&old, &new);
+    let mut changes = Vec::new();
+    if payloads == Payloads::Withheld {
+        let paths = old.keys().chain(new.keys()).filter(|path| path.ends_with("].payload"));
+        for path in paths.cloned().collect::<BTreeSet<String>>() {
+            let (before, after) = (old.remove(&path), new.remove(&path));
+            if before != after {
+                changes.push(secret_change(&path, [before.is_some(), after.is_some()]));
+            }
+        }
+    }
+    changes.extend(differences(&old, &new));
     if changes.len() > STEP_CHANGES_MAX {
         let omitted = format!("({} more changes)", changes.len() - STEP_CHANGES_MAX);
         changes.truncate(STEP_CHANGES_MAX);
@@ -207,6 +237,12 @@ fn first_shown_byte(before: &str, after: &str) -> usize {
     (common.saturating_sub(CONTEXT_BYTES_MAX)..common).find(|at| before.is_char_boundary(*at)).unwrap_or(0)
 }
 
+/// `is_set` says whether the field has a value before and after the change.
+fn secret_change(field: &str, is_set: [bool; 2]) -> pb::FieldChange {
+    let [before, after] = is_set.map(|is_set| if is_set { SECRET.to_owned() } else { String::new() });
+    change(field.to_owned(), before, after)
+}
+
 fn secret_path(name: &str) -> String {
     format!("secret_params.{name}")
 }
@@ -223,6 +259,7 @@ fn payload_text(payload: &[u8]) -> String {
 fn values(spec: &JobSpec) -> BTreeMap<String, String> {
     let mut job = pb::Job {
         payload: Bytes::new(),
+        payload_withheld: None,
         steps: Vec::new(),
         on_conflict: 0,
         trace: None,
@@ -383,7 +420,7 @@ mod tests {
             steps: vec![step("a", ""), step("b", "same"), step("c", "new")],
             ..Workflow::default()
         };
-        let lines: Vec<String> = step_changes(Some(&before), Some(&after))
+        let lines: Vec<String> = step_changes(Payloads::Shown, [Some(&before), Some(&after)])
             .iter()
             .map(|change| format!("{}: {:?} -> {:?}", change.field, change.before, change.after))
             .collect();
@@ -394,7 +431,7 @@ mod tests {
         .assert_eq(&lines.join("\n"));
         let steps = (0..200).map(|number| step(&number.to_string(), "")).collect();
         assert_eq!(
-            step_changes(None, Some(&Workflow { steps, ..Workflow::default() })).len(),
+            step_changes(Payloads::Shown, [None, Some(&Workflow { steps, ..Workflow::default() })]).len(),
             STEP_CHANGES_MAX + 1
         );
     }

@@ -86,6 +86,7 @@ impl InMemoryCluster {
             capacity: 64,
             kinds: Vec::new(),
             held_executions: Vec::new(),
+            extension: Default::default(),
         }));
         let Reply::Online(session) = reply else { panic!("{reply:?}") };
         let outcome = Outcome {

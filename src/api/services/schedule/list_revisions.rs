@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use raftsman_domain::{FieldError, JobId, JobSpec, Scope};
+use raftsman_domain::{FieldError, JobId, Scope};
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::{pb, timestamp};
 use raftsman_state_machine::query::revisions::RevisionView;
@@ -11,7 +11,7 @@ use raftsman_state_machine::schema::row::JobRow;
 use raftsman_state_machine::{BaseError, Rows};
 use tonic::Status;
 
-use super::field_changes::field_changes;
+use super::field_changes::{Payloads, changes_with};
 use crate::common::handler_support::{invalid_argument, parse_job_ref, read_rows};
 use crate::services::job::not_found;
 
@@ -67,7 +67,7 @@ impl History {
             return Ok(self.revisions.iter().map(|view| revision(&self.job, view)).collect());
         }
         let view = self.find(number)?;
-        Ok(vec![pb::Revision { spec: Some(JobSpec::clone(&view.spec).into()), ..revision(&self.job, view) }])
+        Ok(vec![pb::Revision { spec: Some(view.protected_spec().into()), ..revision(&self.job, view) }])
     }
 }
 
@@ -80,7 +80,11 @@ pub(super) fn revision(job: &JobRow, view: &RevisionView) -> pb::Revision {
             by: change.by.clone(),
             reason: change.reason.clone(),
             job_set: change.set.as_ref().map(ToString::to_string).unwrap_or_default(),
-            changes: field_changes(&change.previous, &view.spec, &change.changed_secrets),
+            changes: {
+                let is_secret = view.is_secret || change.previous.extension.secret_payload;
+                let payloads = if is_secret { Payloads::Withheld } else { Payloads::Shown };
+                changes_with(payloads, [&change.previous, &view.spec], &change.changed_secrets)
+            },
             ..base
         },
         None if view.number == 1 => pb::Revision {

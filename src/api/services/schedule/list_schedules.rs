@@ -19,13 +19,13 @@ use crate::services::job::{run_progress, views};
 
 pub(super) async fn list_schedules(
     tracker: &JobTracker,
-    request: Request<pb::ListSchedulesRequest>,
+    request: &Request<pb::ListSchedulesRequest>,
 ) -> Result<pb::ListSchedulesResponse, Status> {
     if !request.get_ref().node_group.is_empty() {
-        middleware::check_group(tracker, &request, &request.get_ref().node_group)?;
+        middleware::check_group(tracker, request, &request.get_ref().node_group)?;
     }
-    let request = request.into_inner();
-    let read = |page_size| one_page(tracker, &request, page_size);
+    let request = request.get_ref();
+    let read = |page_size| one_page(tracker, request, page_size);
     let fitting = |response: &pb::ListSchedulesResponse| pagination::rows_that_fit(&response.schedules);
     pagination::read_size_limited(request.page_size, fitting, read).await
 }

@@ -30,15 +30,22 @@ use self::declare_schedules::Declarations;
 use crate::auth::middleware;
 use crate::common::handler_support::invalid_argument;
 use crate::common::planning::Planning;
+use crate::forwarding::leader_router::LeaderRouter;
+use crate::services::job::run_progress;
 
 pub(crate) struct ScheduleHandler {
     tracker: JobTracker,
     declarations: Declarations,
+    router: LeaderRouter,
 }
 
 impl ScheduleHandler {
     pub(crate) fn new(tracker: JobTracker) -> ScheduleHandler {
-        ScheduleHandler { declarations: Declarations::new(&tracker), tracker }
+        ScheduleHandler {
+            declarations: Declarations::new(&tracker),
+            router: LeaderRouter::of(&tracker),
+            tracker,
+        }
     }
 }
 
@@ -105,7 +112,9 @@ impl ScheduleService for ScheduleHandler {
         &self,
         request: Request<pb::ListSchedulesRequest>,
     ) -> Result<Response<pb::ListSchedulesResponse>, Status> {
-        list_schedules::list_schedules(&self.tracker, request).await.map(Response::new)
+        let mut page = list_schedules::list_schedules(&self.tracker, &request).await?;
+        run_progress::add_from_leader(&self.router, &request, &mut page).await;
+        Ok(Response::new(page))
     }
 }
 

@@ -71,7 +71,8 @@ fn reason(request: &pb::RollbackJobRequest) -> Result<String, Status> {
 }
 
 fn patch(tracker: &dyn Backend, history: &History, number: u64) -> Result<JobPatch, Vec<FieldError>> {
-    let (current, restored) = (&history.job.spec, &history.find(number).map_err(|error| vec![error])?.spec);
+    let (current, restored) =
+        (&history.job.spec, &history.find(number).map_err(|error| vec![error])?.protected_spec());
     if !restored.has_type_of(current) {
         let problem = format!(
             "is {number}, which was {}, but job {} is now {}; to change a job's type, apply its \

@@ -35,7 +35,8 @@ fn read_approval(explainer: &Explainer<'_>, subject: &Subject) -> Result<Option<
     let own = levels.first().map(|(steps, position)| &steps.definition.steps[*position]);
     let Some((own, parent)) = own.filter(|step| step.approval).zip(subject.parent()) else { return Ok(None) };
     let spec = &subject.job.row.spec;
-    let (payload, payload_bytes) = start_of(&spec.payload, PAYLOAD_BYTES_MAX);
+    let shown_bytes = if spec.extension.secret_payload { 0 } else { PAYLOAD_BYTES_MAX };
+    let (payload, payload_bytes) = start_of(&spec.payload, shown_bytes);
     let mut approval = pb::Approval {
         run_id: parent.root.to_string(),
         planned_time: rows.run(parent.root)?.and_then(|run| views::run(spec, &run).planned_time),

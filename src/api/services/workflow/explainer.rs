@@ -175,6 +175,9 @@ impl<'a> Explainer<'a> {
             }
             WaitDetail::PinnedBusy => cause("pinned_tasktracker_busy", sentence, ""),
             WaitDetail::Quarantine(suspect) => related_to(Some(suspect), cause("quarantine", sentence, "")),
+            WaitDetail::ProcessQuarantine(suspect) => {
+                related_to(Some(suspect), cause("process_quarantine", sentence, ""))
+            }
             WaitDetail::Sticky => {
                 let identity = read_indexes(self.indexes, |indexes| indexes.sticky_owner(active).cloned());
                 let trackers = self.rows.trackers_of(&active.node_group, self.load)?;

@@ -86,6 +86,7 @@ impl Harness {
             incarnation: 1,
             capacity,
             held_executions: Vec::new(),
+            extension: Default::default(),
             kinds,
         }));
     }

@@ -110,6 +110,9 @@ pub(in crate::job) struct Submit {
     /// Read the payload from a file, or from stdin with `-`
     #[arg(long, value_name = "FILE")]
     pub(super) payload_file: Option<PathBuf>,
+    /// Reveal the payload, command or request only to the TaskTracker that runs the job
+    #[arg(long)]
+    pub(super) secret_payload: bool,
     /// Media type of the payload. Default: application/json if the payload is valid JSON
     #[arg(long, value_name = "TYPE")]
     pub(super) content_type: Option<String>,

@@ -63,6 +63,9 @@ impl Submit {
         if let Some(content_type) = self.content_type {
             job.content_type = content_type;
         }
+        if self.secret_payload {
+            job.secret_payload = Some(true);
+        }
         job.params.extend(self.params);
         job.secret_params.extend(self.secret_params);
         if let Some(command) = self.command {

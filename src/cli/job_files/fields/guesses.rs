@@ -60,7 +60,7 @@ pub(in crate::job_files) const GUESSES: &[(&str, &str, &str)] = &[
     ("mailto on_success on_output notify_on_success notify_on_output", "notify.report_on", "Write `output` or `success`; `raftsman help notifications` describes the recipients"),
     ("email notifications alerts", "notify.on_failure", "`raftsman help notifications` describes the recipients"),
     ("feedback", "need_feedback", "Name the receiving node group in `submit_node_group`"),
-    ("gate_concurrency gate_total_concurrency gate_rate gate_total_rate gate_ordered rate_limit", "gate.limits", ""),
+    ("gate_concurrency gate_total_concurrency gate_rate gate_total_rate gate_ordered gate_breaker breaker circuit_breaker rate_limit", "gate.limits", ""),
 ];
 
 /// Describes a key that `message` does not have.

@@ -8,7 +8,7 @@ use super::{Field, Section, ShortField, ValueType};
 #[rustfmt::skip]
 pub(in crate::job_files) const JOB: Section = Section { message: "Job", fields: &[
     short("name", Text, &["task_id"], "name: backup",
-        "The job's name, which is unique in its node group: 1 to 64 printable characters."),
+        "The job's name, which is unique in its node group: 1 to 256 printable characters."),
     short("command", Text, &[], "command: pg_dump shop > /backup/shop.sql",
         "A shell command. Add `shell` if it has a pipe or several lines. It stands for `kind: sh` and a payload."),
     short("shell", Shell, &[], "shell: bash, command: pg_dump shop | gzip > /backup/shop.sql.gz",
@@ -42,6 +42,8 @@ pub(in crate::job_files) const JOB: Section = Section { message: "Job", fields: 
     field("content_type", "kind: order.ship, payload: {order: 7}, content_type: application/json"),
     field("params", "params: {region: eu}"),
     field("secret_params", "secret_params: {DB_PASSWORD: {env: DB_PASSWORD}}"),
+    field("secret_payload", "kind: mail.send, payload: reset-link, secret_payload: true"),
+    field("payload_withheld", "kind: mail.send, secret_payload: true, payload_withheld: true"),
     field("priority", "priority: 10"),
     field("description", "description: Dumps the shop database"),
     field("owner", "owner: data-team"),
@@ -180,6 +182,12 @@ pub(in crate::job_files) const GATE: Section = Section { message: "GateDefinitio
     field("limits.hold", "name: exports, limits: {concurrency: 1, hold: run}"),
     field("limits.ordered", "name: orders, limits: {ordered: true}"),
     field("limits.halt_on_failure", "name: orders, limits: {ordered: true, halt_on_failure: true}"),
+    field("limits.breaker.failures", "name: webhooks, limits: {breaker: {failures: 5}}"),
+    short("limits.breaker.probe", Text, &["limits.breaker.probe_initial", "limits.breaker.probe_max"], "name: webhooks, limits: {breaker: {failures: 5, probe: 30s..10m}}",
+        "The delay between the probes of a [tripped key](../guides/breakers.md): fixed, or a range in which it doubles. Defaults to `10s..5m`."),
+    field("limits.breaker.probe_initial", "name: webhooks, limits: {breaker: {failures: 5, probe_initial: 30s}}"),
+    field("limits.breaker.probe_max", "name: webhooks, limits: {breaker: {failures: 5, probe_max: 10m}}"),
+    field("limits.breaker.give_up_after", "name: webhooks, limits: {breaker: {failures: 5, give_up_after: 72h}}"),
 ] };
 
 #[rustfmt::skip]

@@ -146,6 +146,35 @@ fn an_operators_limits_stay_until_they_are_restored_or_taken_over() {
 }
 
 #[test]
+fn file_that_owns_a_gate_sets_exports_and_removes_its_breaker() {
+    let (it, file) = (cluster(), |breaker: &str| format!("gates: [{{name: db, limits: {{{breaker}}}}}]"));
+    it.expect(
+        "",
+        &file("breaker: {failures: 5, probe: 30s..10m, give_up_after: 1h}"),
+        "calendars: 1 created",
+    );
+    let exported = it.export().0;
+    assert!(
+        ["probe_initial: 30s", "probe_max: 10m", "give_up_after: 1h"].iter().all(|it| exported.contains(it)),
+        "{exported}"
+    );
+    it.expect("", &exported, "0 created, 0 updated, 1 unchanged");
+    it.expect("", &file(""), "calendars: 0 created, 1 updated");
+    it.expect("", &file("breaker: {failures: 0}"), "0 created, 0 updated, 1 unchanged");
+    assert!(!it.export().0.contains("breaker"));
+    for (breaker, problem) in [
+        ("probe: 1s", "breaker.failures: is required"),
+        ("failures: 5, probe: soon", "breaker.probe: "),
+        ("failures: 5, probe: 5m..1s", "must be at least the first delay of 300s"),
+        ("failures: 5, probe: 1s, probe_max: 2s", "give only one of them"),
+    ] {
+        let errors =
+            super::read("a.yaml", file(&format!("breaker: {{{breaker}}}"))).map(drop).unwrap_err().join("\n");
+        assert!(errors.contains(problem), "{errors}");
+    }
+}
+
+#[test]
 fn pruning_deletes_only_unused_gates_and_calendars() {
     let (it, owner) = (cluster(), "set: z\ngates: [{name: db}]\ncalendars: [{name: office}]");
     let user =

@@ -71,7 +71,12 @@ fn every_example_uses_its_field_and_applies() {
                 assert_eq!(cluster.state().jobs().is_empty(), files.definitions.is_empty(), "{field:?}");
                 Ok(files.definitions.iter().flat_map(|it| it.step_warnings()).collect::<Vec<_>>())
             });
-            if applied != Ok(Vec::new()) {
+            // An empty cluster has no payload to keep.
+            let is_expected = match &applied {
+                Ok(warnings) => warnings.is_empty() && field.path != "payload_withheld",
+                Err(_) => field.path == "payload_withheld",
+            };
+            if !is_expected {
                 failures.push(format!("{example}: {applied:?}"));
             }
         }

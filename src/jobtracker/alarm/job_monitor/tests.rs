@@ -49,6 +49,7 @@ impl Harness {
             capacity: 9,
             kinds: Vec::new(),
             held_executions: Vec::new(),
+            extension: Default::default(),
         };
         harness.apply(0, Command::TrackerOnline(online));
         harness

@@ -64,6 +64,11 @@ pub enum Action {
         key: String,
         halted_by: Option<RunId>,
     },
+    ResetBreaker {
+        group: NodeGroup,
+        gate: String,
+        key: String,
+    },
     Explain(RunId),
     ExplainJob(JobId),
     Logs(RunId),
@@ -97,6 +102,7 @@ impl Action {
             Action::CreateGate(..) => "create_gate",
             Action::SetGate { .. } => "set_gate",
             Action::ReleaseKey { .. } => "release_key",
+            Action::ResetBreaker { .. } => "reset_breaker",
             Action::Explain(_)
             | Action::ExplainJob(_)
             | Action::Logs(_)
@@ -190,6 +196,14 @@ impl Action {
                 let (key, halted_by) = (option("--key", key), options("--halted-by", halted_by));
                 format!("gate release {} {} {key}{halted_by}", shell_word(gate), in_group(group))
             }
+            Action::ResetBreaker { group, gate, key } => {
+                format!(
+                    "gate release {} {} {} --breaker",
+                    shell_word(gate),
+                    in_group(group),
+                    option("--key", key)
+                )
+            }
             Action::Explain(run) => format!("job explain {run}"),
             Action::ExplainJob(job) => format!("job explain {job}"),
             Action::Logs(run) => format!("job logs {run}"),
@@ -255,6 +269,9 @@ impl Action {
             Action::ReleaseKey { group, gate, key, halted_by } => {
                 let run_id = halted_by.map(|run| run.to_string()).unwrap_or_default();
                 pb::Advice { key: Some(key.clone()), run_id, ..of_group(group, gate) }
+            }
+            Action::ResetBreaker { group, gate, key } => {
+                pb::Advice { key: Some(key.clone()), ..of_group(group, gate) }
             }
             Action::ShowCalendar(name) => pb::Advice { name: name.clone(), ..plain },
             Action::CheckCluster => plain,

@@ -12,7 +12,7 @@ use raftsman_domain::{JobId, RunId};
 use raftsman_protocol::pb;
 use raftsman_state_machine::BaseError;
 
-use super::{Condition, Health, Problem, ProblemCode};
+use super::{Cause, Condition, Health, Problem, ProblemCode};
 
 pub use action::{Action, option, shell_word};
 
@@ -77,6 +77,11 @@ impl Health<'_> {
 
     fn specific_advice(&self, problem: &Problem) -> Result<Option<Advice>, BaseError> {
         let Some(run) = problem.run else { return self.schedule_advice(problem) };
+        if let (ProblemCode::GateTripped, Cause::Gate(group, _)) = (problem.code, &problem.cause)
+            && let Some(gate) = problem.waiting.as_ref().and_then(|waiting| waiting.gate.as_ref())
+        {
+            return Ok(Some(Advice::for_trip(group, &gate.name, &gate.key)));
+        }
         let live = self.rows.active_run(run)?;
         if live.is_none() || problem.code == ProblemCode::GateHalted && problem.child.is_none() {
             return Ok(match problem.waiting.as_ref().and_then(|waiting| waiting.gate.as_ref()) {

@@ -13,6 +13,15 @@ use crate::health::wait_reasons::{WaitDetail, WaitExplanation};
 use crate::health::{Health, read_indexes};
 
 impl Advice {
+    pub(super) fn for_trip(group: &NodeGroup, gate: &str, key: &str) -> Advice {
+        let action =
+            Action::ResetBreaker { group: group.clone(), gate: gate.to_owned(), key: key.to_owned() };
+        Advice::new(
+            "a successful run resets the breaker; if the cause is repaired, reset it now with",
+            action,
+        )
+    }
+
     /// Returns the advice for a calendar that leaves a job no working day.
     pub fn for_calendar(name: &str) -> Advice {
         Advice::new(
@@ -43,7 +52,10 @@ impl Health<'_> {
                 return Action::StartTaskTracker(live.node_group.clone(), live.kind.clone(), labels);
             }
             // Notifications repeat the advice, and a path can be a credential, so the prefix ends with the host.
-            let request = spec.as_ref().and_then(|spec| HttpRequest::parse(&spec.payload).ok());
+            let is_secret = live.extension.secret_input
+                || self.rows.job_row(job).ok().flatten().is_none_or(|row| row.spec.extension.secret_payload);
+            let public = spec.as_ref().filter(|spec| !is_secret && !spec.extension.secret_payload);
+            let request = public.and_then(|spec| HttpRequest::parse(&spec.payload).ok());
             let prefix = request.map(|request| format!("{}/", request.origin()));
             Action::StartHttpWorker(live.node_group.clone(), prefix, labels)
         };
@@ -66,6 +78,9 @@ impl Health<'_> {
             (Some(WaitDetail::Sticky), _) => {
                 let owner = read_indexes(self.indexes, |indexes| indexes.sticky_owner(live).cloned());
                 Advice::new(add_slots, Action::AddSlots(group, owner))
+            }
+            (Some(WaitDetail::ProcessQuarantine(_)), _) => {
+                Advice::new("wait, start an SDK worker in another process, or", start_worker())
             }
             (Some(WaitDetail::Quarantine(_)), _) if live.kind.is_http() || is_script() => {
                 Advice::new("wait, or start another worker with", start_worker())
@@ -171,6 +186,7 @@ impl Health<'_> {
             GateCause::Halted => {
                 return Ok(self.release_key(group, (&gate, wait.key.as_str()), wait.runs.first().copied()));
             }
+            GateCause::Tripped => return Ok(Advice::for_trip(group, &gate, wait.key.as_str())),
             GateCause::Order => {
                 return self.advice_for_run_ahead(wait.runs.first().copied().unwrap_or_default());
             }

@@ -10,7 +10,7 @@ use raftsman_state_machine::query::next_children::NextChildren;
 use raftsman_state_machine::schema::command::{Complete, Dispatch, DispatchOnly, Reclaim, Return, RunClass};
 use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::row::JobRow;
-use raftsman_state_machine::{BaseError, Command, Indexes, LogEntry, StateMachine};
+use raftsman_state_machine::{BaseError, Command, Indexes, LogEntry, ProcessHold, StateMachine};
 
 use super::LeaderState;
 use super::proposal::{BuiltEntry, InFlightEntry, Origin};
@@ -32,6 +32,7 @@ impl LeaderState {
     pub fn build_entry(&mut self, now: Instant, at: Timestamp) -> Option<BuiltEntry> {
         self.finish_leaving();
         self.update_pauses();
+        self.update_process_holds(at);
         if self.is_backing_off(now) {
             return None;
         }
@@ -259,7 +260,7 @@ impl LeaderState {
                 routed.extend(self.dispatcher.assign_routed(demand.at_most(runs_max)));
                 let quarantining = self.quarantining.get(&group).copied();
                 plain.extend(self.dispatcher.assign(&group, ready, runs_max, |session| {
-                    Some(load(indexes, session, quarantining, &self.stalls))
+                    Some(load(indexes, session, quarantining, &self.stalls, &self.process_holds))
                 }));
             }
         }
@@ -291,6 +292,7 @@ impl LeaderState {
                 session,
                 self.quarantining.get(group).copied(),
                 &self.stalls,
+                &self.process_holds,
             );
             self.dispatcher.step(now, Event::Synced { session, executing, slots });
         }
@@ -303,16 +305,18 @@ fn submits_per_entry(jobs_max: Option<u32>) -> usize {
 
 /// Reads a session's load from the tables. `quarantining` is the session of its group to which a suspected poison job is being
 /// dispatched. A TaskTracker that runs such a job receives no other runs, unless that stalls them for too long.
+/// Neither do the other node groups of its process.
 fn load(
     indexes: &Indexes,
     session: SessionId,
     quarantining: Option<SessionId>,
     stalls: &QuarantineStalls,
+    holds: &BTreeMap<SessionId, ProcessHold>,
 ) -> Load {
     let is_quarantined =
         indexes.has_suspect(session) && !stalls.is_lifted(session) || quarantining == Some(session);
     Load {
         executing: indexes.executing_on(session),
-        slots: if is_quarantined { 0 } else { indexes.slots(session) },
+        slots: if is_quarantined || holds.contains_key(&session) { 0 } else { indexes.slots(session) },
     }
 }

@@ -11,6 +11,7 @@ mod delivery;
 mod entry;
 mod feedback;
 mod identities;
+mod process_holds;
 mod proposal;
 mod quarantine;
 mod quarantine_stalls;
@@ -30,7 +31,7 @@ use raftsman_state_machine::schema::command::{OfflineReason, Plan, Reclaim, Recl
 use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::limits::PLAN_JOBS_MAX;
 use raftsman_state_machine::schema::reply::Rejection;
-use raftsman_state_machine::{Applied, BaseError, Command, Effect, Reply};
+use raftsman_state_machine::{Applied, BaseError, Command, Effect, ProcessHold, Reply};
 use raftsman_storage::MachineLock;
 
 use self::quarantine_stalls::QuarantineStalls;
@@ -79,6 +80,8 @@ pub struct LeaderState {
     /// For each group, the session to which the dispatch of a suspected poison job is in flight.
     quarantining: BTreeMap<NodeGroup, SessionId>,
     stalls: QuarantineStalls,
+    /// The sessions that a quarantine in another node group holds back.
+    process_holds: BTreeMap<SessionId, ProcessHold>,
     ticking: bool,
     next_due: Option<Timestamp>,
     burst_pacing: BurstPacing,
@@ -90,6 +93,8 @@ pub struct LeaderState {
     ending: BTreeSet<SessionId>,
     /// The sessions whose labels are not registered, because their hello came below feature level 9.
     unlabelled: BTreeSet<SessionId>,
+    /// The sessions whose process is not registered, because their hello came below feature level 19.
+    unknown_processes: BTreeSet<SessionId>,
     /// The sessions that the tables show as stopping once the queued commands are applied.
     stopping: BTreeSet<SessionId>,
     deliveries: Deliveries,
@@ -129,6 +134,7 @@ impl LeaderState {
             expected: ExpectedRuns::default(),
             quarantining: BTreeMap::new(),
             stalls: QuarantineStalls::default(),
+            process_holds: BTreeMap::new(),
             ticking: false,
             next_due: None,
             burst_pacing: BurstPacing::default(),
@@ -136,6 +142,7 @@ impl LeaderState {
             planning: false,
             ending: BTreeSet::new(),
             unlabelled: BTreeSet::new(),
+            unknown_processes: BTreeSet::new(),
             stopping: BTreeSet::new(),
             deliveries: Deliveries::default(),
             feedback: FeedbackDelivery::new(now),
@@ -237,6 +244,7 @@ impl LeaderState {
             }
         }
         self.limit_quarantine_stalls(now);
+        self.request_processes(now);
         self.retry_waiting_hellos(now);
         self.fail_timed_out_feedback(now);
         if self.cleanup.is_due(now) && !(self.can_search() && self.cleanup.want_search(now)) {
@@ -257,7 +265,8 @@ impl LeaderState {
     /// Returns how long the loop may wait for a message before it calls `tick`. `at` is the cluster time.
     pub fn sleep_time(&self, now: Instant, at: Timestamp) -> Duration {
         let tick = self.next_tick().saturating_duration_since(now);
-        let due = self.next_due(now).map(|due| Duration::from(due.since(at)));
+        let due = self.next_due(now).into_iter().chain(self.next_release()).min();
+        let due = due.map(|due| Duration::from(due.since(at)));
         let until = tick.min(due.unwrap_or(SLEEP_MAX)).min(SLEEP_MAX);
         if until.is_zero() { OVERDUE_SLEEP } else { until }
     }

@@ -4,7 +4,7 @@
 //! A TaskTracker that executes a suspect receives no further runs, so that another crash does not count
 //! against unrelated runs again. At most a quarter of the TaskTrackers that accept the same kinds, but at
 //! least one, are quarantined at a time. Other suspects wait, and ordinary runs overtake them. `quarantine_stalls` has the
-//! exception for ordinary runs that no other TaskTracker can take.
+//! exception for ordinary runs that no other TaskTracker can take, and `process_holds` the effect on other node groups.
 //!
 //! Below feature level 7, a dispatch cannot skip a suspect. The leader then dispatches up to the first
 //! suspect, one command at a time, and every TaskTracker may be quarantined.
@@ -23,7 +23,7 @@ const QUARANTINE_SHARE: usize = 4;
 
 impl LeaderState {
     /// Dispatches the group's next suspect if it is first in the queue and another TaskTracker may be
-    /// quarantined. The least loaded TaskTracker that its route allows receives it.
+    /// quarantined. Of the TaskTrackers that its route allows, the one in the least loaded process receives it.
     pub(super) fn quarantine(
         &mut self,
         machine: &StateMachine,
@@ -54,7 +54,8 @@ impl LeaderState {
                 .min()
         };
         let mut pools = BTreeMap::new();
-        let load = |session| indexes.executing_on(session) + roster.reserved_of(session) as usize;
+        let own_load = |session| indexes.executing_on(session) + roster.reserved_of(session) as usize;
+        let load = |session| indexes.neighbours(session).chain([session]).map(own_load).sum::<usize>();
         let (session, ..) = roster
             .free_trackers(group)
             .into_iter()

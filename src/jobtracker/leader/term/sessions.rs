@@ -14,7 +14,8 @@ use raftsman_state_machine::schema::command::{
     BizLog, Complete, Completion, ExecutionLines, OfflineReason, Reclaim, ReclaimReason, Return, Stats,
     TrackerOffline, TrackerOnline, TrackerOnlineWith, TrackerSample, TrackerStopping,
 };
-use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::extension::OnlineExtension;
+use raftsman_state_machine::schema::level::{self, Rule};
 use raftsman_state_machine::schema::reply::{CompleteReply, Push};
 use raftsman_state_machine::schema::row::{ActiveState, TrackerRow, TrackerState};
 use raftsman_state_machine::{BaseError, Command};
@@ -53,7 +54,8 @@ const COMPLETE_BYTES_MAX: usize = 2 << 20;
 impl LeaderState {
     /// Proposes the command that opens or resumes a session.
     pub(super) fn propose_online(&mut self, pending: PendingSession) {
-        let hello = &pending.hello;
+        let (hello, feature_level) = (&pending.hello, self.machine.read().feature_level());
+        let has_processes = Rule::QuarantinesCoverTheProcess.applies_at(feature_level);
         let online = TrackerOnline {
             node_group: hello.node_group.clone(),
             identity: hello.identity.clone(),
@@ -61,8 +63,9 @@ impl LeaderState {
             capacity: hello.capacity,
             kinds: hello.kinds.iter().cloned().collect(),
             held_executions: hello.running.union(&hello.unacknowledged).copied().collect(),
+            extension: OnlineExtension { process: if has_processes { hello.process } else { 0 } },
         };
-        let has_level = self.machine.read().feature_level() >= level::WORKFLOWS;
+        let has_level = feature_level >= level::WORKFLOWS;
         let command = online_command(online, has_level.then_some(&hello.labels));
         self.queues.push(AdmissionQueue::Completion, command, Origin::Hello(Box::new(pending)));
     }
@@ -176,6 +179,7 @@ impl LeaderState {
                 capacity,
                 kinds,
                 held_executions: override_messages,
+                extension: OnlineExtension::default(),
             };
             let command = online_command(online, labels.as_ref());
             self.queues.push(AdmissionQueue::Completion, command, Origin::Internal);
@@ -341,6 +345,7 @@ impl LeaderState {
         let stream = self.streams.remove(&session)?;
         self.by_stream.remove(&stream.number);
         self.unlabelled.remove(&session);
+        self.unknown_processes.remove(&session);
         Some(stream)
     }
 
@@ -443,6 +448,9 @@ impl LeaderState {
         let registered = machine.tables().indexes().tracker_labels(&hello.node_group, &hello.identity);
         if registered.is_none() && !hello.labels.is_empty() {
             self.unlabelled.insert(session);
+        }
+        if hello.process != 0 && !machine.tables().indexes().has_process(session) {
+            self.unknown_processes.insert(session);
         }
         drop(machine);
         self.propose_stopping(TrackerStopping { session, stopping: hello.draining });

@@ -114,6 +114,12 @@ impl PendingAudit {
             Command::ResumeQueue(it) => {
                 is_changed.then(|| on_group(&it.node_group, GroupAuditEvent::Resumed))
             }
+            Command::CancelWaiting(it) => match reply {
+                Reply::Swept(swept) if swept.cancelled > 0 => {
+                    Some(on_group(&it.node_group, GroupAuditEvent::WaitingCancelled(swept.cancelled)))
+                }
+                _ => None,
+            },
             Command::DeleteGroup(it) => is_done.then(|| on_group(&it.node_group, GroupAuditEvent::Deleted)),
             Command::FeedbackRetry(it) => {
                 Some(on_group(&it.client_group, GroupAuditEvent::FeedbackRetried(moved?)))
@@ -282,6 +288,7 @@ fn resolve_job(change: &Change<'_>, job: &JobRef) -> Result<Option<JobId>, BaseE
 fn signer_and_reason(command: &Command) -> (&str, &str) {
     match command {
         Command::Cancel(it) => ("", &it.reason),
+        Command::CancelWaiting(it) => ("", &it.reason),
         Command::Terminate(it) | Command::StopWorkflow(it) => ("", &it.reason),
         Command::Retry(it) | Command::RetryFromStart(it) => ("", &it.reason),
         Command::RetrySteps(it) => ("", &it.retry.reason),

@@ -152,6 +152,7 @@ impl From<StoredReply> for Reply {
             StoredReply::Applied(results) => Reply::Applied(results),
             StoredReply::Pruned(results) => Reply::Pruned(results),
             StoredReply::Signalled(run) => Reply::Signalled(run),
+            StoredReply::Swept(reply) => Reply::Swept(reply),
             StoredReply::Done => Reply::Done,
             StoredReply::Changed(changed) => Reply::Changed(changed),
             StoredReply::FeedbackMoved(count) => Reply::FeedbackMoved(count),

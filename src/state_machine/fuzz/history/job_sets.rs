@@ -56,6 +56,7 @@ fn definition(source: &mut Source<'_>, at: u64) -> JobDefinition {
     match source.byte() % 8 {
         1 => spec.secret_params = SecretParams::new(params(source)),
         2 => stored_secrets.push(PARAM.to_owned()),
+        3 => spec.extension.secret_payload = true,
         _ => {}
     }
     JobDefinition::new(Arc::new(spec), stored_secrets)

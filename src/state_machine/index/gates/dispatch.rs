@@ -132,7 +132,8 @@ impl GateState {
             let tokens = known_tokens(&bucket, limits.rate_of(&key.limits()));
             let needs_permit = lane.need(limits.hold) == Need::PermitAndToken;
             let permits = if needs_permit { key.free_permits(&limits) } else { usize::MAX };
-            count += key.count_ready(lane, (max - count).min(tokens).min(permits));
+            let probes = if key.holding_trip(&limits).is_some() { 1 } else { usize::MAX };
+            count += key.count_ready(lane, (max - count).min(tokens).min(permits).min(probes));
         }
         count
     }

@@ -8,6 +8,7 @@ use raftsman_domain::{GateKey, GateLimits, RunId, Timestamp};
 use super::dispatch::known_tokens;
 use super::key::{KeyState, Startable, Turn};
 use super::lane::{Lane, Need};
+use super::trips::{TripTimes, Trips};
 use super::{GateTimer, set_member};
 use crate::index::ready::ReadyRank;
 use crate::schema::gate::{GateKeyRow, GateRow};
@@ -38,6 +39,7 @@ pub(super) struct Totals {
     pub(super) holding: BTreeSet<GateKey>,
     pub(super) halted: BTreeSet<GateKey>,
     pub(super) overridden: BTreeSet<GateKey>,
+    pub(super) trips: Trips,
 }
 
 /// What one key adds to the totals of its gate.
@@ -50,6 +52,7 @@ struct Contribution {
     active_runs: usize,
     is_halted: bool,
     is_overridden: bool,
+    trip: Option<TripTimes>,
 }
 
 impl GateState {
@@ -142,9 +145,14 @@ impl GateState {
     pub(super) fn due(&self, now: Timestamp) -> impl Iterator<Item = GateTimer> {
         let of_gate = self.reopens_at().filter(|at| *at <= now).map(|_| GateTimer::ReopenGate);
         let keys = self.totals.timers.iter().take_while(move |(at, _)| *at <= now);
-        of_gate.into_iter().chain(keys.map(|(_, key)| match self.key_row_and_runs(key).1 {
-            0 => GateTimer::ExpireKey(key.clone()),
-            _ => GateTimer::ReopenKey(key.clone()),
+        let keys = keys.filter_map(|(_, key)| Some((key.clone(), self.keys.get(key)?)));
+        let limits = self.limits();
+        of_gate.into_iter().chain(keys.map(move |(key, state)| match state.runs {
+            active_runs if state.breaker_timer(&limits).is_some_and(|at| at <= now) => {
+                GateTimer::Breaker { key, active_runs }
+            }
+            0 => GateTimer::ExpireKey(key),
+            _ => GateTimer::ReopenKey(key),
         }))
     }
 
@@ -230,15 +238,17 @@ impl GateState {
 
 impl Contribution {
     fn of(key: &GateKey, state: &KeyState, limits: &GateLimits) -> Contribution {
+        let offers = state.offers(key, limits);
         Contribution {
-            offers: state.offers(key, limits),
-            timer: state.timer(limits),
+            timer: state.timer(limits).into_iter().chain(state.breaker_timer(limits)).min(),
             permits: state.permits(limits.hold),
             ready_runs: state.ready_runs().len(),
-            startable: state.startable(limits),
+            startable: state.startable(limits, &offers),
             active_runs: state.runs as usize,
             is_halted: state.halted_by().is_some(),
             is_overridden: !state.limits().is_empty(),
+            trip: TripTimes::of(state, limits),
+            offers,
         }
     }
 }
@@ -261,6 +271,9 @@ impl Totals {
             if was_member != is_member {
                 set_member(keys, key.clone(), is_member);
             }
+        }
+        if old.trip != new.trip {
+            self.trips.replace(key, old.trip, new.trip);
         }
         if old.timer != new.timer {
             if let Some(at) = old.timer {

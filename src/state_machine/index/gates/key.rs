@@ -9,6 +9,7 @@ use super::dispatch::known_tokens;
 use super::lane::{Lane, Need};
 use crate::collections::small_set::SmallSet;
 use crate::index::ready::ReadyRank;
+use crate::schema::breaker::{Candidate, KeyBreaker, Stage, Trip};
 use crate::schema::gate::GateKeyRow;
 use crate::schema::row::{ActiveRun, ActiveState};
 
@@ -36,6 +37,8 @@ pub(super) struct KeyState {
     ready_executions: [u32; 2],
     /// The number of active runs in any state.
     pub(super) runs: u32,
+    /// Those of them that have retries left.
+    retryable_runs: u32,
 }
 
 /// The executions that the limits of keys would let start now, if there were enough TaskTrackers.
@@ -72,6 +75,7 @@ impl KeyState {
     /// Adds a run. `lane` is given if the run is ready.
     pub(super) fn insert(&mut self, run: RunId, live: &ActiveRun, lane: Option<Arc<Lane>>) {
         self.runs += 1;
+        self.retryable_runs += u32::from(live.extension.can_retry);
         let is_executing = live.execution().is_some();
         self.executing += u32::from(is_executing);
         if live.executions > 0 {
@@ -87,6 +91,7 @@ impl KeyState {
 
     pub(super) fn remove(&mut self, run: RunId, live: &ActiveRun, lane: Option<Arc<Lane>>) {
         self.runs -= 1;
+        self.retryable_runs -= u32::from(live.extension.can_retry);
         let is_executing = live.execution().is_some();
         self.executing -= u32::from(is_executing);
         if live.executions > 0 {
@@ -110,6 +115,20 @@ impl KeyState {
 
     pub(super) fn halted_by(&self) -> Option<RunId> {
         self.row.as_ref()?.halted_by
+    }
+
+    /// The key's trip. It has no effect once the gate's breaker is removed, although a `Tick` has yet to delete it.
+    pub(super) fn trip(&self, limits: &GateLimits) -> Option<&Trip> {
+        limits.breaker.as_ref().and_then(|_| self.breaker()?.trip.as_ref())
+    }
+
+    /// The trip that lets only probes start.
+    pub(super) fn holding_trip(&self, limits: &GateLimits) -> Option<&Trip> {
+        limits.breaker.as_ref().and_then(|_| self.breaker()?.holding())
+    }
+
+    pub(super) fn is_executing(&self, run: RunId) -> bool {
+        self.begun.iter_from(Bound::Included(&(false, run))).next() == Some(&(false, run))
     }
 
     pub(super) fn is_throttled(&self) -> bool {
@@ -159,8 +178,17 @@ impl KeyState {
         self.ready.iter_from(Bound::Included(&from)).take(max).take_while(|(of, _)| of == lane).count()
     }
 
-    /// Counts the executions that the key's own limits let start.
-    pub(super) fn startable(&self, limits: &GateLimits) -> Startable {
+    /// Counts the executions that the key's own limits let start. `offers` are those of the key.
+    pub(super) fn startable(&self, limits: &GateLimits, offers: &[(Arc<Lane>, Turn)]) -> Startable {
+        if self.holding_trip(limits).is_some() {
+            let probe =
+                offers.iter().find(|(lane, _)| !lane.is_workflow).map(|(lane, _)| lane.need(limits.hold));
+            let count = |need| usize::from(probe == Some(need));
+            return Startable {
+                with_permit: count(Need::Token),
+                without_permit: count(Need::PermitAndToken),
+            };
+        }
         let [new, begun] = self.ready_executions.map(|count| count as usize);
         if new + begun == 0 || self.is_throttled() {
             return Startable::default();
@@ -195,7 +223,16 @@ impl KeyState {
             let (lane, priority, due) = place.ready.as_ref()?;
             Some((lane, (*priority, *due, place.run())))
         });
-        open.chain(head).map(|(lane, rank)| (Arc::clone(lane), self.turn(key, rank, limits.hold))).collect()
+        let offer = |(lane, rank)| (Arc::clone(lane), self.turn(key, rank, limits.hold));
+        match self.holding_trip(limits) {
+            None => open.chain(head).map(offer).collect(),
+            Some(trip) => self.probes(trip, limits, open.chain(head)).into_iter().map(offer).collect(),
+        }
+    }
+
+    /// The time at which a `Tick` changes the state of the key's breaker.
+    pub(super) fn breaker_timer(&self, limits: &GateLimits) -> Option<Timestamp> {
+        self.breaker()?.timer(limits.breaker.as_ref(), self.runs)
     }
 
     /// The time at which a `Tick` reopens the key or, if it has no runs, deletes its row.
@@ -207,7 +244,51 @@ impl KeyState {
         }
         let expires = row.bucket.full_at(rate).max(row.last_start.0);
         let to_next_step = Millis::new(EXPIRY_STEP_MS - expires.as_millis() % EXPIRY_STEP_MS);
-        (row.halted_by.is_none() && row.limits.is_empty()).then(|| expires + to_next_step)
+        let is_needed = row.halted_by.is_some() || !row.limits.is_empty() || row.extension.breaker.is_some();
+        (!is_needed).then(|| expires + to_next_step)
+    }
+
+    fn breaker(&self) -> Option<&KeyBreaker> {
+        self.row.as_ref()?.extension.breaker.as_deref()
+    }
+
+    /// Replaces the first runs of the open lanes with those that a tripped key lets start.
+    fn probes<'a>(
+        &'a self,
+        trip: &Trip,
+        limits: &GateLimits,
+        open: impl Iterator<Item = (&'a Arc<Lane>, ReadyRank)>,
+    ) -> Vec<(&'a Arc<Lane>, ReadyRank)> {
+        if limits.ordered {
+            return open.filter(|_| trip.stage != Stage::Waiting).collect();
+        }
+        let permits_are_shared = limits.hold == GateHold::Run && limits.total_concurrency.is_some();
+        let takes_shared_permit = |lane: &Lane| permits_are_shared && !lane.has_begun;
+        let (mut offered, mut candidates) = (Vec::new(), Vec::new());
+        for (lane, first) in open {
+            if lane.need(limits.hold) == Need::Nothing {
+                offered.push((lane, first));
+                continue;
+            }
+            let next = match trip.last_rank().filter(|last| first <= *last) {
+                Some(last) => self.after(lane, last).filter(|(of, _)| of == lane).map(|(_, rank)| *rank),
+                None => Some(first),
+            };
+            let candidate = Candidate {
+                is_last_resort: !lane.can_retry,
+                takes_shared_permit: takes_shared_permit(lane),
+                has_had_turn: next.is_none(),
+                rank: next.unwrap_or(first),
+            };
+            candidates.push((candidate, lane));
+        }
+        let takers = |lane: &&'a Arc<Lane>| {
+            let Lane { is_workflow, is_suspect, kind, labels, target, .. } = &***lane;
+            (is_workflow, is_suspect, kind, labels, target, takes_shared_permit(lane))
+        };
+        let probes = trip.probes(candidates, self.retryable_runs, takers);
+        offered.extend(probes.into_iter().map(|(probe, lane)| (lane, probe.rank)));
+        offered
     }
 
     fn turn(&self, key: &GateKey, (priority, due, run): ReadyRank, hold: GateHold) -> Turn {

@@ -15,6 +15,8 @@ pub(super) struct Lane {
     pub(super) kind: Kind,
     pub(super) labels: Labels,
     pub(super) target: Target,
+    /// Whether the runs have retries left, so that a breaker prefers them as probes.
+    pub(super) can_retry: bool,
 }
 
 /// Which of the TaskTrackers that match the kind and the labels may take a run.
@@ -50,6 +52,7 @@ impl Lane {
             kind: live.kind.clone(),
             labels: route.map(|route| route.labels.clone()).unwrap_or_default(),
             target,
+            can_retry: live.extension.can_retry,
         }
     }
 

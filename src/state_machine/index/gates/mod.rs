@@ -13,6 +13,7 @@ mod gate;
 mod key;
 mod lane;
 pub(crate) mod top_keys;
+pub(crate) mod trips;
 pub(crate) mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,6 +46,10 @@ pub(crate) enum GateTimer {
     ReopenKey(GateKey),
     /// The key has no runs, and its history no longer matters.
     ExpireKey(GateKey),
+    Breaker {
+        key: GateKey,
+        active_runs: u32,
+    },
 }
 
 /// What [`GateIndex`] records about one gate.

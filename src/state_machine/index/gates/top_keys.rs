@@ -18,6 +18,7 @@ pub struct TopKeys {
     pub busiest: Vec<KeyStatus>,
     pub most_delayed: Vec<KeyStatus>,
     pub halted: Vec<KeyStatus>,
+    pub tripped: Vec<KeyStatus>,
     pub overridden: Vec<KeyStatus>,
 }
 
@@ -67,6 +68,7 @@ impl TopKeysSearch {
             busiest: statuses(gate, std::mem::take(&mut self.busiest)),
             most_delayed: statuses(gate, std::mem::take(&mut self.most_delayed)),
             halted: gate.totals.halted.iter().take(self.count).map(status).collect(),
+            tripped: gate.totals.trips.keys().take(self.count).map(status).collect(),
             overridden: gate.totals.overridden.iter().take(self.count).map(status).collect(),
         })
     }

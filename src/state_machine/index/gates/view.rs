@@ -4,6 +4,7 @@ use raftsman_domain::{GateKey, GateName, KeyLimits, RunId, Timestamp};
 
 use super::key::KeyState;
 use super::lane::{Lane, Need};
+use super::trips::TripStatus;
 use super::{GateIndex, GateState};
 use crate::index::ready_classes::ReadyClass;
 use crate::schema::row::{ActiveRun, ActiveState};
@@ -19,6 +20,9 @@ pub struct GateUsage {
     pub active_runs: u64,
     pub active_keys: u64,
     pub halted_keys: u64,
+    pub tripped_keys: u64,
+    /// The earliest time at which a tripped key may be probed.
+    pub next_probe: Option<Timestamp>,
     pub overridden_keys: u64,
     /// Set while the total rate allows no start.
     pub throttled_until: Option<Timestamp>,
@@ -36,6 +40,7 @@ pub struct KeyStatus {
     /// The first runs that hold permits.
     pub holders: Vec<RunId>,
     pub halted_by: Option<RunId>,
+    pub trip: Option<TripStatus>,
     /// Set while the key's rate allows none of its runs to start.
     pub throttled_until: Option<Timestamp>,
     /// The key's override, which may be empty.
@@ -48,16 +53,20 @@ pub struct GateWait {
     pub name: GateName,
     pub key: GateKey,
     pub cause: GateCause,
-    /// The first runs that hold the permits, or the run that is ahead or has halted the key.
+    /// The first runs that hold the permits, or the run that is ahead, has halted the key or executes as its probe.
     pub runs: Vec<RunId>,
-    /// When an exhausted rate allows the next start.
+    /// When an exhausted rate or a tripped breaker allows the next start.
     pub until: Option<Timestamp>,
+    /// For a tripped key: the beginning of its last error.
+    pub error: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GateCause {
     Missing,
     Halted,
+    /// The key's breaker lets only probes start.
+    Tripped,
     Order,
     /// All permits of the key, which has this limit, are in use.
     Concurrency(u32),
@@ -72,6 +81,7 @@ impl GateCause {
         match self {
             GateCause::Missing => "gate_missing",
             GateCause::Halted => "gate_halted",
+            GateCause::Tripped => "gate_tripped",
             GateCause::Order => "gate_order",
             GateCause::Concurrency(_) => "gate_concurrency",
             GateCause::TotalConcurrency(_) => "gate_total_concurrency",
@@ -87,8 +97,14 @@ impl GateIndex {
         let gate =
             live.extension.gate.as_deref().filter(|_| matches!(live.state, ActiveState::Ready { .. }))?;
         let state = self.get(&live.node_group, &gate.name)?;
-        let (cause, runs, until) = state.obstacle(state.keys.get(&gate.key)?, run, &Lane::of(live))?;
-        Some(GateWait { name: gate.name.clone(), key: gate.key.clone(), cause, runs, until })
+        let (key, lane) = (state.keys.get(&gate.key)?, Lane::of(live));
+        let (cause, runs, until, error) = match state.trip_ahead((&gate.key, key), run, &lane) {
+            Some(trip) => (GateCause::Tripped, Vec::from_iter(trip.probe), trip.next_probe, trip.error),
+            None => state
+                .obstacle(key, run, &lane)
+                .map(|(cause, runs, until)| (cause, runs, until, String::new()))?,
+        };
+        Some(GateWait { name: gate.name.clone(), key: gate.key.clone(), cause, runs, until, error })
     }
 }
 
@@ -101,6 +117,8 @@ impl GateState {
             active_runs: totals.active_runs as u64,
             active_keys: totals.active_keys as u64,
             halted_keys: totals.halted.len() as u64,
+            tripped_keys: totals.trips.len() as u64,
+            next_probe: totals.trips.next_probe(),
             overridden_keys: totals.overridden.len() as u64,
             throttled_until: self.reopens_at(),
         }
@@ -118,6 +136,7 @@ impl GateState {
             oldest_due: state.oldest_due(),
             holders: state.holders(limits.hold).take(RUNS_SHOWN_MAX).collect(),
             halted_by: state.halted_by(),
+            trip: state.trip_status(&limits),
             throttled_until: state.timer(&limits).filter(|_| state.runs > 0),
             limits: state.limits(),
         }
@@ -145,8 +164,27 @@ impl GateState {
         self.totals.halted.iter().filter_map(|key| {
             let failed = self.keys.get(key)?.halted_by()?;
             let (name, key) = (name.clone(), key.clone());
-            Some(GateWait { name, key, cause: GateCause::Halted, runs: vec![failed], until: None })
+            Some(GateWait {
+                name,
+                key,
+                cause: GateCause::Halted,
+                runs: vec![failed],
+                until: None,
+                error: String::new(),
+            })
         })
+    }
+
+    /// Returns the trip that holds a run back. A halt or a pause is reported instead, because it also stops the probes.
+    fn trip_ahead(&self, (name, key): (&GateKey, &KeyState), run: RunId, lane: &Lane) -> Option<TripStatus> {
+        let limits = self.limits();
+        key.holding_trip(&limits)?;
+        let is_paused = [limits.total_concurrency, limits.concurrency_of(&key.limits())].contains(&Some(0));
+        let is_closed =
+            lane.need(limits.hold) == Need::PermitAndToken && (is_paused || key.halted_by().is_some());
+        let is_probe = key.offers(name, &limits).iter().any(|(_, turn)| turn.rank().2 == run);
+        let is_held = lane.need(limits.hold) != Need::Nothing && !is_closed && !is_probe;
+        is_held.then(|| key.trip_status(&limits)).flatten()
     }
 
     /// Returns the first rule that keeps a run from starting, with the runs and the time that it involves.

@@ -16,7 +16,7 @@ pub(crate) enum Intent {
     Unintended,
     /// An operator ended work that had already failed. No alarm is raised, but the failure stays open.
     AfterFailure,
-    /// A termination, rejection or suspension is the only cause.
+    /// A termination, rejection, suspension or dismissed result is the only cause.
     Deliberate,
 }
 

@@ -64,6 +64,9 @@ pub(crate) fn raise(
     let now = change.now();
     let mut row = AlarmRow::raise(continued, id, reading, now);
     row.extension.job = job.map(Box::new);
+    if rule == AlarmRule::JobBlocked {
+        crate::lifecycle::gates::breakers::note_in_alarm(change, &mut row);
+    }
     // Unrelated jobs fail with the same bare exit code.
     let is_vague = rule == AlarmRule::RunFailures
         && Rule::SharedAlarmsHideNoJob.applies_at(change.feature_level())

@@ -121,6 +121,9 @@ impl Progress<'_> {
     /// Returns the job that the step's children have in common.
     fn template(&self, change: &Change<'_>, step: &Step) -> Result<JobSpec, BaseError> {
         let mut spec = step.child_spec(&*self.parent_spec(change)?, change.now());
+        if self.live.extension.secret_input {
+            spec.extension.secret_payload = true;
+        }
         // A step that only waits executes nothing, and a broadcast must reach every TaskTracker.
         let is_limited = !step.only_waits() && step.fan_out.children != Children::Broadcast;
         if step.gate.is_none() && is_limited && spec.node_group == self.live.node_group {
@@ -217,6 +220,7 @@ impl Progress<'_> {
         }
         let mut live = start::new_run(now, &spec, (1, 1), due, state);
         crate::lifecycle::routing::follow_request(change, &mut live, &spec);
+        gates::breakers::follow_retries(change, &mut live, &spec);
         live.start_by = live.start_by.or(self.row.extension.start_by);
         live.extension.planned = Some(match &step.fan_out.children {
             Children::PlannedTimes(times) => times[index as usize],

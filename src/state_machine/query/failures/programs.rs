@@ -26,6 +26,8 @@ const LAUNCHERS_WITH_PATH: &str = "chroot flock";
 pub fn script_programs(spec: &JobSpec, row: &HistoryRow) -> Option<u64> {
     let is_unexplained = spec.kind.as_str() == SHELL_KIND
         && !spec.is_periodic()
+        // The hash is shown in the subject of an alarm, where it would confirm a guess.
+        && !spec.extension.secret_payload
         && row.extension.workflow.is_none()
         && row.extension.error_origin.is_none()
         && row.has_failed()

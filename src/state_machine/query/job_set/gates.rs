@@ -61,7 +61,8 @@ impl Planner<'_, '_> {
         for Declaration { group, name, current, .. } in self.pending_gates(definition)? {
             let Some(current) = current else { continue };
             let disagrees = |other: &&JobDefinition| {
-                references::declaration(&other.spec, group, name) == Some(current.limits)
+                references::declaration(&other.spec, group, name)
+                    .is_some_and(|declared| declared.replacing(Some(&current.limits)) == current.limits)
             };
             if let Some(other) = self.definitions.iter().find(disagrees) {
                 return Ok(Some(Rejection::GateConflict(format!(
@@ -83,7 +84,9 @@ impl Planner<'_, '_> {
         for (group, gate) in named_gates(spec) {
             let Some(limits) = gate.limits else { continue };
             let row = gate_row(&|key| self.get(key), group, &gate.name)?;
-            let Some(row) = row.filter(|row| row.limits != limits) else { continue };
+            let Some(row) = row.filter(|row| row.limits != limits.replacing(Some(&row.limits))) else {
+                continue;
+            };
             let is_declared = |other: &JobDefinition| {
                 references::declaration(&other.spec, group, &gate.name) == Some(limits)
             };
@@ -131,7 +134,7 @@ fn missing_fallbacks<'d>(
             && !missing.iter().any(|it| (it.group, it.name) == (group, name))
             && gate_row(get, group, name)?.is_none()
         {
-            missing.push(Declaration { group, name, limits: *limits, current: None });
+            missing.push(Declaration { group, name, limits: limits.replacing(None), current: None });
         }
     }
     Ok(missing)

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use raftsman_domain::{Identity, NodeGroup, RunId, SessionId};
 
 use crate::index::active::GroupCounts;
+use crate::index::processes::ProcessHold;
 use crate::schema::key::Key;
 use crate::schema::row::{Row, TrackerRow};
 use crate::tables::base_store::BaseError;
@@ -26,6 +27,7 @@ pub struct LoadSnapshot {
     executing: BTreeMap<SessionId, usize>,
     ready: Option<BTreeMap<NodeGroup, usize>>,
     suspects: BTreeMap<SessionId, RunId>,
+    holds: BTreeMap<SessionId, ProcessHold>,
 }
 
 /// The numbers of active runs in each node group.
@@ -54,6 +56,7 @@ impl Tables {
             executing: self.indexes().executing_by_session().collect(),
             ready: (ready.len() <= READY_GROUPS_MAX).then_some(ready),
             suspects: self.indexes().suspects().collect(),
+            holds: self.indexes().process_holds(self.meta().now, &self.meta().limits),
         }
     }
 
@@ -75,6 +78,16 @@ impl LoadSnapshot {
     /// Returns the suspected poison job for which a session is quarantined.
     pub fn suspect_on(&self, session: SessionId) -> Option<RunId> {
         self.suspects.get(&session).copied()
+    }
+
+    /// Returns the quarantine in another node group that holds back a session's process.
+    pub fn hold_on(&self, session: SessionId) -> Option<ProcessHold> {
+        self.holds.get(&session).copied()
+    }
+
+    /// Whether a quarantine holds back any process.
+    pub fn has_holds(&self) -> bool {
+        !self.holds.is_empty()
     }
 
     /// Returns the number of ready runs in a group, if the snapshot contains ready counts.

@@ -433,9 +433,9 @@ impl PageReader<'_> {
 
     fn matches_input(&mut self, spec: &JobSpec, run: Option<&RunView>) -> bool {
         let Some(search) = &self.list.filter.input else { return true };
-        let overrides = run.and_then(RunView::overrides);
-        self.searched_bytes += InputSearch::cost(spec, overrides);
-        search.matches(spec, overrides)
+        let overrides = run.and_then(RunView::shown_overrides);
+        self.searched_bytes += InputSearch::cost(spec, overrides.as_deref());
+        search.matches(spec, overrides.as_deref())
     }
 
     fn matches_occurrence(&self, at: Timestamp) -> bool {

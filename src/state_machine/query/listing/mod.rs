@@ -20,10 +20,12 @@ mod groups;
 mod index_snapshot;
 mod job_log_search;
 mod jobs;
+pub mod new_lines;
 mod nodes;
 pub mod open_failures;
 pub mod schedules;
 pub mod set_members;
+pub(crate) mod unstarted;
 
 pub use audit::{AuditFilter, AuditView};
 pub use counts::{CountsSnapshot, LoadSnapshot, TrackerView};

@@ -5,7 +5,7 @@ use raftsman_domain::{JobId, RunId, Warning};
 use crate::query::listing::Order;
 use crate::query::lookup::RunState;
 use crate::schema::command::{JobRef, RetryTarget};
-use crate::schema::row::FinalState;
+use crate::schema::row::{FinalState, HistoryRow};
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
 
@@ -56,6 +56,26 @@ impl Rows<'_> {
         }
         let Some(newest) = self.newest_retriable(job, names_steps)? else { return Ok(None) };
         Ok(Some(self.unresolved_runs(job, 1)?.pop().map_or(newest, RetryTarget::Unresolved)))
+    }
+
+    /// Returns the run that a retry or a dismissal with `include_failed` means, if it differs from the run that the request
+    /// means without it. That is the job's last failed or dead run, if it is a failed one. It may be resolved already.
+    pub fn resolve_failed(&self, job: JobId) -> Result<Option<RunId>, BaseError> {
+        if self.open_edit(job)?.is_some() {
+            return Ok(None);
+        }
+        let has_failed = |row: &HistoryRow| matches!(row.final_state, FinalState::Failed | FinalState::Dead);
+        let Some(run) = self.last_runs_where(job, 1, has_failed)?.pop() else { return Ok(None) };
+        // A cancelled run with progress is resumed, and the failure before it is part of that progress.
+        let is_superseded =
+            matches!(self.newest_retriable(job, false)?, Some(RetryTarget::Unresolved(it)) if it != run);
+        Ok(if is_superseded || self.last_dead_run(job)? == Some(run) { None } else { Some(run) })
+    }
+
+    /// Returns a warning if the retry of the failed run `chosen` leaves dead runs of its job open.
+    pub fn other_dead_runs(&self, chosen: RunId) -> Result<Option<Warning>, BaseError> {
+        let others = self.unresolved_runs(chosen.job, CANDIDATES_MAX - 1)?;
+        Ok(Warning::of_choice(&chosen.to_string(), &Vec::from_iter(others.iter().map(ToString::to_string))))
     }
 
     /// Returns a warning if the retry of a job could also mean other runs than its last dead one.

@@ -115,6 +115,7 @@ table! {
     debounce                  [  -      -       -     -  ]
     finish_within             [  -      -       -     -  ]
     at_most_once              [  -      -       -     -  ]
+    secret_payload            [  -      -       -     -  ]
 }
 
 table! {

@@ -16,11 +16,13 @@ use super::frame::{Sink, decode_within, expect_end, length, need, put_value};
 use super::{CodecError, TreeRow};
 use crate::schema::alarm::AlarmRow;
 use crate::schema::calendar::{CalendarRow, SetCalendar};
-use crate::schema::command::{AlarmsNotified, Complete, Plan, SetLimits, Submit, Update};
+use crate::schema::command::{
+    AlarmsNotified, Complete, Plan, SetLimits, Submit, TrackerOnline, TrackerOnlineWith, Update,
+};
 use crate::schema::finished_index::FinishedRow;
-use crate::schema::gate::GateRow;
+use crate::schema::gate::{GateKeyRow, GateRow};
 use crate::schema::job_set::{ApplyJobs, SetMemberRow};
-use crate::schema::row::{ActiveRun, GroupRow, HistoryRow, MetaRow, PeriodicRow};
+use crate::schema::row::{ActiveRun, GroupRow, HistoryRow, MetaRow, PeriodicRow, TrackerRow};
 use crate::schema::run_summary::RunSummaryRow;
 use crate::schema::target::{SetTarget, TargetRow};
 use crate::schema::token::{SetToken, TokenRow};
@@ -244,8 +246,20 @@ macro_rules! with_one_extension {
     )*};
 }
 
-with_one_extension!(ActiveRun, AlarmRow, FinishedRow, GroupRow, HistoryRow, PeriodicRow);
+with_one_extension!(ActiveRun, AlarmRow, FinishedRow, GateKeyRow, GroupRow, HistoryRow, PeriodicRow);
 with_one_extension!(AlarmsNotified, CalendarRow, GateRow, RunSummaryRow, SetCalendar, SetMemberRow);
+
+with_one_extension!(TrackerOnline, TrackerRow);
+
+impl Extended for TrackerOnlineWith {
+    fn visit(&self, visitor: &mut impl Visitor) {
+        self.online.visit(visitor);
+    }
+
+    fn fill(&mut self, block: &mut BlockReader<'_>) -> Result<(), CodecError> {
+        self.online.fill(block)
+    }
+}
 
 impl Extended for TreeRow {
     fn visit(&self, visitor: &mut impl Visitor) {

@@ -79,6 +79,7 @@ mod reply_tag {
     pub(super) const EMITTED: u8 = 66;
     pub(super) const CHECKPOINTED: u8 = 82;
     pub(super) const SIGNALLED: u8 = 83;
+    pub(super) const SWEPT: u8 = 130;
 }
 
 /// The body of a row of a tree. These rows share one table, so the body names the variant.
@@ -200,6 +201,7 @@ pub fn encode_reply(reply: &Reply) -> Bytes {
         Reply::Emitted(r) => put_frame(&mut out, t::EMITTED, r, &[]),
         Reply::Checkpointed(r) => put_frame(&mut out, t::CHECKPOINTED, r, &[]),
         Reply::Signalled(r) => put_frame(&mut out, t::SIGNALLED, r, &[]),
+        Reply::Swept(r) => put_frame(&mut out, t::SWEPT, r, &[]),
         Reply::Duplicate(first) => put_frame(&mut out, t::DUPLICATE, &encode_reply(first), &[]),
     }
     out.freeze()
@@ -231,6 +233,7 @@ pub fn decode_reply(bytes: Bytes) -> Result<Reply, CodecError> {
         t::EMITTED => Reply::Emitted(frame.body()?),
         t::CHECKPOINTED => Reply::Checkpointed(frame.body()?),
         t::SIGNALLED => Reply::Signalled(frame.body()?),
+        t::SWEPT => Reply::Swept(frame.body()?),
         t::DUPLICATE => match decode_reply(frame.body()?)? {
             Reply::Duplicate(_) => {
                 return Err(CodecError::Body {
@@ -271,7 +274,7 @@ pub fn put_row(out: &mut BytesMut, row: &Row) {
         }
         Row::Finished(r) => put_extended(out, r, |out| put_frame(out, tag::FINISHED, &r.runs, &[])),
         Row::JobLog(r) => put_frame(out, tag::JOB_LOG, r.as_ref(), &[]),
-        Row::Tracker(r) => put_frame(out, tag::TRACKER, r, &[]),
+        Row::Tracker(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::TRACKER, r, &[])),
         Row::Group(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::GROUP, r.as_ref(), &[])),
         Row::Client(r) => put_frame(out, tag::CLIENT, r, &[]),
         Row::SessionReply(r) => put_frame(out, tag::SESSION_REPLY, r.as_ref(), &[]),
@@ -325,7 +328,7 @@ pub fn put_row(out: &mut BytesMut, row: &Row) {
         Row::Signal(r) => put_frame(out, tag::TREE, &TreeRow::Signal(Arc::clone(r)), &[]),
         Row::Receiver => put_frame(out, tag::TREE, &TreeRow::Receiver, &[]),
         Row::Gate(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::GATE, r, &[])),
-        Row::GateKey(r) => put_frame(out, tag::GATE_KEY, r, &[]),
+        Row::GateKey(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::GATE_KEY, r, &[])),
         Row::Calendar(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::CALENDAR, r, &[])),
     }
 }
@@ -355,7 +358,7 @@ pub fn decode_row(bytes: Bytes) -> Result<Row, CodecError> {
             Ok(FinishedRow { runs, extension: FinishedExtension::default() })
         })?),
         tag::JOB_LOG => Row::JobLog(Box::new(frame.body()?)),
-        tag::TRACKER => Row::Tracker(Arc::new(frame.body()?)),
+        tag::TRACKER => Row::Tracker(Arc::new(frame.extended(Frame::body)?)),
         tag::GROUP => Row::Group(Box::new(frame.extended(Frame::body::<GroupRow>)?)),
         tag::CLIENT => Row::Client(frame.body()?),
         tag::SESSION_REPLY => Row::SessionReply(Box::new(frame.body()?)),
@@ -386,7 +389,7 @@ pub fn decode_row(bytes: Bytes) -> Result<Row, CodecError> {
         tag::RUN_SUMMARY => Row::RunSummary(Arc::new(frame.extended(Frame::body)?)),
         tag::TRACKER_LABELS => Row::TrackerLabels(Arc::new(frame.body()?)),
         tag::GATE => Row::Gate(Arc::new(frame.extended(Frame::body)?)),
-        tag::GATE_KEY => Row::GateKey(Arc::new(frame.body()?)),
+        tag::GATE_KEY => Row::GateKey(Arc::new(frame.extended(Frame::body)?)),
         tag::CALENDAR => Row::Calendar(Arc::new(frame.extended(Frame::body)?)),
         tag::TREE_OWNER => Row::TreeOwner(frame.body()?),
         tag::UNUSED_TREE => frame.body::<()>().map(|()| Row::UnusedTree)?,

@@ -9,7 +9,8 @@ use raftsman_domain::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::schema::level::{COMPOSITION, GATES, URL_JOBS};
+use super::breaker::KeyBreaker;
+use crate::schema::level::{COMPOSITION, GATES, URL_JOBS, V0_1_3};
 
 /// The parts of one token in a [`TokenBucket`].
 const TOKEN: u64 = 1_000_000_000;
@@ -46,6 +47,16 @@ pub struct GateKeyRow {
     pub bucket: TokenBucket,
     /// The failed run that has closed the key.
     pub halted_by: Option<RunId>,
+    #[serde(skip)]
+    pub extension: GateKeyExtension,
+}
+
+extension! {
+    /// Further fields of a [`GateKeyRow`].
+    pub struct GateKeyExtension {
+        /// Set from a counted failure until the next success.
+        [tag 135, level 19] breaker: Option<Box<KeyBreaker>> = None,
+    }
 }
 
 /// Identifies a key of a gate.
@@ -123,6 +134,10 @@ pub enum GateChange {
     ReleaseHalt {
         key: GateKey,
         halted_by: RunId,
+    },
+    /// Resets a key whose breaker has tripped. It never lifts a halt.
+    ResetBreaker {
+        key: GateKey,
     },
 }
 
@@ -207,19 +222,21 @@ impl GateChange {
     pub fn action_name(&self) -> &'static str {
         match self {
             GateChange::Set { .. } | GateChange::SetKey { .. } | GateChange::Apply { .. } => "gate set",
-            GateChange::Release { .. } | GateChange::ReleaseHalt { .. } => "gate release",
+            GateChange::Release { .. } | GateChange::ReleaseHalt { .. } | GateChange::ResetBreaker { .. } => {
+                "gate release"
+            }
             GateChange::Delete | GateChange::Prune { .. } => "gate delete",
         }
     }
 
-    /// The feature level that introduced the operation.
+    /// The feature level that introduced the operation and the limits that it sets.
     pub fn level(&self) -> u32 {
         match self {
-            GateChange::Set { .. }
-            | GateChange::SetKey { .. }
-            | GateChange::Release { .. }
-            | GateChange::Delete => GATES,
-            GateChange::Apply { .. } | GateChange::Prune { .. } => COMPOSITION,
+            GateChange::Set { limits, .. } => limits.level(),
+            GateChange::SetKey { .. } | GateChange::Release { .. } | GateChange::Delete => GATES,
+            GateChange::Apply { limits, .. } => limits.level().max(COMPOSITION),
+            GateChange::Prune { .. } => COMPOSITION,
+            GateChange::ResetBreaker { .. } => V0_1_3,
             GateChange::ReleaseHalt { .. } => URL_JOBS,
         }
     }

@@ -74,6 +74,7 @@ pub(super) fn online() -> BoxedStrategy<TrackerOnline> {
             capacity,
             kinds,
             held_executions,
+            extension: Default::default(),
         })
         .boxed()
 }

@@ -176,6 +176,7 @@ fn tracker() -> BoxedStrategy<TrackerRow> {
             kinds,
             drained,
             slots,
+            extension: Default::default(),
         })
         .boxed()
 }

@@ -1,5 +1,7 @@
 //! Golden bytes and levels of the formats of gates, debouncing and calendars, which feature level 10 added.
 
+mod breakers;
+
 use std::fmt::Write as _;
 use std::sync::Arc;
 
@@ -31,6 +33,7 @@ const LIMITS: GateLimits = GateLimits {
     hold: GateHold::Run,
     ordered: true,
     halt_on_failure: true,
+    breaker: None,
 };
 
 fn gate() -> Option<Box<JobGate>> {
@@ -182,6 +185,7 @@ fn rows() -> Vec<Row> {
             last_start,
             bucket,
             halted_by: Some(RunId::default()),
+            ..GateKeyRow::default()
         })),
         Row::Active(Arc::new(start::new_run(now, &spec, (1, 1), now, ActiveState::Ready { since: now }))),
         Row::Active(Arc::new(delayed)),

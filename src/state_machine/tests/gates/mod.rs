@@ -1,5 +1,7 @@
 //! Tests of gates and debouncing. The fixture checks the invariants after every entry.
 
+mod breaker_model;
+mod breakers;
 mod debounce;
 mod edits;
 mod limits;

@@ -164,3 +164,11 @@ fn a_replacement_takes_the_place_of_a_run_that_has_not_succeeded() {
         expect_successes(&mut it, &order);
     }
 }
+
+#[test]
+fn a_dismissed_result_does_not_halt_its_key() {
+    let mut it = Fixture::with_gate(halting());
+    it.submit_all(&["a1", "a2"]);
+    it.dismiss_next(Action::ExecuteFailed);
+    it.expect_starts(&["a2"]);
+}

@@ -111,7 +111,10 @@ impl Simulation {
             let origin =
                 ErrorOrigin { type_name: "E".into(), file: "f".into(), function: String::new(), line };
             let has_origin = line > 0 && Rule::FailuresGroupByOrigin.applies_at(self.level);
-            let extension = CompletionExtension { error_origin: has_origin.then(|| origin.into()) };
+            let extension = CompletionExtension {
+                error_origin: has_origin.then(|| origin.into()),
+                ..CompletionExtension::default()
+            };
             Completion { execution, run, outcome, resent, extension }
         });
         Command::Complete(Complete { results: results.collect() })
@@ -138,6 +141,7 @@ impl Simulation {
             capacity,
             kinds,
             held_executions,
+            extension: Default::default(),
         })
     }
 

@@ -9,6 +9,7 @@ mod control;
 mod corrections;
 mod corruption;
 mod data_flow;
+mod dismissed_results;
 mod durations;
 mod fan_out;
 mod graph_edits;
@@ -18,6 +19,7 @@ mod random;
 mod retention;
 mod retries;
 mod scopes;
+mod secret_payloads;
 mod unstarted;
 
 use std::sync::Arc;

@@ -81,6 +81,7 @@ fn a_nested_broadcast_leaves_out_trackers_that_lack_a_needed_kind() {
             capacity: 1,
             kinds: kinds.iter().map(|kind| kind.parse().unwrap()).collect(),
             held_executions: Vec::new(),
+            extension: Default::default(),
         }));
         let steps =
             vec![step("stop", &[]), step("start", &["stop"]), step_when(When::Failure, "mail", &["start"])];

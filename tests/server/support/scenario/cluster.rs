@@ -33,10 +33,14 @@ const FLAGS: &str = "--set limits.disk_free_min_percent=0 --set raft.election_ti
 
 impl SharedCluster {
     pub(crate) async fn start(fault: Fault) -> SharedCluster {
+        SharedCluster::with_flags(fault, "").await
+    }
+
+    pub(crate) async fn with_flags(fault: Fault, flags: &str) -> SharedCluster {
         let mut processes = Processes::new();
         let mut nodes = Vec::new();
         for name in ["n1", "n2", "n3"] {
-            let node = Node { flags: FLAGS.into(), ..Node::on(name, "127.0.0.1") };
+            let node = Node { flags: format!("{FLAGS} {flags}"), ..Node::on(name, "127.0.0.1") };
             processes.start(&node).await;
             assert!(!processes.has_exited(&node), "{}", processes.log(&node));
             nodes.push(node);

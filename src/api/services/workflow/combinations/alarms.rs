@@ -28,6 +28,7 @@ fn rule_for(reason: Reason, skips_occurrences: bool) -> Option<AlarmRule> {
         | Reason::PinnedOffline
         | Reason::ShuttingDown
         | Reason::GateMissing
+        | Reason::GateTripped
         | Reason::GateHalted => Some(AlarmRule::JobBlocked),
         Reason::GateOrder
         | Reason::GateConcurrency
@@ -42,6 +43,7 @@ fn rule_for(reason: Reason, skips_occurrences: bool) -> Option<AlarmRule> {
         | Reason::NextOccurrence
         | Reason::Planning
         | Reason::SlotsBusy
+        | Reason::ProcessQuarantine
         | Reason::PinnedBusy
         | Reason::Sticky
         | Reason::Suspended
@@ -75,7 +77,7 @@ fn every_wait_that_needs_a_person_raises_an_alarm_whose_command_releases_it() {
     }
     assert!(faults.is_empty(), "{} faults: {:#?}", faults.len(), &faults[..faults.len().min(25)]);
     let expected = "awaiting_approval gate_concurrency gate_halted gate_missing gate_order gate_rate gate_total_concurrency \
-                    gate_total_rate kind_not_accepted labels_not_offered no_tasktracker pinned_tasktracker_offline";
+                    gate_total_rate gate_tripped kind_not_accepted labels_not_offered no_tasktracker pinned_tasktracker_offline";
     assert_eq!(Vec::from_iter(codes).join(" "), expected, "the cases must reach every cause");
 }
 
@@ -93,13 +95,19 @@ impl Cluster {
         let mut raised = monitor.raised(&self.machine);
         // A failure, a halted key and a run that outlasts its interval raise alarms whatever else waits.
         let is_deliberate = matches!(self.case.state, State::Suspended | State::GroupPaused | State::Drained);
+        // The alarm of a breaker is about its whole gate, and names the job that tripped the key.
+        let is_tripped = self.case.state == State::GateTripped;
+        let named = if is_tripped { "ahead" } else { "subject" };
         raised.retain(|(rule, text)| match rule {
             AlarmRule::JobFailed | AlarmRule::RunFailures => false,
             // A step whose gate is missing fails, and the cleanup step then waits for a slot.
             AlarmRule::StepFailed => self.case.state != State::GateMissing,
+            // Only the job that an alarm names is spared its consequences. Those of others join the incident.
+            AlarmRule::JobSlow if is_tripped => false,
             AlarmRule::JobSlow => {
                 !skips || is_deliberate || !expected.iter().all(|rule| *rule == AlarmRule::NoTaskTracker)
             }
+            AlarmRule::JobBlocked if is_tripped => expected.contains(rule),
             _ => !text.starts_with("job ahead "),
         });
         // The rule about node groups reports the lack of a TaskTracker.
@@ -108,13 +116,13 @@ impl Cluster {
         self.require(is_exact, "exactly the waits that need a person raise one alarm", (&expected, &raised));
 
         let mut problems = monitor.problems(&self.machine, self.now);
-        problems.retain(|problem| problem.spec.task_id.as_str() == "subject" && problem.waiting.is_some());
+        problems.retain(|problem| problem.spec.task_id.as_str() == named && problem.waiting.is_some());
         problems.retain(|problem| problem.rule.is_some_and(|rule| expected.contains(&rule)));
         self.require(problems.is_empty() == expected.is_empty(), "the list of problems agrees", &expected);
         let Some(problem) = problems.first() else { return Vec::new() };
         let advice = self.advice(problem);
         let is_named = |(_, text): &(AlarmRule, String)| {
-            text.starts_with("job subject ")
+            text.starts_with(&format!("job {named} "))
                 && text.contains(&problem.description)
                 && text.ends_with(&advice.remedy())
         };
@@ -123,7 +131,13 @@ impl Cluster {
             "the alarm names the job, the cause and the command",
             &raised,
         );
-        let explained = self.explain(&Target::Run(problem.child.or(problem.run).unwrap()));
+        let gates = self.machine.tables().indexes().gates();
+        let held = self
+            .active_runs()
+            .into_iter()
+            .find(|(run, live)| is_tripped && gates.wait_of(*run, live).is_some());
+        let target = held.map(|(run, _)| run).or(problem.child).or(problem.run).unwrap();
+        let explained = self.explain(&Target::Run(target));
         let is_same = explained.iter().any(|cause| cause.advice == Some((&advice).into()));
         self.require(is_same, "the explanation gives the same advice", (&advice, explained));
         self.follow_advice(problem);
@@ -166,6 +180,9 @@ impl Cluster {
         match command.split(' ').skip(1).collect::<Vec<_>>()[..] {
             ["gate", "release", "--key", "''", "--halted-by", run] => {
                 self.change_gate(GateChange::ReleaseHalt { key, halted_by: run.parse().unwrap() })
+            }
+            ["gate", "release", "--key", "''", "--breaker"] => {
+                self.change_gate(GateChange::ResetBreaker { key })
             }
             ["gate", "set", "--key", "''", option, value] => {
                 let (concurrency, rate) = (value.parse().ok(), value.parse().ok());

@@ -10,6 +10,7 @@ use raftsman_state_machine::schema::command::{
     Complete, Completion, Dispatch, RaiseLevel, RequestKey, ResumeQueue, Submit, TrackerOnline,
     TrackerOnlineWith, Undrain,
 };
+use raftsman_state_machine::schema::extension::OnlineExtension;
 use raftsman_state_machine::schema::gate::{ChangeGate, GateChange};
 use raftsman_state_machine::schema::row::{ActiveRun, JobRow};
 use raftsman_state_machine::schema::workflow::{Emit, WorkflowId};
@@ -85,6 +86,7 @@ impl Cluster {
             capacity: SLOTS,
             kinds,
             held_executions: Vec::new(),
+            extension: OnlineExtension { process: self.machine.applied_index() },
         };
         let reply = self.apply(Command::TrackerOnlineWith(TrackerOnlineWith { online, labels }));
         let Reply::Online(session) = reply else { panic!("{reply:?}") };

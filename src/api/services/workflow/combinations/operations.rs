@@ -261,6 +261,7 @@ fn aborted_job(command: &Command) -> Option<JobId> {
         | C::Plan(_)
         | C::Tick
         | C::Overtake(_)
+        | C::CancelWaiting(_)
         | C::BizLog(_)
         | C::Expire
         | C::Purge(_)

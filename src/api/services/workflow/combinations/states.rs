@@ -1,13 +1,14 @@
 //! Brings a job into each of its states, and names the reasons to wait that the API reports there.
 
-use raftsman_domain::{Action, GateHold, GateLimits, JobSpec, Labels, Rate};
+use raftsman_domain::{Action, Breaker, GateHold, GateLimits, JobSpec, Labels, Millis, Rate};
 use raftsman_jobtracker::health::wait_reasons::{WaitDetail, WaitExplainer, WaitExplanation};
 use raftsman_protocol::pb::WaitReason;
 use raftsman_state_machine::schema::command::{
-    Drain, OfflineReason, PauseQueue, TrackerOffline, TrackerStopping,
+    Dispatch, Drain, OfflineReason, PauseQueue, TrackerOffline, TrackerOnline, TrackerStopping,
 };
+use raftsman_state_machine::schema::extension::OnlineExtension;
 use raftsman_state_machine::schema::gate::GateChange;
-use raftsman_state_machine::{Command, GateCause, Tables};
+use raftsman_state_machine::{Command, GateCause, Reply, Tables};
 
 use super::cluster::{Cluster, MINUTE, name, submit};
 use super::operations::Operation;
@@ -15,15 +16,18 @@ use super::shapes::{Shape, Timing, gate};
 
 dimension!(State:
     Ready, Executing, NotDue, RetryDelay, QueuedRetry, Suspended, ChildSuspended, Approval, GroupPaused, Offline,
-    OtherKind, Drained, ShuttingDown, Labels, Sticky, GateMissing, GateHalted, GateOrder, GateConcurrency,
+    OtherKind, Drained, ShuttingDown, Labels, Sticky, GateMissing, GateHalted, GateTripped, GateOrder, GateConcurrency,
     GateTotalConcurrency, GateRate, GateTotalRate, Stopping, Dead, DeadAfterApproval, Succeeded,
-    Parked, AwaitingSignal, SignalStep, OutcomeUnknown, Resubmitted,
+    Parked, AwaitingSignal, SignalStep, OutcomeUnknown, Resubmitted, ProcessQuarantine,
 );
 dimension!(Reason:
-    NotDue, Retry, NextOccurrence, Planning, Suspended, GroupPaused, NoTaskTracker, KindNotAccepted, Drained, SlotsBusy,
+    NotDue, Retry, NextOccurrence, Planning, Suspended, GroupPaused, NoTaskTracker, KindNotAccepted, Drained, SlotsBusy, GateTripped,
     Approval, AncestorSuspended, Labels, PinnedOffline, PinnedBusy, ShuttingDown, Sticky, GateMissing, GateHalted, GateOrder,
-    GateConcurrency, GateTotalConcurrency, GateRate, GateTotalRate, Parked, Signal, CancelledRun,
+    GateConcurrency, GateTotalConcurrency, GateRate, GateTotalRate, Parked, Signal, CancelledRun, ProcessQuarantine,
 );
+
+/// It is longer than the time for which the alarms of a state are evaluated.
+const PROBE_DELAY: Millis = Millis::from_secs(300);
 
 impl State {
     /// The timing that the state needs.
@@ -46,6 +50,9 @@ impl State {
             State::GateMissing | State::GateConcurrency => GateLimits { concurrency: Some(1), ..open },
             State::GateHalted => GateLimits { halt_on_failure: true, ..ordered },
             State::GateOrder => ordered,
+            State::GateTripped => {
+                GateLimits { breaker: Some(Breaker::new(2).with_probes(Some(PROBE_DELAY), None)), ..open }
+            }
             State::GateTotalConcurrency => GateLimits { total_concurrency: Some(1), ..open },
             State::GateRate => GateLimits { rate, ..open },
             State::GateTotalRate => GateLimits { total_rate: rate, ..open },
@@ -111,6 +118,7 @@ impl Cluster {
                 self.start_run();
                 self.dispatch();
             }
+            State::ProcessQuarantine => self.quarantine_process(),
             // The job's own fields make it wait.
             State::Ready
             | State::NotDue
@@ -119,6 +127,7 @@ impl Cluster {
             | State::Labels
             | State::Sticky
             | State::GateHalted
+            | State::GateTripped
             | State::GateOrder
             | State::GateConcurrency
             | State::GateTotalConcurrency
@@ -132,11 +141,14 @@ impl Cluster {
     /// Starts a run, behind another job if there is a gate.
     fn start_job(&mut self) {
         if let Some(limits) = self.case.state.gate_limits() {
-            let mut ahead = JobSpec::new(name("trade"), name("ahead"), name("ahead"));
-            ahead.extension.gate = Some(gate());
-            self.apply(submit(ahead));
-            self.dispatch();
-            self.complete(|_| limits.halt_on_failure.then_some(Action::ExecuteFailed));
+            let failure = limits.breaker.map(|_| Action::ExecuteException);
+            for _ in 0..limits.breaker.map_or(1, |breaker| breaker.failures) {
+                let mut ahead = JobSpec::new(name("trade"), name("ahead"), name("ahead"));
+                ahead.extension.gate = Some(gate());
+                self.apply(submit(ahead));
+                self.dispatch();
+                self.complete(|_| failure.or(limits.halt_on_failure.then_some(Action::ExecuteFailed)));
+            }
         }
         // An application cannot declare a job that belongs to job files.
         let is_in_code = self.case.operations.contains(&Operation::Undeclare);
@@ -146,6 +158,25 @@ impl Cluster {
         if matches!(self.case.shape, Shape::Returned | Shape::ReturnedByStep) {
             self.dispatch();
             self.complete(|kind| (kind == "spawn").then_some(Action::ExecuteSuccess));
+        }
+    }
+
+    /// Starts a suspected poison job in another node group of the TaskTracker's process.
+    fn quarantine_process(&mut self) {
+        let worker = self.machine.tables().tracker_row(&name("trade"), &name("worker")).unwrap().unwrap();
+        self.apply(submit(JobSpec::new(name("media"), name("poison"), name("poison"))));
+        for incarnation in 1..=3 {
+            let reply = self.apply(Command::TrackerOnline(TrackerOnline {
+                node_group: name("media"),
+                identity: name("worker"),
+                incarnation,
+                capacity: 1,
+                kinds: Vec::new(),
+                held_executions: Vec::new(),
+                extension: OnlineExtension { process: worker.extension.process },
+            }));
+            let Reply::Online(session) = reply else { panic!("{reply:?}") };
+            self.apply(Command::Dispatch(Dispatch { session, runs_max: 1 }));
         }
     }
 
@@ -180,6 +211,7 @@ fn reason(explanation: WaitExplanation) -> Reason {
         Some(WaitDetail::PinnedBusy) => Reason::PinnedBusy,
         Some(WaitDetail::ShuttingDown) => Reason::ShuttingDown,
         Some(WaitDetail::CancelledRun(_)) => Reason::CancelledRun,
+        Some(WaitDetail::ProcessQuarantine(_)) => Reason::ProcessQuarantine,
         Some(WaitDetail::Parked) => Reason::Parked,
         Some(WaitDetail::Signal(_)) => Reason::Signal,
         Some(WaitDetail::Sticky) => Reason::Sticky,
@@ -188,6 +220,7 @@ fn reason(explanation: WaitExplanation) -> Reason {
         Some(WaitDetail::Gate(wait)) => match wait.cause {
             GateCause::Missing => Reason::GateMissing,
             GateCause::Halted => Reason::GateHalted,
+            GateCause::Tripped => Reason::GateTripped,
             GateCause::Order => Reason::GateOrder,
             GateCause::Concurrency(_) => Reason::GateConcurrency,
             GateCause::TotalConcurrency(_) => Reason::GateTotalConcurrency,

@@ -49,8 +49,8 @@ const SHAPES: &[&str] = &[
     "steps: [{name: a, kind: k}, {name: b, kind: k, after: a, payload_from: a, delay: 1h, approval: true}]",
     "steps: [{name: a, kind: k, broadcast: true}, {name: b, kind: k, after: a, when: always}]",
     "!steps: [{name: a, kind: k, only_if: {param: x, equals: y}, optional: true, secrets: [], approval: true, approvers: [p#]}]",
-    "!!kind: k, at_most_once: true",
-    "!!steps: [{name: a, signal: paid, run_timeout: #h}, {name: b, kind: k, after: a, at_most_once: true}]",
+    "!!kind: k, at_most_once: true, secret_payload: true",
+    "!!secret_payload: true, steps: [{name: a, signal: paid, run_timeout: #h}, {name: b, kind: k, payload: p, after: a, at_most_once: true}]",
 ];
 
 #[derive(Clone, Debug)]
@@ -78,6 +78,7 @@ pub(super) struct Files {
     pub(super) calendar: Option<(&'static str, u32)>,
     pub(super) has_newest_level: bool,
     pub(super) reaches_checkpoints: bool,
+    pub(super) has_breakers: bool,
     defaults: BTreeMap<&'static str, u32>,
     tuning: u32,
     counter: u32,
@@ -139,6 +140,11 @@ impl Files {
         }
     }
 
+    /// Returns the failures of the breaker that an entry of `gates` with this limit has.
+    pub(super) fn breaker_of(&self, limit: i32) -> Option<i32> {
+        (self.has_breakers && limit > 1).then_some(limit)
+    }
+
     pub(super) fn declared_limits(&self, name: &str) -> impl Iterator<Item = i32> {
         self.jobs.iter().filter_map(move |job| job.gate.filter(|(gate, _)| *gate == name)?.1)
     }
@@ -171,7 +177,14 @@ impl Files {
     pub(super) fn texts(&self, rng: &mut Rng) -> Vec<String> {
         let mut items: Vec<_> = self.jobs.iter().map(|job| (job.set, "jobs", self.job_text(job))).collect();
         items.extend(self.gates.iter().map(|(name, (set, limit))| {
-            (*set, "gates", format!("name: {name}, limits: {{concurrency: {limit}}}"))
+            let breaker = self
+                .breaker_of(*limit)
+                .map(|failures| format!(", breaker: {{failures: {failures}, probe: 1s..1m}}"));
+            (
+                *set,
+                "gates",
+                format!("name: {name}, limits: {{concurrency: {limit}{}}}", breaker.unwrap_or_default()),
+            )
         }));
         items.extend(
             self.calendar.map(|(set, day)| {
@@ -226,10 +239,11 @@ fn every_field_is_generated() {
     let not_in_files = ["trigger_delay", "on_conflict", "trace", "each_item", "planned_times"];
     // Their values come from files or the environment. `tests/cli/job_files` covers them.
     let secrets = ["secret_params", "stored_secret_params"];
+    let in_exports = ["payload_withheld"];
     let templates = [TUNING, SCHEDULES, SHAPES].concat().join(" ");
     let keys: Vec<&str> =
         templates.split([' ', '{', '!']).filter_map(|word| word.strip_suffix(':')).collect();
-    let covered = [&keys[..], &in_job_text, &not_in_files, &secrets].concat();
+    let covered = [&keys[..], &in_job_text, &not_in_files, &secrets, &in_exports].concat();
     for message in ["Job", "Step", "JobDefinition"] {
         for field in PROTOCOL.get_message_by_name(&format!("raftsman.v1.{message}")).unwrap().fields() {
             assert!(covered.contains(&field.name()), "add {} to a template", field.full_name());

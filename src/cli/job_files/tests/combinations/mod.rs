@@ -148,6 +148,7 @@ fn read(texts: &[String]) -> JobFiles {
 impl Case<'_> {
     fn run(&mut self, level: u32) -> Checked {
         self.files.has_newest_level = self.cluster.state().level() >= COMPOSITION_LEVEL;
+        self.files.has_breakers = self.cluster.state().level() >= raftsman_protocol::gate::BREAKERS_LEVEL;
         self.files.reaches_checkpoints = level >= pb::Job::CHECKPOINTS_LEVEL;
         (0..self.rng.u8(2..4)).for_each(|_| self.files.add_job(&mut self.rng));
         for round in 0..ROUNDS {
@@ -349,9 +350,13 @@ impl Case<'_> {
             self.files.jobs.iter().filter(is_active).filter_map(|job| Some((job.gate?.0, job.gate?.1?)));
         let wanted: Vec<_> =
             self.files.gates.iter().map(|(name, (_, limit))| (*name, *limit)).chain(declared).collect();
-        for (name, limit) in wanted {
-            let is_applied = after.gates.get(name)
-                == Some(&pb::GateLimits { concurrency: Some(limit), ..Default::default() });
+        for (position, (name, limit)) in wanted.into_iter().enumerate() {
+            // A declaration keeps the breaker that the gate has.
+            let (stored, is_declared) = (after.gates.get(name), position >= self.files.gates.len());
+            let breaker = stored.and_then(|limits| limits.breaker);
+            let is_applied = stored
+                == Some(&pb::GateLimits { concurrency: Some(limit), breaker, ..Default::default() })
+                && (is_declared || breaker.map(|breaker| breaker.failures()) == self.files.breaker_of(limit));
             let is_reported =
                 changes.warnings().iter().any(|text| text.contains(&format!("gate g/{name} are ignored")));
             check(is_applied || is_reported, "limits apply or are reported", (name, &after.gates))?;

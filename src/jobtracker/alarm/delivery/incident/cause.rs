@@ -3,7 +3,7 @@
 
 use std::net::Ipv4Addr;
 
-use raftsman_domain::{AlarmRule, AlarmSubject, JobId, NodeGroup, RunId};
+use raftsman_domain::{AlarmRule, AlarmSubject, JobGate, JobId, NodeGroup, RunId};
 use raftsman_state_machine::query::failures::described_cause;
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use raftsman_state_machine::schema::row::ActiveState;
@@ -18,6 +18,42 @@ const ERROR_PREFIX: &str = "the error ";
 /// Returns the causes that would explain the alarm. It joins an incident with the first that has one, or opens one with
 /// the last.
 pub(super) fn candidates(snapshot: &Snapshot<'_>, alarm: &AlarmView) -> Result<Vec<String>, BaseError> {
+    let Some((breaker, job)) = of_breaker(snapshot, alarm)?.zip(alarm.row.extension.job.as_deref()) else {
+        return other_candidates(snapshot, alarm);
+    };
+    // The failures that tripped the key may have opened an incident already.
+    Ok(vec![breaker.clone(), of_error(job.job, &job.error), breaker])
+}
+
+/// Returns the cause of an alarm that reports a tripped breaker, or the failure or delay of a job whose key is now tripped.
+pub(super) fn of_breaker(snapshot: &Snapshot<'_>, alarm: &AlarmView) -> Result<Option<String>, BaseError> {
+    let Some(job) = alarm.row.extension.job.as_deref().filter(|_| !alarm.has_mixed_causes()) else {
+        return Ok(None);
+    };
+    let group = &job.node_group;
+    let gate = match (alarm.rule, job.run) {
+        (AlarmRule::JobBlocked, Some(run)) => {
+            read_indexes(snapshot.indexes, |indexes| Some(indexes.gates().tripped_by(group, run)?.0.clone()))
+        }
+        (AlarmRule::JobBlocked | AlarmRule::ApprovalPending | AlarmRule::SignalUnread, _) => None,
+        _ if has_unknown_outcome(snapshot, job)? => None,
+        _ => {
+            let gate = snapshot.rows.job_row(job.job)?.and_then(|row| row.spec.extension.gate.clone());
+            let is_tripped = |gate: &JobGate| {
+                read_indexes(snapshot.indexes, |indexes| {
+                    indexes
+                        .gates()
+                        .get(group, &gate.name)
+                        .is_some_and(|state| state.key_status(&gate.key).trip.is_some())
+                })
+            };
+            gate.filter(|gate| is_tripped(gate)).map(|gate| gate.name)
+        }
+    };
+    Ok(gate.map(|gate| of_gate(group, gate.as_str(), ProblemCode::GateTripped)))
+}
+
+fn other_candidates(snapshot: &Snapshot<'_>, alarm: &AlarmView) -> Result<Vec<String>, BaseError> {
     let own = of_alarm(alarm.rule, &alarm.subject);
     let Some(group) = alarm.node_group().filter(|_| !alarm.has_mixed_causes()) else { return Ok(vec![own]) };
     let cause = match (alarm.rule, alarm.row.extension.job.as_deref()) {
@@ -145,7 +181,7 @@ fn of_problem(snapshot: &Snapshot<'_>, problem: &Problem, all: &[Problem]) -> Re
             of_alarm(AlarmRule::JobBlocked, &origin.subject())
         }
         Cause::Approval(_) => of_alarm(AlarmRule::ApprovalPending, &origin.subject()),
-        Cause::Gate(group, gate) => format!("gate {gate} of node group {group} ({})", origin.code),
+        Cause::Gate(group, gate) => of_gate(&group, &gate, origin.code),
         Cause::Error(error) => {
             of_error(problem.job, if problem.error.is_empty() { &error } else { &problem.error })
         }
@@ -214,6 +250,10 @@ fn has_started_late(snapshot: &Snapshot<'_>, problem: &Problem) -> Result<bool, 
 /// The cause of an alarm that no other alarm explains.
 pub(in crate::alarm::delivery) fn of_alarm(rule: AlarmRule, subject: &AlarmSubject) -> String {
     format!("{rule} {subject}")
+}
+
+fn of_gate(group: &NodeGroup, gate: &str, code: ProblemCode) -> String {
+    format!("gate {gate} of node group {group} ({code})")
 }
 
 fn outage(group: &NodeGroup) -> String {

@@ -1,6 +1,6 @@
 //! Assigns new occasions to incidents. Pure: the queue and the snapshot are inputs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use raftsman_domain::{AlarmId, AlarmRule, Millis};
 use raftsman_state_machine::query::failures::FailureState;
@@ -25,6 +25,10 @@ pub(in crate::alarm::delivery) fn command(
     let mut substantial: BTreeSet<_> =
         members.iter().filter(|(alarm, _)| !alarm.is_context()).map(|(_, incident)| incident.id).collect();
     let handled = handled_failures(&members, snapshot)?;
+    let mut breakers = BTreeMap::new();
+    for alarm in queue.with_finished_members().filter(|alarm| alarm.row.is_raised()) {
+        breakers.extend(cause::of_breaker(snapshot, alarm)?.map(|cause| (alarm.row.id, cause)));
+    }
     let mut new: Vec<&AlarmView> = queue.ungrouped().collect();
     new.sort_by_key(|alarm| (Role::of(alarm.rule), alarm.row.raised));
     let window = Millis::from(snapshot.options.thresholds.dead_run_window);
@@ -34,7 +38,8 @@ pub(in crate::alarm::delivery) fn command(
         let active = members.iter().filter(|(member, incident)| {
             let is_only_context = member.is_context() && substantial.contains(&incident.id);
             let is_handled = Role::of(alarm.rule) == Role::Failure && handled.contains(&member.row.id);
-            !is_only_context && !is_handled && shows_cause_persists(member, alarm, window)
+            let is_tripped = member.rule == AlarmRule::JobBlocked && breakers.contains_key(&member.row.id);
+            is_tripped || !is_only_context && !is_handled && shows_cause_persists(member, alarm, window)
         });
         let joined = if matches!(alarm.rule, AlarmRule::FailureRatio | AlarmRule::DeadRun) {
             let is_counted = |member: &AlarmView| {
@@ -47,6 +52,7 @@ pub(in crate::alarm::delivery) fn command(
                     // The symptoms of a halted key follow it into the incident of its failure.
                     incident.cause == *cause && !cause::has_changed(member, cause)
                         || cause::has_message(member, cause)
+                        || breakers.get(&member.row.id) == Some(cause)
                         || member.rule == AlarmRule::JobBlocked
                             && cause::of_alarm(member.rule, &member.subject) == *cause
                 })

@@ -13,7 +13,10 @@ impl Harness {
         self.submit(spec);
         self.start_runs(second);
         let origin = ErrorOrigin { type_name: "E".into(), file: "app.py".into(), function: "f".into(), line };
-        let extension = CompletionExtension { error_origin: (line > 0).then(|| origin.into()) };
+        let extension = CompletionExtension {
+            error_origin: (line > 0).then(|| origin.into()),
+            ..CompletionExtension::default()
+        };
         let (action, error) = (Action::ExecuteException, error.to_owned());
         let outcome = Outcome { action, result: bytes::Bytes::new(), error, retry_after: None };
         let (execution, run) = self.fixture.machine.tables().indexes().executing_after(None).next().unwrap();

@@ -30,7 +30,7 @@ classify_commands! {
         SetLimits AckFeedback FeedbackFailed FeedbackRetry FeedbackDrop DeleteGroup Stats PauseQueue
         ResumeQueue Drain Undrain SetSlots SetAlarms AlarmsNotified SilenceAlarm RaiseLevel Deduplicated
         SetToken Audited Note Purge Guarded DispatchOnly SetTarget SetJobAlarms Emit TrackerOnlineWith
-        ChangeGate SetCalendar TrackerStopping Conditional Checkpoint Overtake;
+        ChangeGate SetCalendar TrackerStopping Conditional Checkpoint Overtake CancelWaiting;
 }
 
 const _: fn(DefinitionExtension) =
@@ -102,6 +102,7 @@ pub(super) fn describe(job: &JobSpec) -> String {
         at_most_once: _,
         fixed_delay: _,
         count_runs: _,
+        secret_payload: _,
     } = &**extension;
     format!("{schedule:?}, on demand: {on_demand}{}", describe_steps(workflow.as_deref(), "\n  "))
 }

@@ -292,6 +292,7 @@ impl World {
             capacity: SLOTS,
             kinds: Vec::new(),
             held_executions: Vec::new(),
+            extension: Default::default(),
         }));
         let Reply::Online(session) = reply else { panic!("{reply:?}") };
         session

@@ -61,6 +61,7 @@ pub(super) struct Execution {
     content_type: ContentType,
     pub(super) params: BTreeMap<String, String>,
     secret_params: BTreeMap<String, String>,
+    secret_payload: bool,
     pub(super) inputs: Vec<Input>,
     pub(super) priority: i32,
     labels: Labels,
@@ -127,6 +128,7 @@ impl Cluster {
             capacity: SLOTS,
             kinds: Vec::new(),
             held_executions: Vec::new(),
+            extension: Default::default(),
         };
         let online = Command::TrackerOnlineWith(TrackerOnlineWith { online, labels: offered_labels() });
         fixture.run(online);
@@ -293,6 +295,7 @@ impl Cluster {
             content_type: spec.content_type.clone(),
             params: spec.params.clone(),
             secret_params: spec.secret_params.reveal().clone(),
+            secret_payload: spec.extension.secret_payload,
             inputs: self.inputs(run)?,
             priority: spec.priority,
             labels: route.labels,

@@ -54,6 +54,8 @@ pub(super) fn check(seed: u64, level: u32, reached: &mut Reached) -> Result<(), 
     let mut case = Case::random(dice);
     case.job.extension.at_most_once =
         level >= CHECKPOINTS && case.job.retry.retries_max == 0 && dice.one_in(3);
+    case.job.extension.secret_payload =
+        level >= raftsman_domain::level::SECRET_PAYLOADS && seed.is_multiple_of(3);
     let calls = [
         CheckpointOperation::Result("value".into()),
         CheckpointOperation::Wait(dice.hours(3)),
@@ -259,8 +261,9 @@ fn random_job(dice: &mut Dice) -> JobSpec {
         finish_within: None,
         // This writes only the queues of targets, and the random test of job sets varies it.
         report_on: None,
-        // `check` sets this, because it depends on the feature level.
+        // `check` sets these, because they depend on the feature level.
         at_most_once: false,
+        secret_payload: false,
         // `Case::start` and the cluster set these.
         workflow: None,
         sharding: None,

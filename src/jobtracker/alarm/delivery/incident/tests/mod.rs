@@ -1,6 +1,7 @@
 //! Tests incidents by what their receivers get.
 
 mod bad_day;
+mod breakers;
 mod causes;
 mod new_failures;
 mod unreported;

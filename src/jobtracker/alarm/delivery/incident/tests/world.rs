@@ -43,6 +43,8 @@ pub(super) struct World {
     pub(super) options: AlarmOptions,
     /// The errors with which jobs fail, by the start of their task ids.
     pub(super) errors: BTreeMap<&'static str, &'static str>,
+    /// The outcome of a job that fails.
+    pub(super) failure: Action,
     /// The errors and origins with which jobs fail, by their task ids.
     pub(super) exceptions: BTreeMap<String, (String, ErrorOrigin)>,
     /// Whether the assignment of new alarms to incidents is still being committed.
@@ -82,6 +84,7 @@ impl World {
             window: SlidingWindow::new(options.thresholds.dead_run_window),
             options,
             errors: BTreeMap::new(),
+            failure: Action::ExecuteFailed,
             exceptions: BTreeMap::new(),
             is_grouping_delayed: false,
             hung: BTreeSet::new(),
@@ -130,6 +133,7 @@ impl World {
             capacity: SLOTS,
             kinds: Vec::new(),
             held_executions: Vec::new(),
+            extension: Default::default(),
         };
         self.apply(Command::TrackerOnline(online.clone()));
         let row = self.tables().tracker_row(&online.node_group, &online.identity).unwrap().unwrap();
@@ -185,11 +189,13 @@ impl World {
             let exception = self.exceptions.get(&task);
             let error =
                 self.errors.iter().find(|(start, _)| task.starts_with(**start)).map(|(_, error)| *error);
-            let extension =
-                CompletionExtension { error_origin: exception.map(|(_, origin)| origin.clone().into()) };
+            let extension = CompletionExtension {
+                error_origin: exception.map(|(_, origin)| origin.clone().into()),
+                ..CompletionExtension::default()
+            };
             let (action, error) = match exception.map(|(error, _)| error.as_str()).or(error) {
                 _ if self.hung.contains(task.as_str()) => continue,
-                Some(error) => (Action::ExecuteFailed, error.to_owned()),
+                Some(error) => (self.failure, error.to_owned()),
                 None => (Action::ExecuteSuccess, String::new()),
             };
             let outcome = Outcome { action, result: bytes::Bytes::new(), error, retry_after: None };

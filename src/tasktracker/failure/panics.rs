@@ -27,7 +27,7 @@ struct Panicked {
 }
 
 /// Starts to record the locations of panics. Further calls have no effect.
-pub(super) fn record_locations() {
+pub(crate) fn record_locations() {
     static INSTALLED: Once = Once::new();
     // A panicking thread must not change the hook.
     if std::thread::panicking() {
@@ -45,7 +45,7 @@ pub(super) fn record_locations() {
 }
 
 /// Converts a panic that this thread has just caught.
-pub(super) fn panicked(payload: &(dyn Any + Send)) -> anyhow::Error {
+pub(crate) fn panicked(payload: &(dyn Any + Send)) -> anyhow::Error {
     let message = message(payload);
     // `resume_unwind` calls no hook, so the record can describe another panic.
     let recorded = LAST_PANIC.take().filter(|last| last.message == message);

@@ -1,0 +1,21 @@
+//! Tests of cancelling a node group's waiting jobs, and of reading a log after a cursor.
+
+mod cancel_waiting;
+mod new_lines;
+
+use raftsman_domain::{JobSpec, Millis, RepeatSchedule, RunId, Schedule};
+
+use super::helpers::plain_job;
+use crate::Command;
+use crate::schema::command::{RequestKey, Retry, RetryTarget};
+
+/// A schedule whose runs may overlap.
+fn every_second(task: &str) -> JobSpec {
+    let schedule =
+        Schedule::Repeat(RepeatSchedule { interval: Millis::from_secs(1), count: None, first: None });
+    JobSpec { schedule, rely_on_previous_cycle: false, ..plain_job(task) }
+}
+
+fn retry(run: RunId) -> Command {
+    Command::Retry(Retry { request: RequestKey::None, target: RetryTarget::Run(run), reason: String::new() })
+}
