@@ -65,7 +65,7 @@ func (d Definition[P, R]) Handler(work WorkFunc[P, R]) Handler {
 	return func(ctx context.Context, job *Execution) ([]byte, error) {
 		payload, err := decode[P](job.Payload(), job.ContentType, job.decoding, job.warnOfLoss)
 		if err != nil {
-			if err = fmt.Errorf("cannot decode the payload: %w", err); job.decoding.RetryUndecodable {
+			if err = fmt.Errorf("cannot decode the payload: %w", job.withoutPayload(err)); job.decoding.RetryUndecodable {
 				return nil, err
 			}
 			return nil, Permanent(err)

@@ -159,6 +159,14 @@ func (e *Execution) warnOfLoss(loss error) {
 	}
 	if _, isLogged := e.tracker.lossyKinds.LoadOrStore(e.Kind, true); !isLogged {
 		e.tracker.logger().Warn("a payload lost information in decoding; set Decoding.RejectLossyValues to fail such jobs",
-			"kind", e.Kind, "error", loss)
+			"kind", e.Kind, "error", e.withoutPayload(loss))
 	}
+}
+
+// withoutPayload replaces a decoding error if the payload is secret, because such an error can quote values and the keys of maps.
+func (e *Execution) withoutPayload(err error) error {
+	if !e.steps.isSecret {
+		return err
+	}
+	return errors.New("the details are hidden, because the payload is secret")
 }

@@ -23,9 +23,11 @@ const (
 
 // Failure is a failed execution, as [TaskTracker.OnFailure] receives it.
 type Failure struct {
-	Job   *Execution   // The execution. Its RetriesLeft is the number of retries that remain.
+	Job   *Execution   // The execution.
 	Err   error        // The error. A panic is a [*PanicError].
 	Cause FailureCause // How the execution failed.
+	// RetriesLeft is like [Execution.RetriesLeft], but 0 if this failure is permanent or the job has ignored its timeout.
+	RetriesLeft *int
 }
 
 // reportFailure logs an execution that has ended with an error, and calls the hook unless it was cancelled or interrupted.
@@ -47,7 +49,7 @@ func (t *TaskTracker) reportFailure(job *Execution, action string, err error) {
 	default:
 		job.appLogger().Error("job failed", attributes...)
 	}
-	t.callFailureHook(job, err)
+	t.callFailureHook(job, action, err)
 }
 
 // isInterrupted reports whether an execution that ended with this action is returned to the cluster instead of failing.
@@ -57,12 +59,15 @@ func (e *Execution) isInterrupted(action string) bool {
 }
 
 // callFailureHook does nothing if an abandoned function returns at last, because its timeout has been reported.
-func (t *TaskTracker) callFailureHook(job *Execution, err error) {
+func (t *TaskTracker) callFailureHook(job *Execution, action string, err error) {
 	if t.OnFailure == nil {
 		return
 	}
 	job.failureHook.Do(func() {
-		failure := Failure{Job: job, Err: err, Cause: CauseError}
+		failure := Failure{Job: job, Err: err, Cause: CauseError, RetriesLeft: job.RetriesLeft}
+		if action == ActionFailed {
+			failure.RetriesLeft = Ptr(0)
+		}
 		if context.Cause(job.ctx) == ErrTimeout {
 			failure.Cause = CauseTimeout
 		}

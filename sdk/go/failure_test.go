@@ -29,6 +29,7 @@ func TestPanicOfTheFailureHookKeepsTheOutcome(t *testing.T) {
 	equal(t, result.Action, raftsman.ActionFailed)
 	equal(t, errors.Is(seen.Err, io.EOF), true)
 	equal(t, *seen.Job.RetriesLeft, 3)
+	equal(t, *seen.RetriesLeft, 0)
 }
 
 func TestCancelIsNotLoggedAsAnError(t *testing.T) {

@@ -41,6 +41,7 @@ func (c *Client) Schedules(nodeGroup string) Schedules {
 }
 
 // Put creates a schedule or changes the one of that name, without an extra or a lost run. It also reports whether it created one.
+// It fails if an active job that is not a schedule has the name.
 func (s Schedules) Put(ctx context.Context, schedule Schedule) (job *JobHandle, created bool, err error) {
 	if err := validateSchedules([]Schedule{schedule}); err != nil {
 		return nil, false, err
@@ -52,6 +53,12 @@ func (s Schedules) Put(ctx context.Context, schedule Schedule) (job *JobHandle, 
 	}
 	if err := s.client.require(ctx, putScheduleFeature); err != nil {
 		return nil, false, err
+	}
+	if s.client.transport.recorder == nil {
+		// The submit would replace a job of any type.
+		if _, err := s.active(ctx, schedule.Name); err != nil {
+			return nil, false, err
+		}
 	}
 	request.NodeGroup, request.TaskID, request.OnConflict = s.nodeGroup, schedule.Name, conflictContinue
 	job, err = s.client.SubmitRequest(WithTrace(ctx, TraceContext{}), request)
@@ -69,22 +76,30 @@ func (s Schedules) List(ctx context.Context) ([]ScheduleInfo, error) {
 // Delete ends a schedule, and asks a running execution to stop. It returns false if there is no active job of that name, and an error if
 // that job is not a schedule.
 func (s Schedules) Delete(ctx context.Context, name string) (bool, error) {
-	var response struct{ Job JobInfo }
-	err := s.client.request(ctx, get(apiPath("groups", s.nodeGroup, "tasks", name), "job"), &response)
-	switch job := response.Job; {
-	case errors.Is(err, ErrNotFound):
-		return false, nil
-	case err != nil || !job.EndTime.IsZero() || job.CancelRequested:
+	job, err := s.active(ctx, name)
+	if job == nil {
 		return false, err
-	case !job.Spec.hasSchedule():
-		return false, invalid("task_id", "the job %q is not a schedule; cancel or delete it through Client.Task", name)
 	}
-	job := s.client.Job(response.Job.ID)
 	outcome, err := job.Delete(ctx, "")
 	if outcome == "EXECUTING" {
 		outcome, err = job.Cancel(ctx, "")
 	}
 	return err == nil && outcome != "NOT_FOUND", err
+}
+
+// active returns the active job of that name or nil, and fails if that job is not a schedule.
+func (s Schedules) active(ctx context.Context, name string) (*JobHandle, error) {
+	var response struct{ Job JobInfo }
+	err := s.client.request(ctx, get(apiPath("groups", s.nodeGroup, "tasks", name), "job"), &response)
+	switch job := response.Job; {
+	case errors.Is(err, ErrNotFound):
+		return nil, nil
+	case err != nil || !job.EndTime.IsZero() || job.CancelRequested:
+		return nil, err
+	case !job.Spec.hasSchedule():
+		return nil, invalid("task_id", "the job %q is not a schedule; cancel or delete it through Client.Task", name)
+	}
+	return s.client.Job(response.Job.ID), nil
 }
 
 // Preview returns the next occurrences of a cron expression, or the error that a submit would get.

@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 
+from python_kit import read_log
 from suite.driver import Json, Sdk
 
 from . import released, untyped
@@ -42,6 +43,7 @@ def run(sdks: list[Sdk], raftsman: Path, folder: Path, words: Sequence[str]) -> 
                        for options in {tuple(case["options"]) for case in RULES["options"]}}
             for case in RULES["options"]:
                 cases[f"{name}: {case['name']}"] = partial(check_options, jobs, workers[tuple(case["options"])], case)
+            cases[f"{name} does not quote a secret payload that it cannot decode"] = partial(check_secret, jobs, program)
             cases |= released.cases(jobs, program)
         for sdk in sdks:
             cases[f"{sdk.name}: strings without a payload type"] = partial(untyped.check_strings, jobs, sdk)
@@ -89,6 +91,17 @@ def check_options(jobs: TypedJobs, worker: Program, case: Json) -> None:
     check_decoded(case, "", worker.sdk.name, encoding, jobs.payload_seen_by(worker, job))
     actual, expected = (job["state"], job["run"]["retries"]), (case["state"], case["retries"])
     assert actual == expected, f"the state and the number of retries are {actual} instead of {expected}"
+
+
+def check_secret(jobs: TypedJobs, worker: Program) -> None:
+    marker = "73915286"
+    for kind, text in [("integer", f'{{"quantity": "link-{marker}"}}'), ("integer", f'{{"quantity": {marker}.5}}'), ("integer", f"x{marker}"),
+                       ("collections", f'{{"tags": [], "counts": {{"key-{marker}": "many"}}}}')]:
+        job_id = jobs.submit_encoded(worker.log.stem, kind, Encoding(text, JSON), secret_payload=True)
+        job = jobs.finished(job_id, worker)
+        assert job["state"] == "FAILED" and "secret" in job["run"]["error"], f"the run is {job['run']}"
+        shown = f"{job} {jobs.api.call(f'jobs/{job_id}/logs')} {worker.events['failed']} {read_log(worker.log)}"
+        assert marker not in shown, f"the payload {text} is quoted: ...{shown[max(shown.find(marker) - 300, 0):][:400]}"
 
 
 def check_decoded(case: Json, writer: str, reader: str, encoding: Encoding, decoded: Decoded) -> None:

@@ -175,7 +175,7 @@ func (d *driver) newTracker(line command) *raftsman.TaskTracker {
 	tracker.Identity, tracker.Slots, tracker.ResultsDir = line.Identity, line.Slots, line.ResultsDir
 	tracker.OnFailure = func(_ context.Context, failure raftsman.Failure) {
 		d.emit(object{"event": "failed", "execution": failure.Job.ID, "cause": failure.Cause, "error": failure.Err.Error(),
-			"retries_left": failure.Job.RetriesLeft})
+			"retries_left": failure.RetriesLeft})
 	}
 	if line.DrainTimeout != 0 {
 		tracker.DrainTimeout = time.Duration(line.DrainTimeout)
