@@ -10,9 +10,8 @@ const LINE_CHARS_MAX: usize = 240;
 const CAUSE: &str = "Caused by: ";
 const PYTHON_HEADER: &str = "Traceback (most recent call last):";
 const PYTHON_FRAME: &str = "File \"";
-/// How the further lines of the messages of common Python libraries begin.
-const PYTHON_DETAILS: [&str; 7] =
-    ["DETAIL:", "HINT:", "CONTEXT:", "LINE ", "[SQL", "[parameters", "(Background"];
+/// How the further lines of the messages of PostgreSQL and of common Python libraries begin.
+const DETAILS: [&str; 7] = ["DETAIL:", "HINT:", "CONTEXT:", "LINE ", "[SQL", "[parameters", "(Background"];
 
 /// Returns one line for a run's error, such as `ValueError: bad address`, followed by its innermost cause if it has one.
 /// The line has no colours or control characters, and at most 240 characters.
@@ -36,7 +35,7 @@ pub fn error_line(error: &str) -> String {
 }
 
 /// Returns the line that explains why a script failed: the last one that a terminal would show or, if the output ends with a
-/// stack trace, the one that names the error. The notices of a compiled command about where it stopped explain little,
+/// stack trace or with hints, the one that names the error. The notices of a compiled command about where it stopped explain little,
 /// so the failed line is named only if there is no other text.
 ///
 /// It has no colours. It is neither shortened nor escaped, so that the secrets in it can still be recognised.
@@ -51,7 +50,13 @@ pub fn script_error_line(stderr: &str) -> String {
         .or_else(|| final_go_panic(&lines))
         .or_else(|| final_rust_panic(&lines))
         .or_else(|| final_stack_header(&lines));
-    of_trace.or_else(|| lines.last().cloned()).or(failed_line).unwrap_or_default().trim().to_owned()
+    of_trace
+        .or_else(|| final_continued_error(&lines))
+        .or_else(|| lines.last().cloned())
+        .or(failed_line)
+        .unwrap_or_default()
+        .trim()
+        .to_owned()
 }
 
 /// Returns the text before a notice of a compiled command. An error without a line feed shares its line with the notice.
@@ -115,9 +120,20 @@ fn python_exception(lines: &[String]) -> Option<usize> {
 
 fn final_python_error(lines: &[String]) -> Option<String> {
     let at = python_exception(lines)?;
-    let is_detail =
-        |line: &String| is_indented(line) || PYTHON_DETAILS.iter().any(|start| line.starts_with(start));
-    lines[at + 1..].iter().all(is_detail).then(|| lines[at].clone())
+    lines[at + 1..].iter().all(|line| is_detail(line)).then(|| lines[at].clone())
+}
+
+fn is_detail(line: &str) -> bool {
+    is_indented(line) || DETAILS.iter().any(|start| line.starts_with(start))
+}
+
+/// Finds an error that the final lines continue with hints. Other text above indented lines is often only a heading.
+fn final_continued_error(lines: &[String]) -> Option<String> {
+    let at = lines.iter().rposition(|line| !is_detail(line))?;
+    let (error, next) = (&lines[at], lines.get(at + 1)?);
+    let lower = error.to_lowercase();
+    let is_error = ["error", "fatal", "fail", "cannot", "could not"].iter().any(|word| lower.contains(word));
+    is_error.then(|| if error.ends_with(':') { format!("{error} {}", next.trim()) } else { error.clone() })
 }
 
 fn final_go_panic(lines: &[String]) -> Option<String> {
@@ -229,6 +245,13 @@ mod tests {
             (&python, "ValueError: bad address"),
             (&java, JAVA_LINE),
             (node, "Error: boom"),
+            (
+                "dump: error: db1 refused\n\tDoes the server run?\n\tIs it reachable?\n",
+                "dump: error: db1 refused",
+            ),
+            ("ERROR:  no table\nLINE 1: select\n        ^\nHINT:  Create it.\n", "ERROR:  no table"),
+            ("The upload failed:\n  quota exceeded\n", "The upload failed: quota exceeded"),
+            ("Copying tables\n  orders: disk full\n", "orders: disk full"),
             (go, "panic: boom"),
             (RUST, "no order 7"),
         ] {

@@ -10,6 +10,7 @@ use anyhow::{Context as _, anyhow};
 use bytes::Bytes;
 use jiff::fmt::rfc2822;
 use raftsman_domain::limits;
+use raftsman_domain::presentation::page_text;
 use raftsman_net::http_client::next_chunk;
 use reqwest::header::{DATE, HeaderMap, HeaderName, LOCATION, RETRY_AFTER};
 use reqwest::{Response, StatusCode};
@@ -28,8 +29,9 @@ pub(super) async fn result(response: Response) -> JobResult<Bytes> {
         return read_body(response, limits::RESULT_BYTES_MAX).await.context("cannot read the response body");
     }
     // The status determines the outcome. The body only adds detail, so a read error is ignored.
-    let body = read_body(response, ERROR_BODY_BYTES_MAX).await.unwrap_or_default();
-    let detail = [describe_redirect(status, &headers), String::from_utf8_lossy(&body).trim().to_owned()];
+    let body = read_body(response, limits::RESULT_BYTES_MAX).await.unwrap_or_default();
+    let text = excerpt(page_text(String::from_utf8_lossy(&body).trim()), ERROR_BODY_BYTES_MAX);
+    let detail = [describe_redirect(status, &headers), text];
     let detail: Vec<String> = detail.into_iter().filter(|part| !part.is_empty()).collect();
     let detail = if detail.is_empty() { String::new() } else { format!(": {}", detail.join("; ")) };
     Err(failure(status, retry_after(&headers, None), format!("status {status}{detail}")))

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use bytes::Bytes;
+use raftsman_domain::presentation::page_text;
 use raftsman_domain::{Clock as _, SystemClock};
 use raftsman_protocol::truncate_utf8;
 use reqwest::header::LOCATION;
@@ -112,7 +113,9 @@ fn failure(
 
 /// Returns the end of an error: a colon and the masked start of `text`, or nothing if that is blank.
 fn quote(call: &Call<'_>, text: &str) -> String {
-    let text = truncate_utf8(call.message.masked(text.trim().to_owned()), QUOTED_BYTES_MAX);
+    // A secret can be recognisable only before the page's entities are decoded, or only afterwards.
+    let text = page_text(&call.message.masked(text.trim().to_owned()));
+    let text = truncate_utf8(call.message.masked(text), QUOTED_BYTES_MAX);
     if text.is_empty() { text } else { format!(": {text}") }
 }
 

@@ -94,3 +94,14 @@ async fn response_is_logged_only_on_request_masked_and_bounded() {
     assert!(log("/nil", true).await.is_empty());
     assert!((1..=RESULT_BYTES_MAX / 100 + 2).contains(&log("/big", true).await.len()));
 }
+
+#[tokio::test]
+async fn error_quotes_the_text_of_an_html_page() {
+    let page = format!(
+        "<!DOCTYPE html>\n<style>{}</style><h1>Database unavailable</h1>",
+        "a { top: 0 }\n".repeat(500)
+    );
+    let server = Server::start(move |_| reply(500, "", &page)).await;
+    let outcome = get(&server.runner(), server.url("/")).await;
+    assert!(outcome.error.ends_with(": Database unavailable"), "{}", outcome.error);
+}
