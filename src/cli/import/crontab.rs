@@ -71,6 +71,13 @@ pub(super) struct Import {
     /// Send what a run prints to the targets that ask for reports, as cron mails it; not for lines under MAILTO=""
     #[arg(long)]
     report_output: bool,
+    /// With --at-most-once: count a line's own exit code from 1 to 127 as an ordinary failure. After a signal, a timeout or a
+    /// lost worker, the outcome stays unknown
+    #[arg(long, requires = "at_most_once")]
+    exit_is_failure: bool,
+    /// Describe each job by its comment, its program and a first argument that is a plain word, so that alerts tell the lines apart
+    #[arg(long)]
+    describe: bool,
     /// Write the outcome for each line to this file as JSON
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
@@ -154,6 +161,8 @@ impl Import {
             zone,
             start_deadline: self.start_deadline,
             report_output: self.report_output,
+            exit_is_failure: self.exit_is_failure,
+            describe: self.describe,
             ..Options::default()
         };
         for argument in &self.node_groups {

@@ -15,12 +15,16 @@ const SLOTS_PER_LINE: usize = 4;
 const SLOTS_MIN: usize = 16;
 const COMMAND_CHARS_MAX: usize = 80;
 
-/// Returns the next time and the command of a line. Both are empty if it is skipped.
-pub(super) fn next_time_and_command(entry: &Entry, now: Timestamp) -> [String; 2] {
+/// Returns the next time, the command and the description of a line. All are empty if it is skipped.
+pub(super) fn preview_cells(entry: &Entry, now: Timestamp) -> [String; 3] {
     let Disposition::Import(planned) = &entry.disposition else { return Default::default() };
     let command =
         recover_command(&planned.job.payload).map(|(written, _)| written.command).unwrap_or_default();
-    [planned.next_cron_time(now).unwrap_or_default(), shortened(&command, COMMAND_CHARS_MAX)]
+    [
+        planned.next_cron_time(now).unwrap_or_default(),
+        shortened(&command, COMMAND_CHARS_MAX),
+        planned.job.description.clone(),
+    ]
 }
 
 /// Returns a message for each node group, with a worker command that has enough slots for its lines.

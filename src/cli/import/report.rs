@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::super::GlobalOptions;
 use super::super::common::output::{Column, Format, Row, Shape, column, counted, print_stderr, warn, wide};
-use super::crontab_summary::{next_time_and_command, worker_commands};
+use super::crontab_summary::{preview_cells, worker_commands};
 
 /// The result of submitting one job.
 #[derive(Clone, Debug)]
@@ -360,7 +360,9 @@ impl Report {
         let more = if is_human_readable { take_repeated(&mut lines) } else { Vec::new() };
         let rows: Vec<Row> = lines.into_iter().map(|line| line.row).collect();
         if !rows.is_empty() {
-            let previewed = [column("NEXT"), column("COMMAND")].into_iter().filter(|_| lists_every_line);
+            let previewed = [column("NEXT"), column("COMMAND"), column("DESCRIPTION")]
+                .into_iter()
+                .filter(|_| lists_every_line);
             let columns: Vec<Column> = COLUMNS.into_iter().chain(previewed).collect();
             global.output().print(Shape::Many, &columns, &rows)?;
         }
@@ -413,7 +415,7 @@ fn take_repeated(lines: &mut Vec<TableLine>) -> Vec<String> {
     more.map(|(message, count)| format!("{} more: {message}", count - REPEATED_MAX)).collect()
 }
 
-/// Like [`table_lines`], but every row has at least one line, and its first line shows the next time and the command.
+/// Like [`table_lines`], but every row has at least one line, and its first line shows the next time, the command and the description.
 fn preview_lines(entry: &Entry, result: RowOutcome<'_>) -> Vec<TableLine> {
     let plain =
         Row { id: entry.task_id.clone(), cells: cells(entry, result.outcome, None), json: Value::Null };
@@ -422,7 +424,7 @@ fn preview_lines(entry: &Entry, result: RowOutcome<'_>) -> Vec<TableLine> {
     if lines.first().is_none_or(|first| first.repeated_note.is_some()) {
         lines.insert(0, TableLine { repeated_note: None, row: plain });
     }
-    let mut preview = next_time_and_command(entry, SystemClock.wall());
+    let mut preview = preview_cells(entry, SystemClock.wall());
     lines.iter_mut().for_each(|line| line.row.cells.extend(std::mem::take(&mut preview)));
     lines
 }

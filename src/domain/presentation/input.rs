@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use super::{shortened, terminal_text};
 use crate::http_request::summary_of;
 use crate::secrets::mask::json_escape;
-use crate::shell_command::{EnvValue, ScriptForm, ShellCommand, recover_script};
+use crate::shell_command::{EXIT_IS_FAILURE_PARAM, EnvValue, ScriptForm, ShellCommand, recover_script};
 use crate::{JobSpec, RunOverrides, SecretMask, redact_tokens};
 
 const PREVIEW_CHARS_MAX: usize = 120;
@@ -144,7 +144,8 @@ impl<'a> Input<'a> {
     /// Returns the first params.
     fn params_source(self, bytes_max: usize) -> String {
         let mut source = String::new();
-        for (name, value) in self.params() {
+        // That param is a setting of the runner, and would end every line of an imported crontab.
+        for (name, value) in self.params().filter(|(name, _)| *name != EXIT_IS_FAILURE_PARAM) {
             if source.len() >= bytes_max {
                 break;
             }

@@ -21,6 +21,9 @@ pub use released::{compile_command, until_output_ends, waits_for_output};
 
 /// The kind of the jobs whose payload is a script.
 pub const SHELL_KIND: &str = "sh";
+/// If an at-most-once job has this param with the value `true`, its script's own exit code from 1 to 127 is an ordinary failure, whose
+/// outcome is known. A shell reports a signal as a higher code.
+pub const EXIT_IS_FAILURE_PARAM: &str = "shell.exit_is_failure";
 
 /// The shell that a command asks for. It stops at the first command that fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

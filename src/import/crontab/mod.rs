@@ -1,11 +1,12 @@
 //! Converts the crontabs of Vixie cron, cronie and Debian's cron into jobs for the shell runner.
 //!
 //! The conversion is pure: its inputs are the file contents and the current time. `line` splits a line,
-//! `schedule` translates the time fields, `script` builds the payload, `task_id` names the job, and `plan`
-//! converts each line or records why it is skipped. `cli` submits the jobs.
+//! `schedule` translates the time fields, `script` builds the payload, `task_id` names the job, `describe` labels it,
+//! and `plan` converts each line or records why it is skipped. `cli` submits the jobs.
 //!
 //! Any line may contain a password, so messages never quote a command or the value of an ordinary variable.
 
+mod describe;
 #[cfg(feature = "test-support")]
 #[doc(hidden)]
 pub mod fuzz;

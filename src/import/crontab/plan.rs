@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use raftsman_domain::shell_command::EXIT_IS_FAILURE_PARAM;
 use raftsman_domain::{DstRule, Millis, MisfirePolicy, Schedule, Timestamp};
 use raftsman_protocol::{duration, pb};
 
+use super::describe::describe;
 use super::line::{self, JobLine, Line};
 use super::schedule::{expression, hourly_intervals};
 use super::script::{Variables, script};
@@ -38,6 +40,10 @@ pub struct Options {
     pub use_spread: bool,
     /// Whether jobs report their output, as cron mails it. It requires feature level 18.
     pub report_output: bool,
+    /// Whether a line's own exit code is an ordinary failure, although its job is at most once.
+    pub exit_is_failure: bool,
+    /// Whether a job's description names the program of its line, besides the comment.
+    pub describe: bool,
 }
 
 impl Default for Options {
@@ -51,6 +57,8 @@ impl Default for Options {
             start_deadline: None,
             use_spread: false,
             report_output: false,
+            exit_is_failure: false,
+            describe: false,
         }
     }
 }
@@ -100,7 +108,7 @@ pub(super) fn for_each_entry(
                     variables.insert(name, if is_debian { line::debian_value(value) } else { value });
                 }
                 Ok(Line::Job(line)) => {
-                    let source = Source { line, variables: &variables, comment: comments.join(" ") };
+                    let source = Source { line, variables: &variables, comments: &comments };
                     emit(planner.entry(file, row, &source));
                 }
                 Err(problem) => {
@@ -151,7 +159,7 @@ fn default_start_deadline(expression: &str) -> Millis {
 struct Source<'a> {
     line: JobLine<'a>,
     variables: &'a Variables<'a>,
-    comment: String,
+    comments: &'a [&'a str],
 }
 
 impl Source<'_> {
@@ -220,6 +228,13 @@ impl Planner<'_> {
         let script = script(source.line.command, source.variables, self.options.dialect, notes)?;
         self.note_differences(source, zone, notes);
         let content = format!("{:?}", (&node_group, task_id, &schedule.time_zone, &script.text));
+        let exit_is_failure =
+            self.options.exit_is_failure.then(|| (EXIT_IS_FAILURE_PARAM.into(), "true".into()));
+        let label = if self.options.describe {
+            describe(source.comments, source.line.command)
+        } else {
+            source.comments.join(" ")
+        };
         let job = pb::Job {
             task_id: task_id.to_owned(),
             node_group,
@@ -227,7 +242,8 @@ impl Planner<'_> {
             content_type: "text/plain".into(),
             payload: script.text.into(),
             secret_params: script.secrets,
-            description: description(&source.comment),
+            params: exit_is_failure.into_iter().collect(),
+            description: description(&label),
             schedule: Some(Schedule::Cron(schedule).into()),
             // Cron neither waits for the previous run nor makes up for missed ones.
             rely_on_previous_cycle: Some(false),

@@ -21,12 +21,18 @@ pub(super) fn hash(line: &JobLine<'_>) -> u64 {
 }
 
 pub(super) fn task_id(line: &JobLine<'_>) -> String {
-    let command = without_values(line.command);
-    let program = command.split([';', '&', '|']).find_map(program).unwrap_or("job");
-    let stem = program.rsplit_once('.').map_or(program, |(stem, _)| stem);
+    let program = program_and_argument(line.command).map_or_else(|| "job".into(), |(program, _)| program);
+    let stem = program.rsplit_once('.').map_or(program.as_str(), |(stem, _)| stem);
     let words = stem.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|word| !word.is_empty());
     let name: String = words.collect::<Vec<_>>().join("-").chars().take(PROGRAM_CHARS_MAX).collect();
     format!("{}-{:08x}", if name.is_empty() { "job" } else { &name }, hash(line) >> 32)
+}
+
+/// Returns the file name of a command's main program, and the word after it, which is empty if there is none.
+pub(super) fn program_and_argument(command: &str) -> Option<(String, String)> {
+    let command = without_values(command);
+    let (program, argument) = command.split([';', '&', '|']).find_map(program)?;
+    Some((program.to_owned(), argument.to_owned()))
 }
 
 /// Removes the standard input and everything that is assigned with `=`, because either may be a password.
@@ -51,15 +57,16 @@ fn without_values(command: &str) -> String {
     out
 }
 
-/// Returns the file name of the program that a simple command runs, unless it is a guard.
-fn program(command: &str) -> Option<&str> {
-    let words = command.split_whitespace().map(|word| word.trim_matches(['\'', '"', '(', ')', '{', '}']));
-    let mut names = words.filter(|word| !word.ends_with('=')).filter_map(|word| word.rsplit('/').next());
+/// Returns the file name of the program that a simple command runs and the next word, unless it is a guard.
+fn program(command: &str) -> Option<(&str, &str)> {
+    let mut words = command.split_whitespace();
+    let unquoted = words.by_ref().map(|word| word.trim_matches(['\'', '"', '(', ')', '{', '}']));
+    let mut names = unquoted.filter(|word| !word.ends_with('=')).filter_map(|word| word.rsplit('/').next());
     let name = names.find(|name| {
         let unversioned = name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
         let is_argument =
             name.starts_with(|c: char| c.is_ascii_digit() || c == '-') || name.contains(".lock");
         !name.is_empty() && !is_argument && !WRAPPERS.contains(&unversioned)
     })?;
-    (!GUARDS.contains(&name)).then_some(name)
+    (!GUARDS.contains(&name)).then(|| (name, words.next().unwrap_or_default()))
 }

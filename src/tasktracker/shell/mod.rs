@@ -33,7 +33,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use raftsman_domain::shell_command::names_shell;
+use raftsman_domain::shell_command::{EXIT_IS_FAILURE_PARAM, names_shell};
 
 use super::environment::{ambiguous_variables, check_params, environment};
 use super::workflow::parse_json_steps;
@@ -289,12 +289,20 @@ impl ShellRunner {
             Ok(output.stdout.into_bytes().into())
         } else if self.exit_codes.later.contains(&code) {
             Err(JobError::later(text()))
-        } else if self.exit_codes.failed.contains(&code) {
+        } else if self.exit_codes.failed.contains(&code) || is_known_failure(code, context) {
             Err(JobError::fail(text()))
         } else {
             Err(anyhow::anyhow!(text()))
         }
     }
+}
+
+/// Whether the job counts this exit code as an ordinary failure. A script that was asked to stop may have done any part of its work.
+fn is_known_failure(code: i32, context: &JobContext) -> bool {
+    (1..=127).contains(&code)
+        && context.push.at_most_once()
+        && context.params().get(EXIT_IS_FAILURE_PARAM).is_some_and(|value| value == "true")
+        && !context.is_stopped()
 }
 
 impl RawRunner for ShellRunner {
@@ -321,6 +329,32 @@ mod tests {
             outcome.error
         };
         (outcome.action, output)
+    }
+
+    #[tokio::test]
+    async fn own_exit_code_is_a_known_failure_only_if_the_job_says_so() {
+        let stopped_by_timeout = "trap 'exit 1' TERM; echo begun; while :; do sleep 0.01; done";
+        for (script, value, at_most_once, expected) in [
+            ("exit 1", "true", true, Action::ExecuteFailed),
+            ("exit 127", "true", true, Action::ExecuteFailed),
+            ("exit 137", "true", true, Action::ExecuteException),
+            ("kill -9 $$", "true", true, Action::ExecuteException),
+            (stopped_by_timeout, "true", true, Action::ExecuteException),
+            ("exit 1", "false", true, Action::ExecuteException),
+            ("exit 1", "true", false, Action::ExecuteException),
+        ] {
+            let (mut context, journal, stop) = context_with(&[(EXIT_IS_FAILURE_PARAM, value)]);
+            std::sync::Arc::make_mut(&mut context.push).at_most_once = Some(at_most_once);
+            let running =
+                tokio::spawn(
+                    async move { ShellRunner::script_from_payload().run(context, script.into()).await },
+                );
+            if script == stopped_by_timeout {
+                journal.written().await;
+                stop.request_stop(StopCause::TimedOut);
+            }
+            assert_eq!(outcome(running.await.expect("no panic")).action, expected, "{script}");
+        }
     }
 
     #[tokio::test]

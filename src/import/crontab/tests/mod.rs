@@ -213,3 +213,29 @@ fn dialect_decides_about_backslashes_quoted_values_and_the_settings_of_cronie() 
         assert_eq!(job(&entries[0]).spread.is_some(), dialect == Dialect::Cronie);
     }
 }
+
+#[test]
+fn description_tells_lines_apart_without_their_passwords() {
+    for (comment, command, description) in [
+        ("", "/srv/manage invoices > /dev/null 2>&1", "manage invoices"),
+        (
+            "Nightly",
+            "cd /srv && KEY=a nice python3 manage.py clear_sessions hunter",
+            "Nightly (manage.py clear_sessions)",
+        ),
+        ("", "bundle exec rake db:backup", "rake db:backup"),
+        ("", "sync.sh hunter2", "sync.sh"),
+        ("", "sync.sh 'hunter'", "sync.sh"),
+        ("", "mysqldump -phunter shop", "mysqldump"),
+        ("", "echo hunter | login", "echo"),
+        ("", "login%hunter", "login"),
+        ("old: 0 3 * * MON dump hunter", "dump", "dump"),
+        ("was @daily dump hunter", "dump", "dump"),
+        ("KEY=hunter", "dump", "dump"),
+        ("use --password hunter", "dump", "dump"),
+    ] {
+        let table = file(USER, &format!("# {comment}\n0 3 * * * {command}\n"));
+        let entries = plan(&[table], &Options { describe: true, ..options() }, NOW).entries;
+        assert_eq!(job(&entries[0]).description, description, "{command}");
+    }
+}
