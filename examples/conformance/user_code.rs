@@ -104,7 +104,7 @@ fn report_progress(context: &JobContext, line: &Value, done: u64, total: u64) {
 pub(crate) async fn report_failure(failure: FailedExecution) {
     emit(&json!({
         "event": "failed", "execution": failure.context.fencing_token().to_string(), "cause": failure.cause.to_string(),
-        "error": format!("{:#}", failure.error), "retries_left": failure.context.retries_left(),
+        "error": format!("{:#}", failure.error), "retries_left": failure.retries_left,
     }));
 }
 

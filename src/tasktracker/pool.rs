@@ -135,7 +135,10 @@ impl RunnerPool {
             match (hook, failure) {
                 // The box keeps this state out of the future of every other execution.
                 (Some((hook, context)), Some((error, cause))) => {
-                    Box::pin(failure::report(hook, FailedExecution { context, error, cause })).await;
+                    let is_permanent = outcome.action == raftsman_domain::Action::ExecuteFailed;
+                    let retries_left = if is_permanent { Some(0) } else { context.retries_left() };
+                    let failure = FailedExecution { context, error, cause, retries_left };
+                    Box::pin(failure::report(hook, failure)).await;
                 }
                 (_, failure) => drop_guarded(failure),
             }

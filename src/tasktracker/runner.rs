@@ -125,7 +125,13 @@ impl<P: Payload, R: JobRunner<P>> TypedRunner<P, R> {
 
     async fn run_typed(&self, context: JobContext, payload: Bytes) -> JobResult<Bytes> {
         let payload: P = decode_payload(&payload, context.content_type()).map_err(|error| {
-            let why = format!("the payload is not a {}: {error}", P::KIND);
+            // The decoder quotes the value that it rejects.
+            let details: &dyn std::fmt::Display = if context.push.secret_payload() {
+                &"the details are hidden, because the payload is secret"
+            } else {
+                &error
+            };
+            let why = format!("the payload is not a {}: {details}", P::KIND);
             let is_retried = P::RETRY_UNDECODABLE || self.settings.retry_undecodable.load(Ordering::Relaxed);
             if is_retried { anyhow::Error::msg(why) } else { JobError::fail(why) }
         })?;

@@ -86,7 +86,8 @@ impl Schedules {
     /// suspended schedule stays suspended. The job is never saved in the FailStore. It requires feature level 19.
     ///
     /// # Errors
-    /// If the job has no task id, is neither a cron nor a repeat job, or is rejected like any other submit.
+    /// If the job has no task id, is neither a cron nor a repeat job, or is rejected like any other submit. Also if
+    /// an active job that is not a schedule has the task id.
     #[doc(alias("upsert", "upsert_job_scheduler"))]
     pub async fn put(&self, job: impl Into<Submit>) -> Result<PutResult, ClientError> {
         let mut job: Submit = job.into();
@@ -101,6 +102,10 @@ impl Schedules {
         }
         check_schedules(std::slice::from_ref(&job))?;
         self.client.require_feature_level(level::V0_1_3, "changing a schedule without losing a run").await?;
+        if self.client.0.caller.recording.is_none() {
+            // The submit would replace a job of any type.
+            self.active_schedule(&job.job().node_group, &job.job().task_id).await?;
+        }
         let job = job.continuing().request_id(unique_request_id()).await?;
         Ok(PutResult { created: job.outcome() == SubmitOutcome::Accepted, job })
     }
@@ -142,21 +147,7 @@ impl Schedules {
     /// [`ClientError::Wrong`] if the active job with this task id is not a schedule.
     #[doc(alias("remove", "remove_job_scheduler"))]
     pub async fn delete(&self, task_id: &str) -> Result<bool, ClientError> {
-        let job = match self.client.get(JobRef::task(self.node_group()?, task_id)).await {
-            Err(error) if error.reason() == Some(Reason::JobNotFound) => return Ok(false),
-            found => found?,
-        };
-        use pb::JobState::{Executing, Ready, Suspended, Waiting};
-        if job.cancel_requested || !matches!(job.state(), Waiting | Ready | Executing | Suspended) {
-            return Ok(false);
-        }
-        if !is_schedule(&job) {
-            let problem = format!(
-                "{task_id:?} names job {}, which is not a schedule; cancel or delete it as a job",
-                job.job_id
-            );
-            return Err(FieldError::new("task_id", problem).into());
-        }
+        let Some(job) = self.active_schedule(&self.node_group()?, task_id).await? else { return Ok(false) };
         Ok(match self.client.delete(job.job_id.as_str()).await?.outcome() {
             pb::DeleteOutcome::Deleted => true,
             pb::DeleteOutcome::Executing => self.client.cancel(job.job_id).await? != CancelResult::NotFound,
@@ -190,6 +181,30 @@ impl Schedules {
             self.client.read(request, preview).await?;
         let times = instants.into_iter().filter_map(|it| read_timestamp(it.time?).ok()).collect();
         Ok(SchedulePreview { times, description, warnings })
+    }
+
+    /// Returns the active job with this task id, and fails if it is not a schedule.
+    async fn active_schedule(
+        &self,
+        node_group: &str,
+        task_id: &str,
+    ) -> Result<Option<pb::StoredJob>, ClientError> {
+        let job = match self.client.get(JobRef::task(node_group, task_id)).await {
+            Err(error) if error.reason() == Some(Reason::JobNotFound) => return Ok(None),
+            found => found?,
+        };
+        use pb::JobState::{Executing, Ready, Suspended, Waiting};
+        if job.cancel_requested || !matches!(job.state(), Waiting | Ready | Executing | Suspended) {
+            return Ok(None);
+        }
+        if !is_schedule(&job) {
+            let problem = format!(
+                "{task_id:?} names job {}, which is not a schedule; cancel or delete it as a job",
+                job.job_id
+            );
+            return Err(FieldError::new("task_id", problem).into());
+        }
+        Ok(Some(job))
     }
 
     fn node_group(&self) -> Result<String, FieldError> {

@@ -29,11 +29,13 @@ pub(super) type FailureHook = Arc<dyn Fn(FailedExecution) -> BoxFuture<'static, 
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct FailedExecution {
-    /// The job's identity, params and [retries left](JobContext::retries_left).
+    /// The job's identity and params.
     pub context: JobContext,
     /// The runner's error, or a description of its panic or timeout.
     pub error: anyhow::Error,
     pub cause: FailureCause,
+    /// Like [`JobContext::retries_left`], but 0 after a permanent failure.
+    pub retries_left: Option<u32>,
 }
 
 /// Why an execution has failed.
