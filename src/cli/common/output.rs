@@ -101,7 +101,7 @@ impl Output {
         rows: &[Row<Json>],
     ) -> String {
         match self.format {
-            Format::Table | Format::Wide => self.table(columns, rows),
+            Format::Table | Format::Wide => self.table(shape, columns, rows),
             Format::Json => json(shape, rows),
             Format::Jsonl => {
                 rows.iter().map(|row| serde_json::to_string(&row.json).expect(SERIALIZABLE) + "\n").collect()
@@ -110,7 +110,7 @@ impl Output {
         }
     }
 
-    fn table<Json>(&self, columns: &[Column], rows: &[Row<Json>]) -> String {
+    fn table<Json>(&self, shape: Shape, columns: &[Column], rows: &[Row<Json>]) -> String {
         let is_shown = |at: &usize| columns[*at].only_in.is_none_or(|format| format == self.format);
         let shown: Vec<usize> = (0..columns.len()).filter(is_shown).collect();
         let mut table = Table::new();
@@ -120,7 +120,7 @@ impl Output {
         }
         for row in rows {
             table.add_row(shown.iter().map(|at| match columns[*at].name {
-                "TASK_ID" if self.format == Format::Table && self.headers => {
+                "TASK_ID" if shape == Shape::Many && self.format == Format::Table && self.headers => {
                     printable(&short_id(&row.cells[*at]))
                 }
                 _ => printable(&row.cells[*at]),

@@ -56,8 +56,8 @@ const GATE_COLUMNS: [Column; 13] = [
     wide("SET_BY"),
     wide("REVISION"),
     wide("THROTTLED_UNTIL"),
-    column("TRIPPED"),
     column("LIMITS"),
+    column("TRIPPED"),
 ];
 
 const KEY_COLUMNS: [Column; 9] = [
@@ -124,8 +124,8 @@ fn gate_row(gate: &pb::Gate) -> Row<JsonObject> {
             set_by.into(),
             gate.revision.to_string(),
             json::time(gate.throttled_until_time),
-            gate.tripped_keys.to_string(),
             gate.limits.as_ref().map_or_else(|| "deleted; its runs wait for `gate set`".into(), limits_text),
+            gate.tripped_keys.to_string(),
         ],
         json: to_json(gate),
     }
