@@ -74,6 +74,15 @@ def test_a_revoked_or_cancelled_member_fails_its_chord(site):
     assert SECRET not in readable_text(site)
 
 
+@pytest.mark.parametrize("is_hidden", [True, False])
+def test_the_error_of_an_undecodable_message_quotes_no_hidden_arguments(site, is_hidden):
+    serializer = "import kombu.serialization\nkombu.serialization.register('picky', repr, int, 'application/x-picky')"
+    site.install(*["hide_arguments"] * is_hidden, code=f"{serializer}\naccept_content = ['json', 'picky']")
+    site.worker()
+    error = site.ended(length.apply_async((SECRET,), serializer="picky").id)["error"]
+    assert error.startswith("DecodeError") and (SECRET in error) != is_hidden
+
+
 def test_a_copy_for_a_shared_queue_stays_hidden(site):
     queue = "from kombu import Exchange, Queue\ntask_queues = [Queue('celery', Exchange('a', 'fanout'))]"
     site.install("hide_arguments", code=queue)

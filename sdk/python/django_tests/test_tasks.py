@@ -141,6 +141,11 @@ def test_worker_runs_only_declared_tasks(tmp_path, unique):
         task_backends["default"].get_result(result_id)
 
 
+def test_invalid_secret_payload_is_not_quoted():
+    outcome = get_client().submit("library.tasks.add", {"args": "hunter2"}, secret_payload=True).wait(TIMEOUT)
+    assert "the payload is secret" in outcome.error and "hunter2" not in outcome.error
+
+
 def test_invalid_payload_fails_without_a_retry():
     outcome = get_client().submit("library.tasks.add", {"args": 1}, max_retries=3).wait(TIMEOUT)
     assert (outcome.state, outcome.attempts) == ("FAILED", 1)

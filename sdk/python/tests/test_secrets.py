@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import stat
 import traceback
+from collections.abc import Collection
+from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import Any, TypedDict
 
+import pydantic
 import pytest
 
 from jobtracker import Leader, jobtracker
-from raftsman import Access, Conflict, JobClient, Rejected, Step, Steps, TaskTracker
+from raftsman import Access, Conflict, Job, JobClient, JobFailure, Rejected, Step, Steps, TaskTracker, bind
+from raftsman._encoding import _warnings
 from raftsman._runtime._fail_store import FailStore
 from raftsman.testing import RecordingTransport, run_job
 
@@ -73,3 +77,112 @@ def test_a_declared_secret_schedule_is_not_sent_to_an_old_cluster() -> None:
         with pytest.raises(Conflict, match="secret_payload"):
             tracker.start(20)
     assert not any(SECRET in str(server.requests.get().body) for _ in range(server.requests.qsize()))
+
+
+PIN = "hunter2"
+
+
+class Reset(pydantic.BaseModel):
+    link: str
+    locale: str
+
+
+@dataclass
+class Account:
+    name: str
+
+    def __post_init__(self) -> None:
+        raise KeyError(self.name)
+
+
+@dataclass
+class Total:
+    amount: int = field(init=False, default=0)
+
+
+class Login(TypedDict):
+    pins: dict[str, int]
+
+
+@dataclass
+class Card:
+    pass
+
+
+@dataclass
+class GiftCard(Card):
+    code: str
+
+    def __post_init__(self) -> None:
+        if type(self.code) is str:  # A `Code` can be sent, but not decoded.
+            raise ValueError(self.code)
+
+
+class Code(str):
+    pass
+
+
+def takes_model(reset: Reset) -> None: ...
+def takes_account(account: Account) -> None: ...
+def takes_numbers(first: int, second: int) -> None: ...
+def takes_list(pins: Collection[int]) -> None: ...
+def takes_total(total: Total) -> None: ...
+def takes_login(login: Login) -> None: ...
+def takes_cards(cards: dict[str, Card]) -> None: ...
+def takes_options(*, size: int = 0) -> None: ...
+
+
+@pytest.mark.parametrize("retry_undecodable", [False, True])
+@pytest.mark.parametrize(
+    ("function", "payload", "error_type"),
+    [
+        (takes_model, {"link": PIN}, "ValidationError"),
+        (takes_account, {"name": PIN}, "KeyError"),
+        (takes_numbers, {"first": PIN, "second": 2}, "ValueError"),
+        (takes_numbers, {"first": 1, "second": 2, PIN: 3}, "ValueError"),
+    ],
+)
+def test_the_error_of_an_undecodable_secret_payload_has_nothing_of_it(
+    function: Any, payload: Any, error_type: str, retry_undecodable: bool, caplog: pytest.LogCaptureFixture
+) -> None:
+    tracker, failures = TaskTracker(retry_undecodable=retry_undecodable), list[JobFailure]()
+    tracker.job("k")(function)
+    tracker.on_failure(failures.append)
+    secret = run_job(tracker, "k", payload, secret_payload=True)
+    assert PIN not in f"{secret.error} {secret.logs} {caplog.text} {failures[0].error!r}"
+    assert (failures[0].error.__context__, failures[0].error.__cause__) == (None, None)
+    assert secret.error.startswith(f"cannot decode the payload: {error_type}; the details are hidden, because the payload is")
+    plain = run_job(tracker, "k", payload)
+    assert PIN in plain.error and secret.outcome == plain.outcome
+    assert ("retry_undecodable" in secret.error) == (secret.outcome == "EXECUTE_FAILED")
+
+
+@pytest.mark.parametrize("is_secret", [False, True])
+@pytest.mark.parametrize(
+    ("function", "payload"),
+    [
+        (takes_list, [PIN]),
+        (takes_total, {"amount": PIN}),
+        (takes_login, {"pins": {PIN: PIN}}),
+        (takes_cards, {PIN: {"code": PIN}}),
+        (takes_options, {PIN: 1}),
+    ],
+)
+def test_a_warning_quotes_no_secret_payload(
+    function: Any, payload: Any, is_secret: bool, caplog: pytest.LogCaptureFixture
+) -> None:
+    _warnings._logged.clear()
+    tracker = TaskTracker()
+    tracker.job("k")(function)
+    assert run_job(tracker, "k", payload, secret_payload=is_secret).outcome == "EXECUTE_SUCCESS"
+    assert caplog.records and (PIN in caplog.text) != is_secret
+
+
+@pytest.mark.parametrize("is_secret", [False, True])
+def test_a_warning_at_a_submit_quotes_no_secret_payload(is_secret: bool, caplog: pytest.LogCaptureFixture) -> None:
+    _warnings._logged.clear()
+    job, cards = TaskTracker().job("k", secret_payload=is_secret)(takes_cards), dict[str, Card]({PIN: GiftCard(Code(PIN))})
+    with pytest.raises(ValueError, match="would arrive as Card"):
+        bind(job, cards)
+    Job(job, cards)
+    assert len(caplog.records) == 2 and (PIN in caplog.text) != is_secret

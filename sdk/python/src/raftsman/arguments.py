@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Coroutine, Mapping
 from typing import TYPE_CHECKING, Any, Callable, Generic, TypeVar, overload
 
-from ._encoding import _serialization
+from ._encoding import _serialization, _warnings
 from ._runtime._job_log import current
 
 if TYPE_CHECKING:
@@ -65,7 +66,8 @@ def bind(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> BoundJob
     function has only one parameter. The worker supplies the defaults. Raises `TypeError` if an argument is missing or unknown,
     and `UnreadableValue` if a part of one would arrive as another class.
     """
-    return BoundJob(function, _signature(function).name_arguments(args, kwargs))
+    with _secrecy(function, {}):
+        return BoundJob(function, _signature(function).name_arguments(args, kwargs))
 
 
 def prepare_payload(kind: Any, payload: Any, options: Any) -> tuple[Any, Any]:
@@ -73,12 +75,14 @@ def prepare_payload(kind: Any, payload: Any, options: Any) -> tuple[Any, Any]:
     if not isinstance(kind, BoundJob):
         signature = getattr(kind, "__raftsman_signature__", None)
         if signature and payload is not None and options.get("content_type") != _serialization.ARGUMENTS:
-            signature.check_payload(payload)
+            with _secrecy(kind, options):
+                signature.check_payload(payload)
         return kind, payload
     given = [name for name in ("content_type", "payload_from", "items_from", "each_item") if options.get(name)]
     if payload is not None or given:
         raise TypeError(f"the arguments of {kind!r} are its payload, so it cannot also have {given[0] if given else 'a payload'}")
-    payload, content_type = _signature(kind.function).payload_of(kind.arguments)
+    with _secrecy(kind.function, options):
+        payload, content_type = _signature(kind.function).payload_of(kind.arguments)
     if content_type:
         options["content_type"] = content_type
     return kind.function, payload
@@ -90,6 +94,12 @@ def rebind(bound: BoundJob[Any] | None, payload: Any) -> Any:
     if bound and single and isinstance(payload, Mapping) and payload.keys() == {single.name}:
         return bind(bound.function, payload[single.name])
     return payload
+
+
+def _secrecy(function: Callable[..., Any], options: Mapping[str, Any]) -> contextlib.AbstractContextManager[None]:
+    """The checks of a payload decode it, which can log warnings."""
+    is_secret = options.get("secret_payload", getattr(function, "__raftsman_options__", {}).get("secret_payload"))
+    return _warnings.secret_payload() if is_secret else contextlib.nullcontext()
 
 
 def _signature(function: Callable[..., Any]) -> JobSignature:

@@ -41,7 +41,10 @@ class JobOptions(TypedDict, total=False):
     secret_params: dict[str, str]
     """Parameters that only the executing job receives, in `ctx.params`. The cluster never returns them to a reader."""
     secret_payload: bool
-    """Whether only the executing job receives the payload. The cluster never returns it to a reader. Steps inherit this."""
+    """Whether only the executing job receives the payload. The cluster never returns it to a reader. Steps inherit this.
+
+    A submit by the name of a kind does not know the options of the function, so it must pass this option itself.
+    """
     traceparent: str
     """The W3C trace context. Inside a job, it defaults to that job's; an empty string sends none."""
     tracestate: str

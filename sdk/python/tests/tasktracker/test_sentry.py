@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gzip
 import http.server
+import importlib.metadata
 import json
 import re
 import threading
@@ -88,3 +89,15 @@ def test_each_failure_is_one_event_without_the_previous_user(tmp_path: Path, eve
         kind = event["tags"]["kind"]
         assert event.get("user", {}).get("id") == ("ann" if kind == "own_user" else None)
         assert kind in [frame["function"] for frame in event["exception"]["values"][-1]["stacktrace"]["frames"]]
+
+
+def test_the_advised_option_keeps_a_secret_payload_out_of_events(tmp_path: Path, events: list[dict[str, Any]]) -> None:
+    major = importlib.metadata.version("sentry-sdk").partition(".")[0]
+    (option,) = re.findall(rf"`([^`]+)`\sin\ssentry-sdk\s{major}\b", GUIDE)
+    app = APP.replace("sentry_sdk.init()", f"sentry_sdk.init({option})") + 'tracker.job("reset")(lambda link: 1 / 0)'
+    (tmp_path / "app.py").write_text(app, encoding="utf-8")
+    with worker_command(tmp_path, "app:tracker") as worker:
+        worker.run("reset", "hunter2", secret_payload=True)
+        worker.process.terminate()
+        assert worker.process.wait(TIMEOUT) == 0
+    assert len(events) == 1 and "hunter2" not in json.dumps(events)

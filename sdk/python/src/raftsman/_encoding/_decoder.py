@@ -17,7 +17,7 @@ from typing import Any, Callable, NoReturn
 from . import _annotations, _encoder, _pydantic_models
 from ._annotations import NONE, UNIONS, Field, class_of, fields_of, name_of, unwrap
 from ._scalars import READER_ERRORS, READERS, is_other_notation
-from ._warnings import warn_once
+from ._warnings import Quoted, warn_once
 
 _LISTS: dict[Any, Callable[[Any], Any]] = {
     **{kind: kind for kind in (list, tuple, set, frozenset, collections.deque)},
@@ -192,9 +192,9 @@ class Decoder:
         if len(candidates) > 1:
             names = " and ".join(type(instance).__name__ for instance, _ in candidates)
             text = "%s is decoded as %s, because it fits the subclasses %s; give each a Literal field with its own value"
-            self._fit.warn((base, text, path or "a value", base.__name__, names))
+            self._fit.warn((base, text, Quoted(path) or "a value", base.__name__, names))
         elif problem and not candidates:
-            self._fit.warn((base, "%s is decoded as %s, because %s", path or "a value", base.__name__, problem))
+            self._fit.warn((base, "%s is decoded as %s, because %s", Quoted(path) or "a value", base.__name__, Quoted(problem)))
         if len(candidates) != 1:
             return None
         self._fit.add(candidates[0][1])
@@ -220,7 +220,8 @@ class Decoder:
         except ValueError as error:
             self._fit.coerced += not is_kept
             if value and not is_kept:
-                self._fit.warn((type(instance), "%s ignores a field with init=False: %s", type(instance).__name__, str(error)))
+                text = "%s ignores a field with init=False: %s"
+                self._fit.warn((type(instance), text, type(instance).__name__, Quoted(error)))
             return
         if not is_kept and not _is_unset_by_submitter(instance, field.name, value, member):
             with contextlib.suppress(AttributeError):  # The field may be a read-only property.
@@ -266,7 +267,7 @@ class Decoder:
                 if self._rejects_missing_fields:
                     raise
                 text = "a value does not fit %s: %s; set reject_missing_fields to fail such jobs"
-                self._fit.warn((class_of(target), text, name_of(target), str(error)))
+                self._fit.warn((class_of(target), text, name_of(target), Quoted(error)))
                 self._fit.coerced += 1
         self._fit.matched += matched
         self._fit.unmatched += len(value) - matched
@@ -367,7 +368,7 @@ class TolerantDecoder(Decoder):
                 raise
             # The annotation is part of the message, so that each one gets its own warning.
             annotation = str(target).replace("%", "%%")
-            self._fit.warn((kind, f"a value stays parsed JSON, because it does not fit {annotation}: %s", str(error)))
+            self._fit.warn((kind, f"a value stays parsed JSON, because it does not fit {annotation}: %s", Quoted(error)))
             self._fit.coerced += 1
             return value
 

@@ -11,10 +11,10 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Callable, Union
 
-from .._encoding import _serialization
+from .._encoding import _serialization, _warnings
 from .._encoding._time_format import format_duration
 from .._support._signatures import signature
-from ..context import Failed, JobContext, Later
+from ..context import Failed, JobContext, Later, Stopped
 from ..errors import UnreadableValue
 from ..middleware import Middleware
 from ..steps import Steps
@@ -84,14 +84,27 @@ class JobFunction:
 
     def prepare_call(self, job: JobContext) -> Callable[[], Any]:
         """Decodes the payload, and returns the call of the function. The caller awaits the result of an async one."""
-        try:
-            arguments = self._signature.decode(job, reject_missing_fields=self._reject_missing_fields)
-        except ValueError as error:
-            if self._retry_undecodable:
-                raise UndecodablePayload(f"cannot decode the payload: {error}") from None
-            fix = "if a newer worker can decode it, set retry_undecodable=True and max_retries"
-            raise Failed(f"cannot decode the payload: {error}; {fix}") from None
+        if job._push.get("secret_payload"):
+            arguments = self._decode_secret(job)
+        else:
+            try:
+                arguments = self._signature.decode(job, reject_missing_fields=self._reject_missing_fields)
+            except ValueError as error:
+                raise _undecodable(str(error), is_retried=self._retry_undecodable) from None
         return functools.partial(self._signature.call, arguments, job)
+
+    def _decode_secret(self, job: JobContext) -> dict[str, Any]:
+        """Any error of a decoder or a constructor can quote the payload, so only its type and its outcome are kept."""
+        try:
+            with _warnings.secret_payload():
+                return self._signature.decode(job, reject_missing_fields=self._reject_missing_fields)
+        except (Failed, Later, Stopped):
+            raise
+        except Exception as error:
+            is_retried = self._retry_undecodable or (not isinstance(error, ValueError) and self._is_retried(error))
+            name = _original_type(error).__name__
+        # Inside the `except` block, even `from None` would keep the original as `__context__`.
+        raise _undecodable(f"{name}; the details are hidden, because the payload is secret", is_retried=is_retried)
 
     def failure_outcome(self, error: BaseException, bytes_max: int, job: JobContext) -> dict[str, Any]:
         """Returns the outcome of a function that raised. Never raises, because an attempt without a result would hang."""
@@ -157,6 +170,20 @@ def encode_result(value: Any, bytes_max: int) -> bytes:
 def success_outcome(value: Any, bytes_max: int) -> dict[str, Any]:
     """Returns the outcome of a function that returned `value`. Raises `Failed` if the result cannot be sent."""
     return {"action": "EXECUTE_SUCCESS", **_serialization.encode_field("result", encode_result(value, bytes_max))}
+
+
+def _original_type(error: BaseException) -> type[BaseException]:
+    """Looks behind the errors with which the decoder adds a path or a type."""
+    while type(error) in (UnreadableValue, ValueError) and isinstance(error.__context__, ValueError):
+        error = error.__context__
+    return type(error)
+
+
+def _undecodable(details: str, *, is_retried: bool) -> Exception:
+    text = f"cannot decode the payload: {details}"
+    if is_retried:
+        return UndecodablePayload(text)
+    return Failed(f"{text}; if a newer worker can decode it, set retry_undecodable=True and max_retries")
 
 
 def _describe(error: BaseException) -> dict[str, Any]:

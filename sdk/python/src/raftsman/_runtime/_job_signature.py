@@ -20,7 +20,7 @@ from typing import Any, Callable
 from .._encoding import _ambiguity, _serialization
 from .._encoding._annotations import NONE, UNIONS, class_of, unwrap
 from .._encoding._decoder import Decoder
-from .._encoding._warnings import warn_once
+from .._encoding._warnings import Quoted, warn_once
 from .._support._signatures import signature
 from ..context import JobContext
 from ..errors import UnreadableValue
@@ -113,7 +113,7 @@ class JobSignature:
             for change in self._changes(name, value, as_payload=self._payload is not None, include_untyped=False):
                 if change.swaps_records:
                     raise UnreadableValue(change.text, reason="INVALID_ARGUMENT")
-                warn_once(self, "in the payload of %s, %s", self._name, change.text)
+                warn_once(self, "in the payload of %s, %s", self._name, Quoted(change.text))
 
     def decode(self, job: JobContext, *, reject_missing_fields: bool) -> dict[str, Any]:
         """Returns the arguments by name. Raises `ValueError` if the payload does not fit."""
@@ -190,7 +190,8 @@ class JobSignature:
         if unknown and not job.step and (is_bound or self._required or self._payload):
             raise ValueError(f"{self._name} has no parameter {unknown[0]}")
         if unknown and self._named:
-            logger.warning("%s ignores the payload's key %r, because it has no such parameter", self._name, unknown[0])
+            key = Quoted(repr(unknown[0])).shown()
+            logger.warning("%s ignores the payload's key %s, because it has no such parameter", self._name, key)
         return arguments
 
     def _survives_as_payload(self, parameter: Parameter, value: Any) -> bool:

@@ -8,13 +8,13 @@ from typing import Any, Callable
 
 from amqp.protocol import queue_declare_ok_t
 from celery.exceptions import ImproperlyConfigured
-from kombu.exceptions import OperationalError
+from kombu.exceptions import ContentDisallowed, OperationalError
 from kombu.transport import virtual
 
 from .._apps import exchange_problem
 from .._caller import current_caller
 from .._cluster import Cluster, broker_errors
-from .._messages import Message, add_missing_headers, assign_id, from_job, is_oversized, is_template
+from .._messages import Message, add_missing_headers, assign_id, from_job, is_hidden, is_oversized, is_template
 from .._options import Options, options_of
 from . import _control, _fanout, _large, _queues
 from ._purge import purge
@@ -58,6 +58,8 @@ class ReceivedMessage(virtual.Message):
         error = sys.exc_info()[1]
         if isinstance(error, KeyError) and error.args == (self.headers.get("task"),):
             return f"NotRegistered: the worker has no task {error}; deploy it, and then retry the job"
+        if isinstance(error, Exception) and not isinstance(error, ContentDisallowed) and is_hidden(self.delivery.push):
+            return f"{type(error).__name__}: the details are hidden, because the payload is secret; see the worker's log"
         return f"{type(error).__name__}: {error}" if isinstance(error, Exception) else ""
 
 
