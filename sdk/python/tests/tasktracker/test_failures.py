@@ -31,6 +31,13 @@ def decode_pixels():
 def hold_the_gil():
     while True:
         ctypes.PyDLL(None).sleep(600)
+def sleep_in_c():
+    ctypes.CDLL(None).sleep(600)
+    open("went-on", "w").close()
+def catch_signals():
+    for number in (signal.SIGVTALRM, signal.SIGWINCH):
+        signal.signal(number, lambda *_: None)
+    ctypes.CDLL(None).sleep(600)
 def convert(ctx):
     ctx.log("INFO", "started")
     ctx.sleep(600)
@@ -38,7 +45,7 @@ def be_killed():
     os.kill(os.getpid(), signal.SIGKILL)
 def divide():
     1 / 0
-for function in (decode_pixels, hold_the_gil, convert, be_killed, divide):
+for function in (decode_pixels, hold_the_gil, sleep_in_c, catch_signals, convert, be_killed, divide):
     tracker.job(function.__name__)(function)
 @tracker.on_failure
 def record(failure):
@@ -75,6 +82,8 @@ def worker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Worker]:
         ("divide", "error", "ZeroDivisionError", True),
         ("convert", "timeout", "TimeoutError", True),
         ("hold_the_gil", "timeout", "TimeoutError", True),
+        ("sleep_in_c", "timeout", "TimeoutError", True),
+        ("catch_signals", "timeout", "TimeoutError", False),
         ("decode_pixels", "crash", "ChildProcessError", True),
         ("be_killed", "crash", "ChildProcessError", False),
     ],
@@ -82,10 +91,11 @@ def worker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Worker]:
 def test_each_failure_of_a_child_reaches_the_hook_once_with_its_stack(
     worker: Worker, kind: str, cause: str, error_type: str, has_stack: bool
 ) -> None:
-    worker.leader.limits = {"terminate_grace": "1s" if kind == "hold_the_gil" else "600s"}
+    worker.leader.limits = {"terminate_grace": "1s" if cause == "timeout" and kind != "convert" else "600s"}
     worker.run("divide")  # The child is then ready, and has the limits.
     execution = worker.push(kind, retries_left=2, **({"run_timeout": "1s"} if cause == "timeout" else {}))
     assert (f"in {kind}\n" in worker.result(execution)["error"]) == has_stack
+    assert worker.result(execution)["action"] == "EXECUTE_EXCEPTION" and not (worker.directory / "went-on").exists()
     (call,) = map(json.loads, (worker.directory / f"hook-{execution}").read_text().splitlines())
     assert (call[:3], kind in call[3]) == ([cause, error_type, 2], has_stack)
 

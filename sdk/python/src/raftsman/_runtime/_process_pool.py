@@ -340,8 +340,7 @@ class ProcessExecution(Execution):
             if self._stack_deadline is None:
                 self._stack_deadline = time.monotonic() + _STACK_WAIT
                 self._child.stacks.request(self._child.process.pid)
-                return True
-            return time.monotonic() < self._stack_deadline and not self._child.stacks.has_dump()
+            return time.monotonic() < self._stack_deadline
 
     def _kill_child(self) -> None:
         with self._lock:
@@ -372,6 +371,9 @@ class ProcessExecution(Execution):
                 has_sent_stop = True
                 child.send(("stop", self.cause, self.job._reason, self.grace))
             name, *values = child.receive()
+            if name in ("hooks", "done") and self._stack_deadline is not None:
+                # The job may have caught the signal, which can have cut its work short.
+                return self._outcome_of_exit(child, child.finish(0))
             if name == "line":
                 self.log_buffer.add_line(*values)
             elif name == "progress":

@@ -43,21 +43,19 @@ class StackPipe:
         self._file, self._dump = os.fdopen(read_end, "rb", buffering=0), b""
 
     def request(self, pid: int) -> None:
-        """Makes a running child write its stacks."""
-        self.has_dump()
+        """Makes a running child write its stacks and die."""
+        self._read()
         self._dump = b""
         with contextlib.suppress(ProcessLookupError):
-            os.kill(pid, signal.SIGWINCH)
+            os.kill(pid, signal.SIGVTALRM)
 
-    def has_dump(self) -> bool:
-        """Whether the child has written anything."""
+    def _read(self) -> None:
         with contextlib.suppress(ValueError):  # The pipe may be closed.
             self._dump += self._file.read(_DUMP_BYTES_MAX) or b""
-        return bool(self._dump)
 
     def stack(self, *, of_crash: bool) -> TracebackType | None:
         """Returns the stack of the thread that has crashed, or otherwise of the main thread, which is listed last."""
-        self.has_dump()
+        self._read()
         parts = _THREAD.split(self._dump.decode("utf-8", "replace").rpartition("Fatal Python error")[2])
         threads = list(zip(parts[1::2], parts[2::2]))
         crashed = [thread for thread in threads if of_crash and thread[0] != "Thread"]
@@ -70,10 +68,15 @@ class StackPipe:
 
 
 def write_stacks_to(descriptor: int) -> None:
-    """The child's side of a `StackPipe`. A child has no terminal, so SIGWINCH has no other use, and is ignored by default."""
+    """The child's side of a `StackPipe`.
+
+    A signal ends a blocking call into C early, so a job that survived the request could go on as if the call had finished. The
+    handler therefore chains to the default action of SIGVTALRM, which is rarely used and ends a process without a core dump.
+    """
     os.set_inheritable(descriptor, False)
     faulthandler.enable(descriptor)
-    faulthandler.register(signal.SIGWINCH, descriptor)
+    signal.signal(signal.SIGVTALRM, signal.SIG_DFL)
+    faulthandler.register(signal.SIGVTALRM, descriptor, chain=True)
 
 
 def _job_traceback(places: list[tuple[FrameType, int]]) -> TracebackType | None:
