@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import uuid
 from typing import Any, Callable
 
 import pytest
@@ -128,7 +129,14 @@ def test_a_breaker_trips_is_shown_and_is_reset(raftsman_cluster: DevCluster) -> 
         ("update", "RunAt", "use at, a datetime"),
         ("retry", "includeFailed", "did you mean 'include_failed'"),
         ("client", "connection", "use addresses"),
-        ("tracker", "queues", "use node_group"),
+        ("job", "acks_late", "at_most_once=True"),
+        ("job", "throws", "raise Failed"),
+        ("job", "bind", "JobContext"),
+        ("job", "ignore_result", "retains finished jobs"),
+        ("job", "on_error", "@tracker.on_failure"),
+        ("tracker", "on_error", "@tracker.on_failure"),
+        ("tracker", "queue", "use node_group"),
+        ("tracker", "queues", r"Worker\("),
         ("tracker", "drainTimeout", "use drain_timeout, in seconds"),
         ("worker", "separate", "shared=False"),
         ("gate", "totalRate", "did you mean 'total_rate'"),
@@ -151,3 +159,17 @@ def test_a_wrong_guess_gets_the_right_spelling(raftsman_recorder: Any, subject: 
     }
     with pytest.raises(TypeError, match=f"'{guess}'; .*{advice}"):
         calls[subject]()
+
+
+def test_a_wrong_value_gets_the_right_call(raftsman_recorder: Any) -> None:
+    tracker: Any = TaskTracker
+    client: Any = JobClient()
+    async_client: Any = AsyncJobClient()
+    with pytest.raises(TypeError, match=r"Worker\("):
+        tracker(["mail", "media"])
+    with pytest.raises(TypeError, match=r"task_id=str\("):
+        client.submit("k", task_id=uuid.uuid4())
+    with pytest.raises(TypeError, match=r"raftsman\.bind\("):
+        client.submit("k", "a", "b")
+    with pytest.raises(TypeError, match=r"raftsman\.bind\("):
+        asyncio.run(async_client.submit("k", "a", "b"))

@@ -53,6 +53,8 @@ def test_admin_calls_guide(raftsman_cluster: DevCluster, capsys: pytest.CaptureF
     second = guide["status"](job.id, first["cursor"])
     assert (second["lines"], second["ended"]) == (["imported row 1", "imported row 2"], True)
     assert guide["status"](job.id, second["cursor"])["lines"] == []
+    cancelled = run_job(tracker, guide["import_rows"], 2, cancelled=True)
+    assert cancelled.outcome != "EXECUTE_SUCCESS" and "imported" not in str(cancelled.logs)
 
 
 def test_failures_guide() -> None:

@@ -6,12 +6,13 @@ import asyncio
 import concurrent.futures
 from collections.abc import AsyncIterator, Coroutine, Iterable, Sequence
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Callable, Literal, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Callable, Literal, NoReturn, TypeVar, overload
 
 from ._api import _job_operations, _submit
 from ._api._async_transport import AsyncTransport
 from ._api._job_operations import NOT_GIVEN
 from ._api._operation import Operation, Pages, perform, perform_async
+from ._support import _guesses
 from ._support._typing import AsyncReturns, Generic, Payload, Plain, Result, Returns, Typed, Value
 from .arguments import rebind
 from .calendars import AsyncCalendars
@@ -107,9 +108,11 @@ class AsyncJobClient(Generic[Typed]):
         self, kind: str | Steps, payload: Any = None, **options: Unpack[SubmitOptions]
     ) -> AsyncJobHandle[Any, Typed]: ...
     async def submit(
-        self, kind: Kind | Steps, payload: Any = None, *, request_id: str | None = None, **options: Unpack[JobOptions]
+        self, kind: Kind | Steps, payload: Any = None, *_: NoReturn, request_id: str | None = None, **options: Unpack[JobOptions]
     ) -> AsyncJobHandle:
         """See `JobClient.submit`."""
+        if _:
+            raise TypeError(_guesses.SEVERAL_PAYLOADS)
         result = await self._perform(_submit.submit(self.client._submitter, Job(kind, payload, **options), request_id))
         return self._handle_for(kind, result)
 

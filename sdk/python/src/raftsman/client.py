@@ -6,7 +6,7 @@ import uuid
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Callable, Literal, TypedDict, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Callable, Literal, NoReturn, TypedDict, TypeVar, overload
 
 from ._api import _job_operations, _redirect, _submit
 from ._api._access import Access
@@ -157,7 +157,7 @@ class JobClient(Generic[Typed]):
     @overload
     def submit(self, kind: str | Steps, payload: Any = None, **options: Unpack[SubmitOptions]) -> JobHandle[Any, Typed]: ...
     def submit(
-        self, kind: Kind | Steps, payload: Any = None, *, request_id: str | None = None, **options: Unpack[JobOptions]
+        self, kind: Kind | Steps, payload: Any = None, *_: NoReturn, request_id: str | None = None, **options: Unpack[JobOptions]
     ) -> JobHandle:
         """Submits a job. `JobOptions` describes the options.
 
@@ -166,6 +166,8 @@ class JobClient(Generic[Typed]):
         `kind` may also be a function that is registered with a TaskTracker, such a function with its arguments from `bind`,
         or the `Steps` of a workflow. Calls with the same `request_id` within 24 hours submit the job only once.
         """
+        if _:
+            raise TypeError(_guesses.SEVERAL_PAYLOADS)
         return self._handle_for(kind, self._perform(_submit.submit(self._submitter, Job(kind, payload, **options), request_id)))
 
     def cron(self, kind: Kind | Steps, expression: str, payload: Any = None, **options: Unpack[JobOptions]) -> JobHandle:

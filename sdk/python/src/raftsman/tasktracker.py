@@ -123,6 +123,8 @@ class TaskTracker(Worker):
         checkpoints_in_transaction: TransactionMode = "auto",
         capture_print: bool = False,
     ) -> None:
+        if not isinstance(node_group, str) and isinstance(node_group, Iterable):
+            raise TypeError(f"invalid node_group {node_group!r}; {_guesses.SEVERAL_GROUPS}")
         if checkpoints_in_transaction not in TRANSACTION_MODES:
             raise ValueError(
                 f"invalid checkpoints_in_transaction {checkpoints_in_transaction!r}; use 'auto', 'store' or 'reject'"

@@ -115,6 +115,8 @@ def resolve_with_default_id(job: Job, node_group: str, task_id: str) -> Job:
 def encode_job(job: Job) -> dict[str, Any]:
     """Returns the API's `Job` for a resolved job."""
     kind, _ = _kind_and_defaults(job.kind)
+    if isinstance(task_id := job.options.get("task_id"), uuid.UUID):
+        raise TypeError(f"invalid task_id {task_id!r}; a task id is a string, so pass task_id=str(...)")
     # Only an update has something to remove, and an older JobTracker rejects these names even without a value.
     encoded = encode_options(job.options, job._given_kind)
     fields = {name: value for name, value in encoded.items() if value is not None or name not in GATE_FIELDS}

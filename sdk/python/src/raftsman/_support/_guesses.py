@@ -25,6 +25,8 @@ def _table(advice: Mapping[str, str]) -> dict[str, str]:
 
 _GROUP = {"queue queue_name queues group": "use node_group"}
 _ADDRESSES = "connection redis broker broker_url url host port addr address"
+SEVERAL_GROUPS = "create a TaskTracker for each node group, and serve them together with Worker([first, second])"
+SEVERAL_PAYLOADS = "submit takes one payload; to pass several arguments, use submit(raftsman.bind(function, first, second))"
 JOB = _table(
     {
         **_GROUP,
@@ -36,7 +38,10 @@ JOB = _table(
         "min_backoff retry_delay retry_delay_ms": "use retry_delay, in seconds",
         "max_backoff retry_backoff_max retry_delay_max": "use retry_delay_max, in seconds",
         "jitter retry_jitter": "use retry_jitter_percent, from 0 to 100",
-        "retry_when throws autoretry_for": "list the exceptions to retry in @tracker.job(..., retry_on=[...])",
+        "retry_when autoretry_for": "list the exceptions to retry in @tracker.job(..., retry_on=[...])",
+        "throws dont_autoretry_for": "raise Failed to prevent a retry, or list only the other exceptions in retry_on",
+        "acks_late": "a job that is lost with its worker starts again by default; to prevent that, use at_most_once=True",
+        "bind": "give the function a parameter `ctx: JobContext`",
         "timeout timeout_ms job_timeout time_limit soft_time_limit run_timeout": "use run_timeout, in seconds",
         "ttl max_age expires start_deadline": "use start_deadline, in seconds",
         "countdown delay_ms run_in trigger_delay": "use delay, in seconds",
@@ -57,12 +62,12 @@ JOB = _table(
         "depends_on parent children workflow": "submit a workflow, such as Steps().then(first).then(second)",
         "fan_out auto_shards": "use shards, a number or 'auto'",
         "feedback_group feedback_to need_feedback submitter_group": "use feedback, the name of the listening group",
-        "on_success on_failure": "use feedback with client.listen, or @tracker.on_failure in the worker",
+        "on_success on_failure on_error": "use feedback with client.listen, or @tracker.on_failure in the worker",
         "trace": "use traceparent and tracestate",
         "notify": "use notify_on_failure and the other options that start with notify_",
         "rely_on_previous_cycle": "use allow_overlap, which has the opposite meaning",
         "rate_limit limiter gate_limits breaker": "use gate=Gate(name, ...) with limits such as rate='100/s' or breaker=5",
-        "result_ttl failure_ttl remove_on_complete remove_on_fail store_results": (
+        "result_ttl failure_ttl remove_on_complete remove_on_fail store_results ignore_result": (
             "the cluster retains finished jobs and their results; see `raftsman cluster limits`"
         ),
     }
@@ -70,6 +75,7 @@ JOB = _table(
 WORKER = _table(
     {
         **_GROUP,
+        "queues node_groups": SEVERAL_GROUPS,
         "slots threads workers max_workers num_workers worker_threads": "use concurrency",
         "processes worker_processes isolate sandbox use_worker_threads": "use pool='processes' with concurrency",
         "name": "use identity",
@@ -78,7 +84,7 @@ WORKER = _table(
         "prune_after": "use prune_after, in seconds",
         "max_tasks_per_child max_jobs": "use max_jobs_per_child",
         "registers_schedules with_scheduler": "use register_schedules",
-        "on_failure error_handler exception_handlers": "decorate a function with @tracker.on_failure",
+        "on_failure on_error error_handler exception_handlers": "decorate a function with @tracker.on_failure",
         "separate": "use Worker(trackers, shared=False)",
         "timeout job_timeout": "use run_timeout, in seconds, in @tracker.job or submit",
         "limiter rate_limit": "use gate=Gate(name, total_rate='100/s') in @tracker.job or submit",
