@@ -339,6 +339,7 @@ class ProcessExecution(Execution):
                 return False
             if self._stack_deadline is None:
                 self._stack_deadline = time.monotonic() + _STACK_WAIT
+                self._interrupted = self.job._stop_observed = True
                 self._child.stacks.request(self._child.process.pid)
             return time.monotonic() < self._stack_deadline
 
