@@ -180,8 +180,8 @@ function work(job: JobContext<Uint8Array>): Promise<Uint8Array> {
   }).finally(() => write({ event: "returned", execution }));
 }
 
-function onFailure({ job, error, cause }: JobFailure): void {
-  write({ event: "failed", execution: String(job.fencingToken), cause, error: (error as Error).message, retries_left: job.retriesLeft });
+function onFailure({ job, error, cause, retriesLeft }: JobFailure): void {
+  write({ event: "failed", execution: String(job.fencingToken), cause, error: (error as Error).message, retries_left: retriesLeft });
 }
 
 function handleFeedback({ runId, success, attempt, result }: Feedback): Promise<void> {

@@ -76,7 +76,10 @@ interface ValueRules {
   requiredFields?: readonly string[];
   /** Whether the default codec may round a decimal. If this is undefined, it does so with a warning. */
   allowRounding?: boolean;
+  isSecret?: boolean;
 }
+
+const HIDDEN = "the details are hidden, because the payload is secret";
 
 /** The subjects of the values whose rounding has caused a warning. */
 const roundedSubjects = new Set<string>();
@@ -102,6 +105,11 @@ export class ValueType<Input, Output> {
 
   get isPlainJson(): boolean {
     return this.isJson && !this.validator;
+  }
+
+  /** Returns the type for decoding a secret payload. It drops the errors of codecs and validators, which can quote values and keys. */
+  asSecret(): ValueType<Input, Output> {
+    return new ValueType(this.subject, this.codec, this.validator, { ...this.rules, isSecret: true });
   }
 
   encode(value: Input): Buffer {
@@ -161,7 +169,8 @@ export class ValueType<Input, Output> {
     if (allowRounding === false) throw new RangeError(`JavaScript would round ${rounded}; send it as a string`);
     roundedSubjects.add(this.subject);
     const fix = "send it as a string, or set allowRounding in the job's definition";
-    process.emitWarning(`${this.subject}: JavaScript rounded ${rounded}; ${fix}`, "RaftsmanWarning");
+    const shown = this.rules.isSecret ? `a number (${HIDDEN})` : rounded;
+    process.emitWarning(`${this.subject}: JavaScript rounded ${shown}; ${fix}`, "RaftsmanWarning");
   }
 
   /** Reads a rejected value as another SDK may have meant it: Go writes an empty collection as null, and Java a string as plain text. */
@@ -206,6 +215,7 @@ export class ValueType<Input, Output> {
   }
 
   #invalid(cause: unknown): InvalidValueError {
+    if (this.rules.isSecret) return new InvalidValueError(`cannot decode the ${this.subject}: ${HIDDEN}`);
     return new InvalidValueError(`invalid ${this.subject}: ${messageOf(cause)}`, { cause });
   }
 }

@@ -32,6 +32,7 @@ interface ValueFormat<Input, Output> {
   readonly encodeValid: (value: Input) => Promise<Buffer>;
   readonly decode: (bytes: Buffer, contentType?: string) => Promise<Output>;
   readonly decodeForStep: (bytes: Buffer, contentType: string) => Promise<Output>;
+  readonly asSecret: () => ValueFormat<Input, Output>;
 }
 
 /** A definition with any payload and result. */

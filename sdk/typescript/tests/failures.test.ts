@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
-import { once } from "node:events";
+import { type EventEmitter, once } from "node:events";
 import { describe, it } from "node:test";
 import { setTimeout } from "node:timers/promises";
+import { inspect } from "node:util";
 import { Worker as Thread } from "node:worker_threads";
-import { Client, defineJob, type ExecutionMiddleware, Failed, type JobFailure, Later, TaskTracker } from "raftsman";
+import { Client, defineJob, type ExecutionMiddleware, Failed, type JobFailure, Later, TaskTracker, textCodec } from "raftsman";
 import { fakeJobTracker, fixture, until, untilAborted } from "./support.js";
 
 const task = defineJob<string>("task", { validate: (value) => (typeof value === "string" ? value : assert.fail("not a string")) });
@@ -17,7 +18,8 @@ describe("a failure", { concurrency: true }, () => {
     const worker = newWorker({
       middleware: [(job, next) => requestId.run(job.taskId, next)],
       logger: { warn: () => logged.push(["warn", requestId.getStore()]), error: () => logged.push(["error", requestId.getStore()]) },
-      onFailure: ({ job, error, cause }) => hooked.push([requestId.getStore(), job.payload, job.retriesLeft, (error as Error).name, cause]),
+      onFailure: ({ job, error, cause, retriesLeft }) =>
+        hooked.push([requestId.getStore(), job.payload, retriesLeft, (error as Error).name, cause]),
     });
     let isWaiting = false;
     await worker
@@ -31,7 +33,7 @@ describe("a failure", { concurrency: true }, () => {
       .start();
     for (const [taskId, options] of Object.entries({ throws: { retries: 1, backoff: 1 }, later: {}, waits: {}, slow: { timeout: 1 } }))
       await (await client.submit(task, taskId, { taskId, ...options })).wait();
-    await (await client.submit(defineJob<number>("task"), 7)).wait();
+    await (await client.submit(defineJob<number>("task"), 7, { retries: 2 })).wait();
     const cancelled = await client.submit(task, "cancelled", { taskId: "cancelled" });
     await until(() => isWaiting);
     await cancelled.cancel();
@@ -58,6 +60,41 @@ describe("a failure", { concurrency: true }, () => {
     await assert.rejects((await client.submit(task, "exits")).result(), /child process exited with code 3/);
     assert.notEqual(await (await client.submit(task, "pid")).result(), process.pid);
     assert.deepEqual(causes, ["crash"]);
+  });
+
+  it("to validate a secret payload quotes nothing of it, and neither does a warning", async (t) => {
+    const { client, newWorker, logged } = fixture(t);
+    const seen: unknown[] = [];
+    process.on("warning", (warning) => seen.push(warning));
+    const pin = defineJob("pin", { validate: (value) => assert.fail(`${value} is wrong`) });
+    const worker = newWorker({ onFailure: ({ error }) => seen.push(error) });
+    await worker.handleIsolated(pin, new URL("./isolated/handlers.js", import.meta.url)).start();
+    const text = defineJob("pin", { payloadCodec: { ...textCodec, contentType: "application/json" }, secretPayload: true });
+    const job = await client.submit(text, "73915286.12345678901234567");
+    await assert.rejects(job.result(), /cannot decode the payload of pin: the details are hidden, because the payload is secret/);
+    const shown = inspect([seen, logged, await job.get(), await job.logPage()], { depth: null });
+    assert.match(shown, /JavaScript rounded a number/);
+    assert.doesNotMatch(shown, /73915286/);
+  });
+
+  it("leaves no retries after an at-most-once mark", async (t) => {
+    const { client, newWorker } = fixture(t);
+    const left: unknown[] = [];
+    await newWorker({ onFailure: ({ retriesLeft }) => left.push(retriesLeft) })
+      .handle(task, (job) => job.atMostOnce().then(() => Promise.reject(new Error("no answer"))))
+      .start();
+    await (await client.submit(task, "", { retries: 2, backoff: 1 })).wait();
+    assert.deepEqual(left, [0]);
+  });
+
+  it("of a blocked job is reported once, without retries", async (t) => {
+    const jobs = [{ execution: "1", run_id: "1.0/0", kind: "hangs", attempt: 1, run_timeout: "1ms", retries_left: 3 }];
+    const response = { stop_working_after: "1h", limits: { terminate_grace: "10ms" }, jobs, answers: [{}] };
+    const addresses = await fakeJobTracker(t, () => setTimeout(20, response));
+    const seen: unknown[] = [];
+    const worker = fixture(t).newWorker({ addresses, onFailure: ({ cause, retriesLeft }) => seen.push([cause, retriesLeft]) });
+    await Promise.all([once(worker, "failed"), worker.handle(defineJob("hangs"), () => new Promise(() => {})).start()]);
+    assert.deepEqual(seen, [["timeout", 0]]);
   });
 
   it("is not reported if middleware recovers, and its result does not depend on the hook", async (t) => {
@@ -90,6 +127,14 @@ describe("a process", { concurrency: true }, () => {
     await until(() => logged.length);
     assert.equal(logged.length, 1);
     assert.match(logged.join(), /"unserved" belongs to the node group "elsewhere"/);
+  });
+
+  it("warns about a listener for an event that only BullMQ has", async (t) => {
+    const warnings: string[] = [];
+    process.on("warning", ({ message }) => message.includes("never emits") && warnings.push(message));
+    for (const event of ["failed", "own", "stalled"]) (fixture(t).newWorker() as EventEmitter).on(event, () => {});
+    await until(() => warnings.length);
+    assert.match(warnings.join(), /^a Worker never emits "stalled"; [^"]*$/);
   });
 
   it("sends one number in the polls of all its threads and APIs", async (t) => {

@@ -63,7 +63,7 @@ export class Schedules {
     this.#submitter = submitter;
   }
 
-  /** Creates the schedule with this task id, or changes it without an extra or a lost run. */
+  /** Creates the schedule with this task id, or changes it without an extra or a lost run. It never replaces another type of job. */
   async put<Payload, Result, Input>(
     definition: JobDefinition<Payload, Result, Input>,
     payload: NoInfer<Input>,
@@ -79,6 +79,8 @@ export class Schedules {
     const job = { definition, payload, options: { ...given, onConflict: "REPLACE" as const } };
     const { jobId, ...outcome } = await this.#submitter.one(job, call, async (fields: Fields) => {
       await this.#api.require(EDITED_SCHEDULES, call);
+      // The submit would replace a job of any type.
+      if (!this.#api.transport.isRecording) await this.#active(String(fields.node_group), String(fields.task_id), call);
       return { ...fields, on_conflict: "CONTINUE" };
     });
     return Object.assign(this.#client.job(jobId, definition), outcome, { created: outcome.outcome === "ACCEPTED" });
@@ -108,13 +110,8 @@ export class Schedules {
     is.nonEmptyString(taskId, "taskId");
     is.checkOptions(options, { ...GROUP_CHECKS, reason: is.string });
     const { nodeGroup = this.#client.nodeGroup, ...operation } = options;
-    const { job } = await this.#api.read<{ job?: StoredJob }>(path("groups", nodeGroup, "tasks", taskId), options).catch((error) => {
-      if (error instanceof CallError && error.reason === "JOB_NOT_FOUND") return { job: undefined };
-      throw error;
-    });
-    if (!job || job.endTime || job.cancelRequested) return false;
-    if (!isSchedule(job))
-      throw invalidArgument("taskId", `"${taskId}" is the job ${job.jobId}, which is not a schedule; cancel or delete that job instead`);
+    const job = await this.#active(nodeGroup, taskId, options);
+    if (!job) return false;
     const handle = this.#client.job(job.jobId);
     const outcome = await handle.delete(operation);
     if (outcome === "EXECUTING") await handle.cancel(operation);
@@ -134,6 +131,18 @@ export class Schedules {
     type Response = { instants: { time: Date }[]; description: string; warnings?: string[] };
     const { instants, description, warnings = [] } = await this.#api.ask<Response>(path("crons", "preview"), body, options);
     return { times: instants.map(({ time }) => time), description, warnings };
+  }
+
+  /** Returns the active job with this task id, if there is one, and throws if it is not a schedule. */
+  async #active(nodeGroup: string, taskId: string, options: CallOptions): Promise<StoredJob | undefined> {
+    const { job } = await this.#api.read<{ job?: StoredJob }>(path("groups", nodeGroup, "tasks", taskId), options).catch((error) => {
+      if (error instanceof CallError && error.reason === "JOB_NOT_FOUND") return { job: undefined };
+      throw error;
+    });
+    if (!job || job.endTime || job.cancelRequested) return undefined;
+    if (!isSchedule(job))
+      throw invalidArgument("taskId", `"${taskId}" is the job ${job.jobId}, which is not a schedule; cancel or delete that job instead`);
+    return job;
   }
 }
 

@@ -65,7 +65,7 @@ export class RecordingTransport implements ClientTransport {
       request.signal?.throwIfAborted();
       return { value: this.#respond(request) as T, sentAt: performance.now() };
     };
-    return { call, hasTokenFile: false, close: () => (isClosed = true) };
+    return { call, hasTokenFile: false, isRecording: true, close: () => (isClosed = true) };
   }
 
   #respond({ method, path, json = "", requestId = "" }: Request): Fields {

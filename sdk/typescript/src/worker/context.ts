@@ -56,8 +56,6 @@ export class JobContext<Payload = unknown> {
   readonly kind: string;
   /** The attempt number within the run, starting at 1. */
   readonly attempt: number;
-  /** The retries that remain if this execution fails. It is undefined if the cluster is too old to report it. */
-  readonly retriesLeft?: number;
   /** The run's scheduled time. It stays the same across retries. */
   readonly plannedTime?: Date;
   /** The W3C trace context of the submit, if it had one. */
@@ -87,7 +85,6 @@ export class JobContext<Payload = unknown> {
     this.nodeGroup = push.node_group;
     this.kind = push.kind;
     this.attempt = push.attempt;
-    this.retriesLeft = push.retries_left ?? undefined;
     this.plannedTime = push.planned_time ? new Date(push.planned_time) : undefined;
     this.trace = push.trace?.traceparent ? push.trace : undefined;
     this.step = push.parent?.step ?? "";
@@ -100,6 +97,11 @@ export class JobContext<Payload = unknown> {
   /** @internal Names this execution in its submits, which a full node group still accepts. */
   get submitter(): string | undefined {
     return this.#member && [String(this.fencingToken), this.#member.node_group, this.#member.identity].map(encodeURIComponent).join();
+  }
+
+  /** The retries that remain if this execution throws. It is undefined if the cluster is too old to report it. */
+  get retriesLeft(): number | undefined {
+    return this.#channel.isMarked ? 0 : (this.#push.retries_left ?? undefined);
   }
 
   /** The job's params, including its secret params. They do not appear when the context is logged. */

@@ -92,7 +92,7 @@ export async function execute(runner: Runner, scope: ExecutionScope): Promise<Co
   let context: JobContext | undefined;
   try {
     const [data, contentType] = [bytes(push.payload, push.payload_base64), push.content_type || bytesCodec.contentType];
-    const { payloadType } = definition;
+    const payloadType = push.secret_payload ? definition.payloadType.asSecret() : definition.payloadType;
     const decoding = push.parent?.step ? payloadType.decodeForStep(data, contentType) : payloadType.decode(data, contentType);
     const payload = await ((definition.retryUndecodable ?? runner.retryUndecodable) ? decoding : decoding.catch(failPermanently));
     const job = scope.createJob(payload);

@@ -12,23 +12,14 @@ export interface JobFailure {
   /** The job. Its payload is undefined if it could not be decoded. */
   job: Pick<
     JobContext,
-    | "kind"
-    | "jobId"
-    | "runId"
-    | "taskId"
-    | "nodeGroup"
-    | "attempt"
-    | "retriesLeft"
-    | "fencingToken"
-    | "step"
-    | "trace"
-    | "params"
-    | "payload"
+    "kind" | "jobId" | "runId" | "taskId" | "nodeGroup" | "attempt" | "fencingToken" | "step" | "trace" | "params" | "payload"
   >;
   /** What the function threw, or an error that describes the timeout or the crash. */
   error: unknown;
   /** `crash` means that the child process of an isolated job died. */
   cause: "error" | "timeout" | "crash";
+  /** The retries that follow, which are 0 whenever this failure ends the run. It is undefined if the cluster is too old to report it. */
+  retriesLeft?: number;
 }
 
 /** Receives each failed execution, but no cancellation, interruption or wait. The job's result does not wait for it. */
@@ -39,6 +30,8 @@ const HOOK_WAIT_MS_MAX = 5000;
 
 export class Failures {
   readonly #pending = new Set<Promise<unknown>>();
+  /** A blocked job is reported when its run ends, and not again when its function ends or is abandoned. */
+  readonly #reported = new WeakSet<ExecutionScope>();
 
   constructor(
     private readonly log: Log,
@@ -48,7 +41,8 @@ export class Failures {
   /** Does nothing unless the execution has failed or was cancelled. `details` go to the logger. */
   report(scope: ExecutionScope, { outcome: { action }, thrown, hasIgnoredTimeout }: Completion, details: object): void {
     const isSuccess = action === "EXECUTE_SUCCESS";
-    if ((isSuccess && !hasIgnoredTimeout) || thrown instanceof Parked) return;
+    if ((isSuccess && !hasIgnoredTimeout) || thrown instanceof Parked || this.#reported.has(scope)) return;
+    this.#reported.add(scope);
     const error = isSuccess ? new Stopped("TIMED_OUT") : thrown;
     const { job } = scope;
     const subject = `${job.kind} ${job.runId} attempt ${job.attempt}`;
@@ -58,7 +52,8 @@ export class Failures {
       if (stop?.code === "TERMINATED" && !isTimeout) return this.log.write("warn", `${subject} was stopped (${stop.message})`, details);
       const ending = isSuccess ? "returned too late" : `ended as ${action}`;
       this.log.write(action === "EXECUTE_LATER" ? "warn" : "error", `${subject} ${ending}: ${describe(error)}`, details);
-      this.#callHook({ job, error, cause: error instanceof ChildCrashed ? "crash" : isTimeout ? "timeout" : "error" });
+      const retriesLeft = action === "EXECUTE_FAILED" || hasIgnoredTimeout ? 0 : job.retriesLeft;
+      this.#callHook({ job, error, retriesLeft, cause: error instanceof ChildCrashed ? "crash" : isTimeout ? "timeout" : "error" });
     });
   }
 

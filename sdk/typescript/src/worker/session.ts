@@ -31,6 +31,8 @@ export interface SessionSettings {
   log: Log;
   onConnected(): void;
   onCompleted(scope: ExecutionScope, completion: Completion): void;
+  /** The cluster has ended the run for its timeout, but the function is still pending. */
+  onDead(scope: ExecutionScope, completion: Completion): void;
   onFailure(error: Error): void;
 }
 
@@ -45,6 +47,7 @@ interface Execution {
   timedOutAt?: number;
   /** True once it is so far past its run timeout that it no longer occupies a slot. */
   isBlocked: boolean;
+  isDead?: boolean;
 }
 
 interface Poll {
@@ -360,6 +363,10 @@ export class Session {
       else if (now >= execution.timeoutAt) stop(execution, "TIMED_OUT");
       execution.isBlocked ||= now >= execution.timeoutAt + GRACES_UNTIL_FREE * grace;
       if (now >= execution.timeoutAt) execution.timedOutAt ??= now;
+      if (!execution.isDead && this.#isDead(execution)) {
+        execution.isDead = true;
+        this.settings.onDead(execution.scope, blockedCompletion());
+      }
       if (now >= (execution.timedOutAt ?? Infinity) + GRACES_UNTIL_FAILED * grace) this.#failBlocked(execution);
       else if (now >= this.#drainUntil + DRAIN_GRACE_MS) {
         this.#abandoned.add(execution);
@@ -371,11 +378,9 @@ export class Session {
     if (now >= Math.min(this.#idleSince, this.#drainUntil + DRAIN_GRACE_MS) + LEAVE_TIMEOUT_MS) this.#closed.abort();
   }
 
-  /** The run gets no retry, because that would run concurrently with the blocked function. */
   #failBlocked(execution: Execution): void {
-    const thrown = new Failed("did not stop after its run timeout");
     this.#abandoned.add(execution);
-    this.#complete(execution, { outcome: { action: "EXECUTE_FAILED", error: thrown.message }, thrown, hasIgnoredTimeout: true });
+    this.#complete(execution, blockedCompletion());
     const { blockedMax, onFailure } = this.settings;
     if (this.#abandoned.size <= blockedMax || this.#isDraining) return;
     const problem = `${this.#abandoned.size} jobs are blocked past their run timeout (blockedMax = ${blockedMax})`;
@@ -385,6 +390,12 @@ export class Session {
   #isDrained(): boolean {
     return this.#isDraining && !this.#running.size && !this.#reporter.unacknowledged.size && !this.#reporter.returning.size;
   }
+}
+
+/** The run gets no retry, because that would run concurrently with the blocked function. */
+function blockedCompletion(): Completion {
+  const thrown = new Failed("did not stop after its run timeout");
+  return { outcome: { action: "EXECUTE_FAILED", error: thrown.message }, thrown, hasIgnoredTimeout: true };
 }
 
 /** Only the first request has an effect. */

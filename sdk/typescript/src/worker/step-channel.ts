@@ -15,6 +15,8 @@ const BATCH_ITEMS_MAX = 1000;
 const BATCH_BYTES_MAX = 1 << 20;
 
 export class StepChannel {
+  /** Whether the execution, or its child process, has marked the run as at most once. */
+  isMarked = false;
   #batch: Fields[] = [];
   #batchBytes = 0;
   #first = 0;
@@ -22,7 +24,13 @@ export class StepChannel {
   #sent?: Promise<unknown>;
   readonly #producers = new Set<Promise<void>>();
 
-  constructor(readonly call: StepCall) {}
+  constructor(private readonly send: StepCall) {}
+
+  readonly call: StepCall = async (route, fields, signal) => {
+    const response = await this.send(route, fields, signal);
+    if (fields.at_most_once) this.isMarked = true;
+    return response;
+  };
 
   /** Runs a function that adds items. `finish` waits for it, even if the job does not. */
   track(produce: () => Promise<void>): Promise<void> {

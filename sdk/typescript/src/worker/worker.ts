@@ -127,6 +127,9 @@ const checkJobHandler = is.satisfying(
   "import the function and pass it, or pass its module to handleIsolated",
 );
 
+/** "error" is left out, because Node's `events.once` listens for it. */
+const BULLMQ_EVENTS = ["active", "closed", "closing", "drained", "paused", "progress", "ready", "resumed", "stalled"];
+
 const CONSTRUCTOR_HINT = "write new Worker({ nodeGroup }).handle(definition, handler)";
 
 /**
@@ -159,6 +162,7 @@ export class Worker extends EventEmitter<WorkerEvents> {
     if (handler !== undefined) throw invalidArgument("handler", `the constructor takes only options; ${CONSTRUCTOR_HINT}`);
     if (options.pruneAfter && !options.scheduleSet)
       throw invalidArgument("pruneAfter", "it has no effect without scheduleSet; set that to the application's name");
+    (this as EventEmitter).on("newListener", warnOfUnknownEvent);
     this.#options = { ...options };
     this.#transport = new Transport(options);
     this.#log = new Log(options.logger);
@@ -303,8 +307,10 @@ export class Worker extends EventEmitter<WorkerEvents> {
     const removeServedKinds = addServedKinds({ nodeGroup, definitions, log: this.#log });
     const onFailure = (error: unknown) => this.#fail(error);
     const onCompleted = (scope: ExecutionScope, completion: Completion) => this.#announce(scope, completion);
+    const onDead = (scope: ExecutionScope, completion: Completion) => this.#failures.report(scope, completion, eventOf(scope, completion));
     const settings = { transport: this.#transport, log: this.#log, runners: this.#runners, member, concurrency, labels, blockedMax, store };
-    this.#session = new Session({ ...settings, eventLoopBlockMsMax: milliseconds(eventLoopBlockMax), onConnected, onCompleted, onFailure });
+    const listeners = { onConnected, onCompleted, onDead, onFailure };
+    this.#session = new Session({ ...settings, ...listeners, eventLoopBlockMsMax: milliseconds(eventLoopBlockMax) });
     const ended = this.#session
       .run()
       .catch(onFailure)
@@ -355,10 +361,9 @@ export class Worker extends EventEmitter<WorkerEvents> {
   }
 
   #announce(scope: ExecutionScope, completion: Completion): void {
-    const { kind, job_id: jobId, run_id: runId, attempt } = scope.push;
     const { outcome, value, thrown } = completion;
     const { action } = outcome;
-    const execution = { kind, jobId, runId, attempt, outcome: action };
+    const execution = eventOf(scope, completion);
     this.#failures.report(scope, completion, execution);
     try {
       if (action === "EXECUTE_SUCCESS") this.emit("completed", execution, value);
@@ -384,4 +389,14 @@ export class Worker extends EventEmitter<WorkerEvents> {
     if (this.#session || this.#closing.signal.aborted)
       throw new Error(`cannot call ${method} on a worker that was started or closed; create a new one`);
   }
+}
+
+function eventOf({ push }: ExecutionScope, { outcome }: Completion): ExecutionEvent {
+  return { kind: push.kind, jobId: push.job_id, runId: push.run_id, attempt: push.attempt, outcome: outcome.action };
+}
+
+/** An application may emit events of its own, so only the names of BullMQ's events cause a warning. */
+function warnOfUnknownEvent(event: string | symbol): void {
+  if (!BULLMQ_EVENTS.includes(String(event))) return;
+  process.emitWarning(`a Worker never emits "${String(event)}"; its events are completed, failed and parked`, "RaftsmanWarning");
 }
