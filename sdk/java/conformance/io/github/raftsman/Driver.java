@@ -436,7 +436,7 @@ final class Driver {
         failed.put("execution", Long.toUnsignedString(failure.job().fencingToken()));
         failed.put("cause", failure.cause().name().toLowerCase(Locale.ROOT));
         failed.put("error", String.valueOf(failure.error().getMessage()));
-        failure.job().retriesLeft().ifPresent(left -> failed.put("retries_left", left));
+        failure.retriesLeft().ifPresent(left -> failed.put("retries_left", left));
         emit(failed);
     }
 

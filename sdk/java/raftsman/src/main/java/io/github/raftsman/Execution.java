@@ -19,6 +19,8 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
     private static final byte[] EMPTY = {};
     /** The reason with which the cluster stops an execution, if it notices the timeout before the TaskTracker does. */
     private static final String CLUSTER_TIMEOUT_REASON = "run timeout";
+
+    private static final String BLOCKED = "did not stop after its run timeout";
     /** The part of the grace period for which a running {@code once} delays the interrupt. The rest is for cleanup. */
     private static final int ONCE_PERCENT_OF_GRACE = 80;
 
@@ -49,6 +51,7 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
 
     private boolean shouldReturn;
     private boolean isAbandoned;
+    private boolean isReportedAsBlocked;
     private long graceDeadline;
     /** When the thread must be interrupted at the latest, or null if no interrupt is pending. */
     private Long interruptDeadline;
@@ -168,6 +171,9 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
             return new Completion(this, result, isReturned && result.action() == Action.EXECUTE_EXCEPTION);
         }
         Result reported = timeout == null ? result : result.withErrorSuffix(ErrorText.frames(timeout));
+        if (isReportedAsBlocked()) {
+            return new Completion(this, reported, false);
+        }
         FailureReport report = new FailureReport(this, owner.failureHooks(), new Completion(this, reported, false));
         failureReport = report;
         report.publish(result, timeout);
@@ -186,20 +192,24 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
         return failureReport;
     }
 
-    /** Returns the completion of an abandoned execution, and publishes its failure on a new thread. */
-    Completion completeAbandoned() {
-        // Do not retry, because the retry would run concurrently with the blocked thread.
-        Result result = Result.failed("did not stop after its run timeout; its thread is abandoned");
-        TimeoutException blocked = withThreadStack("did not stop after its run timeout");
-        Result reported = Result.failed(blocked.getMessage() + ErrorText.frames(blocked));
-        Completion completion = new Completion(this, reported, false);
+    /**
+     * Publishes the failure of a job that still runs when the cluster ends its run. Returns the new thread that does so,
+     * or null if the job's code has ended, has not been asked to stop yet, or was already reported.
+     */
+    synchronized Thread reportBlocked() {
+        if (thread == null || cancelReason == null || isReportedAsBlocked) {
+            return null;
+        }
+        isReportedAsBlocked = true;
+        Result result = Result.failed(BLOCKED);
+        TimeoutException blocked = withThreadStack(BLOCKED);
         // A job that was cancelled before its timeout has not failed.
         boolean hasTimedOut = timeoutError != null;
-        Threads.start("raftsman-blocked-job", () -> {
+        return Threads.start("raftsman-blocked-job", () -> {
             JobScope scope = new JobScope(this);
             try {
                 if (hasTimedOut) {
-                    new FailureReport(this, owner.failureHooks(), completion).publish(result, blocked);
+                    new FailureReport(this, owner.failureHooks(), null).publish(result, blocked);
                 } else {
                     FailureReport.logStop(this, result.causedBy(blocked));
                 }
@@ -207,7 +217,15 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
                 scope.close();
             }
         });
-        return completion;
+    }
+
+    synchronized boolean isReportedAsBlocked() {
+        return isReportedAsBlocked;
+    }
+
+    /** Returns the completion of an abandoned execution. It allows no retry, which would overlap the blocked thread. */
+    Completion completeAbandoned() {
+        return new Completion(this, Result.failed(BLOCKED + ErrorText.frames(withThreadStack(BLOCKED))), false);
     }
 
     private synchronized TimeoutException withThreadStack(String message) {
@@ -443,7 +461,7 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
     @Override
     public OptionalInt retriesLeft() {
         Integer left = Json.optionalInt(push, "retries_left");
-        return left == null ? OptionalInt.empty() : OptionalInt.of(left);
+        return left == null ? OptionalInt.empty() : OptionalInt.of(isAtMostOnce ? 0 : left);
     }
 
     @Override

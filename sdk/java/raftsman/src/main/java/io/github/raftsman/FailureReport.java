@@ -8,7 +8,7 @@ final class FailureReport {
     private static final Log LOG = Log.of(TaskTracker.class);
     private static final int LOGGED_BYTES_MAX = 4_000;
     /** This is enough for a request to an error tracker, and ends within the default grace period of a timeout. */
-    private static final Duration HOOKS_WAIT_MAX = Duration.ofSeconds(5);
+    static final Duration HOOKS_WAIT_MAX = Duration.ofSeconds(5);
 
     private final Execution job;
     private final List<FailureHook> hooks;
@@ -40,7 +40,7 @@ final class FailureReport {
             error = exceptionFor(result);
         }
         // An error tracker that also reads the log recognizes the same exception, and records it only once.
-        if (result.action() == Action.EXECUTE_LATER || (timeout != null && !job.isAbandoned())) {
+        if (result.action() == Action.EXECUTE_LATER || (timeout != null && !job.isReportedAsBlocked())) {
             LOG.warn(describe(job, result), Secrets.redact(error));
         } else {
             LOG.error(describe(job, result), Secrets.redact(error));

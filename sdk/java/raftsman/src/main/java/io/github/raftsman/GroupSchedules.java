@@ -28,7 +28,8 @@ public final class GroupSchedules {
      *
      * @param job a job with a task id and a cron or repeat schedule
      * @return the job's handle; see {@link SubmittedJob#isCreated}
-     * @throws InvalidRequestException if a field is invalid, or the job or its defaults name another node group
+     * @throws InvalidRequestException if a field is invalid, if the job or its defaults name another node group, or if
+     *     an active job that is not a schedule has the task id
      */
     public SubmittedJob put(Job job) {
         return client.submit(checked(job));
@@ -69,6 +70,10 @@ public final class GroupSchedules {
                             + "; call schedules(\"" + job.nodeGroup() + "\"), or set the job's nodeGroup");
         }
         client.requireLevel(FeatureLevels.V0_1_3, "schedules.put");
+        if (!client.isRecording()) {
+            // The submit would replace a job of any type.
+            activeSchedule(job.taskId());
+        }
         return job.nodeGroup(nodeGroup).with("on_conflict", "CONTINUE");
     }
 
@@ -105,20 +110,9 @@ public final class GroupSchedules {
      * @throws InvalidRequestException if the job is not a schedule
      */
     public boolean delete(String taskId) {
-        JobStatus status;
-        try {
-            status = client.task(nodeGroup, taskId).status();
-        } catch (NotFoundException e) {
+        JobStatus status = activeSchedule(taskId);
+        if (status == null) {
             return false;
-        }
-        if (!isActive(status)) {
-            return false;
-        }
-        if (!isSchedule(status.job())) {
-            throw InvalidRequestException.ofField(
-                    "task_id",
-                    "is not a schedule",
-                    "job " + taskId + " is not a schedule; cancel or delete it through JobClient.task");
         }
         JobHandle job = client.job(status.jobId());
         Outcome outcome = job.delete();
@@ -126,6 +120,26 @@ public final class GroupSchedules {
             outcome = job.cancel("the schedule was deleted");
         }
         return outcome != Outcome.NOT_FOUND;
+    }
+
+    /** Returns the active job with this task id or null, and throws if that job is not a schedule. */
+    private JobStatus activeSchedule(String taskId) {
+        JobStatus status;
+        try {
+            status = client.task(nodeGroup, taskId).status();
+        } catch (NotFoundException e) {
+            return null;
+        }
+        if (!isActive(status)) {
+            return null;
+        }
+        if (!isSchedule(status.job())) {
+            throw InvalidRequestException.ofField(
+                    "task_id",
+                    "is not a schedule",
+                    "job " + taskId + " is not a schedule; cancel or delete it through JobClient.task");
+        }
+        return status;
     }
 
     /**

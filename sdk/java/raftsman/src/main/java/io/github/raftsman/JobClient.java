@@ -451,8 +451,12 @@ public final class JobClient implements AutoCloseable {
                 this, access, Objects.requireNonNull(group, "group"), threads, handler, subscriptions::remove));
     }
 
+    boolean isRecording() {
+        return recording != null;
+    }
+
     private void requireCluster(String call) {
-        if (recording != null) {
+        if (isRecording()) {
             throw RecordingTransport.unsupported(call);
         }
     }

@@ -1,5 +1,7 @@
 package io.github.raftsman;
 
+import java.util.OptionalInt;
+
 /** A failed execution, as a {@link FailureHook} receives it. */
 public final class JobFailure {
     private final JobContext job;
@@ -15,12 +17,22 @@ public final class JobFailure {
     }
 
     /**
-     * Returns the job's data, including {@link JobContext#retriesLeft}.
+     * Returns the job's data.
      *
      * @return the context of the execution, which has ended
      */
     public JobContext job() {
         return job;
+    }
+
+    /**
+     * Returns how many retries follow this failure. It is 0 whenever the failure ends the run, so also after a permanent
+     * failure and for a blocked job, unlike {@link JobContext#retriesLeft}.
+     *
+     * @return the number, or an empty optional if an older JobTracker does not report it
+     */
+    public OptionalInt retriesLeft() {
+        return action == Action.EXECUTE_FAILED ? OptionalInt.of(0) : job.retriesLeft();
     }
 
     /**

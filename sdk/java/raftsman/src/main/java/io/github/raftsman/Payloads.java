@@ -22,6 +22,7 @@ final class Payloads {
 
     private static final byte[] EMPTY = {};
     private static final Log LOG = Log.of(JsonCodec.class);
+    private static final String HIDDEN = "the details are hidden, because the payload is secret";
 
     /** The application's codec, or null for the default. */
     private final JsonCodec codec;
@@ -100,7 +101,22 @@ final class Payloads {
         return encode(type == String.class && value != null ? Texts.quoteIfAmbiguous((String) value) : value, type);
     }
 
+    /** A codec's errors can quote values and the keys of maps, so those about a secret payload are replaced. */
     Object decodePayload(JobContext job, Type type, Decoding options) {
+        Execution execution = Execution.behind(job);
+        // If middleware has hidden the execution, the payload may be secret.
+        if (execution != null && !execution.hasSecretPayload()) {
+            return decodePayload(job, type, options, false);
+        }
+        try {
+            return decodePayload(job, type, options, true);
+        } catch (RuntimeException e) {
+            String text = "cannot decode the payload as " + type.getTypeName() + ": " + HIDDEN;
+            throw e instanceof RaftsmanException ? failure(text, null) : new IllegalArgumentException(text);
+        }
+    }
+
+    private Object decodePayload(JobContext job, Type type, Decoding options, boolean isSecret) {
         byte[] bytes = job.payload();
         if (type == String.class && !job.step().isEmpty()) {
             StepWarnings.LOGGED.checkText(job.kind(), job.contentType(), bytes);
@@ -119,7 +135,7 @@ final class Payloads {
             if (options.rejectsLossyValues) {
                 throw e;
             }
-            return decodeWithLoss(bytes, type, "a payload of " + job.kind(), e);
+            return decodeWithLoss(bytes, type, "a payload of " + job.kind(), isSecret ? failure(HIDDEN, null) : e);
         }
         return type == String.class && Texts.isJsonType(job.contentType()) ? Texts.unquote((String) value) : value;
     }

@@ -6,6 +6,8 @@ import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Queue;
+import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.RejectedExecutionException;
@@ -32,6 +34,11 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
      * so the TaskTracker also fails the run itself.
      */
     private static final int GRACES_UNTIL_FAILED = 4;
+    /** The cluster ends a run as DEAD this many grace periods after its timeout. */
+    private static final int GRACES_UNTIL_DEAD = 3;
+
+    /** The threads that call the failure hooks of blocked jobs. */
+    private final Queue<Thread> blockedReports = new ConcurrentLinkedQueue<>();
 
     private static final long IDLE_THREAD_SECONDS = 30;
 
@@ -235,8 +242,14 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
         Duration wait =
                 poller.terminateGrace().multipliedBy(GRACES_UNTIL_FAILED).plus(INTERRUPT_GRACE);
         blocked.removeIf(execution -> !execution.isInThread());
+        blockedReports.removeIf(report -> !report.isAlive());
+        Duration untilDead = poller.terminateGrace().multipliedBy(GRACES_UNTIL_DEAD);
         for (Execution execution : executions.running()) {
-            if (execution.isOverdueBy(wait) && execution.abandon()) {
+            Thread report = execution.isOverdueBy(untilDead) ? execution.reportBlocked() : null;
+            if (report != null) {
+                blockedReports.add(report);
+            }
+            if (execution.isReportedAsBlocked() && execution.isOverdueBy(wait) && execution.abandon()) {
                 blocked.add(execution);
                 executions.complete(execution.completeAbandoned());
             }
@@ -297,9 +310,20 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
                 api.close();
                 stopped.await();
             }
+            awaitBlockedReports();
         } catch (InterruptedException e) {
             api.close();
             Thread.currentThread().interrupt();
+        }
+    }
+
+    /** The process may exit next, which would end these daemon threads. */
+    private void awaitBlockedReports() throws InterruptedException {
+        long deadline = MonotonicClock.deadlineAfter(FailureReport.HOOKS_WAIT_MAX);
+        for (Thread report : blockedReports) {
+            while (report.isAlive() && !MonotonicClock.hasPassed(deadline)) {
+                report.join(20);
+            }
         }
     }
 

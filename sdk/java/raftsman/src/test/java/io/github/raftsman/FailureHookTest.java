@@ -103,11 +103,40 @@ class FailureHookTest {
     @Test
     void blockedJobShowsItsStackAndReachesTheHook() throws InterruptedException {
         cluster.limits = "{\"terminate_grace\":\"10ms\"}";
-        assertMentions("ignoreInterrupts", resultOf("blocks", TIMEOUT).get("error"));
+        assertMentions(
+                "ignoreInterrupts",
+                resultOf("blocks", TIMEOUT + ",\"retries_left\":2").get("error"));
         assertMentions("ignoreInterrupts", awaitLog("still running").getMessage());
-        JobFailure failure = failures.take();
+        JobFailure failure = failures.remove();
+        assertEquals(OptionalInt.of(0), failure.retriesLeft());
+        assertTrue(failures.isEmpty());
         assertEquals(FailureCause.TIMEOUT, failure.cause());
         assertMentions("ignoreInterrupts", Arrays.toString(failure.error().getStackTrace()));
+    }
+
+    @Test
+    void noRetriesAreLeftAfterAnAtMostOnceMark() {
+        worker.runner("pays", job -> {
+            job.atMostOnce();
+            throw new IOException("no answer");
+        });
+        JobTester.of(worker).run(Job.of("pays").retries(3));
+        assertEquals(OptionalInt.of(0), failures.remove().retriesLeft());
+    }
+
+    @Test
+    void lossInASecretPayloadIsLoggedWithoutItsValue() throws InterruptedException {
+        Logger codecLogger = (Logger) LoggerFactory.getLogger(JsonCodec.class);
+        codecLogger.addAppender(appender);
+        try {
+            worker.runner(JobDefinition.of("hooks.pin", Boolean.class, Void.class), (pin, job) -> null);
+            JobTester.of(worker).run(Job.of("hooks.pin").payload("7391").secretPayload(true));
+        } finally {
+            codecLogger.detachAppender(appender);
+        }
+        String warning = awaitLog("lost information").getMessage();
+        assertMentions("the payload is secret", warning);
+        assertFalse(warning.contains("7391"), warning);
     }
 
     @Test
