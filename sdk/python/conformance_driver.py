@@ -244,15 +244,15 @@ def work(ctx: JobContext) -> bytes | None:
             return finish(command)
 
 
-def retries_left(ctx: JobContext) -> dict[str, Any]:
+def retries_left(source: JobContext | JobFailure) -> dict[str, Any]:
     """Returns the field of an event, unless the number is unknown."""
-    return {} if ctx.retries_left is None else {"retries_left": ctx.retries_left}
+    return {} if source.retries_left is None else {"retries_left": source.retries_left}
 
 
 def report_failure(failure: JobFailure) -> None:
     """The failure hook."""
     execution = str(failure.job.fencing_token)
-    emit(event="failed", execution=execution, cause=failure.cause, error=str(failure.error), **retries_left(failure.job))
+    emit(event="failed", execution=execution, cause=failure.cause, error=str(failure.error), **retries_left(failure))
 
 
 def call_in_job(ctx: JobContext, command: dict[str, Any]) -> dict[str, Any]:

@@ -81,6 +81,7 @@ class Schedules:
             job, created = client.schedules.put("digest", user_id, task_id="digest-7", cron="0 8 * * *")
 
         It takes the arguments of `submit`, and requires `task_id` and either `cron` or `every`. It needs feature level 19.
+        Raises `Rejected` if an active job that is not a schedule has the task id.
         """
         result = self._client._perform(_put(self._client, kind, payload, options))
         return self._client._handle_for(kind, result), result["outcome"] == "ACCEPTED"
@@ -137,7 +138,10 @@ def _put(client: JobClient, kind: Kind | Steps, payload: Any, options: JobOption
         raise _invalid("on_conflict", "schedules.put always changes an existing schedule; remove on_conflict")
     continuing: Any = {**job.options, "on_conflict": "CONTINUE"}  # The public type omits this value.
     job.options = continuing
-    return _submit.submit(client._submitter, job, None)
+    if not client._recorder:
+        yield from client._level.require_v0_1_3("schedules.put")
+        yield from _active_schedule(resolved["node_group"], resolved["task_id"])  # The submit would replace a job of any type.
+    return (yield from _submit.submit(client._submitter, job, None))
 
 
 def _list(node_group: str) -> Operation[list[ScheduleInfo]]:
@@ -148,15 +152,23 @@ def _list(node_group: str) -> Operation[list[ScheduleInfo]]:
     return sorted(active, key=lambda schedule: schedule.task_id)  # The cluster sorts only 10,000 at a time.
 
 
-def _delete(node_group: str, task_id: str) -> Operation[bool]:
+def _active_schedule(node_group: str, task_id: str) -> Operation[dict[str, Any] | None]:
+    """Returns the active job with this task id, if there is one, and raises if it is not a schedule."""
     try:
-        job = (yield get("groups", node_group, "tasks", task_id))["job"]
+        job: dict[str, Any] = (yield get("groups", node_group, "tasks", task_id))["job"]
     except NotFound:
-        return False
+        return None
     if job.get("end_time") or job.get("cancel_requested"):
-        return False
-    if not (job["spec"].get("cron") or job["spec"].get("repeat")):
+        return None
+    if job["spec"].get("on_demand") or not (job["spec"].get("cron") or job["spec"].get("repeat")):
         raise _invalid("task_id", f"job {task_id!r} is not a schedule; to remove it, use client.task(task_id).cancel()")
+    return job
+
+
+def _delete(node_group: str, task_id: str) -> Operation[bool]:
+    job = yield from _active_schedule(node_group, task_id)
+    if job is None:
+        return False
     outcome = yield from _job_operations.delete_job(job["job_id"], "")
     if outcome == "EXECUTING":
         yield from _job_operations.change(job["job_id"], "cancel", "")

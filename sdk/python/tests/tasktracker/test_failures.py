@@ -176,13 +176,13 @@ def test_a_blocked_thread_is_reported_once_with_its_stack() -> None:
 
         lock.acquire()
         with tracker:
-            leader.push(1, run_timeout="200ms")
+            leader.push(1, run_timeout="200ms", retries_left=2)
             (result,) = leader.wait(lambda: leader.results)
             (execution,) = wait_until(lambda: tracker._sessions[0]._abandoned)
             lock.release()
             wait_until(lambda: execution.has_ended and failures)
     assert result["error"].startswith("did not stop") and "in wait_for_lock" in result["error"]
-    assert [(failure.cause, failure.permanent) for failure in failures] == [("timeout", True)]
+    assert [(failure.cause, failure.permanent, failure.retries_left) for failure in failures] == [("timeout", True, 0)]
 
 
 def test_a_wrong_hook_is_rejected() -> None:

@@ -38,6 +38,8 @@ logger = logging.getLogger("raftsman")
 
 #: The grace period, in seconds, unless the cluster specifies another one.
 GRACE_DEFAULT = 10.0
+#: The cluster ends a run as DEAD this many grace periods after its timeout.
+GRACES_UNTIL_DEAD = 3
 #: The part of the grace period for which a running `once` delays the cancellation of an async job. The rest is for cleanup.
 _ONCE_SHARE_OF_GRACE = 0.8
 _UNPROTECTED_WARNING = (
@@ -154,7 +156,7 @@ class Execution:
             # A failure is logged only now, because an injected exception could leave a lock of `logging` held.
             outcome = self._failure_outcome(ended) if isinstance(ended, BaseException) else ended
             del ended  # Its traceback refers to this frame, and the cycle would keep the job's variables alive.
-        self._wait_for_hooks()
+        self.wait_for_hooks()
         _django.close_stale_connections()
         current.set(None)
         self._finish_output()
@@ -269,12 +271,20 @@ class Execution:
     def blocked_result(self) -> dict[str, Any]:
         """Returns the result for a job that cannot be stopped.
 
-        It allows no retry, because a retry would run concurrently with the blocked thread. The failure hooks are not awaited.
+        It allows no retry, because a retry would run concurrently with the blocked thread.
         """
+        return self._result_message(self._blocked_outcome(), self._start_time)
+
+    def report_blocked(self) -> None:
+        """Starts the failure hooks of a job that still runs when the cluster ends its run, unless they have been called."""
+        if self._job_function.failure_hooks and not (self._has_called_hooks or self.has_ended):
+            self._blocked_outcome()
+
+    def _blocked_outcome(self) -> dict[str, Any]:
         error = TimeoutError("did not stop after its run timeout").with_traceback(stack_of_thread(self._thread))
         outcome = self._outcome_with_stack("EXECUTE_FAILED", error)
         self._call_hooks(outcome, error)
-        return self._result_message(outcome, self._start_time)
+        return outcome
 
     @property
     def was_killed(self) -> bool:
@@ -423,12 +433,15 @@ class Execution:
                 return
             self._has_called_hooks = True
         is_timeout = self.cause is StopCause.TIMED_OUT and cause == "error"
-        failure = JobFailure(self.job, error, "timeout" if is_timeout else cause, outcome["action"] == "EXECUTE_FAILED")
+        is_dead = time.monotonic() >= self.timeout_at + GRACES_UNTIL_DEAD * self.grace
+        is_permanent = is_dead or outcome["action"] == "EXECUTE_FAILED"
+        failure = JobFailure(self.job, error, "timeout" if is_timeout else cause, is_permanent)
         if self.on_hooks_started:
             self.on_hooks_started()
         self._hook_call = HookCall(self._job_function.failure_hooks, failure, self._failure_context())
 
-    def _wait_for_hooks(self) -> None:
+    def wait_for_hooks(self) -> None:
+        """Waits briefly for the failure hooks, if they have started."""
         if self._hook_call:
             self._hook_call.wait()
 

@@ -6,6 +6,7 @@ import contextvars
 import inspect
 import logging
 import threading
+import time
 from collections.abc import Iterator, Sequence
 from typing import Callable
 
@@ -29,7 +30,7 @@ class HookCall:
     """The hooks of one failure. They start at once, with the context variables of the failed job."""
 
     def __init__(self, hooks: Sequence[FailureHook], failure: JobFailure, context: contextvars.Context) -> None:
-        self._ended = threading.Event()
+        self._ended, self._deadline = threading.Event(), time.monotonic() + HOOK_WAIT
         thread = threading.Thread(target=context.run, args=(self._run, hooks, failure), name="raftsman-failure", daemon=True)
         if not _permits.acquire(blocking=False):
             self._skip(failure, f"{_CALLS_MAX} earlier calls have not returned; give the hooks a timeout")
@@ -41,8 +42,8 @@ class HookCall:
             self._skip(failure, str(error))
 
     def wait(self) -> None:
-        """Blocks until the hooks have returned, for at most `HOOK_WAIT`."""
-        self._ended.wait(HOOK_WAIT)
+        """Blocks until the hooks have returned, or until `HOOK_WAIT` after their start."""
+        self._ended.wait(max(self._deadline - time.monotonic(), 0))
 
     def pauses(self) -> Iterator[float]:
         """Like `wait`, for an event loop."""

@@ -317,7 +317,7 @@ class ProcessExecution(Execution):
         if outcome is None:
             self.job._stop_observed, outcome = True, self._stopped_outcome()
             self._call_hooks(outcome, TimeoutError(outcome["error"]))  # Only a timeout is not returned to the cluster.
-        self._wait_for_hooks()
+        self.wait_for_hooks()
         on_finished(self, self._result_message(outcome, self._start_time))
 
     def kill(self) -> None:

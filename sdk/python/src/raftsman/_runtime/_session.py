@@ -22,7 +22,7 @@ from .._encoding._time_format import parse_duration
 from .._support._throttled_log import ThrottledLog
 from ..errors import Conflict, NotAllowed, RaftsmanError, Rejected, TooManyBlockedJobs
 from ._event_loop import JobLoop
-from ._execution import GRACE_DEFAULT, Execution, StopCause
+from ._execution import GRACE_DEFAULT, GRACES_UNTIL_DEAD, Execution, StopCause
 from ._fail_store import FailStore
 from ._job_function import ERROR_BYTES_MAX, RESULT_BYTES_MAX, JobFunction
 from ._process_pool import ProcessExecution, ProcessPool
@@ -482,6 +482,8 @@ class Session:
             execution.is_blocked |= overdue >= _GRACES_UNTIL_FREE * self._grace
             if execution.is_blocked:
                 self._release_slot(execution)
+            if overdue >= GRACES_UNTIL_DEAD * self._grace:
+                execution.report_blocked()
             if overdue >= _GRACES_UNTIL_FAILED * self._grace + _SHORT_GRACE:
                 self._fail_blocked(execution)
         with self._changed:
@@ -527,6 +529,8 @@ class Session:
                 execution.kill()
         if running:
             threading.Thread(target=_kill_until_ended, args=(running,), name="raftsman-kill", daemon=True).start()
+        for execution in running:
+            execution.wait_for_hooks()
 
     def _abandon(self, running: list[Execution]) -> None:
         """Returns executions that did not stop to the cluster. Their threads end when the process exits."""
