@@ -14,6 +14,7 @@ const LOOKALIKES: &[(&str, &str)] = &[
     ("auth login", "an audit action"),
     ("cluster time", "the subject of an alarm"),
     ("import raftsman.", "a Python statement"),
+    ("node --import", "a flag of Node.js"),
     ("node group ", "a message"),
     ("raftsman failpoints", "a command that only test builds have"),
     ("src/main/java/", "a file in the reader's project"),
