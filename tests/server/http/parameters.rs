@@ -44,6 +44,7 @@ impl OpenApiDocument {
             ("to_time" | "end_time", _) => "2032-04-05T06:07:08Z",
             ("month", _) => "2031-10",
             ("page_token" | "token", _) => "",
+            ("after", _) => "start",
             ("job_id" | "job_ids", _) => &known.job,
             ("run_id", _) => return vec![format!("{}/0", known.job)],
             ("task_id", _) => &known.task,
