@@ -48,6 +48,39 @@ def test_a_rate_holds_at_the_starts_of_tasks_and_their_retries(site):
     assert all(end - start > 0.5 * (j - i - 2) - 0.01 for (i, start), (j, end) in itertools.combinations(enumerate(starts), 2))
 
 
+#: Each new process of the pool counts itself, and then waits until the test releases its number.
+SLOW_PROCESSES = """
+import celery.signals
+worker_max_tasks_per_child, worker_proc_alive_timeout = 1, 600
+@celery.signals.worker_process_init.connect(weak=False)
+def initialise(**_):
+    import time, shop
+    number = shop.count_start("process")
+    while not shop.app.backend.client.sismember("released", number):
+        time.sleep(0.05)
+"""
+
+
+def test_a_worker_takes_a_task_only_for_a_process_that_is_ready(site):
+    site.install("gates", code=SLOW_PROCESSES)
+    site.worker()
+    results = [add.apply_async((number, 0), raftsman_gate=FAIR) for number in range(4)]
+    for started in range(4):
+        wait_until(lambda: site.starts("process") == 2 + started, "the used process is replaced")  # noqa: B023
+        assert site.app.control.ping(limit=1, timeout=30)
+        wait_until(lambda: site.count("ready") == 4 - started, "the other tasks wait in the cluster")  # noqa: B023
+        site.release(started + 1)
+        wait_until(lambda: sum(result.ready() for result in results) == started + 1, "one task runs")  # noqa: B023
+
+
+def test_a_used_process_gets_no_task_while_it_exits(site):
+    hang = "celery.signals.worker_process_shutdown.connect(lambda **_: __import__('time').sleep(600), weak=False)"
+    site.install("gates", code=f"{SLOW_PROCESSES}{hang}")
+    site.release(1, 2, 3, 4)
+    site.worker("-c", "4")
+    assert [add.apply_async((number, 0), raftsman_gate=FAIR).get(50) for number in range(4)] == [0, 1, 2, 3]
+
+
 def test_a_tenant_starts_promptly_behind_the_backlog_of_another(site):
     annotate(site, early, FAIR, "lambda args, **_: args[0].split()[0]")
     start_busy_workers(site)

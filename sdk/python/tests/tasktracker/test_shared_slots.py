@@ -60,3 +60,17 @@ def test_a_group_gets_all_slots_back_and_an_idle_worker_has_no_limits() -> None:
 
 def test_a_rate_limited_group_is_not_starved() -> None:
     assert simulate([10**6, 10**6], 1, TICK, last_group_period=5)[-1] >= 3
+
+
+def test_groups_take_turns_although_their_slot_is_withheld_after_each_job() -> None:
+    slots, winners = SharedSlots(1), []
+    groups = [slots.add_group(lambda: None) for _ in range(2)]
+    for now in range(1, 5):
+        offering = [group for group in groups if group.offer]
+        (winner,) = [group for group in offering if slots.acquire(group, "job", now)]
+        winners.append(winner)
+        slots.withhold(1, now)
+        assert [group.offer for group in groups] == [0, 0], "the offer falls before the result can attract another job"
+        slots.release(winner, "job", now)
+        slots.withhold(0, now + 0.9)
+    assert winners == groups * 2

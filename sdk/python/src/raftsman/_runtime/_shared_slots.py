@@ -52,11 +52,16 @@ class SharedSlots:
     def __init__(self, size: int) -> None:
         self.lock = threading.RLock()
         self._size = size
+        self._withheld = 0
         self._groups: list[GroupSlots] = []
+
+    @property
+    def _usable(self) -> int:
+        return max(self._size - self._withheld, 0)
 
     def add_group(self, on_offer_change: Callable[[], None]) -> GroupSlots:
         """Registers a node group."""
-        self._groups.append(GroupSlots(on_offer_change, self._size))
+        self._groups.append(GroupSlots(on_offer_change, self._usable))
         return self._groups[-1]
 
     def remove_group(self, group: GroupSlots) -> None:
@@ -72,11 +77,24 @@ class SharedSlots:
             self._end_limits()
             self._update_offers()
 
+    def withhold(self, count: int, now: float) -> None:
+        """Sets how many slots cannot be used for now. Unlike a resize, it keeps the limits, so the groups still take turns."""
+        self._withheld = count
+        for group in self._groups:
+            while group.reservations and sum(other.share for other in self._groups) > self._usable:
+                group.reservations.pop()
+        while sum(group.share for group in self._groups) < self._usable:
+            if not (successor := self._next_group(now)):
+                self._end_limits()
+                break
+            self._start_turn(successor, now)
+        self._update_offers()
+
     def acquire(self, group: GroupSlots, execution: str, now: float) -> bool:
         """Takes a slot for an execution that has arrived, and returns whether there was one."""
         if group.reservations:
             group.reservations.pop()  # The newest is used, so that a slot that the group never needs expires.
-        elif sum(other.share for other in self._groups) >= self._size and not self._take_reservation(group, now):
+        elif sum(other.share for other in self._groups) >= self._usable and not self._take_reservation(group, now):
             group.is_limited, group.is_waiting, group.rests_until = True, True, 0.0
             self._update_offers()
             return False
@@ -93,7 +111,7 @@ class SharedSlots:
         if not any(other.is_limited for other in self._groups):
             return
         group.is_limited, group.rests_until = True, 0.0
-        if sum(other.share for other in self._groups) >= self._size:  # A resize has removed the slot.
+        if sum(other.share for other in self._groups) >= self._usable:  # The slot was removed or is withheld.
             self._update_offers()
             return
         successor = self._next_group(now) or group
@@ -138,7 +156,7 @@ class SharedSlots:
 
     def _update_offers(self) -> None:
         for group in self._groups:
-            offer = group.share if group.is_limited else self._size
+            offer = min(group.share, self._usable) if group.is_limited else self._usable
             if offer != group.offer:
                 group.offer = offer
                 group.on_offer_change()

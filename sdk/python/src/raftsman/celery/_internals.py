@@ -13,6 +13,8 @@ import re
 import selectors
 import sys
 import threading
+import time
+import weakref
 from collections.abc import Iterator
 from typing import Any, Callable, Protocol
 
@@ -47,6 +49,10 @@ _BACKEND_KINDS = {
 }
 #: For how many seconds a shutdown waits for the next part of a result. Its process may have died.
 _RESULT_PART_WAIT = 10.0
+#: How often, in seconds, the pool checks whether a used process has exited.
+_EXIT_CHECK_PERIOD = 0.05
+#: For how many seconds a process's last result waits for the news that its slot is gone. The result would attract another task.
+_RESULT_DELAY = 0.02
 _UNSENT_BODY = "Callback error: "
 _TRACER_FRAME = re.compile(r'^  File ".*/celery/app/trace\.py".*\n(?:    .*\n)*', re.MULTILINE)
 _RETRY_ARGUMENTS = re.compile(r"(Can't retry .+?\]) args:.*")
@@ -228,6 +234,55 @@ def prefetch_count(consumer: Any) -> int:
     if autoscaler := getattr(consumer.controller, "autoscaler", None):  # `control autoscale` leaves the initial count too low.
         return int(max(autoscaler.max_concurrency, 1) * consumer.prefetch_multiplier)
     return int(consumer.initial_prefetch_count)
+
+
+class ProcessWatch:
+    """Counts the processes of the prefork pool that are starting, or have reached `worker_max_tasks_per_child`."""
+
+    def __init__(self, consumer: Any) -> None:
+        self._hub, self._pool = consumer.hub, consumer.pool._pool
+        self._task_counts: weakref.WeakKeyDictionary[Any, int] = weakref.WeakKeyDictionary()
+        self._on_change: Callable[[int], None] = lambda _: None
+        self._unready = 0
+        self._mark_available, self._pool._mark_worker_as_available = self._pool._mark_worker_as_available, self._on_result
+
+    @staticmethod
+    def is_supported(consumer: Any) -> bool:
+        """Whether the pool is the prefork pool with an event loop."""
+        return bool(consumer.hub) and hasattr(getattr(consumer.pool, "_pool", None), "_mark_worker_as_available")
+
+    def report_to(self, on_change: Callable[[int], None]) -> None:
+        """Calls it with each new count. For a process's last task, that happens before the task's callback."""
+        self._on_change, self._unready = on_change, 0
+        self._hub.on_tick.add(self._update)
+        self._update()
+
+    def _on_result(self, descriptor: int) -> None:
+        """Celery would give the next task to a process that is exiting, even if another is idle. So that process stays busy."""
+        if process := self._pool._fileno_to_inq.get(descriptor):
+            self._task_counts[process] = self._task_counts.get(process, 0) + 1
+            if self._is_used_up(process):
+                self._update()
+                self._hub.call_later(_EXIT_CHECK_PERIOD, self._replace, process)
+                time.sleep(_RESULT_DELAY)
+                return
+        self._mark_available(descriptor)
+
+    def _replace(self, process: Any) -> None:
+        """Celery often looks for an exit just too early, and then only five seconds later."""
+        self._pool.maintain_pool()
+        if process in self._pool._pool:
+            self._hub.call_later(_EXIT_CHECK_PERIOD, self._replace, process)
+
+    def _is_used_up(self, process: Any) -> bool:
+        limit = self._pool._maxtasksperchild
+        return bool(limit and self._task_counts.get(process, 0) >= limit)
+
+    def _update(self) -> None:
+        ready = sum(not self._is_used_up(process) for process in self._pool._fileno_to_inq.values())
+        if (unready := max(self._pool._processes - ready, 0)) != self._unready:
+            self._unready = unready
+            self._on_change(unready)
 
 
 def is_shutting_down() -> bool:

@@ -112,6 +112,11 @@ class Transport(virtual.Transport):
         """Returns the fields that identify each open session."""
         return [session.identity for session in self.sessions if not session.has_ended.is_set()]
 
+    def withhold_slots(self, count: int) -> None:
+        """Offers the cluster this many slots less for tasks."""
+        with self._slots.lock:
+            self._slots.withhold(count, time.monotonic())
+
     def give_back(self, *, include_started: bool) -> None:
         """Ends all consuming, and returns the unfinished deliveries."""
         for session in self.sessions:

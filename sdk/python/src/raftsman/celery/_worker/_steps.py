@@ -60,7 +60,7 @@ class RaftsmanSettings(bootsteps.Step):
         if worker.app.conf.get("worker_disable_prefetch"):
             # A running task keeps its slot, so this multiplier prefetches nothing.
             worker.prefetch_multiplier, worker.app.conf.worker_disable_prefetch = 1, False
-        if options_of(worker.app).gates or any(map(_gates.has_gate, worker.app.tasks.values())):
+        if _has_gates(worker.app):
             worker.prefetch_multiplier = 1  # A gate admits a task at its dispatch, so it must start then.
         register_task(worker.app)
         _internals.guard_django_chord_counts()
@@ -76,12 +76,13 @@ class RaftsmanHooks(bootsteps.StartStopStep):
         super().__init__(consumer, **options)
         self._watches: list[CancellationWatch | BodyCleanup] = []
         self._lease_process: LeaseProcess | None = None
+        self._process_watch: _internals.ProcessWatch | None = None
         self._consumer, self._options, self._warns_of_prefetch = consumer, options_of(consumer.app), True
         self.enabled = is_raftsman_url(consumer.app.conf.broker_read_url)
         if self.enabled:
             _internals.hook_consumer(
                 consumer,
-                on_connected=functools.partial(_on_connected, consumer),
+                on_connected=self._on_connected,
                 before_ready=self._before_ready,
                 on_request=self._on_request,
                 # Tasks that wait for an old rate limit would otherwise keep their slots until that limit lets them start.
@@ -111,6 +112,14 @@ class RaftsmanHooks(bootsteps.StartStopStep):
         if self._lease_process:
             self._lease_process.stop()
 
+    def _on_connected(self, connection: Any) -> None:
+        consumer = self._consumer
+        _prepare_transport(consumer, connection.transport)
+        if _has_gates(consumer.app) and _internals.ProcessWatch.is_supported(consumer):
+            # Tasks that wait for new processes would start together, whatever their gate's rate.
+            self._process_watch = self._process_watch or _internals.ProcessWatch(consumer)
+            self._process_watch.report_to(connection.transport.withhold_slots)
+
     def _on_request(self, request: _internals.WorkerRequest) -> TaskRun:
         if self._warns_of_prefetch and gate_of(request.message.headers) and self._consumer.prefetch_multiplier != 1:
             self._warns_of_prefetch = False
@@ -138,8 +147,11 @@ class RaftsmanHooks(bootsteps.StartStopStep):
             threading.Thread(target=lambda: connection.transport.give_back(include_started=False), daemon=True).start()
 
 
-def _on_connected(consumer: Any, connection: Any) -> None:
-    transport: Transport = connection.transport
+def _has_gates(app: Celery) -> bool:
+    return options_of(app).gates or any(map(_gates.has_gate, app.tasks.values()))
+
+
+def _prepare_transport(consumer: Any, transport: Transport) -> None:
     transport.app, transport.name, transport.on_session_lost = consumer.app, consumer.hostname, _shut_down
     transport.is_starting, transport.prefetch_count = True, functools.partial(_internals.prefetch_count, consumer)
     try:
