@@ -40,6 +40,13 @@ def test_a_replaced_worker_leaves_no_alarm_for_its_control_queue(site):
     wait_until(subjects, "the lost worker raises an alarm", timeout_seconds=120, pause_seconds=1)
     assert (site.alarms(), subjects()) == ({"tasktracker_offline"}, {f"{site.prefix}.celery"})
 
+    def alarm():
+        return next(alarm for alarm in site.cluster.get("/v1/alarms")["alarms"] if site.prefix in alarm["subject"])
+
+    assert not alarm().get("silenced_until")
+    site.cluster.command("alarm", "silence", "tasktracker_offline", alarm()["subject"], "--for", "1d")
+    wait_until(lambda: alarm().get("silenced_until"), "the alarm is silenced", pause_seconds=0.2)
+
 
 def test_commands_reach_a_busy_worker(site):
     worker = site.worker("-c", "1", "--prefetch-multiplier", "1")

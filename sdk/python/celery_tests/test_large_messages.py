@@ -88,6 +88,16 @@ def test_a_missing_body_fails_the_task_and_its_chord(site):
     assert (member.state, type(member.result)) == ("FAILURE", DecodeError)
 
 
+def test_a_job_that_is_triggered_after_its_success_names_the_deletion(site):
+    site.install("large_messages")
+    site.worker()
+    result = length.delay(LARGE)
+    assert (site.ended(result.id)["state"], jobs_with_bodies(site)) == ("SUCCEEDED", [])
+    site.operate("trigger", result.id)
+    site.wait_for_state(result.id, "DEAD")
+    assert "deleted after its job has succeeded" in site.job(result.id)["run"]["error"]
+
+
 def test_a_task_waits_while_its_body_cannot_be_read(site):
     site.install("large_messages")
     result = length.delay(LARGE)

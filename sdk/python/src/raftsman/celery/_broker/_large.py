@@ -84,8 +84,9 @@ def load(app: Celery, delivery: Delivery, reference: Reference) -> None:
         body = body_store(app, delivery.push["node_group"]).get(reference.key)
         if body is None or len(body) != reference.size:
             problem = (
-                f"the task's arguments ({reference.size} bytes) are missing in the result backend;"
-                " give its sender and this worker the same backend, or send the task again"
+                f"the task's arguments ({reference.size} bytes) are missing in the result backend; they are"
+                " deleted after its job has succeeded or was cancelled, so send the task again instead of repeating that job;"
+                " if this is its first run, give its sender and this worker the same backend"
             )
             _store_failure(app, delivery.push, DecodeError(problem))
             delivery.fail(problem)
