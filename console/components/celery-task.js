@@ -5,6 +5,7 @@ import { usePolling } from '../app/live.js'
 import { bytes, dateTime } from '../app/format.js'
 import { t } from '../app/i18n.js'
 import { Card, Properties } from './common.js'
+import { PYTHON_TRACEBACK } from './error-line.js'
 import { JobInput } from './job-payload.js'
 
 /**
@@ -35,6 +36,13 @@ export function celeryHeaders(job) {
   const headers = jsonParam(job, 'celery.headers')
   return typeof headers?.task === 'string' ? headers : undefined
 }
+
+/**
+ * Whether the task raised an exception from its `throws`. Any other exception ends its run as DEAD.
+ * @param {Api<'StoredJob'>} job @param {Partial<Api<'Run'>>} run
+ */
+export const isExpectedFailure = (job, { state, error = '' }) =>
+  Boolean(celeryHeaders(job)) && state === 'FAILED' && PYTHON_TRACEBACK.test(error)
 
 /** @param {Api<'StoredJob'>} job */
 const resultOf = ({ run }) => (typeof run?.result === 'string' ? run.result : '')

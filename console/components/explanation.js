@@ -70,17 +70,18 @@ export const withoutCommand = (sentence) =>
 
 /**
  * The causes that the rest of the job's page does not state.
- * @param {{job: Api<'StoredJob'>, run?: Api<'Run'>, explanation?: Api<'ExplainResponse'>}} props `run` is the open run, whose details
- *   show its error
+ * @param {{job: Api<'StoredJob'>, run?: Api<'Run'>, explanation?: Api<'ExplainResponse'>, isErrorShown: boolean}} props `run` is the
+ *   open run, whose details show its error; `isErrorShown` is set if a banner shows the error although it is no problem
  */
-export function Explanation({ job, run, explanation }) {
+export function Explanation({ job, run, explanation, isErrorShown }) {
   const problems = (job.problems ?? []).filter(({ run_id }) => !run_id || run_id === explanation?.run_id || job.parent)
   /** @param {Api<'Cause'>} cause */
   const isStated = (cause) =>
     isStepOutcome(cause) ||
     ['not_due', 'on_demand', 'fixed_delay'].includes(cause.code) ||
     (RUN_DETAILS.has(cause.code) && Boolean(run) && !cause.step) ||
-    (['failed', 'dead'].includes(cause.code) && Boolean(run || problems.some(({ code }) => code === 'failed'))) ||
+    (['failed', 'dead'].includes(cause.code) &&
+      Boolean(run || isErrorShown || problems.some(({ code }) => code === 'failed'))) ||
     problems.some(
       ({ code, step = '' }) => code === cause.code && (job.parent || step.split('/')[0] === (cause.step ?? '')),
     )

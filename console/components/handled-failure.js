@@ -2,6 +2,7 @@
 import { html } from '../app/html.js'
 import { runUrl } from '../app/route.js'
 import { enumLabel, t } from '../app/i18n.js'
+import { isExpectedFailure } from './celery-task.js'
 import { Failure } from './failure.js'
 import { hasFailed } from './run-timeline.js'
 
@@ -18,7 +19,7 @@ export function HandledFailure({ job, run, runs }) {
   }
   const values = { id: retry.run_id, state: retry.state && enumLabel('state', retry.state) }
   const title = retry.dismissed
-    ? t('handled.dismissed')
+    ? t(isExpectedFailure(job, retry) ? 'handled.expected' : 'handled.dismissed')
     : retry.state === 'SUCCEEDED'
       ? t('handled.succeeded', values)
       : t(retry.state ? 'handled.retry.state' : 'handled.retried', values)

@@ -238,6 +238,7 @@ export default {
   'handled.succeeded': 'This run failed, but its retry {id} has succeeded.',
   'handled.retry.state': 'This failure was retried. Run {id}: {state}.',
   'handled.retried': 'This failure was retried by run {id}.',
+  'handled.expected': 'This failure was expected, so it is already dismissed.',
   'handled.dismissed': 'This failure was dismissed.',
   'failures.open': '{count} still open',
   'failed.since': 'Failed since',

@@ -240,6 +240,7 @@ export default {
   'handled.succeeded': '此实例曾失败，但其重试实例 {id} 已成功。',
   'handled.retry.state': '此失败已重试。实例 {id}：{state}。',
   'handled.retried': '此失败已由实例 {id} 重试。',
+  'handled.expected': '此失败在预期之内，已自动忽略。',
   'handled.dismissed': '此失败已被忽略。',
   'failures.open': '{count} 个尚未处理',
   'failed.since': '此时间后失败过',

@@ -124,9 +124,9 @@ export default function Job() {
     ({ waiting, run_id, child_run_id }) => waiting && [run_id, child_run_id].includes(job.run?.run_id),
   )
   const isProblem = problems.some(
-    (problem) => isFailure(problem) && problem.run_id === open && problem.code !== 'step_failed',
+    (problem) => isFailure(problem) && problem.run_id === (open || job.run?.run_id) && problem.code !== 'step_failed',
   )
-  const isPastFailure = !isChild && !isProblem && isHandled(openRun)
+  const isPastFailure = !isChild && !isProblem && isHandled(explained)
   // A child shows the task ID of its root, so only its job ID finds it.
   const taskPath = `/v1/groups/${encodeSegment(spec.node_group)}/tasks/${encodeSegment(spec.task_id)}`
   const command = `curl -f '${location.origin}${PREFIX}${isChild ? apiPath : taskPath}'`
@@ -150,7 +150,7 @@ export default function Job() {
     <${LoadError} error=${error} stale=${true} />
     ${isChild && html`<${ParentLinks} parent=${job.parent} via=${via} />`}
     ${spec.description && html`<p class="description">${spec.description}</p>`}
-    ${isPastFailure && html`<${HandledFailure} job=${job} run=${openRun} runs=${runs.runs} />`}
+    ${isPastFailure && html`<${HandledFailure} job=${job} run=${explained} runs=${runs.runs} />`}
     <${JobProblems} problems=${problems} runs=${runs.runs} />
     ${open && data.goneRun === open && html`<p class="banner warn">${t('run.gone', { id: open })}</p>`}
     ${
@@ -187,7 +187,7 @@ export default function Job() {
         <${RevisionHistory} job=${job} active=${active} />
       </div>
       <div>
-        <${Explanation} job=${job} run=${openRun} explanation=${explanation} />
+        <${Explanation} job=${job} run=${openRun} explanation=${explanation} isErrorShown=${isPastFailure} />
         <${Card} title=${t('schedule')}>
           <p class="schedule"><${Schedule} spec=${spec} /></p>
           ${

@@ -72,6 +72,25 @@ visit('a Celery task is shown in Chinese', cluster, async ({ page }, { call }) =
   await page.screenshot({ path: join(SHOTS, 'celery-task-zh.png'), fullPage: true })
 }, { locale: 'zh-CN' })
 
+for (const [locale, expected, dismissed] of [['en', 'This failure was expected', 'This failure was dismissed'], ['zh-CN', '此失败在预期之内', '此失败已被忽略']]) {
+  visit(`an expected or dismissed failure shows its traceback once in ${locale}`, cluster, async ({ page, sees }, { call }) => {
+    const group = `throws.${locale}`
+    for (const [title, result] of [[dismissed, { action: 'EXECUTE_EXCEPTION' }], [expected, { action: 'EXECUTE_FAILED', dismissed: true }]]) {
+      const { url, job_id } = await send(call, group)
+      await endNext(call, group, { error: `Declined: no funds\n${TRACEBACK}`, ...result })
+      if (!result.dismissed) await call('POST', `/v1/jobs/${job_id}/runs/0/dismiss`, {})
+      for (const address of [`${url}?open=${job_id}/0`, url]) {
+        await Promise.all([page.waitForResponse(/\/explain/), page.goto(address)])
+        await sees(title)
+        await sees('raise Declined', page.locator('.failure pre'))
+        assert.deepEqual(await faultsOf(page), [])
+        assert.equal((await page.locator('main').innerText()).match(/raise Declined/g).length, 1)
+      }
+    }
+    await page.screenshot({ path: join(SHOTS, `celery-expected-${locale}.png`), fullPage: true })
+  }, { locale })
+}
+
 visit('hidden, large, expected and malformed Celery tasks', cluster, async ({ page, sees }, { call }) => {
   const large = { secret_payload: true, params: { 'celery.body': '{"size": 2097152}' } }
   await page.goto((await send(call, 'other.celery', { argsrepr: undefined, kwargsrepr: undefined, parent_id: 'elsewhere' }, large)).url)
