@@ -161,7 +161,7 @@ async fn the_largest_legal_input_passes_and_the_smallest_illegal_one_is_rejected
     let nested_groups = |depth| frame(&[[0x7b_u8].repeat(depth), [0x7c_u8].repeat(depth)].concat());
     type Body<'a> = &'a dyn Fn(usize) -> Vec<u8>;
     let limits: [(&str, usize, Body<'_>, [&str; 2]); 18] = [
-        ("/v1/jobs", 64, &|n| with("task_id", "x".repeat(n).into()), [OK, INVALID]),
+        ("/v1/jobs", 256, &|n| with("task_id", "x".repeat(n).into()), [OK, INVALID]),
         ("/v1/jobs", MIB, &|n| with("payload", "x".repeat(n).into()), [OK, INVALID]),
         ("/v1/jobs", 128, &|n| with("params", object(n)), [OK, INVALID]),
         ("/v1/jobs", 64 << 10, &|n| with("params", json!({ "k": "v".repeat(n - 1) })), [OK, INVALID]),
