@@ -42,7 +42,10 @@ fn dismissed_result_fails_its_run_quietly_and_the_run_can_be_retried() {
     assert!(!it.has_had_an_alarm() && !it.is_open(run));
 
     let bytes = encode_command(&command);
-    expect!["ff030000007d01000a011f0000000000000001fc00004000fc00003000000105706c61696e096469736b2066756c6c0000"].assert_eq(&format!("{bytes:x}"));
+    expect![
+        "ff030000007d01000a011f0000000000000001fc00004000fc00003000000105706c61696e096469736b2066756c6c0000"
+    ]
+    .assert_eq(&format!("{bytes:x}"));
     assert_eq!((command.level(), decode_command(bytes)), (V0_1_3, Ok(command)));
 
     let retry = it.retry(run, StepChoices::default());
