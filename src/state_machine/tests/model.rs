@@ -506,7 +506,7 @@ impl Model {
             }
             Command::TrackerStopping(_) => unreachable!("the model has no sticky keys or broadcasts"),
             Command::Overtake(_) => unreachable!("the model has no bursts"),
-            Command::CancelWaiting(_) => unreachable!("the model has no sweeps"),
+            Command::CancelWaiting(it) => Reply::Swept(self.cancel_waiting(it)),
             Command::SetJobAlarms(_) => unreachable!("the model has no alarms about jobs"),
         }
     }

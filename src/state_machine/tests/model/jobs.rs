@@ -7,9 +7,9 @@ use raftsman_domain::{JobId, JobSpec, Millis, OnConflict, RunId, Schedule, Times
 
 use super::positions::Progress;
 use super::{Job, Model, Recurrence, Run, State, Upcoming};
-use crate::schema::command::JobRef;
+use crate::schema::command::{CancelWaiting, JobRef};
 use crate::schema::level::{COMPOSITION, Rule, SCHEDULE_SETS};
-use crate::schema::reply::{CancelReply, SubmitReply};
+use crate::schema::reply::{CancelReply, SubmitReply, SweepReply};
 use crate::schema::row::{FinalState, SkipReason, StopReason};
 
 impl Model {
@@ -309,6 +309,22 @@ impl Model {
         ended.into_iter().for_each(|run| self.create_feedback(run));
         self.end_job_if_done(id);
         if was_dispatched { CancelReply::CancelRequested(id) } else { CancelReply::Cancelled(id) }
+    }
+
+    /// The model does not know when a job was changed, so the sweep must have begun after every change.
+    pub(super) fn cancel_waiting(&mut self, sweep: &CancelWaiting) -> SweepReply {
+        let mut cancelled = 0;
+        for id in &sweep.runs {
+            let job = self.jobs.get(&id.job).filter(|job| !job.spec.is_periodic());
+            let Some(run) = job.and_then(|job| job.runs.get(&id.number)) else { continue };
+            let is_submitted = !run.manual && !run.spec.is_periodic() && run.group == sweep.node_group;
+            if is_submitted && run.executions == 0 && !matches!(run.state, State::Ended(..)) {
+                self.cancel(&JobRef::Id(id.job));
+                self.coverage("cancelled while waiting");
+                cancelled += 1;
+            }
+        }
+        SweepReply { cancelled, next: sweep.next }
     }
 
     pub(super) fn find_job(&self, job: &JobRef) -> Option<JobId> {

@@ -17,6 +17,7 @@ use crate::tests::job_sets::webhook;
 use crate::{Key, Reply};
 
 const REQUIRED_CASES: &[(&str, u64)] = &[
+    ("cancelled while waiting", 10),
     ("apply created", 50),
     ("apply updated", 30),
     ("apply unchanged", 30),

@@ -8,10 +8,11 @@ use raftsman_domain::{
     RepeatSchedule, RetryPolicy, RunId, Schedule, SchedulePatch, TaskId, Timestamp,
 };
 
-use super::{Simulation, group};
+use super::{Mix, Simulation, group};
 use crate::schema::command::{
-    Cancel, Command, JobOperation, JobRef, Retry, RetryTarget, Submit, Terminate, Update,
+    Cancel, CancelWaiting, Command, JobOperation, JobRef, Retry, RetryTarget, Submit, Terminate, Update,
 };
+use crate::schema::level::V0_1_3;
 
 impl Simulation {
     pub(super) fn submit(&mut self) -> Command {
@@ -145,6 +146,18 @@ impl Simulation {
     }
 
     pub(super) fn cancel(&mut self) -> Command {
+        if self.setup.mix >= Mix::JobSets && self.level >= V0_1_3 && self.rng.one_in(5) {
+            // The runs are in any state and group, as if they had changed since the sweep read them.
+            let runs = (0..4).map(|_| RunId { job: self.job(), number: self.rng.below(2) }).collect();
+            let (node_group, began) = (group(&mut self.rng), self.model.now + Millis::from_secs(1 << 30));
+            return Command::CancelWaiting(CancelWaiting {
+                node_group,
+                runs,
+                began,
+                next: None,
+                reason: String::new(),
+            });
+        }
         let (request, job) = (self.request(), self.job_ref());
         Command::Cancel(Cancel { request, job, reason: String::new() })
     }
