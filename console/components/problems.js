@@ -6,6 +6,9 @@ import { deadAsFailed, enumLabel, serverText, t } from '../app/i18n.js'
 import { errorLine } from './error-line.js'
 import { gateValues, localTimes, withPlainKey } from './wait-reason.js'
 
+/** The server begins with this if a problem stands for several tripped keys. */
+const TRIPPED_KEYS = /^gate .+? has (\d+) tripped keys \(see `(.+?)`\)/
+
 /** A few words, such as "Key halted". @param {Api<'Problem'>} problem */
 export const problemTitle = ({ code, outcome_unknown }) =>
   outcome_unknown ? t('unknown.outcome') : enumLabel('problem', code)
@@ -29,7 +32,10 @@ export function problemText(problem) {
   const { code, description, run_id, step, child_path, waiting } = problem
   const gate = waiting?.gate
   const values = { run: run_id, ...(gate && gateValues(gate)) }
-  const sentence = serverText(`${gate?.code === code ? 'wait' : 'problem'}.${code}`, '', values)
+  const [, keys, command] = (code === 'gate_tripped' && TRIPPED_KEYS.exec(description)) || []
+  const sentence = keys
+    ? serverText('wait.gate_tripped.several', '', { ...values, keys, command })
+    : serverText(`${gate?.code === code ? 'wait' : 'problem'}.${code}`, '', values)
   const english = deadAsFailed(plainText(withPlainKey(description, gate)))
   if (!sentence) return localTimes(english).replace(/^./, (first) => first.toUpperCase())
   return [step && t('step.named', { name: child_path || step }), sentence, errorLine(problem)]

@@ -16,6 +16,7 @@ export default {
   'wait.gate_missing': '闸门 {gate} 不存在',
   'wait.gate_halted': '闸门 {gate} 的键 {key} 因实例 {holder} 失败已中止',
   'wait.gate_tripped': '闸门 {gate} 的键 {key} 因连续失败已熔断',
+  'wait.gate_tripped.several': '闸门 {gate} 有 {keys} 个键已熔断（可用 {command} 查看），其中包括 {key}',
   'wait.gate_order': '闸门 {gate} 的键 {key} 按顺序执行，前面的实例尚未结束',
   'wait.gate_concurrency': '闸门 {gate} 的键 {key} 已达并发上限',
   'wait.gate_total_concurrency': '闸门 {gate} 已达总并发上限',

@@ -1,7 +1,7 @@
 // The page of one gate: its limits, its use, its notable keys, and a lookup for any other key.
 import { read } from '../app/api.js'
 import { html } from '../app/html.js'
-import { usePolling } from '../app/live.js'
+import { now, usePolling } from '../app/live.js'
 import { path, queryParam, setQuery, urlWith } from '../app/route.js'
 import { number } from '../app/format.js'
 import { enumLabel, t } from '../app/i18n.js'
@@ -117,10 +117,14 @@ function Lookup({ gate, name }) {
     ${data && html`<${Keys} label=${t('gate.lookup')} gate=${gate} rows=${[data]} />`}<//>`
 }
 
+/** The time passes while no run of the key can start. @param {{at: string}} props */
+const NextProbe = ({ at }) =>
+  Date.parse(at) < now.value ? t('gate.probe.due') : html`${t('gate.next.probe')} <${Time} at=${at} />`
+
 /** @param {{breaker: Api<'BreakerStatus'>}} props */
 const Trip = ({ breaker: { trip_time, next_probe_time, probe_run_id, gave_up, last_error } }) => html`
   <div><span class="state failed">${t('gate.tripped')}</span> <${Time} at=${trip_time} /></div>
-  <div class="muted">${gave_up ? t('gate.gave.up') : html`${t('gate.next.probe')} <${Time} at=${next_probe_time} />`}</div>
+  <div class="muted">${gave_up ? t('gate.gave.up') : html`<${NextProbe} at=${next_probe_time} />`}</div>
   ${probe_run_id && html`<div class="muted">${t('gate.probe.run')} <${RunLinks} ids=${[probe_run_id]} /></div>`}
   ${last_error && html`<div class="muted gate-key">${last_error}</div>`}`
 

@@ -146,12 +146,15 @@ async fn release(
     if request.breaker {
         client.require_feature_level(BREAKERS_LEVEL, BREAKERS).await?;
     }
-    let key = request.key.clone();
-    let (state, outcome) = if request.breaker { ("tripped", "RESET") } else { ("halted", "RELEASED") };
+    let (key, is_reset) = (request.key.clone(), request.breaker);
+    let (state, outcome) = if is_reset { ("tripped", "RESET") } else { ("halted", "RELEASED") };
     let response =
         client.call(request, async |via, request| gates(via).release_gate_key(request).await).await?;
     if !response.changed {
-        print_stderr(format_args!("key {key:?} of gate {} is not {state}; nothing changed", gate.name));
+        let status = gate.get(&client, Some(key.clone()), 1).await.ok().and_then(|found| found.key);
+        let is_tripped = !is_reset && status.is_some_and(|status| status.breaker.is_some());
+        let hint = if is_tripped { "; its breaker has tripped, so add --breaker to reset that" } else { "" };
+        print_stderr(format_args!("key {key:?} of gate {} is not {state}; nothing changed{hint}", gate.name));
     }
     let outcome = if response.changed { outcome } else { "UNCHANGED" };
     gate.print_outcome(global, outcome, to_json(&response).with("key", key.as_str()))

@@ -1,6 +1,7 @@
 //! Describes the limits of gates and keys in words.
 
-use raftsman_protocol::pb;
+use raftsman_domain::{Clock, SystemClock};
+use raftsman_protocol::{pb, timestamp};
 
 use crate::common::json::time;
 use crate::job::details::duration_text;
@@ -35,6 +36,9 @@ pub(super) fn override_text(limits: &pb::KeyLimits) -> String {
 /// Describes the breaker of a tripped key.
 pub(super) fn trip_text(status: &pb::BreakerStatus) -> String {
     let state = match status.next_probe_time {
+        Some(at) if at.seconds < timestamp(SystemClock.wall()).seconds => {
+            "tripped, next probe as soon as a run can start".to_owned()
+        }
         Some(at) => format!("tripped, next probe {}", time(Some(at))),
         None => "gave up".to_owned(),
     };
@@ -61,4 +65,19 @@ fn rate_text(rate: &str, burst: Option<i32>) -> Option<String> {
 
 fn joined(parts: impl IntoIterator<Item = Option<String>>) -> Option<String> {
     parts.into_iter().flatten().reduce(|text, part| format!("{text}, {part}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn probe_that_is_overdue_has_no_time() {
+        let text = |seconds| {
+            let next_probe_time = Some(prost_types::Timestamp { seconds, nanos: 0 });
+            trip_text(&pb::BreakerStatus { next_probe_time, ..pb::BreakerStatus::default() })
+        };
+        assert_eq!(text(1), "tripped, next probe as soon as a run can start");
+        assert!(text(32_503_680_000).starts_with("tripped, next probe 3000-01-01"));
+    }
 }

@@ -148,10 +148,8 @@ pub(super) fn lines(job: &pb::StoredJob) -> Vec<(&'static str, String)> {
     let repeated = format!(": {}", error_line(error));
     let problems = job.problems.iter().flat_map(|problem| {
         let text = description(problem);
-        [
-            ("Problem:", text.strip_suffix(&repeated).unwrap_or(&text).to_owned()),
-            ("Fix:", problem.remedy.clone()),
-        ]
+        let text = text.strip_suffix(&repeated).map_or(&*text, |rest| rest.trim_end_matches("; last error"));
+        [("Problem:", text.to_owned()), ("Fix:", problem.remedy.clone())]
     });
     let of_run = job.run.iter().flat_map(run_status::lines);
     lines.into_iter().chain(of_run).chain(problems).filter(|(_, value)| !value.is_empty()).collect()

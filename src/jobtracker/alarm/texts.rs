@@ -91,6 +91,9 @@ impl AlarmView {
         let state = match self.rule {
             AlarmRule::JobSlow => "is no longer running for too long",
             AlarmRule::JobStale => "is no longer overdue for a success",
+            AlarmRule::JobBlocked if self.is_trip() => {
+                return Some("the breakers of this gate have reset".into());
+            }
             AlarmRule::JobBlocked => "is no longer blocked by this cause",
             AlarmRule::ApprovalPending => "no longer waits for this approval",
             AlarmRule::StepFailed => "is no longer running with a failed step",

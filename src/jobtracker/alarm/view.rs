@@ -11,6 +11,7 @@ use raftsman_state_machine::{BaseError, Key};
 use super::AlarmOptions;
 use super::rules::offline_text;
 use crate::JobTracker;
+use crate::health::ProblemCode;
 use crate::node_state::alarms::{AlarmKey, AlarmRows};
 
 /// An alarm, raised or recovered.
@@ -53,6 +54,13 @@ impl AlarmView {
     /// Whether the alarm reports another error of an on-demand job that was already failing.
     pub fn is_further_cause(&self) -> bool {
         self.row.main_subject(self.rule, &self.subject).is_some()
+    }
+
+    /// Whether the alarm reports the tripped keys of a gate.
+    pub(super) fn is_trip(&self) -> bool {
+        let prefix = |group| format!("{group}/{}/", ProblemCode::GateTripped);
+        self.rule == AlarmRule::JobBlocked
+            && self.node_group().is_some_and(|group| self.subject.as_str().starts_with(&prefix(group)))
     }
 
     /// Whether both are occasions of one alarm.

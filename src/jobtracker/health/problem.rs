@@ -10,12 +10,15 @@ use raftsman_state_machine::schema::limits::ALARM_TEXT_BYTES_MAX;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::failure_rows::CountedFailures;
+use super::wait_reasons::LAST_ERROR;
 use super::{Advice, Assessment, Health, ProblemCode, option};
 
 /// How much of a long subject is kept before its hash. It exceeds the length of a node group.
 const SUBJECT_CHARS_KEPT: usize = 120;
 /// How much of the description an alarm keeps even if its command is very long.
 const DESCRIPTION_BYTES_MIN: usize = 128;
+/// A shorter beginning of a tripped key's error says nothing, so its alarm text omits it.
+const ERROR_BYTES_MIN: usize = 24;
 
 /// The kinds of problems, the most urgent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -227,9 +230,12 @@ impl Problem {
             runs => format!(", one of {runs} runs with this problem"),
         };
         let JobSpec { task_id, node_group, .. } = &*self.spec;
-        let facts = format!("job {task_id} in node group {node_group}{others}: {}", self.description);
+        let mut facts = format!("job {task_id} in node group {node_group}{others}: {}", self.description);
+        let is_trip = self.code == ProblemCode::GateTripped;
         let list = match self.runs {
             0 | 1 => String::new(),
+            // The list of problems has only one entry for all tripped keys of a gate.
+            _ if is_trip => String::new(),
             _ => {
                 format!("; `raftsman job problems {}` lists what remains", option("-g", node_group.as_str()))
             }
@@ -239,6 +245,11 @@ impl Problem {
         if room < DESCRIPTION_BYTES_MIN {
             let remedy = format!("; see the command with `raftsman job get {}`", self.job);
             return truncate_utf8(facts, ALARM_TEXT_BYTES_MAX - remedy.len()) + &remedy;
+        }
+        if let Some(at) = facts.find(LAST_ERROR).filter(|_| is_trip && facts.len() > room)
+            && room < at + LAST_ERROR.len() + ERROR_BYTES_MIN
+        {
+            facts.truncate(at);
         }
         truncate_utf8(facts, room) + &remedy
     }

@@ -150,7 +150,8 @@ impl<'a> WaitExplainer<'a> {
                 Some(WaitExplanation::new(pb::WaitReason::Retry, sentence))
             }
             (ActiveState::Waiting { until }, _) if active.executions > 0 => {
-                let sentence = format!("its next retry is at {until}{}", self.trip_after_backoff(active));
+                let sentence =
+                    format!("its next retry is at {until}{}", self.trip_after_backoff(active, *until));
                 Some(WaitExplanation::new(pb::WaitReason::Retry, sentence).until(*until))
             }
             (ActiveState::Waiting { until }, _) => Some(
@@ -257,15 +258,14 @@ impl<'a> WaitExplainer<'a> {
     }
 
     /// Returns the end of the sentence about a run's retry, which is empty unless a breaker holds its key.
-    fn trip_after_backoff(&self, active: &ActiveRun) -> String {
+    fn trip_after_backoff(&self, active: &ActiveRun, retry_at: Timestamp) -> String {
         let Some(gate) = active.extension.gate.as_deref() else { return String::new() };
         let next_probe = read_indexes(self.indexes, |indexes| {
             indexes.gates().get(&active.node_group, &gate.name)?.key_status(&gate.key).trip?.next_probe
         });
-        let key = key_of_gate(&gate.key, &gate.name);
-        next_probe
-            .map(|at| format!(" or later (the breaker of {key} has tripped; the next probe is due at {at})"))
-            .unwrap_or_default()
+        let Some(at) = next_probe else { return String::new() };
+        let next = if at > retry_at { format!("; the next probe is due at {at}") } else { String::new() };
+        format!(" or later (the breaker of {} has tripped{next})", key_of_gate(&gate.key, &gate.name))
     }
 
     fn suspended_run(
@@ -382,10 +382,13 @@ pub(super) fn key_of_gate(key: &GateKey, gate: &GateName) -> String {
     }
 }
 
+/// Introduces the error at the end of a sentence about a tripped key.
+pub(crate) const LAST_ERROR: &str = "; last error";
+
 /// Returns the end of a sentence about a tripped key.
 pub(super) fn last_error(error: &str) -> String {
     let line = error_line(error);
-    if line.is_empty() { line } else { format!("; last error: {line}") }
+    if line.is_empty() { line } else { format!("{LAST_ERROR}: {line}") }
 }
 
 fn suspended(view: &JobView, active: Option<&ActiveState>, since: Timestamp) -> WaitExplanation {

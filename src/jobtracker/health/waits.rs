@@ -10,7 +10,7 @@ use raftsman_state_machine::{BaseError, GateCause, GateWait, HaltedKey, RunState
 
 use super::runs::Root;
 use super::wait_reasons::{WaitDetail, WaitExplanation, key_of_gate, label_list, last_error, parked};
-use super::{Cause, Condition, Health, Problem, ProblemCode, read_indexes};
+use super::{Cause, Condition, Health, Problem, ProblemCode, option, read_indexes, shell_word};
 
 /// How many halted keys are searched for a run, under the lock of the state machine.
 const HALTED_KEYS_MAX: usize = 1000;
@@ -191,15 +191,22 @@ impl Health<'_> {
             Some(_) | None => (trip.run.job, own),
         };
         let effect = match trip.next_probe {
-            Some(_) => "has tripped, so its runs wait without using their retries",
+            Some(_) => {
+                "has tripped, so its runs wait and keep their retries, but a probe without retries can fail for good"
+            }
             None => "has given up, so its runs start and use their retries",
         };
-        let others = match tripped_keys {
-            0 | 1 => String::new(),
-            all => format!("; {all} keys of the gate are tripped"),
+        // The problem counts the runs of all these keys.
+        let breaker = match tripped_keys {
+            0 | 1 => format!("the breaker of {}", key_of_gate(key, gate)),
+            all => format!(
+                "gate {gate} has {all} tripped keys (see `raftsman gate show {} {}`); the breaker of key {:?}",
+                shell_word(gate.as_str()),
+                option("-g", node_group.as_str()),
+                key.as_str()
+            ),
         };
-        let description =
-            format!("the breaker of {} {effect}{others}{}", key_of_gate(key, gate), last_error(&trip.error));
+        let description = format!("{breaker} {effect}{}", last_error(&trip.error));
         let wait = GateWait {
             name: gate.clone(),
             key: key.clone(),

@@ -50,6 +50,9 @@ pub(super) fn add(
         }
         if let Some(job) = notification.alarm.row.extension.job.as_deref() {
             notification.run = run_details(snapshot, job)?;
+            if notification.alarm.is_trip() && notification.pending.transition == AlarmTransition::Raised {
+                notification.run.tripped_keys = tripped_keys(snapshot, target, job)?;
+            }
             for cause in notification.alarm.new_causes(&target.name) {
                 if Some(cause.run) != job.run {
                     notification.run.new_causes.extend(described_failure(snapshot, cause.run)?);
@@ -85,9 +88,32 @@ fn run_details(snapshot: &Snapshot<'_>, job: &AlarmJob) -> Result<RunDetails, Ba
         description: spec.as_ref().map(|spec| spec.extension.description.clone()).unwrap_or_default(),
         failure_group: spec.zip(failed.as_ref()).map(|(spec, row)| failure_group((job.job, &spec), row)),
         new_causes: Vec::new(),
+        tripped_keys: Vec::new(),
         error: failed.as_ref().map(|row| row.whole_error().to_owned()),
         origin: failed.and_then(|row| row.extension.error_origin.clone()),
     })
+}
+
+/// The alarm of a gate names one key, but several may have tripped since its last message.
+fn tripped_keys(
+    snapshot: &Snapshot<'_>,
+    target: &Target,
+    named: &AlarmJob,
+) -> Result<Vec<String>, BaseError> {
+    let tripped = read_indexes(snapshot.indexes, |indexes| {
+        let (gate, _) = indexes.gates().tripped_by(&named.node_group, named.run?)?;
+        let all = indexes.gates().tripped_keys();
+        Some(Vec::from_iter(all.filter(|it| it.node_group == named.node_group && it.gate == *gate)))
+    });
+    let mut keys = Vec::new();
+    for key in tripped.unwrap_or_default() {
+        let id = snapshot.root_job(key.trip.run)?;
+        let job = snapshot.rows.job_row(id)?.map(|row| AlarmJob::new(id, &row.spec, None));
+        if job.is_some_and(|job| target.settings.route.has_job(&job)) {
+            keys.push(format!("{:?}", key.key.as_str()));
+        }
+    }
+    Ok(keys)
 }
 
 fn described_failure(snapshot: &Snapshot<'_>, run: RunId) -> Result<Option<AlarmJob>, BaseError> {

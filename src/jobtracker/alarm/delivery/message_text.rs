@@ -17,9 +17,12 @@ use super::incident::cause;
 use super::notification::{MAIL_LINES_MAX, Notification, NotificationSource};
 use super::run_log::{LOG_LINES_MAX, one_line};
 use crate::health::option;
+use crate::health::wait_reasons::LAST_ERROR;
 
 /// The room for the names of affected jobs, which is a third of the smallest chat message.
 const JOBS_BYTES_MAX: usize = 700;
+/// The room for the names of tripped keys.
+const KEYS_BYTES_MAX: usize = 400;
 /// How many further causes a message names. More would not fit in the smallest chat message.
 const NEW_CAUSES_MAX: usize = 4;
 /// How much of a job's description is shown.
@@ -82,6 +85,10 @@ impl NotificationSource {
             lines.push(self.link(job));
             lines.extend(notification.advice());
             lines.extend(self.cause_lines(notification));
+            if let keys @ [_, _, ..] = &notification.run.tripped_keys[..] {
+                let names = Vec::from_iter(keys.iter().map(|key| (key.clone(), 1)));
+                lines.push(format!("latest tripped keys: {}", list(&names, KEYS_BYTES_MAX)));
+            }
         }
         let (raised, recovered) = notification.period();
         let verb = if notification.ending.is_unresolved { "ended" } else { "recovered" };
@@ -187,7 +194,7 @@ fn without_error(text: &str, error: &str) -> String {
     };
     match text.match_indices(": ").map(quote_at).max() {
         Some((length, at, start)) if length > 0 && length >= error.len().min(REPETITION_BYTES_MIN) => {
-            format!("{}{}", &text[..at], &text[start + length..])
+            format!("{}{}", text[..at].trim_end_matches(LAST_ERROR), &text[start + length..])
         }
         Some(_) | None => text,
     }
@@ -243,20 +250,38 @@ fn incident_lines(notification: &Notification) -> Vec<String> {
     if report.jobs.len() <= usize::from(notification.job().is_some()) {
         return lines;
     }
-    let (mut names, mut bytes) = (Vec::new(), 0);
+    // Jobs with generated ids share the name of their kind.
+    let mut names = Vec::<(String, usize)>::new();
     for job in &report.jobs {
         let name = format!("{}/{}", job.node_group, name(job));
-        bytes += name.len() + ", ".len();
-        if bytes > JOBS_BYTES_MAX {
-            names.push(format!("and {} more", report.jobs.len() - names.len()));
-            break;
+        match names.iter_mut().find(|(known, _)| *known == name) {
+            Some((_, count)) => *count += 1,
+            None => names.push((name, 1)),
         }
-        names.push(name);
     }
+    let names = list(&names, JOBS_BYTES_MAX);
     let bound = if report.has_more_jobs { "at least " } else { "" };
     let further = if report.is_update { "further " } else { "" };
-    lines.push(format!("{further}affected jobs ({bound}{}): {}", report.jobs.len(), names.join(", ")));
+    lines.push(format!("{further}affected jobs ({bound}{}): {names}", report.jobs.len()));
     lines
+}
+
+/// Lists as many names as fit, each with the number of things that have it, and counts the rest.
+fn list(names: &[(String, usize)], bytes_max: usize) -> String {
+    let (mut parts, mut bytes) = (Vec::new(), 0);
+    for (position, (name, count)) in names.iter().enumerate() {
+        let part = if *count == 1 { name.clone() } else { format!("{name} ({count})") };
+        bytes += part.len() + ", ".len();
+        if bytes > bytes_max {
+            parts.push(format!(
+                "and {} more",
+                names[position..].iter().map(|(_, count)| count).sum::<usize>()
+            ));
+            break;
+        }
+        parts.push(part);
+    }
+    parts.join(", ")
 }
 
 #[cfg(test)]

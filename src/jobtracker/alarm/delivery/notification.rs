@@ -44,6 +44,8 @@ pub(super) struct RunDetails {
     pub(super) failure_group: Option<String>,
     /// The last failure of each other cause that is new to the target. Its error is one line, with its place.
     pub(super) new_causes: Vec<AlarmJob>,
+    /// The tripped keys of the gate within the target's route, the latest first.
+    pub(super) tripped_keys: Vec<String>,
 }
 
 /// An incident, as far as one target may see it.

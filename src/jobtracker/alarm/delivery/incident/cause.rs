@@ -21,6 +21,10 @@ pub(super) fn candidates(snapshot: &Snapshot<'_>, alarm: &AlarmView) -> Result<V
     let Some((breaker, job)) = of_breaker(snapshot, alarm)?.zip(alarm.row.extension.job.as_deref()) else {
         return other_candidates(snapshot, alarm);
     };
+    // The same error of a key that is not tripped may belong to another service.
+    if alarm.is_trip() {
+        return Ok(vec![breaker]);
+    }
     // The failures that tripped the key may have opened an incident already.
     Ok(vec![breaker.clone(), of_error(job.job, &job.error), breaker])
 }

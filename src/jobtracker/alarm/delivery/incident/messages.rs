@@ -57,9 +57,12 @@ impl Outbox {
         }
         let first_ungrouped = queue.ungrouped().map(|alarm| alarm.row.raised).min();
         for mut incident in incidents.into_values() {
-            incident
-                .members
-                .sort_by_key(|it| (Role::of(it.rule), Reverse(it.row.reading.severity), it.rule, it.row.id));
+            incident.members.sort_by_key(|it| {
+                // A tripped breaker explains the failures, so it heads the messages until its reset is known.
+                let last = it.row.last_notification(&to.target.name).map(|last| last.transition);
+                let leads = it.is_trip() && last != Some(AlarmTransition::Recovered);
+                (!leads, Role::of(it.rule), Reverse(it.row.reading.severity), it.rule, it.row.id)
+            });
             incident.members.dedup_by_key(|alarm| alarm.row.id);
             let is_young =
                 |alarm: &Arc<AlarmView>| now.since(alarm.row.raised) < delay(alarm.rule, gather_for, options);
@@ -155,9 +158,13 @@ impl<'a> TargetIncident<'a> {
         }
     }
 
-    fn fill(self, outbox: &mut Outbox, now: Timestamp) {
+    fn fill(mut self, outbox: &mut Outbox, now: Timestamp) {
         let ongoing = self.ongoing();
         let is_announced = self.is_announced();
+        if is_announced {
+            outbox.messages.extend(self.take_first_trip());
+            outbox.messages.extend(self.take_reset(&ongoing));
+        }
         let is_reminder_due =
             self.reminders.iter().any(|due| ongoing.iter().any(|it| it.row.id == due.alarm.row.id));
         let cover = |alarm: &Arc<AlarmView>, transition| {
@@ -200,8 +207,34 @@ impl<'a> TargetIncident<'a> {
         }
     }
 
-    /// A schedule stays failed until its next run, which may be a month away, so people must learn its name.
+    /// Returns the update about the trip of a gate, unless the target knows that the gate has tripped keys.
+    fn take_first_trip(&mut self) -> Option<Notification> {
+        let is_known = |alarm: &Arc<AlarmView>| {
+            alarm.is_trip() && alarm.row.is_raised() && self.last_transition(alarm).is_some()
+        };
+        if self.members.iter().any(is_known) {
+            return None;
+        }
+        let mut update = take_trips(&mut self.raised)?;
+        update.incident.as_mut()?.is_update = true;
+        Some(update)
+    }
+
+    /// Returns the message that a gate's breakers have reset while other alarms keep the incident open. Only people get it,
+    /// because a program would close the incident.
+    fn take_reset(&mut self, ongoing: &[Arc<AlarmView>]) -> Option<Notification> {
+        if !self.target.is_chat_or_mail() || ongoing.is_empty() || ongoing.iter().any(|it| it.is_trip()) {
+            return None;
+        }
+        take_trips(&mut self.recovered)
+    }
+
+    /// A schedule stays failed until its next run, which may be a month away, so people must learn its name. The same goes
+    /// for a tripped key that has an alarm of its own, because its jobs have another owner.
     fn needs_update(&self, alarm: &AlarmView) -> bool {
+        if alarm.is_trip() {
+            return alarm.row.is_raised() && !alarm.row.extension.causes.is_empty();
+        }
         let job = |alarm: &AlarmView| alarm.row.extension.job.as_ref().map(|job| job.job);
         let names_job = |member: &Arc<AlarmView>| {
             job(member) == job(alarm) && member.row.is_raised() && self.last_transition(member).is_some()
@@ -212,7 +245,7 @@ impl<'a> TargetIncident<'a> {
             && !self.members.iter().any(names_job)
     }
 
-    /// Returns the message about the schedules that have joined, once the first of them has waited long enough.
+    /// Returns the message about the schedules and keys that have joined, once the first of them has waited long enough.
     fn update(&self, joined: &[Notification], now: Timestamp) -> Option<Notification> {
         let mut alarms = Vec::from_iter(joined.iter().map(|notification| Arc::clone(&notification.alarm)));
         alarms.sort_by_key(|alarm| alarm.row.raised);
@@ -259,6 +292,12 @@ impl<'a> TargetIncident<'a> {
     fn last_transition(&self, alarm: &AlarmView) -> Option<AlarmTransition> {
         alarm.row.last_notification(&self.target.name).map(|last| last.transition)
     }
+}
+
+/// Removes the notifications about tripped keys, and returns the one that stands for them.
+fn take_trips(pending: &mut Vec<Notification>) -> Option<Notification> {
+    let trips = Vec::from_iter(pending.extract_if(.., |notification| notification.alarm.is_trip()));
+    message(&Vec::from_iter(trips.iter().map(|notification| Arc::clone(&notification.alarm))), trips)
 }
 
 /// Returns the notification that stands for `covered`, if there are any.

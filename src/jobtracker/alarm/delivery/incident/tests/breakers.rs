@@ -4,6 +4,8 @@ use raftsman_domain::{Action, Backoff, Breaker, RetryPolicy};
 
 use super::*;
 
+const TRIP: &str = "WARNING job_blocked trade/gate_tripped/webhooks";
+
 /// Returns two jobs, which are enough to trip their key. Its breaker gives up after an hour.
 fn calls(key: &str, retries_max: u32) -> [JobSpec; 2] {
     let breaker = Some(Breaker::new(2).giving_up_after(Millis::from_secs(3600)));
@@ -40,7 +42,7 @@ fn later_trip_sends_a_paced_update_and_the_reset_of_all_keys_a_recovery() {
     world.run_until(30);
     world.submit(calls("globex", 5));
     world.run_until(40);
-    assert_eq!(titles(&world), ["WARNING job_blocked trade/gate_tripped/webhooks"], "the update is paced");
+    assert_eq!(titles(&world), [TRIP], "the update is paced");
     world.change_leader();
     world.run_until(900);
     world.errors.remove("globex");
@@ -48,7 +50,7 @@ fn later_trip_sends_a_paced_update_and_the_reset_of_all_keys_a_recovery() {
     world.errors.clear();
     world.run_until(2100);
     assert_eq!((labels(&world), incidents(&world)), (vec!["WARNING", "WARNING", "RECOVERED"], 1));
-    let expected = [[REFUSED, "--key acme --breaker"], ["the certificate has expired", "2 keys of the gate"]];
+    let expected = [[REFUSED, "--key acme --breaker"], ["the certificate has expired", "2 tripped keys"]];
     for (message, parts) in world.receivers[CHAT].messages.iter().zip(expected) {
         assert!(parts.iter().all(|part| message.text.contains(part)), "{}", message.text);
     }
@@ -74,7 +76,80 @@ fn failures_that_trip_a_key_share_its_incident_whatever_their_error() {
         world.run_until(second);
     }
     assert!(world.queue().with_finished_members().any(|alarm| alarm.rule == AlarmRule::JobBlocked));
-    assert_eq!(labels(&world), ["WARNING"]);
+    assert_eq!((labels(&world), incidents(&world)), (vec!["WARNING", "WARNING"], 1));
+    assert_eq!(titles(&world)[1], TRIP);
+}
+
+#[test]
+fn trip_is_not_hidden_by_the_same_error_of_another_key() {
+    let mut world = outage();
+    world.errors.insert("globex", REFUSED);
+    world.submit(calls("globex", 0).into_iter().take(1));
+    world.run_until(30);
+    world.submit(calls("acme", 5));
+    world.run_until(80);
+    assert_eq!((&titles(&world)[1..], incidents(&world)), (&[TRIP][..], 2));
+}
+
+#[test]
+fn trip_and_reset_are_sent_although_a_failure_keeps_their_incident_open() {
+    // The failure is sent before the trip, or together with it.
+    for trip_at in [0, 40] {
+        let mut world = outage();
+        let [mut daily, _] = calls("acme-daily", 0);
+        daily.schedule = repeating("daily", 86_400).schedule;
+        if let Schedule::Repeat(schedule) = &mut daily.schedule {
+            schedule.first = Some(Timestamp::ZERO + Millis::from_secs(10));
+        }
+        daily.extension.gate = calls("acme", 0)[0].extension.gate.clone();
+        world.submit([daily]);
+        world.run_until(trip_at);
+        world.submit(calls("acme", 5));
+        world.run_until(100);
+        assert_eq!(titles(&world).last(), Some(&TRIP), "{trip_at}");
+        let sent = titles(&world).len();
+        world.errors.clear();
+        world.run_until(900);
+        let is_open = |it: &std::sync::Arc<_>| {
+            let crate::alarm::AlarmView { rule, row, .. } = &**it;
+            *rule == AlarmRule::JobFailed && row.is_raised()
+        };
+        assert!(world.queue().with_finished_members().any(is_open));
+        let [reset] = &world.receivers[CHAT].messages[sent..] else { panic!("{:?}", titles(&world)) };
+        assert!(reset.text.contains("webhooks: the breakers of this gate have reset"), "{}", reset.text);
+        assert_eq!(incidents(&world), 1);
+    }
+}
+
+#[test]
+fn update_names_every_key_that_has_tripped_since_the_last_message() {
+    let mut world = outage();
+    world.errors.insert("hooli", REFUSED);
+    world.submit(calls("acme", 5));
+    world.run_until(30);
+    world.submit(calls("globex", 5).into_iter().chain(calls("hooli", 5)));
+    world.run_until(100);
+    let [_, update] = &world.receivers[CHAT].messages[..] else { panic!("{:?}", titles(&world)) };
+    for part in ["\"globex\"", "\"hooli\"", "3 tripped keys", "`raftsman gate show webhooks -g trade`"] {
+        assert!(update.text.contains(part), "{}", update.text);
+    }
+}
+
+#[test]
+fn message_has_the_error_and_each_name_once_wherever_the_stored_text_is_cut() {
+    for length in (0..250).step_by(10) {
+        let (mut world, key) = (outage(), "a".repeat(length / 2 + 1));
+        world.errors.insert("0", REFUSED);
+        world.submit(calls(&key, 5).into_iter().chain(calls(&key, 5)).zip(1..).map(|(mut spec, number)| {
+            spec.task_id = format!("01a2d719cf8e700098011c3292f5caf{number}").parse().unwrap();
+            spec
+        }));
+        world.run_until(30);
+        let text = &world.receivers[CHAT].messages[0].text;
+        assert!(!text.contains("; last") && text.matches("db1").count() == 1, "{text}");
+        assert_eq!(text.matches("trade/k").count(), 1, "{text}");
+        assert!(length > 0 || text.contains("a probe without retries can fail for good"), "{text}");
+    }
 }
 
 #[test]
