@@ -1,5 +1,6 @@
 //! Tests the gate commands, and the flags and file fields for gates, debounce and timing. The cases share one cluster.
 
+use raftsman_test_kit::wait;
 use serde_json::json;
 
 use crate::support::DevCluster;
@@ -77,10 +78,23 @@ fn breaker_is_kept_shown_reset_and_removed(dev: &DevCluster) {
             "{explained}"
         );
         assert!(dev.ok("gate show hooks").contains("tripped, next probe"));
+        assert!(dev.run(&["gate", "release", "hooks", "--key", ""]).2.contains("add --breaker"));
         assert_eq!(dev.json(release)["outcome"], outcome);
         dev.ok(&format!("job wait {held} --timeout 60s"));
     }
     assert_eq!(dev.json("gate release hooks --breaker")["outcome"], "UNCHANGED");
+
+    // The second failure trips the key, and its run is then ready, but it is no probe for an hour.
+    dev.ok("gate set outage --breaker 2 --probe 1h");
+    let failing = ["job", "submit", "sh", "--payload", "echo refused >&2; exit 75", "--gate", "outage"];
+    dev.run(&[&failing[..], &["--wait"]].concat());
+    let held = dev.succeed(&[&failing[..], &["--retries", "1", "--backoff", "1ms", "-o", "id"]].concat());
+    let held = held.trim();
+    let shown = wait::until("the run waits for the breaker", || {
+        Some(dev.ok(&format!("job get {held}"))).filter(|shown| shown.contains("Problem:"))
+    });
+    assert!(!shown.lines().any(|line| line.ends_with("last error")), "{shown}");
+    dev.ok(&format!("job cancel {held}"));
 }
 
 fn debounce_needs_a_task_id(dev: &DevCluster) {
