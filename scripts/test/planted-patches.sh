@@ -39,7 +39,7 @@ check_patch() {
     [[ ${#commands[@]} -gt 0 && ${#commands[@]} -eq ${#patterns[@]} ]] || fail "$patch needs pairs of 'Command:' and 'Expect:' lines"
     git apply --check "$patch" || fail "$patch does not apply; make its change again and save the new diff"
     for command in "${commands[@]}"; do
-        [[ $command != "cargo test "* ]] || grep -rqF --include='*.rs' "fn ${command##* }()" src ||
+        [[ $command != "cargo test "* ]] || grep -rqF --include='*.rs' "fn ${command##* }(" src ||
             fail "the test ${command##* } does not exist in src; correct the 'Command:' line of $patch"
     done
     [[ -z $(header Guarantee) ]] || entry="| $entry | $(header Guarantee) | $(header LTS) | $suite | $(header Checker) |"
