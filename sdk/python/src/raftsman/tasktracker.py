@@ -98,6 +98,7 @@ class TaskTracker(Worker):
     @overload
     def __init__(self, node_group: str = "default", *, slots: int, **settings: Unpack[_Settings]) -> None: ...
     @_aliases.keyword_aliases(slots="concurrency")
+    @_aliases.none_if_omitted("drain_timeout", "pool")
     @_guesses.explain_keywords(_guesses.WORKER)
     def __init__(
         self,
@@ -106,11 +107,11 @@ class TaskTracker(Worker):
         identity: str | None = None,
         concurrency: int | None = None,
         results_dir: str | os.PathLike[str] | None = None,
-        drain_timeout: float | None = None,
+        drain_timeout: float = 25.0,
         access: Access | None = None,
         blocked_max: int | None = None,
         labels: Mapping[str, str] | None = None,
-        pool: Literal["threads", "processes"] | None = None,
+        pool: Literal["threads", "processes"] = "threads",
         max_jobs_per_child: int | None = None,
         max_memory_per_child: int | str | None = None,
         register_schedules: bool = True,

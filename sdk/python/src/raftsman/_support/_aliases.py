@@ -1,4 +1,4 @@
-"""Keeps the released names of renamed keyword arguments working."""
+"""Keeps the released names and defaults of keyword arguments."""
 
 from __future__ import annotations
 
@@ -25,6 +25,22 @@ def keyword_aliases(**aliases: str) -> Callable[[Callable[..., T]], Callable[...
                         raise TypeError(f"{function.__qualname__}() got both {new} and its alias {old}; pass only {new}")
                     kwargs[new] = kwargs.pop(old)
             return function(*args, **kwargs)
+
+        return call
+
+    return decorate
+
+
+def none_if_omitted(*names: str) -> Callable[[Callable[..., T]], Callable[..., T]]:
+    """Passes None for these keywords if the caller omits them, so that the function can tell a default from an explicit value.
+
+    The signature keeps the defaults that a release has published.
+    """
+
+    def decorate(function: Callable[..., T]) -> Callable[..., T]:
+        @functools.wraps(function)
+        def call(*args: Any, **kwargs: Any) -> T:
+            return function(*args, **{**dict.fromkeys(names), **kwargs})
 
         return call
 
