@@ -39,9 +39,10 @@ const EXAMPLES = {
   debounced: { debounce: '1h', debounce_max: '2h', on_conflict: 'REPLACE' },
   limited: {
     gate: 'a', gate_key: 'acme', declares_gate: true, gate_mode: 'run', gate_concurrency: '2', gate_total_concurrency: '4', gate_rate: '5/s',
-    gate_burst: '2', gate_total_rate: '50/s', gate_total_burst: '7',
+    gate_burst: '2', gate_total_rate: '50/s', gate_total_burst: '7', gate_breaker: '5', gate_probe: '1s..1m', gate_give_up_after: '1h',
   },
   ordered: { gate: 'b', declares_gate: true, gate_mode: 'halting' },
+  secret: { payload: 'link', secret_payload: true },
 }
 
 const form = ['basics', 'settings'].map((part) => readFileSync(new URL(`components/job-form-${part}.js`, CONSOLE), 'utf8')).join('')

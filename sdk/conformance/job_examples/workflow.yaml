@@ -27,7 +27,8 @@ steps:
     items_from: first
     parallel: 2
     tolerate: 1
-    gate: {name: c, key_from_item: true, limits: {rate: 5/s, burst: 2, total_rate: 50/s, total_burst: 7, hold: run}}
+    gate: {name: c, key_from_item: true, limits: {rate: 5/s, burst: 2, total_rate: 50/s, total_burst: 7, hold: run,
+      breaker: {failures: 5, probe: 1s..1m, give_up_after: 1h}}}
   - {name: shards, kind: k, after: first, shards: 2, gate: {name: d, limits: {ordered: true, halt_on_failure: true}}}
   - {name: auto, kind: k, after: first, auto_shards: true}
   - {name: everywhere, kind: k, after: first, broadcast: true}
