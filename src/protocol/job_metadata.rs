@@ -64,6 +64,12 @@ impl pb::Job {
         matches!(&self.schedule, Some(pb::job::Schedule::Repeat(repeat)) if repeat.count_runs())
     }
 
+    /// Returns whether a success closes the job's earlier failures, which needs feature level 19.
+    #[doc(hidden)]
+    pub fn closes_failures_on_success(&self) -> bool {
+        self.close_failures() == pb::CloseFailures::OnSuccess
+    }
+
     /// Returns whether some runs of the job send a report.
     #[doc(hidden)]
     pub fn sends_reports(&self) -> bool {

@@ -1,5 +1,5 @@
 //! The metadata that a job receives about its execution, as environment variables (shell runner) or headers
-//! (HTTP runner). A test checks that docs/guides/tasktracker.md shows the same table.
+//! (HTTP runner). A test checks that docs/reference/workers.md shows the same table.
 //!
 //! Released names never change. A field that has no value for a job is omitted. Params are not in the table,
 //! because the submitter chooses their names.
@@ -166,8 +166,8 @@ mod tests {
             format!("| `{}` | `{}` | {} |\n", field.variable, field.header, field.description)
         };
         let table: String = METADATA_FIELDS.iter().map(row).collect();
-        let page = include_str!("../../docs/guides/tasktracker.md");
-        assert!(page.contains(&table), "docs/guides/tasktracker.md must contain this table:\n{table}");
+        let page = include_str!("../../docs/reference/workers.md");
+        assert!(page.contains(&table), "docs/reference/workers.md must contain this table:\n{table}");
     }
 
     #[test]
