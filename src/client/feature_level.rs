@@ -3,7 +3,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-use raftsman_domain::level::SECRET_PAYLOADS;
+use raftsman_domain::level::{SECRET_PAYLOADS, V0_1_3};
 use raftsman_protocol::gate::{BREAKERS, BREAKERS_LEVEL, GATE_FIELDS, declares_breaker, uses_gate_fields};
 use raftsman_protocol::pb::cluster_service_client::ClusterServiceClient;
 use raftsman_protocol::pb::schedule_service_client::ScheduleServiceClient;
@@ -44,6 +44,9 @@ pub(super) fn level_of_job(job: &pb::Job) -> Option<u32> {
     if job.secret_payload() {
         return Some(SECRET_PAYLOADS);
     }
+    if job.closes_failures_on_success() {
+        return Some(V0_1_3);
+    }
     if declares_breaker(job) {
         return Some(BREAKERS_LEVEL);
     }
@@ -70,7 +73,9 @@ pub(super) fn level_of_jobs(jobs: &[pb::Job]) -> Option<u32> {
 /// Returns the error for a request that needs a level that [`level_of_job`] returned.
 pub(super) fn unsupported(needed: u32) -> RpcError {
     match needed {
-        SECRET_PAYLOADS.. => level_too_low(&format!("{} and {BREAKERS}", pb::Job::SECRET_PAYLOADS)),
+        SECRET_PAYLOADS.. => {
+            level_too_low(&format!("close_failures, {} and {BREAKERS}", pb::Job::SECRET_PAYLOADS))
+        }
         pb::Job::LEVEL_18 => level_too_low(pb::Job::LEVEL_18_FIELDS),
         CHECKPOINTS.. => level_too_low(pb::Job::CHECKPOINT_FIELDS),
         pb::Job::HEALTH_LEVEL => level_too_low(pb::Job::HEALTH_FIELDS),
@@ -112,6 +117,9 @@ impl JobClient {
     pub(super) async fn require_update_support(&self, values: &pb::Job) -> Result<(), ClientError> {
         if values.secret_payload() {
             return self.require_feature_level(SECRET_PAYLOADS, pb::Job::SECRET_PAYLOADS).await;
+        }
+        if values.closes_failures_on_success() {
+            return self.require_feature_level(V0_1_3, "close_failures").await;
         }
         if declares_breaker(values) {
             return self.require_feature_level(BREAKERS_LEVEL, BREAKERS).await;

@@ -16,8 +16,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{
-    CalendarName, Debounce, FanOut, JobGate, Labels, Millis, NotifyPolicy, Owner, Parent, ReportOn, Route,
-    SpawnTarget, Tag, Timestamp, Workflow,
+    CalendarName, CloseFailures, Debounce, FanOut, JobGate, Labels, Millis, NotifyPolicy, Owner, Parent,
+    ReportOn, Route, SpawnTarget, Tag, Timestamp, Workflow,
 };
 
 /// A set of tagged fields. Declare one with [`extension!`].
@@ -487,4 +487,8 @@ job_fields! {
     /// Whether only the executing TaskTracker receives the payloads of the job, of its steps and of its triggers.
     [tag 125, level 19, patch 125, inherit All, metadata true]
     secret_payload: bool = false,
+
+    /// What closes the failures of a schedule.
+    [tag 160, level 19, patch 160, inherit None, metadata true]
+    close_failures: CloseFailures = CloseFailures::Manually,
 }

@@ -9,9 +9,9 @@ use std::collections::BTreeSet;
 use raftsman_domain::extension::{JobExtension, Sparse};
 use raftsman_domain::workflow::WORKFLOW_KIND;
 use raftsman_domain::{
-    Backoff, ContentType, CronSchedule, DstRule, FieldError, JobSpec, Kind, Millis, MisfirePolicy, NodeGroup,
-    NotifyPolicy, OnConflict, Owner, PRIORITY_DEFAULT, RepeatSchedule, ReportOn, RetryPolicy, Schedule,
-    SecretParams, Tag, TaskId, Timestamp, TraceContext, limits,
+    Backoff, CloseFailures, ContentType, CronSchedule, DstRule, FieldError, JobSpec, Kind, Millis,
+    MisfirePolicy, NodeGroup, NotifyPolicy, OnConflict, Owner, PRIORITY_DEFAULT, RepeatSchedule, ReportOn,
+    RetryPolicy, Schedule, SecretParams, Tag, TaskId, Timestamp, TraceContext, limits,
 };
 
 use super::convert::{octet_stream, read_enum};
@@ -71,6 +71,7 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
         at_most_once,
         secret_payload,
         payload_withheld,
+        close_failures,
         // `take_extension` and `gate::read_fields` have read the remaining fields.
         steps: _,
         on_failure: _,
@@ -153,6 +154,9 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
     }
     if secret_payload == Some(true) {
         spec.extension.secret_payload = true;
+    }
+    if self::close_failures(close_failures, &mut violations) == CloseFailures::OnSuccess {
+        spec.extension.close_failures = CloseFailures::OnSuccess;
     }
     if continues && matches!(spec.schedule, Schedule::Repeat(_)) && !spec.is_on_demand() {
         spec.extension.keeps_position = true;
@@ -353,6 +357,14 @@ fn report_on(number: Option<i32>, violations: &mut Violations) -> Option<ReportO
     }
 }
 
+fn close_failures(number: Option<i32>, violations: &mut Violations) -> CloseFailures {
+    let read = read_enum::<pb::CloseFailures>("close_failures", number.unwrap_or_default());
+    match violations.unwrap_or_record(read, || pb::CloseFailures::Manually) {
+        pb::CloseFailures::Unspecified | pb::CloseFailures::Manually => CloseFailures::Manually,
+        pb::CloseFailures::OnSuccess => CloseFailures::OnSuccess,
+    }
+}
+
 fn notify_policy(notify: pb::NotifyPolicy, violations: &mut Violations) -> NotifyPolicy {
     let default = NotifyPolicy::default();
     let failures_in_a_row = notify.failures_in_a_row.map_or(default.failures_in_a_row, |count| {
@@ -400,6 +412,7 @@ impl pb::Job {
             fixed_delay,
             count_runs,
             secret_payload,
+            close_failures,
             // `extension_to_pb` and `gate::write_fields` convert these fields.
             workflow: _,
             sharding: _,
@@ -451,6 +464,8 @@ impl pb::Job {
             on_demand: on_demand.then_some(true),
             at_most_once: at_most_once.then_some(true),
             secret_payload: secret_payload.then_some(true),
+            close_failures: (*close_failures != CloseFailures::Manually)
+                .then(|| pb::CloseFailures::from(*close_failures).into()),
             ..workflow_fields
         };
         if let Some(pb::job::Schedule::Repeat(repeat)) = &mut job.schedule {
@@ -478,6 +493,15 @@ impl From<NotifyPolicy> for pb::NotifyPolicy {
             no_success_for: notify.no_success_for.map(duration),
             finish_within: None,
             report_on: None,
+        }
+    }
+}
+
+impl From<CloseFailures> for pb::CloseFailures {
+    fn from(policy: CloseFailures) -> pb::CloseFailures {
+        match policy {
+            CloseFailures::Manually => pb::CloseFailures::Manually,
+            CloseFailures::OnSuccess => pb::CloseFailures::OnSuccess,
         }
     }
 }

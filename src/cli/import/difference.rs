@@ -43,6 +43,7 @@ pub(super) fn difference(stored: &pb::StoredJob, wanted: &pb::Job) -> Option<Not
         sharding,
         at_most_once,
         notify,
+        close_failures,
         on_demand: _,
         // Only cron schedules are compared, through `cron`.
         schedule: _,
@@ -104,6 +105,8 @@ pub(super) fn difference(stored: &pb::StoredJob, wanted: &pb::Job) -> Option<Not
         ("end_time", spec.end_time != *end_time),
         ("spread", spec.spread != *spread),
         ("at_most_once", spec.at_most_once() != at_most_once.unwrap_or_default()),
+        // An operator may have set this, and an import that does not ask for it leaves that alone.
+        ("close_failures", close_failures.is_some() && spec.close_failures != *close_failures),
     ];
     let names: Vec<&str> = fields.into_iter().filter_map(|(name, differs)| differs.then_some(name)).collect();
     (!names.is_empty()).then(|| {

@@ -117,6 +117,7 @@ fn without_defaults(mut job: pb::Job) -> pb::Job {
     }
     clear(&mut job.at_most_once, Some(false));
     clear(&mut job.secret_payload, Some(false));
+    clear(&mut job.close_failures, Some(pb::CloseFailures::Manually.into()));
     clear_retry_defaults(&mut job.retry, &mut job.steps);
     clear_gate_defaults(&mut job.gate, &mut job.steps);
     if !job.steps.is_empty() {

@@ -31,6 +31,10 @@ impl JobSpec {
             let problem = "applies only to repeat jobs; remove it from this job";
             errors.push(FieldError::new("repeat.count_runs", problem));
         }
+        if self.closes_failures_on_success() && (!self.is_periodic() || self.is_on_demand()) {
+            let problem = "applies only to cron and repeat jobs; remove it from this job";
+            errors.push(FieldError::new("close_failures", problem));
+        }
         let periodic_fields = [
             ("start_time", fields.start.is_some()),
             ("end_time", fields.end.is_some()),
@@ -47,6 +51,11 @@ impl JobSpec {
         if let Some(spread) = fields.spread.filter(|spread| !(1..=SPREAD_MS_MAX).contains(&spread.get())) {
             errors.push(FieldError::new("spread", format!("is {spread}; must be between 1ms and 24 hours")));
         }
+    }
+
+    /// Whether the success of a scheduled run closes the failures of earlier ones.
+    pub fn closes_failures_on_success(&self) -> bool {
+        self.extension.close_failures == crate::CloseFailures::OnSuccess
     }
 
     /// Whether each run executes once on every eligible TaskTracker.

@@ -251,6 +251,9 @@ pub struct Job {
     /// the stored payloads in their place, or fails if there are none. A submit with it is rejected.
     #[prost(bool, optional, tag = "53")]
     pub payload_withheld: ::core::option::Option<bool>,
+    /// What closes the failures of a cron or repeat job. Defaults to MANUALLY. Requires feature level 19.
+    #[prost(enumeration = "CloseFailures", optional, tag = "54")]
+    pub close_failures: ::core::option::Option<i32>,
     /// The schedule. Defaults to `real_time`.
     #[prost(oneof = "job::Schedule", tags = "8, 9, 10, 11, 12")]
     pub schedule: ::core::option::Option<job::Schedule>,
@@ -887,6 +890,40 @@ impl OnFailure {
             "ON_FAILURE_UNSPECIFIED" => Some(Self::Unspecified),
             "ON_FAILURE_CONTINUE" => Some(Self::Continue),
             "ON_FAILURE_STOP" => Some(Self::Stop),
+            _ => None,
+        }
+    }
+}
+/// What closes the failures of a schedule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum CloseFailures {
+    /// Unspecified. Treated as MANUALLY.
+    Unspecified = 0,
+    /// A failure stays open until a retry or a backfill does its work, or a person dismisses it.
+    Manually = 1,
+    /// The success of a scheduled run also closes the failures of earlier scheduled runs. Unknown outcomes and the failures
+    /// of triggers, manual retries and backfills stay open.
+    OnSuccess = 2,
+}
+impl CloseFailures {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "CLOSE_FAILURES_UNSPECIFIED",
+            Self::Manually => "CLOSE_FAILURES_MANUALLY",
+            Self::OnSuccess => "CLOSE_FAILURES_ON_SUCCESS",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "CLOSE_FAILURES_UNSPECIFIED" => Some(Self::Unspecified),
+            "CLOSE_FAILURES_MANUALLY" => Some(Self::Manually),
+            "CLOSE_FAILURES_ON_SUCCESS" => Some(Self::OnSuccess),
             _ => None,
         }
     }
@@ -2809,6 +2846,10 @@ pub struct Run {
     /// The runner's short text about its current work, which it reported with `progress`. Empty if there is none.
     #[prost(string, tag = "37")]
     pub progress_message: ::prost::alloc::string::String,
+    /// The `failure_group` of the run's failure, as in Problem. Only ListJobs returns it, with `open_failures` or
+    /// `failure_group`.
+    #[prost(string, tag = "38")]
+    pub failure_group: ::prost::alloc::string::String,
 }
 /// The progress that a runner reports.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -16501,6 +16542,10 @@ pub struct ListProblemsRequest {
     /// `node_group`, `job_id`, `rule` and `failure_group`. 0 describes all problems.
     #[prost(uint32, tag = "4")]
     pub described_max: u32,
+    /// If true, the open failures of schedules that have succeeded since are in `recovered` and not in `problems`. Unknown
+    /// outcomes stay in `problems`.
+    #[prost(bool, tag = "5")]
+    pub separate_recovered: bool,
 }
 /// Response message for ScheduleService.ListProblems.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -16514,7 +16559,7 @@ pub struct ListProblemsResponse {
     /// The log position and cluster time at which the data was read.
     #[prost(message, optional, tag = "3")]
     pub read: ::core::option::Option<ReadMark>,
-    /// The number of open failures, whatever the requested code is. It is a lower bound if `incomplete` is set.
+    /// The number of open failures, whatever the requested code is. It is a lower bound if `open_failures_incomplete` is set.
     #[prost(uint64, tag = "4")]
     pub open_failures: u64,
     /// The number of problems with the code `awaiting_approval`, including those that are not listed.
@@ -16523,12 +16568,27 @@ pub struct ListProblemsResponse {
     /// True if a limit of the search was reached, so that `approvals` is a lower bound. It implies `incomplete`.
     #[prost(bool, tag = "6")]
     pub search_incomplete: bool,
+    /// With `separate_recovered`: at most 1,000 problems with the code `failed_earlier`, the most recent failure first. Their
+    /// advice is to dismiss them. `described_max` applies to this list separately.
+    #[prost(message, repeated, tag = "7")]
+    pub recovered: ::prost::alloc::vec::Vec<Problem>,
+    /// With `separate_recovered`: the number of schedules that have such problems, including those that are not listed.
+    #[prost(uint32, tag = "8")]
+    pub recovered_schedules: u32,
+    /// True if there may be further problems than those in `recovered`.
+    #[prost(bool, tag = "9")]
+    pub recovered_incomplete: bool,
+    /// True if a limit has kept older failures from being counted, so that `open_failures` and the `runs` of the problems
+    /// that stand for failures are lower bounds. It implies `search_incomplete`.
+    #[prost(bool, tag = "10")]
+    pub open_failures_incomplete: bool,
 }
 /// Response message for ScheduleService.ListSchedules.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListSchedulesResponse {
-    /// One page of schedules. The server examines 10,000 periodic jobs at a time, and orders each such group
-    /// separately. A page can be short or empty even if more pages follow; check `next_page_token`.
+    /// One page of schedules. In the order HEALTH, the failing and overdue jobs of the whole cluster come first. Apart from
+    /// that, the server examines 10,000 periodic jobs at a time, and orders each such group separately.
+    /// A page can be short or empty even if more pages follow; check `next_page_token`.
     #[prost(message, repeated, tag = "1")]
     pub schedules: ::prost::alloc::vec::Vec<ScheduleStatus>,
     /// The `page_token` for the next page. Empty if this is the last page.

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use raftsman_domain::extension::FieldVisitor;
 use raftsman_domain::{
-    Actor, BackfillOrigin, CalendarName, Debounce, FanOut, JobGate, JobPatch, JobSpec, Labels, Millis,
-    NotifyPolicy, Owner, Parent, ReportOn, Route, SpawnTarget, Tag, Timestamp, Workflow,
+    Actor, BackfillOrigin, CalendarName, CloseFailures, Debounce, FanOut, JobGate, JobPatch, JobSpec, Labels,
+    Millis, NotifyPolicy, Owner, Parent, ReportOn, Route, SpawnTarget, Tag, Timestamp, Workflow,
 };
 use serde_json::{Map, Value, json};
 
@@ -75,7 +75,7 @@ macro_rules! export_formats {
 }
 
 export_formats! {
-    bool, i32, i64, u32, u64, String, CalendarName, Labels, Owner, ReportOn, Vec<Tag> => |value| Some(json!(value));
+    bool, i32, i64, u32, u64, String, CalendarName, CloseFailures, Labels, Owner, ReportOn, Vec<Tag> => |value| Some(json!(value));
     Timestamp => |at| Some(json!(text(at)));
     NotifyPolicy => |policy| Some(log_job_set_json::notify_policy(*policy));
     Arc<Workflow> => |workflow| Some(log_workflow_json::workflow(workflow));
@@ -105,7 +105,7 @@ mod tests {
             "labels": {}, "sticky_key": null, "may_spawn": [], "gate": null, "calendar": null, "shift": 0,
             "start": null, "end": null, "spread_ms": 2000, "finish_within_ms": null,
             "at_most_once": false, "fixed_delay": false, "count_runs": false, "report_on": null,
-            "secret_payload": false,
+            "secret_payload": false, "close_failures": "manually",
         });
         assert_eq!(Value::Object(patch_fields(&JobPatch::restoring(&spec))), expected);
     }

@@ -54,6 +54,9 @@ pub(crate) async fn submit(
     if request.jobs.iter().any(uses_gate_fields) {
         require_level(tracker, level::GATES, GATE_FIELDS)?;
     }
+    if request.jobs.iter().any(pb::Job::closes_failures_on_success) {
+        require_level(tracker, level::V0_1_3, "close_failures")?;
+    }
     if request.jobs.iter().any(pb::Job::secret_payload) {
         require_level(tracker, level::SECRET_PAYLOADS, pb::Job::SECRET_PAYLOADS)?;
     }

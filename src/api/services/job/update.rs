@@ -52,6 +52,9 @@ pub(crate) async fn update(
     if paths.contains("secret_params") {
         require_level(tracker, level::AUDIT, "secret params")?;
     }
+    if paths.contains("close_failures") && values.closes_failures_on_success() {
+        require_level(tracker, level::V0_1_3, "close_failures")?;
+    }
     if paths.contains("secret_payload") && values.secret_payload() {
         require_level(tracker, level::SECRET_PAYLOADS, pb::Job::SECRET_PAYLOADS)?;
     }

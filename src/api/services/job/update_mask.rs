@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use raftsman_domain::extension::PatchExtension;
 use raftsman_domain::{
-    FieldError, JobPatch, JobSpec, JobType, PatchError, Schedule, SchedulePatch, Timestamp,
+    CloseFailures, FieldError, JobPatch, JobSpec, JobType, PatchError, Schedule, SchedulePatch, Timestamp,
 };
 use raftsman_protocol::{parse_job, pb};
 use tonic::Status;
@@ -81,6 +81,7 @@ mask_paths! {
         "notify.report_on",
         at_most_once,
         secret_payload,
+        close_failures,
     ];
 
     /// The paths that need feature level 9. Each of `shards`, `auto_shards` and `broadcast` replaces the job's sharding.
@@ -190,6 +191,10 @@ pub(super) fn patch(
     patch.extension.count_runs.take_if(|new| !*new && !current.extension.count_runs);
     patch.extension.at_most_once.take_if(|new| !*new && !current.extension.at_most_once);
     patch.extension.secret_payload.take_if(|new| !*new && !current.extension.secret_payload);
+    patch
+        .extension
+        .close_failures
+        .take_if(|new| *new == CloseFailures::Manually && !current.closes_failures_on_success());
     // The patch may hold stored payloads, which must stay secret even if another update lifts the flag first.
     if current.extension.secret_payload && (patch.payload.is_some() || patch.extension.workflow.is_some()) {
         patch.extension.secret_payload.get_or_insert(true);
@@ -394,6 +399,7 @@ fn patch_of_paths(spec: &JobSpec, paths: &BTreeSet<String>) -> JobPatch {
             report_on: part("notify", "report_on").then_some(spec.extension.report_on),
             at_most_once: has("at_most_once").then_some(spec.extension.at_most_once),
             secret_payload: has("secret_payload").then_some(spec.extension.secret_payload),
+            close_failures: has("close_failures").then_some(spec.extension.close_failures),
             fixed_delay: part("repeat", "fixed_delay").then_some(spec.extension.fixed_delay),
             count_runs: part("repeat", "count_runs").then_some(spec.extension.count_runs),
         },
@@ -547,8 +553,8 @@ mod tests {
             paths(vec![path.to_owned()]).expect_err("the path is not updatable").message().to_owned()
         });
         expect_test::expect![[r#"
-            update_mask.nonsense: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, repeat.fixed_delay, repeat.count_runs, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, notify.finish_within, notify.report_on, at_most_once, secret_payload, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread
-            update_mask.: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, repeat.fixed_delay, repeat.count_runs, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, notify.finish_within, notify.report_on, at_most_once, secret_payload, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread"#]].assert_eq(&messages.join("\n"));
+            update_mask.nonsense: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, repeat.fixed_delay, repeat.count_runs, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, notify.finish_within, notify.report_on, at_most_once, secret_payload, close_failures, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread
+            update_mask.: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, repeat.fixed_delay, repeat.count_runs, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, notify.finish_within, notify.report_on, at_most_once, secret_payload, close_failures, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread"#]].assert_eq(&messages.join("\n"));
     }
 
     #[test]

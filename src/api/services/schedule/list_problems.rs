@@ -17,7 +17,7 @@ pub(super) async fn list_problems(
     tracker: &JobTracker,
     request: Request<pb::ListProblemsRequest>,
 ) -> Result<pb::ListProblemsResponse, Status> {
-    let pb::ListProblemsRequest { node_group, code, consistency, described_max } = request.get_ref();
+    let pb::ListProblemsRequest { node_group, code, consistency, described_max, .. } = request.get_ref();
     let mut scope = CallerContext::scope();
     if !node_group.is_empty() {
         middleware::check_group(tracker, &request, node_group)?;
@@ -49,7 +49,7 @@ pub(super) async fn list_problems(
             open_failures: found.open_failures,
             approvals: u32::try_from(found.problems.iter().filter(is_approval).count()).unwrap_or(u32::MAX),
             search_incomplete: found.is_incomplete,
-            read: None,
+            ..pb::ListProblemsResponse::default()
         })
     };
     let (response, read) = read_rows(tracker, *consistency, note, read).await?;

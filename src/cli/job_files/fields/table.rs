@@ -84,6 +84,7 @@ pub(in crate::job_files) const JOB: Section = Section { message: "Job", fields: 
     field("notify.no_success_for", r#"cron: "@daily", notify: {no_success_for: 26h}"#),
     field("notify.finish_within", r#"cron: "@daily", notify: {finish_within: 4h}"#),
     field("notify.report_on", "notify: {report_on: output}"),
+    field("close_failures", "every: 5m, close_failures: on_success"),
     field("need_feedback", "need_feedback: true, submit_node_group: shop"),
     field("submit_node_group", "need_feedback: true, submit_node_group: shop"),
     field("steps", "steps: [{name: build, command: make}, {name: test, after: build, command: make test}]"),

@@ -116,6 +116,7 @@ table! {
     finish_within             [  -      -       -     -  ]
     at_most_once              [  -      -       -     -  ]
     secret_payload            [  -      -       -     -  ]
+    close_failures            [  -      -       -     -  ]
 }
 
 table! {

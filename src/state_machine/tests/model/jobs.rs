@@ -84,6 +84,7 @@ impl Model {
         same.extension.tags.clone_from(&old.extension.tags);
         same.extension.notify = old.extension.notify;
         same.extension.report_on = old.extension.report_on;
+        same.extension.close_failures = old.extension.close_failures;
         self.level >= COMPOSITION && self.is_unchanged(id, &same)
     }
 

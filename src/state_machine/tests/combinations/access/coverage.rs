@@ -103,6 +103,7 @@ pub(super) fn describe(job: &JobSpec) -> String {
         fixed_delay: _,
         count_runs: _,
         secret_payload: _,
+        close_failures: _,
     } = &**extension;
     format!("{schedule:?}, on demand: {on_demand}{}", describe_steps(workflow.as_deref(), "\n  "))
 }

@@ -261,6 +261,8 @@ fn random_job(dice: &mut Dice) -> JobSpec {
         finish_within: None,
         // This writes only the queues of targets, and the random test of job sets varies it.
         report_on: None,
+        // This changes only finished runs, and the random test of job sets varies it.
+        close_failures: raftsman_domain::CloseFailures::Manually,
         // `check` sets these, because they depend on the feature level.
         at_most_once: false,
         secret_payload: false,
