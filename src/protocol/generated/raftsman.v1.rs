@@ -16525,6 +16525,10 @@ pub struct ListSchedulesRequest {
     /// The order of the results. Defaults to HEALTH.
     #[prost(enumeration = "ScheduleOrder", tag = "11")]
     pub order: i32,
+    /// Restricts the results to these jobs, at most 1,000. They are looked up directly. A JobTracker that does not support
+    /// feature level 19 ignores this field.
+    #[prost(string, repeated, tag = "12")]
+    pub job_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Request message for ScheduleService.ListProblems.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
