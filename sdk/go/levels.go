@@ -38,6 +38,7 @@ var (
 
 	putScheduleFeature   = feature{level: 19, name: "Schedules.Put"}
 	secretPayloadFeature = feature{level: 19, name: "SecretPayload"}
+	closeFailuresFeature = feature{level: 19, name: "CloseFailures"}
 	breakersFeature      = feature{level: 19, name: "breakers"}
 	cancelWaitingFeature = feature{level: 19, name: "CancelWaiting"}
 	logCursorFeature     = feature{level: 19, name: "LogsAfter"}
@@ -48,6 +49,9 @@ var (
 func requiredFeature(job object) feature {
 	if _, isUsed := job["secret_payload"]; isUsed {
 		return secretPayloadFeature
+	}
+	if _, isUsed := job["close_failures"]; isUsed {
+		return closeFailuresFeature
 	}
 	gate, _ := job["gate"].(object)
 	if limits, _ := gate["limits"].(*GateLimits); limits != nil && limits.Breaker != nil {

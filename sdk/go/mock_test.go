@@ -186,6 +186,9 @@ func TestNewerFieldsWaitForTheFeatureLevel(t *testing.T) {
 			submit(raftsman.Options{AtMostOnce: true, Notify: &raftsman.Notify{ReportOn: raftsman.ReportOnOutput}}),
 			submit(raftsman.Options{Workflow: &raftsman.Workflow{Steps: []raftsman.Step{{Name: "n", Kind: "raftsman.http"}}}}),
 		},
+		19: {
+			submit(raftsman.Options{Repeat: &raftsman.Repeat{Interval: time.Hour}, CloseFailures: raftsman.CloseOnSuccess}),
+		},
 	} {
 		level.Store(int32(required - 1))
 		for _, call := range calls {

@@ -61,6 +61,8 @@ type Options struct {
 	Misfire Misfire
 	// MisfireAfter is how late an occurrence may be before Misfire applies. Default: one minute.
 	MisfireAfter time.Duration
+	// CloseFailures is what closes the failures of a cron or repeat job. Default: [CloseManually].
+	CloseFailures CloseFailures
 	// Debounce merges the submits that have the same TaskID into one run.
 	Debounce *Debounce
 
@@ -207,6 +209,15 @@ const (
 	ReportOnOutput  ReportOn = "OUTPUT"  // Each run that has written to its log, whether or not it succeeds.
 )
 
+// CloseFailures is what closes the failures of a schedule.
+type CloseFailures string
+
+// The ways in which the failures of a schedule are closed.
+const (
+	CloseManually  CloseFailures = "MANUALLY"   // A retry, a backfill or a dismissal closes them.
+	CloseOnSuccess CloseFailures = "ON_SUCCESS" // The success of a later scheduled run does too, unless their outcome is unknown.
+)
+
 // merged applies overrides field by field, in order.
 func (o Options) merged(overrides ...Options) Options {
 	for _, override := range overrides {
@@ -239,7 +250,8 @@ func (o Options) encode() (object, error) {
 		set("start_deadline", o.StartDeadline).set("labels", o.Labels).set("sticky_key", o.StickyKey).set("may_spawn", o.MaySpawn).
 		set("need_feedback", o.FeedbackGroup != "").set("submit_node_group", firstOf(o.FeedbackGroup, o.SubmitterGroup)).
 		set("description", o.Description).set("owner", o.Owner).set("tags", o.Tags).set("on_demand", o.OnDemand).
-		set("at_most_once", o.AtMostOnce).set("secret_payload", o.SecretPayload || o.Workflow.hasSecretStep())
+		set("at_most_once", o.AtMostOnce).set("secret_payload", o.SecretPayload || o.Workflow.hasSecretStep()).
+		set("close_failures", o.CloseFailures)
 	cron := CronSchedule{DST: o.DST, Calendar: o.Calendar, Shift: o.Shift}
 	if o.Cron != nil {
 		cron.Cron = *o.Cron

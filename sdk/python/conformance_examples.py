@@ -71,6 +71,7 @@ def _scheduled_jobs() -> list[Job]:
             allow_overlap=True,
             misfire=3,
             misfire_after=120,
+            close_failures="ON_SUCCESS",
             start_time=tomorrow,
             end_time=tomorrow + timedelta(days=200),
             spread="10 min",

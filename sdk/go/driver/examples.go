@@ -54,7 +54,7 @@ func exampleOptions(nodeGroup string) map[string]r.Options {
 			},
 		},
 		"repeat":    {Repeat: &r.Repeat{Interval: time.Hour, Count: 5, First: tomorrow}, Misfire: r.MisfireCatchUp(3)},
-		"late":      {Repeat: &r.Repeat{Interval: time.Hour}, Misfire: r.MisfireRunOnce},
+		"late":      {Repeat: &r.Repeat{Interval: time.Hour}, Misfire: r.MisfireRunOnce, CloseFailures: r.CloseOnSuccess},
 		"pausing":   {Repeat: &r.Repeat{Interval: time.Hour, FixedDelay: true, CountRuns: true}, AtMostOnce: true},
 		"shards":    {FanOut: r.FanOut{Shards: 3, Parallel: 2, Tolerate: 1}},
 		"auto":      {FanOut: r.FanOut{AutoShards: true}},

@@ -93,6 +93,10 @@ def test_reports_need_their_feature_level() -> None:
     assert levels == [18, 18, 0]
 
 
+def test_closing_failures_needs_its_feature_level() -> None:
+    assert _level_of(encode_options({"every": 60, "close_failures": "ON_SUCCESS"})) == 19
+
+
 def test_approvers_imply_an_approval() -> None:
     job = encode_options({"steps": Steps().then(None, name="ok", approvers=("ann",)), "notify_finish_within": 2})
     assert job["steps"] == [{"name": "ok", "approval": True, "approvers": ["ann"]}]

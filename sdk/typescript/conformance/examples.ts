@@ -69,7 +69,7 @@ export async function submitExamples(client: JobClient, nodeGroup: string): Prom
     },
     { every: { interval: "1h", count: 5, firstTime: inDays(1) }, misfire: "SKIP" },
     { every: "1h", misfire: "RUN_ONCE_LATE" },
-    { every: { interval: "1h", fixedDelay: true, countRuns: true }, atMostOnce: true },
+    { every: { interval: "1h", fixedDelay: true, countRuns: true }, atMostOnce: true, closeFailures: "ON_SUCCESS" },
     { shards: 4, parallel: 2, tolerate: 1 },
     { onDemand: true },
     { shards: "auto" },

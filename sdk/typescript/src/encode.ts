@@ -38,6 +38,7 @@ const JOB_ENCODERS: Encoders<JobOptions> = {
   allowOverlap: (allow) => ({ rely_on_previous_cycle: !allow }),
   misfire: (rule) => ({ misfire: typeof rule === "number" ? { catch_up: rule } : rule && { [rule.toLowerCase()]: {} } }),
   misfireAfter: (after) => ({ misfire_after: duration(after) }),
+  closeFailures: (close_failures) => ({ close_failures }),
   retries: (retries_max) => ({ retry: { retries_max } }),
   backoff: (delay) => ({ retry: delay && typeof delay === "object" ? { exponential: message(delay) } : { fixed: duration(delay) } }),
   timeout: (timeout) => ({ run_timeout: duration(timeout) }),

@@ -47,6 +47,8 @@ export interface JobOptions {
   misfire?: "RUN_ONCE_LATE" | "SKIP" | number;
   /** How late an occurrence must be to count as missed. Defaults to 60 seconds. */
   misfireAfter?: Duration;
+  /** With `ON_SUCCESS`, the success of a scheduled run closes the failures of earlier ones. Defaults to `MANUALLY`. */
+  closeFailures?: "MANUALLY" | "ON_SUCCESS";
 
   /** The maximum number of retries after the first attempt. Defaults to 0. */
   retries?: number;

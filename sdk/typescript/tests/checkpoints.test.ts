@@ -162,6 +162,7 @@ describe("at most once and fixed delay", { concurrency: true }, () => {
     const calls = [
       ...options.map((each) => client.submit(task, undefined, each)),
       client.submit(task, undefined, { notify: { reportOn: "OUTPUT" } }),
+      client.submit(task, undefined, { every: 1000, closeFailures: "ON_SUCCESS" }),
       job.retry({ fromStart: true }),
       job.signal("go"),
       job.checkpoints(),

@@ -97,6 +97,8 @@ class JobOptions(TypedDict, total=False):
     """The policy for missed scheduled times: run the latest one (the default), skip them all, or run the latest N."""
     misfire_after: Duration
     """How late a scheduled time must be to count as missed. Defaults to 60 seconds."""
+    close_failures: Literal["MANUALLY", "ON_SUCCESS"]
+    """With `ON_SUCCESS`, the success of a scheduled run closes the failures of earlier ones. Defaults to `MANUALLY`."""
 
     feedback: str
     """The JobClient node group that receives the result of each run. See `JobClient.listen`."""
@@ -280,6 +282,8 @@ def encode_options(options: JobOptions, kind: object = None) -> dict[str, Any]:
         job["trace"] = {name: values[name] for name in ("traceparent", "tracestate") if values.get(name)}
     if "allow_overlap" in values:
         job["rely_on_previous_cycle"] = not values["allow_overlap"]
+    if "close_failures" in values:
+        job["close_failures"] = values["close_failures"]
     if "misfire" in values:
         rule = values["misfire"]
         job["misfire"] = {"catch_up": rule} if isinstance(rule, int) else {rule.lower(): {}}

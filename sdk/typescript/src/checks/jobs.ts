@@ -74,6 +74,7 @@ export const JOB_CHECKS: is.Checks<JobOptions> = is.allNullable({
   allowOverlap: is.boolean,
   misfire: is.integerOr("RUN_ONCE_LATE", "SKIP"),
   misfireAfter: is.duration,
+  closeFailures: is.string,
   retries: is.integer,
   backoff: is.objectOf<ExponentialBackoff>({ initial: is.duration, max: is.duration, jitterPercent: is.integer }, is.duration),
   timeout: is.duration,

@@ -22,6 +22,7 @@ export const POSITIONS: Feature = { level: 18, name: "declared schedules that ke
 const COUNT_RUNS: Feature = { level: 18, name: "countRuns" };
 const URL_JOBS: Feature = { level: 18, name: "jobs that call a URL" };
 const SECRET_PAYLOADS: Feature = { level: 19, name: "secret payloads", isStrict: true };
+const CLOSE_FAILURES: Feature = { level: 19, name: "closeFailures" };
 export const BREAKERS: Feature = { level: 19, name: "breakers" };
 export const EDITED_SCHEDULES: Feature = { level: 19, name: "calls of schedules.put" };
 export const CANCEL_WAITING: Feature = { level: 19, name: "calls of cancelWaiting" };
@@ -35,6 +36,7 @@ const GATE_FIELDS = ["gate", "debounce", "start_time", "end_time", "spread"];
 /** Returns the newest feature that encoded jobs or steps use. */
 export function featureOf(jobs: readonly Fields[]): Feature | undefined {
   if (jobs.some((job) => job.secret_payload !== undefined)) return SECRET_PAYLOADS;
+  if (jobs.some((job) => job.close_failures !== undefined)) return CLOSE_FAILURES;
   if (jobs.some(hasBreaker)) return BREAKERS;
   if (jobs.some(callsUrl)) return URL_JOBS;
   if (jobs.some(sendsReports)) return REPORTS;

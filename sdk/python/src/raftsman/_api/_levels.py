@@ -40,7 +40,7 @@ _PLAIN_FIELDS = frozenset(
 )
 #: The features of each level, for error messages.
 _FEATURES = {
-    V0_1_3_LEVEL: "secret_payload, breakers and schedules.put",
+    V0_1_3_LEVEL: "close_failures, secret_payload, breakers and schedules.put",
     URL_JOBS_LEVEL: "jobs that call a URL, count_runs and notify_report_on",
     CHECKPOINTS_LEVEL: "at_most_once, fixed_delay, signal steps and from_start",
     HEALTH_LEVEL: "approvers and notify_finish_within",
@@ -141,7 +141,7 @@ def _level_of(job: dict[str, Any]) -> int:
 
 def uses_v0_1_3_fields(job: dict[str, Any]) -> bool:
     """Returns whether an encoded job requires `V0_1_3_LEVEL`."""
-    return "secret_payload" in job or declares_breaker(job)
+    return "secret_payload" in job or "close_failures" in job or declares_breaker(job)
 
 
 def declares_breaker(job: dict[str, Any]) -> bool:

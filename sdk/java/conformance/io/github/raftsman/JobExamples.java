@@ -27,6 +27,7 @@ final class JobExamples {
                         .shift(1)
                         .misfire(0)
                         .misfireAfter(HOUR)
+                        .closeFailures(CloseFailures.ON_SUCCESS)
                         .startTime(FUTURE.minus(Duration.ofDays(365)))
                         .endTime(FUTURE)
                         .spread(MINUTE),

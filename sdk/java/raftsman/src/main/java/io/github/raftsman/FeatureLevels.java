@@ -37,6 +37,7 @@ final class FeatureLevels {
     /** Returns whether a job or step, or a step nested in it, requires {@link #V0_1_3}. */
     static boolean usesLevel19Fields(Map<String, Object> job) {
         return Boolean.TRUE.equals(job.get("secret_payload"))
+                || job.containsKey("close_failures")
                 || Json.object(Json.object(job, "gate"), "limits").get("breaker") != null
                 || Json.objects(job, "steps").stream().anyMatch(FeatureLevels::usesLevel19Fields);
     }

@@ -528,6 +528,17 @@ public final class Job {
     }
 
     /**
+     * Sets what closes the failures of a cron or repeat job. Default: {@link CloseFailures#MANUALLY}. Requires feature
+     * level 19.
+     *
+     * @param policy whether the success of a scheduled run closes the failures of earlier ones
+     * @return a modified copy
+     */
+    public Job closeFailures(CloseFailures policy) {
+        return with("close_failures", policy.name());
+    }
+
+    /**
      * Sets the behavior when the node group already has an active job with the same task id. Default:
      * {@link OnConflict#IGNORE}.
      *

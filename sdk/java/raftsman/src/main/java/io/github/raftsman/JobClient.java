@@ -543,7 +543,7 @@ public final class JobClient implements AutoCloseable {
     private static String featuresOf(int level) {
         switch (level) {
             case FeatureLevels.V0_1_3:
-                return "secretPayload and breakers";
+                return "closeFailures, secretPayload and breakers";
             case FeatureLevels.URL_JOBS:
                 return "jobs that call a URL, countRuns and notifyReportOn";
             case FeatureLevels.CHECKPOINTS:

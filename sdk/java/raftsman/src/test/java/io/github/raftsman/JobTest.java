@@ -62,6 +62,13 @@ class JobTest {
     }
 
     @Test
+    void closingFailuresNeedsItsFeatureLevel() {
+        Job job = Job.changes().closeFailures(CloseFailures.ON_SUCCESS);
+        assertEquals("{\"close_failures\":\"ON_SUCCESS\"}", job.toJson());
+        assertTrue(FeatureLevels.usesLevel19Fields(job.json()));
+    }
+
+    @Test
     void nestedStepThatCallsAUrlRequiresItsFeatureLevel() {
         Step nested = Step.nested("outer", Step.of("call", "raftsman.http"));
         Job job = Job.changes().steps(Collections.singletonList(nested));
