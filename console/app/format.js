@@ -24,6 +24,16 @@ function loadZone(chosen) {
 /** The time zone in which all times are shown and entered. `chosen` is empty while it follows the browser. */
 export const zone = signal(loadZone(localStorage.getItem(ZONE_KEY) ?? ''))
 
+/** The time zone of a job, while a page shows its times in that zone instead of the chosen one. */
+const pageZone = signal(/** @type {ReturnType<typeof loadZone> | undefined} */ (undefined))
+const shownZone = () => pageZone.value ?? zone.value
+
+/** Shows all times in this zone, until the returned function is called. @param {string} name */
+export function overrideZone(name) {
+  pageZone.value = loadZone(name)
+  return () => void (pageZone.value = undefined)
+}
+
 /** @param {string} name */
 export function chooseZone(name) {
   localStorage.setItem(ZONE_KEY, name)
@@ -31,7 +41,7 @@ export function chooseZone(name) {
 }
 
 /** The offset from UTC at a time, such as `+08:00`. @param {number} at */
-const offsetText = (at) => zone.value.offsets.format(at).split('GMT')[1] || '+00:00'
+const offsetText = (at) => shownZone().offsets.format(at).split('GMT')[1] || '+00:00'
 
 /** @param {number} at */
 function offsetMs(at) {
@@ -67,11 +77,11 @@ export const timeOfDay = (at, seconds = true) =>
     minute: '2-digit',
     second: seconds ? '2-digit' : undefined,
     hourCycle: 'h23',
-    timeZone: zone.value.name,
+    timeZone: shownZone().name,
   })
 
 /** @param {string | number} at */
-export const dateTime = (at, timeZone = zone.value.name) =>
+export const dateTime = (at, timeZone = shownZone().name) =>
   new Date(at).toLocaleString(language(), {
     dateStyle: 'medium',
     timeStyle: 'medium',
@@ -80,7 +90,7 @@ export const dateTime = (at, timeZone = zone.value.name) =>
   })
 
 /** @param {number} at */
-export const dateOnly = (at) => new Date(at).toLocaleDateString(language(), { timeZone: zone.value.name })
+export const dateOnly = (at) => new Date(at).toLocaleDateString(language(), { timeZone: shownZone().name })
 
 /**
  * Parses the value of a datetime-local input. A repeated time means its first occurrence, and a missing one is moved forward. A text
@@ -120,8 +130,9 @@ export function lastNight(now) {
   return { from: at(-1, '18:00'), to: at(0, '09:00') }
 }
 
-/** Names the chosen time zone, such as `Asia/Shanghai (UTC+08:00)`. */
-export const zoneLabel = () => (zone.value.name === 'UTC' ? 'UTC' : `${zone.value.name} (UTC${offsetText(Date.now())})`)
+/** Names the time zone of the page, such as `Asia/Shanghai (UTC+08:00)`. @param {number} [at] */
+export const zoneLabel = (at = Date.now()) =>
+  shownZone().name === 'UTC' ? 'UTC' : `${shownZone().name} (UTC${offsetText(at)})`
 
 const UNIT_MS = /** @type {Record<string, number>} */ ({
   ms: 1,

@@ -10,7 +10,18 @@ import { caller, loginRequired } from './api.js'
 import { html } from './html.js'
 import { loadCaller } from './identity.js'
 import { jobtrackers, leadership, now, paused } from './live.js'
-import { allowedGroups, currentUrl, isGroupAllowed, navigate, path, queryParam, urlWith, viewedGroup } from './route.js'
+import {
+  allowedGroups,
+  currentUrl,
+  isGroupAllowed,
+  navigate,
+  pageRunId,
+  path,
+  queryParam,
+  runUrl,
+  urlWith,
+  viewedGroup,
+} from './route.js'
 import { BROWSER_ZONE, chooseZone, duration, zone, zoneLabel, zoneNames } from './format.js'
 import { initLanguage, language, LANGUAGES, setLanguage, t } from './i18n.js'
 
@@ -38,6 +49,7 @@ const PAGES = [
   ['/cluster', () => import('../pages/cluster.js')],
 ]
 const OVERVIEW = /** @type {typeof PAGES[0]} */ (['/', () => import('../pages/overview.js')])
+const RUN_PAGE = /** @type {typeof PAGES[0]} */ (['/jobs/', () => import('../pages/run-detail.js'), '/jobs'])
 const MENU_GROUPS = /** @type {const} */ ([
   ['watch', ['overview', 'alarms', 'logs', 'monitor']],
   ['work', ['jobs', 'schedules', 'calendars', 'gates', 'feedback']],
@@ -56,10 +68,12 @@ const denialReason = (name) =>
   (name === 'access' && missingPermission('ADMINISTER')) ||
   (CLUSTER_PAGES.has(name) && missingClusterAccess())
 
-const pageOf = (/** @type {string} */ pathname) =>
-  pathname === '/'
-    ? OVERVIEW
-    : PAGES.find(([start]) => pathname === start || pathname.startsWith(start.endsWith('/') ? start : `${start}/`))
+function currentPage() {
+  const pathname = path.value
+  if (pathname === '/') return OVERVIEW
+  if (pageRunId.value) return RUN_PAGE
+  return PAGES.find(([start]) => pathname === start || pathname.startsWith(start.endsWith('/') ? start : `${start}/`))
+}
 
 const THEME_KEY = 'raftsman.theme'
 const theme = signal(localStorage.getItem(THEME_KEY) ?? 'auto')
@@ -90,7 +104,7 @@ function loadPageStyles() {
 }
 
 function Page() {
-  const page = pageOf(path.value)
+  const page = currentPage()
   const [loaded, setLoaded] = useState(
     /** @type {{page?: (typeof PAGES)[number], content?: import('preact').FunctionComponent, failed?: boolean}} */ ({}),
   )
@@ -185,12 +199,9 @@ function OutageBanner() {
 
 /** Returns the URL that finds a job ID, run ID or task ID. @param {string} text */
 function searchUrl(text) {
-  const id = text.match(/^(\d+\.\d+)(\/\d+)?$/)
-  return id
-    ? `/jobs/${id[1]}${id[2] ? `?open=${encodeURIComponent(text)}` : ''}`
-    : text
-      ? `/jobs?task=${encodeURIComponent(text)}`
-      : '/jobs'
+  if (/^\d+\.\d+\/\d+$/.test(text)) return runUrl(text)
+  if (/^\d+\.\d+$/.test(text)) return `/jobs/${text}`
+  return text ? `/jobs?task=${encodeURIComponent(text)}` : '/jobs'
 }
 
 function Search() {
@@ -308,7 +319,7 @@ async function askForZone() {
 }
 
 function Menu() {
-  const page = pageOf(path.value)
+  const page = currentPage()
   const current = page?.[2] ?? page?.[0]
   /** @param {(typeof MENU)[number]} name */
   const link = (name) => {
@@ -417,7 +428,7 @@ document.addEventListener('keydown', (event) => {
   }
 })
 
-pageOf(path.peek())?.[1]()
+currentPage()?.[1]()
 const languageLoaded = initLanguage()
 loadCaller(() => {
   navigate(currentUrl.peek(), { replace: true })
@@ -429,5 +440,5 @@ render(html`<${App} />`, /** @type {HTMLElement} */ (document.getElementById('ap
 // Prefetch all pages and their lazy parts, because this JobTracker may be down by the time that they are needed.
 setTimeout(() => {
   const parts = [import('../components/activity.js'), import('../components/problem-action.js')]
-  Promise.allSettled([...parts, loadPageStyles(), ...PAGES.map(([, load]) => load())])
+  Promise.allSettled([...parts, loadPageStyles(), ...[RUN_PAGE, ...PAGES].map(([, load]) => load())])
 }, 1500)

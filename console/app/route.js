@@ -5,10 +5,10 @@ import { caller, PREFIX, queryString } from './api.js'
 /** @param {Location | HTMLAnchorElement} address */
 const relativeUrl = ({ pathname, search }) => pathname.slice(PREFIX.length) + search
 
-/** Returns the URL that opens a run with its log. @param {string} id such as `42.0/3` */
-export const runUrl = (id) => `/jobs/${id.split('/')[0]}?open=${encodeURIComponent(id)}`
+/** Returns the URL of a run's page. @param {string} id such as `42.0/3` */
+export const runUrl = (id) => `/jobs/${id.replace('/', '/runs/')}`
 
-/** Returns the browser's URL, after it rewrites a run link from a notification: `/jobs/42.0?run=3`, which may also follow a `#`. */
+/** Returns the browser's URL, after it rewrites the run link of an older release's alert: `/jobs/42.0?run=3`, also after a `#`. */
 function readLocation() {
   const url = location.hash.startsWith('#/jobs/') ? location.hash.slice(1) : relativeUrl(location)
   const [, job, run] = url.match(/^\/jobs\/(\d+\.\d+)\?run=(\d+)$/) ?? []
@@ -30,6 +30,23 @@ const query = computed(() => new URLSearchParams(currentUrl.value.split('?')[1] 
 
 /** Returns a query parameter, or an empty string if it is absent. @param {string} name */
 export const queryParam = (name) => query.value.get(name) ?? ''
+
+/** The ID of the run whose page this is, or an empty string on other pages. */
+export const pageRunId = computed(
+  () => /^\/jobs\/([^/]+)\/runs\/([^/]+)\/?$/.exec(path.value)?.slice(1).join('/') ?? '',
+)
+
+/** The run that the page shows: its own, or the one that is open on a job's page. */
+export const shownRunId = () => pageRunId.value || queryParam('open')
+
+/**
+ * Returns the URL that shows a run of the current job, on the same kind of page.
+ * @param {string} id @param {Record<string, string | undefined>} changes of the query parameters
+ */
+export const urlWithRun = (id, changes) =>
+  pageRunId.value
+    ? runUrl(id) + queryString({ ...Object.fromEntries(query.value), ...changes })
+    : urlWith({ open: id, ...changes })
 
 /**
  * Returns the current URL with these query parameters changed. An empty value removes its parameter.

@@ -68,12 +68,6 @@ export function Activity() {
   ])
   return html`${filter}
     <${LoadError} error=${error} stale=${true} />
-    ${data.groups
-      .filter((group) => group.paused)
-      .map(
-        (group) =>
-          html`<a class="banner warn" href="/groups"><b>${t('group.paused', { name: group.name })}</b> ${group.paused.reason}</a>`,
-      )}
     ${
       !sum((counts) => counts.submitted) &&
       html`<${Card}>

@@ -2,29 +2,36 @@
 // and a page reload.
 import { signal } from '@preact/signals'
 import { useLayoutEffect, useState } from 'preact/hooks'
-import { newIdempotencyKey, write } from '../app/api.js'
+import { newIdempotencyKey, queryString, write } from '../app/api.js'
 import { html } from '../app/html.js'
 import { writeCount } from '../app/live.js'
+import { queryParam } from '../app/route.js'
 import { number } from '../app/format.js'
 import { t } from '../app/i18n.js'
 import { cancelLabel, DESTRUCTIVE_ACTIONS, rejectionText, RUN_ACTIONS } from './job-actions.js'
 import { Copy } from './code.js'
 import { Button } from './permissions.js'
 import { dryRun, mergePlans, Plan, PlanPreview } from './plan.js'
-import { BULK_STATE_KEY, bulkProgress, confirm, errorDetails, notify, reasonField } from './notifications.js'
+import { BULK_STATE_KEY, bulkProgress, confirm, errorDetails, notify, perform, reasonField } from './notifications.js'
 import { checkInputSearched } from './job-search.js'
+import { confirmPause } from './pause-actions.js'
 import { JobTargets } from './bulk-targets.js'
 
 /** @typedef {import('./job-actions.js').ActionName} ActionName */
 /**
- * @typedef {{name: ActionName, reason: string, key: string, began: number, of: number, asked: number, refused:
- *   Record<string, string[]>, halted?: string, warned?: import('./plan.js').PlanData}} BulkState
+ * @typedef {{name: ActionName, reason: string, by?: string, end?: {time: string}, key: string, began: number, of: number, asked: number,
+ *   batch?: number, refused: Record<string, string[]>, unselected?: number, repeats?: boolean, halted?: string,
+ *   warned?: import('./plan.js').PlanData}} BulkState
  * The progress of a bulk action, as stored in sessionStorage. `of` is the number of targets, and `asked` the number already processed.
- * `key` and `asked` form each batch's idempotency key, so no batch is applied twice. `refused` lists the rejected IDs by reason.
+ * `key` and `asked` form each batch's idempotency key, so no batch is applied twice. `refused` lists the rejected IDs by reason,
+ * including the `unselected` matches that are not among the targets. `repeats` is set if starting anew would repeat work.
  * `halted` is the reason that the action has stopped. `warned` holds the warnings of the responses.
  */
 
-const BATCH_SIZE = 250
+/** The most that one request may name. */
+const BATCH_SIZE = 1000
+/** An action that an older release has started keeps its batches, because they are part of its idempotency keys. */
+const OLDER_BATCH_SIZE = 250
 /** The maximum number of IDs shown for each rejection reason. */
 const SHOWN_IDS_MAX = 200
 
@@ -39,12 +46,15 @@ const state = signal(null)
 /** @type {string[]} */
 let ids = []
 let running = false
+let selecting = false
+/** Whether the action is too large for the storage. */
+const isUnsaved = signal(false)
 
 /**
  * Returns the IDs that currently match a filter. `more` is true if the matches exceed the selection limit.
- * @param {import('../app/api.js').Query} filter @returns {Promise<{ids: string[], more?: boolean}>}
+ * @param {import('../app/api.js').Query} filter @param {{act?: string, page_token?: string}} [page] selects one page for an action instead
  */
-export async function selectMatching(filter) {
+export async function selectMatching(filter, page) {
   const nested = /** @type {Record<string, unknown>} */ ({})
   for (const [name, value] of Object.entries(filter)) {
     const [field, subfield] = name.split('.')
@@ -52,9 +62,60 @@ export async function selectMatching(filter) {
     if (subfield) nested[field] = { .../** @type {object | undefined} */ (nested[field]), [subfield]: value }
     else nested[field] = value
   }
-  const selection = await write('/v1/jobs/select', nested)
+  const selection = await write(/** @type {'/v1/jobs/select'} */ (`/v1/jobs/select${queryString(page)}`), nested)
   checkInputSearched(filter, selection)
   return selection
+}
+
+/** Orders job and run IDs as they were submitted. @param {string[]} unsorted */
+const inSubmitOrder = (unsorted) =>
+  unsorted
+    .map((id) => ({ id, parts: id.split(/[./]/).map(Number) }))
+    .sort(({ parts: a }, { parts: b }) => a[0] - b[0] || a[1] - b[1] || (a[2] ?? 0) - (b[2] ?? 0))
+    .map(({ id }) => id)
+
+/**
+ * Selects everything that matches one of the filters, however much that is. Jobs that are submitted meanwhile are left out.
+ * @param {ActionName} name @param {import('../app/api.js').Query[]} filters @param {(count: number) => void} onProgress
+ */
+async function selectTargets(name, filters, onProgress) {
+  /** @type {Set<string>} */
+  const found = new Set()
+  /** @type {Map<string, Api<'RefusedAct'>>} */
+  const refused = new Map()
+  let [pages, isTruncated] = [0, false]
+  for (const filter of filters) {
+    let page_token = ''
+    do {
+      if (pages++) onProgress(found.size)
+      const page = await selectMatching(filter, { act: name.toUpperCase(), page_token })
+      for (const id of page.ids ?? []) found.add(id)
+      for (const rejection of page.refused ?? []) refused.set(rejection.id, rejection)
+      page_token = page.next_page_token
+      // A JobTracker of an older release has no further pages.
+      isTruncated ||= page.more && !page_token
+    } while (page_token)
+  }
+  return { ids: pages > 1 ? inSubmitOrder([...found]) : [...found], refused: [...refused.values()], isTruncated }
+}
+
+/**
+ * Selects the targets of an action, and then asks for their confirmation.
+ * @param {ActionName} name @param {import('../app/api.js').Query[]} filters
+ * @param {{onStart?: () => void, cause?: Content, emptyText?: string}} options
+ */
+export async function startOnMatching(name, filters, { emptyText = t('bulk.none'), ...options }) {
+  if (running || selecting) return notify('warn', t('bulk.busy'))
+  selecting = true
+  const found = await perform(
+    t(`job.action.${name}`),
+    (report) => selectTargets(name, filters, (count) => report(t('bulk.selecting', { count: number(count) }))),
+    ({ ids }) => (ids.length ? null : { tone: 'warn', text: emptyText }),
+  )
+  selecting = false
+  if (!found) return
+  if (found.isTruncated) notify('warn', t('select.truncated', { count: number(found.ids.length) }))
+  if (found.ids.length) await startBulkAction(name, found.ids, { ...options, refused: found.refused })
 }
 
 /**
@@ -66,20 +127,42 @@ function save() {
   try {
     sessionStorage.setItem(IDS_KEY, ids.join(' '))
     sessionStorage.setItem(BULK_STATE_KEY, JSON.stringify(state.peek()))
+    isUnsaved.value = false
   } catch {
-    // Without storage, the action still runs as long as the page stays open.
+    // The action still runs as long as the page stays open. An earlier state must not be resumed with these targets.
+    isUnsaved.value = true
+    forget()
   }
 }
 addEventListener('pagehide', save)
 
 function clear() {
   state.value = null
+  forget()
+}
+
+function forget() {
   sessionStorage.removeItem(IDS_KEY)
   sessionStorage.removeItem(BULK_STATE_KEY)
 }
 
-/** @param {ActionName} name @param {string[]} selected @param {() => void} onStart @param {Content} [cause] what the targets share */
-export async function startBulkAction(name, selected, onStart, cause) {
+/** Adds rejections to those that are listed by reason. @param {ActionName} name @param {BulkState['refused']} known @param {Api<'RefusedAct'>[]} [added] */
+function withRejections(name, known, added = []) {
+  const all = { ...known }
+  for (const rejection of added) {
+    const reason = rejectionText(name, rejection)
+    all[reason] ??= []
+    all[reason].push(rejection.id)
+  }
+  return all
+}
+
+/**
+ * @param {ActionName} name @param {string[]} selected
+ * @param {{onStart?: () => void, cause?: Content, refused?: Api<'RefusedAct'>[]}} options `cause` is what the targets share, and
+ *   `refused` are the matches that the selection has left out
+ */
+async function startBulkAction(name, selected, { onStart, cause, refused = [] }) {
   if (running) return notify('warn', t('bulk.busy'))
   // An action on whole jobs targets each job once, even if several of its runs are selected.
   const targets = RUN_ACTIONS.has(name) ? selected : [...new Set(selected.map((id) => id.split('/')[0]))]
@@ -89,30 +172,36 @@ export async function startBulkAction(name, selected, onStart, cause) {
   const text = html`${affectsWholeJobs && html`<strong>${t('bulk.whole.jobs')}</strong> `}${t(`bulk.effect.${name}`)}`
   // An action that stops work may be urgent, so it does not wait for the plan of a large selection.
   const body = html`${cause}<${JobTargets} ids=${targets} />
+    ${refused.length > 0 && html`<p>${t('bulk.refused', { count: number(refused.length) })}</p>`}
     <${PlanPreview}
       load=${(/** @type {AbortSignal} */ signal) => planBatches(name, targets, signal)}
       optional=${name === 'suspend' || DESTRUCTIVE_ACTIONS.has(name)} />
     <small class="muted">${t('confirm.background')}</small>`
-  const confirmed = await confirm({
+  const dialog = {
     title: t(RUN_ACTIONS.has(name) ? 'confirm.runs' : 'confirm.jobs', { action, count }),
     text,
     body,
-    fields: [reasonField()],
     action,
     cancelLabel: cancelLabel(name),
     destructive: DESTRUCTIVE_ACTIONS.has(name),
-  })
+  }
+  /** @type {Partial<BulkState> | null} */
+  const confirmed = await (name === 'suspend' ? confirmPause(dialog) : confirm({ ...dialog, fields: [reasonField()] }))
   if (!confirmed || running) return
-  onStart()
+  onStart?.()
   ids = targets
   state.value = {
     name,
-    reason: confirmed.reason,
+    reason: '',
+    ...confirmed,
     key: newIdempotencyKey(),
     began: Date.now(),
     of: ids.length,
     asked: 0,
-    refused: {},
+    batch: BATCH_SIZE,
+    refused: withRejections(name, {}, refused),
+    unselected: refused.length,
+    repeats: name === 'trigger' || (name === 'retry' && queryParam('queue') === 'FINISHED'),
   }
   save()
   sendBatches()
@@ -139,21 +228,16 @@ async function sendBatches() {
   if (running) return
   running = true
   for (let current = state.value; current && !current.halted && current.asked < current.of; current = state.value) {
-    const { name, reason, key, asked: processed } = current
-    const batch = ids.slice(processed, processed + BATCH_SIZE)
+    const { name, reason, by, end, key, asked: processed, batch: size = OLDER_BATCH_SIZE } = current
+    const batch = ids.slice(processed, processed + size)
     try {
       const response = await write(
         '/v1/jobs/act',
-        { act: name.toUpperCase(), ids: batch, reason },
+        { act: name.toUpperCase(), ids: batch, reason, by, end },
         'POST',
         `${key}-${processed}`,
       )
-      const rejected = { ...current.refused }
-      for (const rejection of response.refused ?? []) {
-        const reason = rejectionText(name, rejection)
-        rejected[reason] ??= []
-        rejected[reason].push(rejection.id)
-      }
+      const rejected = withRejections(name, current.refused, response.refused)
       const warned = mergePlans(current.warned ?? {}, { warnings: response.plan?.warnings })
       if (state.value) state.value = { ...state.value, asked: processed + batch.length, refused: rejected, warned }
     } catch (error) {
@@ -170,39 +254,52 @@ async function sendBatches() {
 const rejectedCount = (progress) =>
   Object.values(progress.refused).reduce((sum, rejectedIds) => sum + rejectedIds.length, 0)
 /** @param {BulkState} progress */
+const doneCount = (progress) => progress.asked + (progress.unselected ?? 0) - rejectedCount(progress)
+/** @param {BulkState} progress */
 const summary = (progress) =>
   t('bulk.done', {
     action: t(`job.action.${progress.name}`),
-    done: number(progress.asked - rejectedCount(progress)),
+    done: number(doneCount(progress)),
     total: number(progress.of),
   })
 
 /**
  * The selection of one view: tab, filters and page. It is empty in any other view, and after a return to this one.
  * @param {string} view @param {string} [loaded] the view whose rows are on the screen, which lags while the next one loads
- * @returns {[Set<string>, (keys: Set<string>) => void]}
+ * @returns {[Set<string>, (keys: Set<string>, matching?: import('../app/api.js').Query) => void, import('../app/api.js').Query | undefined]}
+ *   `matching` is the filter, if more jobs match it than the keys can hold
  */
 export function useSelection(view, loaded) {
-  const [selection, setSelection] = useState(/** @type {{view?: string, keys: Set<string>} | null} */ (null))
+  const [selection, setSelection] = useState(
+    /** @type {{view?: string, keys: Set<string>, matching?: import('../app/api.js').Query} | null} */ (null),
+  )
   useLayoutEffect(() => setSelection(null), [view])
-  return [selection?.view === view ? selection.keys : new Set(), (keys) => setSelection({ view: loaded, keys })]
+  const current = selection?.view === view ? selection : undefined
+  return [
+    current?.keys ?? new Set(),
+    (keys, matching) => setSelection({ view: loaded, keys, matching }),
+    current?.matching,
+  ]
 }
 
 /**
  * The toolbar with the actions for the selected rows.
- * @param {{selected: Set<string>, names: ActionName[], onClear: () => void, children?: Content}} props
+ * @param {{selected: Set<string>, matching?: import('../app/api.js').Query, names: ActionName[], onClear: () => void, children?: Content}} props
  */
 export const SelectionBar = ({
   selected,
+  matching,
   names,
   onClear,
   children,
 }) => html`<div class="selection-bar" role="region" aria-label=${t('selection')}>
-  <strong>${t('selection.count', { count: number(selected.size) })}</strong>${children}
-  ${names.map(
-    (name) =>
-      html`<${Button} needs="SUBMIT" onClick=${() => startBulkAction(name, [...selected], onClear)}>${t(`job.action.${name}`)}<//>`,
-  )}
+  <strong>${t(matching ? 'selection.matching' : 'selection.count', { count: number(selected.size) })}</strong>${children}
+  ${names.map((name) => {
+    const options = { onStart: onClear }
+    const start = () =>
+      matching ? startOnMatching(name, [matching], options) : startBulkAction(name, [...selected], options)
+    return html`<${Button} needs="SUBMIT" onClick=${start}>${t(`job.action.${name}`)}<//>`
+  })}
   <button type="button" class="ghost" onClick=${onClear}>${t('clear')}</button>
 </div>`
 
@@ -233,6 +330,8 @@ function BulkProgress() {
         ${current.halted} ${t('bulk.remaining', { count: number(current.of - current.asked) })}
       </p>`
     }
+    ${!finished && current.halted && current.repeats && html`<p>${t('bulk.repeat', { count: number(doneCount(current)) })}</p>`}
+    ${!finished && isUnsaved.value && html`<p>${t('bulk.unsaved')}</p>`}
     <${Plan} plan=${current.warned ?? {}} />
     ${Object.entries(current.refused).map(
       ([reason, rejectedIds]) =>

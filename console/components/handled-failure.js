@@ -9,8 +9,8 @@ import { hasFailed } from './run-timeline.js'
 /** Whether the run has failed, and was retried or dismissed. @param {Api<'Run'>} [run] */
 export const isHandled = (run) => hasFailed(run) && Boolean(run?.retried_by || run?.dismissed)
 
-/** @param {{job: Api<'StoredJob'>, run: Api<'Run'>, runs: Api<'Run'>[]}} props */
-export function HandledFailure({ job, run, runs }) {
+/** @param {Api<'StoredJob'>} job @param {Api<'Run'>} run @param {Api<'Run'>[]} runs those among which its retries are found */
+export function describeHandled(job, run, runs) {
   // A retry can have been retried too. One that is not on this page of the history has no state.
   let retry = /** @type {Partial<Api<'Run'>>} */ (run)
   while (retry.retried_by) {
@@ -23,14 +23,23 @@ export function HandledFailure({ job, run, runs }) {
     : retry.state === 'SUCCEEDED'
       ? t('handled.succeeded', values)
       : t(retry.state ? 'handled.retry.state' : 'handled.retried', values)
-  // The job's preview does not show the input that replaced it for one run.
+  return { title, retryId: retry === run ? undefined : retry.run_id }
+}
+
+/** The job's preview does not show the input that replaced it for one run. @param {Api<'StoredJob'>} job @param {Api<'Run'>} run */
+export function namedForRun(job, run) {
   const params = Object.entries(run.overrides?.params ?? {}).map((param) => param.join('='))
-  const named = run.overrides || job.run?.overrides ? { ...job, input_preview: params.join(' ') } : job
+  return run.overrides || job.run?.overrides ? { ...job, input_preview: params.join(' ') } : job
+}
+
+/** @param {{job: Api<'StoredJob'>, run: Api<'Run'>, runs: Api<'Run'>[]}} props */
+export function HandledFailure({ job, run, runs }) {
+  const { title, retryId } = describeHandled(job, run, runs)
   return html`<div class="banner job-problem">
     <div>
       <p><b>${title}</b></p>
-      ${!run.has_steps && html`<${Failure} failure=${run} job=${named} />`}
-      ${retry !== run && retry.run_id && html`<p class="links"><a href=${runUrl(retry.run_id)}>${t('explain.related', values)}</a></p>`}
+      ${!run.has_steps && html`<${Failure} failure=${run} job=${namedForRun(job, run)} />`}
+      ${retryId && html`<p class="links"><a href=${runUrl(retryId)}>${t('explain.related', { id: retryId })}</a></p>`}
     </div>
   </div>`
 }

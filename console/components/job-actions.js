@@ -8,6 +8,7 @@ import { Icon } from './common.js'
 import { Button } from './permissions.js'
 import { CheckedPlan, dryRun, isExpected, reportWarnings, writePlanned } from './plan.js'
 import { confirm, perform, reasonField } from './notifications.js'
+import { confirmPause } from './pause-actions.js'
 import { confirmRetry } from './retry-dialog.js'
 
 /** @typedef {'suspend' | 'resume' | 'trigger' | 'retry' | 'dismiss' | 'terminate' | 'cancel' | 'delete'} ActionName */
@@ -109,6 +110,7 @@ async function confirmAction({ name, id, label, advice, inRow }) {
   const dialog = { title: t('confirm.one', { action, name: label }), action }
   if (name === 'retry') return confirmRetry(id, dialog, { request: { rerun_steps: advice?.rerun } })
   if (name === 'trigger') return (await confirmTrigger({ id, label, inRow })) ? {} : null
+  if (name === 'suspend') return confirmPause({ ...dialog, text: t('confirm.suspend') })
   const destructive = DESTRUCTIVE_ACTIONS.has(name)
   if (!destructive && !advice?.needs_input) return inRow ? confirm(dialog) : {}
   return confirm({

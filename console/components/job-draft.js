@@ -20,6 +20,7 @@ import { EMPTY_REQUEST, requestDraftOf, requestPayloadOf } from './request-draft
  *   expression: string, time_zone: string, dst: string, interval: string, count: string, first: string, fixed_delay: boolean, count_runs: boolean,
  *   priority: string, retries: string, backoff: string, run_timeout: string, start_deadline: string,
  *   allow_overlap: boolean, misfire: 'once' | 'skip' | 'catch_up', catch_up: string, on_conflict: string, feedback: string, at_most_once: boolean,
+ *   close_failures: boolean,
  *   description: string, owner: string, tags: string,
  *   sharding: string, shards: string, parallel: string, tolerate: string, labels: string, sticky_key: string,
  *   on_failure: boolean, on_recovery: boolean, failures_in_a_row: string, running_longer_than: string, no_success_for: string,
@@ -63,6 +64,7 @@ export const emptyDraft = () => ({
   priority: '',
   retries: '',
   at_most_once: false,
+  close_failures: false,
   backoff: '',
   run_timeout: '',
   start_deadline: '',
@@ -184,6 +186,7 @@ export function draftOf(stored) {
     priority: spec.priority === undefined ? '' : String(spec.priority),
     retries: retry.retries_max ? String(retry.retries_max) : '',
     at_most_once: Boolean(spec.at_most_once),
+    close_failures: spec.close_failures === 'ON_SUCCESS',
     backoff: retry.exponential
       ? [retry.exponential.initial, retry.exponential.max].map(editableDuration).join('..')
       : editableDuration(retry.fixed),
@@ -326,6 +329,7 @@ function formFields(draft) {
   if (Number(draft.retries) || draft.backoff || draft.stored)
     job.retry = { retries_max: Number(draft.retries), ...backoffOf(draft.backoff) }
   if (draft.at_most_once) job.at_most_once = true
+  if (periodic && draft.close_failures) job.close_failures = 'ON_SUCCESS'
   if (draft.run_timeout) job.run_timeout = draft.run_timeout.trim()
   if (draft.start_deadline) job.start_deadline = draft.start_deadline.trim()
   if (periodic && draft.allow_overlap) job.rely_on_previous_cycle = false

@@ -25,6 +25,7 @@ const FILE_KEYS = {
   retry: 'backoff',
   run_timeout: 'timeout',
   misfire: 'misfire',
+  close_failures: 'close_failures',
   rely_on_previous_cycle: 'allow_overlap',
 }
 

@@ -97,6 +97,10 @@ function RetriesCard({ controls: { draft, bind, field, checkField }, job }) {
       </div>`
     }
     ${checkField('at_most_once', t('at.most.once'), bind('at_most_once'), t('at.most.once.hint'))}
+    ${
+      (draft.when === 'cron' || draft.when === 'repeat') &&
+      checkField('close_failures', t('close.failures'), bind('close_failures'), t('close.failures.hint'))
+    }
   <//>`
 }
 

@@ -2,7 +2,7 @@
 import { jobPath, queryString, read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
-import { queryParam, runUrl } from '../app/route.js'
+import { pageRunId, runUrl, shownRunId } from '../app/route.js'
 import { number } from '../app/format.js'
 import { errorText, t } from '../app/i18n.js'
 import { AdviceText } from './advice.js'
@@ -41,7 +41,7 @@ export function JobProblems({ problems, runs }) {
 }
 
 /** @param {Api<'Problem'>} problem */
-const isOfOtherRun = ({ run_id, child_run_id }) => run_id && !['', run_id, child_run_id].includes(queryParam('open'))
+const isOfOtherRun = ({ run_id, child_run_id }) => run_id && !['', run_id, child_run_id].includes(shownRunId())
 /** @param {Api<'Problem'>} problem */
 const isApproval = ({ advice }) => advice?.code === 'approve'
 
@@ -64,7 +64,7 @@ function Banner({ problem, run, isFolded, primary }) {
       <${AdviceText} advice=${problem.advice} />
       ${code === 'awaiting_approval' && hasAction && !isFolded && html`<${ApprovalDetails} childRunId=${problem.child_run_id} />`}
       <p class="links">
-        ${run_id && queryParam('open') !== run_id && html`<a href=${runUrl(run_id)}>${t('explain.related', { id: run_id })}</a>`}
+        ${run_id && shownRunId() !== run_id && html`<a href=${runUrl(run_id)}>${t('explain.related', { id: run_id })}</a>`}
         ${step && html`<${StepLink} runId=${run_id} name=${step} />`}
         ${problem.waiting?.gate && html`<${GateLinks} problem=${problem} />`}
         ${code === 'failed' && hasSteps && html`<${FailedSteps} runId=${run_id} />`}
@@ -88,8 +88,12 @@ function GateLinks({ problem: { node_group, child_run_id, waiting } }) {
 }
 
 /** @param {{runId: string, name: string}} props */
-const StepLink = ({ runId, name }) =>
-  html`<a href=${`/jobs/${runId.split('/')[0]}${queryString({ open: runId, step: name })}`}>${t('step.see', { name })}</a>`
+function StepLink({ runId, name }) {
+  const url = pageRunId.value
+    ? runUrl(runId) + queryString({ step: name })
+    : `/jobs/${runId.split('/')[0]}${queryString({ open: runId, step: name })}`
+  return html`<a href=${url}>${t('step.see', { name })}</a>`
+}
 
 /** Links to the steps that made a run fail. The steps card reports a failed read. @param {{runId: string}} props */
 function FailedSteps({ runId }) {

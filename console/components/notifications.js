@@ -50,7 +50,7 @@ export function errorDetails(thrown) {
 /**
  * Runs a request and reports its result in a toast. Returns `false` if the request failed.
  * @template T
- * @param {string} label such as `Pause trade` @param {() => Promise<T>} request
+ * @param {string} label such as `Pause trade` @param {(report: (progress: string) => void) => Promise<T>} request
  * @param {(response: T) => {tone: Toast['tone'], text: Content} | null} describe returns null if the page itself shows the result
  * @returns {Promise<T | false>}
  */
@@ -59,7 +59,10 @@ export async function perform(label, request, describe) {
   // Only a slow request shows a progress toast.
   const slow = setTimeout(() => notify('busy', `${label}…`, id), 300)
   try {
-    const response = await request()
+    const response = await request((progress) => {
+      clearTimeout(slow)
+      notify('busy', progress, id)
+    })
     clearTimeout(slow)
     const toast = describe(response)
     if (toast) notify(toast.tone, toast.text, id)

@@ -1,38 +1,28 @@
 // A job's runs on a timeline: how long each run waited, which TaskTracker executed it, and the outcome.
 import { useEffect, useRef } from 'preact/hooks'
-import { jobPath, queryString, readText } from '../app/api.js'
 import { html } from '../app/html.js'
-import { now, usePolling } from '../app/live.js'
+import { now } from '../app/live.js'
 import { queryParam, runUrl, setQuery } from '../app/route.js'
-import { dateTime, duration, timeOfDay } from '../app/format.js'
-import { prettyJson, rawField } from '../app/raw-json.js'
+import { duration } from '../app/format.js'
 import { enumLabel, t } from '../app/i18n.js'
 import { ActionButton } from './job-actions.js'
-import { Checkpoints, SignalButton } from './checkpoints.js'
-import { Icon, Properties, StateBadge, Table, Time } from './common.js'
-import { Code } from './code.js'
-import { errorLine } from './error-line.js'
+import { SignalButton } from './checkpoints.js'
+import { Icon, Properties, StateBadge, Time } from './common.js'
 import { Failure } from './failure.js'
-import { displayedPayload } from './job-payload.js'
 import { RunLog } from './log-run.js'
-import { zonedTime } from './schedule.js'
-import { parkedText } from './wait-reason.js'
+import {
+  Attempts,
+  attemptsOf,
+  hasEnded,
+  hasFailed,
+  RunData,
+  RunLink,
+  RunProgress,
+  runProperties,
+  timeOr,
+} from './run-parts.js'
 
-/** A request to run later is a failure if it has ended the run. @param {Api<'Run'>} run @returns {Api<'Attempt'>[]} */
-const attemptsOf = (run) =>
-  (run.attempts ?? []).map((attempt) =>
-    attempt.action === 'EXECUTE_LATER' && hasFailed(run) && attempt === run.attempts.at(-1)
-      ? { ...attempt, action: 'EXECUTE_FAILED' }
-      : attempt,
-  )
-
-/** @param {Api<'Attempt'>} attempt */
-const outcome = (attempt) =>
-  attempt.end === 'COMPLETED'
-    ? enumLabel('action', attempt.action)
-    : attempt.end === 'RECLAIMED'
-      ? `${enumLabel('end', attempt.end)}: ${enumLabel('reclaim', attempt.reclaim_reason)}`
-      : enumLabel('end', attempt.end ?? 'RUNNING')
+export { hasEnded, hasFailed }
 
 /** Returns the CSS class that colours an attempt. @param {Api<'Attempt'>} attempt */
 const tone = (attempt) =>
@@ -43,9 +33,6 @@ const tone = (attempt) =>
       : attempt.end === 'COMPLETED' && attempt.action !== 'EXECUTE_LATER'
         ? 'failed'
         : 'ready'
-
-/** @param {string | undefined} at @param {number} fallback */
-const timeOr = (at, fallback) => (at ? Date.parse(at) : fallback)
 
 /**
  * Returns a run's time range, from its scheduled time to its end, and one bar for each attempt. A run with steps has a single bar.
@@ -69,21 +56,12 @@ function timelineOf(run, currentTime) {
   return { start, end: Math.max(start, end), bars: wholeRun ? [wholeRun] : bars }
 }
 
-/** @param {{state: string}} run a job, a run or a child of a step */
-export const hasEnded = ({ state }) => !['READY', 'EXECUTING', 'WAITING', 'SUSPENDED'].includes(state)
-
-/** Returns how long a run with steps has taken, or nothing if that is unknown. @param {Api<'Run'>} run @param {number} currentTime */
+/** Returns how long a run has taken, or nothing if that is unknown. @param {Api<'Run'>} run @param {number} currentTime */
 export const runDuration = (run, currentTime) =>
   run.start_time ? Math.max(0, timeOr(run.end_time, currentTime) - Date.parse(run.start_time)) : undefined
 
-/** @param {Api<'Run'>} [run] */
-export const hasFailed = (run) => run?.state === 'FAILED' || run?.state === 'DEAD'
-
 /** Whether a run has failed or has an unknown outcome, and was neither retried nor dismissed. @param {Api<'Run'>} run */
 export const isUnresolved = (run) => (hasFailed(run) || run?.outcome_unknown) && !run.retried_by && !run.dismissed
-
-/** @param {{id: string}} props */
-const RunLink = ({ id }) => html`<a href=${runUrl(id)}>${id}</a>`
 
 /** Marks a run that is parked or has an unknown outcome. @param {{run?: Api<'Run'>}} props */
 export const RunTag = ({ run }) =>
@@ -178,51 +156,11 @@ function showSteps() {
 
 /** @param {{run: Api<'Run'>, isChild: boolean, spec: Api<'Job'>, isErrorShown: boolean, retry?: Api<'Advice'>}} props */
 function RunDetails({ run, isChild, spec, isErrorShown, retry }) {
-  const { data } = usePolling(
-    async (signal) => {
-      const text = await readText(`${jobPath(run.run_id)}/result`, { timeout: '1ms' }, signal)
-      return { result: rawField(text, ['run', 'result']), payload: displayedPayload(text, ['run', 'overrides']) }
-    },
-    [run.run_id, run.state],
-    0,
-  )
   const details = useRef(/** @type {HTMLElement | null} */ (null))
   // A link can open a run that is far down the list. The log arrives later and makes the details taller. A workflow's steps and the
   // failure's banner are above the list, and stay in view instead.
   const reveal = () => void (run.has_steps || isErrorShown || details.current?.scrollIntoView({ block: 'nearest' }))
   useEffect(reveal, [])
-  const { start, bars } = timelineOf(run, now.value)
-  const ownError = (/** @type {Api<'Attempt'>} */ row) => (row.error === run.error ? '' : row.error)
-  const attemptError = (/** @type {Api<'Attempt'>} */ row) =>
-    ownError(row)?.includes('\n')
-      ? html`<details><summary>${errorLine(row)}</summary><${Failure} failure=${row} /></details>`
-      : ownError(row) && errorLine(row)
-  const columns = [
-    {
-      label: t('execution'),
-      cell: (/** @type {Api<'Attempt'>} */ row) =>
-        html`<code title=${t('fencing.token', { number: row.execution })}>${row.execution_id}</code>`,
-    },
-    {
-      label: t('tasktracker'),
-      cell: (/** @type {Api<'Attempt'>} */ row) =>
-        html`<a href=${`/tasktrackers${queryString({ group: spec.node_group, identity: row.tasktracker })}`}>${row.tasktracker}</a>`,
-    },
-    {
-      label: t('started'),
-      class: 'time',
-      cell: (/** @type {Api<'Attempt'>} */ row) =>
-        html`<time datetime=${row.dispatch_time} title=${dateTime(row.dispatch_time)}>${timeOfDay(row.dispatch_time)}</time>`,
-    },
-    {
-      label: t('duration'),
-      class: 'number',
-      cell: (/** @type {Api<'Attempt'>} */ row) =>
-        duration(timeOr(row.end_time, now.value) - timeOr(row.dispatch_time, now.value)),
-    },
-    { label: t('outcome'), cell: (/** @type {Api<'Attempt'>} */ row) => outcome(row) },
-    run.attempts?.some(ownError) && { label: t('error'), class: 'error', cell: attemptError },
-  ]
   const final = hasEnded(run)
   return html`<div class="run-details" ref=${details}>
     ${run.outcome_unknown && html`<p class="banner warn"><b>${t('unknown.outcome')}</b> ${t('unknown.text')}</p>`}
@@ -232,53 +170,12 @@ function RunDetails({ run, isChild, spec, isErrorShown, retry }) {
       ${retry?.run_id === run.run_id && !run.has_steps && html`<${ActionButton} name="retry" id=${run.run_id} advice=${retry} />`}
       ${!final && html`<${SignalButton} runId=${run.run_id} awaited=${run.parked?.signal} />`}
       ${!isChild && isUnresolved(run) && html`<${ActionButton} name="dismiss" id=${run.run_id} />`}
+      <a href=${runUrl(run.run_id)}>${t('run.page')}</a>
     </div>
-    <${Properties} items=${[
-      [t('scheduled.time'), zonedTime(run.planned_time, spec)],
-      [t('run.wait'), bars[0] && duration(bars[0].from - start)],
-      [t('parked'), run.parked && parkedText(run.parked)],
-      [t('due'), run.state === 'WAITING' && !run.parked && run.due_time && dateTime(run.due_time)],
-      [t('finished.at'), run.end_time && zonedTime(run.end_time, spec)],
-      [t('retried.by'), run.retried_by && html`<${RunLink} id=${run.retried_by} />`],
-      [t('dismissed'), run.dismissed && t('yes')],
-      [
-        t('failure.kind'),
-        hasFailed(run) && !run.has_steps && !run.outcome_unknown && enumLabel('failure.kind', run.state),
-      ],
-      [t('retries'), run.retries || ''],
-      [t('reclaims'), run.reclaims || ''],
-      [t('parks'), run.parks || ''],
-      [t('revision'), run.revision],
-      [t('manual'), run.manual && t('yes')],
-      [t('stop.requested'), run.stop_requested && t('yes')],
-    ]} />
-    ${
-      run.progress &&
-      html`<label class="runs-progress">
-        ${t('progress')} <progress
-          max=${run.progress.total || undefined}
-          value=${run.progress.total ? run.progress.done : undefined}>
-        </progress> ${run.progress.done}
-        ${run.progress.total ? `/${run.progress.total}` : ''}
-        ${run.progress_message && html` <bdi>${run.progress_message}</bdi>`}
-      </label>`
-    }
-    ${
-      run.attempts?.length > 0 &&
-      html`<${Table}
-        label=${t('attempts')}
-        columns=${columns}
-        rows=${attemptsOf(run)}
-        keyOf=${(/** @type {Api<'Attempt'>} */ row) => row.execution} />`
-    }
-    ${run.has_checkpoints && html`<${Checkpoints} runId=${run.run_id} isActive=${!final} />`}
-    ${
-      run.overrides &&
-      html`<h3>${t('overrides')}</h3>
-        ${data?.payload !== undefined && html`<${Code} text=${data.payload} />`}
-        <${Properties} items=${Object.entries(run.overrides.params ?? {})} />`
-    }
-    ${data?.result && html`<h3>${t('result')}</h3><${Code} text=${prettyJson(data.result)} />`}
+    <${Properties} items=${runProperties(run, spec)} />
+    <${RunProgress} run=${run} />
+    ${run.attempts?.length > 0 && html`<${Attempts} run=${run} spec=${spec} />`}
+    <${RunData} run=${run} kind=${spec.kind} />
     ${run.error && !isErrorShown && html`<h3>${t('error')}</h3><${Failure} failure=${run} />`}
     ${!run.has_steps && html`<${RunLog} runId=${run.run_id} final=${final} follows=${true} onLoad=${reveal} />`}
   </div>`

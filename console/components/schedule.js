@@ -29,15 +29,18 @@ export function Schedule({ spec = {} }) {
 /** A fixed offset such as `GMT+8`. A browser knows it only as `+08:00`. */
 const OFFSET = /^(?:GMT|UTC)?([+-])(\d\d?):?(\d\d)?$/
 
-/** Formats a time in the user's time zone and, if its clock differs, in the job's own. @param {string} at @param {Api<'Job'>} spec */
-export function zonedTime(at, { cron }) {
-  const [local, jobZone] = [dateTime(at), cron?.time_zone || 'UTC']
-  const timeZone = jobZone.replace(
+/** The time zone of a cron schedule, under the name that a browser knows. @param {Api<'CronSchedule'>} [cron] */
+export const cronZone = (cron) =>
+  (cron?.time_zone || 'UTC').replace(
     OFFSET,
     (_, sign, hours, minutes = '00') => `${sign}${hours.padStart(2, '0')}:${minutes}`,
   )
+
+/** Formats a time in the user's time zone and, if its clock differs, in the job's own. @param {string} at @param {Api<'Job'>} spec */
+export function zonedTime(at, { cron }) {
+  const [local, jobZone] = [dateTime(at), cron?.time_zone || 'UTC']
   try {
-    const own = cron ? dateTime(at, timeZone) : local
+    const own = cron ? dateTime(at, cronZone(cron)) : local
     return own === local ? local : `${local} (${own} ${jobZone})`
   } catch {
     // The server can know a time zone that this browser does not.

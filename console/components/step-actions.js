@@ -3,7 +3,7 @@
 import { useRef } from 'preact/hooks'
 import { jobPath, write, runPath } from '../app/api.js'
 import { html } from '../app/html.js'
-import { setQuery } from '../app/route.js'
+import { navigate, path, urlWithRun } from '../app/route.js'
 import { t } from '../app/i18n.js'
 import { ApprovalPreview } from './approval-details.js'
 import { OlderRevision } from './explanation.js'
@@ -69,9 +69,9 @@ export function RetryButton({ name, runId, step, advice, primary }) {
         return { tone, text: html`<b>${runId}</b> ${text}` }
       },
     )
-    // The user may have left the job's page while the request was in flight.
-    if (response && response.outcome === 'ACCEPTED' && location.pathname.endsWith(`/${runId.split('/')[0]}`))
-      setQuery({ open: response.run_id, after: undefined, child: undefined })
+    // The user may have left the page while the request was in flight.
+    if (response && response.outcome === 'ACCEPTED' && path.value.split('/')[2] === runId.split('/')[0])
+      navigate(urlWithRun(response.run_id, { after: undefined, child: undefined }))
   }
   return html`<${ConfirmedButton}
     name=${name}

@@ -3,7 +3,7 @@ import { useEffect, useRef } from 'preact/hooks'
 import { jobPath, queryString, read, readText, runPath } from '../app/api.js'
 import { html } from '../app/html.js'
 import { now, usePolling } from '../app/live.js'
-import { navigate, queryParam, setQuery, urlWith } from '../app/route.js'
+import { navigate, queryParam, runUrl, setQuery, urlWithRun } from '../app/route.js'
 import { isFanOut, isNested, stepState } from '../app/steps.js'
 import { dateTime, duration, number, parseDuration } from '../app/format.js'
 import { prettyJson, rawField } from '../app/raw-json.js'
@@ -30,7 +30,7 @@ const SKIPPABLE_STATES = new Set(['FAILED', 'BLOCKED', 'CANCELLED'])
  */
 function childUrl(workflow, step, child) {
   const via = child.has_steps && isNested(step, child) ? `${workflow}/${step.name}[${child.index ?? 0}]` : ''
-  return `/jobs/${child.job_id}${queryString({ open: `${child.job_id}/0`, via })}`
+  return runUrl(`${child.job_id}/0`) + queryString({ via })
 }
 
 /** Returns the beginning of a child's result, which its workflow keeps. @param {Api<'Child'>} child */
@@ -111,7 +111,8 @@ export function StepDetails({ runId, via, status, canRetry }) {
     ${
       child
         ? html`<${ChildDetails} key=${child.job_id} child=${child} label=${step.name} isOnly=${true} />`
-        : hasChildren(status) && html`<${Children} runId=${runId} workflow=${via ?? runId} status=${status} />`
+        : hasChildren(status) &&
+          html`<h3>${t('step.children')}</h3><${Children} runId=${runId} workflow=${via ?? runId} status=${status} />`
     }
     <h3>${t('settings')}</h3>
     <${Properties} items=${[
@@ -187,10 +188,12 @@ function ChildDetails({ child, label, isOnly }) {
 
 /**
  * One page of a step's children. If any have failed, it opens with those, and with the log of the one that the step's error names.
- * @param {{runId: string, workflow: string, status: Api<'StepStatus'>}} props
+ * @param {{runId: string, workflow: string, status: Api<'StepStatus'>, isErrorShown?: boolean}} props `isErrorShown` is set if the page
+ *   already shows that child's failure; it then opens with all children, if they fit on one page
  */
-function Children({ runId, workflow, status }) {
-  const filter = queryParam('children') || (status.failed ? 'FAILED' : 'ALL')
+export function Children({ runId, workflow, status, isErrorShown }) {
+  const showsAll = !status.failed || (isErrorShown && status.total <= CHILDREN_PER_PAGE)
+  const filter = queryParam('children') || (showsAll ? 'ALL' : 'FAILED')
   const query = {
     step: status.step.name,
     filter: filter === 'ALL' ? '' : filter,
@@ -205,10 +208,9 @@ function Children({ runId, workflow, status }) {
   const counts = { ALL: status.total, ACTIVE: status.active, SUCCEEDED: status.succeeded, FAILED: status.failed }
   const blamed =
     data?.children.find(({ job_id }) => status.error?.match(/\(job ([\d.]+)\)/)?.[1] === job_id) ?? data?.children[0]
-  const open = queryParam('child') || (filter === 'FAILED' ? blamed?.job_id : '')
-  const pageUrl = (after = '') => urlWith({ open: runId, children: filter, after, child: undefined })
-  return html`<h3>${t('step.children')}</h3>
-    <${StepProgress} status=${status} />
+  const open = queryParam('child') || (filter === 'FAILED' && !isErrorShown ? blamed?.job_id : '')
+  const pageUrl = (after = '') => urlWithRun(runId, { children: filter, after, child: undefined })
+  return html`<${StepProgress} status=${status} />
     <div class="segments" role="group" aria-label=${t('step.children.filter')}>${CHILD_FILTERS.map(
       (value) => html`<button
         type="button"
@@ -234,14 +236,14 @@ function Children({ runId, workflow, status }) {
 
 /** @param {{workflow: string, step: Api<'Step'>, child: Api<'Child'>, isOpen: boolean}} props */
 function ChildItem({ workflow, step, child, isOpen }) {
-  const label = `${step.name}[${child.index ?? 0}]`
+  const label = (step.broadcast && child.key) || `${step.name}[${child.index ?? 0}]`
   const elapsed = (child.end_time ? Date.parse(child.end_time) : now.value) - Date.parse(child.create_time)
   const result = !isOpen && keptResult(child)
   return html`<li class=${isOpen ? 'open' : ''}>
     <button type="button" aria-expanded=${isOpen ? 'true' : 'false'} onClick=${() => setQuery({ child: isOpen ? 'none' : child.job_id }, true)}>
       <${Icon} name="chevron" />
       <b>${label}</b>
-      <span class="child-key">${step.planned_times && child.key ? dateTime(child.key) : child.key}</span>
+      <span class="child-key">${step.planned_times && child.key ? dateTime(child.key) : !step.broadcast && child.key}</span>
       <${StateBadge} state=${child.state} />
       <span class="duration">${duration(elapsed)}</span>
     </button>

@@ -1,6 +1,6 @@
 // What the views of a workflow have in common: a step's URL, its state, its approval and the progress of its children.
 import { html } from '../app/html.js'
-import { queryParam, urlWith } from '../app/route.js'
+import { queryParam, shownRunId, urlWithRun } from '../app/route.js'
 import { isFanOut, stepState } from '../app/steps.js'
 import { dateTime, number } from '../app/format.js'
 import { t } from '../app/i18n.js'
@@ -13,8 +13,8 @@ export const selectedStep = () => queryParam('step').split('/')[0]
  * Returns the URL that shows a step's panel, or closes it if no name is given.
  * @param {string} [name] @param {string} [runId] defaults to the run that is shown
  */
-export const stepUrl = (name, runId = queryParam('open')) =>
-  urlWith({ open: runId, step: name, children: undefined, after: undefined, child: undefined })
+export const stepUrl = (name, runId = shownRunId()) =>
+  urlWithRun(runId, { step: name, children: undefined, after: undefined, child: undefined })
 
 /** A step's state, with the progress of its children, and who may approve it or has decided. @param {{status: Api<'StepStatus'>}} props */
 export const StepState = ({ status }) => html`<${StateBadge} state=${stepState(status)} />

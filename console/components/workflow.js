@@ -4,7 +4,7 @@ import { jobPath, queryString, read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { now, usePolling } from '../app/live.js'
 import { queryParam, runUrl, urlWith } from '../app/route.js'
-import { criticalPath, isNested, spansOf, stepState } from '../app/steps.js'
+import { criticalPath, isNested, isWorkflow, spansOf, stepState } from '../app/steps.js'
 import { duration } from '../app/format.js'
 import { t } from '../app/i18n.js'
 import { Card, LoadError, StateBadge, Table } from './common.js'
@@ -12,7 +12,7 @@ import { OlderRevision, withoutCommand } from './explanation.js'
 import { RunLog } from './log-run.js'
 import { localTimes } from './wait-reason.js'
 import { hasEnded } from './run-timeline.js'
-import { describeCondition, StepDetails } from './step-details.js'
+import { Children, describeCondition, StepDetails } from './step-details.js'
 import { StepGraph } from './step-graph.js'
 import { StepGrid } from './step-grid.js'
 import { selectedStep, StepState, stepUrl } from './step-progress.js'
@@ -24,8 +24,7 @@ import { selectedStep, StepState, stepUrl } from './step-progress.js'
 export function ParentLinks({ parent: { root_run_id, run_id, step, index = 0 }, via = '' }) {
   // The parent may have expired too, so its links carry its own path.
   const above = via.slice(0, via.lastIndexOf('/'))
-  const parentLink = (query = {}) =>
-    `/jobs/${run_id.split('/')[0]}${queryString({ open: run_id, via: above === run_id ? '' : above, ...query })}`
+  const parentLink = (query = {}) => runUrl(run_id) + queryString({ via: above === run_id ? '' : above, ...query })
   return html`<nav class="banner parents" aria-label=${t('workflow')}>
     <a href=${runUrl(root_run_id)}>${t('workflow.root', { id: root_run_id })}</a>
     ${run_id !== root_run_id && html`<a href=${parentLink()}>${t('workflow.parent', { id: run_id })}</a>`}
@@ -87,6 +86,23 @@ export function Workflow({ job, runs, shown }) {
       : html`<${LoadError} error=${error} />`
   }
     ${shown?.has_steps && html`<${RunLog} key=${id} class="card wide" runId=${id} final=${hasEnded(shown)} follows=${true} />`}`
+}
+
+/**
+ * The steps of one run, for its own page. A broadcast or a sharded job has only one step, so its hosts or shards are listed instead.
+ * @param {{job: Api<'StoredJob'>, run: Api<'Run'>}} props
+ */
+export function RunSteps({ job: { spec }, run }) {
+  const id = run.run_id
+  const { data, error } = useSteps([run], id)
+  const response = data?.get(id)
+  if (!response?.steps?.length) return html`<${LoadError} error=${error} />`
+  if (spec.steps?.length || !isWorkflow(spec) || response.continued_by)
+    return html`<${StepsCard} id=${id} data=${response} error=${error} />`
+  return html`<${Card} title=${t(spec.broadcast ? 'run.hosts' : 'step.children')} class="run-children">
+    <${LoadError} error=${error} stale=${true} />
+    <${Children} runId=${id} workflow=${id} status=${response.steps[0]} isErrorShown=${true} />
+  <//>`
 }
 
 /** The steps of a child whose job has expired. Its root keeps them. @param {{jobId: string, via: string}} props */

@@ -22,7 +22,11 @@ import { ErrorLine, errorLine } from '../components/error-line.js'
 import { jobName } from '../components/job-name.js'
 import { Button } from '../components/permissions.js'
 import { confirm, nameField, perform } from '../components/notifications.js'
+import { silenceAllAlarms, unsilenceAllAlarms } from '../components/pause-actions.js'
 import { calendarUrl } from '../components/schedule.js'
+
+/** The rule of the silence that covers all alarms. */
+const ALL_RULES = 'all'
 
 /** @param {string} rule @param {string} [subject] */
 async function silence(rule, subject = '') {
@@ -45,6 +49,7 @@ async function silence(rule, subject = '') {
 
 /** @param {Api<'Silence'>} silence */
 async function unsilence({ rule, subject = '' }) {
+  if (rule === ALL_RULES) return unsilenceAllAlarms()
   const confirmed = await confirm({
     title: t('unsilence.title', { name: `${rule} ${subject}` }),
     fields: [{ ...nameField(), required: true }],
@@ -138,7 +143,10 @@ export default function Alarms() {
     {
       label: t('rule'),
       class: 'main-cell',
-      cell: (/** @type {Api<'Silence'>} */ silenced) => html`<b>${silenced.rule}</b> ${silenced.subject}`,
+      cell: (
+        /** @type {Api<'Silence'>} */ silenced,
+      ) => html`<b>${silenced.rule === ALL_RULES ? t('silence.all.silenced') : silenced.rule}</b> ${silenced.subject}
+          ${silenced.reason && html`<p class="muted">${silenced.reason}</p>`}`,
     },
     {
       label: t('until'),
@@ -157,6 +165,7 @@ export default function Alarms() {
     <div class="segments" role="group" aria-label=${t('state')}>
       <a href=${urlWith({ past: undefined })} aria-current=${includeEnded ? undefined : 'true'}>${t('alarms.show.active')}</a>
       <a href=${urlWith({ past: 1 })} aria-current=${includeEnded ? 'true' : undefined}>${t('alarms.show.ended')}</a></div>
+    <${Button} needs="OPERATE" clusterWide=${true} onClick=${() => silenceAllAlarms()}>${t('silence.all')}<//>
   <//>
     <${LoadError} error=${error} stale=${true} />
     <${Card}>

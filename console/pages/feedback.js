@@ -2,7 +2,7 @@
 import { encodeSegment, read, write } from '../app/api.js'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
-import { isRestricted, queryParam, urlWith } from '../app/route.js'
+import { isRestricted, queryParam, runUrl, urlWith } from '../app/route.js'
 import { number } from '../app/format.js'
 import { enumLabel, t } from '../app/i18n.js'
 import {
@@ -136,7 +136,7 @@ function GroupFeedback({ group }) {
       label: t('run'),
       class: 'main-cell',
       cell: (/** @type {Api<'StoredFeedback'>} */ { feedback }) =>
-        html`<a class="row" href=${`/jobs/${feedback.job_id}?open=${encodeURIComponent(feedback.run_id)}`}>
+        html`<a class="row" href=${runUrl(feedback.run_id)}>
           ${jobName(feedback)}
         </a> <span class="muted id">
             ${feedback.run_id}

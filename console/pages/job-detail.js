@@ -18,6 +18,7 @@ import { INLINE_PAYLOAD_BYTES_MAX, PayloadCard } from '../components/job-payload
 import { JobProblems } from '../components/job-problems.js'
 import { LogDownload } from '../components/log-download.js'
 import { LifecycleToggle, LogTail, outputFilter } from '../components/log-tail.js'
+import { pauseText } from '../components/pauses.js'
 import { isFailure } from '../components/problems.js'
 import { RevisionHistory } from '../components/revisions.js'
 import { DurationTrend, RunStrip } from '../components/run-summary.js'
@@ -256,12 +257,16 @@ export default function Job() {
             [t('priority'), spec.priority ?? 100],
             [t('retry.policy'), retryPolicy(spec.retry)],
             [t('at.most.once'), spec.at_most_once && t('yes')],
+            [t('close.failures'), spec.close_failures === 'ON_SUCCESS' && t('yes')],
             [t('timeout'), spec.run_timeout && duration(parseDuration(spec.run_timeout))],
             [t('feedback.group'), spec.need_feedback && spec.submit_node_group],
             [t('revision'), job.revision],
             [t('created'), dateTime(job.create_time)],
             [t('submitted.by'), job.submitted_by],
-            [t('suspended.at'), job.suspend_time && dateTime(job.suspend_time)],
+            [
+              t('suspended.at'),
+              job.suspension ? pauseText(job.suspension) : job.suspend_time && dateTime(job.suspend_time),
+            ],
             [t('finished.at'), job.end_time && dateTime(job.end_time)],
           ]} />
           <details><summary>${t('as.curl')}</summary><${Code} text=${command} /></details>

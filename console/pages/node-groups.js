@@ -13,48 +13,35 @@ import {
   OptionalGroupFilter,
   Properties,
   Table,
-  Time,
   UsageMeter,
 } from '../components/common.js'
 import { Button } from '../components/permissions.js'
-import { confirm, nameField, perform, reasonField } from '../components/notifications.js'
+import { confirm, perform } from '../components/notifications.js'
+import { pauseAllGroups, pauseGroup, resumeAllGroups, resumeGroup } from '../components/pause-actions.js'
+import { pauseText } from '../components/pauses.js'
 
 /** @typedef {Api<'NodeGroup'> & {stats: Partial<Api<'GroupStats'>>}} Group */
 
 /** @param {{group: Group}} props */
 function PauseButton({ group }) {
   const { name, paused } = group
-  const path = /** @type {const} */ (`/v1/groups/${encodeSegment(name)}`)
-  const pause = async () => {
-    const confirmed = await confirm({
-      title: t('pause.title', { name }),
-      text: t('pause.text'),
-      fields: [reasonField(), nameField()],
-      action: t('pause'),
-    })
-    if (confirmed)
-      perform(
-        `${t('pause')} ${name}`,
-        () => write(`${path}/pause`, confirmed),
-        (result) => ({
-          tone: result.changed ? 'good' : 'warn',
-          text: t(result.changed ? 'group.paused' : 'group.already.paused', { name }),
-        }),
-      )
-  }
-  const resume = () =>
-    perform(
-      `${t('resume')} ${name}`,
-      () => write(`${path}/resume`),
-      () => ({ tone: 'good', text: t('group.resumed', { name }) }),
-    )
   return html`<${Button}
     needs="OPERATE"
     class=${paused ? 'primary' : ''}
-    onClick=${paused ? resume : pause}
+    onClick=${() => (paused ? resumeGroup(name) : pauseGroup(name))}
     aria-label=${`${t(paused ? 'resume' : 'pause')} ${name}`}>
     ${t(paused ? 'resume' : 'pause')}
   <//>`
+}
+
+/** @param {Api<'Hold'>} hold */
+const describePause = (hold) => [hold.all_groups && t('pause.all.with'), pauseText(hold)].filter(Boolean).join(' · ')
+
+/** A failed read is not reported, because pausing all groups a second time does no harm. */
+function PauseAllButton() {
+  const { data } = usePolling((signal) => read('/v1/pauses', { jobs_max: 1 }, signal), [], 5000)
+  const click = () => (data?.all_groups ? resumeAllGroups(Boolean(data.all_alarms)) : pauseAllGroups())
+  return html`<${Button} needs="OPERATE" clusterWide=${true} onClick=${click}>${t(data?.all_groups ? 'resume.all' : 'pause.all')}<//>`
 }
 
 /** @param {{quantiles?: Api<'Quantiles'>}} props */
@@ -91,7 +78,8 @@ export default function NodeGroups() {
       by: (/** @type {Group} */ group) => group.name,
       cell: (/** @type {Group} */ group) =>
         html`<a class="row" href=${`/jobs?group=${encodeURIComponent(group.name)}`}>${group.name}</a>
-          ${group.paused && html` <span class="state suspended" title=${group.paused.reason}>${t('paused')}</span>`}`,
+          ${group.paused && html` <span class="state suspended">${t('paused')}</span>`}
+          ${group.paused && html`<p class="muted pause-note">${describePause(group.paused)}</p>`}`,
     },
     {
       label: t('tasktrackers'),
@@ -140,7 +128,7 @@ export default function NodeGroups() {
     },
     { label: '', class: 'end', cell: (/** @type {Group} */ group) => html`<${PauseButton} group=${group} />` },
   ]
-  return html`<${Heading} title=${t('menu.groups')} about=${t('groups.about')} />
+  return html`<${Heading} title=${t('menu.groups')} about=${t('groups.about')}><${PauseAllButton} /><//>
     <${OptionalGroupFilter} />
     <${LoadError} error=${error} stale=${Boolean(data)} />
     ${
@@ -160,7 +148,7 @@ export default function NodeGroups() {
 
 /** @param {{group: Group}} props */
 function GroupDetails({ group }) {
-  const { counts, stats, paused, name } = group
+  const { counts, stats, name } = group
   const remove = async () => {
     const confirmed = await confirm({
       title: t('group.delete.title', { name }),
@@ -176,7 +164,6 @@ function GroupDetails({ group }) {
       )
   }
   return html`<${Properties} items=${[
-    [t('paused'), paused && html`<${Time} at=${paused.since_time} /> ${paused.by} ${paused.reason}`],
     .../** @type {const} */ ([
       'submitted',
       'dispatched',

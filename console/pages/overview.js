@@ -1,4 +1,5 @@
-// The Overview page: one list of what needs a person, with the approvals as a tab of it. The counts and charts load after the list.
+// The Overview page: the pauses, and one list of what needs a person, with the approvals as a tab of it. The failures of recovered
+// schedules are folded below it. The counts and charts load after the list.
 import { plainText } from '../app/ansi.js'
 import { queryString, read } from '../app/api.js'
 import { html } from '../app/html.js'
@@ -22,20 +23,24 @@ import {
 import { ErrorLine } from '../components/error-line.js'
 import { InputPreview, jobName } from '../components/job-name.js'
 import { lazy } from '../components/lazy.js'
+import { Pauses } from '../components/pauses.js'
+import { Button } from '../components/permissions.js'
 import { isFailure, ProblemBadge, problemText, problemUrl } from '../components/problems.js'
 
 const Activity = lazy(async () => (await import('../components/activity.js')).Activity)
 // The dialogs behind the buttons do not fit in the first page, so a row of failures begins with disabled ones.
 const ProblemAction = lazy(
   async () => (await import('../components/problem-action.js')).ProblemAction,
-  ({ problem: { runs, advice, failure_selection } }) =>
+  ({ problem: { runs, advice, failure_selection }, hasRecovered }) =>
     failure_selection &&
+    !hasRecovered &&
     (runs > 1 || advice?.code === 'retry') &&
     /** @type {const} */ (['retry', 'dismiss']).map(
       (name) =>
         html`<button disabled aria-hidden="true">${t(runs > 1 ? `failures.${name}` : `job.action.${name}`)}</button>`,
     ),
 )
+const DismissRecovered = lazy(async () => (await import('../components/problem-action.js')).DismissRecovered)
 
 const APPROVAL = 'awaiting_approval'
 /** Further rows are shown on request, so that the counts stay within reach. */
@@ -53,7 +58,7 @@ const REFRESH_MS = 5000
  */
 async function readProblems(node_group, tab, isWhole, signal) {
   const query = { node_group, described_max: isWhole ? 0 : ROWS_SHOWN }
-  const all = await read('/v1/problems', query, signal)
+  const all = await read('/v1/problems', { ...query, separate_recovered: true }, signal)
   const approvals = tab === 'all' ? undefined : await read('/v1/problems', { ...query, code: APPROVAL }, signal)
   return { node_group, isWhole, all, approvals }
 }
@@ -95,10 +100,16 @@ function Examples({ problem: { examples = [], kind, periodic } }) {
     })}</ul>`
 }
 
-/** Open failures with one cause are one row. @param {Api<'Problem'>} problem @returns {Row} */
-function problemRow(problem) {
+/** A count, with a `+` if it is a lower bound. @param {number} count @param {boolean | undefined} isCut */
+const countText = (count, isCut) => `${number(count)}${isCut ? '+' : ''}`
+
+/**
+ * Open failures with one cause are one row.
+ * @param {Api<'Problem'>} problem @param {{isCountCut?: boolean, hasRecovered?: boolean}} list @returns {Row}
+ */
+function problemRow(problem, { isCountCut, hasRecovered }) {
   const { code, node_group, job_id, run_id, step, child_run_id, runs, failure_group, periodic, first_time } = problem
-  const count = { count: number(runs) }
+  const count = { count: countText(runs, isCountCut && Boolean(failure_group)) }
   const isGroup = runs > 1 && Boolean(failure_group)
   const name = (isGroup && !periodic && problem.kind) || jobName(problem)
   const list = `/jobs${queryString({ queue: 'DEAD', group: node_group, failures: failure_group })}`
@@ -122,7 +133,7 @@ function problemRow(problem) {
         ? html`<p>${t('failure.last')} <${Time} at=${problem.last_time} /></p>
           <p class="muted">${t('failure.first')} <${Time} at=${first_time} /></p>`
         : html`<${Time} at=${problem.since_time} />`,
-    action: html`<${ProblemAction} problem=${problem} name=${name} withDismiss=${true} />`,
+    action: html`<${ProblemAction} problem=${problem} name=${name} withDismiss=${true} hasRecovered=${hasRecovered} />`,
   }
 }
 
@@ -135,9 +146,10 @@ const alarmRow = (alarm) => ({
   action: html`<a class="button" href="/alarms">${t('attention.open.alarm')}</a>`,
 })
 
-/** Critical alarms come first, because they often cause the problems. @param {Api<'Problem'>[]} problems @param {Api<'Alarm'>[]} raised */
-function rowsOf(problems, raised) {
-  const alarms = raised.filter((alarm) => !isCovered(alarm, problems))
+/** Critical alarms come first, because they often cause the problems. @param {Partial<Api<'ListProblemsResponse'>>} found @param {Api<'Alarm'>[]} raised */
+function rowsOf({ problems = [], recovered = [] }, raised) {
+  const known = [...problems, ...recovered]
+  const alarms = raised.filter((alarm) => !isCovered(alarm, known))
   return [
     ...alarms.filter(({ severity }) => severity === 'CRITICAL'),
     ...problems,
@@ -152,21 +164,28 @@ export default function Overview() {
   const isWhole = queryParam('rows') === 'all'
   const problems = usePolling((signal) => readProblems(group, tab, isWhole, signal), [group, tab, isWhole], REFRESH_MS)
   const alarms = usePolling((signal) => read('/v1/alarms', { raised_only: true }, signal), [], REFRESH_MS)
+  const pauses = usePolling((signal) => read('/v1/pauses', { node_group: group }, signal), [group], REFRESH_MS)
   const found = problems.data?.node_group === group ? problems.data : undefined
-  const isSettled = Boolean((found?.[tab] || problems.error) && (alarms.data || alarms.error))
+  const isSettled = Boolean(
+    (found?.[tab] || problems.error) && (alarms.data || alarms.error) && (pauses.data || pauses.error),
+  )
   const isStale = found?.all.read?.consistency === 'STALE'
-  const all = rowsOf(found?.all.problems ?? [], alarms.data?.alarms ?? [])
+  const all = rowsOf(found?.all ?? {}, alarms.data?.alarms ?? [])
   const errors = { all: problems.error ?? alarms.error, approvals: problems.error }
   /** @param {unknown} error @param {number} count @param {boolean | undefined} incomplete */
   const countOf = (error, count, incomplete) =>
-    isSettled && !error && !isStale ? `${number(count)}${incomplete ? '+' : ''}` : undefined
+    isSettled && !error && !isStale ? countText(count, incomplete) : undefined
+  const pauseAll = async () => (await import('../components/pause-actions.js')).pauseAllGroups()
   const failed = toLocalInput(lastNight(now.peek()).from)
   return html`<${Heading} title=${t('menu.overview')}>
       <a href=${`/schedules${queryString({ group: queryParam('group'), failed })}`}>${t('schedules.failed')}</a>
       <span class="muted">·</span>
       <a href=${`/schedules${queryString({ group: queryParam('group'), health: 'slower' })}`}>${t('schedules.slower')}</a>
+      <${Button} needs="OPERATE" clusterWide=${true} onClick=${pauseAll}>${t('pause.all')}<//>
     <//>
     ${!isRestricted() && html`<${OptionalGroupFilter} />`}
+    ${pauses.error && !problems.error && html`<div class="banner warn"><b>${t('pauses.not.loaded')}</b><${LoadError} error=${pauses.error} /></div>`}
+    ${isSettled && pauses.data && html`<${Pauses} pauses=${pauses.data} group=${group} />`}
     <${Tabs} label=${t('attention.all')} items=${[
       { value: '', text: t('attention.all'), count: countOf(errors.all, all.length, found?.all.incomplete) },
       {
@@ -178,7 +197,10 @@ export default function Overview() {
     ${
       isSettled
         ? html`<${AttentionList} tab=${tab} rows=${tab === 'all' ? all : (found?.approvals?.problems ?? [])} error=${errors[tab]}
-            incomplete=${found?.[tab]?.incomplete} isStale=${isStale} isWhole=${isWhole && found?.isWhole} /><${Activity} />`
+            incomplete=${found?.[tab]?.incomplete} isStale=${isStale} isWhole=${isWhole && found?.isWhole}
+            isCountCut=${tab === 'all' && found?.all.open_failures_incomplete} />
+          ${tab === 'all' && found?.all.recovered?.length > 0 && html`<${Recovered} found=${found.all} group=${group} isWhole=${isWhole && found.isWhole} />`}
+          <${Activity} />`
         : html`<p class="loading" role="status">${t('attention.loading')}</p>`
     }`
 }
@@ -186,10 +208,47 @@ export default function Overview() {
 /**
  * An empty list is good news only if it is complete and current.
  * @param {{tab: 'all' | 'approvals', rows: (Api<'Problem'> | Api<'Alarm'>)[], error?: import('../app/api.js').Failure,
- *   incomplete?: boolean, isStale: boolean, isWhole?: boolean}} props
+ *   incomplete?: boolean, isStale: boolean, isWhole?: boolean, isCountCut?: boolean}} props
  */
-function AttentionList({ tab, rows, error, incomplete, isStale, isWhole }) {
-  const shown = (isWhole ? rows : rows.slice(0, ROWS_SHOWN)).map((it) => ('code' in it ? problemRow(it) : alarmRow(it)))
+function AttentionList({ tab, rows, error, incomplete, isStale, isWhole, isCountCut }) {
+  return html`${
+    error &&
+    html`<div class="banner bad"><b>${t('attention.not.loaded')}</b><${LoadError} error=${error} stale=${rows.length > 0} /></div>`
+  }
+    ${isStale && html`<p class="banner warn">${t('attention.stale')}</p>`}
+    ${incomplete && html`<p class="banner warn">${t('attention.incomplete')}</p>`}
+    ${isCountCut && rows.length > 0 && html`<p class="muted">${t('attention.counts.cut')}</p>`}
+    ${
+      rows.length > 0
+        ? html`<${Rows} label=${t(`attention.${tab}`)} ...${{ rows, isWhole, isCountCut }} />`
+        : !error &&
+          !incomplete &&
+          !isStale &&
+          html`<${Card} class="attention"><${EmptyState} title=${t(`attention.${tab}.none`)} /><//>`
+    }`
+}
+
+/** The failures of schedules that have succeeded since. @param {{found: Api<'ListProblemsResponse'>, group: string, isWhole: boolean}} props */
+function Recovered({ found, group, isWhole }) {
+  const { recovered, recovered_schedules, recovered_incomplete, open_failures_incomplete } = found
+  const count = countText(recovered_schedules, recovered_incomplete)
+  return html`<details class="recovered">
+    <summary>${t('attention.recovered')} <span class="count">${t('attention.recovered.count', { count })}</span></summary>
+    <div>
+      <div class="actions"><p class="muted">${t('attention.recovered.text')}</p><${DismissRecovered} node_group=${group} /></div>
+      <${Rows} label=${t('attention.recovered')} rows=${recovered} isWhole=${isWhole}
+        isCountCut=${open_failures_incomplete} hasRecovered=${true} />
+    </div>
+  </details>`
+}
+
+/**
+ * @param {{label: string, rows: (Api<'Problem'> | Api<'Alarm'>)[], isWhole?: boolean, isCountCut?: boolean, hasRecovered?: boolean}} props
+ */
+function Rows({ label, rows, isWhole, ...list }) {
+  const shown = (isWhole ? rows : rows.slice(0, ROWS_SHOWN)).map((it) =>
+    'code' in it ? problemRow(it, list) : alarmRow(it),
+  )
   /** @type {import('../components/common.js').Column<Row>[]} */
   const columns = [
     { label: t('attention.subject'), class: 'main-cell', cell: (row) => row.subject },
@@ -197,22 +256,9 @@ function AttentionList({ tab, rows, error, incomplete, isStale, isWhole }) {
     { label: t('time'), class: 'time', cell: (row) => row.time },
     { label: '', class: 'end row-actions', cell: (row) => row.action },
   ]
-  return html`${
-    error &&
-    html`<div class="banner bad"><b>${t('attention.not.loaded')}</b><${LoadError} error=${error} stale=${rows.length > 0} /></div>`
-  }
-    ${isStale && html`<p class="banner warn">${t('attention.stale')}</p>`}
-    ${incomplete && html`<p class="banner warn">${t('attention.incomplete')}</p>`}
-    ${
-      rows.length > 0
-        ? html`<${Card} class="attention">
-          <${Table} label=${t(`attention.${tab}`)} columns=${columns} rows=${shown} keyOf=${(/** @type {Row} */ row) => row.key} />
-        <//>`
-        : !error &&
-          !incomplete &&
-          !isStale &&
-          html`<${Card} class="attention"><${EmptyState} title=${t(`attention.${tab}.none`)} /><//>`
-    }
+  return html`<${Card} class="attention">
+      <${Table} label=${label} columns=${columns} rows=${shown} keyOf=${(/** @type {Row} */ row) => row.key} />
+    <//>
     ${
       shown.length < rows.length &&
       html`<p><a href=${urlWith({ rows: 'all' })}>${t('attention.more', { count: number(rows.length) })}</a></p>`

@@ -25,7 +25,7 @@ const EXAMPLES = {
   delay: { when: 'delay', delay: '1h' },
   cron: {
     when: 'cron', expression: '0 2 * * *', time_zone: 'Asia/Shanghai', dst: 'SKIP_FIRST', calendar: 'office', shift: '1', misfire: 'skip',
-    start: '2098-01-01T00:00', end: FUTURE, spread: '1m',
+    start: '2098-01-01T00:00', end: FUTURE, spread: '1m', close_failures: true,
   },
   repeat: {
     when: 'repeat', interval: '1h', count: '3', first: FUTURE, allow_overlap: true, misfire: 'catch_up', catch_up: '2', on_failure: false,

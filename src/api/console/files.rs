@@ -59,6 +59,8 @@ pub(super) const BUILT_IN: &[(&str, &[u8])] = files! {
     "components/job-name.js" "components/job-search.js" "components/celery-task.js"
     "components/schedule-health.js" "components/timeline-chart.js" "components/timeline-marks.js"
     "pages/timeline.js"
+    "components/run-actions.js" "components/run-outcome.js" "components/run-parts.js" "pages/run-detail.js"
+    "components/pause-actions.js" "components/pauses.js"
     "locales/en.js" "locales/zh-server-messages.js" "locales/zh.js"
     "pages/access.js" "pages/alarms.js" "pages/audit.js" "pages/cluster.js" "pages/feedback.js"
     "pages/job-detail.js" "pages/job-form.js" "pages/jobs.js" "pages/logs.js" "pages/monitoring.js"
