@@ -175,7 +175,9 @@ async fn with_last_runs(
 
 async fn select(client: &JobClient, filter: pb::ListJobsRequest) -> Result<pb::SelectJobsResponse, Failure> {
     let call = async |via, request| selections(via).select_jobs(request).await;
-    let selected = client.read(pb::SelectJobsRequest { filter: Some(filter.clone()) }, call).await?;
+    let selected = client
+        .read(pb::SelectJobsRequest { filter: Some(filter.clone()), ..Default::default() }, call)
+        .await?;
     match filter.ignored_input_filter(selected.input_searched) {
         Some(error) => Err(ClientError::Refused(error).into()),
         None => Ok(selected),

@@ -17617,20 +17617,34 @@ pub struct SelectJobsRequest {
     /// The filters. The pagination, order and consistency fields are ignored.
     #[prost(message, optional, tag = "1")]
     pub filter: ::core::option::Option<ListJobsRequest>,
+    /// The operation that the caller will apply. If it is set, the response is one page of a selection of any size, and
+    /// jobs that have ended are in `refused` instead of `ids` if the operation rejects them.
+    #[prost(enumeration = "JobAct", tag = "2")]
+    pub act: i32,
+    /// The `next_page_token` of the previous page, which had the same filters and `act`.
+    #[prost(string, tag = "3")]
+    pub page_token: ::prost::alloc::string::String,
 }
 /// Response message for SelectionService.SelectJobs.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SelectJobsResponse {
     /// The selected ids, in the order in which the jobs were submitted. A queue of runs yields run ids, and other queues
     /// yield job ids. An occurrence that has no run yet is represented by its job id.
     #[prost(string, repeated, tag = "1")]
     pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// True if the selection was truncated at the maximum of 100,000 ids.
+    /// True if there may be more matches. Without `next_page_token`, the selection was truncated at 100,000 ids.
     #[prost(bool, tag = "2")]
     pub more: bool,
     /// True if the filter had `input_contains`, and the JobTracker applied it.
     #[prost(bool, tag = "3")]
     pub input_searched: bool,
+    /// The token of the next page; empty on the last page. A page can be empty. In a queue of runs, only each page is in
+    /// order, and an id can be on two pages. No page has a job that was submitted after the first page was read.
+    #[prost(string, tag = "4")]
+    pub next_page_token: ::prost::alloc::string::String,
+    /// The matches that `act` would reject, as ActOnJobs would report them. ActOnJobs may still reject some of `ids`.
+    #[prost(message, repeated, tag = "5")]
+    pub refused: ::prost::alloc::vec::Vec<RefusedAct>,
 }
 /// Request message for SelectionService.ActOnJobs.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -17835,7 +17849,7 @@ pub mod selection_service_client {
             self
         }
         /// Returns the ids of all results that ListJobs would return for the same filters. Jobs that are submitted later are
-        /// not part of the selection.
+        /// not part of the selection. Name the action to page through a selection of any size.
         pub async fn select_jobs(
             &mut self,
             request: impl tonic::IntoRequest<super::SelectJobsRequest>,
@@ -17902,7 +17916,7 @@ pub mod selection_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with SelectionServiceServer.
     pub trait SelectionService: std::marker::Send + std::marker::Sync + 'static {
         /// Returns the ids of all results that ListJobs would return for the same filters. Jobs that are submitted later are
-        /// not part of the selection.
+        /// not part of the selection. Name the action to page through a selection of any size.
         fn select_jobs(
             &self,
             request: tonic::Request<super::SelectJobsRequest>,

@@ -66,6 +66,7 @@ async fn failures_with_one_origin_are_one_problem_whose_selection_omits_later_on
     let mut selections = SelectionServiceClient::new(cluster.channel(0).await);
     let select = |failure_group: &str| pb::SelectJobsRequest {
         filter: Some(pb::ListJobsRequest { failure_group: failure_group.into(), ..Default::default() }),
+        ..Default::default()
     };
     let cut = selections.select_jobs(select(&row.failure_selection[..20])).await;
     assert_eq!(cut.expect_err("the selection is truncated").code(), tonic::Code::InvalidArgument);

@@ -26,7 +26,7 @@ async fn submit(cluster: &Cluster, count: usize) -> Vec<String> {
 }
 
 async fn select(client: &mut Selections, filter: pb::ListJobsRequest) -> Vec<String> {
-    let request = pb::SelectJobsRequest { filter: Some(filter) };
+    let request = pb::SelectJobsRequest { filter: Some(filter), ..Default::default() };
     let response = client.select_jobs(request).await.expect("the call succeeds").into_inner();
     assert!(!response.more);
     response.ids

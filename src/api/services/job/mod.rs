@@ -13,6 +13,7 @@ pub(crate) mod operations;
 mod precondition;
 pub(crate) mod run_progress;
 pub(crate) mod schedule_check;
+mod selection;
 pub(crate) mod selection_service;
 pub(crate) mod service;
 pub(crate) mod shared_batch;

@@ -4,30 +4,24 @@
 //! operation of a batch is the ordinary single-job call with its own derived request id. A retried batch
 //! therefore skips the completed operations and applies the rest.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use raftsman_domain::{FieldError, JobId, RunId};
-use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_jobtracker::JobTracker;
 use raftsman_protocol::pb::selection_service_server::SelectionService;
 use raftsman_protocol::{Reason, RpcError, pb};
 use raftsman_state_machine::planner::Plan;
-use raftsman_state_machine::{JobListRequest, ListEntry, Order, Rows, StateMachine};
 use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status};
 
 use super::service::parse_reason;
-use super::{bulk_guards, listing, operations};
+use super::{bulk_guards, operations, selection};
 use crate::common::backend::Backend;
-use crate::common::handler_support::{DEADLINE, invalid_argument, linearize, read_rows};
+use crate::common::handler_support::{DEADLINE, invalid_argument};
 use crate::common::idempotency::{IdempotencyKey, StepKey};
 use crate::common::planning::{Planning, plan_field};
 
-/// The maximum number of ids in a selection: about 1.5 MB, within the 4 MiB that gRPC clients accept.
-const SELECTED_MAX: usize = 100_000;
-/// The number of rows per read while a selection is built.
-const READ_PAGE_ROWS: usize = 2_000;
 /// The maximum number of operations in one request.
 const OPERATIONS_MAX: usize = 1_000;
 /// The number of operations in flight: enough to share log entries, and few enough not to crowd out other
@@ -43,32 +37,7 @@ impl SelectionService for SelectionHandler {
         &self,
         request: Request<pb::SelectJobsRequest>,
     ) -> Result<Response<pb::SelectJobsResponse>, Status> {
-        let parsed = request.get_ref().filter.clone().unwrap_or_default();
-        let (queue, mut filter) = listing::filter(&parsed)?;
-        filter.kinds = listing::kinds(&self.0, &request, &parsed.kind)?;
-        linearize(&self.0).await?;
-        let mut list =
-            JobListRequest { queue, filter, order: Order::Oldest, after: None, limit: READ_PAGE_ROWS };
-        let (mut selection, scope) = (BTreeSet::new(), CallerContext::scope());
-        loop {
-            let note = |machine: &StateMachine| machine.tables().list_snapshot(&list);
-            let read = |rows: &Rows<'_>, noted| {
-                let mut page = rows.list(&list, noted)?;
-                page.rows.retain(|entry| scope.has_job(&entry.view.row.spec));
-                Ok((page.rows.iter().map(SelectedId::of).collect::<Vec<_>>(), page.next))
-            };
-            let ((found, next), _) = read_rows(&self.0, pb::Consistency::Stale.into(), note, read).await?;
-            for item in found {
-                if selection.len() == SELECTED_MAX && !selection.contains(&item) {
-                    return Ok(selected(&list, &selection, true));
-                }
-                selection.insert(item);
-            }
-            if next.is_none() {
-                return Ok(selected(&list, &selection, false));
-            }
-            list.after = next;
-        }
+        selection::select_jobs(&self.0, &request).await.map(Response::new)
     }
 
     async fn act_on_jobs(
@@ -107,38 +76,6 @@ pub(crate) async fn act_on_jobs(
     }
     let done = (request.ids.len() - rejected.len()) as u64;
     Ok(pb::ActOnJobsResponse { done, refused: rejected, plan: plan_field(all, request.dry_run, 1) })
-}
-
-/// The job or run that a listed row selects. Values sort in submission order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum SelectedId {
-    Job(JobId),
-    Run(RunId),
-}
-
-impl SelectedId {
-    fn of(entry: &ListEntry) -> SelectedId {
-        match &entry.view.run {
-            Some(run) if entry.is_run => SelectedId::Run(run.id),
-            Some(_) | None => SelectedId::Job(entry.view.id),
-        }
-    }
-}
-
-fn selected(
-    list: &JobListRequest,
-    selection: &BTreeSet<SelectedId>,
-    more: bool,
-) -> Response<pb::SelectJobsResponse> {
-    let id = |selection: &SelectedId| match selection {
-        SelectedId::Job(job) => job.to_string(),
-        SelectedId::Run(run) => run.to_string(),
-    };
-    Response::new(pb::SelectJobsResponse {
-        ids: selection.iter().map(id).collect(),
-        more,
-        input_searched: list.filter.input.is_some(),
-    })
 }
 
 /// Validates a bulk request. All violations are reported before any operation is applied.
@@ -315,7 +252,7 @@ fn outcome_name(name: &'static str, prefix: &str) -> &'static str {
 }
 
 /// Describes an outcome in which the operation had no effect, or not the intended one.
-fn describe_outcome(outcome: &str) -> &'static str {
+pub(super) fn describe_outcome(outcome: &str) -> &'static str {
     match outcome {
         "ALREADY_DISMISSED" => "was already dismissed",
         "ALREADY_FINISHED" => "had already finished",

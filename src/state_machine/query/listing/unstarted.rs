@@ -17,6 +17,12 @@ use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
 
 impl Rows<'_> {
+    /// Returns an id above those of all existing jobs. No later job gets a smaller one.
+    pub fn next_job_id_min(&self) -> JobId {
+        let meta = self.meta();
+        JobId(Position::new(meta.id_base + meta.applied + 1, 0))
+    }
+
     /// Returns the command for the batch after `from`, or for the first batch of a new sweep.
     ///
     /// # Errors
@@ -27,9 +33,8 @@ impl Rows<'_> {
         from: Option<SweepCursor>,
         reason: String,
     ) -> Result<CancelWaiting, BaseError> {
-        let meta = self.meta();
-        let end = JobId(Position::new(meta.id_base + meta.applied + 1, 0));
-        let mut cursor = from.unwrap_or(SweepCursor { after: RunId::default(), end, began: meta.now });
+        let (end, began) = (self.next_job_id_min(), self.meta().now);
+        let mut cursor = from.unwrap_or(SweepCursor { after: RunId::default(), end, began });
         let (mut runs, mut next) = (Vec::new(), None);
         for (scanned, row) in self.scan_active(cursor.after).enumerate() {
             let (Key::Active(run), Row::Active(live)) = row? else { continue };

@@ -1,0 +1,186 @@
+//! `SelectionService.SelectJobs`: resolves a filter to the ids on which a bulk operation acts.
+//!
+//! A request that names its action is paginated. Its token holds the first job id that did not exist at the first page, so a
+//! selection ends even while a client keeps submitting jobs that match.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::str::FromStr;
+
+use raftsman_domain::{FieldError, JobId, RunId};
+use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_protocol::pb;
+use raftsman_state_machine::{JobListRequest, JobState, ListCursor, ListEntry, Order, Rows, StateMachine};
+use tonic::{Request, Status};
+
+use super::listing;
+use super::selection_service::describe_outcome;
+use crate::common::handler_support::{invalid_argument, linearize, read_rows};
+use crate::common::pagination::FilterFingerprint;
+
+/// The maximum number of ids in a selection without pages: about 1.5 MB, within the 4 MiB that gRPC clients accept.
+const SELECTED_MAX: usize = 100_000;
+/// The number of rows per read while a selection is built.
+const READ_PAGE_ROWS: usize = 2_000;
+/// The number of reads per page. It bounds the time of a request, and keeps a page of rejections below 2 MB.
+const PAGE_READS: usize = 10;
+
+pub(super) async fn select_jobs(
+    tracker: &JobTracker,
+    request: &Request<pb::SelectJobsRequest>,
+) -> Result<pb::SelectJobsResponse, Status> {
+    let parsed = request.get_ref().filter.clone().unwrap_or_default();
+    let (queue, mut filter) = listing::filter(&parsed)?;
+    filter.kinds = listing::kinds(tracker, request, &parsed.kind)?;
+    let input_searched = filter.input.is_some();
+    let list = JobListRequest { queue, filter, order: Order::Oldest, after: None, limit: READ_PAGE_ROWS };
+    let request = request.get_ref();
+    let response = match pb::JobAct::try_from(request.act) {
+        Ok(pb::JobAct::Unspecified) if request.page_token.is_empty() => select_oldest(tracker, list).await?,
+        Ok(pb::JobAct::Unspecified) | Err(_) => {
+            let problem = "is missing or not supported by this JobTracker; give an action such as CANCEL";
+            return Err(invalid_argument(vec![FieldError::new("act", problem)]));
+        }
+        Ok(_) => select_page(tracker, list, request).await?,
+    };
+    Ok(pb::SelectJobsResponse { input_searched, ..response })
+}
+
+/// Selects the first [`SELECTED_MAX`] matches.
+async fn select_oldest(
+    tracker: &JobTracker,
+    mut list: JobListRequest,
+) -> Result<pb::SelectJobsResponse, Status> {
+    linearize(tracker).await?;
+    let mut selection = BTreeSet::new();
+    let more = 'reading: loop {
+        for found in read_next(tracker, &mut list).await? {
+            if selection.len() == SELECTED_MAX && !selection.contains(&found.id) {
+                break 'reading true;
+            }
+            selection.insert(found.id);
+        }
+        if list.after.is_none() {
+            break false;
+        }
+    };
+    let ids = selection.iter().map(ToString::to_string).collect();
+    Ok(pb::SelectJobsResponse { ids, more, ..Default::default() })
+}
+
+async fn select_page(
+    tracker: &JobTracker,
+    mut list: JobListRequest,
+    request: &pb::SelectJobsRequest,
+) -> Result<pb::SelectJobsResponse, Status> {
+    let without_token = pb::SelectJobsRequest { page_token: String::new(), ..request.clone() };
+    let filters = FilterFingerprint::of("selection", &without_token);
+    let cursor: Option<SelectionCursor> = filters.parse_cursor(&request.page_token)?;
+    linearize(tracker).await?;
+    let end = match &cursor {
+        Some(cursor) => cursor.end,
+        None => tracker.with_state(|machine| machine.tables().next_job_id_min()),
+    };
+    list.after = cursor.map(|cursor| cursor.after);
+    let rejects_ended =
+        matches!(request.act(), pb::JobAct::Cancel | pb::JobAct::Suspend | pb::JobAct::Resume);
+    let (mut selection, mut refused) = (BTreeSet::new(), Vec::new());
+    for _ in 0..PAGE_READS {
+        for found in read_next(tracker, &mut list).await?.into_iter().filter(|found| found.id.job() < end) {
+            if rejects_ended && found.is_ended_job {
+                let outcome = "ALREADY_FINISHED";
+                let (id, message) = (found.id.to_string(), describe_outcome(outcome).into());
+                refused.push(pb::RefusedAct { id, outcome: outcome.into(), message });
+            } else {
+                selection.insert(found.id);
+            }
+        }
+        list.after.take_if(|after| matches!(after, ListCursor::Job(job) if *job >= end));
+        if list.after.is_none() {
+            break;
+        }
+    }
+    let next = list.after.map(|after| filters.token(&SelectionCursor { end, after }));
+    Ok(pb::SelectJobsResponse {
+        ids: selection.iter().map(ToString::to_string).collect(),
+        more: next.is_some(),
+        next_page_token: next.unwrap_or_default(),
+        refused,
+        ..Default::default()
+    })
+}
+
+/// Reads the next matches in the caller's scope, and advances the cursor, which is `None` after the last read.
+async fn read_next(tracker: &JobTracker, list: &mut JobListRequest) -> Result<Vec<Match>, Status> {
+    let scope = CallerContext::scope();
+    let note = |machine: &StateMachine| machine.tables().list_snapshot(list);
+    let read = |rows: &Rows<'_>, noted| {
+        let page = rows.list(list, noted)?;
+        let visible = page.rows.iter().filter(|entry| scope.has_job(&entry.view.row.spec));
+        Ok((Vec::from_iter(visible.map(Match::of)), page.next))
+    };
+    let ((found, next), _) = read_rows(tracker, pb::Consistency::Stale.into(), note, read).await?;
+    list.after = next;
+    Ok(found)
+}
+
+struct Match {
+    id: SelectedId,
+    is_ended_job: bool,
+}
+
+impl Match {
+    fn of(entry: &ListEntry) -> Match {
+        let id = match &entry.view.run {
+            Some(run) if entry.is_run => SelectedId::Run(run.id),
+            Some(_) | None => SelectedId::Job(entry.view.id),
+        };
+        Match { id, is_ended_job: !entry.is_run && matches!(entry.view.state, JobState::Ended(_)) }
+    }
+}
+
+/// The job or run that a listed row selects. Values sort in submission order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum SelectedId {
+    Job(JobId),
+    Run(RunId),
+}
+
+impl SelectedId {
+    fn job(self) -> JobId {
+        match self {
+            SelectedId::Job(job) => job,
+            SelectedId::Run(run) => run.job,
+        }
+    }
+}
+
+impl fmt::Display for SelectedId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            SelectedId::Job(job) => job.fmt(f),
+            SelectedId::Run(run) => run.fmt(f),
+        }
+    }
+}
+
+/// The content of a page token.
+struct SelectionCursor {
+    /// The jobs from this id on are newer than the selection.
+    end: JobId,
+    after: ListCursor,
+}
+
+impl fmt::Display for SelectionCursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.end, self.after)
+    }
+}
+
+impl FromStr for SelectionCursor {
+    type Err = ();
+    fn from_str(text: &str) -> Result<SelectionCursor, ()> {
+        let (end, after) = text.split_once(' ').ok_or(())?;
+        Ok(SelectionCursor { end: end.parse().map_err(drop)?, after: after.parse().map_err(drop)? })
+    }
+}
