@@ -34,6 +34,7 @@ const PAGES = [
   ['/jobs/', () => import('../pages/job-detail.js'), '/jobs'],
   ['/jobs', () => import('../pages/jobs.js')],
   ['/schedules', () => import('../pages/schedules.js')],
+  ['/timeline', () => import('../pages/timeline.js')],
   ['/calendars/', () => import('../pages/calendar-detail.js'), '/calendars'],
   ['/calendars', () => import('../pages/calendars.js')],
   ['/gates/', () => import('../pages/gate-detail.js'), '/gates'],
@@ -51,7 +52,7 @@ const PAGES = [
 const OVERVIEW = /** @type {typeof PAGES[0]} */ (['/', () => import('../pages/overview.js')])
 const RUN_PAGE = /** @type {typeof PAGES[0]} */ (['/jobs/', () => import('../pages/run-detail.js'), '/jobs'])
 const MENU_GROUPS = /** @type {const} */ ([
-  ['watch', ['overview', 'alarms', 'logs', 'monitor']],
+  ['watch', ['overview', 'timeline', 'alarms', 'logs', 'monitor']],
   ['work', ['jobs', 'schedules', 'calendars', 'gates', 'feedback']],
   ['workers', ['groups', 'tasktrackers']],
   ['admin', ['cluster', 'access', 'audit']],
@@ -422,7 +423,7 @@ document.addEventListener('keydown', (event) => {
   else if (event.key === '?') notify('warn', t('shortcuts'))
   else if (event.key === 'p') paused.value = !paused.value
   else if (event.key === 'j' || event.key === 'k') {
-    const rows = /** @type {HTMLElement[]} */ ([...document.querySelectorAll('main tbody a.row')])
+    const rows = /** @type {HTMLElement[]} */ ([...document.querySelectorAll('main :is(tbody, .timeline) a.row')])
     const at = rows.indexOf(/** @type {HTMLElement} */ (document.activeElement))
     rows[event.key === 'j' ? at + 1 : Math.max(0, at - 1)]?.focus()
   }

@@ -73,6 +73,7 @@ const GROUP_PAGES = new Set([
   '/',
   '/jobs',
   '/schedules',
+  '/timeline',
   '/gates',
   '/groups',
   '/tasktrackers',

@@ -106,8 +106,12 @@ const SLOWER = { ratioMin: 1.5, differenceMsMin: 1000, earlierRunsMin: 2 }
  */
 export function slowdownOf(durations) {
   const earlier = durations.slice(0, -1).toSorted((a, b) => a - b)
-  if (earlier.length < SLOWER.earlierRunsMin) return undefined
-  const latest = durations[earlier.length]
   const usual = (earlier[(earlier.length - 1) >> 1] + earlier[earlier.length >> 1]) / 2
-  return latest >= usual * SLOWER.ratioMin && latest - usual >= SLOWER.differenceMsMin ? { latest, usual } : undefined
+  return slowdownAgainst(durations[earlier.length], usual, earlier.length)
+}
+
+/** The same rule for a known median. @param {number} latest @param {number} usual @param {number} earlierRuns the runs behind `usual` */
+export function slowdownAgainst(latest, usual, earlierRuns) {
+  const isSlower = latest >= usual * SLOWER.ratioMin && latest - usual >= SLOWER.differenceMsMin
+  return isSlower && earlierRuns >= SLOWER.earlierRunsMin ? { latest, usual } : undefined
 }

@@ -8,6 +8,7 @@ import { deadAsFailed, enumLabel, errorText, serverText, t } from '../app/i18n.j
 
 const ICON_PATHS = {
   overview: 'M4 13h6V4H4zM14 20h6V4h-6zM4 20h6v-3H4z',
+  timeline: 'M4 6h7M9 12h8M14 18h6',
   jobs: 'M4 6h16M4 12h16M4 18h10',
   schedules: 'M12 12m-8 0a8 8 0 1 0 16 0 8 8 0 1 0-16 0M12 8v4l3 2',
   calendars: 'M4 6h16v14H4zM4 11h16M8 4v4M16 4v4',

@@ -1,5 +1,6 @@
 // The recent results of a periodic job: a strip of runs, a duration trend, and the last failure.
 import { html } from '../app/html.js'
+import { now } from '../app/live.js'
 import { runUrl } from '../app/route.js'
 import { slowdownOf } from '../app/steps.js'
 import { dateTime, duration, number, parseDuration } from '../app/format.js'
@@ -49,7 +50,9 @@ export function Trend({ durations, children }) {
   return html`<span class="trend" title=${label}>
     ${
       durations.length > 1 &&
-      html`<svg width=${width} height=${height} role="img" aria-label=${label}><polyline points=${points.join(' ')} /></svg>`
+      html`<svg width=${width} height=${height} viewBox="0 0 ${width} ${height}" preserveAspectRatio="none" role="img" aria-label=${label}>
+        <polyline points=${points.join(' ')} />
+      </svg>`
     }
     <span>${duration(durations[durations.length - 1])} ${children}</span>
   </span>`
@@ -60,18 +63,37 @@ const timedRuns = (summary) => (summary?.recent_runs ?? []).filter((run) => run.
 /** @param {Api<'RecentRun'>} run */
 const durationOf = (run) => parseDuration(run.duration)
 
-/** Returns the last and the usual duration of a job if its last run was slower than usual. @param {Api<'RunSummary'>} [summary] */
-export function recentSlowdown(summary) {
+/** When the execution of a run began or, if the run has steps, when the run began. @param {Api<'Run'>} run */
+export const executionStart = ({ has_steps, attempts, start_time }) =>
+  (!has_steps && attempts?.at(-1)?.dispatch_time) || start_time
+
+/**
+ * Returns the duration and the usual duration of a job's executing run, or else of its last run, if that is slower than usual.
+ * @param {{summary?: Api<'RunSummary'>, run?: Api<'Run'>}} job
+ */
+export function recentSlowdown({ summary, run }) {
   const runs = timedRuns(summary)
   // Earlier failures are not usual, because they often end early.
-  return slowdownOf(runs.filter((run) => run.state === 'SUCCEEDED' || run === runs.at(-1)).map(durationOf))
+  const successes = runs.filter(({ state }) => state === 'SUCCEEDED')
+  const start = run?.state === 'EXECUTING' && executionStart(run)
+  const running = start && slowdownOf([...successes.map(durationOf), now.value - Date.parse(start)])
+  if (running) return { ...running, isRunning: true }
+  const finished = slowdownOf(runs.filter((it) => it.state === 'SUCCEEDED' || it === runs.at(-1)).map(durationOf))
+  return finished && { ...finished, isRunning: false }
 }
 
-/** The trend of a job's recent runs. It says so if the last one was slower than usual. @param {{summary?: Api<'RunSummary'>}} props */
-export function DurationTrend({ summary }) {
-  const slowdown = recentSlowdown(summary)
-  return html`<${Trend} durations=${timedRuns(summary).map(durationOf)}>
-    ${slowdown && html`<b>${t('trend.slower', { factor: number(slowdown.latest / Math.max(1, slowdown.usual)) })}</b>`}
+/** Such as "2.4× usual". @param {{latest: number, usual: number}} slowdown */
+export const slowdownText = ({ latest, usual }) => t('trend.slower', { factor: number(latest / Math.max(1, usual)) })
+
+/**
+ * The trend of a job's recent runs. It says so if the last one was slower than usual, or if the executing one already is.
+ * @param {{summary?: Api<'RunSummary'>, run?: Api<'Run'>}} props
+ */
+export function DurationTrend({ summary, run }) {
+  const slowdown = recentSlowdown({ summary, run })
+  const durations = [...timedRuns(summary).map(durationOf), ...(slowdown?.isRunning ? [slowdown.latest] : [])]
+  return html`<${Trend} durations=${durations}>
+    ${slowdown && html`<b>${slowdown.isRunning ? t('trend.running', { slowdown: slowdownText(slowdown) }) : slowdownText(slowdown)}</b>`}
   <//>`
 }
 

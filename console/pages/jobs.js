@@ -1,5 +1,6 @@
 // The Jobs page: all jobs or one queue, with filters, selection and export. The URL holds every filter.
 import { useState } from 'preact/hooks'
+import { read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
 import { isRestricted, queryParam, runUrl, setQuery, urlWith } from '../app/route.js'
@@ -32,6 +33,7 @@ import { errorDetails, notify } from '../components/notifications.js'
 import { Ownership } from '../components/run-summary.js'
 import { hasFailed, isUnresolved, Resolution, RunTag } from '../components/run-timeline.js'
 import { Schedule } from '../components/schedule.js'
+import { HealthBadge, healthReason, isInProgress } from '../components/schedule-health.js'
 import { waitReason } from '../components/wait-reason.js'
 import { TimePresets, TimeRange } from '../components/time-filter.js'
 
@@ -58,13 +60,16 @@ const FILTERS = [
 /** A search can read every job, so it is rarely repeated. */
 const SEARCH_REFRESH_MS = 20_000
 const GROUPED_MAX = 1000
-/** Captures what tells errors apart in alarms too: exit codes, HTTP statuses and names such as `db2`. */
-const CODE_OR_NUMBER =
-  /(\b(?:code|errno|error|exit|http|returned|signal|status)\W+\d{1,3}\b|(?<![\w-])[a-z]{2,}\d(?![\w-]))|[0-9a-f]{8,}|\d+/gi
+/** This many job IDs keep a URL short enough for proxies. */
+const HEALTH_BATCH = 200
 /** The available page sizes. The first is the default. */
 const PAGE_SIZES = [50, 100, 200, 500]
 
-const stateOptions = () => STATES.map((states) => [states, enumLabel('state', states.split(',')[0])])
+const stateOptions = () =>
+  STATES.map((states) => [
+    states,
+    states === 'WAITING' ? t('jobs.waiting.or.healthy') : enumLabel('state', states.split(',')[0]),
+  ])
 
 /** Whether a tab can be sorted. Queues of runs have a fixed order, except for the executing queue. @param {string} queue */
 const hasOrder = (queue) => !RUN_QUEUES.has(queue) || queue === 'EXECUTING'
@@ -166,6 +171,32 @@ function filter(queue = queryParam('queue')) {
   }
 }
 
+/**
+ * Reads the health of the active periodic jobs among the rows, because a job's state does not say whether its schedule works.
+ * @param {Api<'StoredJob'>[]} rows @param {AbortSignal} signal @returns {Promise<Map<string, Api<'ScheduleStatus'>>>}
+ */
+async function readHealth(rows, signal) {
+  const ids = rows
+    .filter(({ spec, end_time }) => (spec.cron || spec.repeat || spec.on_demand) && !end_time)
+    .map(({ job_id }) => job_id)
+  const health = new Map()
+  for (let start = 0; start < ids.length; start += HEALTH_BATCH) {
+    const query = {
+      job_ids: ids.slice(start, start + HEALTH_BATCH),
+      node_group: queryParam('group'),
+      page_size: HEALTH_BATCH,
+    }
+    for (const schedule of (await read('/v1/schedules', query, signal)).schedules)
+      health.set(schedule.job.job_id, schedule)
+  }
+  return health
+}
+
+/** A schedule has its health, as on the Schedules page, and the state of its run in progress. @param {Api<'ScheduleStatus'>} schedule */
+const scheduleState = (schedule) =>
+  html`<span title=${healthReason(schedule) || waitReason(schedule.job)}><${HealthBadge} schedule=${schedule} /></span>
+    ${isInProgress(schedule.job.run) && html` <${StateBadge} state=${schedule.job.run.state} />`}`
+
 /** Further typing aborts the request before it is sent. @param {AbortSignal} signal */
 async function debounce(signal) {
   await new Promise((resolve) => setTimeout(resolve, 120))
@@ -187,14 +218,15 @@ export default function Jobs() {
   const { data: latest, error } = usePolling(
     async (signal) => {
       if (query.input_contains) await debounce(signal)
-      return { ...(await searchJobs(query, keep, signal)), tab: queue, view }
+      const page = await searchJobs(query, keep, signal)
+      return { ...page, health: await readHealth(RUN_QUEUES.has(queue) ? [] : page.jobs, signal), tab: queue, view }
     },
     [view],
     isSearch ? SEARCH_REFRESH_MS : byError ? 10_000 : 2000,
   )
   // While a filter is typed the previous rows stay. Those of another tab do not, and a search, which can take long, shows none.
   const data = latest?.tab === queue && (!isSearch || latest.view === view) ? latest : undefined
-  const [selected, setSelected] = useSelection(view, data?.view)
+  const [selected, setSelected, matching] = useSelection(view, data?.view)
   const groups = useGroups(5000)
   const counts = usePolling(
     async (signal) => {
@@ -228,8 +260,8 @@ export default function Jobs() {
   const selectAll = () =>
     withProgress(async () => {
       const { ids, more } = await (keep ? selectKept(filter(), keep) : selectMatching(filter()))
-      setSelected(new Set(ids))
-      if (more) notify('warn', t('select.truncated', { count: number(ids.length) }))
+      setSelected(new Set(ids), more && !keep ? filter() : undefined)
+      if (more && keep) notify('warn', t('select.truncated', { count: number(ids.length) }))
     })
   const continueSearch = () =>
     withProgress(() =>
@@ -245,7 +277,7 @@ export default function Jobs() {
       cell: (/** @type {Api<'StoredJob'>} */ row) =>
         html`<a
           class="row"
-          href=${`/jobs/${row.job_id}${RUN_QUEUES.has(queue) && row.run ? `?open=${encodeURIComponent(row.run.run_id)}` : ''}`}>
+          href=${RUN_QUEUES.has(queue) && row.run ? runUrl(row.run.run_id) : `/jobs/${row.job_id}`}>
           ${jobName(row)}
         </a> <${ChildTag} job=${row} />
           <span class="muted id">${keyOf(row)}</span>
@@ -254,10 +286,13 @@ export default function Jobs() {
     },
     {
       label: t('state'),
-      cell: (/** @type {Api<'StoredJob'>} */ row) =>
-        html`<${StateBadge} state=${!RUN_QUEUES.has(queue) && isFailing(row) ? 'FAILING' : row.state} note=${waitReason(row)} />
+      cell: (/** @type {Api<'StoredJob'>} */ row) => {
+        const schedule = data?.health.get(row.job_id)
+        if (schedule) return scheduleState(schedule)
+        return html`<${StateBadge} state=${row.state} note=${waitReason(row)} />
           <${RunTag} run=${row.run} />
-          ${ended && html` <${Resolution} run=${row.run} />`}`,
+          ${ended && html` <${Resolution} run=${row.run} />`}`
+      },
     },
     {
       label: t('group'),
@@ -383,7 +418,7 @@ export default function Jobs() {
     <${LoadError} error=${error} stale=${Boolean(data)} />
     ${
       selected.size > 0 &&
-      html`<${SelectionBar} selected=${selected} names=${actionsOf(queue)} onClear=${() => setSelected(new Set())}>
+      html`<${SelectionBar} selected=${selected} matching=${matching} names=${actionsOf(queue)} onClear=${() => setSelected(new Set())}>
         ${
           more &&
           rows.every((row) => selected.has(keyOf(row))) &&
@@ -435,27 +470,22 @@ export default function Jobs() {
 }
 
 /**
- * Groups failed runs by kind and error message, ignoring numbers and IDs in the message.
+ * One row for each of the server's failure groups. As in the Overview, unknown outcomes have rows of their own.
  * @param {{rows: Api<'StoredJob'>[], selected: Set<string>, onSelect: (keys: Set<string>) => void}} props
  */
 function ErrorGroups({ rows, selected, onSelect }) {
-  const byMessage = new Map()
+  /** @type {Map<string, {key: string, error: string, newest: Api<'StoredJob'>, runs: string[], first: string}>} */
+  const groups = new Map()
   for (const row of rows) {
-    const error = errorOf(row)
-    const key = `${row.spec.kind}\n${error.replace(CODE_OR_NUMBER, (_, code) => code ?? '#')}`
-    const group = byMessage.get(key) ?? {
-      key,
-      error,
-      kind: row.spec.kind,
-      runs: [],
-      last: row.run?.end_time,
-      first: '',
-    }
-    group.runs.push(row.run.run_id)
-    group.first = row.run?.end_time
-    byMessage.set(key, group)
+    const { failure_group, outcome_unknown, run_id, end_time } = row.run
+    // A JobTracker of an older release names no group, so each of its runs gets a row.
+    const key = `${failure_group || run_id} ${Boolean(outcome_unknown)}`
+    const group = groups.get(key) ?? { key, error: errorOf(row), newest: row, runs: [], first: '' }
+    group.runs.push(run_id)
+    group.first = end_time
+    groups.set(key, group)
   }
-  const sorted = [...byMessage.values()].sort((a, b) => b.runs.length - a.runs.length)
+  const sorted = [...groups.values()].sort((a, b) => b.runs.length - a.runs.length)
   const columns = [
     {
       label: t('runs'),
@@ -465,9 +495,17 @@ function ErrorGroups({ rows, selected, onSelect }) {
     {
       label: t('error'),
       class: 'main-cell error',
-      cell: (/** @type {(typeof sorted)[number]} */ row) => row.error || t('error.none'),
+      cell: (/** @type {(typeof sorted)[number]} */ row) =>
+        html`${row.error || t('error.none')} <${RunTag} run=${row.newest.run} />`,
     },
-    { label: t('kind'), cell: (/** @type {(typeof sorted)[number]} */ row) => row.kind },
+    {
+      label: t('name'),
+      cell: (/** @type {(typeof sorted)[number]} */ { newest, newest: { spec, run }, runs }) =>
+        html`<a href=${urlWith({ failures: run.failure_group, by: undefined })}>
+          ${runs.length > 1 && !spec.cron && !spec.repeat && !spec.on_demand ? spec.kind : jobName(newest)}
+        </a>`,
+    },
+    { label: t('group'), cell: (/** @type {(typeof sorted)[number]} */ row) => row.newest.spec.node_group },
     {
       label: t('first.seen'),
       class: 'time',
@@ -478,7 +516,7 @@ function ErrorGroups({ rows, selected, onSelect }) {
       label: t('last.seen'),
       class: 'time',
       cell: (/** @type {(typeof sorted)[number]} */ row) => html`<${Time}
-        at=${row.last} />`,
+        at=${row.newest.run.end_time} />`,
     },
     {
       label: '',

@@ -20,15 +20,21 @@ import {
 import { DisplayOption, MoreFilters, Pager, useGroups } from '../components/list-controls.js'
 import { SelectionBar, useSelection } from '../components/bulk-actions.js'
 import { findNextMatch } from '../components/continue-search.js'
-import { errorLine } from '../components/error-line.js'
 import { InputPreview, jobName } from '../components/job-name.js'
 import { RowActions, suspendOrResume } from '../components/job-actions.js'
 import { errorDetails, notify } from '../components/notifications.js'
 import { ProblemAction } from '../components/problem-action.js'
-import { approvalsOf, ProblemBadge, problemText, problemTitle, problemUrl } from '../components/problems.js'
-import { DurationTrend, LastFailure, Ownership, recentSlowdown, RunStrip } from '../components/run-summary.js'
+import { approvalsOf, problemTitle } from '../components/problems.js'
+import {
+  DurationTrend,
+  executionStart,
+  LastFailure,
+  Ownership,
+  recentSlowdown,
+  RunStrip,
+} from '../components/run-summary.js'
 import { Schedule, zonedTime } from '../components/schedule.js'
-import { waitReason } from '../components/wait-reason.js'
+import { HealthBadge, healthReason, isInProgress, isSuspended, suspensionEnd } from '../components/schedule-health.js'
 import { TimePresets } from '../components/time-filter.js'
 
 const FILTERS = ['search', 'group', 'health', 'owner', 'tag', 'failed']
@@ -40,26 +46,16 @@ const SELECTED_MAX = 10_000
 /** The search for slower jobs reads every schedule, so it is bounded and rarely repeated. */
 const SLOWER_SEARCH = { pageSize: 1000, pagesMax: 10, refreshMs: 60_000 }
 
-/** Whether a run has become due and has not ended. @param {Api<'Run'>} run */
-const isInProgress = (run) =>
-  run?.state === 'EXECUTING' || run?.state === 'READY' || (run?.state === 'WAITING' && run.retries > 0)
-
 /** @param {string} text */
 const detail = (text) => html`<p class="muted" title=${text}>${text}</p>`
 
-/** The most urgent problem, or else the health and why a run in progress waits. @param {Api<'ScheduleStatus'>} schedule */
-function healthCell({ job, health, lacks_tasktracker }) {
-  const [problem, ...others] = job.problems ?? []
-  if (problem)
-    return html`<a href=${problemUrl(problem)}><${ProblemBadge} problem=${problem} /></a>
-      ${others.length > 0 && html` <span class="tag" title=${others.map(problemTitle).join('\n')}>+${others.length}</span>`}
-      ${detail(problem.error ? errorLine(problem) : problemText(problem))}`
-  if (health === 'HEALTHY' && lacks_tasktracker)
-    return html`<a href=${`/tasktrackers?group=${encodeURIComponent(job.spec.node_group)}`}>
-      <span class="state warning">${t('problem.no_tasktracker')}</span>
-    </a>${detail(t('schedules.no.worker'))}`
-  const waits = isInProgress(job.run) && job.run.state !== 'EXECUTING' && job.why_waiting
-  return html`<${StateBadge} state=${health} />${waits && detail(waitReason(job))}`
+/** @param {Api<'ScheduleStatus'>} schedule */
+function healthCell(schedule) {
+  const others = schedule.job.problems?.slice(1) ?? []
+  const reason = healthReason(schedule)
+  return html`<${HealthBadge} schedule=${schedule} />
+    ${others.length > 0 && html` <span class="tag" title=${others.map(problemTitle).join('\n')}>+${others.length}</span>`}
+    ${reason && detail(reason)}`
 }
 
 /** @param {{run_id: string, state: string}} run @param {string} at */
@@ -74,18 +70,27 @@ function resultCell({ job: { summary, run } }) {
   const last = summary?.recent_runs[0]
   const result = last && runLine(last, last.end_time)
   if (isInProgress(run))
-    return [
-      runLine(
-        run,
-        (run.state === 'EXECUTING' && (run.attempts?.at(-1)?.dispatch_time ?? run.start_time)) || run.due_time,
-      ),
-      result,
-    ]
+    return [runLine(run, (run.state === 'EXECUTING' && executionStart(run)) || run.due_time), result]
   if (!last) return html`<span class="muted">${t('runs.none')}</span>`
   const { last_failure: failure, failures_in_a_row: count } = summary
   if (count > 0) return [result, count > 1 && detail(t('failures.in.a.row', { count }))]
   const isRecent = failure && (queryParam('failed') || Date.parse(failure.end_time) >= lastNight(now.peek()).from)
   return [result, isRecent && html`<p><${LastFailure} summary=${summary} /></p>`]
+}
+
+/** @param {Api<'ScheduleStatus'>} schedule */
+function nextCell({ job, job: { next_time, spec, problems } }) {
+  // A problem takes the place of the health, which would otherwise say that the job is suspended and until when.
+  if (isSuspended(job) && problems?.length && suspensionEnd(job))
+    return html`<${StateBadge} state="SUSPENDED" />${detail(suspensionEnd(job))}`
+  return html`${
+    isSuspended(job) && problems?.length
+      ? html`<${StateBadge} state="SUSPENDED" />`
+      : html`<${Time} at=${isSuspended(job) ? undefined : next_time} />`
+  }
+    <p title=${spec.cron && `${spec.cron.expression} ${spec.cron.time_zone || 'UTC'}\n${next_time ? zonedTime(next_time, spec) : ''}`}>
+      <${Schedule} spec=${spec} />
+    </p>`
 }
 
 /** A job with a problem offers the advised action instead of a new run. @param {Api<'ScheduleStatus'>} schedule */
@@ -98,7 +103,6 @@ function actionsCell({ job }) {
       ? html`<a class="button" href=${`/jobs/${job.job_id}`} aria-label=${`${text} ${jobName(job)}`}>${text}</a>`
       : resolve
   }
-  // The cell has room for two buttons.
   const usual = problem?.advice?.code === 'resume' || problem?.advice?.code === 'approve' ? [] : [suspendOrResume(job)]
   return html`${problem && resolve}<${RowActions}
     names=${problem ? usual : ['trigger', ...usual]}
@@ -114,8 +118,11 @@ const columnsOf = () => [
     class: 'main-cell',
     order: { value: 'NAME', direction: 'ascending' },
     cell: ({ job, job: { job_id, spec } }) =>
-      html`<a class="row" href=${`/jobs/${job_id}`} title=${[spec.task_id, spec.description].join('\n').trim()}>${jobName(job)}</a>
-        <p><span class="muted">${spec.node_group}${spec.owner && ' ·'}</span> <${Ownership} spec=${spec} /> <${InputPreview} of=${job} /></p>`,
+      html`<div>
+          <a class="row" href=${`/jobs/${job_id}`} title=${[spec.task_id, spec.description].join('\n').trim()}>${jobName(job)}</a>
+          <p><span class="muted">${spec.node_group}${spec.owner && ' ·'}</span> <${Ownership} spec=${spec} /></p>
+        </div>
+        <${InputPreview} of=${job} />`,
   },
   { label: t('health'), class: 'health-cell', order: { value: '', direction: 'ascending' }, cell: healthCell },
   {
@@ -124,27 +131,18 @@ const columnsOf = () => [
     order: { value: 'LAST_RESULT', direction: 'descending' },
     cell: resultCell,
   },
-  { label: t('recent.runs'), class: 'strip-cell', cell: ({ job }) => html`<${RunStrip} summary=${job.summary} />` },
   {
     label: t('duration'),
     class: 'trend-cell',
     order: { value: 'DURATION', direction: 'descending' },
-    cell: ({ job }) => html`<${DurationTrend} summary=${job.summary} />`,
+    cell: ({ job }) =>
+      html`<${RunStrip} summary=${job.summary} /><${DurationTrend} summary=${job.summary} run=${job.run} />`,
   },
   {
     label: t('next.run'),
     class: 'next-cell',
     order: { value: 'NEXT_TIME', direction: 'ascending' },
-    cell: ({ job: { state, next_time, spec, problems } }) =>
-      // A problem takes the place of the health, which would otherwise say that the job is suspended.
-      html`${
-        state === 'SUSPENDED' && problems?.length
-          ? html`<${StateBadge} state=${state} />`
-          : html`<${Time} at=${state === 'SUSPENDED' ? undefined : next_time} />`
-      }
-        <p title=${spec.cron && `${spec.cron.expression} ${spec.cron.time_zone || 'UTC'}\n${next_time ? zonedTime(next_time, spec) : ''}`}>
-          <${Schedule} spec=${spec} />
-        </p>`,
+    cell: nextCell,
   },
   { label: '', class: 'end row-actions', cell: actionsCell },
 ]
@@ -178,7 +176,7 @@ async function findAll(filters) {
 }
 
 /**
- * Returns the schedules whose last run was slower than usual, and a page token if it stopped early. The server has no such filter.
+ * Returns the schedules whose last or executing run is slower than usual, and a page token if it stopped early. The server has no such filter.
  * @param {ApiQuery<'/v1/schedules'>} query @param {AbortSignal} signal
  */
 async function findSlower(query, signal) {
@@ -188,8 +186,7 @@ async function findSlower(query, signal) {
   let pages = 0
   do {
     const page = await read('/v1/schedules', { ...query, page_size: SLOWER_SEARCH.pageSize, page_token }, signal)
-    for (const schedule of page.schedules)
-      if (recentSlowdown(schedule.job.summary)) found.set(schedule.job.job_id, schedule)
+    for (const schedule of page.schedules) if (recentSlowdown(schedule.job)) found.set(schedule.job.job_id, schedule)
     page_token = page.next_page_token
   } while (page_token && ++pages < SLOWER_SEARCH.pagesMax)
   return { schedules: [...found.values()], next_page_token: page_token }

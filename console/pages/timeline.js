@@ -67,7 +67,9 @@ export default function Timeline() {
       <${DisplayOption} name="order" label=${t('order')} options=${[['', t('name')], ['next', t('next.run')]]} />
       <nav class="segments timeline-hours" aria-label=${t('timeline.range')}>${HOURS.map(
         (choice) =>
-          html`<a href=${urlWith({ hours: choice === HOURS_DEFAULT ? undefined : choice, page: undefined })} aria-current=${choice === hours ? 'true' : undefined}>
+          html`<a
+            href=${urlWith({ hours: choice === HOURS_DEFAULT ? undefined : choice, page: undefined })}
+            aria-current=${choice === hours ? 'true' : undefined}>
             ${t('timeline.hours', { hours: choice })}
           </a>`,
       )}</nav>
