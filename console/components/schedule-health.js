@@ -14,9 +14,11 @@ export const isInProgress = (run) =>
 /** @param {Api<'StoredJob'>} job */
 export const isSuspended = ({ state, suspend_time }) => state === 'SUSPENDED' || Boolean(suspend_time)
 
-/** Says when the cluster resumes a suspended job. Empty if the suspension has no end. @param {Api<'StoredJob'>} job */
-export const suspensionEnd = ({ suspension }) =>
-  suspension?.until_time ? t('schedules.until', { time: dateTime(suspension.until_time) }) : ''
+/** Says until when and why a job is suspended or a node group is paused, as far as that is known. @param {Api<'Hold'>} [hold] */
+export const holdText = (hold) =>
+  [hold?.until_time && t('schedules.until', { time: dateTime(hold.until_time) }), hold?.reason]
+    .filter(Boolean)
+    .join(' · ')
 
 /** The most urgent problem, or else the health. @param {{schedule: Api<'ScheduleStatus'>}} props */
 export function HealthBadge({ schedule: { job, health, lacks_tasktracker } }) {
@@ -31,11 +33,12 @@ export function HealthBadge({ schedule: { job, health, lacks_tasktracker } }) {
   return html`<${StateBadge} state=${health} />`
 }
 
-/** The reason for the badge. Empty if the badge needs none. @param {Api<'ScheduleStatus'>} schedule */
-export function healthReason({ job, health, lacks_tasktracker }) {
+/** The reason for the badge. Empty if the badge needs none. @param {Api<'ScheduleStatus'>} schedule @param {Api<'NodeGroup'>[]} groups */
+export function healthReason({ job, health, lacks_tasktracker }, groups) {
   const problem = job.problems?.[0]
   if (problem) return problem.error ? errorLine(problem) : problemText(problem)
   if (health === 'HEALTHY' && lacks_tasktracker) return t('schedules.no.worker')
-  if (health === 'SUSPENDED') return isSuspended(job) ? suspensionEnd(job) : waitReason(job)
+  if (health === 'SUSPENDED')
+    return holdText(isSuspended(job) ? job.suspension : groups.find(({ name }) => name === job.spec.node_group)?.paused)
   return isInProgress(job.run) && job.run.state !== 'EXECUTING' ? waitReason(job) : ''
 }

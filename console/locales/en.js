@@ -258,6 +258,7 @@ export default {
   'timeline.range': 'Hours before and after now',
   'timeline.hours': '±{hours} h',
   'timeline.now': 'Now {time}',
+  'timeline.order.failures': 'Failures first',
   'timeline.legend': 'Legend',
   'timeline.shown': 'Schedules shown: {count}.',
   'timeline.shown.some': 'Schedules shown: {shown} of {count}. Search, or open the next page.',

@@ -260,6 +260,7 @@ export default {
   'timeline.range': '当前时间前后的小时数',
   'timeline.hours': '±{hours} 小时',
   'timeline.now': '现在 {time}',
+  'timeline.order.failures': '失败优先',
   'timeline.legend': '图例',
   'timeline.shown': '显示 {count} 个定时任务。',
   'timeline.shown.some': '显示 {count} 个定时任务中的 {shown} 个，其余的请搜索或翻页。',

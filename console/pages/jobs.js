@@ -192,9 +192,12 @@ async function readHealth(rows, signal) {
   return health
 }
 
-/** A schedule has its health, as on the Schedules page, and the state of its run in progress. @param {Api<'ScheduleStatus'>} schedule */
-const scheduleState = (schedule) =>
-  html`<span title=${healthReason(schedule) || waitReason(schedule.job)}><${HealthBadge} schedule=${schedule} /></span>
+/**
+ * A schedule has its health, as on the Schedules page, and the state of its run in progress.
+ * @param {Api<'ScheduleStatus'>} schedule @param {Api<'NodeGroup'>[]} groups
+ */
+const scheduleState = (schedule, groups) =>
+  html`<span title=${healthReason(schedule, groups) || waitReason(schedule.job)}><${HealthBadge} schedule=${schedule} /></span>
     ${isInProgress(schedule.job.run) && html` <${StateBadge} state=${schedule.job.run.state} />`}`
 
 /** Further typing aborts the request before it is sent. @param {AbortSignal} signal */
@@ -288,7 +291,7 @@ export default function Jobs() {
       label: t('state'),
       cell: (/** @type {Api<'StoredJob'>} */ row) => {
         const schedule = data?.health.get(row.job_id)
-        if (schedule) return scheduleState(schedule)
+        if (schedule) return scheduleState(schedule, groups)
         return html`<${StateBadge} state=${row.state} note=${waitReason(row)} />
           <${RunTag} run=${row.run} />
           ${ended && html` <${Resolution} run=${row.run} />`}`

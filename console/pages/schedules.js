@@ -34,7 +34,7 @@ import {
   RunStrip,
 } from '../components/run-summary.js'
 import { Schedule, zonedTime } from '../components/schedule.js'
-import { HealthBadge, healthReason, isInProgress, isSuspended, suspensionEnd } from '../components/schedule-health.js'
+import { HealthBadge, healthReason, holdText, isInProgress, isSuspended } from '../components/schedule-health.js'
 import { TimePresets } from '../components/time-filter.js'
 
 const FILTERS = ['search', 'group', 'health', 'owner', 'tag', 'failed']
@@ -49,10 +49,10 @@ const SLOWER_SEARCH = { pageSize: 1000, pagesMax: 10, refreshMs: 60_000 }
 /** @param {string} text */
 const detail = (text) => html`<p class="muted" title=${text}>${text}</p>`
 
-/** @param {Api<'ScheduleStatus'>} schedule */
-function healthCell(schedule) {
+/** @param {Api<'ScheduleStatus'>} schedule @param {Api<'NodeGroup'>[]} groups */
+function healthCell(schedule, groups) {
   const others = schedule.job.problems?.slice(1) ?? []
-  const reason = healthReason(schedule)
+  const reason = healthReason(schedule, groups)
   return html`<${HealthBadge} schedule=${schedule} />
     ${others.length > 0 && html` <span class="tag" title=${others.map(problemTitle).join('\n')}>+${others.length}</span>`}
     ${reason && detail(reason)}`
@@ -81,8 +81,8 @@ function resultCell({ job: { summary, run } }) {
 /** @param {Api<'ScheduleStatus'>} schedule */
 function nextCell({ job, job: { next_time, spec, problems } }) {
   // A problem takes the place of the health, which would otherwise say that the job is suspended and until when.
-  if (isSuspended(job) && problems?.length && suspensionEnd(job))
-    return html`<${StateBadge} state="SUSPENDED" />${detail(suspensionEnd(job))}`
+  if (isSuspended(job) && problems?.length && holdText(job.suspension))
+    return html`<${StateBadge} state="SUSPENDED" />${detail(holdText(job.suspension))}`
   return html`${
     isSuspended(job) && problems?.length
       ? html`<${StateBadge} state="SUSPENDED" />`
@@ -111,8 +111,8 @@ function actionsCell({ job }) {
     job=${job} />`
 }
 
-/** @returns {import('../components/common.js').Column<Api<'ScheduleStatus'>>[]} */
-const columnsOf = () => [
+/** @param {Api<'NodeGroup'>[]} groups @returns {import('../components/common.js').Column<Api<'ScheduleStatus'>>[]} */
+const columnsOf = (groups) => [
   {
     label: t('name'),
     class: 'main-cell',
@@ -124,7 +124,12 @@ const columnsOf = () => [
         </div>
         <${InputPreview} of=${job} />`,
   },
-  { label: t('health'), class: 'health-cell', order: { value: '', direction: 'ascending' }, cell: healthCell },
+  {
+    label: t('health'),
+    class: 'health-cell',
+    order: { value: '', direction: 'ascending' },
+    cell: (schedule) => healthCell(schedule, groups),
+  },
   {
     label: t('last.result'),
     class: 'result-cell',
@@ -157,7 +162,7 @@ const matching = ({ health }, { schedules }) =>
 /** @param {ApiQuery<'/v1/schedules'>} query @param {AbortSignal} [signal] */
 async function readSchedules(query, signal) {
   const page = await read('/v1/schedules', query, signal)
-  return { ...page, schedules: matching(query, page) }
+  return { ...page, schedules: matching(query, page), isShort: page.schedules.length < Number(query.page_size) }
 }
 
 /** Returns the IDs of all jobs that match the filters. @param {ApiQuery<'/v1/schedules'>} filters */
@@ -189,7 +194,7 @@ async function findSlower(query, signal) {
     for (const schedule of page.schedules) if (recentSlowdown(schedule.job)) found.set(schedule.job.job_id, schedule)
     page_token = page.next_page_token
   } while (page_token && ++pages < SLOWER_SEARCH.pagesMax)
-  return { schedules: [...found.values()], next_page_token: page_token }
+  return { schedules: [...found.values()], next_page_token: page_token, isShort: true }
 }
 
 export default function Schedules() {
@@ -238,7 +243,9 @@ export default function Schedules() {
     !onlySlower &&
     (data?.next_page_token || queryParam('page')) &&
     data?.schedules.every(({ job }) => selected.has(job.job_id))
-  const columns = columnsOf()
+  // A short page that is not the last one means that the server has not examined all schedules.
+  const stoppedEarly = data?.view === view && data.next_page_token && data.isShort
+  const columns = columnsOf(groups)
   return html`<${Heading} title=${t('menu.schedules')} />
     <form class="filters" onSubmit=${(/** @type {Event} */ e) => e.preventDefault()}>
       <${Filter} name="search" label=${t('search.jobs')} placeholder=${t('search.jobs.hint')} />
@@ -265,7 +272,7 @@ export default function Schedules() {
       }
     </form>
     <${LoadError} error=${error} stale=${Boolean(data)} />
-    ${onlySlower && data?.view === view && data.next_page_token && html`<p class="banner warn">${t('schedules.slower.partial')}</p>`}
+    ${stoppedEarly && html`<p class="banner warn">${t('schedules.slower.partial')}</p>`}
     ${
       selected.size > 0 &&
       html`<${SelectionBar} selected=${selected} names=${BULK_ACTIONS} onClear=${() => setSelected(new Set())}>

@@ -64,7 +64,7 @@ export default function Timeline() {
     <form class="filters" onSubmit=${(/** @type {Event} */ e) => e.preventDefault()}>
       <${Filter} name="search" label=${t('search.jobs')} placeholder=${t('search.jobs.hint')} />
       <${GroupFilter} groups=${groups.map((group) => group.name)} />
-      <${DisplayOption} name="order" label=${t('order')} options=${[['', t('name')], ['next', t('next.run')]]} />
+      <${DisplayOption} name="order" label=${t('order')} options=${[['', t('timeline.order.failures')], ['next', t('next.run')]]} />
       <nav class="segments timeline-hours" aria-label=${t('timeline.range')}>${HOURS.map(
         (choice) =>
           html`<a
