@@ -130,6 +130,8 @@ export function lastNight(now) {
   return { from: at(-1, '18:00'), to: at(0, '09:00') }
 }
 
+export const shownZoneName = () => shownZone().name
+
 /** Names the time zone of the page, such as `Asia/Shanghai (UTC+08:00)`. @param {number} [at] */
 export const zoneLabel = (at = Date.now()) =>
   shownZone().name === 'UTC' ? 'UTC' : `${shownZone().name} (UTC${offsetText(at)})`

@@ -50,7 +50,8 @@ export function Pauses({ pauses, group }) {
   const { all_groups, resumed_groups = [], all_alarms, groups = [], jobs = [], more_jobs } = pauses
   const items = [
     all_groups &&
-      html`<${Pause} key="groups" hold=${all_groups} title=${t(resumed_groups.length ? 'pause.all.except' : 'pause.all.paused', { names: resumed_groups.join(', ') })}>
+      html`<${Pause} key="groups" hold=${all_groups}
+        title=${t(resumed_groups.length ? 'pause.all.except' : 'pause.all.paused', { names: resumed_groups.join(', ') })}>
         <${Buttons} name=${t('pause.all.name')} hold=${all_groups} label=${t('resume')} clusterWide=${true}
           lift=${async () => (await actions()).resumeAllGroups(Boolean(all_alarms))}
           extend=${async () => (await actions()).pauseAllGroups(all_groups, Boolean(all_alarms))} />

@@ -71,7 +71,7 @@ export function RunOutcome({ job, run, isWaitStated, ...failure }) {
       </p>`
     }
     ${hasError && html`<${RunFailure} job=${job} run=${run} ...${failure} />`}
-    ${run.state === 'SUCCEEDED' && job.spec.kind === HTTP_KIND && !run.has_steps && html`<${SuccessStatus} job=${job} />`}`
+    ${run.state === 'SUCCEEDED' && job.spec.kind === HTTP_KIND && !run.has_steps && html`<${SuccessStatus} job=${job} run=${run} />`}`
 }
 
 /** The job's wait reason describes only its current run. @param {{job: Api<'StoredJob'>, run: Api<'Run'>}} props */
@@ -103,7 +103,7 @@ function RunFailure({ job, run, retries, child, advice, hasRecovered }) {
   const failed = child ?? run
   const status = STATUS.exec(failed.error ?? '')?.[1]
   return html`<div class="banner job-problem ${tone}"><div>
-    ${title && html`<p><b>${title}</b> ${isUnknown && !handled && t('unknown.text')}</p>`}
+    ${title && html`<p><b>${title}</b> ${isUnknown && !handled && !advice && t('unknown.text')}</p>`}
     ${
       child &&
       job.spec.steps?.length > 0 &&
@@ -116,8 +116,14 @@ function RunFailure({ job, run, retries, child, advice, hasRecovered }) {
   </div></div>`
 }
 
-/** A worker reports the exact status only with an error, so a success shows the statuses that the job accepts. @param {{job: Api<'StoredJob'>}} props */
-function SuccessStatus({ job }) {
-  const { success } = /** @type {{success?: (string | number)[]}} */ (job.spec.payload ?? {})
-  return html`<p class="banner">${t('run.status')} <b>${success?.join(', ') ?? '2xx'}</b></p>`
+/**
+ * A worker reports the exact status only with an error, so a success shows the statuses that its request accepts, if that is known.
+ * @param {{job: Api<'StoredJob'>, run: Api<'Run'>}} props
+ */
+function SuccessStatus({ job, run }) {
+  const { url, success = ['2xx'] } = /** @type {{url?: string, success?: (string | number)[]}} */ (
+    job.spec.payload ?? {}
+  )
+  if (!url || job.spec.secret_payload || run.overrides || run.revision !== job.revision) return null
+  return html`<p class="banner">${t('run.status')} <b>${success.join(' / ')}</b></p>`
 }

@@ -4,7 +4,7 @@ import { jobPath, queryString, read, readText, runPath } from '../app/api.js'
 import { html } from '../app/html.js'
 import { now, usePolling } from '../app/live.js'
 import { pageRunId, queryParam } from '../app/route.js'
-import { dateTime, duration, overrideZone, zone, zoneLabel } from '../app/format.js'
+import { dateTime, duration, overrideZone, shownZoneName, zone } from '../app/format.js'
 import { t } from '../app/i18n.js'
 import { celeryHeaders, CeleryTask } from '../components/celery-task.js'
 import { Card, EmptyState, Heading, LoadError, Properties, StateBadge } from '../components/common.js'
@@ -124,8 +124,8 @@ function RetainedRun({ job, text, run, retries, name, error }) {
     <div class="columns job run-page">
       <div>
         <${RunProgress} run=${run} />
-        ${run.state !== 'SKIPPED' && html`<${RunLog} class="card" title=${t('menu.logs')} runId=${id} final=${ended} follows=${true} />`}
         <${RunData} run=${run} kind=${job.spec.kind} class="card" />
+        ${run.state !== 'SKIPPED' && html`<${RunLog} class="card" title=${t('menu.logs')} runId=${id} final=${ended} follows=${true} />`}
         ${run.attempts?.length > 0 && html`<${Card} title=${t('attempts')}><${Attempts} run=${run} spec=${job.spec} /><//>`}
       </div>
       <div>
@@ -151,8 +151,8 @@ function Summary({ job, run, child }) {
   return html`<span class="run-summary">
       <${StateBadge} state=${run.state} />
       ${host && html`<span>${t('host')} <${HostLink} identity=${host} group=${child?.node_group ?? job.spec.node_group} /></span>`}
-      <span><time datetime=${at}>${dateTime(at)}</time> <span class="muted">${zoneLabel(Date.parse(at))}</span></span>
       ${elapsed !== undefined && html`<span>${duration(elapsed)}</span>`}
+      <span><time datetime=${at}>${dateTime(at)}</time> <span class="muted">${shownZoneName()}</span></span>
     </span>
     <${InputPreview} of=${namedForRun(job, run)} />`
 }

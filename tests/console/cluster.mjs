@@ -157,8 +157,9 @@ export async function nginx(port, locations, upstreams = '') {
 }
 
 /** A TaskTracker for a cluster without authentication. Stopping it interrupts its jobs at once. */
-export const stoppableWorker = (url, group) =>
-  start(`w-${group}`, ['tasktracker', 'run', '--addr', new URL(url).host, '-g', group, '--runner', 'shell', '--script-from-payload', '--drain-timeout', '1ms'])
+export const stoppableWorker = (url, group, flags = [], environment = {}) =>
+  start(`w-${group}`, ['tasktracker', 'run', '--addr', new URL(url).host, '-g', group, '--runner', 'shell', '--script-from-payload', '--drain-timeout', '1ms', ...flags],
+    environment)
 
 /** A TaskTracker of a node group of that cluster. */
 export async function worker({ url, call }, group) {
