@@ -4,7 +4,7 @@ import { until } from './until.mjs'
 
 const ROW = 'tbody tr'
 /** Each page, and what it has when it has something to show. */
-const SHOWN = { Overview: ROW, Jobs: ROW, Schedules: ROW, 'Node groups': ROW, TaskTrackers: ROW, 'Job log': '.entry', 'Audit log': ROW, Cluster: ROW, Feedback: ROW, Alarms: ROW, Access: ROW, Monitoring: '.charts' }
+const SHOWN = { Overview: ROW, Timeline: 'a.mark', Jobs: ROW, Schedules: ROW, 'Node groups': ROW, TaskTrackers: ROW, 'Job log': '.entry', 'Audit log': ROW, Cluster: ROW, Feedback: ROW, Alarms: ROW, Access: ROW, Monitoring: '.charts' }
 
 scenario('the demo gives the pages something to show', async ({ page, click }) => {
   for (const [name, something] of Object.entries(SHOWN)) {

@@ -66,7 +66,7 @@ atLogin('the login page reports no outage, and sends no requests that would be r
 })
 
 /** What each page of a node group shows, by its name in the menu. */
-const OF_ONE = { Overview: 'of-trade', Jobs: 'of-trade', Schedules: 'No cron or repeating jobs', 'Node groups': 'Pause trade', TaskTrackers: 'w-trade', 'Job log': 'of-trade', Monitoring: /No data yet|Finished runs by state/, Feedback: 'Unacknowledged feedback for trade' }
+const OF_ONE = { Overview: 'of-trade', Timeline: 'No cron or repeating jobs', Jobs: 'of-trade', Schedules: 'No cron or repeating jobs', 'Node groups': 'Pause trade', TaskTrackers: 'w-trade', 'Job log': 'of-trade', Monitoring: /No data yet|Finished runs by state/, Feedback: 'Unacknowledged feedback for trade' }
 const OF_ALL = { 'Audit log': '/audit', Cluster: '/cluster' }
 
 /** A token for these node groups, in a cluster that has work for others too; and all that the page is refused from then on. */

@@ -168,3 +168,40 @@ scenario('a bulk selection follows the search, owner and tag filters, and a long
   await click('Suspend', page.getByRole('dialog'))
   await page.getByRole('button', { name: `Resume ${task}` }).waitFor()
 }, { viewport: { width: 1600, height: 900 } })
+
+scenario('Jobs and Schedules use the same word for the same job', async ({ page, sees }, call) => {
+  const jobs = {
+    Healthy: await submit(call, 'worded', DISTANT),
+    Failed: await submit(call, 'worded', DISTANT),
+    Suspended: await submit(call, 'worded', DISTANT),
+    'Group paused': await submit(call, 'worded', { ...DISTANT, node_group: 'worded' }),
+    'No TaskTracker': await submit(call, 'worded', { ...DISTANT, node_group: 'unserved' }),
+  }
+  await runOnce(call, jobs.Failed.id, FAILURE)
+  await call('POST', `/v1/jobs/${jobs.Suspended.id}/suspend`, {})
+  await call('POST', '/v1/groups/worded/pause', {})
+  try {
+    for (const at of ['/schedules?search=worded-', '/jobs?task=worded-']) {
+      await page.goto(at)
+      await sees(jobs.Healthy.task)
+      for (const [word, { task }] of Object.entries(jobs)) assert.equal(await rowOf(page, task).locator('.state').first().innerText(), word, at)
+    }
+  } finally {
+    await call('POST', '/v1/groups/worded/resume', {})
+  }
+})
+
+scenario('a schedule shows its command, its error and all buttons on a laptop, and takes two lines on a phone', async ({ page, sees }, call) => {
+  const cause = 'connection to server at "db1" failed: Connection refused'
+  const { id, task } = await submit(call, 'backup-of-orders', { ...DISTANT, owner: 'platform', payload: 'pg_dump --format=custom orders --file /backup/orders.dump' })
+  await runOnce(call, id, `echo 'pg_dump: error: ${cause}' >&2; exit 1`)
+  await page.goto(`/schedules?search=${task}`)
+  const row = rowOf(page, task)
+  await sees(cause, row)
+  assert.ok((await row.locator('.input-preview').boundingBox()).width >= 200)
+  const isWhole = (part) => part.scrollWidth <= part.clientWidth && part.scrollHeight <= part.clientHeight
+  for (const part of [row.locator('.health-cell p'), row.locator('.row-actions'), page.locator('main .scroll')]) assert.ok(await part.evaluate(isWhole))
+  await page.setViewportSize({ width: 390, height: 800 })
+  assert.ok((await row.boundingBox()).height < 60)
+  for (const text of ['Failed', cause]) await sees(text, row)
+}, { viewport: { width: 1440, height: 900 } })
