@@ -204,7 +204,8 @@ export default function Job() {
           <${Properties} items=${[
             [
               t('recent.runs'),
-              job.summary && html`<${RunStrip} summary=${job.summary} /><${DurationTrend} summary=${job.summary} />`,
+              job.summary &&
+                html`<${RunStrip} summary=${job.summary} /><${DurationTrend} summary=${job.summary} run=${job.run} />`,
             ],
             [t('last.success'), job.summary?.last_success_time && zonedTime(job.summary.last_success_time, spec)],
             [t('calendar'), cron?.calendar && html`<a href=${calendarUrl(cron.calendar)}>${cron.calendar}</a>`],
