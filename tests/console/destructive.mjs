@@ -34,7 +34,7 @@ scenario('a selection clears when the tab, a filter or the page changes', async 
 
 scenario('a late response to "Select all matching" selects nothing in another view', async ({ page, click }, call) => {
   await call('POST', '/v1/jobs/batch', { jobs: Array.from({ length: 51 }, (_, i) => ({ task_id: `late-${i}`, node_group: 'default', kind: 'sh', ...YEARLY })) })
-  const held = new Promise((resume) => page.route('**/v1/jobs/select', resume))
+  const held = new Promise((resume) => page.route('**/v1/jobs/select*', resume))
   await page.goto('/jobs?queue=CRON&task=late-')
   await page.getByLabel('Select all on this page').check()
   await click(page.getByRole('button', { name: /^Select all matching/ }))

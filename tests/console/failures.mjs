@@ -90,7 +90,7 @@ for (const [locale, viewport] of [['en', { width: 1360, height: 900 }], ['zh-CN'
       await open()
       await page.getByRole('heading', { name: 'mail.send', level: 1 }).waitFor()
       assert.equal(await failure.locator('pre').innerText(), `${TRACEBACK.replace(/\x1b(\[\d+m|\].*\x07)/g, '')} of ada`)
-      for (const part of [failure.locator('.ansi-text-red'), failure.locator('.input-preview', { hasText: 'ada@' })]) {
+      for (const part of [failure.locator('.ansi-text-red'), page.locator('.heading .input-preview', { hasText: 'ada@' })]) {
         const { y, height } = await part.boundingBox()
         assert.ok(y > 0 && y + height < viewport.height, `${await part.innerText()} is at ${y}`)
       }

@@ -6,7 +6,7 @@ import { open, shared, submit } from './browser.mjs'
 import { until } from './until.mjs'
 
 /** Links to a job that another test has deleted. The page explains that, which is correct. */
-const isDeletedJob = (url, status) => status === 404 && /\/v1\/jobs\/\d+\.\d+(\/runs|\/revisions|\/logs\/tail)?$/.test(url.pathname)
+const isDeletedJob = (url, status) => status === 404 && /\/v1\/jobs\/\d+\.\d+(\/runs(\/\d+)?|\/revisions|\/logs\/tail)?$/.test(url.pathname)
 
 /** Parameters that select another layout or another query. All others only carry a value. */
 const VARIANTS = ['queue', 'tab', 'of', 'by', 'as']
@@ -15,7 +15,7 @@ const VARIANTS = ['queue', 'tab', 'of', 'by', 'as']
 function kindOf(link, from) {
   const added = [...link.searchParams].filter(([name, value]) => link.pathname !== from.pathname || from.searchParams.get(name) !== value)
   const parameters = added.map(([name, value]) => (VARIANTS.includes(name) ? `${name}=${value}` : name))
-  return `${link.pathname.replace(/\d+\.\d+/, 'ID')}?${parameters.sort().join('&')}`
+  return `${link.pathname.replace(/\d+\.\d+/, 'ID').replace(/\/runs\/\d+/, '/runs/N')}?${parameters.sort().join('&')}`
 }
 
 /** Returns the problems that it found and the kinds of link that it followed. */
@@ -85,7 +85,7 @@ async function check(t, url, expected, secret) {
   }
 }
 
-const DEEP = ['/logs?run', '/logs?job', '/jobs/new?copy', '/tasktrackers?group&identity', '/logs?tasktracker']
+const DEEP = ['/jobs/ID/runs/N?', '/logs?run', '/logs?job', '/jobs/new?copy', '/tasktrackers?group&identity', '/logs?tasktracker']
 
 test('every link opens a working page', { timeout: 300_000 }, async (t) => {
   const { url, call } = await shared()

@@ -13,6 +13,7 @@ const FIRST_PAGE_BYTES_MAX = 100_000
 /** Each page, by its picture's name. */
 const pages = (job, client) => ({
   overview: '/', jobs: '/jobs', finished: '/jobs?queue=FINISHED', crons: '/jobs?queue=CRON', dead: '/jobs?queue=DEAD&by=error', job: `/jobs/${job}`,
+  run: `/jobs/${job}/runs/0`,
   timeline: '/timeline', schedules: '/schedules', calendars: '/calendars', gates: '/gates', new: '/jobs/new', edit: `/jobs/new?edit=${job}`, groups: '/groups?open=default', tasktrackers: `/tasktrackers?open=${client}`,
   history: '/tasktrackers?tab=history', logs: '/logs', follow: '/logs?follow=1', monitor: '/monitor', numbers: '/monitor?as=table',
   feedback: '/feedback?group=demo-shop', alarms: '/alarms?past=1', audit: '/audit', access: '/access?new=1', cluster: '/cluster', nowhere: '/nowhere', unknown: '/jobs/99999.0',

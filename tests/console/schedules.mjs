@@ -53,10 +53,10 @@ scenario('a failing job says so, and its alarm and notification link open the ru
   const { id, task } = await submit(call, 'cold-oven', { ...DISTANT, payload: FAILURE })
   const run = await runOnce(call, id)
   const showsRun = async () => {
-    const log = page.getByRole('region', { name: `Log of run ${run}` })
+    const log = page.getByRole('region', { name: 'Job log' })
     await sees('the oven is cold', log)
     await until('the log is in view', async () => (await log.boundingBox()).y < page.viewportSize().height - 20)
-    assert.equal(new URL(page.url()).searchParams.get('open'), run)
+    assert.equal(new URL(page.url()).pathname, `/jobs/${run.replace('/', '/runs/')}`)
   }
   await page.goto('/alarms')
   await sees('Job failed', rowOf(page, task))
