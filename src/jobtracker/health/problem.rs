@@ -5,12 +5,11 @@ use std::sync::Arc;
 
 use raftsman_domain::{AlarmRule, AlarmSubject, JobId, JobSpec, Millis, NodeGroup, RunId, Timestamp};
 use raftsman_protocol::{pb, timestamp, truncate_utf8};
-use raftsman_state_machine::schema::job_alarm::AlarmJob;
+use raftsman_state_machine::schema::job_alarm::{AlarmJob, LAST_ERROR};
 use raftsman_state_machine::schema::limits::ALARM_TEXT_BYTES_MAX;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::failure_rows::CountedFailures;
-use super::wait_reasons::LAST_ERROR;
 use super::{Advice, Assessment, Health, ProblemCode, option};
 
 /// How much of a long subject is kept before its hash. It exceeds the length of a node group.

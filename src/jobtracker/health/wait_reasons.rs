@@ -13,6 +13,7 @@ use raftsman_domain::{
 };
 use raftsman_protocol::{pb, timestamp};
 use raftsman_state_machine::schema::checkpoint::RunWait;
+use raftsman_state_machine::schema::job_alarm::LAST_ERROR;
 use raftsman_state_machine::schema::level::NEWEST;
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState, Hold};
 use raftsman_state_machine::{
@@ -381,9 +382,6 @@ pub(super) fn key_of_gate(key: &GateKey, gate: &GateName) -> String {
         key => format!("key {key:?} of gate {gate}"),
     }
 }
-
-/// Introduces the error at the end of a sentence about a tripped key.
-pub(crate) const LAST_ERROR: &str = "; last error";
 
 /// Returns the end of a sentence about a tripped key.
 pub(super) fn last_error(error: &str) -> String {

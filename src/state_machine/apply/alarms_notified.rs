@@ -2,7 +2,7 @@
 //! next leader resends every notification that is not recorded here.
 
 use crate::lifecycle::alarm_queue;
-use crate::lifecycle::job_alarms::run_reports;
+use crate::lifecycle::job_alarms::{erasure, run_reports};
 use crate::schema::alarm_delivery::AlarmOccasion;
 use crate::schema::command::{AlarmDelivery, AlarmsNotified};
 use crate::schema::level::{HEALTH, JOB_SETS, Rule};
@@ -29,7 +29,13 @@ pub(super) fn apply(change: &mut Change<'_>, command: &AlarmsNotified) -> Result
             && let Some((key, mut row)) = alarm_queue::find(change, occasion)?
             && row.extension.incident.is_none()
         {
-            row.extension.incident = Some(Box::new(incident.clone()));
+            let mut incident = incident.clone();
+            if let Some(job) = row.extension.job.as_deref().filter(|job| job.error.is_empty())
+                && erasure::is_gone(change, job)?
+            {
+                incident.erase_error();
+            }
+            row.extension.incident = Some(Box::new(incident));
             change.put_untyped(key, Row::Alarm(Box::new(row)))?;
         }
     }

@@ -1,12 +1,12 @@
 //! Appends lines from user code to the job log (LTS log type BIZ).
 //!
 //! Only the current execution of a run may write. Each line is stored once, up to a byte limit per execution.
-//! Lines that exceed the limit or were lost in transit are summarized by a single line that holds their
-//! count.
+//! Adjacent lines that exceed the limit or were lost in transit are replaced by a marker that holds their count.
 
-use raftsman_domain::{BizLogLine, RunId};
+use raftsman_domain::{BizLogLine, RunId, Timestamp};
 
 use crate::schema::command::{BizLog, ExecutionLines};
+use crate::schema::level::Rule;
 use crate::schema::reply::Reply;
 use crate::schema::row::{ActiveRun, JobLogKind, JobLogRow};
 use crate::tables::base_store::BaseError;
@@ -46,27 +46,43 @@ fn append(
             live.log_bytes = limit;
             dropped += 1;
         } else {
+            if Rule::LogGapsAreMarkedInPlace.applies_at(change.feature_level()) {
+                mark_gap(change, (run, &mut live), &mut written, std::mem::take(&mut dropped), line.at)?;
+                live.log_dropped = None;
+            }
             live.log_bytes += bytes;
             written.add(change, log_row(lines, line));
         }
     }
-    if dropped > 0 {
-        let dropped_total = live.log_dropped.map_or(0, |(_, before)| before) + dropped;
-        let kind = JobLogKind::BizDropped { lines: dropped_total };
-        let row = JobLogRow { at: change.now(), execution: Some(lines.execution), kind };
-        let line = match live.log_dropped {
-            Some((line, _)) if job_log::rewrite(change, run, line, &row)? => line,
-            Some(_) | None => written.add(change, row),
-        };
-        live.log_dropped = Some((line, dropped_total));
-        // The counter is updated only in this rare case, so that storing lines does not also cost a write of
-        // the group's row.
-        change.count(&live.node_group, |group| {
-            group.log_lines_dropped = group.log_lines_dropped.saturating_add(dropped);
-        })?;
-    }
+    let now = change.now();
+    mark_gap(change, (run, &mut live), &mut written, dropped, now)?;
     written.finish(change);
     change.put_active(run, live)
+}
+
+/// Adds dropped lines to the run's current marker, or writes a new one.
+fn mark_gap(
+    change: &mut Change<'_>,
+    (run, live): (RunId, &mut ActiveRun),
+    written: &mut LineWriter,
+    dropped: u64,
+    at: Timestamp,
+) -> Result<(), BaseError> {
+    if dropped == 0 {
+        return Ok(());
+    }
+    let dropped_total = live.log_dropped.map_or(0, |(_, before)| before) + dropped;
+    let execution = live.execution().map(|(execution, _)| execution);
+    let row = JobLogRow { at, execution, kind: JobLogKind::BizDropped { lines: dropped_total } };
+    let line = match live.log_dropped {
+        Some((line, _)) if job_log::rewrite(change, run, line, &row)? => line,
+        Some(_) | None => written.add(change, row),
+    };
+    live.log_dropped = Some((line, dropped_total));
+    // The counter is updated only in this rare case, so that storing lines does not also cost a write of the group's row.
+    change.count(&live.node_group, |group| {
+        group.log_lines_dropped = group.log_lines_dropped.saturating_add(dropped);
+    })
 }
 
 fn log_row(batch: &ExecutionLines, line: &BizLogLine) -> JobLogRow {

@@ -5,7 +5,7 @@
 
 use raftsman_domain::{AlarmRule, AlarmSubject};
 
-use crate::lifecycle::job_alarms::rows;
+use crate::lifecycle::job_alarms::{erasure, rows};
 use crate::schema::command::AlarmState;
 use crate::schema::job_alarm::{AlarmJob, SetJobAlarms};
 use crate::schema::reply::Reply;
@@ -16,7 +16,15 @@ pub(super) fn apply(change: &mut Change<'_>, set: &SetJobAlarms) -> Result<Reply
     for (alarm, job) in set.changes.iter().filter(|(alarm, _)| alarm.rule.is_about_jobs()) {
         match &alarm.to {
             AlarmState::Raised(reading) => {
-                rows::raise(change, alarm.rule, &alarm.subject, reading.clone(), job.clone())?;
+                let (mut reading, mut job) = (reading.clone(), job.clone());
+                // A tripped key outlasts the job that has tripped it, and quotes the errors of later ones.
+                if let Some(job) = job.as_mut().filter(|job| !job.error.is_empty())
+                    && alarm.rule != AlarmRule::JobBlocked
+                    && erasure::is_gone(change, job)?
+                {
+                    erasure::erase_own_error(job, &mut reading);
+                }
+                rows::raise(change, alarm.rule, &alarm.subject, reading, job)?;
             }
             AlarmState::Recovered => recover(change, alarm.rule, &alarm.subject, job.as_ref())?,
         }

@@ -5,6 +5,7 @@
 //! alarms. `docs/decisions/job-alarms.md` explains the design.
 
 mod causes;
+pub(crate) mod erasure;
 mod failed_triggers;
 mod failure_group;
 mod further_causes;
@@ -42,6 +43,7 @@ struct Failure {
     programs: Option<u64>,
     /// For a manual retry, when it was requested.
     retried_at: Option<Timestamp>,
+    is_of_schedule: bool,
 }
 
 impl Failure {
@@ -93,6 +95,7 @@ pub(crate) fn on_run_ended(
             None
         },
         retried_at: (history.manual && history.extension.planned.is_some()).then_some(history.due),
+        is_of_schedule: spec.is_periodic() && !spec.is_on_demand(),
     };
     if !matches!(spec.job_type(), JobType::Cron | JobType::Repeat) {
         return match result {

@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 
 use raftsman_domain::{ExecutionId, Position, RunId};
 
-use super::lookup::{LogEvent, LogView};
+use super::lookup::{LogEvent, LogView, stored_line};
 use crate::schema::key::Key;
 use crate::schema::row::{ActiveRun, Attempt, HistoryRow, Row, StopReason};
 use crate::tables::base_store::BaseError;
@@ -94,22 +94,32 @@ impl Feed {
         self.seek(after(applied)).0
     }
 
-    /// Reads up to `limit` lines. `applied` is the index of the last applied entry.
-    pub fn read(&self, cursor: Cursor, applied: u64, limit: usize) -> FeedBatch {
+    /// Reads up to `limit` lines of the runs that are wanted. `applied` is the index of the last applied entry.
+    pub fn read(
+        &self,
+        cursor: Cursor,
+        applied: u64,
+        limit: usize,
+        is_wanted: impl Fn(RunId) -> bool,
+    ) -> FeedBatch {
         // The values differ if a snapshot has replaced the state machine since the cursor was created.
         let is_same = cursor.opened == self.opened;
-        let (cursor, has_gap) = if is_same { (cursor, false) } else { self.seek(cursor.number) };
+        let (mut cursor, has_gap) = if is_same { (cursor, false) } else { self.seek(cursor.number) };
         let missed = self.dropped.saturating_sub(cursor.read);
         let skipped = usize::try_from(cursor.read.saturating_sub(self.dropped)).unwrap_or(usize::MAX);
-        let lines: Vec<LineRef> = self.lines.iter().skip(skipped).take(limit).copied().collect();
-        let read = cursor.read + missed + lines.len() as u64;
-        let is_at_end = read >= self.dropped + self.lines.len() as u64;
-        let number = match lines.last() {
-            _ if is_at_end => cursor.number.max(after(applied)),
-            Some(last) => last.number,
-            None => cursor.number,
-        };
-        FeedBatch { lines, cursor: Cursor { read, number, ..cursor }, missed, has_gap }
+        let mut lines = Vec::new();
+        cursor.read += missed;
+        for line in self.lines.iter().skip(skipped) {
+            if lines.len() == limit {
+                return FeedBatch { lines, cursor, missed, has_gap };
+            }
+            (cursor.read, cursor.number) = (cursor.read + 1, line.number);
+            if is_wanted(line.run) {
+                lines.push(*line);
+            }
+        }
+        cursor.number = cursor.number.max(after(applied));
+        FeedBatch { lines, cursor, missed, has_gap }
     }
 
     /// Returns an observer for the writes of one command of the entry `index`.
@@ -213,24 +223,39 @@ const fn after(index: u64) -> LineNumber {
 }
 
 impl Rows<'_> {
-    /// Reads a line from the current rows. Returns `None` if the rows have changed and no longer contain it.
+    /// Reads lines of one run from the current rows. It leaves out those that the rows no longer contain.
     ///
     /// # Errors
     /// Fails if the disk fails.
-    pub fn line(&self, of: &LineRef) -> Result<Option<LogView>, BaseError> {
-        let lines = match of.run.is_whole() {
-            true => self.job_log(of.run.job)?,
-            false => self.run_log(of.run)?,
-        };
-        let is_match = |line: &LogView| match (of.line, &line.event) {
-            (Line::Written(position), _) => line.position == Some(position),
+    pub fn feed_lines(&self, run: RunId, lines: &[LineRef]) -> Result<Vec<LogView>, BaseError> {
+        let events = if run.is_whole() { Some(Vec::new()) } else { self.run(run)?.map(|run| run.events()) };
+        let Some(events) = events else { return Ok(Vec::new()) };
+        let mut found = Vec::with_capacity(lines.len());
+        for of in lines {
+            let Line::Written(position) = of.line else {
+                found.extend(events.iter().find(|event| of.line.refers_to(event)).cloned());
+                continue;
+            };
+            let key = Key::JobLog(run, position);
+            let Some(mut line) = self.get(&key)?.and_then(|row| stored_line((key, row))) else { continue };
+            let start =
+                events.iter().find(|event| line.execution.is_some() && event.execution == line.execution);
+            line.tracker = start.and_then(|event| event.tracker.clone());
+            found.push(line);
+        }
+        Ok(found)
+    }
+}
+
+impl Line {
+    fn refers_to(self, line: &LogView) -> bool {
+        match (self, &line.event) {
             (Line::Received, LogEvent::Received) | (Line::FinalState, LogEvent::FinalState(..)) => true,
             (Line::Sent(execution), LogEvent::Sent)
             | (Line::Ended(execution), LogEvent::Ended(..))
             | (Line::Resent(execution), LogEvent::Resent) => line.execution == Some(execution),
             (Line::StopRequested(stop), LogEvent::StopRequested(is)) => stop == *is,
             _ => false,
-        };
-        Ok(lines.into_iter().find(is_match))
+        }
     }
 }

@@ -10,6 +10,7 @@ use raftsman_domain::{
 };
 
 use super::listing::Order;
+use super::run_lines::LogMark;
 use crate::schema::key::Key;
 use crate::schema::row::{
     ActiveRun, ActiveState, Attempt, AttemptEnd, FeedbackGroupRow, FeedbackRow, FeedbackState, FinalState,
@@ -22,7 +23,7 @@ use crate::tables::row_reader::Rows;
 /// The maximum number of rows that one page of a filtered listing scans, so that it returns quickly even if
 /// matches are rare.
 const SCANNED_MAX: usize = 20_000;
-/// The number of lines of other runs that a scan reads before it seeks to the next wanted run.
+/// The number of lines that a scan for short logs reads in one long log, or in those of other runs, before it seeks.
 const SKIPPED_LINES_MAX: usize = 64;
 
 /// One page of results and the cursor for the next page.
@@ -289,16 +290,15 @@ impl Rows<'_> {
         }
     }
 
-    /// Returns the job log of a run, oldest first. It combines lines derived from the run's row with the
-    /// stored lines.
+    /// Returns the whole job log of a run, oldest first. To read a part of it, use [`Rows::run_lines`].
     pub fn run_log(&self, id: RunId) -> Result<Vec<LogView>, BaseError> {
         let Some(run) = self.run(id)? else { return Ok(Vec::new()) };
-        Ok(run.log(self.stored_log(id)?))
+        self.run_lines(&run, Order::Oldest, LogMark::default()).collect()
     }
 
     /// Returns the operations on a job itself, oldest first. For its runs, see [`Rows::run_log`].
     pub fn job_log(&self, job: JobId) -> Result<Vec<LogView>, BaseError> {
-        self.stored_log(RunId::of_whole(job))
+        self.stored_lines(RunId::of_whole(job), Order::Oldest, None).collect()
     }
 
     /// Returns the time before which stored lines may have been purged, because of their age or the size of the job log.
@@ -316,37 +316,30 @@ impl Rows<'_> {
         }
     }
 
-    /// Returns the stored lines about a run.
-    fn stored_log(&self, id: RunId) -> Result<Vec<LogView>, BaseError> {
-        let (from, to) = (Key::JobLog(id, Position::MIN), Key::JobLog(id, Position::MAX));
-        let lines = self.scan(Bound::Included(&from), &to);
-        lines.filter_map(|row| row.map(stored_line).transpose()).collect()
-    }
-
-    /// Returns the stored lines of many runs, which must be sorted by id. A seek costs more than reading a
-    /// few lines, so the scan reads through the lines between two wanted runs unless there are many.
-    pub(crate) fn stored_logs(&self, mut runs: &[RunId]) -> Result<BTreeMap<RunId, Vec<LogView>>, BaseError> {
-        let mut lines = BTreeMap::<RunId, Vec<LogView>>::new();
-        while let [first, ..] = runs {
+    /// Returns the stored lines of those runs whose logs are short. The runs must be sorted by id. A seek costs more than
+    /// reading a few lines, so the scan reads through the lines between two wanted runs unless there are many.
+    pub(crate) fn short_logs(&self, mut runs: &[RunId]) -> Result<BTreeMap<RunId, Vec<LogView>>, BaseError> {
+        let mut logs = BTreeMap::from_iter(runs.iter().map(|run| (*run, Vec::new())));
+        'seek: while let [first, ..] = runs {
             let to = Key::JobLog(*runs.last().unwrap_or(first), Position::MAX);
             let mut others = 0;
             for row in self.scan(Bound::Included(&Key::JobLog(*first, Position::MIN)), &to) {
                 let Some(line) = stored_line(row?) else { continue };
                 runs = &runs[runs.partition_point(|run| *run < line.run)..];
-                if runs.first() == Some(&line.run) {
-                    lines.entry(line.run).or_default().push(line);
-                    continue;
-                }
-                others += 1;
-                if others == SKIPPED_LINES_MAX {
-                    break;
+                match logs.get_mut(&line.run) {
+                    Some(log) if log.len() < SKIPPED_LINES_MAX => log.push(line),
+                    Some(_) => {
+                        logs.remove(&line.run);
+                        runs = &runs[runs.partition_point(|run| *run <= line.run)..];
+                        continue 'seek;
+                    }
+                    None if others < SKIPPED_LINES_MAX => others += 1,
+                    None => continue 'seek,
                 }
             }
-            if others < SKIPPED_LINES_MAX {
-                break;
-            }
+            break;
         }
-        Ok(lines)
+        Ok(logs)
     }
 }
 
@@ -407,16 +400,12 @@ impl RunView {
         }
     }
 
-    /// Returns the job log of this run, merged with its stored lines.
-    pub(crate) fn log(&self, mut stored: Vec<LogView>) -> Vec<LogView> {
+    /// Returns the lines of the job log that are derived from this run's row, oldest first.
+    pub fn events(&self) -> Vec<LogView> {
         let mut lines = match &self.state {
             RunState::Active(active) => active_run_log(self.id, active),
             RunState::Ended(row) => finished_run_log(self.id, row),
         };
-        let identity =
-            |execution| lines.iter().find(|line| line.execution == Some(execution))?.tracker.clone();
-        stored.iter_mut().for_each(|line| line.tracker = line.execution.and_then(identity));
-        lines.extend(stored);
         lines.sort_by_key(LogView::sort_key);
         lines
     }

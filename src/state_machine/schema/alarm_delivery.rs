@@ -3,6 +3,7 @@
 
 use raftsman_domain::{AlarmId, AlarmRule, AlarmSubject, AlarmTarget, Millis, Timestamp};
 use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::alarm::{AlarmRow, AlarmTransition, LastNotification, PendingNotification};
 use super::limits::{ALARM_NOTIFY_WITHIN, ALARM_TARGETS_MAX};
@@ -21,8 +22,39 @@ pub struct AlarmOccasion {
 pub struct Incident {
     /// The id of its first occasion.
     pub id: AlarmId,
-    /// A phrase that names the cause. Only the leader interprets it, by comparing it with the causes of new occasions.
+    /// A phrase that names the cause. The leader compares it with the causes of new occasions.
     pub cause: String,
+}
+
+impl Incident {
+    const QUOTE_START: &'static str = "the error \"";
+
+    /// Returns the phrase that quotes a normalised error.
+    pub fn cause_of_error(error: &str) -> String {
+        format!("{}{error}\"", Incident::QUOTE_START)
+    }
+
+    pub fn quotes_error(&self) -> bool {
+        self.cause.starts_with(Incident::QUOTE_START)
+    }
+
+    /// Whether this is the incident's cause, even if its quote has been erased.
+    pub fn has_cause(&self, cause: &str) -> bool {
+        self.cause == cause || self.cause.starts_with(ERASED_CAUSE) && self.cause == erased(cause)
+    }
+
+    /// Replaces a quoted error with a short hash, so that further failures with that error still join the incident.
+    pub(crate) fn erase_error(&mut self) {
+        if self.quotes_error() {
+            self.cause = erased(&self.cause);
+        }
+    }
+}
+
+const ERASED_CAUSE: &str = "the error of a deleted job";
+
+fn erased(cause: &str) -> String {
+    format!("{ERASED_CAUSE} ({:08x})", xxh3_64(cause.as_bytes()) >> 32)
 }
 
 /// Whether targets may still need notifications about a recovered occasion.

@@ -212,6 +212,8 @@ extension! {
         [tag 61, level 18] causes: Vec<AlarmCause> = Vec::new(),
         /// All runs whose failures an alarm about one cause has counted. It is empty if they are too many or not known.
         [tag 62, level 18] failed_runs: Vec<RunId> = Vec::new(),
+        /// For a schedule that has failed in more than one way: each of those causes. The one that was seen last comes last.
+        [tag 170, level 19] schedule_causes: Vec<AlarmCause> = Vec::new(),
     }
 }
 
@@ -332,5 +334,11 @@ extension! {
         [tag 77, level 18] kept_log_bytes: u64 = 0,
         /// The row of that table at which the next cleanup continues, unless it starts at the first.
         [tag 78, level 18] kept_swept: Option<RunId> = None,
+        /// The number of audit records that are details of bulk requests.
+        [tag 180, level 19] audit_details: u64 = 0,
+        /// No such record has a smaller number.
+        [tag 181, level 19] audit_details_from: u64 = 0,
+        /// How many numbers in the range of the audit log have no record, because it was purged early.
+        [tag 182, level 19] audit_gaps: u64 = 0,
     }
 }

@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use super::command::AlarmChange;
 
+/// Introduces the error at the end of a sentence about a tripped key.
+pub const LAST_ERROR: &str = "; last error";
+
 /// The job and run that caused an alarm. It holds everything that routes need, because the job may be purged first.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AlarmJob {

@@ -146,6 +146,14 @@ pub enum Rule {
     ReclaimErrorsMentionNeighbours,
     /// A submit that continues a schedule acts as an update also if the old or the new schedule is a cron expression.
     ContinuedSchedulesKeepTheirRuns,
+    /// A large bulk request has a summary in the audit log, and cancels its plain waiting jobs in batches.
+    BulkRequestsAreSummarized,
+    /// Deleting a job removes the quotes of its errors from alarms, incidents and breakers.
+    DeletionErasesQuotes,
+    /// The `job_failed` alarm of a schedule records when the cause of its failures changes.
+    SchedulesReportNewCauses,
+    /// Each gap in a run's output has its own marker, at the place of the missing lines.
+    LogGapsAreMarkedInPlace,
 }
 
 impl Rule {

@@ -1,5 +1,8 @@
 //! Tests the run summaries and the alarms that the state machine writes when a run ends.
 
+mod changed_causes;
+mod deleted_jobs;
+
 use std::sync::Arc;
 
 use raftsman_domain::{AlarmRule, AlarmSubject, JobSpec, Timestamp};

@@ -442,11 +442,11 @@ fn the_history_of_nodes_is_listed_by_group_identity_event_and_time() {
 fn read_feed(fixture: &Fixture, cursor: &mut Cursor) -> String {
     let mut lines = String::new();
     loop {
-        let batch = fixture.machine.feed().read(*cursor, fixture.machine.applied_index(), 1);
+        let batch = fixture.machine.feed().read(*cursor, fixture.machine.applied_index(), 1, |_| true);
         assert_eq!((batch.missed, batch.has_gap), (0, false));
         *cursor = fixture.machine.feed().seek(batch.cursor.number).0;
         let Some(line) = batch.lines.first() else { return lines };
-        let view = fixture.machine.tables().line(line).unwrap();
+        let view = fixture.machine.tables().feed_lines(line.run, &batch.lines).unwrap().pop();
         let event = view.map_or("gone".into(), |view: LogView| format!("{:?}", view.event));
         lines.push_str(&format!("{:?} {event}\n", line.number));
     }
@@ -497,7 +497,7 @@ fn feed_delivers_each_line_once_in_order_and_reports_gaps() {
         let jobs: Vec<String> = (0..9_000).map(|n| format!("r{round}-{n} trade at=99999999")).collect();
         fixture.play(&format!("submit {}", jobs.join(" , ")));
     }
-    let batch = fixture.machine.feed().read(cursor, fixture.machine.applied_index(), 100_000);
+    let batch = fixture.machine.feed().read(cursor, fixture.machine.applied_index(), 100_000, |_| true);
     assert_eq!(batch.missed + batch.lines.len() as u64, 8 * 9_000);
     assert!(batch.missed > 0 && !batch.has_gap);
     let (_, has_gap) = fixture.machine.feed().seek(early);

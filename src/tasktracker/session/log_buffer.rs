@@ -3,10 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raftsman_protocol::pb;
+use raftsman_protocol::{pb, truncate_utf8};
 
 /// The maximum total size of buffered lines. Further lines are dropped, because logs must not delay results.
 const WAITING_BYTES_MAX: usize = 4 << 20;
+/// Of the lines beyond that limit, this much of each execution's last one is kept. Its number shows the cluster the gap.
+const LAST_LINE_BYTES_MAX: usize = 128;
 /// The size limit of one message.
 const MESSAGE_BYTES_MAX: usize = 256 << 10;
 
@@ -21,23 +23,46 @@ struct BufferedLines {
     lines: Vec<pb::BizLogLine>,
     /// How many of `log_buffer` were sent on this stream.
     sent: usize,
+    /// Whether the last line was kept although the buffer was full.
+    ends_beyond_limit: bool,
 }
 
 impl BufferedLines {
-    /// Returns whether the unsent lines have at most `bytes_max` bytes.
+    /// Returns whether the unsent lines form one batch of at most `bytes_max` bytes.
     fn fits(&self, bytes_max: usize) -> bool {
-        size_of_lines(&self.lines[self.sent..]) <= bytes_max
+        let batch = self.next_batch();
+        self.sent + batch.len() == self.lines.len() && size_of_lines(batch) <= bytes_max
+    }
+
+    /// Returns the unsent lines up to the next gap, because the cluster reads only the first number of a batch.
+    fn next_batch(&self) -> &[pb::BizLogLine] {
+        self.lines[self.sent..]
+            .chunk_by(|line, next| line.number + 1 == next.number)
+            .next()
+            .unwrap_or_default()
     }
 }
 
 impl LogBuffer {
-    pub(super) fn add(&mut self, execution: u64, lines: Vec<pb::BizLogLine>) {
-        let bytes = size_of_lines(&lines);
-        if lines.is_empty() || self.bytes + bytes > WAITING_BYTES_MAX {
-            return;
+    pub(super) fn add(&mut self, execution: u64, mut lines: Vec<pb::BizLogLine>) {
+        let Some(last) = lines.len().checked_sub(1) else { return };
+        let is_full = self.bytes + size_of_lines(&lines) > WAITING_BYTES_MAX;
+        let waiting = self.waiting.entry(execution).or_default();
+        if is_full {
+            let line = lines.swap_remove(last);
+            // The copy releases the memory of the long text.
+            let text = truncate_utf8(line.text, LAST_LINE_BYTES_MAX).as_str().to_owned();
+            lines = vec![pb::BizLogLine { text, ..line }];
+            if waiting.ends_beyond_limit
+                && let Some(replaced) = waiting.lines.pop()
+            {
+                self.bytes -= cost(&replaced);
+                waiting.sent = waiting.sent.min(waiting.lines.len());
+            }
         }
-        self.bytes += bytes;
-        self.waiting.entry(execution).or_default().lines.extend(lines);
+        waiting.ends_beyond_limit = is_full;
+        self.bytes += size_of_lines(&lines);
+        waiting.lines.extend(lines);
     }
 
     /// Returns the unacknowledged log lines of `execution`.
@@ -89,8 +114,7 @@ impl LogBuffer {
                 remaining = remaining.saturating_sub(cost(line));
                 fits
             };
-            let lines: Vec<pb::BizLogLine> =
-                waiting.lines[waiting.sent..].iter().take_while(fits).cloned().collect();
+            let lines: Vec<pb::BizLogLine> = waiting.next_batch().iter().take_while(fits).cloned().collect();
             if !lines.is_empty() {
                 waiting.sent += lines.len();
                 executions.push(pb::ExecutionLines { execution: *execution, lines });
@@ -156,10 +180,25 @@ mod tests {
     }
 
     #[test]
+    fn full_buffer_keeps_the_last_line_and_sends_it_apart_so_that_the_gap_is_counted() {
+        let mut lines = LogBuffer::default();
+        lines.add(7, vec![line(1, 1)]);
+        lines.add(8, vec![line(1, WAITING_BYTES_MAX - 100)]);
+        lines.add(7, vec![line(2, 500), line(3, 500)]);
+        lines.add(7, vec![line(4, 500), line(5, 500)]);
+        lines.acknowledge(8, 1);
+        assert_eq!(lines.take_for_result(7, 1000), []);
+        assert_eq!(numbers(lines.next_message(&BTreeSet::from([7]), 1000)), [1]);
+        assert_eq!(numbers(lines.next_message(&BTreeSet::new(), 0)), [5]);
+        lines.acknowledge(7, 5);
+        assert!(lines.is_empty() && lines.bytes == 0);
+    }
+
+    #[test]
     fn message_and_buffer_sizes_are_bounded() {
         let mut lines = LogBuffer::default();
         (0..1000).for_each(|n| lines.add(n, vec![line(1, 8 << 10)]));
-        assert!(lines.bytes <= WAITING_BYTES_MAX);
+        assert!(lines.bytes <= WAITING_BYTES_MAX + 1000 * cost(&line(1, LAST_LINE_BYTES_MAX)));
         let mut messages = 0;
         while let Some(message) = lines.next_message(&BTreeSet::new(), 0) {
             messages += 1;

@@ -1,7 +1,7 @@
 //! Merges the logs of many runs into pages, by time and at a bounded cost for each page.
 //!
 //! The keys of a log's lines lie within a range that is known before the log is read. A page therefore reads only the
-//! logs that overlap it, and its cursor is a single key.
+//! logs that overlap it, and ends at a single key.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,6 +19,23 @@ pub(super) struct Lines<T> {
     pub(super) matching: Vec<(MergeKey, T)>,
     /// What it took to read the log, including the lines that do not match.
     pub(super) cost: usize,
+}
+
+/// The part of a log that a page can use, so that the rest need not be read.
+#[derive(Clone, Copy)]
+pub(super) struct Window<'a> {
+    merge: &'a Merge,
+    end: Option<MergeKey>,
+}
+
+impl Window<'_> {
+    pub(super) fn starts_after(&self, key: MergeKey) -> bool {
+        self.merge.from.is_some_and(|from| self.merge.directed(key) < from)
+    }
+
+    pub(super) fn ends_before(&self, key: MergeKey) -> bool {
+        self.end.is_some_and(|end| self.merge.directed(key) >= end)
+    }
 }
 
 pub(super) struct Merge {
@@ -44,7 +61,7 @@ impl Merge {
     pub(super) fn page<T, E>(
         &self,
         ranges: impl Iterator<Item = RangeInclusive<MergeKey>>,
-        mut read: impl FnMut(usize) -> Result<Lines<T>, E>,
+        mut read: impl FnMut(usize, Window<'_>) -> Result<Lines<T>, E>,
     ) -> Result<Merged<T>, E> {
         let from = self.from.unwrap_or_default();
         let unfinished = |(position, range): (usize, RangeInclusive<MergeKey>)| {
@@ -69,7 +86,7 @@ impl Merge {
                 incomplete = true;
                 continue;
             }
-            let Lines { matching, cost } = read(position)?;
+            let Lines { matching, cost } = read(position, self.window(next))?;
             budget = budget.saturating_sub(cost);
             visited.push((start, position));
             for (key, line) in matching {
@@ -89,6 +106,11 @@ impl Merge {
             next,
             incomplete,
         })
+    }
+
+    /// Returns the window of a page that ends before `next`.
+    pub(super) fn window(&self, next: Option<MergeKey>) -> Window<'_> {
+        Window { merge: self, end: next }
     }
 
     /// Returns a key that ascends in the requested order.
@@ -127,7 +149,7 @@ mod tests {
         loop {
             let mut reads = 0;
             let ranges = logs.iter().map(|log| key(log[0])..=key(log[log.len() - 1]));
-            let read = |position: usize| {
+            let read = |position: usize, _: Window<'_>| {
                 reads += 1;
                 let matching = logs[position].iter().map(|time| (key(*time), *time)).collect();
                 Ok::<_, ()>(Lines { matching, cost: 1 })

@@ -8,8 +8,8 @@ use raftsman_protocol::{Reason, RpcError, parse_id, pb, timestamp};
 use raftsman_state_machine::schema::command::JobRef;
 use raftsman_state_machine::schema::row::AttemptEnd;
 use raftsman_state_machine::{
-    BaseError, Cursor, FeedBatch, LineNumber, LogCursor, LogEvent, LogFilter, LogLine, LogScope, LogView,
-    Order, Rows, StateMachine,
+    BaseError, Cursor, FeedBatch, LineNumber, LineRef, LogCursor, LogEvent, LogFilter, LogLine, LogScope,
+    LogView, Order, Rows, StateMachine,
 };
 use tokio::sync::mpsc;
 use tonic::{Response, Status};
@@ -20,7 +20,7 @@ use super::{logs_after, logs_newest_first, logs_with_children, views};
 use crate::common::handler_support::{invalid_argument, linearize, read_rows, storage_error};
 use crate::common::pagination::{self, FilterFingerprint};
 
-/// The number of lines that are scanned for one message of a tail.
+/// The maximum number of lines in one message of a tail.
 const TAIL_LINES: usize = 256;
 /// The number of messages buffered for a tail's reader. A slower reader catches up from the feed, or is
 /// informed how many lines it missed.
@@ -104,7 +104,7 @@ async fn get_page(tracker: &JobTracker, request: pb::GetLogsRequest) -> Result<p
         let page = page.ok_or_else(|| not_found(tracker, target))?;
         return Ok(pb::GetLogsResponse {
             entries: page.entries,
-            next_page_token: page.next.map(|key| filters.token(&key)).unwrap_or_default(),
+            next_page_token: page.next.as_ref().map(|cursor| filters.token(cursor)).unwrap_or_default(),
             at_end: page.next.is_none(),
             read,
             child_gaps: Some(page.gaps),
@@ -221,34 +221,51 @@ impl LineFilter {
 
     /// Whether a line of this job passes all filters besides the job or run.
     pub(super) fn selects(&self, job: &JobSpec, line: &LogView) -> bool {
-        let LogFilter { node_group, task_id, tracker, at } = &self.filter;
-        node_group.as_ref().is_none_or(|group| *group == job.node_group)
-            && task_id.as_ref().is_none_or(|task| *task == job.task_id)
+        let LogFilter { tracker, at, .. } = &self.filter;
+        self.selects_job(job)
             && tracker.as_ref().is_none_or(|identity| line.tracker.as_ref() == Some(identity))
             && at.contains(line.at)
             && self.matches(line)
     }
 
-    /// Returns the entry to send to a tail's reader, or `None` if the line does not match.
-    fn tail_entry(&self, rows: &Rows<'_>, view: LogView) -> Result<Option<pb::JobLogEntry>, BaseError> {
-        let matches_target = match self.of {
+    fn selects_job(&self, job: &JobSpec) -> bool {
+        let LogFilter { node_group, task_id, .. } = &self.filter;
+        node_group.as_ref().is_none_or(|group| *group == job.node_group)
+            && task_id.as_ref().is_none_or(|task| *task == job.task_id)
+    }
+
+    /// Whether lines of the run can match, as far as its id shows.
+    fn may_select(&self, run: RunId) -> bool {
+        let is_target = match self.of {
             LogScope::All => true,
-            LogScope::Job(job) => view.run.job == job,
-            LogScope::Run(run) => view.run == run,
+            LogScope::Job(job) => run.job == job,
+            LogScope::Run(target) => run == target,
         };
-        let ancestor = self.ancestor.filter(|run| view.run.job > run.job && !view.run.is_whole());
-        if !(matches_target || ancestor.is_some()) || !self.matches(&view) {
-            return Ok(None);
-        }
-        let Some(job) = rows.job_row(view.run.job)?.filter(|job| self.scope.has_job(&job.spec)) else {
-            return Ok(None);
+        is_target || self.possible_ancestor_of(run).is_some()
+    }
+
+    fn possible_ancestor_of(&self, run: RunId) -> Option<RunId> {
+        self.ancestor.filter(|ancestor| run.job > ancestor.job && !run.is_whole())
+    }
+
+    /// Returns the entries to send to a tail's reader. It reads the lines only if their job matches.
+    fn tail_entries(
+        &self,
+        rows: &Rows<'_>,
+        run: RunId,
+        lines: &[LineRef],
+    ) -> Result<Vec<pb::JobLogEntry>, BaseError> {
+        let is_selected = |job: &JobSpec| self.scope.has_job(job) && self.selects_job(job);
+        let Some(job) = rows.job_row(run.job)?.filter(|job| is_selected(&job.spec)) else {
+            return Ok(Vec::new());
         };
-        let path = match ancestor {
-            Some(run) => ChildPath::between(rows, run, &job.spec)?,
+        let path = match self.possible_ancestor_of(run) {
+            Some(ancestor) => ChildPath::between(rows, ancestor, &job.spec)?,
             None => Some(ChildPath::default()),
         };
-        let path = path.filter(|_| self.selects(&job.spec, &view));
-        Ok(path.map(|path| path.applied_to(entry_of(&job.spec, view))))
+        let Some(path) = path else { return Ok(Vec::new()) };
+        let selected = rows.feed_lines(run, lines)?.into_iter().filter(|line| self.selects(&job.spec, line));
+        Ok(selected.map(|line| path.applied_to(entry_of(&job.spec, line))).collect())
     }
 }
 
@@ -317,7 +334,7 @@ async fn search_page(
             |rows: &Rows<'_>, ()| logs_with_children::page(rows, (run, &criteria), order, from, limit);
         let (page, read) = read_rows(tracker, request.consistency, |_| (), merge).await?;
         let page = page.ok_or_else(|| not_found(tracker, criteria.of))?;
-        let next_page_token = page.next.map(|key| filters.token(&key)).unwrap_or_default();
+        let next_page_token = page.next.map(|cursor| filters.token(&cursor)).unwrap_or_default();
         return Ok(pb::SearchLogsResponse {
             entries: page.entries,
             next_page_token,
@@ -335,7 +352,7 @@ async fn search_page(
             filters.parse_cursor(&request.page_token)?.unwrap_or_default();
         let search = |rows: &Rows<'_>, ()| {
             let block = |after, limit| read(rows, Order::Newest, after, limit);
-            logs_newest_first::page(cursor, limit, block)
+            logs_newest_first::page(cursor, criteria.of, limit, block)
         };
         let (found, mark) = read_rows(tracker, request.consistency, |_| (), search).await?;
         ((found.rows, found.next.map(|cursor| filters.token(&cursor))), mark)
@@ -430,15 +447,17 @@ enum TailBatch {
     Empty { more: bool },
 }
 
-/// Reads the next lines of a tail. Most log entries produce no lines, which the feed shows without reading a
-/// row.
+/// Reads the next lines of a tail. Most log entries produce none for its job or run, which the feed shows without
+/// reading a row.
 async fn next_batch(
     tracker: &JobTracker,
     criteria: &LineFilter,
     cursor: &mut Cursor,
 ) -> Result<TailBatch, BaseError> {
     let from = *cursor;
-    let feed = |machine: &StateMachine, lines| machine.feed().read(from, machine.applied_index(), lines);
+    let feed = |machine: &StateMachine, lines| {
+        machine.feed().read(from, machine.applied_index(), lines, |run| criteria.may_select(run))
+    };
     let first = tracker.with_state(|machine| feed(machine, 1));
     if first.lines.is_empty() && first.missed == 0 && !first.has_gap {
         *cursor = first.cursor;
@@ -453,10 +472,8 @@ async fn next_batch(
 /// Filters a batch of lines into a message, and returns it with the cursor after the batch.
 fn page(rows: &Rows<'_>, criteria: &LineFilter, batch: FeedBatch) -> Result<(TailBatch, Cursor), BaseError> {
     let mut entries = Vec::new();
-    for line in &batch.lines {
-        if let Some(view) = rows.line(line)? {
-            entries.extend(criteria.tail_entry(rows, view)?);
-        }
+    for lines in batch.lines.chunk_by(|one, next| one.run == next.run) {
+        entries.extend(criteria.tail_entries(rows, lines[0].run, lines)?);
     }
     if entries.is_empty() && batch.missed == 0 && !batch.has_gap {
         return Ok((TailBatch::Empty { more: !batch.lines.is_empty() }, batch.cursor));

@@ -10,7 +10,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use raftsman_domain::Timestamp;
-use raftsman_state_machine::{BaseError, LogCursor, LogLine, Page};
+use raftsman_state_machine::{BaseError, LogCursor, LogLine, LogScope, Page};
 
 /// A larger block would slow down every page. Runs that overlap by more than one block are returned out of
 /// order.
@@ -29,10 +29,13 @@ pub(crate) struct NewestFirstCursor {
 /// run.
 pub(crate) fn page(
     cursor: NewestFirstCursor,
+    scope: LogScope,
     limit: usize,
     read: impl FnOnce(Option<LogCursor>, usize) -> Result<Page<LogLine, LogCursor>, BaseError>,
 ) -> Result<Page<LogLine, NewestFirstCursor>, BaseError> {
-    let found = read(cursor.block.clone(), BLOCK_LINES.max(limit))?;
+    // The lines of one run are in order already.
+    let is_sorted = matches!(scope, LogScope::Run(_)) && cursor.returned.is_none();
+    let found = read(cursor.block.clone(), if is_sorted { limit } else { BLOCK_LINES.max(limit) })?;
     let mut lines = found.rows;
     lines.sort_by_key(|line| Reverse(line.view.at));
     let count_at = |at: Timestamp| lines.iter().filter(move |line| line.view.at == at).count();
@@ -107,7 +110,7 @@ mod tests {
                 let rows = blocks[usize::from(from.is_some())].iter().map(|at| line(*at)).collect();
                 Ok(Page { rows, next })
             };
-            let page = page(cursor, limit, read).expect("the read succeeds");
+            let page = page(cursor, LogScope::All, limit, read).expect("the read succeeds");
             pages.push(page.rows.iter().map(|line| line.view.at.as_millis()).collect());
             let Some(next) = page.next else { return pages };
             cursor = next.to_string().parse().expect("a printed cursor can be parsed");

@@ -53,7 +53,7 @@ pub(super) fn add(
             if notification.alarm.is_trip() && notification.pending.transition == AlarmTransition::Raised {
                 notification.run.tripped_keys = tripped_keys(snapshot, target, job)?;
             }
-            for cause in notification.alarm.new_causes(&target.name) {
+            for cause in notification.alarm.new_causes(target) {
                 if Some(cause.run) != job.run {
                     notification.run.new_causes.extend(described_failure(snapshot, cause.run)?);
                 }

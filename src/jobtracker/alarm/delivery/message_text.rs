@@ -9,7 +9,7 @@ use raftsman_domain::presentation::{error_line, is_generated_task_id, terminal_t
 use raftsman_domain::{AlarmRule, AlarmSeverity};
 use raftsman_protocol::truncate_utf8;
 use raftsman_state_machine::schema::alarm::AlarmTransition;
-use raftsman_state_machine::schema::job_alarm::AlarmJob;
+use raftsman_state_machine::schema::job_alarm::{AlarmJob, LAST_ERROR};
 
 use self::error_parts::{ErrorParts, REPETITION_BYTES_MIN, repeats};
 use super::AlarmView;
@@ -17,7 +17,6 @@ use super::incident::cause;
 use super::notification::{MAIL_LINES_MAX, Notification, NotificationSource};
 use super::run_log::{LOG_LINES_MAX, one_line};
 use crate::health::option;
-use crate::health::wait_reasons::LAST_ERROR;
 
 /// The room for the names of affected jobs, which is a third of the smallest chat message.
 const JOBS_BYTES_MAX: usize = 700;
@@ -243,7 +242,7 @@ fn incident_lines(notification: &Notification) -> Vec<String> {
         return Vec::new();
     };
     let is_obvious = incident.cause == cause::of_alarm(alarm.rule, &alarm.subject)
-        || cause::is_an_error(&incident.cause) && !notification.error().is_empty();
+        || incident.quotes_error() && !notification.error().is_empty();
     let cause = if is_obvious { String::new() } else { format!(", caused by {}", incident.cause) };
     let joins = if report.is_update { "joins " } else { "" };
     let mut lines = vec![format!("{joins}incident {}{cause}", incident.id)];

@@ -149,7 +149,7 @@ fn pending_of(
     current.flat_map(move |(position, alarm)| {
         let is_routed = || route::is_routed(to.target, to.since, alarm, options);
         // An update is a reminder that is due at once. Plain webhooks get one event for each transition.
-        let is_update_due = to.target.takes_incidents() && alarm.is_update_due(name, now);
+        let is_update_due = to.target.takes_incidents() && alarm.is_update_due(to.target, now);
         let repeat = if is_update_due { Millis::new(1) } else { options.repeat_every };
         let pending = alarm.row.pending_notifications(name, is_routed, now, repeat);
         pending.into_iter().map(move |pending| (position, pending))

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use raftsman_domain::{GateKey, GateLimits, GateName, NodeGroup, RunId, Timestamp};
+use raftsman_domain::{GateKey, GateLimits, GateName, JobId, NodeGroup, RunId, Timestamp};
 
 use super::key::KeyState;
 use super::{GateIndex, GateState, set_member};
 use crate::schema::alarm::AlarmRow;
+use crate::schema::gate::GateKeyId;
 
 /// How many tripped keys of a gate the alarms examine, starting with the latest news.
 const REPORTED_KEYS_MAX: usize = 64;
@@ -68,6 +69,20 @@ impl GateIndex {
                 })
             })
         })
+    }
+
+    /// Returns all tripped keys whose last error is that of one of the jobs.
+    pub(crate) fn keys_quoting(&self, jobs: &BTreeSet<JobId>) -> Vec<GateKeyId> {
+        let mut keys = Vec::new();
+        for (group, name, gate) in self.all() {
+            for key in gate.totals.trips.keys() {
+                let trip = gate.keys.get(key).and_then(|state| state.trip(&gate.limits()));
+                if trip.is_some_and(|trip| jobs.contains(&trip.error_of)) {
+                    keys.push(GateKeyId { node_group: group.clone(), gate: name.clone(), key: key.clone() });
+                }
+            }
+        }
+        keys
     }
 
     /// Returns the gate of which this run has tripped one of the [`GateIndex::tripped_keys`], and when that key last changed.

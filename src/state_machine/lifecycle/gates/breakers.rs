@@ -1,6 +1,8 @@
 //! Reports the results of executions to the breaker of their key, and stores its state. `schema::breaker` has the rule.
 
-use raftsman_domain::{GateLimits, JobSpec, RunId, Timestamp};
+use std::collections::BTreeSet;
+
+use raftsman_domain::{GateLimits, JobId, JobSpec, RunId, Timestamp};
 
 use super::edit_key;
 use crate::lifecycle::run_summary::{excerpt, without_colours};
@@ -54,6 +56,19 @@ pub(crate) fn on_success(
     let row = change.gate_key(&live.node_group, &gate.name, &gate.key)?;
     if row.is_some_and(|row| row.extension.breaker.as_ref().is_some_and(|state| state.is_reset_by(started))) {
         edit_key(change, (&live.node_group, &gate.name, &gate.key), |row| row.extension.breaker = None)?;
+    }
+    Ok(())
+}
+
+/// Removes the last error of the tripped keys that have it from one of the jobs.
+pub(crate) fn erase_errors(change: &mut Change<'_>, jobs: &BTreeSet<JobId>) -> Result<(), BaseError> {
+    for id in change.indexes().gates().keys_quoting(jobs) {
+        edit_key(change, (&id.node_group, &id.gate, &id.key), |row| {
+            let trip = row.extension.breaker.as_mut().and_then(|state| state.trip.as_mut());
+            if let Some(trip) = trip.filter(|trip| jobs.contains(&trip.error_of)) {
+                trip.error.clear();
+            }
+        })?;
     }
     Ok(())
 }

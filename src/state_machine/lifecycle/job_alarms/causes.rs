@@ -3,7 +3,7 @@
 //! Such a failure has a cause that the alarm has not seen, or follows the dismissal or retry of the last one with its cause.
 //! The alarm keeps its id and subject, so silences and plain webhooks are not affected. The leader paces the messages.
 
-use raftsman_domain::{AlarmRule, AlarmSubject, RunId};
+use raftsman_domain::{AlarmRule, AlarmSubject, ErrorOrigin, RunId, Timestamp};
 
 use super::Failure;
 use crate::query::failures::{self, FailureState, cause_key, error_cause};
@@ -49,6 +49,28 @@ pub(super) fn after_failure(
     causes.push(AlarmCause { key, run, since });
     causes.drain(..causes.len().saturating_sub(AlarmCause::PER_ALARM_MAX));
     Ok(causes)
+}
+
+/// Returns the causes of a schedule's alarm after a further failure. They differ as failure groups do. The list stays empty
+/// while there is only one, which the row itself describes.
+pub(super) fn of_schedule(before: &AlarmRow, failure: &Failure, now: Timestamp) -> Vec<AlarmCause> {
+    let mut causes = before.extension.schedule_causes.clone();
+    let Some((run, last)) = failure.job.run.zip(before.extension.job.as_deref()) else { return causes };
+    let key_of = |origin: Option<&ErrorOrigin>, job: &AlarmJob| {
+        cause_key(None, Some((origin, &error_cause(&job.error))))
+    };
+    let key = key_of(failure.origin.as_deref(), &failure.job);
+    if causes.is_empty() {
+        let first = key_of(before.extension.error_origin.as_deref(), last);
+        if first == key {
+            return causes;
+        }
+        causes.extend(last.run.map(|run| AlarmCause { key: first, run, since: before.raised }));
+    }
+    let known = causes.iter().position(|known| known.key == key).map(|position| causes.remove(position));
+    causes.push(AlarmCause { key, run, since: known.map_or(now, |known| known.since) });
+    causes.drain(..causes.len().saturating_sub(AlarmCause::PER_ALARM_MAX));
+    causes
 }
 
 /// Returns all failed runs of the alarm after the failure, or none if the list would be incomplete.

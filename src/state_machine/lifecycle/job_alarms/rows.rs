@@ -108,6 +108,12 @@ pub(super) fn raise_for_failure(
     if Rule::NewFailuresAreAnnounced.applies_at(change.feature_level()) {
         let before = before.as_deref().filter(|before| before.id == row.id);
         row.extension.causes = causes::after_failure(change, before, &failure, (rule, subject))?;
+        if let Some(before) = before
+            && failure.is_of_schedule
+            && Rule::SchedulesReportNewCauses.applies_at(change.feature_level())
+        {
+            row.extension.schedule_causes = causes::of_schedule(before, &failure, change.now());
+        }
         let can_make_room = rule == AlarmRule::RunFailures || row.main_subject(rule, subject).is_some();
         if can_make_room && !is_shared(subject) {
             row.extension.failed_runs = causes::failed_runs(before, &failure);
@@ -272,7 +278,7 @@ fn overflow_subject() -> AlarmSubject {
     AlarmSubject::new(AlarmJob::OVERFLOW_SUBJECT).expect("the overflow subject is a valid name")
 }
 
-fn one_line(text: &str) -> String {
+pub(super) fn one_line(text: &str) -> String {
     excerpt(text, ALARM_TEXT_BYTES_MAX).replace(char::is_control, " ")
 }
 

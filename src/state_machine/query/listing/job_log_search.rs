@@ -1,7 +1,7 @@
 //! Searches the job log of all jobs, of one job or of one run.
 //!
 //! The job log is a view over the rows of runs and the lines stored for them. A search therefore visits one
-//! run after another and returns each run's lines in time order. Across all jobs, active runs count as the
+//! run after another and returns each run's lines in their order. Across all jobs, active runs count as the
 //! newest, finished runs are ordered by end time, and operations on a job itself are ordered by their time. A
 //! run that ends between two pages changes its position. It is never missed, but may appear again in its
 //! final state. Lines that do not change appear exactly once.
@@ -18,6 +18,7 @@ use super::cursor::{ParseCursorError, parse_field, parse_time};
 use super::filter::TimeRange;
 use super::finished_runs::EndCursor;
 use crate::query::lookup::{LogView, Page, RunView};
+use crate::query::run_lines::{LogMark, RunLines};
 use crate::schema::key::Key;
 use crate::schema::row::{JobRow, Row};
 use crate::tables::base_store::BaseError;
@@ -25,6 +26,9 @@ use crate::tables::row_reader::Rows;
 
 /// The maximum number of partially read runs that a cursor tracks.
 const PARTIAL_RUNS_MAX: usize = 8;
+/// A token has a line's key for each partially read run. An entry with this rank follows it, and holds the position of the
+/// last stored line. JobTrackers of earlier releases ignore that entry.
+const POSITION_RANK: u8 = u8::MAX;
 /// The maximum number of runs that one page examines, which bounds its latency when matches are rare.
 const RUNS_MAX: usize = 1_000;
 /// The batch size for reading finished runs. Read individually, each run would cost several disk lookups.
@@ -56,9 +60,6 @@ pub struct LogLine {
     pub task_id: TaskId,
 }
 
-/// The sort key of a line within its run: its time, its rank at that time, and a unique tiebreaker.
-pub(super) type LineKey = (Timestamp, u8, u64);
-
 /// The phase of a search. An oldest-first search passes through the phases in this order. A newest-first
 /// search reads `Live`, then `Ended`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,9 +84,9 @@ pub struct LogCursor {
     ended: EndCursor,
     /// The last processed line about a job itself.
     job_lines: Position,
-    /// The last returned line of each partially read run. Usually this is only the next run, but another run
+    /// The last examined line of each partially read run. Usually this is only the next run, but another run
     /// may have moved ahead of it since the previous page.
-    partial_runs: Vec<(RunId, LineKey)>,
+    partial_runs: Vec<(RunId, LogMark)>,
 }
 
 /// The unit of a search: a run, or the lines that one command wrote about a job itself.
@@ -100,10 +101,11 @@ struct SearchUnit {
 
 type SearchUnits<'a> = Box<dyn Iterator<Item = Result<SearchUnit, BaseError>> + 'a>;
 
-/// The prefetched data of a unit: its job and, for a finished run, its log.
+/// The prefetched data of a unit: its job and, for a finished run, its row and a short log.
 struct Prefetched {
     job: Arc<JobRow>,
-    log: Option<Vec<LogView>>,
+    run: Option<RunView>,
+    stored: Option<Vec<LogView>>,
 }
 
 /// The state of a search while it fills one page.
@@ -327,7 +329,9 @@ impl<F: Fn(&LogView) -> bool> LogSearch<'_, F> {
     fn prefetch(&self, units: &[SearchUnit]) -> Result<Vec<Option<Prefetched>>, BaseError> {
         let jobs: Vec<Key> = units.iter().map(|unit| Key::Job(unit.run.job)).collect();
         let may_match = |row| match row {
-            Some(Row::Job(job)) if self.matches_job(&job) => Some(Prefetched { job, log: None }),
+            Some(Row::Job(job)) if self.matches_job(&job) => {
+                Some(Prefetched { job, run: None, stored: None })
+            }
             Some(_) | None => None,
         };
         let mut prefetched: Vec<Option<Prefetched>> =
@@ -340,10 +344,10 @@ impl<F: Fn(&LogView) -> bool> LogSearch<'_, F> {
         let run = |key: &Key| if let Key::History(run) = key { Some(*run) } else { None };
         let mut runs: Vec<RunId> = keys.iter().filter_map(run).collect();
         runs.sort_unstable();
-        let mut written = self.rows.stored_logs(&runs)?;
+        let mut written = self.rows.short_logs(&runs)?;
         for ((target, key), row) in targets.into_iter().zip(keys).zip(rows) {
-            let run = row.and_then(|row| RunView::of((key, row)));
-            target.log = run.map(|run| run.log(written.remove(&run.id).unwrap_or_default()));
+            target.run = row.and_then(|row| RunView::of((key, row)));
+            target.stored = target.run.as_ref().and_then(|run| written.remove(&run.id));
         }
         Ok(prefetched)
     }
@@ -357,7 +361,7 @@ impl<F: Fn(&LogView) -> bool> LogSearch<'_, F> {
     /// Adds the lines of a unit that was not prefetched.
     fn search_unit(&mut self, unit: SearchUnit) -> Result<bool, BaseError> {
         let job = self.job(unit.run.job)?.filter(|job| self.matches_job(job));
-        self.add_lines(unit, job.map(|job| Prefetched { job, log: None }))
+        self.add_lines(unit, job.map(|job| Prefetched { job, run: None, stored: None }))
     }
 
     /// Adds the matching lines of a unit. Returns false if the page fills up or the budget runs out before
@@ -367,40 +371,26 @@ impl<F: Fn(&LogView) -> bool> LogSearch<'_, F> {
             return Ok(false);
         }
         self.budget -= 1;
-        let after = self.cursor.partial_runs.iter().find(|(run, _)| *run == unit.run).map(|(_, line)| *line);
+        let partial = self.cursor.partial_runs.iter().find(|(run, _)| *run == unit.run);
+        let mut mark = partial.map(|(_, mark)| *mark).unwrap_or_default();
         self.cursor.partial_runs.retain(|(run, _)| *run != unit.run);
-        let Some(Prefetched { job, log }) = prefetched else { return Ok(true) };
-        let lines = match (unit.job_lines, log) {
-            (Some((first, last)), _) => self.rows.job_lines_between(unit.run.job, first, last)?,
-            (None, Some(log)) => log,
-            (None, None) if unit.run.is_whole() => self.rows.job_log(unit.run.job)?,
-            (None, None) => self.rows.run_log(unit.run)?,
+        let Some(prefetched) = prefetched else { return Ok(true) };
+        let job = Arc::clone(&prefetched.job);
+        let Some(mut lines) = self.rows.unit_lines(unit, prefetched, self.order, mark)? else {
+            return Ok(true);
         };
-        let mut lines: Vec<(LineKey, LogView)> =
-            lines.into_iter().map(|line| (line.sort_key(), line)).collect();
-        lines.sort_by_key(|(key, _)| *key);
-        if self.order == Order::Newest {
-            lines.reverse();
-        }
-        for (key, view) in lines {
-            let is_later =
-                |after: LineKey| if self.order == Order::Newest { key < after } else { key > after };
-            if after.is_some_and(|after| !is_later(after)) || !self.matches_line(&view) {
-                continue;
+        while let Some(view) = lines.next().transpose()? {
+            if self.matches_line(&view) {
+                if self.lines.len() == self.limit {
+                    self.cursor.partial_runs.push((unit.run, mark));
+                    let too_many = self.cursor.partial_runs.len().saturating_sub(PARTIAL_RUNS_MAX);
+                    self.cursor.partial_runs.drain(..too_many);
+                    return Ok(false);
+                }
+                let (node_group, task_id) = (job.spec.node_group.clone(), job.spec.task_id.clone());
+                self.lines.push(LogLine { view, node_group, task_id });
             }
-            if self.lines.len() == self.limit {
-                let last = self
-                    .lines
-                    .last()
-                    .filter(|last| last.view.run == unit.run)
-                    .map(|last| last.view.sort_key());
-                self.cursor.partial_runs.extend(last.or(after).map(|line| (unit.run, line)));
-                let too_many = self.cursor.partial_runs.len().saturating_sub(PARTIAL_RUNS_MAX);
-                self.cursor.partial_runs.drain(..too_many);
-                return Ok(false);
-            }
-            let (node_group, task_id) = (job.spec.node_group.clone(), job.spec.task_id.clone());
-            self.lines.push(LogLine { view, node_group, task_id });
+            mark = lines.mark();
         }
         Ok(true)
     }
@@ -465,15 +455,33 @@ impl Rows<'_> {
             .take_while(move |unit| unit.as_ref().map_or(true, |unit| unit.at >= from))
     }
 
-    /// Returns the lines about a job itself between two positions, inclusive.
-    fn job_lines_between(
+    /// Returns the lines of a unit that follow the mark, or `None` if its run is gone.
+    fn unit_lines(
         &self,
-        job: JobId,
-        first: Position,
-        last: Position,
-    ) -> Result<Vec<LogView>, BaseError> {
-        let within = |line: &LogView| line.position.is_some_and(|at| (first..=last).contains(&at));
-        Ok(self.job_log(job)?.into_iter().filter(within).collect())
+        unit: SearchUnit,
+        Prefetched { run, stored, .. }: Prefetched,
+        order: Order,
+        mark: LogMark,
+    ) -> Result<Option<RunLines<'_>>, BaseError> {
+        if unit.run.is_whole() {
+            // A job has few lines about itself.
+            let (first, last) = unit.job_lines.unwrap_or((Position::MIN, Position::MAX));
+            let is_outside =
+                move |line: &LogView| line.position.is_some_and(|at| !(first..=last).contains(&at));
+            let all = self.stored_lines(unit.run, order, mark.stored);
+            let lines = all.filter(move |line| !line.as_ref().is_ok_and(is_outside));
+            return Ok(Some(RunLines::new(Vec::new(), Box::new(lines), order, mark)));
+        }
+        let run = if run.is_some() { run } else { self.run(unit.run)? };
+        Ok(run.map(|run| match stored {
+            Some(mut stored) if mark.stored.is_none() => {
+                if order == Order::Newest {
+                    stored.reverse();
+                }
+                RunLines::new(run.events(), Box::new(stored.into_iter().map(Ok)), order, mark)
+            }
+            Some(_) | None => self.run_lines(&run, order, mark),
+        }))
     }
 }
 
@@ -504,10 +512,13 @@ impl fmt::Display for LogCursor {
             Phase::Late => 't',
         };
         write!(f, "{phase} {} {} {} {}", self.boundary.as_millis(), self.run, self.ended, self.job_lines)?;
-        let within = |(run, (at, rank, tiebreaker)): &(RunId, LineKey)| {
-            write!(f, " {run} {} {rank} {tiebreaker}", at.as_millis())
-        };
-        self.partial_runs.iter().try_for_each(within)
+        for (run, mark) in &self.partial_runs {
+            let position = mark.stored.map(|position| (Timestamp::ZERO, POSITION_RANK, position.as_u64()));
+            for (at, rank, tiebreaker) in mark.key.into_iter().chain(position) {
+                write!(f, " {run} {} {rank} {tiebreaker}", at.as_millis())?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -524,16 +535,25 @@ impl FromStr for LogCursor {
             "t" => Phase::Late,
             _ => return Err(ParseCursorError),
         };
-        if partial_runs.len() % 4 != 0 || partial_runs.len() > 4 * PARTIAL_RUNS_MAX {
+        let (entries, []) = partial_runs.as_chunks::<4>() else { return Err(ParseCursorError) };
+        let mut partial_runs = Vec::<(RunId, LogMark)>::new();
+        for [run, at, rank, tiebreaker] in entries {
+            let (run, rank, tiebreaker) = (parse_field(run)?, parse_field(rank)?, parse_field(tiebreaker)?);
+            match partial_runs.last_mut() {
+                Some((_, mark)) if rank == POSITION_RANK => {
+                    mark.stored = Some(Position::from_u64(tiebreaker))
+                }
+                Some(_) | None => {
+                    partial_runs.push((
+                        run,
+                        LogMark { key: Some((parse_time(at)?, rank, tiebreaker)), stored: None },
+                    ));
+                }
+            }
+        }
+        if partial_runs.len() > PARTIAL_RUNS_MAX {
             return Err(ParseCursorError);
         }
-        let one = |fields: &[&str]| match fields {
-            [run, at, rank, tiebreaker] => {
-                Ok((parse_field(run)?, (parse_time(at)?, parse_field(rank)?, parse_field(tiebreaker)?)))
-            }
-            _ => Err(ParseCursorError),
-        };
-        let partial_runs = partial_runs.chunks(4).map(one).collect::<Result<_, _>>()?;
         let (boundary, run, job_lines) = (parse_time(boundary)?, parse_field(run)?, parse_field(job_lines)?);
         let ended = EndCursor::parse(at, first, last)?;
         Ok(LogCursor { phase, boundary, run, ended, job_lines, partial_runs })

@@ -95,8 +95,7 @@ impl Rows<'_> {
         limit: usize,
     ) -> Result<NewLines, BaseError> {
         let mut page = LinePage { rows: self, lines: Vec::new(), limit };
-        let is_at_end =
-            page.add(run.id, run.log(Vec::new()), cursor.runs.entry(run.id.number).or_default())?;
+        let is_at_end = page.add(run.id, run.events(), cursor.runs.entry(run.id.number).or_default())?;
         let has_ended = is_at_end && matches!(run.state, RunState::Ended(_));
         Ok(NewLines { lines: page.lines, cursor, is_at_end, has_ended })
     }
@@ -147,7 +146,7 @@ impl LinePage<'_> {
 
     fn add_run(&mut self, job: &JobView, run: &RunView, cursor: &mut LineCursor) -> Result<bool, BaseError> {
         let number = run.id.number;
-        let is_exhausted = self.add(run.id, run.log(Vec::new()), cursor.runs.entry(number).or_default())?;
+        let is_exhausted = self.add(run.id, run.events(), cursor.runs.entry(number).or_default())?;
         if is_exhausted
             && matches!(run.state, RunState::Ended(_))
             && number + RECENT_RUNS < job.runs_created()

@@ -24,10 +24,17 @@ impl Rows<'_> {
     /// Returns the result of the run's last execution, if it arrived after the run had ended.
     pub fn late_result(&self, run: RunId, row: &HistoryRow) -> Result<Option<Action>, BaseError> {
         let last = row.attempts.last().map(|attempt| attempt.execution);
-        Ok(self.run_log(run)?.into_iter().find_map(|line| match line.event {
-            LogEvent::Stale(action) if line.execution == last => Some(action),
-            _ => None,
-        }))
+        let mut earliest = None;
+        for line in self.stored_lines(run, Order::Newest, None) {
+            let line = line?;
+            match line.event {
+                LogEvent::Stale(action) if line.execution == last => earliest = Some(action),
+                // No output follows the end of the last execution.
+                LogEvent::Biz(..) => break,
+                _ => {}
+            }
+        }
+        Ok(earliest)
     }
 }
 

@@ -21,6 +21,7 @@ use raftsman_domain::{ClientId, JobId, NodeGroup, Position, RequestId, RunId, Ti
 
 use super::oldest_runs::PURGE_BYTES_MAX;
 use super::{deleted_children, remove_job_details};
+use crate::lifecycle::job_alarms::erasure::DeletedJobs;
 use crate::lifecycle::node_history;
 use crate::lifecycle::{active, alarm_queue, dead_queue, end, feedback};
 use crate::schema::command::Purge;
@@ -222,10 +223,13 @@ impl RunPurge {
         change: &mut Change<'_>,
         job: JobId,
         group: &NodeGroup,
+        deleted: &mut DeletedJobs,
     ) -> Result<bool, BaseError> {
+        deleted.add_job(job);
         let (from, to) = (Key::History(RunId { job, number: 0 }), Key::History(RunId::of_whole(job)));
         for (key, row) in change.scan(&from, &to, self.budget)? {
             let (Key::History(run), Row::History(ended)) = (&key, row) else { continue };
+            deleted.add_run(group, &ended);
             if !self.purge_run_log(change, *run)?
                 || !deleted_children::delete(change, (*run, &ended), &mut self.budget)?
             {
@@ -332,14 +336,16 @@ fn purge_job_if_empty(
 fn purge_deleted_jobs(change: &mut Change<'_>) -> Result<(), BaseError> {
     let (from, to) = (Key::Deleted(JobId(Position::MIN)), Key::Deleted(JobId(Position::MAX)));
     let mut purge = RunPurge { have_lines: true, ..RunPurge::new() };
+    let mut deleted = DeletedJobs::default();
     for (key, row) in change.scan(&from, &to, EXPIRE_MAX)? {
         let (Key::Deleted(job), Row::Deleted(group)) = (&key, row) else { continue };
-        if !purge.purge_deleted_job(change, *job, &group)? {
+        if !purge.purge_deleted_job(change, *job, &group, &mut deleted)? {
             change.effect(Effect::MoreToExpire);
             break;
         }
         change.delete(key)?;
     }
+    deleted.erase_quotes(change)?;
     purge.index_removals.finish(change)
 }
 

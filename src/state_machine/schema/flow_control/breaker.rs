@@ -13,7 +13,7 @@
 
 use std::collections::BTreeSet;
 
-use raftsman_domain::{Breaker, GateLimits, JobSpec, Millis, RunId, Timestamp};
+use raftsman_domain::{Breaker, GateLimits, JobId, JobSpec, Millis, RunId, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// The priority, the time in the queue and the id by which ready runs are ordered.
@@ -37,6 +37,8 @@ pub struct Trip {
     pub run: RunId,
     /// The beginning of the last counted error.
     pub error: String,
+    /// The job that has failed with that error.
+    pub error_of: JobId,
     pub stage: Stage,
     probes: u32,
     /// The start of the last probe, and its place among the key's ready runs.
@@ -87,10 +89,18 @@ impl KeyBreaker {
         state.only_run.take_if(|only| *only != run);
         if let Some(trip) = &mut state.trip {
             error.clone_into(&mut trip.error);
+            trip.error_of = run.job;
         } else if state.failures >= breaker.failures && (limits.ordered || state.only_run.is_none()) {
-            let error = error.to_owned();
-            state.trip =
-                Some(Trip { at: now, run, error, stage: Stage::Waiting, probes: 0, last_probe: None });
+            let (error, error_of) = (error.to_owned(), run.job);
+            state.trip = Some(Trip {
+                at: now,
+                run,
+                error,
+                error_of,
+                stage: Stage::Waiting,
+                probes: 0,
+                last_probe: None,
+            });
         }
         state
     }

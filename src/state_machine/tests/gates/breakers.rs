@@ -6,12 +6,12 @@ use raftsman_domain::{
 
 use super::{at_gate, gated, key, ordered, per_key};
 use crate::fixture::Fixture;
-use crate::schema::command::{Reclaim, ReclaimReason};
+use crate::schema::command::{Complete, Reclaim, ReclaimReason};
 use crate::schema::gate::GateChange;
 use crate::schema::level::URL_JOBS;
 use crate::schema::reply::Push;
 use crate::schema::row::FinalState;
-use crate::tests::helpers::{cancel, terminate};
+use crate::tests::helpers::{cancel, completion, terminate};
 use crate::tests::workflows::{job, step};
 use crate::{Command, GateCause, Reply, TripStatus};
 
@@ -93,6 +93,19 @@ fn tripped_key_starts_only_probes_which_use_no_retries() {
     it.complete(&probe, Action::ExecuteSuccess);
     it.expect_starts(&["a1", "a3"]);
     assert_eq!(it.gate().unwrap().usage().tripped_keys, 0);
+}
+
+#[test]
+fn key_loses_its_last_error_when_the_job_with_that_error_is_deleted() {
+    let (mut it, [first, second]) = Fixture::tripped(GateLimits::default());
+    let probe = it.expect_probe(10, "a1");
+    let mut result = completion(&probe, Action::ExecuteException);
+    result.outcome.error = "no mailbox for ada".into();
+    it.run(Command::Complete(Complete { results: vec![result] }));
+    it.erase(second.job);
+    assert_eq!(it.trip("a").unwrap().error, "no mailbox for ada");
+    it.erase(first.job);
+    assert_eq!((it.trip("a").unwrap().error.as_str(), it.count_quotes("no mailbox")), ("", 0));
 }
 
 #[test]

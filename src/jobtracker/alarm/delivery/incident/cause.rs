@@ -5,6 +5,7 @@ use std::net::Ipv4Addr;
 
 use raftsman_domain::{AlarmRule, AlarmSubject, JobGate, JobId, NodeGroup, RunId};
 use raftsman_state_machine::query::failures::described_cause;
+use raftsman_state_machine::schema::alarm_delivery::Incident;
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use raftsman_state_machine::schema::row::ActiveState;
 use raftsman_state_machine::{BaseError, RunState};
@@ -12,8 +13,6 @@ use raftsman_state_machine::{BaseError, RunState};
 use super::super::snapshot::Snapshot;
 use super::{AlarmView, Role};
 use crate::health::{Cause, Condition, Problem, ProblemCode, read_indexes};
-
-const ERROR_PREFIX: &str = "the error ";
 
 /// Returns the causes that would explain the alarm. It joins an incident with the first that has one, or opens one with
 /// the last.
@@ -138,11 +137,6 @@ pub(super) fn share_origin(one: &AlarmView, other: &AlarmView) -> bool {
         && (&a.node_group, &a.kind, &a.owner) == (&b.node_group, &b.kind, &b.owner)
 }
 
-/// Whether the cause quotes an error.
-pub(in crate::alarm::delivery) fn is_an_error(cause: &str) -> bool {
-    cause.starts_with(ERROR_PREFIX)
-}
-
 /// Returns the causes of all problems of a job.
 pub(in crate::alarm::delivery) fn of_job(
     snapshot: &Snapshot<'_>,
@@ -215,7 +209,7 @@ fn of_workers(
 fn of_error(job: JobId, error: &str) -> String {
     let Some(cause) = described_cause(error) else { return failure_of(job) };
     let address = last_address(error).map(|address| format!(" at {address}")).unwrap_or_default();
-    format!("{ERROR_PREFIX}\"{cause}\"{address}")
+    Incident::cause_of_error(&cause) + &address
 }
 
 /// Addresses are masked like ids, but they tell dependencies apart. The remote end of a connection is named last.

@@ -50,7 +50,7 @@ pub(in crate::alarm::delivery) fn command(
             let by_cause = causes.iter().find_map(|cause| {
                 active.clone().find(|(member, incident)| {
                     // The symptoms of a halted key follow it into the incident of its failure.
-                    incident.cause == *cause && !cause::has_changed(member, cause)
+                    incident.has_cause(cause) && !cause::has_changed(member, cause)
                         || cause::has_message(member, cause)
                         || breakers.get(&member.row.id) == Some(cause)
                         || member.rule == AlarmRule::JobBlocked

@@ -111,7 +111,7 @@ fn is_timed_end(message: &Notification, target: &Target) -> bool {
     // An alarm that joined after the last message was recorded as delivered, but only the end names it.
     let Some(last_message) = alarms.iter().map(notified).min().flatten() else { return false };
     alarms.iter().all(|alarm| {
-        alarm.is_rate() && alarm.row.raised <= last_message && alarm.new_causes(&target.name).is_empty()
+        alarm.is_rate() && alarm.row.raised <= last_message && alarm.new_causes(target).is_empty()
     })
 }
 
@@ -201,7 +201,7 @@ impl<'a> TargetIncident<'a> {
             let mut audible: Vec<_> =
                 ongoing.into_iter().filter(|alarm| alarm.silenced_until.is_none()).collect();
             // The message describes its first alarm.
-            audible.sort_by_key(|alarm| !alarm.is_update_due(&self.target.name, now));
+            audible.sort_by_key(|alarm| !alarm.is_update_due(self.target, now));
             let covered = audible.iter().map(|alarm| cover(alarm, AlarmTransition::Raised)).collect();
             outbox.messages.extend(message(&audible, covered));
         }
