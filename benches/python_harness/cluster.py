@@ -109,8 +109,11 @@ class Cluster:
         )
 
     def start_tasktracker(self, *arguments: str) -> Process:
-        command = [self.binary, "--addr", self.addresses, "tasktracker", "run", *arguments]
-        return self.processes.spawn("tasktracker", *command, env=self._environment)
+        return self.start_command("tasktracker", "tasktracker", "run", *arguments)
+
+    def start_command(self, name: str, *words: str) -> Process:
+        """Starts a `raftsman` command that keeps running. Its output goes to `name`.log."""
+        return self.processes.spawn(name, self.binary, "--addr", self.addresses, *words, env=self._environment)
 
     def kill(self, node: int) -> None:
         self.jobtrackers[node].kill()
