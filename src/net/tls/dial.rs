@@ -46,7 +46,6 @@ struct DialerConfig {
 }
 
 impl Dialer {
-    #[cfg(any(test, feature = "node"))]
     pub fn plain() -> Dialer {
         Dialer(Arc::new(DialerConfig {
             tls: None,

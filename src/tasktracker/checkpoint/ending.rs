@@ -68,6 +68,7 @@ impl Checkpoints<'_> {
     }
 
     /// Pauses after a stop request until no `once` runs, because an interrupted one would repeat.
+    #[cfg_attr(not(any(test, feature = "cli")), expect(dead_code, reason = "only the shell runner calls it"))]
     pub(crate) async fn delay_stop(self) {
         let grace = match self.context.observe_stop() {
             None | Some(StopCause::CutOff) => return,
@@ -107,6 +108,7 @@ impl Checkpoints<'_> {
     }
 
     /// Whether one of several concurrent waits has ended.
+    #[cfg(feature = "cli")]
     pub(crate) fn has_ordered_waits(self) -> bool {
         !self.state.waits.lock().preceded_by.is_empty()
     }

@@ -74,6 +74,7 @@ impl OpenWait {
     }
 
     /// Gives concurrent waits this long to begin.
+    #[cfg(feature = "cli")]
     pub(crate) fn delay_request(&self, delay: Duration) {
         self.order().note_activity(delay);
     }
