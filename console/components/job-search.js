@@ -8,8 +8,6 @@ import { t } from '../app/i18n.js'
 const PAGE_SIZE_MAX = 1000
 /** One load makes at most this many requests. The user can then continue with the next page. */
 const REQUESTS_MAX = 50
-/** The same limit as for a selection by the server. */
-const SELECTED_MAX = 100_000
 
 /** A JobTracker of an older release would list every job. @param {import('../app/api.js').Query} query @param {{input_searched?: boolean}} response */
 export function checkInputSearched(query, response) {
@@ -38,15 +36,19 @@ export async function searchJobs(query, keep, signal) {
   return { jobs, next_page_token: page_token }
 }
 
-/** Returns the IDs of all jobs that match a filter and `keep`. @param {ApiQuery<'/v1/jobs'>} filter @param {RowFilter} keep */
-export async function selectKept(filter, keep) {
+/**
+ * Returns the IDs of all jobs that match a filter and `keep`, oldest first. It reads the newest first, so that it ends during a flood.
+ * @param {ApiQuery<'/v1/jobs'>} filter @param {RowFilter} keep @param {(count: number) => void} onProgress
+ */
+export async function selectKept(filter, keep, onProgress) {
   /** @type {string[]} */
   const ids = []
   let page_token = ''
   do {
-    const page = await searchJobs({ ...filter, page_size: PAGE_SIZE_MAX, page_token }, keep)
+    const page = await searchJobs({ ...filter, newest_first: true, page_size: PAGE_SIZE_MAX, page_token }, keep)
     ids.push(...page.jobs.map(({ job_id }) => job_id))
+    onProgress(ids.length)
     page_token = page.next_page_token ?? ''
-  } while (page_token && ids.length < SELECTED_MAX)
-  return { ids: ids.slice(0, SELECTED_MAX), more: Boolean(page_token) || ids.length > SELECTED_MAX }
+  } while (page_token)
+  return ids.reverse()
 }

@@ -262,9 +262,10 @@ export default function Jobs() {
   }
   const selectAll = () =>
     withProgress(async () => {
-      const { ids, more } = await (keep ? selectKept(filter(), keep) : selectMatching(filter()))
-      setSelected(new Set(ids), more && !keep ? filter() : undefined)
-      if (more && keep) notify('warn', t('select.truncated', { count: number(ids.length) }))
+      const matching = filter()
+      if (keep) return setSelected(new Set(await selectKept(matching, keep, setFound)))
+      const { ids, more } = await selectMatching(matching)
+      setSelected(new Set(ids), more ? matching : undefined)
     })
   const continueSearch = () =>
     withProgress(() =>
