@@ -7,15 +7,17 @@ import { timeOfDay } from '../app/format.js'
 import { t } from '../app/i18n.js'
 import { jobName } from './job-name.js'
 import { Schedule } from './schedule.js'
-import { jobUrl, LOOKS, marksOf, offsetOf, pauseMark, ticksOf } from './timeline-marks.js'
+import { jobUrl, LOOKS, marksOf, noteOffset, offsetOf, pauseMark, ticksOf } from './timeline-marks.js'
 
 /** @typedef {import('./timeline-marks.js').Mark} Mark */
 /** @typedef {import('./timeline-marks.js').Scale} Scale */
 
 /** A label of the axis needs this distance from the edges and from the label of the present. */
-const LABEL_PX = { edge: 18, now: 58 }
-/** A note with less room before the right edge ends there instead of starting at its mark. */
-const NOTE_ROOM_PX = 7
+const LABEL_PX = { edge: 16, now: 68, nowNarrow: 46 }
+/** In a narrower chart, the label of the present has only the time. */
+const NARROW_PX = 500
+/** The approximate width of a character. A row's only note ends at the right edge if it does not fit behind its mark. */
+const CHARACTER_PX = 7
 const TIP_PX = { width: 340, margin: 8 }
 
 /** The mark under the pointer or with the focus. @type {import('@preact/signals').Signal<Element | null>} */
@@ -40,8 +42,12 @@ export function TimelineChart({ rows, range }) {
     ]),
   )
   const now = offsetOf(scale.now, scale)
+  const isNarrow = width < NARROW_PX
+  const time = timeOfDay(scale.now, false)
   /** @param {number} left */
-  const hasRoom = (left) => Math.min(left, width - left) >= LABEL_PX.edge && Math.abs(left - now) >= LABEL_PX.now
+  const hasRoom = (left) =>
+    Math.min(left, width - left) >= LABEL_PX.edge &&
+    Math.abs(left - now) >= (isNarrow ? LABEL_PX.nowNarrow : LABEL_PX.now)
   /** @param {Event} event */
   const point = ({ target }) => (pointed.value = /** @type {Element} */ (target).closest('a.mark'))
   const clear = () => (pointed.value = null)
@@ -51,7 +57,7 @@ export function TimelineChart({ rows, range }) {
         const left = offsetOf(at, scale)
         return hasRoom(left) && html`<span class=${isDay ? 'day' : ''} style=${pixels({ left })}>${label}</span>`
       })}
-      <b style=${pixels({ left: now })}>${t('timeline.now', { time: timeOfDay(scale.now, false) })}</b>
+      <b style=${pixels({ left: now })}>${isNarrow ? time : t('timeline.now', { time })}</b>
     </div></div>
     <div class="timeline-body" onKeyDown=${moveFocus} onPointerOver=${point} onFocusIn=${point} onPointerLeave=${clear} onFocusOut=${clear}>
       <div class="timeline-grid" aria-hidden="true">
@@ -110,7 +116,10 @@ const extent = (from, to, scale) =>
 
 /** The marks are not tab stops, because a page has thousands. @param {{marks: Mark[], scale: Scale}} props */
 function Track({ marks, scale }) {
-  const noted = marks.filter(({ note }) => note)
+  const noted = marks
+    .filter(({ note }) => note)
+    .map((mark) => ({ ...mark, left: noteOffset(mark, scale) }))
+    .sort((a, b) => a.left - b.left)
   return html`<div class="timeline-track">
     ${marks
       .map(({ key, look, from, to, url, lines, due, expectedEnd = 0, count = 1 }) => [
@@ -128,12 +137,10 @@ function Track({ marks, scale }) {
       ])
       .flat()
       .filter(Boolean)}
-    ${noted.map(({ look, from, note = '' }, index) => {
-      const left = offsetOf(from, scale)
-      const next = noted[index + 1]
-      const room = (next ? offsetOf(next.from, scale) : scale.width) - left
+    ${noted.map(({ look, left, note = '' }, index) => {
+      const room = (noted[index + 1]?.left ?? scale.width) - left
       const style =
-        noted.length === 1 && room < note.length * NOTE_ROOM_PX
+        noted.length === 1 && room < note.length * CHARACTER_PX
           ? { right: 0, maxWidth: scale.width, minWidth: room }
           : { left, maxWidth: room - 4 }
       return html`<span class="mark-note as-${look}" style=${pixels(style)} aria-hidden="true">${note}</span>`

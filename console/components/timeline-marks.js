@@ -43,6 +43,7 @@ const APART_PX_MIN = 4
 /** In a row with more marks, notes on ordinary runs would be noise. */
 const NOTED_MARKS_MAX = 6
 const NOTE_PX_MIN = 64
+const NOW_GAP_PX = 6
 const TICK = { pxMin: 64, minutes: [5, 10, 15, 30, 60, 120, 180, 360, 720] }
 
 /** The distance of a time from the left edge, in pixels. @param {number} at @param {Scale} scale */
@@ -63,6 +64,12 @@ export function marksOf(row, scale) {
     scale,
   )
 }
+
+/** Where the note of a mark begins. The line of the present would cross the note of a mark that reaches it. @param {Mark} mark @param {Scale} scale */
+export const noteOffset = ({ look, from, to }, scale) =>
+  look !== 'omitted' && from <= scale.now && to >= scale.now
+    ? offsetOf(scale.now, scale) + NOW_GAP_PX
+    : offsetOf(from, scale)
 
 /** @param {Api<'TimelineRow'>} row */
 export const jobUrl = ({ job_id }) => `/jobs/${job_id}`
@@ -218,8 +225,8 @@ function withReadableNotes(marks, scale) {
     marks.length > NOTED_MARKS_MAX ? marks.filter(({ due }) => due) : marks.filter(({ look }) => !NOTABLE.has(look))
   /** @param {Mark} a @param {Mark} b */
   const isClose = (a, b) => {
-    const [left] = a.from < b.from ? [a] : [b]
-    return Math.abs(offsetOf(a.from, scale) - offsetOf(b.from, scale)) < NOTE_PX_MIN * (NOTABLE.has(left.look) ? 3 : 1)
+    const left = noteOffset(a, scale) < noteOffset(b, scale) ? a : b
+    return Math.abs(noteOffset(a, scale) - noteOffset(b, scale)) < NOTE_PX_MIN * (NOTABLE.has(left.look) ? 3 : 1)
   }
   // An omission is the last of the notable marks, because it says least.
   const byRank = notable.toReversed().sort((a, b) => Number(a.look === 'omitted') - Number(b.look === 'omitted'))

@@ -258,9 +258,10 @@ export default {
 
   // Timeline
   'timeline.range': '当前时间前后的小时数',
-  'timeline.hours': '±{hours} 小时',
+  'timeline.hours': '±{hours} h',
   'timeline.now': '现在 {time}',
   'timeline.order.failures': '失败优先',
+  'timeline.about': '已执行和将要执行的实例。',
   'timeline.legend': '图例',
   'timeline.shown': '显示 {count} 个定时任务。',
   'timeline.shown.some': '显示 {count} 个定时任务中的 {shown} 个，其余的请搜索或翻页。',
@@ -274,7 +275,7 @@ export default {
   'timeline.waiting': '等待开始',
   'timeline.skipped': '跳过或取消',
   'timeline.planned': '计划',
-  'timeline.estimated': '估计',
+  'timeline.estimated': '估计（固定延迟）',
   'timeline.held': '因暂停而推迟',
   'timeline.pause': '暂停',
   'timeline.omitted': '未绘制',

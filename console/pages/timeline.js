@@ -31,6 +31,7 @@ function coverage({ rows, row_count = 0, idle_count = 0, counts_incomplete }) {
   /** @param {number} count */
   const atLeast = (count) => `${number(count)}${counts_incomplete ? '+' : ''}`
   return [
+    t('timeline.about'),
     t(rows.length < row_count || counts_incomplete ? 'timeline.shown.some' : 'timeline.shown', {
       shown: number(rows.length),
       count: atLeast(row_count),

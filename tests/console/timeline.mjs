@@ -35,7 +35,7 @@ visit('the timeline shows a failure and the planned runs, and the keyboard opens
   await sees('Schedules shown: 2. Not shown: 1 without a run in these hours')
   assert.equal(await marksOf(rowOf(page, bread.task), 'planned').count(), 3)
   assert.equal(await marksOf(rowOf(page, dough.task), 'estimated').count(), 2)
-  await sees('Estimated', page.getByRole('list', { name: 'Legend' }))
+  await sees('Estimated (fixed delay)', page.getByRole('list', { name: 'Legend' }))
   for (const colorScheme of ['light', 'dark']) {
     await page.emulateMedia({ colorScheme })
     assert.deepEqual(await faultsOf(page), [], colorScheme)
