@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use raftsman_calendar::PreparedCron;
 use raftsman_domain::extension::Sparse;
-use raftsman_domain::{JobId, Millis, MisfirePolicy, Schedule, Timestamp};
+use raftsman_domain::{FieldError, JobId, Millis, MisfirePolicy, Schedule, Timestamp};
 use raftsman_state_machine::schema::calendar::CalendarRow;
 use raftsman_state_machine::schema::command::{JobPlan, SkippedRange};
 use raftsman_state_machine::schema::extension::PlanExtension;
@@ -48,6 +48,19 @@ impl UnplannedJob {
         }
         Ok(Some(UnplannedJob { id, job, row, calendar, feature_level: tables.meta().feature_level }))
     }
+
+    /// Prepares the job's expression with its calendar, start and end, at the progress of its plan. Returns `None` if it is
+    /// not a cron job.
+    pub(crate) fn prepared_cron(&self) -> Option<Result<PreparedCron, Vec<FieldError>>> {
+        let UnplannedJob { job, row, calendar, .. } = self;
+        let Schedule::Cron(cron) = &job.spec.schedule else { return None };
+        let working_days = calendar.as_ref().map(|row| Arc::clone(&row.calendar));
+        Some(PreparedCron::of_job(cron, &job.spec, working_days).map(|calendar| {
+            let reached =
+                row.shift_progress().or_else(|| calendar.unshifted_progress(row.extension.unshifted_until?));
+            calendar.anchored_at(job.schedule_since).continuing(reached)
+        }))
+    }
 }
 
 /// Like [`plan`], but a panic in the calendar ends only this job's schedule instead of stopping all planning.
@@ -61,18 +74,14 @@ pub fn plan_catching_panics(unplanned: &UnplannedJob, now: Timestamp) -> Option<
 
 /// Plans the next occurrences of one job. Returns `None` if it is not a cron job.
 pub fn plan(unplanned: &UnplannedJob, now: Timestamp) -> Option<JobPlan> {
-    let UnplannedJob { id, job, row, calendar, feature_level } = unplanned;
+    let UnplannedJob { id, job, row, feature_level, .. } = unplanned;
     let Schedule::Cron(cron) = &job.spec.schedule else { return None };
-    let working_days = calendar.as_ref().map(|row| Arc::clone(&row.calendar));
-    let Ok(calendar) = PreparedCron::of_job(cron, &job.spec, working_days) else {
+    let Ok(calendar) = unplanned.prepared_cron()? else {
         // The expression was validated on submit. If this release cannot parse it although an older one
         // could, end the schedule instead of retrying forever.
         raftsman_log::error!(target: LOG_TARGET, job = %id, expression = cron.expression, "this release cannot parse the cron expression; the job will not fire again");
         return Some(JobPlan { ended: true, ..empty_plan(*id, row) });
     };
-    let reached =
-        row.shift_progress().or_else(|| calendar.unshifted_progress(row.extension.unshifted_until?));
-    let calendar = calendar.anchored_at(job.schedule_since).continuing(reached);
     let after = row.planned_until();
     let suspended = row.resumed.and_then(|resumed| all_between(&calendar, after, resumed));
     let after = row.resumed.map_or(after, |resumed| resumed.max(after));

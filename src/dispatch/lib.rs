@@ -10,6 +10,7 @@ mod assignment;
 pub mod client_notifier;
 pub mod cron_planner;
 mod expected_runs;
+pub mod forecast;
 pub mod recovery;
 mod routes;
 mod tasktrackers;

@@ -117,6 +117,7 @@ fn listed_requirement(service: &str, method: &str) -> Option<Requirement> {
         | ("CalendarService", "ListCalendars" | "GetCalendar" | "GetCalendarMonth")
         // The handler of `ApplyJobs` requires the right to submit unless the call is a dry run.
         | ("ScheduleService", "ApplyJobs" | "ListJobSet" | "ListRevisions" | "ListSchedules" | "ListProblems")
+        | ("ScheduleService", "ListUpcomingRuns" | "GetTimeline")
         | ("JobClientService", "ListFeedback" | "ListFeedbackGroups")
         | ("ClusterService", "Status" | "Digest" | "GetLimits")
         | (
@@ -206,6 +207,7 @@ pub(crate) fn checks_group_in_handler(service: &str, method: &str) -> bool {
         ("TaskTrackerService", "Session")
             | ("JobClientService", "Listen" | "Hear")
             | ("ScheduleService", "DeclareSchedules" | "ListJobSet" | "ListSchedules" | "ListProblems")
+            | ("ScheduleService", "ListUpcomingRuns" | "GetTimeline")
             | ("GateService", "ListGates")
             | ("AlarmService", "ListAlarms" | "SilenceAlarm" | "UnsilenceAlarm")
             | ("CalendarService", "GetCalendarMonth")

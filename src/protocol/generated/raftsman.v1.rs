@@ -16615,6 +16615,268 @@ pub struct ScheduleStatus {
     #[prost(bool, tag = "3")]
     pub lacks_tasktracker: bool,
 }
+/// Request message for ScheduleService.ListUpcomingRuns.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListUpcomingRunsRequest {
+    /// The start of the range of due times, inclusive. Defaults to now. Runs that are already due are never listed.
+    #[prost(message, optional, tag = "1")]
+    pub from_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The end of the range, exclusive. Defaults to 24 hours after the start. The range is at most 366 days long.
+    #[prost(message, optional, tag = "2")]
+    pub to_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// Restricts the results to this node group. Empty matches all node groups.
+    #[prost(string, tag = "3")]
+    pub node_group: ::prost::alloc::string::String,
+    /// Restricts the results to jobs whose task id, description, owner or tags contain this text, ignoring case.
+    #[prost(string, tag = "4")]
+    pub search: ::prost::alloc::string::String,
+    /// Restricts the results to jobs with this owner.
+    #[prost(string, tag = "5")]
+    pub owner: ::prost::alloc::string::String,
+    /// Restricts the results to jobs that have all of these tags.
+    #[prost(string, repeated, tag = "6")]
+    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The maximum number of results to return. 0 means 50. Values above 1,000 are treated as 1,000.
+    #[prost(int32, tag = "7")]
+    pub page_size: i32,
+    /// The `next_page_token` or `next_batch_token` of an earlier response, or empty for the first page. The range and the
+    /// filters must match the earlier request.
+    #[prost(string, tag = "8")]
+    pub page_token: ::prost::alloc::string::String,
+    /// The consistency level of the read. Defaults to LINEARIZABLE.
+    #[prost(enumeration = "Consistency", tag = "9")]
+    pub consistency: i32,
+}
+/// Response message for ScheduleService.ListUpcomingRuns.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListUpcomingRunsResponse {
+    /// One page of runs, ordered by due time. The server examines 10,000 periodic jobs at a time, and orders each
+    /// such batch separately. A page can be short or empty even if more pages follow; check `next_page_token`.
+    #[prost(message, repeated, tag = "1")]
+    pub runs: ::prost::alloc::vec::Vec<UpcomingRun>,
+    /// The `page_token` for the next page. Empty if this is the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+    /// The `page_token` for the first page of the next batch, which lets a client merge the batches. Empty in the last batch.
+    /// On the last page of a batch, it equals `next_page_token`.
+    #[prost(string, tag = "3")]
+    pub next_batch_token: ::prost::alloc::string::String,
+    /// The number of matching cron and repeat jobs in this batch that are suspended during some or all of the range.
+    #[prost(uint32, tag = "4")]
+    pub suspended_schedules: u32,
+    /// The log position and cluster time at which the data was read.
+    #[prost(message, optional, tag = "5")]
+    pub read: ::core::option::Option<ReadMark>,
+    /// True if more than 10,000 suspensions end before the range does. The one-shot jobs of the later ones are then missing.
+    #[prost(bool, tag = "6")]
+    pub suspended_jobs_omitted: bool,
+}
+/// A planned run and its job.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UpcomingRun {
+    /// The job id, such as `42.0`.
+    #[prost(string, tag = "1")]
+    pub job_id: ::prost::alloc::string::String,
+    /// The job's task id.
+    #[prost(string, tag = "2")]
+    pub task_id: ::prost::alloc::string::String,
+    /// The name to display: the task id or, if that was generated, the kind.
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+    /// The job's node group.
+    #[prost(string, tag = "4")]
+    pub node_group: ::prost::alloc::string::String,
+    /// The job's kind.
+    #[prost(string, tag = "5")]
+    pub kind: ::prost::alloc::string::String,
+    /// The type of the job's schedule.
+    #[prost(enumeration = "JobType", tag = "6")]
+    pub job_type: i32,
+    /// The time zone of a cron job. Empty for other jobs.
+    #[prost(string, tag = "7")]
+    pub time_zone: ::prost::alloc::string::String,
+    /// When the run is planned.
+    #[prost(message, optional, tag = "8")]
+    pub planned: ::core::option::Option<PlannedRun>,
+    /// The usual duration of the job's runs, as in TimelineRow.
+    #[prost(message, optional, tag = "9")]
+    pub usual_duration: ::core::option::Option<::prost_types::Duration>,
+}
+/// A run that is not due yet.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PlannedRun {
+    /// The time at which the run becomes due: the scheduled time plus the offset of the job's spread.
+    #[prost(message, optional, tag = "1")]
+    pub due_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The scheduled time, which the run's history will record.
+    #[prost(message, optional, tag = "2")]
+    pub scheduled_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// True if the time depends on when earlier runs end, because the job has a fixed delay.
+    #[prost(bool, tag = "3")]
+    pub estimated: bool,
+    /// True if the node group will be paused at the due time. The run then waits until the pause ends.
+    #[prost(bool, tag = "4")]
+    pub group_paused: bool,
+    /// With `group_paused`: the end of the pause. Unset if it has none.
+    #[prost(message, optional, tag = "5")]
+    pub resume_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// With `group_paused`: true if the occurrence will be skipped, because its start deadline passes during the pause, or
+    /// because an earlier run is waiting and the job's runs may not overlap.
+    #[prost(bool, tag = "6")]
+    pub skipped_by_pause: bool,
+}
+/// Request message for ScheduleService.GetTimeline.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetTimelineRequest {
+    /// The start of the range, inclusive. Defaults to 6 hours ago.
+    #[prost(message, optional, tag = "1")]
+    pub from_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The end of the range, exclusive. Defaults to 24 hours after the start. The range is at most 366 days long.
+    #[prost(message, optional, tag = "2")]
+    pub to_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// Restricts the results to this node group. Empty matches all node groups.
+    #[prost(string, tag = "3")]
+    pub node_group: ::prost::alloc::string::String,
+    /// Restricts the results to jobs whose task id, description, owner or tags contain this text, ignoring case.
+    #[prost(string, tag = "4")]
+    pub search: ::prost::alloc::string::String,
+    /// Restricts the results to jobs with this owner.
+    #[prost(string, tag = "5")]
+    pub owner: ::prost::alloc::string::String,
+    /// Restricts the results to jobs that have all of these tags.
+    #[prost(string, repeated, tag = "6")]
+    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The maximum number of rows to return. 0 means 50. Values above 200 are treated as 200.
+    #[prost(int32, tag = "7")]
+    pub page_size: i32,
+    /// The `next_page_token` of the previous response, or empty for the first page. The filters and the order must match the
+    /// previous request. The range may differ.
+    #[prost(string, tag = "8")]
+    pub page_token: ::prost::alloc::string::String,
+    /// The consistency level of the read. Defaults to LINEARIZABLE.
+    #[prost(enumeration = "Consistency", tag = "9")]
+    pub consistency: i32,
+    /// The maximum number of past runs in a row, and of planned runs. 0 means 50. Values above 400 are treated as 400. Above
+    /// 100, a page has at most 20,000 divided by this many rows.
+    #[prost(uint32, tag = "10")]
+    pub runs_max: u32,
+    /// If true, the job that is due next comes first. Otherwise the jobs whose last failure is in the range come first, and
+    /// then the rows are ordered by node group and task id.
+    #[prost(bool, tag = "11")]
+    pub by_next_time: bool,
+}
+/// Response message for ScheduleService.GetTimeline.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetTimelineResponse {
+    /// One page of rows. The server examines 10,000 periodic jobs at a time, and orders each such batch separately.
+    #[prost(message, repeated, tag = "1")]
+    pub rows: ::prost::alloc::vec::Vec<TimelineRow>,
+    /// The `page_token` for the next page. Empty if this is the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+    /// The number of rows on all pages of this batch.
+    #[prost(uint32, tag = "3")]
+    pub row_count: u32,
+    /// The number of matching jobs in this batch that have no row, because they have no run or pause in the range.
+    #[prost(uint32, tag = "4")]
+    pub idle_count: u32,
+    /// True if there are other batches, so that the two counts are lower bounds.
+    #[prost(bool, tag = "5")]
+    pub counts_incomplete: bool,
+    /// The log position and cluster time at which the data was read. Its time separates past runs from planned ones.
+    #[prost(message, optional, tag = "6")]
+    pub read: ::core::option::Option<ReadMark>,
+}
+/// A cron or repeat job with its runs and pauses in a time range.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TimelineRow {
+    /// The job id, such as `42.0`.
+    #[prost(string, tag = "1")]
+    pub job_id: ::prost::alloc::string::String,
+    /// The name to display: the task id or, if that was generated, the kind.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// The job's task id, node group, kind, owner and schedule. The other fields are omitted.
+    #[prost(message, optional, tag = "3")]
+    pub spec: ::core::option::Option<Job>,
+    /// The median duration of the successes among the job's last 20 runs. Unset if there is none.
+    #[prost(message, optional, tag = "4")]
+    pub usual_duration: ::core::option::Option<::prost_types::Duration>,
+    /// The number of successes from which `usual_duration` was computed.
+    #[prost(uint32, tag = "5")]
+    pub usual_duration_runs: u32,
+    /// The runs and skipped occurrences that overlap the range, oldest first. If there are too many, the active runs, the last
+    /// failure and the newest others are listed.
+    #[prost(message, repeated, tag = "6")]
+    pub runs: ::prost::alloc::vec::Vec<TimelineRun>,
+    /// If set, runs before this time may be missing from `runs`, because of `runs_max` or because retention has removed them.
+    #[prost(message, optional, tag = "7")]
+    pub runs_omitted_before_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The first planned runs in the range, in order.
+    #[prost(message, repeated, tag = "8")]
+    pub planned: ::prost::alloc::vec::Vec<PlannedRun>,
+    /// The number of planned runs in the range, including those that `planned` omits.
+    #[prost(uint64, tag = "9")]
+    pub planned_count: u64,
+    /// The due time of the last planned run in the range. Unset if there is none.
+    #[prost(message, optional, tag = "10")]
+    pub last_planned_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The job's current suspension and the current pause of its node group. A past suspension appears in `runs`, as the
+    /// occurrences that it skipped.
+    #[prost(message, repeated, tag = "11")]
+    pub pauses: ::prost::alloc::vec::Vec<TimelinePause>,
+}
+/// An active or finished run, or a range of skipped occurrences.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TimelineRun {
+    /// The run id, such as `42.0/3`. Retention may have removed the run itself.
+    #[prost(string, tag = "1")]
+    pub run_id: ::prost::alloc::string::String,
+    /// The run's state.
+    #[prost(enumeration = "RunState", tag = "2")]
+    pub state: i32,
+    /// The start of the last execution or, if the run has steps or shards, of the whole run. If the run has not started, its
+    /// scheduled time.
+    #[prost(message, optional, tag = "3")]
+    pub start_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The time at which the run finished, or the last scheduled time of a skipped range. Unset while the run is active.
+    #[prost(message, optional, tag = "4")]
+    pub end_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The number of skipped occurrences. 0 unless the state is SKIPPED.
+    #[prost(uint64, tag = "5")]
+    pub skipped_count: u64,
+    /// Why the occurrences were skipped.
+    #[prost(enumeration = "SkipReason", tag = "6")]
+    pub skip_reason: i32,
+    /// The line of the error that says what went wrong. Only the five newest failures of a row have it.
+    #[prost(string, tag = "7")]
+    pub error_line: ::prost::alloc::string::String,
+    /// True if the run is at most once and may have done its work.
+    #[prost(bool, tag = "8")]
+    pub outcome_unknown: bool,
+}
+/// A time in which a job does not start runs.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TimelinePause {
+    /// True if the node group is paused, and false if the job is suspended.
+    #[prost(bool, tag = "1")]
+    pub of_group: bool,
+    /// The time at which the pause began.
+    #[prost(message, optional, tag = "2")]
+    pub since_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The time at which the cluster ends the pause. Unset if it has no end.
+    #[prost(message, optional, tag = "3")]
+    pub until_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// Who paused the node group or suspended the job, if that is known.
+    #[prost(string, tag = "4")]
+    pub by: ::prost::alloc::string::String,
+    /// The reason that was given.
+    #[prost(string, tag = "5")]
+    pub reason: ::prost::alloc::string::String,
+    /// With `of_group`: true if all node groups are paused.
+    #[prost(bool, tag = "6")]
+    pub of_all_groups: bool,
+}
 /// The result of applying a job definition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -17042,6 +17304,57 @@ pub mod schedule_service_client {
                 .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "ListProblems"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
+        /// Lists the runs that are planned in a time range: the occurrences of cron and repeat jobs, and delayed one-shot jobs.
+        /// Occurrences that a suspension will skip are left out.
+        pub async fn list_upcoming_runs(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListUpcomingRunsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListUpcomingRunsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ScheduleService/ListUpcomingRuns",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("raftsman.v1.ScheduleService", "ListUpcomingRuns"),
+                );
+            crate::unary::ask(&mut self.inner, req, path).await
+        }
+        /// Lists cron and repeat jobs, each with its past runs, planned runs and pauses in a time range.
+        pub async fn get_timeline(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetTimelineRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetTimelineResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ScheduleService/GetTimeline",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "GetTimeline"));
+            crate::unary::ask(&mut self.inner, req, path).await
+        }
     }
 }
 /// Generated server implementations.
@@ -17127,6 +17440,23 @@ pub mod schedule_service_server {
             request: tonic::Request<super::ListProblemsRequest>,
         ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListProblemsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Lists the runs that are planned in a time range: the occurrences of cron and repeat jobs, and delayed one-shot jobs.
+        /// Occurrences that a suspension will skip are left out.
+        fn list_upcoming_runs(
+            &self,
+            request: tonic::Request<super::ListUpcomingRunsRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListUpcomingRunsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Lists cron and repeat jobs, each with its past runs, planned runs and pauses in a time range.
+        fn get_timeline(
+            &self,
+            request: tonic::Request<super::GetTimelineRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::GetTimelineResponse>,
             tonic::Status,
         >> + std::marker::Send;
     }
@@ -17556,6 +17886,97 @@ pub mod schedule_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = crate::unary::Method::new(ListProblemsSvc(inner));
+                        let codec = crate::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.ScheduleService/ListUpcomingRuns" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListUpcomingRunsSvc<T: ScheduleService>(pub Arc<T>);
+                    impl<
+                        T: ScheduleService,
+                    > tonic::server::UnaryService<super::ListUpcomingRunsRequest>
+                    for ListUpcomingRunsSvc<T> {
+                        type Response = super::ListUpcomingRunsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListUpcomingRunsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ScheduleService>::list_upcoming_runs(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::unary::Method::new(ListUpcomingRunsSvc(inner));
+                        let codec = crate::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.ScheduleService/GetTimeline" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetTimelineSvc<T: ScheduleService>(pub Arc<T>);
+                    impl<
+                        T: ScheduleService,
+                    > tonic::server::UnaryService<super::GetTimelineRequest>
+                    for GetTimelineSvc<T> {
+                        type Response = super::GetTimelineResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetTimelineRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ScheduleService>::get_timeline(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::unary::Method::new(GetTimelineSvc(inner));
                         let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

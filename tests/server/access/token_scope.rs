@@ -242,6 +242,10 @@ impl ScopeFixture {
             ("ListProblems", json!({}), FILTERED),
             ("ListSchedules", json!({}), FILTERED),
             ("ListSchedules", json!({ "node_group": "payroll" }), DENIED),
+            ("ListUpcomingRuns", json!({}), FILTERED),
+            ("ListUpcomingRuns", json!({ "node_group": "payroll" }), DENIED),
+            ("GetTimeline", json!({}), FILTERED),
+            ("GetTimeline", json!({ "node_group": "payroll" }), DENIED),
             ("SelectJobs", json!({ "filter": { "node_group": group, "kind": kind } }), DENIED),
             ("SelectJobs", json!({ "filter": { "job_ids": [own, waiting] } }), FILTERED),
         ]);

@@ -68,7 +68,7 @@ pub(crate) fn final_run_state(final_state: FinalState) -> pb::RunState {
     }
 }
 
-fn skip_reason(reason: SkipReason) -> pb::SkipReason {
+pub(crate) fn skip_reason(reason: SkipReason) -> pb::SkipReason {
     match reason {
         SkipReason::PreviousStillActive | SkipReason::TooManyActive => pb::SkipReason::PreviousLive,
         SkipReason::Misfired => pb::SkipReason::Misfire,

@@ -17,6 +17,7 @@ mod list_revisions;
 mod list_schedules;
 mod prune_jobs;
 pub(super) mod rollback_job;
+mod upcoming;
 
 use raftsman_domain::{FieldError, JobSet, NodeGroup, Right, TaskId};
 use raftsman_jobtracker::JobTracker;
@@ -115,6 +116,20 @@ impl ScheduleService for ScheduleHandler {
         let mut page = list_schedules::list_schedules(&self.tracker, &request).await?;
         run_progress::add_from_leader(&self.router, &request, &mut page).await;
         Ok(Response::new(page))
+    }
+
+    async fn list_upcoming_runs(
+        &self,
+        request: Request<pb::ListUpcomingRunsRequest>,
+    ) -> Result<Response<pb::ListUpcomingRunsResponse>, Status> {
+        upcoming::list_runs::list_upcoming_runs(&self.tracker, &request).await.map(Response::new)
+    }
+
+    async fn get_timeline(
+        &self,
+        request: Request<pb::GetTimelineRequest>,
+    ) -> Result<Response<pb::GetTimelineResponse>, Status> {
+        upcoming::timeline::get_timeline(&self.tracker, &request).await.map(Response::new)
     }
 }
 

@@ -26,6 +26,7 @@ pub mod open_failures;
 pub mod schedules;
 pub mod set_members;
 pub(crate) mod unstarted;
+pub mod upcoming;
 
 pub use audit::{AuditFilter, AuditView};
 pub use counts::{CountsSnapshot, LoadSnapshot, TrackerView};
